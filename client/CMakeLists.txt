@@ -1,10 +1,10 @@
 # The checker of histories: pure, needs no server.
-raftkv_room(check DIRS check LINK absl::flat_hash_map fmt::fmt nlohmann_json::nlohmann_json
+raftkv_module(check DIRS check LINK absl::flat_hash_map fmt::fmt nlohmann_json::nlohmann_json
   HEADERS <fmt/format.h> <nlohmann/json.hpp>)
 
 # A program of its own on hiredis: knows the Redis protocol and nothing of the server's code (but the
 # reader of Redis's files).
-raftkv_room(client DIRS . EXCLUDE "cli_main\\.cc$"
+raftkv_module(client DIRS . EXCLUDE "cli_main\\.cc$"
   LINK raftkv_check raftkv_snapshot PkgConfig::hiredis fmt::fmt nlohmann_json::nlohmann_json
   Threads::Threads HEADERS <fmt/format.h> <nlohmann/json.hpp> <thread>)
 

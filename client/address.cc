@@ -3,7 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
+#include "base/parse_number.h"
 
 namespace raftkv::client {
 
@@ -23,8 +23,7 @@ std::expected<Address, std::string> parse_address(std::string_view text) {
   }
   const std::string_view digits = text.substr(colon + 1);
   uint16_t port = 0;
-  const auto [end, fault] = std::from_chars(digits.data(), digits.data() + digits.size(), port);
-  if (fault != std::errc{} || end != digits.data() + digits.size() || port == 0) {
+  if (!parse_number(digits, port) || port == 0) {
     return std::unexpected(fmt::format("the port in '{}' is not a number from 1 to 65535", text));
   }
   return Address{.host = std::string(host), .port = port};

@@ -3,9 +3,9 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 
 #include "base/closest_word.h"
+#include "base/parse_number.h"
 
 namespace raftkv::client {
 namespace {
@@ -13,10 +13,8 @@ namespace {
 template <typename Number>
 bool read_number(const std::string& text, Number min, Number max, Number* value) {
   Number parsed{};
-  const char* last = text.data() + text.size();
-  const auto [end, fault] = std::from_chars(text.data(), last, parsed);
   // The condition also refuses NaN, for which each comparison is false.
-  if (fault != std::errc{} || end != last || !(parsed >= min && parsed <= max)) return false;
+  if (!parse_number(text, parsed) || !(parsed >= min && parsed <= max)) return false;
   *value = parsed;
   return true;
 }

@@ -1,7 +1,7 @@
 #include "client/info_text.h"
 
 #include <algorithm>
-#include <charconv>
+#include "base/parse_number.h"
 
 namespace raftkv::client {
 
@@ -28,8 +28,7 @@ std::optional<uint64_t> InfoText::number(std::string_view field) const {
 
 std::optional<uint64_t> info_number(std::string_view digits) {
   uint64_t value = 0;
-  const auto [end, fault] = std::from_chars(digits.data(), digits.data() + digits.size(), value);
-  if (fault != std::errc{} || end != digits.data() + digits.size()) return std::nullopt;
+  if (!parse_number(digits, value)) return std::nullopt;
   return value;
 }
 

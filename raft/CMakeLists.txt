@@ -1,2 +1,2 @@
 # Consensus without I/O, clocks or threads. Includes no other folder.
-raftkv_room(raft DIRS . LINK PkgConfig::xxhash)
+raftkv_module(raft DIRS . LINK PkgConfig::xxhash)

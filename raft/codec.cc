@@ -1,6 +1,6 @@
 #include "raft/codec.h"
 
-#include "raft/wire.h"
+#include "base/wire.h"
 
 namespace raftkv::raft {
 namespace {
@@ -16,7 +16,7 @@ enum class Kind : uint8_t {
   kTimeoutNow = 7,
   kReadRequest = 8,
   kReadReply = 9,
-  kHostNote = 10,
+  kSideMessage = 10,
 };
 
 // term, index, time, kind and length take at least one byte each.
@@ -82,19 +82,19 @@ void put_body(const ReadReply& body, std::string& out) {
   put_varint(out, body.index);
 }
 
-void put_body(const HostNote& body, std::string& out) {
-  put_byte(out, static_cast<uint8_t>(Kind::kHostNote));
+void put_body(const SideMessage& body, std::string& out) {
+  put_byte(out, static_cast<uint8_t>(Kind::kSideMessage));
   put_varint(out, body.bytes.size());
   out.append(body.bytes);
 }
 
-Entry take_entry(Source& in) {
+Entry take_entry(WireReader& in) {
   Entry entry;
   entry.term = in.varint("an entry's term");
   entry.index = in.varint("an entry's index");
   entry.time_us = in.varint("an entry's time");
   const uint8_t kind = in.byte("an entry's kind");
-  if (kind > static_cast<uint8_t>(EntryKind::kHost)) in.fail("unknown kind of ", "entry");
+  if (kind > static_cast<uint8_t>(EntryKind::kInternal)) in.fail("unknown kind of ", "entry");
   entry.kind = static_cast<EntryKind>(kind);
   const uint64_t size = in.varint("an entry's length");
   const std::string_view payload = in.take(size, "an entry's payload");
@@ -104,7 +104,7 @@ Entry take_entry(Source& in) {
   return entry;
 }
 
-VoteRequest take_vote_request(Source& in) {
+VoteRequest take_vote_request(WireReader& in) {
   VoteRequest body;
   const uint8_t flags = in.flags(2, "a vote request's flags");
   body.pre = (flags & 1) != 0;
@@ -114,12 +114,12 @@ VoteRequest take_vote_request(Source& in) {
   return body;
 }
 
-VoteReply take_vote_reply(Source& in) {
+VoteReply take_vote_reply(WireReader& in) {
   const uint8_t flags = in.flags(2, "a vote reply's flags");
   return {.pre = (flags & 1) != 0, .granted = (flags & 2) != 0};
 }
 
-Append take_append(Source& in) {
+Append take_append(WireReader& in) {
   Append body;
   body.prev_index = in.varint("the previous index");
   body.prev_term = in.varint("the previous term");
@@ -133,7 +133,7 @@ Append take_append(Source& in) {
   return body;
 }
 
-AppendReply take_append_reply(Source& in) {
+AppendReply take_append_reply(WireReader& in) {
   AppendReply body;
   body.accepted = in.flags(1, "an append reply's flags") != 0;
   body.match = in.varint("the match index");
@@ -143,21 +143,21 @@ AppendReply take_append_reply(Source& in) {
   return body;
 }
 
-Heartbeat take_heartbeat(Source& in) {
+Heartbeat take_heartbeat(WireReader& in) {
   Heartbeat body;
   body.commit = in.varint("the commit index");
   body.round = in.varint("the round");
   return body;
 }
 
-HeartbeatReply take_heartbeat_reply(Source& in) {
+HeartbeatReply take_heartbeat_reply(WireReader& in) {
   HeartbeatReply body;
   body.round = in.varint("the round");
   body.last_index = in.varint("the last index");
   return body;
 }
 
-ReadReply take_read_reply(Source& in) {
+ReadReply take_read_reply(WireReader& in) {
   ReadReply body;
   body.refused = in.flags(1, "a read reply's flags") != 0;
   body.number = in.varint("the read's number");
@@ -165,7 +165,7 @@ ReadReply take_read_reply(Source& in) {
   return body;
 }
 
-void take_body(Kind kind, Source& in, Message& message) {
+void take_body(Kind kind, WireReader& in, Message& message) {
   switch (kind) {
     case Kind::kVoteRequest:
       message.body = take_vote_request(in);
@@ -194,9 +194,9 @@ void take_body(Kind kind, Source& in, Message& message) {
     case Kind::kReadReply:
       message.body = take_read_reply(in);
       return;
-    case Kind::kHostNote: {
+    case Kind::kSideMessage: {
       const uint64_t size = in.varint("a note's length");
-      message.body = HostNote{.bytes = std::string(in.take(size, "a note"))};
+      message.body = SideMessage{.bytes = std::string(in.take(size, "a note"))};
       return;
     }
   }
@@ -214,7 +214,7 @@ void encode_message(const Message& message, std::string& out) {
 }
 
 std::expected<Message, std::string> decode_message(std::string_view bytes) {
-  Source in(bytes);
+  WireReader in(bytes);
   Message message;
   message.from = in.varint("the sender");
   message.to = in.varint("the receiver");
@@ -239,7 +239,7 @@ void encode_entry(const Entry& entry, std::string& out) {
 }
 
 std::expected<Entry, std::string> decode_entry(std::string_view& bytes) {
-  Source in(bytes);
+  WireReader in(bytes);
   Entry entry = take_entry(in);
   if (in.failed()) return std::unexpected(in.error());
   bytes = in.rest();

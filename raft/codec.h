@@ -14,7 +14,7 @@
 //   7 TimeoutNow      -
 //   8 ReadRequest     number
 //   9 ReadReply       flags (1 refused), number, index
-//   10 HostNote       length, bytes
+//   10 SideMessage       length, bytes
 //   entry           term, index, time_us, kind (0 no-op, 1 commands, 2 membership, 3 host), payload
 //                   length, payload
 //   membership      flags (1 joint), number of voters, voters, if joint: number of outgoing voters

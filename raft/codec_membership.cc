@@ -2,10 +2,10 @@
 #include <iterator>
 #include <vector>
 
-#include "raft/check.h"
+#include "base/check.h"
+#include "base/wire.h"
 #include "raft/codec.h"
 #include "raft/membership.h"
-#include "raft/wire.h"
 
 namespace raftkv::raft {
 namespace {
@@ -17,7 +17,7 @@ void put_ids(const std::vector<NodeId>& ids, std::string& out) {
 
 void put_membership(const Membership& membership, std::string& out) {
   const std::string fault = membership_fault(membership);
-  RAFT_CHECK(fault.empty(), "encoding " + fault);
+  RAFTKV_CHECK(fault.empty(), "encoding " + fault);
   put_flags(out, membership.joint(), false);
   put_ids(membership.voters, out);
   if (membership.joint()) put_ids(membership.outgoing_voters, out);
@@ -29,7 +29,7 @@ void put_membership(const Membership& membership, std::string& out) {
   }
 }
 
-std::vector<NodeId> take_ids(Source& in, size_t count_max) {
+std::vector<NodeId> take_ids(WireReader& in, size_t count_max) {
   std::vector<NodeId> ids;
   const uint64_t count = in.varint("a number of members");
   if (count > count_max) in.fail("a membership of ", "too many");
@@ -37,7 +37,7 @@ std::vector<NodeId> take_ids(Source& in, size_t count_max) {
   return ids;
 }
 
-Membership take_membership(Source& in) {
+Membership take_membership(WireReader& in) {
   Membership membership;
   const bool joint = in.flags(1, "a membership's flags") != 0;
   membership.voters = take_ids(in, Configuration::kVotersMax);
@@ -61,7 +61,7 @@ Membership take_membership(Source& in) {
 }
 
 template <typename Value>
-std::expected<Value, std::string> all_of(const Source& in, Value value) {
+std::expected<Value, std::string> all_of(const WireReader& in, Value value) {
   if (in.failed()) return std::unexpected(in.error());
   if (!in.rest().empty()) {
     return std::unexpected(std::to_string(in.rest().size()) + " bytes too many");
@@ -76,7 +76,7 @@ void encode_membership(const Membership& membership, std::string& out) {
 }
 
 std::expected<Membership, std::string> decode_membership(std::string_view bytes) {
-  Source in(bytes);
+  WireReader in(bytes);
   Membership membership = take_membership(in);
   return all_of(in, std::move(membership));
 }
@@ -91,7 +91,7 @@ void encode_snapshot_meta(const SnapshotMeta& meta, std::string& out) {
 }
 
 std::expected<SnapshotMeta, std::string> decode_snapshot_meta(std::string_view bytes) {
-  Source in(bytes);
+  WireReader in(bytes);
   SnapshotMeta meta;
   meta.index = in.varint("a snapshot's index");
   meta.term = in.varint("a snapshot's term");

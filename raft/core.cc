@@ -2,12 +2,12 @@
 
 #include <algorithm>
 
-#include "raft/check.h"
+#include "base/check.h"
 #include "raft/codec.h"
 
 namespace raftkv::raft {
 
-Core::Core(Options options_in, const Restored& restored, const LogReader& reader,
+Core::Core(Options options_in, const RecoveredState& restored, const LogReader& reader,
            MonotonicUs now_in)
     : options(std::move(options_in)),
       log(restored, reader),
@@ -17,25 +17,25 @@ Core::Core(Options options_in, const Restored& restored, const LogReader& reader
       applied(restored.snapshot.index),
       now(now_in),
       snapshot_(restored.snapshot),
-      lost_{restored.lost_term, restored.lost_up_to} {
-  RAFT_CHECK(options.id != 0, "0 is not a node");
-  RAFT_CHECK(options.heartbeat_us > 0 && options.heartbeat_us < options.election_timeout_us,
-             "a heartbeat must come before the election timeout");
-  RAFT_CHECK(options.clock_drift_percent < 100, "a clock drift of 100 % leaves no lease");
-  RAFT_CHECK(options.inflight_messages_max > 0 && options.inflight_bytes_max > 0 &&
-                 options.append_bytes_max > 0 && options.apply_bytes_max > 0,
-             "a window of size 0 lets nothing through");
-  RAFT_CHECK(log.last_term() <= hard.term, "the log has term " + std::to_string(log.last_term()) +
-                                               ", the hard state only " +
-                                               std::to_string(hard.term));
-  RAFT_CHECK(log.base_index() <= snapshot_.index && snapshot_.index <= log.last_index(),
-             "the newest snapshot is at " + std::to_string(snapshot_.index) +
-                 ", the log goes from " + std::to_string(log.first_index()) + " to " +
-                 std::to_string(log.last_index()));
-  RAFT_CHECK(log.term_at(snapshot_.index) == snapshot_.term,
-             "the snapshot at " + std::to_string(snapshot_.index) + " has term " +
-                 std::to_string(snapshot_.term) + ", the log has " +
-                 std::to_string(log.term_at(snapshot_.index)));
+      lost_{restored.lost_term, restored.repair_until} {
+  RAFTKV_CHECK(options.id != 0, "0 is not a node");
+  RAFTKV_CHECK(options.heartbeat_us > 0 && options.heartbeat_us < options.election_timeout_us,
+               "a heartbeat must come before the election timeout");
+  RAFTKV_CHECK(options.clock_drift_percent < 100, "a clock drift of 100 % leaves no lease");
+  RAFTKV_CHECK(options.inflight_messages_max > 0 && options.inflight_bytes_max > 0 &&
+                   options.append_bytes_max > 0 && options.apply_bytes_max > 0,
+               "a window of size 0 lets nothing through");
+  RAFTKV_CHECK(log.last_term() <= hard.term, "the log has term " + std::to_string(log.last_term()) +
+                                                 ", the hard state only " +
+                                                 std::to_string(hard.term));
+  RAFTKV_CHECK(log.base_index() <= snapshot_.index && snapshot_.index <= log.last_index(),
+               "the newest snapshot is at " + std::to_string(snapshot_.index) +
+                   ", the log goes from " + std::to_string(log.first_index()) + " to " +
+                   std::to_string(log.last_index()));
+  RAFTKV_CHECK(log.term_at(snapshot_.index) == snapshot_.term,
+               "the snapshot at " + std::to_string(snapshot_.index) + " has term " +
+                   std::to_string(snapshot_.term) + ", the log has " +
+                   std::to_string(log.term_at(snapshot_.index)));
   // A snapshot holds only committed entries.
   hard.commit = std::max(std::min(hard.commit, log.last_index()), snapshot_.index);
   end_repair_when_done();
@@ -89,26 +89,26 @@ void Core::append(std::span<Entry> entries) {
   if (entries.empty()) return;
   const Index first = entries.front().index;
   if (first <= log.last_index()) {
-    RAFT_CHECK(first > commit(), "node " + std::to_string(self()) + " was told to replace entry " +
-                                     std::to_string(first) + ", but " + std::to_string(commit()) +
-                                     " is committed");
+    RAFTKV_CHECK(first > commit(), "node " + std::to_string(self()) +
+                                       " was told to replace entry " + std::to_string(first) +
+                                       ", but " + std::to_string(commit()) + " is committed");
     disk.truncated_from(first);
     members.truncate_from(first);
   }
   for (const Entry& entry : entries) {
     if (entry.kind != EntryKind::kMembership) continue;
     auto membership = decode_membership(entry.payload ? std::string_view(*entry.payload) : "");
-    RAFT_CHECK(membership.has_value(), "the membership at " + std::to_string(entry.index) +
-                                           " can't be read: " + membership.error());
+    RAFTKV_CHECK(membership.has_value(), "the membership at " + std::to_string(entry.index) +
+                                             " can't be read: " + membership.error());
     members.append(entry.index, std::move(*membership));
   }
   log.append(entries);
 }
 
 void Core::commit_to(Index index) {
-  RAFT_CHECK(index <= log.last_index(), "committing " + std::to_string(index) +
-                                            ", but the log ends at " +
-                                            std::to_string(log.last_index()));
+  RAFTKV_CHECK(index <= log.last_index(), "committing " + std::to_string(index) +
+                                              ", but the log ends at " +
+                                              std::to_string(log.last_index()));
   hard.commit = std::max(hard.commit, index);
 }
 
@@ -126,10 +126,10 @@ void Core::trim_log() {
 // --- snapshots ---------------------------------------------------------------------------------
 
 SnapshotMeta Core::snapshot_meta(Index index) const {
-  RAFT_CHECK(index >= snapshot_.index && index <= applied,
-             "a snapshot at " + std::to_string(index) + ", but the newest one is at " +
-                 std::to_string(snapshot_.index) + " and what is applied ends at " +
-                 std::to_string(applied));
+  RAFTKV_CHECK(index >= snapshot_.index && index <= applied,
+               "a snapshot at " + std::to_string(index) + ", but the newest one is at " +
+                   std::to_string(snapshot_.index) + " and what is applied ends at " +
+                   std::to_string(applied));
   if (index == snapshot_.index) return snapshot_;
   std::vector<Entry> entry;
   log.read(index, index, SIZE_MAX, entry);
@@ -140,8 +140,8 @@ SnapshotMeta Core::snapshot_meta(Index index) const {
 }
 
 void Core::compact(Index index, Index first_index) {
-  RAFT_CHECK(first_index <= index + 1, "cutting the log before " + std::to_string(first_index) +
-                                           " for a snapshot at " + std::to_string(index));
+  RAFTKV_CHECK(first_index <= index + 1, "cutting the log before " + std::to_string(first_index) +
+                                             " for a snapshot at " + std::to_string(index));
   SnapshotMeta meta = snapshot_meta(index);
   // Entries that are not durable yet still have to be written, so they stay.
   const Index first = std::min(first_index, disk.durable_index() + 1);
@@ -160,11 +160,11 @@ bool Core::wants_snapshot(const SnapshotMeta& meta) const {
 }
 
 void Core::restore(const SnapshotMeta& meta) {
-  RAFT_CHECK(wants_snapshot(meta), "a snapshot at " + std::to_string(meta.index) +
-                                       " is restored, but " + std::to_string(commit()) +
-                                       " is committed");
-  RAFT_CHECK(meta.term <= term(), "a snapshot of term " + std::to_string(meta.term) + " in term " +
-                                      std::to_string(term()));
+  RAFTKV_CHECK(wants_snapshot(meta), "a snapshot at " + std::to_string(meta.index) +
+                                         " is restored, but " + std::to_string(commit()) +
+                                         " is committed");
+  RAFTKV_CHECK(meta.term <= term(), "a snapshot of term " + std::to_string(meta.term) +
+                                        " in term " + std::to_string(term()));
   bool replaces_log = !log.matches(meta.index, meta.term);
   if (replaces_log) {
     disk.replaced(commit(), meta.index);
@@ -192,8 +192,8 @@ bool Core::needs_persist() const {
          log.last_index() != disk.handed_index();
 }
 
-Persist Core::take_persist() {
-  Persist persist;
+DiskWrite Core::take_persist() {
+  DiskWrite persist;
   const Index first = disk.handed_index() + 1;
   if (first <= log.last_index()) log.read(first, log.last_index(), SIZE_MAX, persist.entries);
   // The commit index alone is not worth a write, but it is stored along with other changes.
@@ -201,7 +201,7 @@ Persist Core::take_persist() {
   persist.cut = std::exchange(cut_, std::nullopt);
   persist.token =
       disk.hand_out(hard, log.last_term(), log.last_index(), !persist.entries.empty(), now);
-  persist.sealed = std::exchange(sealed_, {});
+  persist.send_after_sync = std::exchange(sealed_, {});
   return persist;
 }
 

@@ -22,7 +22,8 @@ using Body = decltype(Message::body);
 
 class Core {
  public:
-  Core(Options options_in, const Restored& restored, const LogReader& reader, MonotonicUs now_in);
+  Core(Options options_in, const RecoveredState& restored, const LogReader& reader,
+       MonotonicUs now_in);
 
   NodeId self() const { return options.id; }
   Term term() const { return hard.term; }
@@ -69,7 +70,7 @@ class Core {
 
   bool term_is_durable() const { return disk.durable_state().term == hard.term; }
   bool needs_persist() const;
-  Persist take_persist();
+  DiskWrite take_persist();
   void persisted(const PersistToken& token);
   // The disk has finished no write for so long that this node should not be or become leader.
   bool disk_stalled() const { return now >= disk_stall_deadline(); }
@@ -104,9 +105,9 @@ class Core {
 
   SnapshotMeta snapshot_;  // the newest one; the disk may not have recorded it yet
   LogEnd lost_;
-  std::optional<LogCut> cut_;    // for the next Persist
-  std::vector<Message> sealed_;  // for the next Persist
-  // Messages that wait for a Persist that was handed out already: its sequence, and the message.
+  std::optional<LogCut> cut_;    // for the next DiskWrite
+  std::vector<Message> sealed_;  // for the next DiskWrite
+  // Messages that wait for a DiskWrite that was handed out already: its sequence, and the message.
   std::deque<std::pair<uint64_t, Message>> held_;
 };
 

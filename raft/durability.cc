@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "raft/check.h"
+#include "base/check.h"
 
 namespace raftkv::raft {
 
@@ -32,13 +32,13 @@ void Durability::replaced(Index agreed, Index snapshot) {
 }
 
 void Durability::complete(const PersistToken& token, MonotonicUs now) {
-  RAFT_CHECK(token.sequence <= handed_sequence_,
-             "write " + std::to_string(token.sequence) + " was never handed out");
+  RAFTKV_CHECK(token.sequence <= handed_sequence_,
+               "write " + std::to_string(token.sequence) + " was never handed out");
   completed_at_ = now;
   while (!pending_.empty() && pending_.front().token.sequence <= token.sequence) {
     const Pending& write = pending_.front();
     if (write.token.sequence == token.sequence) {
-      RAFT_CHECK(
+      RAFTKV_CHECK(
           write.token.last_term == token.last_term && write.token.last_index == token.last_index,
           "write " + std::to_string(token.sequence) + " ends at index " +
               std::to_string(write.token.last_index) + ", its completion says " +

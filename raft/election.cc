@@ -1,6 +1,6 @@
 #include "raft/election.h"
 
-#include "raft/check.h"
+#include "base/check.h"
 
 namespace raftkv::raft {
 
@@ -34,8 +34,8 @@ void Election::set_timer() {
 }
 
 void Election::follow(Term term, NodeId leader) {
-  RAFT_CHECK(term >= core_.hard.term, "term " + std::to_string(core_.hard.term) +
-                                          " can't fall back to " + std::to_string(term));
+  RAFTKV_CHECK(term >= core_.hard.term, "term " + std::to_string(core_.hard.term) +
+                                            " can't fall back to " + std::to_string(term));
   if (term > core_.hard.term) {
     core_.hard.term = term;
     core_.hard.vote = 0;
@@ -69,7 +69,7 @@ void Election::tick() {
   }
 }
 
-bool Election::loyal() const {
+bool Election::has_recent_leader() const {
   return core_.role == Role::kLeader ||
          core_.now < last_contact_ + core_.options.election_timeout_us;
 }
@@ -177,7 +177,7 @@ void Election::refuse(const Message& message, const VoteRequest& request) {
 void Election::on_vote_request(const Message& message, const VoteRequest& request) {
   // A node that hears its leader neither votes nor takes over the candidate's term. Otherwise a
   // node with a bad link, or a removed one, could depose a leader that serves the others.
-  const bool turned_down = loyal() && !request.transfer;
+  const bool turned_down = has_recent_leader() && !request.transfer;
   if (message.term < core_.term() || turned_down) {
     refuse(message, request);
     return;

@@ -16,9 +16,9 @@
 
 #include <map>
 
+#include "base/split_mix.h"
 #include "raft/core.h"
 #include "raft/quorum.h"
-#include "raft/random.h"
 
 namespace raftkv::raft {
 
@@ -45,8 +45,8 @@ class Election {
 
   // Whether a majority has voted for this candidate. Its own vote counts once it is durable.
   bool won() const;
-  // Whether there is a leader to be loyal to: then other candidates and their terms are refused.
-  bool loyal() const;
+  // Whether a leader was heard recently. Then other candidates and their terms are refused.
+  bool has_recent_leader() const;
 
  private:
   bool may_campaign() const;
@@ -61,7 +61,7 @@ class Election {
   void set_timer();
 
   Core& core_;
-  Random random_;
+  SplitMix random_;
   std::map<NodeId, Vote> votes_;  // of voters only
   MonotonicUs last_contact_;
   MonotonicUs deadline_ = 0;

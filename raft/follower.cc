@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "raft/check.h"
+#include "base/check.h"
 #include "raft/codec.h"
 
 namespace raftkv::raft {
@@ -31,10 +31,10 @@ void accept(Core& core, NodeId leader, Index match) {
   }
 }
 
-void betrayed(const Core& core, NodeId leader, Index index, Term term) {
-  RAFT_CHECK(false, "node " + std::to_string(core.self()) + " committed entry " +
-                        std::to_string(index) + " with another term than leader " +
-                        std::to_string(leader) + " has there: " + std::to_string(term));
+void committed_entry_conflict(const Core& core, NodeId leader, Index index, Term term) {
+  RAFTKV_CHECK(false, "node " + std::to_string(core.self()) + " committed entry " +
+                          std::to_string(index) + " with another term than leader " +
+                          std::to_string(leader) + " has there: " + std::to_string(term));
 }
 
 // Compacted entries are committed, so the leader has the same ones. This cuts the Append to begin
@@ -47,7 +47,7 @@ void skip_compacted(const Core& core, NodeId leader, Append& append) {
   if (covered > 0) {
     const Entry& last = *std::prev(end);
     if (last.index == base && last.term != core.log.base_term()) {
-      betrayed(core, leader, base, last.term);
+      committed_entry_conflict(core, leader, base, last.term);
     }
   }
   append.entries.erase(append.entries.begin(), end);
@@ -79,7 +79,7 @@ void on_append(Core& core, const Message& message, Append& append) {
   skip_compacted(core, message.from, append);
   if (!core.log.matches(append.prev_index, append.prev_term)) {
     if (append.prev_index <= core.commit()) {
-      betrayed(core, message.from, append.prev_index, append.prev_term);
+      committed_entry_conflict(core, message.from, append.prev_index, append.prev_term);
     }
     reject(core, message.from, append);
     return;
@@ -98,10 +98,10 @@ void on_heartbeat(Core& core, const Message& message, const Heartbeat& heartbeat
   // A node that is not a member may have the id of a removed one, and get the heartbeats for that
   // one. The leader learns from the reply that this is another node.
   const bool may_be_mistaken = core.repairing() || !core.config().is_member(core.self());
-  RAFT_CHECK(heartbeat.commit <= core.log.last_index() || may_be_mistaken,
-             "leader " + std::to_string(message.from) + " knows that we synced entry " +
-                 std::to_string(heartbeat.commit) + ", but our log ends at " +
-                 std::to_string(core.log.last_index()) + ": the disk lost it");
+  RAFTKV_CHECK(heartbeat.commit <= core.log.last_index() || may_be_mistaken,
+               "leader " + std::to_string(message.from) + " knows that we synced entry " +
+                   std::to_string(heartbeat.commit) + ", but our log ends at " +
+                   std::to_string(core.log.last_index()) + ": the disk lost it");
   // A node that repairs its log gets it from this leader, so the part that it has is committed.
   core.commit_to(std::min(heartbeat.commit, core.log.last_index()));
   core.reply(message.from,

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "raft/check.h"
+#include "base/check.h"
 #include "raft/quorum.h"
 
 namespace raftkv::raft {
@@ -36,7 +36,7 @@ Progress* Leader::find(NodeId id) {
 
 const Progress& Leader::peer(NodeId id) const {
   const Progress* found = find(id);
-  RAFT_CHECK(found != nullptr, std::to_string(id) + " is not a follower");
+  RAFTKV_CHECK(found != nullptr, std::to_string(id) + " is not a follower");
   return *found;
 }
 
@@ -198,7 +198,7 @@ void Leader::on_append_reply(const Message& message, const AppendReply& reply) {
   if (!news) return;
   advance_commit();
   advance_transfer();
-  see_off();
+  drop_removed_peers();
 }
 
 void Leader::advance_commit() {
@@ -221,7 +221,7 @@ void Leader::send_heartbeats() {
     if (peer.wants_check() && !behind_log(peer)) send_append(peer, peer.next() - 1);
     peer.retry_snapshot(core_.log.first_index());
   }
-  see_off();
+  drop_removed_peers();
 }
 
 void Leader::start_round() {
@@ -247,7 +247,7 @@ void Leader::on_heartbeat_reply(const Message& message, const HeartbeatReply& re
   // waiting to be added.
   if (!same_disk && departing(message.from)) forget(message.from);
   update_rounds();
-  see_off();
+  drop_removed_peers();
 }
 
 void Leader::update_rounds() {

@@ -54,7 +54,7 @@ class Leader {
  private:
   // A removed member still gets the log until it has learned of its removal. The leader stops after
   // so many election timeouts even if it has not.
-  static constexpr uint64_t kFarewellTimeouts = 10;
+  static constexpr uint64_t kDepartureTimeouts = 10;
   struct Departure {
     NodeId id;
     Index index;         // of the membership without this node
@@ -76,7 +76,7 @@ class Leader {
   // If the newest membership is committed: ends a joint phase, or our own time as leader.
   void advance_membership();
   // Forgets the removed members that know of their removal.
-  void see_off();
+  void drop_removed_peers();
   bool behind_log(const Progress& peer) const;
   bool wants_snapshot(const Progress& peer) const;
   void send_appends(Progress& peer);

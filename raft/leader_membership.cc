@@ -2,7 +2,7 @@
 // (4.3) if the voters change.
 #include <algorithm>
 
-#include "raft/check.h"
+#include "base/check.h"
 #include "raft/codec.h"
 #include "raft/leader.h"
 
@@ -73,11 +73,11 @@ void Leader::forget(NodeId id) {
   std::erase_if(departures_, [id](const Departure& d) { return d.id == id; });
 }
 
-void Leader::see_off() {
+void Leader::drop_removed_peers() {
   const auto is_over = [&](Departure& d) {
     if (core_.commit() < d.index) return false;
     if (d.deadline == kNever) {
-      d.deadline = core_.now + kFarewellTimeouts * core_.options.election_timeout_us;
+      d.deadline = core_.now + kDepartureTimeouts * core_.options.election_timeout_us;
     }
     const Progress& leaver = peer(d.id);
     if (d.round == 0 && leaver.match() >= d.index) d.round = reads_.round_last() + 1;

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "raft/check.h"
+#include "base/check.h"
 
 namespace raftkv::raft {
 namespace {
@@ -13,7 +13,7 @@ std::string to_text(Index index, Term term) {
 
 }  // namespace
 
-Log::Log(const Restored& restored, const LogReader& reader)
+Log::Log(const RecoveredState& restored, const LogReader& reader)
     : reader_(reader),
       base_index_(restored.first_index - 1),
       base_term_(restored.base_term),
@@ -21,31 +21,31 @@ Log::Log(const Restored& restored, const LogReader& reader)
       tail_first_(restored.last_index + 1),
       last_index_(restored.last_index),
       last_time_us_(restored.last_time_us) {
-  RAFT_CHECK(
+  RAFTKV_CHECK(
       restored.first_index >= 1 && last_index_ >= base_index_,
       "a log from " + std::to_string(restored.first_index) + " to " + std::to_string(last_index_));
-  RAFT_CHECK((base_index_ == 0) == (base_term_ == 0),
-             "the log begins after " + to_text(base_index_, base_term_));
-  RAFT_CHECK(term_starts_.empty() == (last_index_ == base_index_),
-             "a log without terms, or terms without log");
+  RAFTKV_CHECK((base_index_ == 0) == (base_term_ == 0),
+               "the log begins after " + to_text(base_index_, base_term_));
+  RAFTKV_CHECK(term_starts_.empty() == (last_index_ == base_index_),
+               "a log without terms, or terms without log");
   if (term_starts_.empty()) return;
-  RAFT_CHECK(
+  RAFTKV_CHECK(
       term_starts_.front().first_index == first_index() && term_starts_.front().term >= base_term_,
       "the terms do not cover the log from index " + std::to_string(first_index()));
-  RAFT_CHECK(term_starts_.back().first_index <= last_index_, "a term starts after the log's end");
+  RAFTKV_CHECK(term_starts_.back().first_index <= last_index_, "a term starts after the log's end");
   for (size_t i = 1; i < term_starts_.size(); i++) {
     const TermStart& before = term_starts_[i - 1];
     const TermStart& here = term_starts_[i];
-    RAFT_CHECK(before.term < here.term && before.first_index < here.first_index,
-               to_text(here.first_index, here.term) + " follows " +
-                   to_text(before.first_index, before.term));
+    RAFTKV_CHECK(before.term < here.term && before.first_index < here.first_index,
+                 to_text(here.first_index, here.term) + " follows " +
+                     to_text(before.first_index, before.term));
   }
 }
 
 Term Log::term_at(Index index) const {
-  RAFT_CHECK(index >= base_index_ && index <= last_index_,
-             "asked for the term of " + std::to_string(index) + ", but the log goes from " +
-                 std::to_string(first_index()) + " to " + std::to_string(last_index_));
+  RAFTKV_CHECK(index >= base_index_ && index <= last_index_,
+               "asked for the term of " + std::to_string(index) + ", but the log goes from " +
+                   std::to_string(first_index()) + " to " + std::to_string(last_index_));
   if (index == base_index_) return base_term_;
   // Nearly all questions are about the newest term.
   if (term_starts_.back().first_index <= index) return term_starts_.back().term;
@@ -70,15 +70,15 @@ Index Log::last_with_term_at_most(Index index, Term term) const {
 void Log::append(std::span<Entry> entries) {
   if (entries.empty()) return;
   const Index first = entries.front().index;
-  RAFT_CHECK(first >= first_index() && first <= last_index_ + 1,
-             "entry " + std::to_string(first) + " would leave a gap in a log from " +
-                 std::to_string(first_index()) + " to " + std::to_string(last_index_));
+  RAFTKV_CHECK(first >= first_index() && first <= last_index_ + 1,
+               "entry " + std::to_string(first) + " would leave a gap in a log from " +
+                   std::to_string(first_index()) + " to " + std::to_string(last_index_));
   if (first <= last_index_) truncate_from(first);
 
   uint64_t bytes_end = tail_.empty() ? bytes_before_tail_ : tail_.back().bytes_end;
   for (Entry& entry : entries) {
-    RAFT_CHECK(entry.index == last_index_ + 1 && entry.term >= last_term(),
-               to_text(entry.index, entry.term) + " after " + to_text(last_index_, last_term()));
+    RAFTKV_CHECK(entry.index == last_index_ + 1 && entry.term >= last_term(),
+                 to_text(entry.index, entry.term) + " after " + to_text(last_index_, last_term()));
     if (term_starts_.empty() || entry.term > last_term())
       term_starts_.push_back({entry.term, entry.index});
     bytes_end += entry.bytes();
@@ -102,20 +102,20 @@ void Log::truncate_from(Index index) {
 }
 
 void Log::read(Index first, Index last, size_t bytes_limit, std::vector<Entry>& out) const {
-  RAFT_CHECK(first >= first_index() && first <= last && last <= last_index_,
-             "reading " + std::to_string(first) + " to " + std::to_string(last) +
-                 " of a log from " + std::to_string(first_index()) + " to " +
-                 std::to_string(last_index_));
+  RAFTKV_CHECK(first >= first_index() && first <= last && last <= last_index_,
+               "reading " + std::to_string(first) + " to " + std::to_string(last) +
+                   " of a log from " + std::to_string(first_index()) + " to " +
+                   std::to_string(last_index_));
   size_t bytes = 0;
   Index next = first;
   if (!in_memory(first)) {
     const size_t before = out.size();
     reader_.read(first, std::min(last, tail_first_ - 1), bytes_limit, out);
-    RAFT_CHECK(out.size() > before, "the host's log has no entry " + std::to_string(first));
+    RAFTKV_CHECK(out.size() > before, "the host's log has no entry " + std::to_string(first));
     for (size_t i = before; i < out.size(); i++, next++) {
-      RAFT_CHECK(out[i].index == next && out[i].term == term_at(next),
-                 "the host's log has " + to_text(out[i].index, out[i].term) + " in place of " +
-                     to_text(next, term_at(next)));
+      RAFTKV_CHECK(out[i].index == next && out[i].term == term_at(next),
+                   "the host's log has " + to_text(out[i].index, out[i].term) + " in place of " +
+                       to_text(next, term_at(next)));
       bytes += out[i].bytes();
     }
     if (next < tail_first_) return;

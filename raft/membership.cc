@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <iterator>
 
-#include "raft/check.h"
+#include "base/check.h"
 
 namespace raftkv::raft {
 namespace {
@@ -127,7 +127,7 @@ Configuration::Configuration(const Membership& membership)
       all_voters_(united(voters_, outgoing_voters_)),
       members_(united(all_voters_, membership.learners)) {
   const std::string fault = membership_fault(membership);
-  RAFT_CHECK(fault.empty(), fault);
+  RAFTKV_CHECK(fault.empty(), fault);
 }
 
 bool Configuration::is_member(NodeId id) const {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "raft/check.h"
+#include "base/check.h"
 
 namespace raftkv::raft {
 
@@ -11,14 +11,14 @@ MembershipHistory::MembershipHistory(MembershipAt base, std::vector<MembershipAt
     : base_(std::move(base)), in_log_(std::move(in_log)) {
   Index before = base_.index;
   for (const MembershipAt& at : in_log_) {
-    RAFT_CHECK(at.index > before, "the memberships at " + std::to_string(before) + " and " +
-                                      std::to_string(at.index) + " are out of order");
+    RAFTKV_CHECK(at.index > before, "the memberships at " + std::to_string(before) + " and " +
+                                        std::to_string(at.index) + " are out of order");
     before = at.index;
   }
   reconfigure();
 }
 
-MembershipHistory MembershipHistory::restored(const Restored& restored,
+MembershipHistory MembershipHistory::restored(const RecoveredState& restored,
                                               const Membership& bootstrap) {
   const SnapshotMeta& snapshot = restored.snapshot;
   if (snapshot.index == 0) return {{0, normalized(bootstrap)}, restored.memberships};
@@ -73,8 +73,8 @@ std::vector<NodeId> MembershipHistory::members_since(Index index) const {
 }
 
 void MembershipHistory::append(Index index, Membership membership) {
-  RAFT_CHECK(index > current().index, "a membership at " + std::to_string(index) +
-                                          " behind that at " + std::to_string(current().index));
+  RAFTKV_CHECK(index > current().index, "a membership at " + std::to_string(index) +
+                                            " behind that at " + std::to_string(current().index));
   in_log_.push_back({index, std::move(membership)});
   reconfigure();
 }

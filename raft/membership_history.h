@@ -18,7 +18,7 @@ class MembershipHistory {
   // `in_log`: the later ones, ascending.
   MembershipHistory(MembershipAt base, std::vector<MembershipAt> in_log);
   // From what the disk has: the snapshot's membership, and those that the log has after it.
-  static MembershipHistory restored(const Restored& restored, const Membership& bootstrap);
+  static MembershipHistory restored(const RecoveredState& restored, const Membership& bootstrap);
 
   const MembershipAt& current() const { return in_log_.empty() ? base_ : in_log_.back(); }
   const Configuration& config() const { return config_; }

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <optional>
 
-#include "raft/check.h"
+#include "base/check.h"
 #include "raft/core.h"
 #include "raft/election.h"
 #include "raft/follower.h"
@@ -51,7 +51,7 @@ const char* change_error_text(ChangeError error) {
 // here; everything else is in the parts.
 class Node::Impl {
  public:
-  Impl(Options options, const Restored& restored, const LogReader& reader, MonotonicUs now)
+  Impl(Options options, const RecoveredState& restored, const LogReader& reader, MonotonicUs now)
       : core(std::move(options), restored, reader, now), election(core), remote_reads(core) {}
 
   void tick(MonotonicUs now);
@@ -92,7 +92,7 @@ class Node::Impl {
   void on(const Message& message, ReadRequest& request);
   void on(const Message& message, ReadReply& reply);
   // Notes are for the host and should not get here.
-  void on(const Message& /*message*/, HostNote& /*note*/) { core.messages_ignored++; }
+  void on(const Message& /*message*/, SideMessage& /*note*/) { core.messages_ignored++; }
 };
 
 void Node::Impl::settle() {
@@ -107,8 +107,8 @@ void Node::Impl::settle() {
 }
 
 void Node::Impl::tick(MonotonicUs now) {
-  RAFT_CHECK(now >= core.now,
-             "time went back from " + std::to_string(core.now) + " to " + std::to_string(now));
+  RAFTKV_CHECK(now >= core.now,
+               "time went back from " + std::to_string(core.now) + " to " + std::to_string(now));
   core.now = now;
   if (leadership && !leadership->tick()) election.follow(core.term(), 0);
   election.tick();
@@ -172,9 +172,9 @@ void Node::Impl::on(const Message& message, VoteReply& reply) {
 void Node::Impl::follow_sender(const Message& message) {
   if (message.term == core.term()) {
     const bool another_leads = core.leader != 0 && core.leader != message.from;
-    RAFT_CHECK(!another_leads, "term " + std::to_string(core.term()) + " has two leaders, " +
-                                   std::to_string(core.leader) + " and " +
-                                   std::to_string(message.from));
+    RAFTKV_CHECK(!another_leads, "term " + std::to_string(core.term()) + " has two leaders, " +
+                                     std::to_string(core.leader) + " and " +
+                                     std::to_string(message.from));
   }
   if (core.leader != message.from || message.term > core.term()) {
     election.follow(message.term, message.from);
@@ -298,7 +298,8 @@ bool Node::Impl::has_ready(bool with_apply) const {
 
 // --- the face ----------------------------------------------------------------------------------
 
-Node::Node(Options options, const Restored& restored, const LogReader& reader, MonotonicUs now)
+Node::Node(Options options, const RecoveredState& restored, const LogReader& reader,
+           MonotonicUs now)
     : impl_(std::make_unique<Impl>(std::move(options), restored, reader, now)) {}
 Node::~Node() = default;
 
@@ -320,8 +321,8 @@ void Node::receiving_from(NodeId peer) {
 
 std::expected<Index, ProposeError> Node::propose(Payload payload, uint64_t time_us,
                                                  EntryKind kind) {
-  RAFT_CHECK(kind == EntryKind::kCommands || kind == EntryKind::kHost,
-             "only commands and the host's entries are proposed");
+  RAFTKV_CHECK(kind == EntryKind::kCommands || kind == EntryKind::kInternal,
+               "only commands and the host's entries are proposed");
   if (!impl_->leadership) return std::unexpected(ProposeError::kNotLeader);
   return impl_->leadership->propose(std::move(payload), time_us, kind);
 }

@@ -85,7 +85,7 @@ struct MembershipAt {
 };
 
 // What the disk held when the process started.
-struct Restored {
+struct RecoveredState {
   HardState hard_state;
   SnapshotMeta snapshot;  // the newest one, to start from; index 0: none
   // Not 0: the file of the newest snapshot, at this index, is lost, and `snapshot` is an older one.
@@ -102,8 +102,8 @@ struct Restored {
   // lost. The log is then empty, or begins after `snapshot` if that one is intact. Until the log is
   // as recent as the lost one, the node does not campaign, and it votes as if it still had the lost
   // entries. Otherwise an election could discard entries that a majority has acknowledged.
-  Index lost_up_to = 0;
-  Term lost_term = 0;  // of the entry at lost_up_to
+  Index repair_until = 0;
+  Term lost_term = 0;  // of the entry at repair_until
 };
 
 // One requested change of the membership. change_members() takes several at once.
@@ -156,7 +156,7 @@ struct Status {
   Index last = 0;
   Index first = 1;           // of the log
   Index snapshot_index = 0;  // of the newest snapshot
-  bool repairing = false;    // the entries up to Restored::lost_up_to are still missing
+  bool repairing = false;    // the entries up to RecoveredState::repair_until are still missing
   NodeId transfer_target = 0;
   uint64_t elections_started = 0;
   uint64_t leader_changes = 0;
@@ -169,7 +169,7 @@ class Node {
   // `reader` must outlive the node. `now` starts the election timer. A node that has just started
   // grants no vote for one election timeout, because it may have promised that to a leader before
   // the restart. (The only voter of a group campaigns at once.)
-  Node(Options options, const Restored& restored, const LogReader& reader, MonotonicUs now);
+  Node(Options options, const RecoveredState& restored, const LogReader& reader, MonotonicUs now);
   ~Node();
   Node(const Node&) = delete;
   Node& operator=(const Node&) = delete;
@@ -195,7 +195,7 @@ class Node {
 
   // Appends an entry to the log if this node is the leader, and returns its index. `time_us` is the
   // host's clock; the entry gets max(time_us, time of the entry before). `kind`: kCommands or
-  // kHost.
+  // kInternal.
   std::expected<Index, ProposeError> propose(Payload payload, uint64_t time_us,
                                              EntryKind kind = EntryKind::kCommands);
 
@@ -225,7 +225,7 @@ class Node {
   // --- snapshots ----------------------------------------------------------------------------
 
   // The host has a synced snapshot of its own state at `index`, which is applied and not before the
-  // newest snapshot. The next Persist records the snapshot and drops the log entries before
+  // newest snapshot. The next DiskWrite records the snapshot and drops the log entries before
   // `first_index` (at most index + 1). Entries that are not durable yet are kept. If the log begins
   // after `first_index` already, nothing is dropped.
   void compact(Index index, Index first_index);

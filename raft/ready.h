@@ -1,5 +1,5 @@
 // What the core asks of its host, in one value. A message that must wait for a disk write is part
-// of that write (Persist::sealed), so that a host can't send it too early.
+// of that write (DiskWrite::send_after_sync), so that a host can't send it too early.
 #pragma once
 
 #include <cstdint>
@@ -13,7 +13,7 @@ namespace raftkv::raft {
 // Names one disk write. Term and index are those of its last entry. They serve to check that a
 // completion belongs to this write.
 struct PersistToken {
-  uint64_t sequence = 0;  // grows by one with each Persist of a node, from 1
+  uint64_t sequence = 0;  // grows by one with each DiskWrite of a node, from 1
   Term last_term = 0;     // both 0 if the write carries no entries
   Index last_index = 0;
 };
@@ -33,16 +33,16 @@ struct LogCut {
   bool replaces_log = false;
 };
 
-// One atomic disk write. Persists must become durable in the order of their sequence; any number of
-// consecutive ones may share one sync.
-struct Persist {
+// One atomic disk write. DiskWrites must become durable in the order of their sequence; any number
+// of consecutive ones may share one sync.
+struct DiskWrite {
   PersistToken token;
   std::optional<HardState> hard_state;
   std::optional<LogCut> cut{};
   // Contiguous. They replace all stored entries from entries.front().index on.
   std::vector<Entry> entries;
   // To be sent when, and only when, this write and all writes before it are durable.
-  std::vector<Message> sealed;
+  std::vector<Message> send_after_sync;
 };
 
 // The reads numbered `first` to `last` (inclusive, see Node::read) may run once the state machine
@@ -62,7 +62,7 @@ struct SnapshotRequest {
 
 struct Ready {
   std::vector<Message> send_now;  // needs no local disk: appends, heartbeats, pre-votes, refusals
-  std::optional<Persist> persist;
+  std::optional<DiskWrite> persist;
   std::vector<Entry> apply;  // committed, in order, each handed out once
   std::vector<ReadGrant> reads;
   std::vector<SnapshotRequest> snapshots;

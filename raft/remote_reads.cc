@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "raft/random.h"
+#include "base/split_mix.h"
 
 namespace raftkv::raft {
 
@@ -11,7 +11,7 @@ namespace raftkv::raft {
 // before. Half of the range is left for counting.
 RemoteReads::RemoteReads(Core& core)
     : core_(core),
-      last_name_(Random(core.options.random_seed ^ (core.now * 0xd1342543de82ef95)).next() / 2) {}
+      last_name_(SplitMix(core.options.random_seed ^ (core.now * 0xd1342543de82ef95)).next() / 2) {}
 
 void RemoteReads::settle() {
   if (core_.role == Role::kFollower && leader_ == core_.leader && term_ == core_.term()) return;

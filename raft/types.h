@@ -37,7 +37,7 @@ enum class EntryKind : uint8_t {
   kNoop = 0,        // opens a leader's term (thesis 6.4); the host chooses the payload
   kCommands = 1,    // a batch of commands; an empty batch only moves the log's clock
   kMembership = 2,  // the group's members from here on: an encoded Membership (raft/codec.h)
-  kHost = 3,        // what the host replicates beside commands; opaque to the core
+  kInternal = 3,    // what the host replicates beside commands; opaque to the core
 };
 
 struct Entry {
@@ -164,7 +164,7 @@ struct ReadReply {
 };
 
 // A message between hosts that is not part of Raft. Opaque; the core neither sends nor accepts it.
-struct HostNote {
+struct SideMessage {
   std::string bytes;
 };
 
@@ -175,7 +175,7 @@ struct Message {
   // The clock of the sending host, if it sets this. The core neither sets nor reads it.
   uint64_t time_us = 0;
   std::variant<VoteRequest, VoteReply, Append, AppendReply, Heartbeat, HeartbeatReply, TimeoutNow,
-               ReadRequest, ReadReply, HostNote>
+               ReadRequest, ReadReply, SideMessage>
       body;
 };
 

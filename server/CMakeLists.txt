@@ -1,5 +1,5 @@
 # The process. `replica` and `command` know neither libuv nor RocksDB, so that the simulator runs them.
-raftkv_room(command DIRS command command/hash command/list command/pubsub command/scripting
+raftkv_module(command DIRS command command/hash command/list command/pubsub command/scripting
     command/set command/sorted_set command/stream
     command/bitmap command/hyperloglog command/geo command/sort
   LINK raftkv_data raftkv_snapshot raftkv_resp fmt::fmt
@@ -10,11 +10,11 @@ set_source_files_properties(
   command/geo/area.cc command/geo/cell.cc command/geo/portable_math.cc command/geo/search.cc
   command/sorted_set/combine.cc
   PROPERTIES COMPILE_OPTIONS -ffp-contract=off)
-raftkv_room(script DIRS script LINK raftkv_resp PkgConfig::crypto raftkv_lua fmt::fmt
+raftkv_module(script DIRS script LINK raftkv_resp PkgConfig::crypto raftkv_lua fmt::fmt
   HEADERS <fmt/format.h>)
-raftkv_room(replica DIRS replica LINK raftkv_command raftkv_script raftkv_raft raftkv_snapshot
+raftkv_module(replica DIRS replica LINK raftkv_command raftkv_script raftkv_raft raftkv_snapshot
   HEADERS <fmt/format.h>)
-raftkv_room(server DIRS . http monitor net peer relay settings EXCLUDE "(main|allocator)\\.cc$"
+raftkv_module(server DIRS . http monitor net peer relay settings EXCLUDE "(main|allocator)\\.cc$"
   LINK raftkv_replica raftkv_log PkgConfig::libuv PkgConfig::crypto http_parser gflags PkgConfig::glog Threads::Threads
   HEADERS <fmt/format.h> <filesystem> <glog/logging.h> <uv.h>)
 

@@ -82,7 +82,7 @@ void ApplyRecord::accept_skipping(const CommandPlace& command) {
 
 namespace {
 
-bool in_log(const CommandPlace& command, const raft::Restored& restored) {
+bool in_log(const CommandPlace& command, const raft::RecoveredState& restored) {
   return command.index > restored.snapshot.index && command.index >= restored.first_index &&
          command.index <= restored.last_index;
 }
@@ -105,7 +105,7 @@ std::string command_name(const raft::LogReader& log, const CommandPlace& command
 }  // namespace
 
 std::string describe(const ApplyRecord::Death& death, const raft::LogReader& log,
-                     const raft::Restored& restored) {
+                     const raft::RecoveredState& restored) {
   const CommandPlace& command = death.command;
   const std::string name = in_log(command, restored) ? command_name(log, command) : "";
   const std::string which = fmt::format("command {} of entry {}{}", command.place, command.index,
@@ -121,7 +121,8 @@ std::string describe(const ApplyRecord::Death& death, const raft::LogReader& log
 
 std::optional<CommandPlace> command_to_skip(const CommandPlace& wanted, ApplyRecord& record,
                                             const raft::LogReader& log,
-                                            const raft::Restored& restored, std::string& notice) {
+                                            const raft::RecoveredState& restored,
+                                            std::string& notice) {
   const std::string flag = fmt::format("--skip_command={}:{}", wanted.index, wanted.place);
   if (!in_log(wanted, restored)) {
     notice = fmt::format(

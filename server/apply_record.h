@@ -49,12 +49,13 @@ class ApplyRecord {
 
 // A message for the operator: which command it was, and what to do.
 std::string describe(const ApplyRecord::Death& death, const raft::LogReader& log,
-                     const raft::Restored& restored);
+                     const raft::RecoveredState& restored);
 
 // Returns `wanted` if the log has such a command after the snapshot from which the node starts, and
 // if this command has ended the node. Else returns nothing. `notice` says what the flag does.
 std::optional<CommandPlace> command_to_skip(const CommandPlace& wanted, ApplyRecord& record,
                                             const raft::LogReader& log,
-                                            const raft::Restored& restored, std::string& notice);
+                                            const raft::RecoveredState& restored,
+                                            std::string& notice);
 
 }  // namespace raftkv::server

@@ -15,7 +15,7 @@
 #include <utility>
 
 #include "server/replica/recover_log.h"
-#include "storage/snapshot/snapshot_sink.h"
+#include "storage/snapshot/snapshot_output.h"
 
 namespace raftkv::server {
 namespace {
@@ -89,7 +89,7 @@ std::expected<DifferenceRecord, std::string> read_differences(const std::string&
 
 std::expected<void, std::string> write_differences(const std::string& data_dir,
                                                    const DifferenceRecord& record) {
-  storage::SnapshotSink sink(data_dir, path_of(data_dir), kSinkStepBytes);
+  storage::SnapshotOutput sink(data_dir, path_of(data_dir), kSinkStepBytes);
   auto done = sink.open();
   if (done) done = sink.append(encode_differences(record));
   if (done) done = sink.commit();
@@ -99,7 +99,7 @@ std::expected<void, std::string> write_differences(const std::string& data_dir,
 std::expected<DifferenceRecord, std::string> discard_what_differs(const std::string& data_dir,
                                                                   storage::LogStore& log,
                                                                   const raft::Options& options,
-                                                                  raft::Restored& restored) {
+                                                                  raft::RecoveredState& restored) {
   auto record = read_differences(data_dir);
   if (!record || !record->discard) return record;
   const std::string wrong =

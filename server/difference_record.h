@@ -31,10 +31,10 @@ std::expected<DifferenceRecord, std::string> read_differences(const std::string&
 // Call this at a start, when `log` has been recovered and before anything else uses `restored`. If
 // the record asks for it, discards the log, and `restored` then says that the others have to repair
 // this node. Term and vote stay, and the node gives no vote that its discarded entries would forbid
-// (raft::Restored::lost_up_to). After a crash in between, the next start does the rest.
+// (raft::RecoveredState::repair_until). After a crash in between, the next start does the rest.
 std::expected<DifferenceRecord, std::string> discard_what_differs(const std::string& data_dir,
                                                                   storage::LogStore& log,
                                                                   const raft::Options& options,
-                                                                  raft::Restored& restored);
+                                                                  raft::RecoveredState& restored);
 
 }  // namespace raftkv::server

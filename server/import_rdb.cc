@@ -14,7 +14,7 @@
 
 #include "server/import_libraries.h"
 #include "server/replica/library_table.h"
-#include "storage/log/directory_log.h"
+#include "storage/log/rocksdb/directory_log.h"
 #include "storage/snapshot/rdb_file.h"
 #include "storage/snapshot/rdb_reader.h"
 #include "storage/snapshot/snapshot_cut_job.h"
@@ -52,7 +52,7 @@ std::expected<FreshLog, std::string> open_fresh(const ImportRdbOptions& options)
   if (!restored) return Failure(restored.error());
   // A log with a term has been used: this node may have voted in that term.
   const bool unused = restored->last_index == 0 && restored->snapshot.index == 0 &&
-                      restored->lost_up_to == 0 && restored->hard_state.term == 0;
+                      restored->repair_until == 0 && restored->hard_state.term == 0;
   if (!unused) {
     return Failure(fmt::format(
         "--import_rdb fills only a fresh data directory, but {} is in use (term {}, last index "
@@ -157,11 +157,11 @@ std::expected<void, std::string> write_snapshot(const ImportRdbOptions& options,
 }
 
 std::expected<void, std::string> record(storage::LogStore& log, const raft::SnapshotMeta& meta) {
-  raft::Persist persist;
+  raft::DiskWrite persist;
   persist.token = {.sequence = 1, .last_term = 0, .last_index = 0};
   persist.hard_state = raft::HardState{.term = meta.term, .vote = 0, .commit = meta.index};
   persist.cut = raft::LogCut{.snapshot = meta, .first_index = meta.index + 1, .replaces_log = true};
-  const raft::Persist* const batch[] = {&persist};
+  const raft::DiskWrite* const batch[] = {&persist};
   if (auto written = log.write(batch); !written) return Failure(written.error().text);
   return {};
 }

@@ -15,7 +15,7 @@
 #include "server/command/member_context.h"
 #include "server/difference_record.h"
 #include "server/peer/known_peers.h"
-#include "server/salvage.h"
+#include "server/salvage_directory.h"
 #include "storage/log/identity.h"
 #include "storage/snapshot/snapshot_directory.h"
 
@@ -28,7 +28,7 @@ using Failure = std::unexpected<std::string>;
 // Checks that the snapshot exists after which the log goes on.
 std::expected<void, std::string> check_snapshot(const std::string& data_dir,
                                                 const storage::LogStore& log,
-                                                const raft::Restored& restored) {
+                                                const raft::RecoveredState& restored) {
   if (restored.snapshot.index == 0) return {};
   const auto directory = storage::SnapshotDirectory::open(data_dir + "/snapshots");
   if (!directory) return Failure(directory.error());
@@ -56,7 +56,7 @@ std::expected<Member, std::string> addresses_of(const NewClusterOptions& options
 }
 
 std::expected<void, std::string> append_membership(storage::LogStore& log,
-                                                   const raft::Restored& restored,
+                                                   const raft::RecoveredState& restored,
                                                    const Member& self) {
   const raft::Term term = restored.hard_state.term + 1;
   auto payload = std::make_shared<std::string>();
@@ -66,11 +66,11 @@ std::expected<void, std::string> append_membership(storage::LogStore& log,
                     .time_us = restored.last_time_us,
                     .kind = raft::EntryKind::kMembership,
                     .payload = std::move(payload)};
-  raft::Persist persist;
+  raft::DiskWrite persist;
   persist.token = {.sequence = 1, .last_term = term, .last_index = entry.index};
   persist.hard_state = raft::HardState{.term = term, .vote = 0, .commit = entry.index};
   persist.entries.push_back(std::move(entry));
-  const raft::Persist* const batch[] = {&persist};
+  const raft::DiskWrite* const batch[] = {&persist};
   if (auto written = log.write(batch); !written) return Failure(written.error().text);
   return {};
 }
@@ -88,7 +88,7 @@ std::expected<void, std::string> rename_cluster(const std::string& data_dir,
 
 std::string report(const NewClusterOptions& options, const LogToKeep& source,
                    const std::string& old_id, const std::string& new_id, const Member& self) {
-  const raft::Restored& restored = source.restored;
+  const raft::RecoveredState& restored = source.restored;
   const raft::Index last = restored.last_index;
   const raft::Index known = std::max(restored.hard_state.commit, restored.snapshot.index);
   std::string text = fmt::format(
@@ -130,7 +130,7 @@ std::string report(const NewClusterOptions& options, const LogToKeep& source,
 std::expected<std::string, std::string> begin_anew(const NewClusterOptions& options,
                                                    const LogToKeep& source,
                                                    const std::string& old_id) {
-  const raft::Restored& restored = source.restored;
+  const raft::RecoveredState& restored = source.restored;
   if (restored.last_index == 0) {
     return Failure(
         fmt::format("{} holds no log: there is nothing to begin with", options.data_dir));

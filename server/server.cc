@@ -20,7 +20,7 @@
 #include "server/replica/session.h"
 #include "server/restart_process.h"
 #include "server/stagger.h"
-#include "storage/log/directory_log.h"
+#include "storage/log/rocksdb/directory_log.h"
 
 namespace raftkv::server {
 
@@ -98,7 +98,7 @@ std::expected<void, std::string> Server::import_dump(const storage::Identity& id
   return {};
 }
 
-std::expected<void, std::string> Server::open_log(raft::Restored& restored) {
+std::expected<void, std::string> Server::open_log(raft::RecoveredState& restored) {
   std::random_device random;
   const uint64_t incarnation = (uint64_t{random()} << 32) | random();
   const storage::Identity identity{config_.cluster_id, config_.node_id, incarnation};
@@ -130,7 +130,7 @@ std::expected<void, std::string> Server::open_log(raft::Restored& restored) {
   return watch_applying(restored);
 }
 
-std::expected<void, std::string> Server::watch_applying(const raft::Restored& restored) {
+std::expected<void, std::string> Server::watch_applying(const raft::RecoveredState& restored) {
   auto record = ApplyRecord::open(config_.data_dir);
   if (!record) return std::unexpected(record.error());
   apply_record_.emplace(std::move(*record));
@@ -162,7 +162,7 @@ std::expected<void, std::string> Server::start() {
   if (auto bound = start_peers(); !bound) return bound;
   single_ = std::make_unique<SinglePort>(&loop_, *clients_, *peers_);
   if (auto bound = single_->start(config_.single_host, config_.single_port); !bound) return bound;
-  raft::Restored restored;
+  raft::RecoveredState restored;
   if (auto opened = open_log(restored); !opened) return opened;
   peers_->set_incarnation(directory_.identity.incarnation);
   auto known_peers = KnownPeers::open(config_.data_dir);
@@ -212,7 +212,7 @@ std::expected<void, std::string> Server::start_http() {
         send({.from = config_.node_id,
               .to = to,
               .term = replica_->node().term(),
-              .body = raft::HostNote{.bytes = std::move(note)}});
+              .body = raft::SideMessage{.bytes = std::move(note)}});
       });
   routes_ = std::make_unique<Routes>(*this, process_, *monitor_);
   return {};
@@ -250,7 +250,7 @@ std::expected<void, std::string> Server::start_peers() {
   peers_ =
       std::make_unique<PeerTransport>(&loop_, std::move(options), [this](raft::Message message) {
         ++messages_received_;
-        const auto* note = std::get_if<raft::HostNote>(&message.body);
+        const auto* note = std::get_if<raft::SideMessage>(&message.body);
         if (note != nullptr && monitor_->hear(message.from, note->bytes)) return;
         replica_->step(std::move(message));
       });
@@ -268,7 +268,7 @@ void Server::watch_loop() {
       kRatesIntervalMs, kRatesIntervalMs);
   uv_async_init(&loop_, &durable_async_, [](uv_async_t* async) {
     auto* self = static_cast<Server*>(async->data);
-    for (raft::Persist& persist : self->writer_->take_durable()) {
+    for (raft::DiskWrite& persist : self->writer_->take_durable()) {
       self->replica_->persisted(std::move(persist));
     }
   });

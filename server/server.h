@@ -37,7 +37,7 @@
 #include "server/turn_loop.h"
 #include "storage/log/identity.h"
 #include "storage/log/log_writer.h"
-#include "storage/log/rocks_log_store.h"
+#include "storage/log/rocksdb/rocks_log_store.h"
 
 namespace raftkv::server {
 
@@ -128,7 +128,7 @@ class Server final : public LendingHost,
 
   // ReplicaPorts
   void send(raft::Message message) override;
-  void persist(raft::Persist persist) override { writer_->submit(std::move(persist)); }
+  void persist(raft::DiskWrite persist) override { writer_->submit(std::move(persist)); }
   void run_beside(std::function<void()> work, std::function<void()> then) override {
     on_pool(&loop_, std::move(work), std::move(then));
   }
@@ -151,8 +151,8 @@ class Server final : public LendingHost,
   void keys_deleted(const CommandSpec& by, const ClientState& client) override;
 
   std::expected<void, std::string> import_dump(const storage::Identity& identity);
-  std::expected<void, std::string> open_log(raft::Restored& restored);
-  std::expected<void, std::string> watch_applying(const raft::Restored& restored);
+  std::expected<void, std::string> open_log(raft::RecoveredState& restored);
+  std::expected<void, std::string> watch_applying(const raft::RecoveredState& restored);
   void start_over(const std::string& why);
   std::expected<void, std::string> open_secrets();
   std::expected<void, std::string> start_peers();
@@ -165,7 +165,7 @@ class Server final : public LendingHost,
   TurnLoop::Rest turn();
   SinglePort::Leader leader_now();
   void compare_with_flags() const;
-  void tell_belonging(Belonging now);
+  void tell_belonging(MembershipState now);
   void keep_known(uint64_t id, const std::optional<KnownPeer>& peer);
   void write_known_peers();
   // Writes the event into the log file, and keeps it for those who ask for events later.
@@ -221,8 +221,8 @@ class Server final : public LendingHost,
 
   Phase phase_ = Phase::kServing;
   bool shutdown_requested_ = false;
-  int client_ports_ = 0;                     // during shutdown: ports that still have connections
-  Belonging belonging_ = Belonging::kVoter;  // as last told in the log
+  int client_ports_ = 0;  // during shutdown: ports that still have connections
+  MembershipState belonging_ = MembershipState::kVoter;  // as last told in the log
   bool compared_with_flags_ = false;
   bool told_disk_full_ = false;
   bool measures_disk_ = false;

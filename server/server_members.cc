@@ -93,16 +93,16 @@ void Server::write_known_peers() {
       });
 }
 
-void Server::tell_belonging(Belonging now) {
+void Server::tell_belonging(MembershipState now) {
   belonging_ = now;
   switch (now) {
-    case Belonging::kWaiting:
+    case MembershipState::kWaiting:
       LOG(INFO) << "this node waits to be added to cluster " << config_.cluster_id
                 << ": raftkv-cli members add --id " << config_.node_id << " --client "
                 << config_.listen_host << ":" << config_.listen_port << " --peer "
                 << config_.peer_host << ":" << config_.peer_port << " --nodes <the cluster's>";
       break;
-    case Belonging::kRemoved:
+    case MembershipState::kRemoved:
       tell(
           Severity::kWarning, "members",
           fmt::format("node {} is not a member of the cluster any more: it answers CLUSTERDOWN and "
@@ -110,14 +110,14 @@ void Server::tell_belonging(Belonging now) {
                       "id is used again",
                       config_.node_id, config_.data_dir));
       break;
-    case Belonging::kLearner:
+    case MembershipState::kLearner:
       tell(Severity::kNote, "members",
            "this node is a learner now: it gets the log, and does not vote yet");
       break;
-    case Belonging::kLeaving:
+    case MembershipState::kLeaving:
       tell(Severity::kNote, "members", "this node is being removed from the cluster");
       break;
-    case Belonging::kVoter:
+    case MembershipState::kVoter:
       tell(Severity::kNote, "members", "this node is a voter now");
       break;
   }

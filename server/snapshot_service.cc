@@ -80,7 +80,7 @@ SnapshotService::~SnapshotService() = default;
 std::expected<std::string, std::string> SnapshotService::open(const std::string& data_dir,
                                                               storage::LogStore& log,
                                                               const raft::Options& options,
-                                                              raft::Restored& restored) {
+                                                              raft::RecoveredState& restored) {
   auto directory = storage::SnapshotDirectory::open(data_dir + "/snapshots");
   if (!directory) return std::unexpected(directory.error());
   directory_ = std::move(*directory);

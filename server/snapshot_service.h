@@ -35,7 +35,7 @@ class SnapshotService {
   // error is one line for the operator.
   std::expected<std::string, std::string> open(const std::string& data_dir, storage::LogStore& log,
                                                const raft::Options& options,
-                                               raft::Restored& restored);
+                                               raft::RecoveredState& restored);
   storage::SnapshotStore& store() { return *directory_; }
   // Wakes the loop, because a thread has made progress. May be called from any thread.
   void wake() { uv_async_send(&async_); }

@@ -1,8 +1,8 @@
 #include "client/check/cells.h"
 
 #include <algorithm>
-#include <charconv>
 #include <cstring>
+#include "base/parse_number.h"
 
 namespace raftkv::client::check {
 namespace {
@@ -85,8 +85,7 @@ std::optional<int64_t> CellTable::integer(CellId cell) const {
   if (!is_string(cell)) return std::nullopt;
   const std::string_view text = bytes(cell);
   int64_t number = 0;
-  const auto [end, fault] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (fault != std::errc{} || end != text.data() + text.size()) return std::nullopt;
+  if (!parse_number(text, number)) return std::nullopt;
   // Redis takes only the form that it would print: no leading zeros, no "-0".
   if (std::to_string(number) != text) return std::nullopt;
   return number;

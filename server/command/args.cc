@@ -6,6 +6,7 @@
 #include <cmath>
 #include <cstdlib>
 #include <cstring>
+#include "base/split_mix.h"
 
 namespace raftkv::server {
 namespace {
@@ -19,14 +20,6 @@ locale_t c_locale() {
 
 bool is_space(char c) {
   return c == ' ' || (c >= '\t' && c <= '\r');
-}
-
-// SplitMix64: the random numbers are the hashes of an arithmetic sequence with this step.
-constexpr uint64_t kRandomStep = 0x9E3779B97F4A7C15;
-uint64_t mixed(uint64_t number) {
-  number = (number ^ number >> 30) * 0xBF58476D1CE4E5B9;
-  number = (number ^ number >> 27) * 0x94D049BB133111EB;
-  return number ^ number >> 31;
 }
 
 // Whether there could be an entry whose deadline has passed. O(1), and nearly always false: the
@@ -45,12 +38,11 @@ bool expire(DataContext& context, uint32_t database, std::string_view key) {
 }  // namespace
 
 uint64_t DataContext::random() {
-  random_state += kRandomStep;
-  return mixed(random_state);
+  return next_random(random_state);
 }
 
 uint64_t DataContext::random_state_at(uint64_t index, uint64_t place) {
-  return mixed(mixed(index) + place);
+  return mix_bits(mix_bits(index) + place);
 }
 
 std::optional<int64_t> integer_or_reply(DataContext& context, std::string_view text) {

@@ -81,7 +81,7 @@ std::string node_flags(const ViewedNode& node) {
 
 ClusterView view_cluster(const Host& host, const ClientState& client) {
   const raft::Status status = host.raft_status();
-  const Belonging self = host.membership().self;
+  const MembershipState self = host.membership().self;
   ClusterView view;
   view.term = status.term;
   view.commit = status.commit;
@@ -90,8 +90,8 @@ ClusterView view_cluster(const Host& host, const ClientState& client) {
   }
   const auto leader = std::ranges::find_if(view.nodes, &ViewedNode::leader);
   // A leader does not reply to nodes outside of the membership.
-  view.has_leader =
-      leader != view.nodes.end() && self != Belonging::kWaiting && self != Belonging::kRemoved;
+  view.has_leader = leader != view.nodes.end() && self != MembershipState::kWaiting &&
+                    self != MembershipState::kRemoved;
   if (view.has_leader) std::rotate(view.nodes.begin(), leader, leader + 1);
   return view;
 }

@@ -165,7 +165,7 @@ struct CommandSpec {
   Reach (*reach)(uint32_t database, Args) = nullptr;
   // For a command that carries another one (RAFT.ONCE): the place of the carried command's name in
   // the arguments, or a place beyond their end if there is none.
-  size_t (*carries_at)(Args) = nullptr;
+  size_t (*wrapped_at)(Args) = nullptr;
 
   bool is_write() const { return flags & (kWrite | kUnshownWrite); }
   bool runs_script() const { return flags & kRunsScript; }
@@ -222,11 +222,11 @@ bool arity_fits(const CommandSpec& spec, size_t args);
 // A command may carry another one as its last arguments (RAFT.ONCE). Then this is the carried
 // command with its arguments, or a null spec if there is no such command. Else it is `spec` and
 // `args` themselves.
-struct Carried {
+struct WrappedCommand {
   const CommandSpec* spec = nullptr;
   Args args;
 };
-Carried carried_by(const CommandSpec& spec, Args args);
+WrappedCommand unwrap(const CommandSpec& spec, Args args);
 // Calls visit(place, access) for each key argument of the command itself, in the order of its
 // KeySpecs. Keys of a carried command do not count. If arguments are missing, some or all keys are
 // left out.

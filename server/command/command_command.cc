@@ -67,7 +67,7 @@ void command_docs(LocalContext& context) {
 const CommandSpec* keyed_command_or_reply(LocalContext& context, Args& args) {
   const CommandSpec* spec = table().resolve(args);
   if (spec) {
-    const Carried call = carried_by(*spec, args);
+    const WrappedCommand call = unwrap(*spec, args);
     spec = call.spec;
     args = call.args;
   }

@@ -69,7 +69,7 @@ std::vector<Growth> growth_by_source(const GrowthFacts& facts, Args args) {
 Growth growth_of(const CommandSpec& spec, Args args, size_t encoded_bytes,
                  const GrowthFacts& facts) {
   Growth growth;
-  const Carried call = carried_by(spec, args);
+  const WrappedCommand call = unwrap(spec, args);
   if (call.spec == nullptr) return growth;
   if (call.spec->growth != nullptr) [[unlikely]] {
     growth = call.spec->growth(facts, call.args);

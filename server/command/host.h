@@ -50,7 +50,7 @@ struct Member {
 };
 
 // How this node belongs to the group.
-enum class Belonging : uint8_t {
+enum class MembershipState : uint8_t {
   kVoter,
   kLearner,
   kLeaving,
@@ -63,7 +63,7 @@ struct MembershipFacts {
   raft::Index index = 0;  // of its log entry, 0: the first membership of the group
   bool joint = false;     // on the way from one set of voters to another
   bool committed = true;  // as far as this node knows
-  Belonging self = Belonging::kVoter;
+  MembershipState self = MembershipState::kVoter;
 };
 
 struct CommandStats {

@@ -75,17 +75,17 @@ std::string histogram_text(const std::vector<uint64_t>& counts) {
   return text;
 }
 
-const char* belonging_text(Belonging self) {
+const char* belonging_text(MembershipState self) {
   switch (self) {
-    case Belonging::kVoter:
+    case MembershipState::kVoter:
       return "voter";
-    case Belonging::kLearner:
+    case MembershipState::kLearner:
       return "learner";
-    case Belonging::kLeaving:
+    case MembershipState::kLeaving:
       return "leaving";
-    case Belonging::kWaiting:
+    case MembershipState::kWaiting:
       return "waiting";
-    case Belonging::kRemoved:
+    case MembershipState::kRemoved:
       return "removed";
   }
   return "unknown";

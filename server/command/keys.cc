@@ -2,9 +2,9 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <system_error>
 
+#include "base/parse_number.h"
 #include "server/command/command.h"
 #include "server/command/local_text.h"
 
@@ -78,8 +78,7 @@ struct KeyRow {
 KeyRow counted_row(size_t place, size_t step, Args args) {
   const std::string_view text = args[place];
   size_t count = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), count);
-  if (error != std::errc() || end != text.data() + text.size()) return {};
+  if (!parse_number(text, count)) return {};
   const size_t left = args.size() - place - 1;
   return count <= left / step ? KeyRow{place + 1, count, step} : KeyRow{};
 }
@@ -125,23 +124,23 @@ void for_each_key_place(const CommandSpec& spec, Args args,
   }
 }
 
-Carried carried_by(const CommandSpec& spec, Args args) {
-  if (spec.carries_at == nullptr) [[likely]]
+WrappedCommand unwrap(const CommandSpec& spec, Args args) {
+  if (spec.wrapped_at == nullptr) [[likely]]
     return {&spec, args};
-  const Args inner = args.subspan(std::min(spec.carries_at(args), args.size()));
+  const Args inner = args.subspan(std::min(spec.wrapped_at(args), args.size()));
   return {CommandTable::instance().resolve(inner), inner};
 }
 
 void for_each_key(const CommandSpec& spec, Args args,
                   const std::function<void(std::string_view)>& visit) {
-  const Carried call = carried_by(spec, args);
+  const WrappedCommand call = unwrap(spec, args);
   if (call.spec == nullptr) return;
   for_each_key_place(*call.spec, call.args,
                      [&](size_t place, uint32_t) { visit(call.args[place]); });
 }
 
 Reach reach_of(const CommandSpec& spec, Args args, uint32_t database) {
-  const Carried call = carried_by(spec, args);
+  const WrappedCommand call = unwrap(spec, args);
   if (call.spec == nullptr || call.spec->reach == nullptr) [[likely]]
     return {.first = database, .second = database};
   return call.spec->reach(database, call.args);
@@ -152,7 +151,7 @@ uint16_t key_slot(std::string_view key) {
 }
 
 uint16_t command_slot(const CommandSpec& spec, Args args) {
-  const Carried call = carried_by(spec, args);
+  const WrappedCommand call = unwrap(spec, args);
   if (call.spec == nullptr) return 0;
   for (const KeySpec& spec_row : call.spec->keys.rows()) {
     const KeyRow row = find_row(spec_row, call.args);

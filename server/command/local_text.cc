@@ -6,6 +6,7 @@
 #include <charconv>
 #include <limits>
 
+#include "base/parse_number.h"
 #include "server/command/host.h"
 #include "server/command/subcommand_text.h"
 
@@ -63,8 +64,7 @@ std::optional<int64_t> parse_integer(std::string_view text) {
   // No sign alone, no leading zero; "-0" is not canonical either.
   if (digits.empty() || (digits.front() == '0' && text.size() > 1)) return std::nullopt;
   int64_t value = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-  if (error != std::errc{} || end != text.data() + text.size()) return std::nullopt;
+  if (!parse_number(text, value)) return std::nullopt;
   return value;
 }
 

@@ -3,7 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
+#include "base/parse_number.h"
 
 namespace raftkv::server {
 namespace {
@@ -59,8 +59,7 @@ std::expected<Endpoint, std::string> parse_endpoint(std::string_view text) {
   if (host.front() == '[' && host.back() == ']') host = host.substr(1, host.size() - 2);
   const std::string_view digits = text.substr(colon + 1);
   uint16_t port = 0;
-  const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), port);
-  if (host.empty() || error != std::errc() || end != digits.data() + digits.size() || port == 0) {
+  if (host.empty() || !parse_number(digits, port) || port == 0) {
     return std::unexpected(fmt::format("'{}' is not host:port with a port from 1 to 65535", text));
   }
   if (host.size() > kHostBytesMax || !std::all_of(host.begin(), host.end(), is_host_character)) {

@@ -4,6 +4,7 @@
 
 #include <charconv>
 
+#include "base/parse_number.h"
 #include "server/command/host.h"
 #include "server/command/local_text.h"
 
@@ -190,7 +191,7 @@ std::span<const CommandSpec> once_commands() {
            "in it. `REPLYGONE`: executed, but the reply is no longer kept. `ACKED`: below "
            "what ACK said. `SEQGAPS`: too many numbers left out.",
        .refusal = once_refusal,
-       .carries_at = once_carries_at},
+       .wrapped_at = once_carries_at},
   };
   return kCommands;
 }
@@ -232,8 +233,7 @@ std::optional<SessionOpening> read_opening(Args args) {
   uint64_t numbers[6] = {};
   for (size_t i = 0; i + 2 < args.size(); ++i) {
     const std::string_view text = args[i + 2];
-    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), numbers[i]);
-    if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
+    if (!parse_number(text, numbers[i])) return std::nullopt;
   }
   const auto protocol = static_cast<resp::Protocol>(numbers[1]);
   if (protocol != resp::Protocol::kResp2 && protocol != resp::Protocol::kResp3) return std::nullopt;

@@ -29,7 +29,7 @@ struct OnceCall {
   uint64_t session = 0;
   uint64_t sequence = 0;
   uint64_t lowest_needed = 0;  // the number after ACK; 0 without ACK
-  Carried command;
+  WrappedCommand command;
 };
 OnceCall read_once(Args args);
 

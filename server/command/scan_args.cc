@@ -1,8 +1,8 @@
 #include "server/command/scan_args.h"
 
 #include <algorithm>
-#include <charconv>
 
+#include "base/parse_number.h"
 #include "server/command/args.h"
 #include "server/command/glob.h"
 
@@ -19,8 +19,7 @@ std::optional<uint64_t> parse_cursor(std::string_view text) {
   const bool minus = text.starts_with('-');
   if (minus || text.starts_with('+')) text.remove_prefix(1);
   uint64_t cursor = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), cursor);
-  if (error != std::errc{} || end != text.data() + text.size()) return std::nullopt;
+  if (!parse_number(text, cursor)) return std::nullopt;
   return minus ? 0 - cursor : cursor;
 }
 

@@ -255,7 +255,7 @@ WorkOf work_of(const CommandSpec& spec) {
 
 uint64_t steps_of(const CommandSpec& spec, Args args, data::Databases& databases,
                   uint32_t database) {
-  const Carried call = carried_by(spec, args);
+  const WrappedCommand call = unwrap(spec, args);
   const WorkOf work = call.spec == nullptr ? nullptr : work_of(*call.spec);
   if (work == nullptr) return of_arguments(args);
   resp::ReplyBuffer unread;

@@ -16,7 +16,7 @@
 #include <string>
 #include <string_view>
 
-#include "server/http/request_parser.h"
+#include "server/http/http_request_parser.h"
 #include "server/net/byte_stream.h"
 
 namespace raftkv::server {

@@ -44,9 +44,9 @@ const Routes::Route Routes::kRoutes[] = {
 
 std::vector<ReadyCheck> ready_checks(const Host& host, const ProcessFacts& process,
                                      const Monitor& monitor) {
-  const Belonging self = host.membership().self;
+  const MembershipState self = host.membership().self;
   return {
-      {"member", self != Belonging::kWaiting && self != Belonging::kRemoved,
+      {"member", self != MembershipState::kWaiting && self != MembershipState::kRemoved,
        "it does not belong to a cluster"},
       {"loaded", !host.loading(), "it is loading its data"},
       {"leader", host.raft_status().leader != 0, "it knows no leader"},

@@ -177,12 +177,12 @@ Finding all_well(const ClusterFacts& facts, const Quorum& quorum) {
 
 // Nothing if it belongs to the cluster.
 std::optional<Finding> stranger(const ClusterFacts& facts) {
-  if (facts.belonging == Belonging::kWaiting) {
+  if (facts.belonging == MembershipState::kWaiting) {
     return Finding{Severity::kWarning, "waiting", facts.self,
                    fmt::format("{} waits to be added to a cluster.", node_name(facts.self)),
                    "Run raftkv-cli members add; this node's log has the whole line."};
   }
-  if (facts.belonging == Belonging::kRemoved) {
+  if (facts.belonging == MembershipState::kRemoved) {
     return Finding{
         Severity::kError, "removed", facts.self,
         fmt::format("{} is not a member of the cluster any more.", node_name(facts.self)),

@@ -30,7 +30,7 @@ struct MemberFacts {
 // The cluster as one node sees it.
 struct ClusterFacts {
   uint64_t self = 0;
-  Belonging belonging = Belonging::kVoter;
+  MembershipState belonging = MembershipState::kVoter;
   uint64_t leader = 0;                 // 0: none is known
   uint64_t leaderless_us = 0;          // for how long
   bool changing = false;               // its members are

@@ -7,7 +7,7 @@
 #include <unordered_map>
 #include <utility>
 
-#include "server/net/connection.h"
+#include "server/net/client_connection.h"
 #include "server/net/fd_limit.h"
 #include "server/net/sockets.h"
 
@@ -40,8 +40,8 @@ class ClientListener::Impl {
     context_.loop = loop;
     context_.options = std::move(options);
     context_.stats = &stats;
-    context_.on_closing = [this](Connection& connection) { closing(connection); };
-    context_.on_closed = [this](Connection& connection) { closed(connection); };
+    context_.on_closing = [this](ClientConnection& connection) { closing(connection); };
+    context_.on_closed = [this](ClientConnection& connection) { closed(connection); };
   }
   ~Impl() {
     CHECK(handles_ == 0 && clients_.empty() && closing_.empty())
@@ -61,16 +61,16 @@ class ClientListener::Impl {
 
   const ConnectionContext& context() const { return context_; }
   ConnectionContext& context() { return context_; }
-  const std::map<uint64_t, std::unique_ptr<Connection>>& clients() const { return clients_; }
+  const std::map<uint64_t, std::unique_ptr<ClientConnection>>& clients() const { return clients_; }
   uint16_t port() const { return listener_.port(); }
 
  private:
   void accept(int status);
   bool has_room(size_t descriptors);
   std::string_view refusal(bool from_loopback, size_t descriptors);
-  void welcome(std::unique_ptr<Connection> made, int error, const ClientSource* source);
-  void closing(Connection& connection);
-  void closed(Connection& connection);
+  void welcome(std::unique_ptr<ClientConnection> made, int error, const ClientSource* source);
+  void closing(ClientConnection& connection);
+  void closed(ClientConnection& connection);
   void housekeep();
   void close_all();
   void finish_if_stopped();
@@ -83,8 +83,8 @@ class ClientListener::Impl {
   uv_timer_t timer_{};
   int handles_ = 0;  // of listener_ and timer_: open or closing
 
-  std::map<uint64_t, std::unique_ptr<Connection>> clients_;
-  std::unordered_map<Connection*, std::unique_ptr<Connection>> closing_;
+  std::map<uint64_t, std::unique_ptr<ClientConnection>> clients_;
+  std::unordered_map<ClientConnection*, std::unique_ptr<ClientConnection>> closing_;
   uint64_t last_id_ = 0;
   uint64_t housekept_id_ = 0;   // the last client that the present round of housekeeping has done
   size_t descriptors_for_ = 0;  // how many connections the limit on open files was asked for
@@ -152,22 +152,22 @@ void ClientListener::Impl::accept(int status) {
     LOG_EVERY_N(WARNING, 1000) << "can't accept a client: " << uv_strerror(status);
     return;
   }
-  auto made = std::make_unique<Connection>(context_, ++last_id_);
+  auto made = std::make_unique<ClientConnection>(context_, ++last_id_);
   const int error = made->accept(listener_);
   welcome(std::move(made), error, nullptr);
 }
 
 void ClientListener::Impl::serve_standalone(OpenSocket socket, const ClientSource& source) {
-  auto made = std::make_unique<Connection>(context_, ++last_id_);
+  auto made = std::make_unique<ClientConnection>(context_, ++last_id_);
   const int error = stopping_ ? UV_ECANCELED : made->open(socket);
   welcome(std::move(made), error, &source);
 }
 
 // Opens a session, or refuses the client. `source` is null unless the client came to the single
 // port. If `error` is not 0, accepting the connection has failed.
-void ClientListener::Impl::welcome(std::unique_ptr<Connection> made, int error,
+void ClientListener::Impl::welcome(std::unique_ptr<ClientConnection> made, int error,
                                    const ClientSource* source) {
-  Connection& connection = *made;
+  ClientConnection& connection = *made;
   std::string_view why;
   bool from_loopback = false;
   if (error == 0) {
@@ -202,7 +202,7 @@ void ClientListener::Impl::send_off_standalone() {
 void ClientListener::Impl::resume() {
   // Commands may add connections to the list, because they can produce output for other clients.
   for (size_t slot = 0; slot < context_.attention.size(); ++slot) {
-    if (Connection* connection = context_.attention.at(slot)) connection->proceed();
+    if (ClientConnection* connection = context_.attention.at(slot)) connection->proceed();
   }
 }
 
@@ -210,7 +210,7 @@ void ClientListener::Impl::flush() {
   resume();
   const size_t count = context_.attention.size();
   for (size_t slot = 0; slot < count; ++slot) {
-    if (Connection* connection = context_.attention.at(slot)) connection->write_replies();
+    if (ClientConnection* connection = context_.attention.at(slot)) connection->write_replies();
   }
   if (count != 0) context_.attention.drop_front(count);
   ++context_.turn;
@@ -223,14 +223,14 @@ bool ClientListener::Impl::kill(uint64_t client_id) {
   return true;
 }
 
-void ClientListener::Impl::closing(Connection& connection) {
+void ClientListener::Impl::closing(ClientConnection& connection) {
   const auto found = clients_.find(connection.id());
   if (found == clients_.end()) return;
   closing_.emplace(&connection, std::move(found->second));
   clients_.erase(found);
 }
 
-void ClientListener::Impl::closed(Connection& connection) {
+void ClientListener::Impl::closed(ClientConnection& connection) {
   closing_.erase(&connection);
   finish_if_stopped();
 }
@@ -240,7 +240,7 @@ void ClientListener::Impl::housekeep() {
   const size_t count = clients_.size() / kHousekeepingSlices + 1;
   auto next = clients_.upper_bound(housekept_id_);
   for (size_t done = 0; done < count && next != clients_.end(); ++done) {
-    Connection& connection = *next->second;
+    ClientConnection& connection = *next->second;
     housekept_id_ = next->first;
     ++next;  // before the connection may go away
     connection.housekeep();

@@ -11,7 +11,7 @@
 #include <system_error>
 #include <utility>
 
-#include "server/peer/descriptor.h"
+#include "base/descriptor.h"
 
 namespace raftkv::server {
 namespace {

@@ -9,7 +9,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/peer/log_gate.h"
+#include "base/log_throttle.h"
 
 namespace raftkv::server {
 
@@ -42,7 +42,7 @@ class ClusterSecrets {
 
   std::string file_;
   std::vector<std::string> secrets_;
-  LogGate complaints_;
+  LogThrottle complaints_;
 };
 
 }  // namespace raftkv::server

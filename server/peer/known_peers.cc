@@ -12,7 +12,7 @@
 #include <system_error>
 #include <utility>
 
-#include "server/peer/descriptor.h"
+#include "base/descriptor.h"
 #include "server/peer/fault.h"
 #include "storage/disk/replace_file.h"
 

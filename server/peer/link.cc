@@ -207,7 +207,7 @@ void Link::send(const raft::Message& message) {
     return;
   }
   const uint64_t now_ms = uv_now(loop_);
-  const bool is_note = std::holds_alternative<raft::HostNote>(message.body);
+  const bool is_note = std::holds_alternative<raft::SideMessage>(message.body);
   const size_t limit = is_note ? std::min(options_.note_queue_bytes_max, options_.queue_bytes_max)
                                : options_.queue_bytes_max;
   if (stream_->unsent_bytes() >= limit) {

@@ -11,10 +11,10 @@
 #include <random>
 #include <string>
 
+#include "base/log_throttle.h"
 #include "raft/types.h"
 #include "server/peer/frame_stream.h"
 #include "server/peer/greeting.h"
-#include "server/peer/log_gate.h"
 #include "server/peer/peer_book.h"
 #include "server/peer/peer_options.h"
 #include "server/peer/resolver.h"
@@ -124,8 +124,8 @@ class Link final : public FrameStream::Owner {
   uint64_t dropped_ = 0;
   uint64_t round_trip_us_ = 0;
   std::string last_error_;
-  LogGate failures_;
-  LogGate drops_;
+  LogThrottle failures_;
+  LogThrottle drops_;
 };
 
 }  // namespace raftkv::server

@@ -206,7 +206,7 @@ std::expected<void, std::string> PeerBook::judge_guest(const Hello& hello) const
     return refusal(replaced_directory(id));
   }
   const auto guests = std::ranges::count_if(
-      peers_, [](const auto& peer) { return peer.second.standing == Standing::kGuest; });
+      peers_, [](const auto& peer) { return peer.second.standing == PeerState::kGuest; });
   if (!peers_.contains(id) && static_cast<size_t>(guests) >= kGuestsMax) {
     return refusal(
         fmt::format("node {} is no member of this cluster, and too many such nodes came", id));
@@ -236,14 +236,14 @@ void PeerBook::left(uint64_t id) {
   const auto peer = peers_.find(id);
   if (peer == peers_.end()) return;
   peer->second.connected = false;
-  const bool stays = peer->second.standing == Standing::kLeaving ||
-                     (peer->second.standing == Standing::kMember && belongs());
+  const bool stays = peer->second.standing == PeerState::kLeaving ||
+                     (peer->second.standing == PeerState::kMember && belongs());
   if (!stays) peers_.erase(peer);
 }
 
 const Member* PeerBook::reachable_member(uint64_t id) const {
   const auto peer = peers_.find(id);
-  const bool is_one = peer != peers_.end() && peer->second.standing == Standing::kMember;
+  const bool is_one = peer != peers_.end() && peer->second.standing == PeerState::kMember;
   return is_one ? &peer->second.where : nullptr;
 }
 
@@ -258,13 +258,13 @@ void PeerBook::settle(uint64_t id, Peer& peer) const {
   const Member* const known = member(id);
   const bool told = peer.told && counts(*peer.told, known);
   if (known != nullptr) {
-    peer.standing = Standing::kMember;
+    peer.standing = PeerState::kMember;
     peer.where = told ? peer.told->where : *known;
   } else if (told) {
-    peer.standing = Standing::kGuest;
+    peer.standing = PeerState::kGuest;
     peer.where = peer.told->where;
   } else {
-    peer.standing = Standing::kLeaving;
+    peer.standing = PeerState::kLeaving;
   }
 }
 

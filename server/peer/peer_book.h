@@ -59,7 +59,7 @@ class PeerBook {
 
   // --- whom to talk to ------------------------------------------------------------------------
 
-  enum class Standing : uint8_t {
+  enum class PeerState : uint8_t {
     kMember,
     // No member by this node's log, which may be behind: a node must listen to a leader that was
     // added meanwhile (thesis 4.1), else it would never learn of it. Talked to while its connection
@@ -69,7 +69,7 @@ class PeerBook {
     kLeaving,
   };
   struct Peer {
-    Standing standing = Standing::kMember;
+    PeerState standing = PeerState::kMember;
     Member where{};
     bool connected = false;  // has a connection to us
 

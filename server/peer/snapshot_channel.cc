@@ -21,7 +21,7 @@ SnapshotChannel::SnapshotChannel(uv_loop_t* loop, const PeerOptions& options, Pe
       shared_{.loop = loop,
               .options = options,
               .book = book,
-              .pacer = Pacer(options.snapshots.rate_bytes_per_s)},
+              .pacer = RateLimiter(options.snapshots.rate_bytes_per_s)},
       alive_(std::make_shared<SnapshotChannel*>(this)) {}
 
 SnapshotChannel::~SnapshotChannel() {

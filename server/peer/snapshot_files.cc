@@ -13,7 +13,7 @@
 #include <system_error>
 #include <utility>
 
-#include "server/peer/descriptor.h"
+#include "base/descriptor.h"
 #include "server/peer/fault.h"
 #include "server/peer/on_pool.h"
 

@@ -11,9 +11,9 @@
 #include <optional>
 #include <string>
 
+#include "base/rate_limiter.h"
 #include "server/peer/frame_stream.h"
 #include "server/peer/greeting.h"
-#include "server/peer/pacer.h"
 #include "server/peer/peer_book.h"
 #include "server/peer/peer_options.h"
 #include "server/peer/resolver.h"
@@ -28,7 +28,7 @@ class SnapshotSender final : public FrameStream::Owner {
     uv_loop_t* loop;
     const PeerOptions& options;
     PeerBook& book;
-    Pacer pacer;
+    RateLimiter pacer;
   };
 
   // `finished` is called once, from the loop, when result() is known and no handle is left. It may

@@ -111,9 +111,9 @@ void PeerTransport::Impl::accept(int status) {
   auto made = std::make_unique<Inbound>(loop_, options_, book_, *this, ++accepted_);
   Inbound& connection = *made;
   inbound_.emplace(&connection, std::move(made));
-  ++strangers_;
+  ++unauthenticated_;
   connection.accept(listener_);
-  if (strangers_ > kStrangersMax) close_oldest_stranger();
+  if (unauthenticated_ > kStrangersMax) close_oldest_stranger();
 }
 
 // A member shakes hands within a moment: who only takes a place is the one that has had it longest.
@@ -167,7 +167,7 @@ std::vector<PeerLinkStatus> PeerTransport::Impl::status() const {
                           .round_trip_us = link.round_trip_us(),
                           .last_error = link.last_error(),
                           .refused = link.refused(),
-                          .member = contact.standing == Standing::kMember};
+                          .member = contact.standing == PeerState::kMember};
     if (contact.inbound != nullptr) status.received_bytes += contact.inbound->received_bytes();
     all.push_back(std::move(status));
   }

@@ -14,10 +14,10 @@
 #include <utility>
 #include <vector>
 
+#include "base/log_throttle.h"
 #include "server/net/byte_stream.h"
 #include "server/peer/inbound.h"
 #include "server/peer/link.h"
-#include "server/peer/log_gate.h"
 #include "server/peer/peer_book.h"
 #include "server/peer/snapshot_channel.h"
 #include "server/peer/transport.h"
@@ -51,16 +51,16 @@ class PeerTransport::Impl final : public InboundOwner {
   void set_members(const std::vector<Member>& members, const MembershipFacts& facts);
 
  private:
-  using Standing = PeerBook::Standing;
+  using PeerState = PeerBook::PeerState;
   // The connections with one of them.
   struct Contact {
-    Standing standing = Standing::kMember;  // as last seen in the book
-    std::unique_ptr<Link> link;             // ours, to where the book says
-    std::unique_ptr<Link> earlier;          // to where the peer was, until `link` is connected
-    Inbound* inbound = nullptr;             // theirs, once it is established
+    PeerState standing = PeerState::kMember;  // as last seen in the book
+    std::unique_ptr<Link> link;               // ours, to where the book says
+    std::unique_ptr<Link> earlier;            // to where the peer was, until `link` is connected
+    Inbound* inbound = nullptr;               // theirs, once it is established
     uint64_t leaving_since_ms = 0;
     uint64_t closed_received_bytes = 0;  // on earlier connections
-    LogGate arrivals;
+    LogThrottle arrivals;
 
     // By which messages go.
     Link& in_use() const { return earlier != nullptr && !link->connected() ? *earlier : *link; }
@@ -87,7 +87,7 @@ class PeerTransport::Impl final : public InboundOwner {
   void closed_one();
 
   void follow_book();
-  void see_off();
+  void drop_removed_peers();
   void redirect(Contact& contact, const Member& where);
   void leave_old_addresses();
   void retire(std::unique_ptr<Link> link);
@@ -104,9 +104,9 @@ class PeerTransport::Impl final : public InboundOwner {
   std::map<uint64_t, Contact> contacts_;
   std::list<std::unique_ptr<Link>> retired_;  // until what they had queued is sent
   std::unordered_map<Inbound*, std::unique_ptr<Inbound>> inbound_;
-  size_t strangers_ = 0;   // of them, before the handshake
-  uint64_t accepted_ = 0;  // ever
-  LogGate refusals_;
+  size_t unauthenticated_ = 0;  // of them, before the handshake
+  uint64_t accepted_ = 0;       // ever
+  LogThrottle refusals_;
 
   size_t open_ = 0;  // listener, timer, links and the snapshots: open or closing
   bool stopping_ = false;

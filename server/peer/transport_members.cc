@@ -30,10 +30,10 @@ void PeerTransport::Impl::set_members(const std::vector<Member>& members,
 void PeerTransport::Impl::follow_book() {
   for (const auto& [id, peer] : book_.peers()) {
     Contact& contact = contacts_[id];
-    const Standing before = std::exchange(contact.standing, peer.standing);
-    if (peer.standing == Standing::kLeaving && before != Standing::kLeaving) {
+    const PeerState before = std::exchange(contact.standing, peer.standing);
+    if (peer.standing == PeerState::kLeaving && before != PeerState::kLeaving) {
       contact.leaving_since_ms = uv_now(loop_);
-      if (before == Standing::kMember) LOG(INFO) << "peer " << id << " is not a member any more";
+      if (before == PeerState::kMember) LOG(INFO) << "peer " << id << " is not a member any more";
     }
     if (contact.link != nullptr && contact.link->leads_to(peer.where)) continue;
     if (contact.link != nullptr) {
@@ -42,7 +42,7 @@ void PeerTransport::Impl::follow_book() {
     }
     redirect(contact, peer.where);
   }
-  see_off();
+  drop_removed_peers();
 }
 
 // Members are told first that a node moves, and then it is started at its new address. Until it
@@ -72,13 +72,13 @@ void PeerTransport::Impl::leave_old_addresses() {
 
 // Ends the connections with a removed member after a moment, and those with nodes that the book
 // does not name at once.
-void PeerTransport::Impl::see_off() {
+void PeerTransport::Impl::drop_removed_peers() {
   std::vector<std::pair<uint64_t, const char*>> over;
   for (const auto& [id, contact] : contacts_) {
     const bool silent = !contact.in_use().connected() && contact.inbound == nullptr;
     if (!book_.peers().contains(id)) {
       over.emplace_back(id, "");
-    } else if (contact.standing == Standing::kLeaving &&
+    } else if (contact.standing == PeerState::kLeaving &&
                (silent || uv_now(loop_) - contact.leaving_since_ms >= options_.leave_ms)) {
       over.emplace_back(id, "it is not a member any more");
     }
@@ -105,14 +105,14 @@ void PeerTransport::Impl::check() {
   // Closing only begins here, so nothing leaves the map while it is walked.
   for (auto& [connection, owned] : inbound_) connection->check_silence();
   leave_old_addresses();
-  see_off();
+  drop_removed_peers();
   snapshots_.check();
 }
 
 // --- accepted connections ---------------------------------------------------------------------
 
 void PeerTransport::Impl::established(Inbound& connection, const Hello& hello) {
-  --strangers_;
+  --unauthenticated_;
   if (connection.is_for_snapshot()) return;
   book_.arrived(hello);
   follow_book();
@@ -123,7 +123,7 @@ void PeerTransport::Impl::established(Inbound& connection, const Hello& hello) {
   contact.inbound = &connection;
   if (contact.arrivals.passes("", uv_now(loop_))) {
     LOG(INFO) << "peer " << connection.peer_id() << " connected from " << connection.remote()
-              << (contact.standing == Standing::kGuest
+              << (contact.standing == PeerState::kGuest
                       ? "; it is no member here, but may know better than this node"
                       : "")
               << contact.arrivals.suffix();
@@ -145,9 +145,9 @@ std::expected<void, std::string> PeerTransport::Impl::judge_client() {
 void PeerTransport::Impl::gone(Inbound& connection, const std::string& reason) {
   const auto found = contacts_.find(connection.peer_id());
   if (connection.was_for_client()) {
-    --strangers_;
+    --unauthenticated_;
   } else if (!connection.is_established()) {
-    --strangers_;
+    --unauthenticated_;
     if (!stopping_ && refusals_.passes(reason, uv_now(loop_))) {
       LOG(WARNING) << "refused a peer connection from " << connection.remote() << ": " << reason
                    << refusals_.suffix();

@@ -23,9 +23,9 @@
 #include <string>
 #include <unordered_map>
 
+#include "base/log_throttle.h"
 #include "server/net/byte_stream.h"
 #include "server/net/listener.h"
-#include "server/peer/log_gate.h"
 #include "server/peer/transport.h"
 #include "server/relay/relay.h"
 
@@ -104,7 +104,7 @@ class SinglePort final : public Relay::Port {
   size_t calls_ = 0;            // on their way to the leader
   uint64_t call_again_ms_ = 0;  // after one that failed
   uint64_t reached_ms_ = 0;     // when the leader took the last client
-  LogGate failures_;
+  LogThrottle failures_;
 
   bool stopping_ = false;
   uint64_t stop_deadline_ms_ = 0;

@@ -3,10 +3,10 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <utility>
 #include <vector>
 
+#include "base/parse_number.h"
 #include "server/command/local_text.h"
 #include "server/command/member_context.h"
 #include "server/replica/replica.h"
@@ -31,8 +31,7 @@ std::unexpected<std::string> wrong(std::string text) {
 
 std::expected<uint64_t, std::string> parse_id(std::string_view text) {
   uint64_t id = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), id);
-  if (error != std::errc() || end != text.data() + text.size() || id == 0) {
+  if (!parse_number(text, id) || id == 0) {
     return wrong(fmt::format("ERR '{}' is not a node id; give a number from 1 on", text));
   }
   return id;

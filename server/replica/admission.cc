@@ -92,7 +92,7 @@ Verdict Admission::judge(const ClientState& client, Args args, size_t queued_byt
     return verdict;
   }
   // RAFT.ONCE needs what the command needs that it carries.
-  const Carried call = carried_by(spec, args);
+  const WrappedCommand call = unwrap(spec, args);
   const CommandSpec& carried = *call.spec;
   if (carried.runs_script() && &carried != &spec && is_queued(client, spec)) {
     verdict.error = "ERR RAFT.ONCE can't carry a script inside a transaction";
@@ -141,7 +141,7 @@ Verdict Admission::judge_queued(const ClientState& client, Needs needs, uint16_t
 Route Admission::route(const ClientState& client, Needs needs) const {
   if ((needs & (kNeedsData | kNeedsLeader)) == 0 || replica_.leads()) return Route::kLeader;
   if ((needs & (kNeedsLeader | kNeedsDisk)) != 0) return Route::kElsewhere;
-  if (!replica_.belongs() || replica_.taken_out()) return Route::kElsewhere;
+  if (!replica_.belongs() || replica_.diverged()) return Route::kElsewhere;
   if (replica_.read_mode() == ReadMode::kStale) return Route::kStale;
   if (!client.readonly) return Route::kElsewhere;
   switch (replica_.options().follower_reads) {

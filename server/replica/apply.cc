@@ -2,7 +2,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "server/replica/check.h"
+#include "base/check.h"
 #include "server/replica/replica.h"
 #include "server/replica/session.h"
 
@@ -16,13 +16,12 @@ const CommandSpec& spec_of(Args args) {
   const CommandSpec* spec = CommandTable::instance().resolve(args);
   if (spec == nullptr || !spec->is_data()) {
     die("the log holds the command '" + std::string(args[0]) +
-            "' that this version does not know; upgrade this node",
-        __FILE__, __LINE__);
+        "' that this version does not know; upgrade this node");
   }
   return *spec;
 }
 
-Asker asker_of(const Origin& origin) {
+Asker asker_of(const ReplyTo& origin) {
   return {.client = &origin.session->state(), .keeper = origin.tracked ? &origin : nullptr};
 }
 
@@ -48,9 +47,9 @@ bool Replica::apply(const raft::Entry& entry) {
     if (!key_waits_.empty()) wake_consumers({database, key});
   });
   snapshots_.entry_applied(entry);
-  if (entry.kind == raft::EntryKind::kHost) {
+  if (entry.kind == raft::EntryKind::kInternal) {
     apply_host_entry(entry);
-    if (taken_out_) return true;
+    if (diverged_) return true;
   } else {
     poll_.entry_applied();
   }
@@ -124,7 +123,7 @@ void Replica::apply_item(const raft::Entry& entry, Batch& batch, BatchItem& item
 
 // `payload` begins with the item's commands. If its scripts wrote nothing, the entry has no
 // commands of it.
-void Replica::finish_item(const raft::Entry& entry, const Origin& origin,
+void Replica::finish_item(const raft::Entry& entry, const ReplyTo& origin,
                           const TransactionPlan* plan, std::string_view payload,
                           std::span<const ScriptOutcome> outcomes) {
   if (payload.size() != progress_.reader().remaining()) {
@@ -223,7 +222,7 @@ bool Replica::run_foreign_item(bool may_lend) {
 
 void Replica::run_granted_reads() {
   reads_left_ = false;
-  if (reads_.empty() || taken_out_ || state_.lent()) return;
+  if (reads_.empty() || diverged_ || state_.lent()) return;
   if (leading_term_ == 0) retry_postponed_reads();
   const ReadQueue::Outcome outcome =
       reads_.run_granted(state_.applied_index(), applied_batch_, reads_share_,
@@ -316,7 +315,7 @@ bool Replica::run_read_steps(const Asker& asker, PayloadReader& reader, const Co
   return true;
 }
 
-void Replica::fail(const Origin& origin, std::string_view error) {
+void Replica::fail(const ReplyTo& origin, std::string_view error) {
   origin.session->give_up_oldest();
   if (origin.session->passes_over(origin, error)) return;
   resp::ReplyBuffer& out = origin.session->begin_reply(origin);

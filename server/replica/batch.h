@@ -23,7 +23,7 @@ struct RunBeside;
 using BatchNumber = uint64_t;
 
 // The client that sent a command, and how to reply to it.
-struct Origin {
+struct ReplyTo {
   Session* session = nullptr;
   resp::Protocol protocol = resp::Protocol::kResp2;
   bool silent = false;   // CLIENT REPLY OFF or SKIP: run it, but don't answer
@@ -35,7 +35,7 @@ struct Origin {
 // The client for which a command runs. Both are null if it is a client of another node.
 struct Asker {
   const ClientState* client = nullptr;  // for the slow log
-  const Origin* keeper = nullptr;       // set if the client may cache what this reads
+  const ReplyTo* keeper = nullptr;      // set if the client may cache what this reads
 };
 
 // How to build the reply of an EXEC. Each queued command is one step: either it runs when the entry
@@ -58,7 +58,7 @@ struct TransactionPlan {
 // A read, or a read-only transaction. Its arguments are in a buffer of the item's owner, encoded as
 // one payload item.
 struct ReadItem {
-  Origin origin;
+  ReplyTo origin;
   const CommandSpec* spec = nullptr;      // null for a transaction
   std::unique_ptr<TransactionPlan> plan;  // null for a single command
   size_t offset = 0;                      // of the encoded arguments
@@ -75,7 +75,7 @@ struct ReadItem {
 // A write, or a read that its connection sent between two writes of the same batch. Reads take no
 // room in the log.
 struct BatchItem {
-  Origin origin;
+  ReplyTo origin;
   const CommandSpec* spec = nullptr;      // null for a transaction
   std::unique_ptr<TransactionPlan> plan;  // null for a single command
   bool read = false;

@@ -9,10 +9,10 @@
 
 #include <algorithm>
 
+#include "base/check.h"
 #include "server/command/args.h"
 #include "server/command/number_args.h"
 #include "server/command/scripting/eval_command.h"
-#include "server/replica/check.h"
 #include "server/replica/replica.h"
 #include "server/replica/session.h"
 
@@ -132,10 +132,10 @@ Execution Session::wait_for_element(const CommandSpec& spec, std::vector<PlacedK
 }
 
 // The reply to this step is for the session, which continues when the reply is complete.
-Origin Session::begin_pop_step(const CommandSpec& spec, PopStep step) {
+ReplyTo Session::begin_pop_step(const CommandSpec& spec, PopStep step) {
   begun_ = &spec;
   pop_step_ = step;
-  Origin origin = take_origin();
+  ReplyTo origin = take_origin();
   origin.kept = true;
   origin.tracked = false;  // its reply leaves later, perhaps after a change
   return origin;
@@ -171,7 +171,7 @@ void Replica::wake_waiting_since(std::string_view payload) {
 void Replica::wake_waiting(const CommandSpec& spec, Args args, uint32_t database) {
   if (key_waits_.empty()) [[likely]]
     return;
-  const Carried call = carried_by(spec, args);
+  const WrappedCommand call = unwrap(spec, args);
   if (call.spec->runs_script()) {
     if (call.spec == &spec) return;  // SCRIPT LOAD
     PayloadReader written(written_of_outcome(call.args));

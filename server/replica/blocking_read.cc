@@ -59,7 +59,7 @@ Execution Session::read_stream(const CommandSpec& spec, Args args) {
 Execution Session::try_stream(const CommandSpec& spec, Args args) {
   const bool awaited = spec.is_write() && replica_.memory().awaited();
   if (awaited || !replica_.accepts_commands()) return wait_for(Wait::kReplica);
-  const Origin origin = begin_pop_step(spec, PopStep::kPopped);
+  const ReplyTo origin = begin_pop_step(spec, PopStep::kPopped);
   if (spec.is_write()) {
     const Growth growth =
         replica_.memory().growth_of(spec, args, state_.database, encoded_size(args));

@@ -1,7 +1,7 @@
 #include "server/replica/digest_codec.h"
 
-#include "raft/wire.h"
-#include "server/replica/check.h"
+#include "base/check.h"
+#include "base/wire.h"
 
 namespace raftkv::server {
 
@@ -13,7 +13,7 @@ enum class NoteType : uint8_t { kReport = 1 };
 constexpr size_t kHalfBytes = 8;
 
 void put_half(std::string& out, uint64_t value) {
-  for (size_t i = 0; i < kHalfBytes; ++i) raft::put_byte(out, static_cast<uint8_t>(value >> 8 * i));
+  for (size_t i = 0; i < kHalfBytes; ++i) put_byte(out, static_cast<uint8_t>(value >> 8 * i));
 }
 
 void put_digest(std::string& out, const Digest& digest) {
@@ -21,20 +21,20 @@ void put_digest(std::string& out, const Digest& digest) {
   put_half(out, digest.high);
 }
 
-uint64_t take_half(raft::Source& in) {
+uint64_t take_half(WireReader& in) {
   uint64_t value = 0;
   for (size_t i = 0; i < kHalfBytes; ++i) value |= uint64_t{in.byte("the digest")} << 8 * i;
   return value;
 }
 
-Digest take_digest(raft::Source& in) {
+Digest take_digest(WireReader& in) {
   Digest digest;
   digest.low = take_half(in);
   digest.high = take_half(in);
   return digest;
 }
 
-HostEntry take_entry(raft::Source& in) {
+InternalEntry take_entry(WireReader& in) {
   switch (static_cast<EntryType>(in.byte("its type"))) {
     case EntryType::kCheck:
       return DigestCheck{.with_sessions = in.flags(1, "a check's flags") != 0};
@@ -57,49 +57,48 @@ HostEntry take_entry(raft::Source& in) {
 
 }  // namespace
 
-std::string encode_host_entry(const HostEntry& entry) {
+std::string encode_internal_entry(const InternalEntry& entry) {
   std::string out;
   if (const auto* check = std::get_if<DigestCheck>(&entry)) {
-    raft::put_byte(out, static_cast<uint8_t>(EntryType::kCheck));
-    raft::put_flags(out, check->with_sessions, false);
+    put_byte(out, static_cast<uint8_t>(EntryType::kCheck));
+    put_flags(out, check->with_sessions, false);
     return out;
   }
   if (const auto* skip = std::get_if<SkipDecision>(&entry)) {
-    raft::put_byte(out, static_cast<uint8_t>(EntryType::kSkip));
-    raft::put_varint(out, skip->command.index);
-    raft::put_varint(out, skip->command.place);
+    put_byte(out, static_cast<uint8_t>(EntryType::kSkip));
+    put_varint(out, skip->command.index);
+    put_varint(out, skip->command.place);
     return out;
   }
   const auto& verdict = std::get<DigestVerdict>(entry);
-  raft::put_byte(out, static_cast<uint8_t>(EntryType::kVerdict));
-  raft::put_varint(out, verdict.index);
-  raft::put_flags(out, verdict.digest.has_value(), false);
+  put_byte(out, static_cast<uint8_t>(EntryType::kVerdict));
+  put_varint(out, verdict.index);
+  put_flags(out, verdict.digest.has_value(), false);
   if (verdict.digest) put_digest(out, *verdict.digest);
   return out;
 }
 
-HostEntry decode_host_entry(std::string_view bytes) {
-  raft::Source in(bytes);
-  HostEntry entry = take_entry(in);
+InternalEntry decode_internal_entry(std::string_view bytes) {
+  WireReader in(bytes);
+  InternalEntry entry = take_entry(in);
   const std::string error = !in.failed() && !in.rest().empty() ? "has bytes too many" : in.error();
   if (!error.empty()) {
     die("a log entry that holds no commands " + error +
-            "; if it was written by a later version, upgrade this node",
-        __FILE__, __LINE__);
+        "; if it was written by a later version, upgrade this node");
   }
   return entry;
 }
 
 std::string encode_digest_report(const DigestReport& report) {
   std::string out;
-  raft::put_byte(out, static_cast<uint8_t>(NoteType::kReport));
-  raft::put_varint(out, report.index);
+  put_byte(out, static_cast<uint8_t>(NoteType::kReport));
+  put_varint(out, report.index);
   put_digest(out, report.digest);
   return out;
 }
 
 std::expected<DigestReport, std::string> decode_digest_report(std::string_view bytes) {
-  raft::Source in(bytes);
+  WireReader in(bytes);
   DigestReport report;
   if (in.byte("the note's type") != static_cast<uint8_t>(NoteType::kReport)) {
     in.fail("is of an unknown ", "type");

@@ -1,6 +1,6 @@
 // The byte formats of what replicas tell each other about the digests of their datasets. There are
-// entries of kind kHost, and notes (raft::HostNote). Numbers are as in raft/codec.h. A digest is 16
-// bytes, its low half first, little-endian.
+// entries of kind kInternal, and notes (raft::SideMessage). Numbers are as in raft/codec.h. A
+// digest is 16 bytes, its low half first, little-endian.
 //
 //   entry   1 check     flags (1 with sessions)
 //           2 verdict   index, flags (1 has a digest), digest if it has one
@@ -52,7 +52,7 @@ struct SkipDecision {
   friend bool operator==(const SkipDecision&, const SkipDecision&) = default;
 };
 
-using HostEntry = std::variant<DigestCheck, DigestVerdict, SkipDecision>;
+using InternalEntry = std::variant<DigestCheck, DigestVerdict, SkipDecision>;
 
 // The digest that a replica has computed for the check at `index`.
 struct DigestReport {
@@ -62,8 +62,8 @@ struct DigestReport {
   friend bool operator==(const DigestReport&, const DigestReport&) = default;
 };
 
-std::string encode_host_entry(const HostEntry& entry);
-HostEntry decode_host_entry(std::string_view bytes);
+std::string encode_internal_entry(const InternalEntry& entry);
+InternalEntry decode_internal_entry(std::string_view bytes);
 
 std::string encode_digest_report(const DigestReport& report);
 std::expected<DigestReport, std::string> decode_digest_report(std::string_view bytes);

@@ -9,8 +9,8 @@
 #include <string>
 
 #include "server/command/host.h"
+#include "server/replica/background_budget.h"
 #include "server/replica/digest_codec.h"
-#include "server/replica/slice_pace.h"
 #include "server/replica/state_machine.h"
 #include "storage/data/digest.h"
 
@@ -53,7 +53,7 @@ class DigestTaker {
  private:
   void judge(uint64_t wall_us);
 
-  SlicePace slices_;
+  BackgroundBudget slices_;
   Clock clock_;
   raft::Index index_ = 0;               // of the check that the members below belong to
   Digest sessions_;                     // of the state beside the keys

@@ -4,7 +4,7 @@
 // takes itself out.
 #include <algorithm>
 
-#include "server/replica/check.h"
+#include "base/check.h"
 #include "server/replica/replica.h"
 
 namespace raftkv::server {
@@ -21,7 +21,8 @@ constexpr uint64_t kReportAgainUsMax = 32'000'000;
 }  // namespace
 
 void Replica::apply_host_entry(const raft::Entry& entry) {
-  const HostEntry what = decode_host_entry(entry.payload ? std::string_view(*entry.payload) : "");
+  const InternalEntry what =
+      decode_internal_entry(entry.payload ? std::string_view(*entry.payload) : "");
   if (const auto* check = std::get_if<DigestCheck>(&what)) {
     digests_.begin(entry.index, *check, state_);
     poll_.begin(entry.index, monotonic_us_);
@@ -38,7 +39,7 @@ void Replica::apply_host_entry(const raft::Entry& entry) {
 bool Replica::tend_digests() {
   const bool more = digests_.status().in_progress && digests_.advance(state_, ports_.now_wall_us());
   leave_if_different();
-  if (taken_out_) return false;
+  if (diverged_) return false;
   if (leading_term_ != 0) {
     lead_digests();
   } else {
@@ -70,9 +71,10 @@ void Replica::lead_digests() {
 
 // Uses the time of the last entry: batches that wait to be proposed have their times already, and
 // the log's time must not go backwards.
-bool Replica::propose_host_entry(const HostEntry& entry) {
-  const auto index = node_.propose(std::make_shared<const std::string>(encode_host_entry(entry)),
-                                   node_.last_time_us(), raft::EntryKind::kHost);
+bool Replica::propose_host_entry(const InternalEntry& entry) {
+  const auto index =
+      node_.propose(std::make_shared<const std::string>(encode_internal_entry(entry)),
+                    node_.last_time_us(), raft::EntryKind::kInternal);
   if (!index) return false;  // the log has no room now
   digest_entry_term_ = leading_term_;
   digest_entry_index_ = *index;
@@ -95,12 +97,12 @@ void Replica::report_digest() {
   send({.from = options_.raft.id,
         .to = leader,
         .term = node_.term(),
-        .body = raft::HostNote{.bytes = encode_digest_report(*report)}});
+        .body = raft::SideMessage{.bytes = encode_digest_report(*report)}});
 }
 
 // A note of an unknown kind comes from a later release. Ignoring it does no harm. The verdict
 // counts only reports of voters.
-void Replica::hear(raft::NodeId from, const raft::HostNote& note) {
+void Replica::hear(raft::NodeId from, const raft::SideMessage& note) {
   if (const auto report = decode_digest_report(note.bytes)) return poll_.report(from, *report);
   if (const auto publication = decode_publication(note.bytes)) subscriptions_.deliver(*publication);
   if (const auto skipping = SkipCommand::decode(note.bytes)) return hear_skipping(from, *skipping);
@@ -110,7 +112,7 @@ void Replica::hear(raft::NodeId from, const raft::HostNote& note) {
 
 // From here on this node answers, applies and proposes nothing, because its data are wrong. The
 // next start discards its log as well. The others may count on this node for entries in that log,
-// so it will vote as if it still had them (Restored::lost_up_to).
+// so it will vote as if it still had them (RecoveredState::repair_until).
 void Replica::leave_if_different() {
   const auto difference = digests_.take_difference();
   if (!difference) return;
@@ -119,14 +121,14 @@ void Replica::leave_if_different() {
 }
 
 void Replica::take_out() {
-  taken_out_ = true;
+  diverged_ = true;
   node_.set_electable(false);
   when_home([this] { snapshots_.abandon(); });
   if (node_.is_leader()) node_.transfer(0);
 }
 
 bool Replica::may_be_discarded() const {
-  return taken_out_ && (!node_.is_leader() || node_.status().transfer_target == 0);
+  return diverged_ && (!node_.is_leader() || node_.status().transfer_target == 0);
 }
 
 }  // namespace raftkv::server

@@ -4,9 +4,9 @@
 #include <memory>
 #include <utility>
 
+#include "base/check.h"
 #include "server/command/scripting/eval_command.h"
 #include "server/command/work.h"
-#include "server/replica/check.h"
 #include "server/replica/replica.h"
 #include "server/replica/session.h"
 
@@ -19,7 +19,7 @@ constexpr size_t kManySteps = 1000;
 
 uint64_t steps_of_call(const CommandSpec& spec, Args args, uint32_t database,
                        data::Databases& databases) {
-  const Carried call = carried_by(spec, args);
+  const WrappedCommand call = unwrap(spec, args);
   if (call.spec == nullptr || !call.spec->runs_script() || call.spec == &spec) {
     return steps_of(spec, args, databases, database);
   }
@@ -60,7 +60,7 @@ ClientState named(const ClientState& client) {
 // A cheap check: if it is false, takes_long() need not be asked. `bytes` begin with the command's
 // arguments.
 bool Replica::may_take_long(const CommandSpec& spec, std::string_view bytes) const {
-  return work_of(spec) != nullptr || spec.carries_at != nullptr || bytes.size() >= kManyBytes ||
+  return work_of(spec) != nullptr || spec.wrapped_at != nullptr || bytes.size() >= kManyBytes ||
          options_.lent_steps_min < kManySteps;
 }
 
@@ -193,7 +193,7 @@ ReadResult Replica::answer_lent_read(ReadItem& item) {
 }
 
 void Replica::answer_lent_reads() {
-  if (state_.lent() || taken_out_) return;
+  if (state_.lent() || diverged_) return;
   const ReadQueue::Outcome outcome =
       reads_.finish_lent(reads_share_, [this](const ReadGroup& group, ReadItem& item, bool early) {
         return run_read(group, item, early);
@@ -206,7 +206,7 @@ void Replica::answer_lent_reads() {
 // Call this while the reply is being written. First it remembers the keys that the client may
 // cache, then it sends the key events. If the run has read a key and then changed it, the client
 // hears of the change. In the other order, it would keep the old value.
-void Replica::tell_of_run(const RunBeside& run, const Origin& origin) {
+void Replica::tell_of_run(const RunBeside& run, const ReplyTo& origin) {
   const Session& session = *origin.session;
   if (origin.tracked) {
     for (const ScriptOutcome& outcome : run.outcomes) remember_keys(session, outcome.read_keys);

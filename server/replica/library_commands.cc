@@ -5,11 +5,11 @@
 #include <utility>
 #include <vector>
 
+#include "base/check.h"
 #include "server/command/glob.h"
 #include "server/command/local_text.h"
 #include "server/command/scripting/function_commands.h"
 #include "server/command/subcommand_text.h"
-#include "server/replica/check.h"
 #include "server/replica/library_codec.h"
 #include "storage/snapshot/rdb_libraries.h"
 #include "storage/snapshot/rdb_payload.h"

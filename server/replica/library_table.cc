@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "server/replica/check.h"
+#include "base/check.h"
 #include "server/replica/library_codec.h"
 #include "server/script/interpreter.h"
 

@@ -14,7 +14,7 @@ RunningScript facts_of(const Batch& batch, uint64_t now_us) {
   while (left-- > 0) {
     const Args args = reader.next_command();
     const CommandSpec* spec = CommandTable::instance().resolve(args);
-    const Carried call = carried_by(*spec, args);
+    const WrappedCommand call = unwrap(*spec, args);
     if (!call.spec->runs_script()) continue;
     facts.function = calls_function(*call.spec);
     facts.command.assign(call.args.begin(), call.args.end());

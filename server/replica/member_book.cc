@@ -6,8 +6,8 @@
 
 namespace raftkv::server {
 
-MemberBook::MemberBook(raft::NodeId self, const raft::Node& node, const raft::Restored& restored,
-                       const raft::Membership& bootstrap)
+MemberBook::MemberBook(raft::NodeId self, const raft::Node& node,
+                       const raft::RecoveredState& restored, const raft::Membership& bootstrap)
     : self_(self) {
   const auto names_self = [self](const raft::Membership& membership) {
     return membership.contexts.contains(self);
@@ -45,18 +45,18 @@ const Member* MemberBook::find(uint64_t id) const {
   return found == members_.end() || found->id != id ? nullptr : &*found;
 }
 
-Belonging MemberBook::self() const {
+MembershipState MemberBook::self() const {
   if (const Member* own = find(self_)) {
     switch (own->role) {
       case MemberRole::kVoter:
-        return Belonging::kVoter;
+        return MembershipState::kVoter;
       case MemberRole::kLearner:
-        return Belonging::kLearner;
+        return MembershipState::kLearner;
       case MemberRole::kLeaving:
-        return Belonging::kLeaving;
+        return MembershipState::kLeaving;
     }
   }
-  return belonged_ ? Belonging::kRemoved : Belonging::kWaiting;
+  return belonged_ ? MembershipState::kRemoved : MembershipState::kWaiting;
 }
 
 raft::NodeId MemberBook::promotable(const raft::Node& node, raft::MonotonicUs now,

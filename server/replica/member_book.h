@@ -14,7 +14,7 @@ class MemberBook {
  public:
   // Reads the membership in force. `restored` and `bootstrap` are what `node` began with. They say
   // whether this node was a member before it was started.
-  MemberBook(raft::NodeId self, const raft::Node& node, const raft::Restored& restored,
+  MemberBook(raft::NodeId self, const raft::Node& node, const raft::RecoveredState& restored,
              const raft::Membership& bootstrap);
 
   // Reads the membership again. True if it has changed since the last call. Cheap if it has not.
@@ -22,8 +22,10 @@ class MemberBook {
 
   const std::vector<Member>& all() const { return members_; }  // sorted by id
   const Member* find(uint64_t id) const;
-  Belonging self() const;
-  bool belongs() const { return self() != Belonging::kWaiting && self() != Belonging::kRemoved; }
+  MembershipState self() const;
+  bool belongs() const {
+    return self() != MembershipState::kWaiting && self() != MembershipState::kRemoved;
+  }
   const raft::MembershipAt& in_force() const { return in_force_; }
 
   // Call this on the leader, once a turn. Returns the learner that should be promoted now, or 0. A

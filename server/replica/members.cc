@@ -41,7 +41,7 @@ void Replica::tell_members(const std::string& note) {
     ports_.send({.from = options_.raft.id,
                  .to = member.id,
                  .term = node_.term(),
-                 .body = raft::HostNote{.bytes = note}});
+                 .body = raft::SideMessage{.bytes = note}});
   }
 }
 
@@ -75,11 +75,11 @@ void Replica::flee_full_disk() {
 
 std::string Replica::redirect(uint16_t slot) {
   switch (book_.self()) {
-    case Belonging::kWaiting:
+    case MembershipState::kWaiting:
       return fmt::format(
           "CLUSTERDOWN node {} waits to be added to a cluster: raftkv-cli members add --id {} ...",
           options_.raft.id, options_.raft.id);
-    case Belonging::kRemoved:
+    case MembershipState::kRemoved:
       return fmt::format("CLUSTERDOWN node {} is not a member of the cluster any more",
                          options_.raft.id);
     default:

@@ -2,7 +2,7 @@
 
 #include <cstdlib>
 
-#include "server/replica/check.h"
+#include "base/check.h"
 
 namespace raftkv::server {
 

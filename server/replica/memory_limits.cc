@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "raft/wire.h"
+#include "base/wire.h"
 
 namespace raftkv::server {
 
@@ -46,13 +46,13 @@ std::optional<std::string> MemoryLimits::take_note(raft::MonotonicUs now, raft::
   news_ = false;
   again_us_ = now + kLimitAgainUs;
   std::string note;
-  raft::put_byte(note, kLimitNote);
-  raft::put_varint(note, own_);
+  put_byte(note, kLimitNote);
+  put_varint(note, own_);
   return note;
 }
 
 std::optional<uint64_t> MemoryLimits::decode(std::string_view note) {
-  raft::Source in(note);
+  WireReader in(note);
   if (in.byte("the note's type") != kLimitNote) return std::nullopt;
   const uint64_t bytes = in.varint("the limit");
   if (in.failed() || !in.rest().empty()) return std::nullopt;

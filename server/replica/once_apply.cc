@@ -5,10 +5,10 @@
 #include <string>
 #include <utility>
 
+#include "base/check.h"
 #include "resp/translate_reply.h"
 #include "server/command/scripting/eval_command.h"
 #include "server/command/shared_setting.h"
-#include "server/replica/check.h"
 #include "server/replica/payload.h"
 #include "server/replica/state_machine.h"
 
@@ -90,7 +90,7 @@ std::string refusal_of(const OnceCall& call, const OnceTable::Answer& answer) {
 
 bool StateMachine::run_own(const CommandSpec& spec, DataContext& context,
                            const ClientState* client) {
-  if (spec.carries_at != nullptr) return run_once(context, client);
+  if (spec.wrapped_at != nullptr) return run_once(context, client);
   if (std::string_view(spec.group) == "scripting") {
     run_on_scripts(spec, context);
     return false;

@@ -13,8 +13,8 @@
 
 #include <fmt/format.h>
 
-#include "raft/wire.h"
-#include "server/replica/check.h"
+#include "base/check.h"
+#include "base/wire.h"
 #include "server/replica/once_table.h"
 
 namespace raftkv::server {
@@ -73,29 +73,29 @@ class OnceTable::Reader {
 
 std::string OnceTable::encode_head() const {
   std::string out(1, bytes_max_ == 0 ? kVersionWithoutLimit : kVersion);
-  raft::put_varint(out, last_id_);
-  if (bytes_max_ != 0) raft::put_varint(out, bytes_max_);
-  raft::put_varint(out, sessions_.size());
+  put_varint(out, last_id_);
+  if (bytes_max_ != 0) put_varint(out, bytes_max_);
+  put_varint(out, sessions_.size());
   return out;
 }
 
 void OnceTable::encode_session(const Numbered& numbered, std::string& out) {
-  const Session& session = numbered.second;
+  const OnceSession& session = numbered.second;
   for (const uint64_t number :
        {numbered.first, session.ttl_us, session.used_us, static_cast<uint64_t>(session.protocol),
         session.replies_max, session.reply_bytes_max, session.executed, session.acked,
         session.next}) {
-    raft::put_varint(out, number);
+    put_varint(out, number);
   }
-  raft::put_varint(out, session.gaps.size());
+  put_varint(out, session.gaps.size());
   for (const auto& [first, last] : session.gaps) {
-    raft::put_varint(out, first);
-    raft::put_varint(out, last);
+    put_varint(out, first);
+    put_varint(out, last);
   }
-  raft::put_varint(out, session.replies.size());
+  put_varint(out, session.replies.size());
   for (const Kept& kept : session.replies) {
-    raft::put_varint(out, kept.sequence);
-    raft::put_varint(out, kept.reply.size());
+    put_varint(out, kept.sequence);
+    put_varint(out, kept.reply.size());
     out.append(kept.reply);
   }
 }
@@ -143,8 +143,8 @@ bool OnceTable::advance_cut(size_t steps) {
 
 // --- reading --------------------------------------------------------------------------------
 
-std::expected<OnceTable::Session, std::string> OnceTable::decode_session(Reader& reader) {
-  Session session;
+std::expected<OnceTable::OnceSession, std::string> OnceTable::decode_session(Reader& reader) {
+  OnceSession session;
   session.ttl_us = reader.number();
   session.used_us = reader.number();
   session.protocol = static_cast<resp::Protocol>(reader.number());

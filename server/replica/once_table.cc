@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <iterator>
 
-#include "server/replica/check.h"
+#include "base/check.h"
 
 namespace raftkv::server {
 
@@ -30,7 +30,7 @@ std::optional<uint64_t> OnceTable::open(const SessionOpening& opening, uint64_t 
   if (sessions_.size() >= opening.sessions_max || !make_room(kSessionBytes)) return std::nullopt;
   const uint64_t id = last_id_ = std::max(last_id_ + 1, now_us);
   Numbered& added = *sessions_.try_emplace(id).first;
-  Session& session = added.second;
+  OnceSession& session = added.second;
   session.ttl_us = opening.ttl_s * 1'000'000;
   session.used_us = now_us;
   session.protocol = opening.protocol;
@@ -81,7 +81,7 @@ void OnceTable::use(Numbered& session, uint64_t now_us) {
   }
 }
 
-size_t OnceTable::memory_of(const Session& session) {
+size_t OnceTable::memory_of(const OnceSession& session) {
   return kSessionBytes + session.gaps.size() * kGapBytes + session.replies.size() * kReplyBytes +
          session.reply_bytes;
 }
@@ -109,7 +109,7 @@ OnceTable::Answer OnceTable::arrived(uint64_t id, uint64_t sequence, uint64_t lo
                                      uint64_t now_us) {
   const auto at = find_open(id, now_us);
   if (at == sessions_.end()) return {};
-  const Session& session = at->second;
+  const OnceSession& session = at->second;
   before_change(*at);
   use(*at, now_us);
   acknowledge(*at, lowest_needed);
@@ -135,7 +135,7 @@ OnceTable::Answer OnceTable::arrived(uint64_t id, uint64_t sequence, uint64_t lo
 void OnceTable::executed(uint64_t id, uint64_t sequence, std::optional<std::string> reply) {
   const auto at = sessions_.find(id);
   RAFTKV_CHECK(at != sessions_.end(), "a command was executed in a session that is not there");
-  Session& session = at->second;
+  OnceSession& session = at->second;
   RAFTKV_CHECK(sequence >= session.acked && !was_executed(session, sequence),
                "a command of a session was executed twice");
   before_change(*at);
@@ -144,7 +144,7 @@ void OnceTable::executed(uint64_t id, uint64_t sequence, std::optional<std::stri
   if (reply) keep(*at, sequence, *std::move(reply));
 }
 
-bool OnceTable::was_executed(const Session& session, uint64_t sequence) {
+bool OnceTable::was_executed(const OnceSession& session, uint64_t sequence) {
   if (sequence >= session.next) return false;
   const auto above = session.gaps.upper_bound(sequence);
   return above == session.gaps.begin() || std::prev(above)->second < sequence;
@@ -152,13 +152,13 @@ bool OnceTable::was_executed(const Session& session, uint64_t sequence) {
 
 // Whether one more gap is left when `sequence` is executed now: before it, or because it splits the
 // gap in which it lies.
-bool OnceTable::leaves_gap(const Session& session, uint64_t sequence) {
+bool OnceTable::leaves_gap(const OnceSession& session, uint64_t sequence) {
   if (sequence >= session.next) return sequence > session.next;
   const auto gap = std::prev(session.gaps.upper_bound(sequence));
   return gap->first != sequence && gap->second != sequence;
 }
 
-void OnceTable::mark(Session& session, uint64_t sequence) {
+void OnceTable::mark(OnceSession& session, uint64_t sequence) {
   bytes_ -= memory_of(session);
   if (sequence >= session.next) {
     if (sequence > session.next) session.gaps.emplace(session.next, sequence - 1);
@@ -176,7 +176,7 @@ void OnceTable::mark(Session& session, uint64_t sequence) {
 // The client needs nothing below `lowest_needed` any more, so replies and gaps below that are
 // forgotten.
 void OnceTable::acknowledge(Numbered& numbered, uint64_t lowest_needed) {
-  Session& session = numbered.second;
+  OnceSession& session = numbered.second;
   if (lowest_needed <= session.acked) return;
   session.acked = lowest_needed;
   session.next = std::max(session.next, lowest_needed);
@@ -193,7 +193,7 @@ void OnceTable::acknowledge(Numbered& numbered, uint64_t lowest_needed) {
 }
 
 void OnceTable::keep(Numbered& numbered, uint64_t sequence, std::string reply) {
-  Session& session = numbered.second;
+  OnceSession& session = numbered.second;
   // A reply that can't be kept must not push out others.
   if (session.replies_max == 0 || reply.size() > session.reply_bytes_max) return;
   while (session.replies.size() >= session.replies_max ||
@@ -209,7 +209,7 @@ void OnceTable::keep(Numbered& numbered, uint64_t sequence, std::string reply) {
 }
 
 void OnceTable::drop(Numbered& numbered, std::list<Kept>::iterator reply) {
-  Session& session = numbered.second;
+  OnceSession& session = numbered.second;
   bytes_ -= kReplyBytes + reply->reply.size();
   session.reply_bytes -= reply->reply.size();
   session.by_sequence.erase(reply->sequence);
@@ -222,7 +222,7 @@ std::vector<OnceTable::Facts> OnceTable::list(uint64_t first_id, size_t limit,
   std::vector<Facts> all;
   for (auto at = sessions_.lower_bound(first_id); at != sessions_.end() && all.size() < limit;
        ++at) {
-    const Session& session = at->second;
+    const OnceSession& session = at->second;
     if (session.deadline_us() <= now_us) continue;
     all.push_back({.id = at->first,
                    .ttl_us = session.ttl_us,

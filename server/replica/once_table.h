@@ -126,7 +126,7 @@ class OnceTable final : public storage::SnapshotPart {
     std::string reply;
   };
 
-  struct Session {
+  struct OnceSession {
     uint64_t ttl_us = 0;
     uint64_t used_us = 0;
     resp::Protocol protocol = resp::Protocol::kResp2;
@@ -143,7 +143,7 @@ class OnceTable final : public storage::SnapshotPart {
 
     uint64_t deadline_us() const { return used_us + ttl_us; }
   };
-  using Sessions = std::map<uint64_t, Session>;
+  using Sessions = std::map<uint64_t, OnceSession>;
   using Numbered = Sessions::value_type;        // a session with its number
   using Place = std::pair<uint64_t, uint64_t>;  // deadline and number: in the order of expiry
 
@@ -155,20 +155,20 @@ class OnceTable final : public storage::SnapshotPart {
   Sessions::iterator find_open(uint64_t id, uint64_t now_us);
   void use(Numbered& session, uint64_t now_us);
   void remove(Sessions::iterator at);
-  static bool was_executed(const Session& session, uint64_t sequence);
-  static bool leaves_gap(const Session& session, uint64_t sequence);
-  void mark(Session& session, uint64_t sequence);
+  static bool was_executed(const OnceSession& session, uint64_t sequence);
+  static bool leaves_gap(const OnceSession& session, uint64_t sequence);
+  void mark(OnceSession& session, uint64_t sequence);
   void acknowledge(Numbered& session, uint64_t lowest_needed);
   void keep(Numbered& session, uint64_t sequence, std::string reply);
   void drop(Numbered& session, std::list<Kept>::iterator reply);
   bool make_room(size_t more);
-  static size_t memory_of(const Session& session);
+  static size_t memory_of(const OnceSession& session);
 
   // once_encoding.cc
   void before_change(Numbered& session);
   std::string encode_head() const;
   static void encode_session(const Numbered& session, std::string& out);
-  static std::expected<Session, std::string> decode_session(Reader& reader);
+  static std::expected<OnceSession, std::string> decode_session(Reader& reader);
 
   Sessions sessions_;
   std::set<Place> deadlines_;  // of all sessions

@@ -1,7 +1,7 @@
 #include "server/replica/payload.h"
 
-#include "raft/wire.h"
-#include "server/replica/check.h"
+#include "base/check.h"
+#include "base/wire.h"
 #include "storage/data/databases.h"
 
 namespace raftkv::server {
@@ -22,17 +22,17 @@ size_t encoded_size(Args args) {
 }
 
 void append_command(std::string& out, Args args, uint32_t database) {
-  raft::put_varint(out, args.size() + (database != 0 ? kNamesDatabase : 0));
-  if (database != 0) raft::put_varint(out, database);
+  put_varint(out, args.size() + (database != 0 ? kNamesDatabase : 0));
+  if (database != 0) put_varint(out, database);
   for (std::string_view arg : args) {
-    raft::put_varint(out, arg.size());
+    put_varint(out, arg.size());
     out.append(arg);
   }
 }
 
 void append_transaction(std::string& out, size_t commands) {
-  raft::put_varint(out, 0);
-  raft::put_varint(out, commands);
+  put_varint(out, 0);
+  put_varint(out, commands);
 }
 
 uint64_t PayloadReader::varint() {
@@ -44,7 +44,7 @@ uint64_t PayloadReader::varint() {
     value |= uint64_t{byte & 0x7fu} << shift;
     if (byte < 0x80) return value;
   }
-  die("a log entry's payload holds an overlong number", __FILE__, __LINE__);
+  die("a log entry's payload holds an overlong number");
 }
 
 PayloadReader::Item PayloadReader::next_item() {

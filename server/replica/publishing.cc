@@ -3,7 +3,7 @@
 
 #include <utility>
 
-#include "raft/wire.h"
+#include "base/wire.h"
 #include "server/replica/replica.h"
 #include "server/replica/session.h"
 
@@ -16,9 +16,9 @@ constexpr uint8_t kPublicationNote = 6;
 
 std::string encode(const Publication& publication) {
   std::string out;
-  raft::put_byte(out, kPublicationNote);
-  raft::put_flags(out, publication.to_shard, false);
-  raft::put_varint(out, publication.channel.size());
+  put_byte(out, kPublicationNote);
+  put_flags(out, publication.to_shard, false);
+  put_varint(out, publication.channel.size());
   out += publication.channel;
   out += publication.message;
   return out;
@@ -27,7 +27,7 @@ std::string encode(const Publication& publication) {
 }  // namespace
 
 std::optional<Publication> decode_publication(std::string_view note) {
-  raft::Source in(note);
+  WireReader in(note);
   if (in.byte("the note's type") != kPublicationNote) return std::nullopt;
   Publication publication;
   publication.to_shard = in.byte("the flags") != 0;
@@ -45,7 +45,7 @@ size_t Replica::publish(const Publication& publication) {
     ports_.send({.from = options_.raft.id,
                  .to = member.id,
                  .term = node_.term(),
-                 .body = raft::HostNote{.bytes = note}});
+                 .body = raft::SideMessage{.bytes = note}});
   }
   return subscriptions_.deliver(publication);
 }
@@ -70,7 +70,7 @@ void Replica::tend_tracking() {
   if (std::exchange(knows_leader_, knows_leader) && !knows_leader) tracking_.all_changed();
 }
 
-void Replica::end_reply(const Origin& origin, const TransactionPlan* plan) {
+void Replica::end_reply(const ReplyTo& origin, const TransactionPlan* plan) {
   origin.session->end_reply(origin);
   if (plan == nullptr) return;
   for (const Publication& publication : plan->publications) publish(publication);

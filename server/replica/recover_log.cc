@@ -21,9 +21,11 @@ bool has_others(const raft::Membership& membership, raft::NodeId self) {
          std::ranges::any_of(membership.outgoing_voters, is_other);
 }
 
-std::expected<raft::Restored, std::string> give_up(storage::LogStore& log, storage::Discard what,
-                                                   const raft::Membership& membership,
-                                                   raft::NodeId self, const std::string& lost) {
+std::expected<raft::RecoveredState, std::string> give_up(storage::LogStore& log,
+                                                         storage::Discard what,
+                                                         const raft::Membership& membership,
+                                                         raft::NodeId self,
+                                                         const std::string& lost) {
   if (!has_others(membership, self)) return std::unexpected(lost + kNobodyElse);
   if (auto discarded = log.discard_log(what); !discarded) {
     return std::unexpected(discarded.error());
@@ -53,7 +55,7 @@ std::expected<RecoveredLog, std::string> recover_log(storage::LogStore& log,
 std::expected<void, std::string> leave_to_others(storage::LogStore& log,
                                                  const raft::Options& options,
                                                  const std::string& lost,
-                                                 raft::Restored& restored) {
+                                                 raft::RecoveredState& restored) {
   const auto history = raft::MembershipHistory::restored(restored, options.bootstrap);
   auto recovered =
       give_up(log, storage::Discard::kAll, history.current().membership, options.id, lost);

@@ -12,7 +12,7 @@
 namespace raftkv::server {
 
 struct RecoveredLog {
-  raft::Restored restored;
+  raft::RecoveredState restored;
   std::string notice;  // a problem that the operator should know of; else empty
 };
 
@@ -25,10 +25,11 @@ std::expected<RecoveredLog, std::string> recover_log(storage::LogStore& log,
 // `restored` is how `log` was recovered, and `lost` says in words what is missing that the log
 // needs. Discards the log, so that the other voters repair this node, and recovers it again. Term
 // and vote stay. Until the repair is done, the node gives no vote that its lost entries would
-// forbid (Restored::lost_up_to). The error is one line for the operator. If there is no other
-// voter, nothing is changed.
+// forbid (RecoveredState::repair_until). The error is one line for the operator. If there is no
+// other voter, nothing is changed.
 std::expected<void, std::string> leave_to_others(storage::LogStore& log,
                                                  const raft::Options& options,
-                                                 const std::string& lost, raft::Restored& restored);
+                                                 const std::string& lost,
+                                                 raft::RecoveredState& restored);
 
 }  // namespace raftkv::server

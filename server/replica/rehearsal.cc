@@ -139,7 +139,7 @@ class RehearsalRun final : public script::Caller {
   std::optional<LibrarySet> changed_libraries_;
 
   // Of the script that runs now.
-  const Origin* origin_ = nullptr;
+  const ReplyTo* origin_ = nullptr;
   bool read_only_ = false;
   bool has_read_ = false;
   bool stopped_ = false;
@@ -209,7 +209,7 @@ void RehearsalRun::run_item(const BatchItem& item, PayloadReader& reader) {
   if (item.spec->runs_script()) {
     done_.outcomes.push_back(run_script(*item.spec, args, item.origin.protocol));
     commands_.move_to(done_.payload);
-  } else if (item.spec->carries_at != nullptr) {
+  } else if (item.spec->wrapped_at != nullptr) {
     run_once(*item.spec, args);
   } else {
     run_plain(*item.spec, args);
@@ -237,7 +237,7 @@ void RehearsalRun::run_plain(const CommandSpec& spec, Args args) {
 void RehearsalRun::run_once(const CommandSpec& spec, Args args) {
   ++writes_;
   in_once_ = true;
-  const Carried call = carried_by(spec, args);
+  const WrappedCommand call = unwrap(spec, args);
   const ScriptOutcome outcome = run_script(*call.spec, call.args, resp::Protocol::kResp3);
   const Args numbers = args.first(args.size() - call.args.size());
   std::vector<std::string_view> logged(numbers.begin(), numbers.end());
@@ -255,7 +255,7 @@ void RehearsalRun::run_transaction(const BatchItem& item, PayloadReader& reader)
   for (const TransactionPlan::Step& step : item.plan->steps) {
     if (step.spec == nullptr) continue;
     scripts = scripts || step.spec->runs_script();
-    once = once || step.spec->carries_at != nullptr;
+    once = once || step.spec->wrapped_at != nullptr;
   }
   if (scripts && once) refusal = kTogether;
   for (const TransactionPlan::Step& step : item.plan->steps) {

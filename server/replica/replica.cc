@@ -7,7 +7,7 @@
 #include <tuple>
 #include <utility>
 
-#include "server/replica/check.h"
+#include "base/check.h"
 #include "server/replica/long_script.h"
 #include "server/replica/session.h"
 
@@ -34,8 +34,9 @@ raft::Options core_options(const ReplicaOptions& options, bool awaits_dataset) {
 
 }  // namespace
 
-Replica::Replica(ReplicaOptions options, raft::Restored restored, const raft::LogReader& reader,
-                 storage::SnapshotStore& snapshots, Stats& stats, ReplicaPorts& ports)
+Replica::Replica(ReplicaOptions options, raft::RecoveredState restored,
+                 const raft::LogReader& reader, storage::SnapshotStore& snapshots, Stats& stats,
+                 ReplicaPorts& ports)
     : options_(std::move(options)),
       stats_(stats),
       ports_(ports),
@@ -125,7 +126,7 @@ void Replica::step(raft::Message message) {
                  .term = message.term,
                  .body = raft::VoteReply{.pre = true, .granted = false}});
   }
-  if (const auto* note = std::get_if<raft::HostNote>(&message.body)) {
+  if (const auto* note = std::get_if<raft::SideMessage>(&message.body)) {
     return hear(message.from, *note);
   }
   const auto [from, term, time_us] = std::tuple(message.from, message.term, message.time_us);
@@ -139,9 +140,9 @@ void Replica::receiving_from(raft::NodeId peer) {
   node_.receiving_from(peer);
 }
 
-void Replica::persisted(raft::Persist persist) {
+void Replica::persisted(raft::DiskWrite persist) {
   touch();
-  for (raft::Message& message : persist.sealed) send(std::move(message));
+  for (raft::Message& message : persist.send_after_sync) send(std::move(message));
   node_.persisted(persist.token);
   if (persist.cut) snapshots_.recorded(node_, persist.cut->snapshot.index);
 }
@@ -167,7 +168,7 @@ BatchNumber Replica::newest_batch() const {
 
 void Replica::touch_watches(const CommandSpec& spec, Args args, uint32_t database) {
   if (watches_.empty()) return;
-  const Carried call = carried_by(spec, args);
+  const WrappedCommand call = unwrap(spec, args);
   RAFTKV_CHECK(call.spec != nullptr, "a write carries a command that does not exist");
   if (call.spec->flags & kStateMachine) return;  // RAFT.SESSION touches no key
   const Reach reach = reach_of(*call.spec, call.args, database);
@@ -186,9 +187,9 @@ void Replica::note_writer(Session& session) {
   gathering_.client_writes(session.wrote(), monotonic_us_);
 }
 
-void Replica::add_write(Origin origin, const CommandSpec& spec, Args args, const Growth& growth) {
-  const bool script = carried_by(spec, args).spec->runs_script();
-  const bool once = spec.carries_at != nullptr;
+void Replica::add_write(ReplyTo origin, const CommandSpec& spec, Args args, const Growth& growth) {
+  const bool script = unwrap(spec, args).spec->runs_script();
+  const bool once = spec.wrapped_at != nullptr;
   keep_apart(script, once);
   touch_watches(spec, args, origin.database);
   memory_.add(growth);
@@ -210,7 +211,7 @@ void Replica::add_write(Origin origin, const CommandSpec& spec, Args args, const
   if ((script && once) || forming_.payload.size() >= options_.batch_bytes) close_forming();
 }
 
-void Replica::add_read(Origin origin, const CommandSpec& spec, Args args) {
+void Replica::add_read(ReplyTo origin, const CommandSpec& spec, Args args) {
   if (origin.session->reads_after() == forming_.number) {
     BatchItem& item = forming_.items.emplace_back();
     item.origin = origin;
@@ -231,7 +232,7 @@ void Replica::add_read(Origin origin, const CommandSpec& spec, Args args) {
   reads_.add(forming_.number, now_us(), monotonic_us_, std::move(item), encoded_);
 }
 
-void Replica::add_transaction(Origin origin, std::unique_ptr<TransactionPlan> plan,
+void Replica::add_transaction(ReplyTo origin, std::unique_ptr<TransactionPlan> plan,
                               std::string_view arguments, bool read_only, bool watched,
                               uint16_t slot, const Growth& growth) {
   if (read_only && !watched && origin.session->reads_after() != forming_.number) {
@@ -249,7 +250,7 @@ void Replica::add_transaction(Origin origin, std::unique_ptr<TransactionPlan> pl
     });
   };
   keep_apart(any([](const CommandSpec& spec) { return spec.runs_script(); }),
-             any([](const CommandSpec& spec) { return spec.carries_at != nullptr; }));
+             any([](const CommandSpec& spec) { return spec.wrapped_at != nullptr; }));
   BatchItem& item = forming_.items.emplace_back();
   item.origin = origin;
   item.slot = slot;

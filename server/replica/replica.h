@@ -137,7 +137,7 @@ class ReplicaPorts {
   virtual ~ReplicaPorts() = default;
   virtual void send(raft::Message message) = 0;
   // Hands this to the log writer. When it is durable, the host calls Replica::persisted().
-  virtual void persist(raft::Persist persist) = 0;
+  virtual void persist(raft::DiskWrite persist) = 0;
   // Runs `work` in another thread, then calls `then` in the replica's thread, as an input of a
   // turn. Neither is called after the replica has ended.
   virtual void run_beside(std::function<void()> work, std::function<void()> then) = 0;
@@ -184,7 +184,7 @@ class Replica {
  public:
   // The references must outlive the replica. If `restored` names a snapshot, the host must load it
   // and call loaded(). Until then the replica votes and stores entries, but applies none.
-  Replica(ReplicaOptions options, raft::Restored restored, const raft::LogReader& reader,
+  Replica(ReplicaOptions options, raft::RecoveredState restored, const raft::LogReader& reader,
           storage::SnapshotStore& snapshots, Stats& stats, ReplicaPorts& ports);
   ~Replica();
 
@@ -196,7 +196,7 @@ class Replica {
   void step(raft::Message message);
   // A part of a message from `peer` has arrived (raft::Node::receiving_from).
   void receiving_from(raft::NodeId peer);
-  void persisted(raft::Persist persist);
+  void persisted(raft::DiskWrite persist);
   // Proposes, sends, persists, applies and answers. True: call it again at once, there is more to
   // do.
   bool end_turn();
@@ -218,7 +218,7 @@ class Replica {
   // Whether to accept a snapshot that another member offers. A leader never does: it has all
   // committed entries, and clients wait for their replies to them.
   bool wants_snapshot(const raft::SnapshotMeta& meta) const {
-    return !taken_out_ && !node_.is_leader() && node_.wants_snapshot(meta);
+    return !diverged_ && !node_.is_leader() && node_.wants_snapshot(meta);
   }
   // Replaces the state with that of this snapshot, whose file must be complete and durable in the
   // store. False if the replica has reached that index by itself in the meantime. Then the caller
@@ -239,7 +239,7 @@ class Replica {
 
   const DigestStatus& digest_status() const { return digests_.status(); }
   // True after ReplicaPorts::dataset_differs().
-  bool taken_out() const { return taken_out_; }
+  bool diverged() const { return diverged_; }
   // True if this replica was taken out, and either does not lead any more or could not hand over.
   bool may_be_discarded() const;
 
@@ -260,12 +260,12 @@ class Replica {
   std::string redirect(uint16_t slot);
 
   // `growth`: the result of memory().growth_of() for this command.
-  void add_write(Origin origin, const CommandSpec& spec, Args args, const Growth& growth);
-  void add_read(Origin origin, const CommandSpec& spec, Args args);
+  void add_write(ReplyTo origin, const CommandSpec& spec, Args args, const Growth& growth);
+  void add_read(ReplyTo origin, const CommandSpec& spec, Args args);
   // `arguments` is one payload item. `read_only` transactions don't enter the log. `watched`: the
   // session has just checked that its watched keys are unchanged. That holds for this moment only,
   // so the batch is closed at once, which fixes its time.
-  void add_transaction(Origin origin, std::unique_ptr<TransactionPlan> plan,
+  void add_transaction(ReplyTo origin, std::unique_ptr<TransactionPlan> plan,
                        std::string_view arguments, bool read_only, bool watched, uint16_t slot,
                        const Growth& growth);
 
@@ -342,7 +342,7 @@ class Replica {
   // True while the node applies entries that were committed before this process started. Also true
   // if the process is about to restart without its data.
   bool loading() const {
-    return awaits_dataset_ || taken_out_ || state_.applied_index() < load_until_ || waits_to_skip();
+    return awaits_dataset_ || diverged_ || state_.applied_index() < load_until_ || waits_to_skip();
   }
   raft::Index load_until() const { return load_until_; }
   raft::Status raft_status() const { return node_.status(); }
@@ -416,7 +416,7 @@ class Replica {
   // snapshots.cc
   void send_snapshots(const std::vector<raft::SnapshotRequest>& requests);
   bool may_apply() const {
-    return !state_.lent() && !awaits_dataset_ && !taken_out_ && !snapshots_.stalled() &&
+    return !state_.lent() && !awaits_dataset_ && !diverged_ && !snapshots_.stalled() &&
            !waits_to_skip();
   }
 
@@ -424,9 +424,9 @@ class Replica {
   void apply_host_entry(const raft::Entry& entry);
   bool tend_digests();
   void lead_digests();
-  bool propose_host_entry(const HostEntry& entry);
+  bool propose_host_entry(const InternalEntry& entry);
   void report_digest();
-  void hear(raft::NodeId from, const raft::HostNote& note);
+  void hear(raft::NodeId from, const raft::SideMessage& note);
   void wake_waiting_since(std::string_view payload);
   void wake_waiting(const CommandSpec& spec, Args args, uint32_t database);
   void wake_waiting_for(const CommandSpec& spec, const PlacedKeyView& key);
@@ -434,7 +434,7 @@ class Replica {
   // Wakes the clients that wait for consumer groups of a stream that was deleted.
   void wake_consumers(const PlacedKeyView& key);
   // Completes the reply, then sends the messages that the transaction has published.
-  void end_reply(const Origin& origin, const TransactionPlan* plan);
+  void end_reply(const ReplyTo& origin, const TransactionPlan* plan);
   void tend_tracking();
   void leave_if_different();
   void take_out();
@@ -451,7 +451,7 @@ class Replica {
   bool begin_entry(const raft::Entry& entry);
   bool apply_own(const raft::Entry& entry);
   void apply_item(const raft::Entry& entry, Batch& batch, BatchItem& item);
-  void finish_item(const raft::Entry& entry, const Origin& origin, const TransactionPlan* plan,
+  void finish_item(const raft::Entry& entry, const ReplyTo& origin, const TransactionPlan* plan,
                    std::string_view payload, std::span<const ScriptOutcome> outcomes);
   void run_item(const Asker& asker, const CommandSpec* spec, const TransactionPlan* plan,
                 std::span<const ScriptOutcome> outcomes, resp::ReplyWriter& reply);
@@ -464,7 +464,7 @@ class Replica {
   void run_attached_read(const Batch& batch, const BatchItem& item);
   bool run_read_steps(const Asker& asker, PayloadReader& reader, const CommandSpec* spec,
                       const TransactionPlan* plan, data::Clock clock, resp::ReplyWriter& reply);
-  void fail(const Origin& origin, std::string_view error);
+  void fail(const ReplyTo& origin, std::string_view error);
 
   // scripts.cc
   void keep_apart(bool scripts, bool once);
@@ -493,7 +493,7 @@ class Replica {
   void run_read_beside(RunBeside& run);
   ReadResult answer_lent_read(ReadItem& item);
   void answer_lent_reads();
-  void tell_of_run(const RunBeside& run, const Origin& origin);
+  void tell_of_run(const RunBeside& run, const ReplyTo& origin);
   bool lend_item(Batch& batch, BatchItem& item);
   void lend_foreign_item();
 
@@ -523,7 +523,7 @@ class Replica {
   raft::Term skip_proposed_in_ = 0;
   ApplyProgress* told_;  // may be null
   const raft::Index told_until_;
-  bool taken_out_ = false;
+  bool diverged_ = false;
   // The last digest check or verdict that this node proposed.
   raft::Term digest_entry_term_ = 0;
   raft::Index digest_entry_index_ = 0;

@@ -1,6 +1,6 @@
 #include "server/replica/replication_waits.h"
 
-#include "server/replica/check.h"
+#include "base/check.h"
 
 namespace raftkv::server {
 

@@ -4,7 +4,7 @@
 
 #include <utility>
 
-#include "server/replica/check.h"
+#include "base/check.h"
 #include "server/script/interpreter.h"
 
 namespace raftkv::server {

@@ -4,7 +4,7 @@
 #include <optional>
 #include <utility>
 
-#include "server/replica/check.h"
+#include "base/check.h"
 #include "server/replica/long_script.h"
 #include "server/replica/rehearsal.h"
 #include "server/replica/replica.h"

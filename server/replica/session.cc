@@ -4,12 +4,12 @@
 
 #include <utility>
 
+#include "base/check.h"
 #include "server/command/client_command.h"
 #include "server/command/local_text.h"
 #include "server/command/shared_setting.h"
 #include "server/command/stream/waiting.h"
 #include "server/command/work.h"
-#include "server/replica/check.h"
 #include "server/replica/only_reads.h"
 #include "server/replica/replica.h"
 
@@ -200,15 +200,15 @@ void Session::forget_caching(const CommandSpec* spec) {
   if (!client) state_.caching_said = false;
 }
 
-Origin Session::take_origin() {
+ReplyTo Session::take_origin() {
   ++issued_;
   ++state_.outstanding;
   // The commands in an EXEC may contain a CLIENT CACHING, which tracked_ does not know of.
-  return Origin{.session = this,
-                .protocol = state_.protocol,
-                .silent = silent_,
-                .tracked = in_multi_ ? tracks_next() : tracked_,
-                .database = state_.database};
+  return ReplyTo{.session = this,
+                 .protocol = state_.protocol,
+                 .silent = silent_,
+                 .tracked = in_multi_ ? tracks_next() : tracked_,
+                 .database = state_.database};
 }
 
 // Whether the reply may take much memory. Replies refer to long strings without copying them, but
@@ -513,7 +513,7 @@ void Session::answer_error(std::string_view error) {
   });
 }
 
-resp::ReplyBuffer& Session::begin_reply(const Origin& origin) {
+resp::ReplyBuffer& Session::begin_reply(const ReplyTo& origin) {
   if (closed()) return discarded_;
   if (origin.kept) return popped_;
   if (origin.silent) return discarded_;
@@ -524,7 +524,7 @@ resp::ReplyBuffer& Session::begin_reply(const Origin& origin) {
   return output_;
 }
 
-bool Session::passes_over(const Origin& origin, std::string_view error) {
+bool Session::passes_over(const ReplyTo& origin, std::string_view error) {
   if (!state_.standalone || closed() || !names_others(error)) return false;
   if (origin.kept) {
     // Nothing was popped. The session judges again whether the client may go on waiting.
@@ -536,7 +536,7 @@ bool Session::passes_over(const Origin& origin, std::string_view error) {
   return true;
 }
 
-void Session::end_reply(const Origin& origin) {
+void Session::end_reply(const ReplyTo& origin) {
   ++completed_;
   --state_.outstanding;
   send_pushed();

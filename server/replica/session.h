@@ -16,10 +16,10 @@
 #include "server/command/host.h"
 #include "server/command/pubsub/subscriptions.h"
 #include "server/command/session_commands.h"
-#include "server/net/request_sink.h"
 #include "server/replica/admin.h"
 #include "server/replica/admission.h"
 #include "server/replica/batch.h"
+#include "server/replica/request_sink.h"
 #include "server/replica/save_wait.h"
 #include "server/replica/turn_waits.h"
 #include "server/replica/watch_table.h"
@@ -50,15 +50,15 @@ class Session final : public RequestSink, public Listener, private SessionComman
   // Writes the reply to the oldest outstanding command: append it to the buffer that begin_reply()
   // returns, then call end_reply(). Nothing else may happen to the session in between. end_reply()
   // may delete the session.
-  resp::ReplyBuffer& begin_reply(const Origin& origin);
-  void end_reply(const Origin& origin);
+  resp::ReplyBuffer& begin_reply(const ReplyTo& origin);
+  void end_reply(const ReplyTo& origin);
   // After begin_reply(), if nothing was written after all. begin_reply() will be called again for
   // the same command.
   void take_back_reply() { send_pushed(); }
   // The command had no effect, because another node must execute it, and `error` is the redirect. A
   // client of the single port can't follow redirects. True: this is such a client, and its reply is
   // complete.
-  bool passes_over(const Origin& origin, std::string_view error);
+  bool passes_over(const ReplyTo& origin, std::string_view error);
   void watched_key_changed() { watch_dirty_ = true; }
   // Answers a command that a script of this client calls, and that needs no data.
   void answer_in_script(const CommandSpec& spec, Args args, resp::ReplyWriter& reply);
@@ -116,7 +116,7 @@ class Session final : public RequestSink, public Listener, private SessionComman
 
   // session.cc: one command
   void begin_command(const CommandSpec* spec);
-  Origin take_origin();
+  ReplyTo take_origin();
   bool tracks_next() const;
   void forget_caching(const CommandSpec* spec);
   bool answers_at_length(const CommandSpec& spec, Args args) const;
@@ -167,7 +167,7 @@ class Session final : public RequestSink, public Listener, private SessionComman
   bool may_pop(const CommandSpec& spec, Args args) const;
   Execution make_sure(const CommandSpec& spec, Args args);
   bool is_sure() const;
-  Origin begin_pop_step(const CommandSpec& spec, PopStep step);
+  ReplyTo begin_pop_step(const CommandSpec& spec, PopStep step);
   Execution answer_pop(const CommandSpec& spec);
   void pass_on_element();
   bool found_nothing() const;

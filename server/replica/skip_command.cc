@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <vector>
 
-#include "raft/wire.h"
+#include "base/wire.h"
 #include "server/replica/digest_codec.h"
 
 namespace raftkv::server {
@@ -32,8 +32,8 @@ bool SkipCommand::look_ahead(const raft::LogReader& log, raft::Index committed) 
   log.read(looked_at_ + 1, committed, kReadBytes, entries);
   looked_at_ = entries.back().index;
   for (const raft::Entry& entry : entries) {
-    if (entry.kind != raft::EntryKind::kHost || !entry.payload) continue;
-    const HostEntry what = decode_host_entry(*entry.payload);
+    if (entry.kind != raft::EntryKind::kInternal || !entry.payload) continue;
+    const InternalEntry what = decode_internal_entry(*entry.payload);
     const auto* skip = std::get_if<SkipDecision>(&what);
     if (skip != nullptr && skip->command == command_) decided_ = true;
   }
@@ -44,14 +44,14 @@ bool SkipCommand::look_ahead(const raft::LogReader& log, raft::Index committed) 
 
 std::string SkipCommand::encode(const Note& note) {
   std::string bytes;
-  raft::put_byte(bytes, static_cast<uint8_t>(note.kind));
-  raft::put_varint(bytes, note.command.index);
-  raft::put_varint(bytes, note.command.place);
+  put_byte(bytes, static_cast<uint8_t>(note.kind));
+  put_varint(bytes, note.command.index);
+  put_varint(bytes, note.command.place);
   return bytes;
 }
 
 std::optional<SkipCommand::Note> SkipCommand::decode(std::string_view bytes) {
-  raft::Source in(bytes);
+  WireReader in(bytes);
   Note note;
   note.kind = static_cast<Note::Kind>(in.byte("the note's type"));
   if (note.kind < Note::Kind::kWaits || note.kind > Note::Kind::kTakeMine) return std::nullopt;

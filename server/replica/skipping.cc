@@ -7,7 +7,7 @@ namespace raftkv::server {
 
 // Called once a turn.
 void Replica::tend_skipping() {
-  if (!waits_to_skip() || taken_out_) return;
+  if (!waits_to_skip() || diverged_) return;
   const raft::Status status = node_.status();
   const CommandPlace& command = skip_.command();
   if (skip_.look_ahead(log_reader_, std::min(status.commit, status.durable))) {
@@ -32,7 +32,7 @@ void Replica::hear_skipping(raft::NodeId from, const SkipCommand::Note& note) {
     if (state_.applied_index() >= command.index && !loading()) offer_own_data(from, command);
     return;
   }
-  if (!waits_to_skip() || taken_out_ || !(command == skip_.command())) return;
+  if (!waits_to_skip() || diverged_ || !(command == skip_.command())) return;
   if (note.kind == Kind::kApplied) {
     if (leading_term_ != 0) transfer(from);
     if (!skip_.heard_applied(from)) return;
@@ -68,7 +68,7 @@ void Replica::offer_own_data(raft::NodeId to, const CommandPlace& command) {
   ports_.send({.from = options_.raft.id,
                .to = to,
                .term = node_.term(),
-               .body = raft::HostNote{.bytes = SkipCommand::encode(answer)}});
+               .body = raft::SideMessage{.bytes = SkipCommand::encode(answer)}});
 }
 
 // Called when the decision is applied, and so after the command was skipped.

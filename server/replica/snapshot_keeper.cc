@@ -84,7 +84,7 @@ bool SnapshotKeeper::advance(raft::Node& node, StateMachine& state, uint64_t wal
     if (!wants_to_begin(state) || !begin(node, state, wall_us)) return false;
   }
   if (abandoned_) {
-    see_off();
+    delete_abandoned_job();
     return false;
   }
   uint64_t now = clock_();
@@ -107,7 +107,7 @@ bool SnapshotKeeper::advance(raft::Node& node, StateMachine& state, uint64_t wal
 
 // Deletes the job that was given up, once its writer has ended. Before that, the deletion would
 // block.
-void SnapshotKeeper::see_off() {
+void SnapshotKeeper::delete_abandoned_job() {
   if (!job_->may_end()) return;
   job_.reset();
   abandoned_ = false;
@@ -157,7 +157,7 @@ void SnapshotKeeper::failed(const std::string& why) {
   status_.failed_index = meta_.index;
   ++status_.failures;
   abandoned_ = true;
-  see_off();
+  delete_abandoned_job();
   pace_.failed();
   retry_at_us_ = clock_() + options_.limits.retry_us;
 }

@@ -17,8 +17,8 @@
 
 #include "raft/node.h"
 #include "server/command/host.h"
-#include "server/replica/slice_pace.h"
-#include "server/replica/snapshot_pace.h"
+#include "server/replica/background_budget.h"
+#include "server/replica/snapshot_trigger.h"
 #include "server/replica/state_machine.h"
 #include "storage/snapshot/snapshot_cut_job.h"
 #include "storage/snapshot/snapshot_store.h"
@@ -96,7 +96,7 @@ class SnapshotKeeper {
 
   void finished(raft::Node& node, uint64_t wall_us);
   void failed(const std::string& why);
-  void see_off();
+  void delete_abandoned_job();
   void replace_newest(const raft::SnapshotMeta& meta, uint64_t wall_us);
   void remove_old_files();
   uint64_t bytes_of(const raft::SnapshotMeta& meta) const;
@@ -107,8 +107,8 @@ class SnapshotKeeper {
   SnapshotKeeperOptions options_;
   storage::SnapshotStore& store_;
   Clock clock_;
-  SnapshotPace pace_;
-  SlicePace slices_;
+  SnapshotTrigger pace_;
+  BackgroundBudget slices_;
   std::unique_ptr<storage::SnapshotCutJob> job_;
   raft::SnapshotMeta meta_;  // of the snapshot that job_ writes
   raft::SnapshotMeta newest_;

@@ -1,7 +1,7 @@
 // How a replica gets its dataset from a snapshot, and how it sends its snapshots to others.
 #include <utility>
 
-#include "server/replica/check.h"
+#include "base/check.h"
 #include "server/replica/replica.h"
 
 namespace raftkv::server {
@@ -39,7 +39,7 @@ bool Replica::install(LoadedState state) {
 
 bool Replica::request_snapshot() {
   touch();
-  return !awaits_dataset_ && !taken_out_ && snapshots_.request(state_);
+  return !awaits_dataset_ && !diverged_ && snapshots_.request(state_);
 }
 
 void Replica::snapshot_sent(raft::NodeId to, raft::Index index) {
@@ -50,7 +50,7 @@ void Replica::snapshot_sent(raft::NodeId to, raft::Index index) {
 
 // The newest snapshot may not be in the log's metadata yet, but its file is complete.
 void Replica::send_snapshots(const std::vector<raft::SnapshotRequest>& requests) {
-  if (taken_out_) return;  // its data are wrong, and the next leader has a snapshot, too
+  if (diverged_) return;  // its data are wrong, and the next leader has a snapshot, too
   for (const raft::SnapshotRequest& request : requests) {
     const raft::SnapshotMeta& newest = snapshots_.newest();
     RAFTKV_CHECK(newest.index + 1 >= node_.first_index(), "the log was cut without a snapshot");

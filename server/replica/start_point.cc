@@ -17,7 +17,7 @@ bool is_there(const storage::SnapshotStore& snapshots, storage::SnapshotId id) {
 std::expected<StartPoint, std::string> find_start_point(storage::LogStore& log,
                                                         const storage::SnapshotStore& snapshots,
                                                         const raft::Options& options,
-                                                        raft::Restored& restored) {
+                                                        raft::RecoveredState& restored) {
   StartPoint start;
   if (restored.snapshot.index == 0) return start;
   for (const raft::SnapshotMeta& meta : log.snapshots()) {

@@ -23,6 +23,6 @@ struct StartPoint {
 std::expected<StartPoint, std::string> find_start_point(storage::LogStore& log,
                                                         const storage::SnapshotStore& snapshots,
                                                         const raft::Options& options,
-                                                        raft::Restored& restored);
+                                                        raft::RecoveredState& restored);
 
 }  // namespace raftkv::server

@@ -4,8 +4,8 @@
 #include <bit>
 #include <cstring>
 
+#include "base/check.h"
 #include "server/command/generic.h"
-#include "server/replica/check.h"
 
 namespace raftkv::server {
 

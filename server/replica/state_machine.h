@@ -11,12 +11,12 @@
 #include <utility>
 #include <vector>
 
+#include "base/check.h"
 #include "raft/types.h"
 #include "resp/reply_writer.h"
 #include "server/command/command.h"
 #include "server/command/host.h"
 #include "server/command/script_facts.h"
-#include "server/replica/check.h"
 #include "server/replica/command_counter.h"
 #include "server/replica/lent_notes.h"
 #include "server/replica/library_table.h"

@@ -8,9 +8,9 @@
 #include <optional>
 #include <utility>
 
+#include "base/check.h"
 #include "server/command/args.h"
 #include "server/command/number_args.h"
-#include "server/replica/check.h"
 #include "server/replica/replica.h"
 #include "server/replica/session.h"
 

@@ -5,7 +5,7 @@
 #include <limits>
 #include <utility>
 
-#include "server/replica/check.h"
+#include "base/check.h"
 #include "server/replica/replica.h"
 #include "server/replica/session.h"
 
@@ -88,7 +88,7 @@ bool Replica::end_turn() {
 bool Replica::tend_dataset() {
   if (state_.lent()) return false;
   bool more =
-      !awaits_dataset_ && !taken_out_ && snapshots_.advance(node_, state_, ports_.now_wall_us());
+      !awaits_dataset_ && !diverged_ && snapshots_.advance(node_, state_, ports_.now_wall_us());
   more |= tend_digests();
   more |= state_.databases().work_slice(kFreeingSteps);
   return more;
@@ -176,7 +176,7 @@ void Replica::close_forming() {
 
 void Replica::propose_batches() {
   gathers_until_us_ = UINT64_MAX;
-  if (handover_.active() || taken_out_) return;
+  if (handover_.active() || diverged_) return;
   while (proposed_.size() < options_.entries_inflight_max) {
     if (closed_.empty()) {
       if (!forming_.wanted() || gathers_more()) return;

@@ -3,11 +3,11 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <optional>
 #include <random>
 #include <set>
 
+#include "base/parse_number.h"
 #include "server/cluster_identity.h"
 #include "server/command/member_context.h"
 #include "server/settings/setting_table.h"
@@ -16,12 +16,6 @@
 namespace raftkv::server {
 
 namespace {
-
-template <typename Number>
-bool parse_number(std::string_view text, Number& value) {
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-  return error == std::errc() && end == text.data() + text.size();
-}
 
 std::vector<std::string_view> split(std::string_view text, char separator) {
   std::vector<std::string_view> parts;

@@ -4,9 +4,9 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <charconv>
 #include <fstream>
 #include <string_view>
+#include "base/parse_number.h"
 
 namespace raftkv::server {
 
@@ -18,8 +18,7 @@ uint64_t limit_in(const std::string& path) {
   std::string text;
   file >> text;
   uint64_t limit = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), limit);
-  return error == std::errc() && end == text.data() + text.size() ? limit : UINT64_MAX;
+  return parse_number(text, limit) ? limit : UINT64_MAX;
 }
 
 // The smallest limit of `group` and of the groups around it, whose limits hold for it as well. In a

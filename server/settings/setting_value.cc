@@ -1,9 +1,9 @@
 // Parses, checks and prints the values of settings.
 #include <fmt/format.h>
 
-#include <charconv>
 #include <vector>
 
+#include "base/parse_number.h"
 #include "server/command/local_text.h"
 #include "server/settings/config.h"
 #include "server/settings/machine_memory.h"
@@ -16,9 +16,7 @@ using Kind = SettingSpec::Kind;
 
 std::optional<uint64_t> parse_unsigned(std::string_view text) {
   uint64_t value = 0;
-  const char* const last = text.data() + text.size();
-  const auto [end, error] = std::from_chars(text.data(), last, value);
-  if (error != std::errc{} || end != last) return std::nullopt;
+  if (!parse_number(text, value)) return std::nullopt;
   return value;
 }
 

@@ -12,7 +12,7 @@
 // `if (!tree.exists()) tree = Pages(...)`.
 #pragma once
 
-#include "storage/data/check.h"
+#include "base/check.h"
 #include "storage/data/keyspace.h"
 
 namespace raftkv::data {
@@ -26,7 +26,7 @@ T view_of(const Entry* entry) {
 // The same for a value that is held.
 template <typename T>
 T view_of(const Version& version) {
-  check(version.type() == T::kType, "the caller has looked at the type before");
+  RAFTKV_CHECK(version.type() == T::kType, "the caller has looked at the type before");
   return T(version.trees());
 }
 

@@ -2,12 +2,12 @@
 
 #include <utility>
 
-#include "storage/data/check.h"
+#include "base/check.h"
 
 namespace raftkv::data {
 
 void Cut::begin(Table& table, std::function<void(const Entry&)> on_entry) {
-  check(idle(), "a cut begins when the one before it has been cleaned up");
+  RAFTKV_CHECK(idle(), "a cut begins when the one before it has been cleaned up");
   static_assert(Entry::kMarkBits > static_cast<unsigned>(CutKind::kDigest));
   table_ = &table;
   place_ = 0;
@@ -16,7 +16,7 @@ void Cut::begin(Table& table, std::function<void(const Entry&)> on_entry) {
 }
 
 bool Cut::advance(size_t entries) {
-  check(!idle(), "a cut that is over does not go on");
+  RAFTKV_CHECK(!idle(), "a cut that is over does not go on");
   size_t passed = 0;
   do {
     ++passed;

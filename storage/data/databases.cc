@@ -4,7 +4,7 @@
 #include <limits>
 #include <utility>
 
-#include "storage/data/check.h"
+#include "base/check.h"
 #include "storage/data/digest.h"
 
 namespace raftkv::data {
@@ -14,12 +14,12 @@ Databases::Databases(uint64_t hash_seed, uint32_t count) : hash_seed_(hash_seed)
 }
 
 void Databases::set_count(uint32_t count) {
-  check(count >= 1 && count <= kMax, "the number of databases is within its limits");
+  RAFTKV_CHECK(count >= 1 && count <= kMax, "the number of databases is within its limits");
   count_ = count;
 }
 
 Keyspace& Databases::make(uint32_t number) const {
-  check(number < kMax, "the caller has looked at the number of the database");
+  RAFTKV_CHECK(number < kMax, "the caller has looked at the number of the database");
   if (number >= all_.size()) all_.resize(number + 1);
   all_[number] = std::make_unique<Keyspace>(hash_seed_);
   if (trial_runs_) all_[number]->begin_trial();
@@ -136,7 +136,7 @@ bool Databases::work_slice(size_t steps) {
 }
 
 void Databases::begin_trial() {
-  check(!trial_runs_, "a trial begins when the one before it is undone");
+  RAFTKV_CHECK(!trial_runs_, "a trial begins when the one before it is undone");
   trial_runs_ = true;
   for (const auto& keyspace : all_) {
     if (keyspace != nullptr) keyspace->begin_trial();

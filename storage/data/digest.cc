@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "storage/data/check.h"
+#include "base/check.h"
 #include "storage/data/entry.h"
 #include "storage/data/pages/packed_number.h"
 
@@ -141,7 +141,7 @@ bool DigestSum::work(uint64_t elements) {
 }
 
 const Keyspace::Digest& DigestSum::sum() const {
-  check(left_.empty(), "a sum is taken when all is added");
+  RAFTKV_CHECK(left_.empty(), "a sum is taken when all is added");
   return sum_;
 }
 

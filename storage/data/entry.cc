@@ -8,7 +8,9 @@
 #include <new>
 #include <utility>
 
-#include "storage/data/check.h"
+#include "base/check.h"
+#include "base/parse_number.h"
+#include "storage/data/allocate.h"
 #include "storage/data/string_buffer.h"
 
 namespace raftkv::data {
@@ -27,9 +29,7 @@ std::optional<int64_t> canonical_integer(std::string_view text) {
   const char first_digit = text[0] == '-' && text.size() > 1 ? text[1] : text[0];
   if (first_digit < '1' || first_digit > '9') return std::nullopt;
   int64_t value = 0;
-  const char* end = text.data() + text.size();
-  const auto [stop, error] = std::from_chars(text.data(), end, value);
-  if (error != std::errc() || stop != end) return std::nullopt;
+  if (!parse_number(text, value)) return std::nullopt;
   return value;
 }
 
@@ -55,8 +55,8 @@ Entry::Entry(std::string_view key, size_t room, bool with_deadline)
 }
 
 Entry* Entry::create(std::string_view key, size_t room, bool with_deadline) {
-  check(key.size() <= kKeyLengthMax, "a key is shorter than 1 GiB");
-  check(room <= kRoomMax, "longer values lie outside of the entry");
+  RAFTKV_CHECK(key.size() <= kKeyLengthMax, "a key is shorter than 1 GiB");
+  RAFTKV_CHECK(room <= kRoomMax, "longer values lie outside of the entry");
   const size_t fixed = sizeof(Entry) + (with_deadline ? sizeof(TimeMs) : 0) +
                        (is_long(key.size()) ? sizeof(uint64_t) : 0) + key.size();
   const size_t fitting_room = std::min(good_size(fixed + room) - fixed, kRoomMax);
@@ -64,7 +64,7 @@ Entry* Entry::create(std::string_view key, size_t room, bool with_deadline) {
 }
 
 Entry* Entry::create_from(Entry& old, std::string_view key, size_t room, bool with_deadline) {
-  check(with_deadline || old.expiry() == kNoExpiry, "a deadline is not lost on the way");
+  RAFTKV_CHECK(with_deadline || old.expiry() == kNoExpiry, "a deadline is not lost on the way");
   Entry* entry = create(key, room, with_deadline);
   if (with_deadline) entry->set_expiry(old.expiry());
   switch (old.store()) {
@@ -145,7 +145,7 @@ size_t Entry::room_needed_under(size_t key_length) const {
 
 void Entry::set_expiry(TimeMs expiry) {
   if (!has_deadline_) {
-    check(expiry == kNoExpiry, "the entry has a place for a deadline");
+    RAFTKV_CHECK(expiry == kNoExpiry, "the entry has a place for a deadline");
     return;
   }
   std::memcpy(at(sizeof(Entry)), &expiry, sizeof(expiry));
@@ -182,7 +182,8 @@ Version Entry::hold() const {
 // --- containers --------------------------------------------------------------------------------
 
 void Entry::set_container(Type type, Trees trees) {
-  check(room_for_container(key_length(), type, trees) <= room_, "pointers to pages have room");
+  RAFTKV_CHECK(room_for_container(key_length(), type, trees) <= room_,
+               "pointers to pages have room");
   release_value();
   type_ = static_cast<uint64_t>(type) & 15;
   set_store(Store::kPages);
@@ -205,7 +206,7 @@ StringBuffer* Entry::buffer() const {
 }
 
 void Entry::set_buffer(StringBuffer* buffer) {
-  check(pointer_offset() + sizeof(buffer) <= value_offset() + room_, "a pointer has room");
+  RAFTKV_CHECK(pointer_offset() + sizeof(buffer) <= value_offset() + room_, "a pointer has room");
   std::memcpy(at(pointer_offset()), &buffer, sizeof(buffer));
   set_store(Store::kBuffer);
 }
@@ -223,7 +224,7 @@ std::string_view Entry::string(IntBuffer& text) const {
     case Store::kPages:
       break;
   }
-  check(false, "only a string is read as one");
+  RAFTKV_CHECK(false, "only a string is read as one");
   return {};
 }
 
@@ -240,7 +241,7 @@ std::optional<int64_t> Entry::integer() const {
 }
 
 void Entry::set_integer(int64_t value) {
-  check(room_ >= kIntegerRoom, "an integer has room");
+  RAFTKV_CHECK(room_ >= kIntegerRoom, "an integer has room");
   release_value();
   set_store(Store::kInteger);
   grown_ = 0;
@@ -250,7 +251,7 @@ void Entry::set_integer(int64_t value) {
 void Entry::set_string(std::string_view bytes) {
   grown_ = 0;
   if (bytes.size() <= kEmbeddedMax) {
-    check(bytes.size() <= room_, "an embedded string has room");
+    RAFTKV_CHECK(bytes.size() <= room_, "an embedded string has room");
     release_value();
     copy_bytes(at(value_offset()), bytes);
     embedded_length_ = bytes.size() & kRoomMax;
@@ -272,20 +273,21 @@ void Entry::make_text() {
   if (store() != Store::kInteger) return;
   IntBuffer buffer;
   const std::string_view text = string(buffer);
-  check(text.size() <= room_, "an embedded string has room");
+  RAFTKV_CHECK(text.size() <= room_, "an embedded string has room");
   set_store(Store::kEmbedded);
   copy_bytes(at(value_offset()), text);
   embedded_length_ = text.size() & kRoomMax;
 }
 
 void Entry::write_range(size_t offset, std::string_view bytes) {
-  check(store() != Store::kInteger, "an integer is turned into text before it is written to");
+  RAFTKV_CHECK(store() != Store::kInteger,
+               "an integer is turned into text before it is written to");
   const size_t old_length = string_length();
   const size_t new_length = std::max(old_length, offset + bytes.size());
-  check(offset + bytes.size() >= offset, "a range ends behind its start");
+  RAFTKV_CHECK(offset + bytes.size() >= offset, "a range ends behind its start");
   char* data = nullptr;
   if (new_length <= kEmbeddedMax) {
-    check(new_length <= room_, "an embedded string has room");
+    RAFTKV_CHECK(new_length <= room_, "an embedded string has room");
     data = at(value_offset());
     embedded_length_ = new_length & kRoomMax;
   } else {

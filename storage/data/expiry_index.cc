@@ -2,20 +2,21 @@
 
 #include <algorithm>
 #include <iterator>
+#include "base/check.h"
 
 namespace raftkv::data {
 
 void ExpiryIndex::add(TimeMs expiry, Entry* entry, uint64_t hash) {
   if (expiry == kNoExpiry) return;
-  check(reinterpret_cast<uintptr_t>(entry) >> Item::kAddressBits == 0,
-        "an address has room for a part of a hash");
-  check(set_.emplace(expiry, entry, hash).second, "an entry is indexed once");
+  RAFTKV_CHECK(reinterpret_cast<uintptr_t>(entry) >> Item::kAddressBits == 0,
+               "an address has room for a part of a hash");
+  RAFTKV_CHECK(set_.emplace(expiry, entry, hash).second, "an entry is indexed once");
   sum_ += expiry;
 }
 
 void ExpiryIndex::remove(TimeMs expiry, Entry* entry, uint64_t hash) {
   if (expiry == kNoExpiry) return;
-  check(set_.erase(Item(expiry, entry, hash)) == 1, "an entry with a deadline is indexed");
+  RAFTKV_CHECK(set_.erase(Item(expiry, entry, hash)) == 1, "an entry with a deadline is indexed");
   sum_ -= expiry;
 }
 

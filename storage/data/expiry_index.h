@@ -9,7 +9,7 @@
 #include <cstdint>
 #include <cstdlib>
 
-#include "storage/data/check.h"
+#include "storage/data/allocate.h"
 #include "storage/data/entry.h"
 #include "storage/data/keyspace.h"
 

@@ -6,8 +6,8 @@
 #include <limits>
 #include <utility>
 
+#include "base/check.h"
 #include "storage/data/access_meter.h"
-#include "storage/data/check.h"
 #include "storage/data/cut.h"
 #include "storage/data/digest.h"
 #include "storage/data/entry.h"
@@ -148,7 +148,7 @@ class Keyspace::Impl {
   // The entry of `key`, which the caller is about to change.
   Entry** must_find(std::string_view key, uint64_t hash) {
     Entry** slot = live->table.find(key, hash);
-    check(slot != nullptr, "the caller has found the key before");
+    RAFTKV_CHECK(slot != nullptr, "the caller has found the key before");
     before_change(**slot, hash);
     return slot;
   }
@@ -263,7 +263,7 @@ uint64_t Keyspace::hash_seed() const {
 }
 
 void Keyspace::set_hash_seed(uint64_t hash_seed) {
-  check(size() == 0, "only an empty keyspace gets another seed");
+  RAFTKV_CHECK(size() == 0, "only an empty keyspace gets another seed");
   impl_->seed = hash_seed;
   clear();
 }
@@ -349,7 +349,7 @@ void Keyspace::replace_integer(std::string_view key, int64_t value) {
 }
 
 size_t Keyspace::write_range(std::string_view key, size_t offset, std::string_view bytes) {
-  check(offset + bytes.size() >= offset, "a range ends behind its start");
+  RAFTKV_CHECK(offset + bytes.size() >= offset, "a range ends behind its start");
   const size_t end = offset + bytes.size();
   const uint64_t hash = impl_->live->table.hash(key);
   Entry** slot = impl_->live->table.find(key, hash);
@@ -396,7 +396,7 @@ size_t Keyspace::write_cost(std::string_view key, size_t end) const {
 std::span<const Pages> Keyspace::trees_of(const Entry* entry, Type type) {
   static const Trees kNone;
   if (entry == nullptr) return {kNone.data(), facts_of(type).trees};
-  check(entry->type() == type, "the caller has looked at the type before");
+  RAFTKV_CHECK(entry->type() == type, "the caller has looked at the type before");
   return entry->trees();
 }
 
@@ -411,7 +411,7 @@ Keyspace::Edited Keyspace::begin_edit(std::string_view key, Type type) {
     impl_->add(entry, hash);
   } else {
     entry = *slot;
-    check(entry->type() == type, "the caller has looked at the type before");
+    RAFTKV_CHECK(entry->type() == type, "the caller has looked at the type before");
     impl_->before_change(*entry, hash);
   }
   impl_->live->entry_bytes -= entry->memory();
@@ -476,7 +476,7 @@ bool Keyspace::set_expiry(std::string_view key, TimeMs expiry) {
 void Keyspace::rename(std::string_view from, Keyspace& into, std::string_view to) {
   if (from == to && &into == this) return;
   Entry* old = impl_->take(from, impl_->live->table.hash(from));
-  check(old != nullptr, "the caller has found the key before");
+  RAFTKV_CHECK(old != nullptr, "the caller has found the key before");
   const uint64_t to_hash = into.impl_->live->table.hash(to);
   into.impl_->destroy(to, to_hash);
   into.impl_->add(
@@ -488,7 +488,7 @@ void Keyspace::rename(std::string_view from, Keyspace& into, std::string_view to
 void Keyspace::copy(std::string_view from, Keyspace& into, std::string_view to) {
   const Table& table = impl_->live->table;
   const Entry* old = table.find(from, table.hash(from));
-  check(old != nullptr, "the caller has found the key before");
+  RAFTKV_CHECK(old != nullptr, "the caller has found the key before");
   if (from == to && &into == this) return;
   Entry* copied = Entry::create_copy(*old, to);
   mark_new(*copied);
@@ -503,8 +503,8 @@ void Keyspace::clear() {
 
 void Keyspace::replace_contents(Keyspace&& loaded) {
   Impl& from = *loaded.impl_;
-  check(loaded.cut_may_begin(CutKind::kSnapshot) && loaded.cut_may_begin(CutKind::kDigest),
-        "no cut stands on contents that move");
+  RAFTKV_CHECK(loaded.cut_may_begin(CutKind::kSnapshot) && loaded.cut_may_begin(CutKind::kDigest),
+               "no cut stands on contents that move");
   impl_->seed = from.seed;
   impl_->put_aside(std::exchange(from.live, std::make_unique<Impl::Contents>(from.seed)));
 }
@@ -517,7 +517,7 @@ size_t Keyspace::expire_due(TimeMs now, size_t limit,
   while (expired < limit && is_due(impl_->live->expiry.earliest(), now)) {
     const std::string_view key = impl_->live->expiry.first()->key();
     if (on_expired) on_expired(key);
-    check(erase(key), "an indexed entry is in the table");
+    RAFTKV_CHECK(erase(key), "an indexed entry is in the table");
     ++expired;
   }
   return expired;
@@ -578,7 +578,7 @@ void Keyspace::begin_cut(CutKind kind, std::function<void(const Entry&)> on_entr
 }
 
 bool Keyspace::advance_cut(CutKind kind, size_t entries) {
-  check(cut_runs(kind), "only a cut that runs goes on");
+  RAFTKV_CHECK(cut_runs(kind), "only a cut that runs goes on");
   const bool more = impl_->cut(kind).advance(entries);
   if (!more) impl_->cuts_moved();
   return more;
@@ -598,7 +598,7 @@ bool Keyspace::cut_may_begin(CutKind kind) const {
 }
 
 void Keyspace::begin_trial() {
-  check(!impl_->trial.runs(), "a trial begins when the one before it is undone");
+  RAFTKV_CHECK(!impl_->trial.runs(), "a trial begins when the one before it is undone");
   impl_->trial.begin();
   impl_->watched = true;
 }

@@ -6,7 +6,8 @@
 #include <limits>
 #include <new>
 
-#include "storage/data/check.h"
+#include "base/check.h"
+#include "storage/data/allocate.h"
 
 namespace raftkv::data {
 namespace {
@@ -35,8 +36,8 @@ StringBuffer::StringBuffer(std::string_view bytes, size_t capacity) : capacity_(
 }
 
 void StringBuffer::set_length(size_t length) {
-  check(length <= capacity_ && length <= std::numeric_limits<uint32_t>::max(),
-        "a string has room, and less than 4 GiB");
+  RAFTKV_CHECK(length <= capacity_ && length <= std::numeric_limits<uint32_t>::max(),
+               "a string has room, and less than 4 GiB");
   length_ = static_cast<uint32_t>(length);
 }
 

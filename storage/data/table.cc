@@ -6,7 +6,9 @@
 #include <cstring>
 #include <utility>
 
-#include "storage/data/check.h"
+#include "base/check.h"
+#include "base/split_mix.h"
+#include "storage/data/allocate.h"
 
 namespace raftkv::data {
 
@@ -17,14 +19,6 @@ namespace {
 // merge buckets all the time.
 constexpr size_t kGrowAboveQuarters = 18;
 constexpr size_t kShrinkBelowQuarters = 9;
-
-// SplitMix64 (Steele and others, 2014): makes as many random numbers as needed from one.
-uint64_t next_random(uint64_t& state) {
-  uint64_t value = state += 0x9e3779b97f4a7c15;
-  value = (value ^ (value >> 30)) * 0xbf58476d1ce4e5b9;
-  value = (value ^ (value >> 27)) * 0x94d049bb133111eb;
-  return value ^ (value >> 31);
-}
 
 }  // namespace
 
@@ -134,7 +128,7 @@ void Table::prefetch_entry(uint64_t hash) const {
 // --- growing and shrinking ---------------------------------------------------------------------
 
 void Table::reserve(size_t entries) {
-  check(size_ == 0, "room is made in an empty table");
+  RAFTKV_CHECK(size_ == 0, "room is made in an empty table");
   while (4 * entries > kGrowAboveQuarters * bucket_count()) split_one();
 }
 

@@ -11,15 +11,16 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
-#include <charconv>
 #include <filesystem>
 #include <optional>
 #include <string_view>
 #include <system_error>
 #include <utility>
 
+#include "base/check.h"
+#include "base/descriptor.h"
+#include "base/parse_number.h"
 #include "storage/disk/replace_file.h"
-#include "storage/log/die.h"
 
 namespace raftkv::storage {
 namespace {
@@ -41,22 +42,6 @@ constexpr size_t kIdentityFileBytesMax = 2 * kSecondCopyAt;
 std::string reason(int error) {
   return std::generic_category().message(error);
 }
-
-class Descriptor {
- public:
-  explicit Descriptor(int fd) : fd_(fd) {}
-  ~Descriptor() {
-    if (fd_ >= 0) ::close(fd_);
-  }
-  Descriptor(Descriptor&& other) noexcept : fd_(std::exchange(other.fd_, -1)) {}
-  Descriptor& operator=(Descriptor&&) = delete;
-
-  bool valid() const { return fd_ >= 0; }
-  int get() const { return fd_; }
-
- private:
-  int fd_;
-};
 
 class HeldLock : public DirectoryLock {
  public:
@@ -107,8 +92,7 @@ std::optional<uint64_t> take_number(std::string_view& text, std::string_view key
   const auto digits = take_line(text, key);
   if (!digits) return std::nullopt;
   uint64_t number = 0;
-  const auto [end, error] = std::from_chars(digits->begin(), digits->end(), number);
-  if (error != std::errc() || end != digits->end()) return std::nullopt;
+  if (!parse_number(*digits, number)) return std::nullopt;
   return number;
 }
 

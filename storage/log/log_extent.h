@@ -12,12 +12,12 @@ struct LogExtent {
   raft::Term last_term = 0;    // base_term if the log is empty
   // Entries up to here were lost to damage, and the log is not yet as recent as the lost one. 0:
   // none.
-  raft::Index lost_up_to = 0;
-  raft::Term lost_term = 0;  // of the entry at lost_up_to
+  raft::Index repair_until = 0;
+  raft::Term lost_term = 0;  // of the entry at repair_until
 
   bool empty() const { return last_index < first_index; }
   raft::LogEnd end() const { return {last_term, last_index}; }
-  raft::LogEnd lost() const { return {lost_term, lost_up_to}; }
+  raft::LogEnd lost() const { return {lost_term, repair_until}; }
   friend bool operator==(const LogExtent&, const LogExtent&) = default;
 };
 

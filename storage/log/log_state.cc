@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/check.h"
 #include "raft/codec.h"
-#include "storage/log/die.h"
 
 namespace raftkv::storage {
 namespace {
@@ -31,7 +31,7 @@ void check_order(const std::vector<raft::Entry>& entries) {
 }
 
 void forget_loss_when_made_good(LogExtent& extent) {
-  if (extent.end() >= extent.lost()) extent.lost_up_to = extent.lost_term = 0;
+  if (extent.end() >= extent.lost()) extent.repair_until = extent.lost_term = 0;
 }
 
 }  // namespace
@@ -43,7 +43,7 @@ LogState::LogState(const LogExtent& extent, Terms terms, Snapshots snapshots)
       terms_(std::make_shared<const Terms>(std::move(terms))),
       snapshots_(std::make_shared<const Snapshots>(std::move(snapshots))) {}
 
-void LogState::apply(const raft::Persist& persist) {
+void LogState::apply(const raft::DiskWrite& persist) {
   const bool begins_anew = persist.cut && persist.cut->replaces_log;
   if (begins_anew) cut(*persist.cut);
   if (!persist.entries.empty()) append(persist.entries);
@@ -57,7 +57,7 @@ LogExtent emptied(const LogExtent& lost, const raft::SnapshotMeta& base) {
                       .base_term = base.term,
                       .last_index = base.index,
                       .last_term = base.term,
-                      .lost_up_to = end.index,
+                      .repair_until = end.index,
                       .lost_term = end.term};
   forget_loss_when_made_good(extent);
   return extent;
@@ -92,7 +92,7 @@ void LogState::cut(const raft::LogCut& cut) {
                .base_term = snapshot.term,
                .last_index = snapshot.index,
                .last_term = snapshot.term,
-               .lost_up_to = extent_.lost_up_to,
+               .repair_until = extent_.repair_until,
                .lost_term = extent_.lost_term};
     terms_ = std::make_shared<const Terms>();
   } else {
@@ -170,7 +170,7 @@ void LogState::note_terms(const std::vector<raft::Entry>& entries) {
   terms_ = std::make_shared<const Terms>(std::move(terms));
 }
 
-bool needs_sync(const raft::Persist& persist, const raft::HardState& stored) {
+bool needs_sync(const raft::DiskWrite& persist, const raft::HardState& stored) {
   if (!persist.entries.empty() || persist.cut) return true;
   if (!persist.hard_state) return false;
   return persist.hard_state->term != stored.term || persist.hard_state->vote != stored.vote;
@@ -213,11 +213,12 @@ bool RestoredLog::add(const raft::Entry& entry) {
   return true;
 }
 
-raft::Restored RestoredLog::finish(const raft::HardState& hard_state, const LogState& state) && {
+raft::RecoveredState RestoredLog::finish(const raft::HardState& hard_state,
+                                         const LogState& state) && {
   restored_.hard_state = hard_state;
   if (!state.snapshots().empty()) restored_.snapshot = state.snapshots().front();
   if (restored_.term_starts.empty()) restored_.last_time_us = restored_.snapshot.time_us;
-  restored_.lost_up_to = state.extent().lost_up_to;
+  restored_.repair_until = state.extent().repair_until;
   restored_.lost_term = state.extent().lost_term;
   return std::move(restored_);
 }

@@ -1,4 +1,4 @@
-// What a store remembers about itself between writes, and how a Persist changes that. Both stores
+// What a store remembers about itself between writes, and how a DiskWrite changes that. Both stores
 // share these rules.
 #pragma once
 
@@ -12,8 +12,8 @@
 
 namespace raftkv::storage {
 
-// The log as it will be on the disk once all applied Persists are durable. Copying is cheap: copies
-// share the parts that seldom change.
+// The log as it will be on the disk once all applied DiskWrites are durable. Copying is cheap:
+// copies share the parts that seldom change.
 class LogState {
  public:
   // An empty log, or one that begins and ends where `extent` says.
@@ -23,7 +23,7 @@ class LogState {
 
   // Changes this state as writing `persist` changes the log. Ends the process if `persist` does not
   // fit the log: a gap between entries, a falling term, or an impossible cut.
-  void apply(const raft::Persist& persist);
+  void apply(const raft::DiskWrite& persist);
 
   const LogExtent& extent() const { return extent_; }
   // The newest recorded snapshot and the one before it, in this order.
@@ -49,9 +49,9 @@ class LogState {
 // It remembers where the log `lost` ended.
 LogExtent emptied(const LogExtent& lost, const raft::SnapshotMeta& base);
 
-// The commit index is a hint, so a Persist that says nothing else need not reach the disk by
+// The commit index is a hint, so a DiskWrite that says nothing else need not reach the disk by
 // itself.
-bool needs_sync(const raft::Persist& persist, const raft::HardState& stored);
+bool needs_sync(const raft::DiskWrite& persist, const raft::HardState& stored);
 
 // Collects the result of recover(), entry by entry in order of index, and finds entries that
 // contradict each other.
@@ -73,10 +73,10 @@ class RestoredLog {
   }
   const std::vector<raft::TermStart>& terms() const { return restored_.term_starts; }
 
-  raft::Restored finish(const raft::HardState& hard_state, const LogState& state) &&;
+  raft::RecoveredState finish(const raft::HardState& hard_state, const LogState& state) &&;
 
  private:
-  raft::Restored restored_;
+  raft::RecoveredState restored_;
   std::string error_;
   bool error_is_damage_ = true;
 };

@@ -53,7 +53,7 @@ class LogStore : public raft::LogReader {
   // The error says in one line what is wrong. If only entries are damaged, damage() tells more. A
   // node that can get them from other nodes may then call discard_log(). Until then the store is
   // not changed.
-  virtual std::expected<raft::Restored, std::string> recover() = 0;
+  virtual std::expected<raft::RecoveredState, std::string> recover() = 0;
 
   // The entries that made the last recover() fail. Nothing if it succeeded or had another error.
   virtual const std::optional<LogDamage>& damage() const = 0;
@@ -62,18 +62,18 @@ class LogStore : public raft::LogReader {
   // recover(), on the thread that writes, or before anything is written.
   virtual std::vector<raft::SnapshotMeta> snapshots() const = 0;
 
-  // Empties the log, durably, so that other nodes can fill it again. Restored::lost_up_to is set,
-  // also after restarts, until the log is as recent as the lost one. The old log is kept aside
-  // until then. Call this after recover(), also if that failed because of damage(), and before the
-  // first write. Then call recover() once more.
+  // Empties the log, durably, so that other nodes can fill it again. RecoveredState::repair_until
+  // is set, also after restarts, until the log is as recent as the lost one. The old log is kept
+  // aside until then. Call this after recover(), also if that failed because of damage(), and
+  // before the first write. Then call recover() once more.
   virtual std::expected<void, std::string> discard_log(Discard what) = 0;
 
   // Makes all of `batch` durable, in order, with one sync. Returns only after the sync. After a
-  // crash, either all of the Persists are there or the first ones, each complete. (A commit index
+  // crash, either all of the DiskWrites are there or the first ones, each complete. (A commit index
   // that comes alone may wait for the next write: it is a hint.) Entries that a cut drops are never
   // seen again, and their space is freed in the background.
   [[nodiscard]] virtual std::expected<void, WriteError> write(
-      std::span<const raft::Persist* const> batch) = 0;
+      std::span<const raft::DiskWrite* const> batch) = 0;
 
   // Any thread: the disk has little room left. Accepted entries can still be written, but no more
   // should be accepted.

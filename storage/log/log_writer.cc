@@ -13,7 +13,7 @@
 #include <thread>
 #include <utility>
 
-#include "storage/log/die.h"
+#include "base/check.h"
 
 namespace raftkv::storage {
 namespace {
@@ -29,15 +29,15 @@ size_t bucket_of(uint64_t sync_us) {
   return std::min(bucket, kHistogramBuckets - 1);
 }
 
-size_t bytes_of(const raft::Persist& persist) {
+size_t bytes_of(const raft::DiskWrite& persist) {
   size_t bytes = 0;
   for (const raft::Entry& entry : persist.entries) bytes += entry.bytes();
   return bytes;
 }
 
-uint64_t payload_bytes_of(std::span<const raft::Persist> group) {
+uint64_t payload_bytes_of(std::span<const raft::DiskWrite> group) {
   uint64_t bytes = 0;
-  for (const raft::Persist& persist : group) {
+  for (const raft::DiskWrite& persist : group) {
     for (const raft::Entry& entry : persist.entries) bytes += entry.payload_size();
   }
   return bytes;
@@ -70,7 +70,7 @@ class LogWriter::Impl {
   Impl(const Impl&) = delete;
   Impl& operator=(const Impl&) = delete;
 
-  void submit(raft::Persist persist) {
+  void submit(raft::DiskWrite persist) {
     bool asleep = false;
     {
       const std::lock_guard lock(mutex_);
@@ -82,8 +82,8 @@ class LogWriter::Impl {
     if (asleep) wake_.notify_one();
   }
 
-  std::vector<raft::Persist> take_durable() {
-    std::vector<raft::Persist> durable;
+  std::vector<raft::DiskWrite> take_durable() {
+    std::vector<raft::DiskWrite> durable;
     const std::lock_guard lock(mutex_);
     durable.swap(durable_);
     return durable;
@@ -102,11 +102,11 @@ class LogWriter::Impl {
 
  private:
   void run() {
-    std::vector<raft::Persist> work;
+    std::vector<raft::DiskWrite> work;
     while (wait_for_work(work)) {
-      std::span<raft::Persist> rest(work);
+      std::span<raft::DiskWrite> rest(work);
       while (!rest.empty()) {
-        const std::span<raft::Persist> group = rest.first(group_size(rest));
+        const std::span<raft::DiskWrite> group = rest.first(group_size(rest));
         if (!write_group(group)) return;
         rest = rest.subspan(group.size());
       }
@@ -115,7 +115,7 @@ class LogWriter::Impl {
   }
 
   // Takes the whole queue. False if the writer is to end and nothing is left.
-  bool wait_for_work(std::vector<raft::Persist>& work) {
+  bool wait_for_work(std::vector<raft::DiskWrite>& work) {
     if (options_.spin_us > 0) spin();
     std::unique_lock lock(mutex_);
     asleep_ = true;
@@ -133,7 +133,7 @@ class LogWriter::Impl {
     }
   }
 
-  size_t group_size(std::span<const raft::Persist> waiting) const {
+  size_t group_size(std::span<const raft::DiskWrite> waiting) const {
     size_t bytes = 0;
     for (size_t i = 0; i < waiting.size(); ++i) {
       bytes += bytes_of(waiting[i]);
@@ -143,9 +143,9 @@ class LogWriter::Impl {
   }
 
   // False if the writer was to end while the disk was full.
-  bool write_group(std::span<raft::Persist> group) {
+  bool write_group(std::span<raft::DiskWrite> group) {
     pointers_.clear();
-    for (const raft::Persist& persist : group) pointers_.push_back(&persist);
+    for (const raft::DiskWrite& persist : group) pointers_.push_back(&persist);
 
     auto start = Clock::now();
     auto written = store_.write(pointers_);
@@ -163,7 +163,7 @@ class LogWriter::Impl {
 
     const uint64_t payload_bytes = payload_bytes_of(group);
     // The payloads are freed here, because the owner's thread has more to do.
-    for (raft::Persist& persist : group) persist.entries = {};
+    for (raft::DiskWrite& persist : group) persist.entries = {};
     {
       const std::lock_guard lock(mutex_);
       std::ranges::move(group, std::back_inserter(durable_));
@@ -197,16 +197,16 @@ class LogWriter::Impl {
 
   mutable std::mutex mutex_;
   std::condition_variable wake_;
-  std::vector<raft::Persist> queue_;    // submitted
-  std::vector<raft::Persist> durable_;  // not yet taken back
+  std::vector<raft::DiskWrite> queue_;    // submitted
+  std::vector<raft::DiskWrite> durable_;  // not yet taken back
   bool asleep_ = false;
   bool ending_ = false;
   LogWriterStats stats_;
   uint64_t longest_sync_us_ = 0;
 
-  std::atomic<bool> waits_for_room_ = false;    // the disk is full
-  std::atomic<bool> work_waits_ = false;        // queue_ is not empty; for the spin only
-  std::vector<const raft::Persist*> pointers_;  // the writer's own: the group being written
+  std::atomic<bool> waits_for_room_ = false;      // the disk is full
+  std::atomic<bool> work_waits_ = false;          // queue_ is not empty; for the spin only
+  std::vector<const raft::DiskWrite*> pointers_;  // the writer's own: the group being written
 
   std::thread thread_;
 };
@@ -218,10 +218,10 @@ LogWriter::LogWriter(LogStore& store, std::function<void()> on_durable,
 
 LogWriter::~LogWriter() = default;
 
-void LogWriter::submit(raft::Persist persist) {
+void LogWriter::submit(raft::DiskWrite persist) {
   impl_->submit(std::move(persist));
 }
-std::vector<raft::Persist> LogWriter::take_durable() {
+std::vector<raft::DiskWrite> LogWriter::take_durable() {
   return impl_->take_durable();
 }
 bool LogWriter::disk_full() const {

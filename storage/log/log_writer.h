@@ -15,8 +15,9 @@
 namespace raftkv::storage {
 
 struct LogWriterOptions {
-  // A group takes no further Persist once it has this size (Entry::bytes). That limits the memory
-  // of a batch, and the time until its first Persist is durable. A larger Persist is a group alone.
+  // A group takes no further DiskWrite once it has this size (Entry::bytes). That limits the memory
+  // of a batch, and the time until its first DiskWrite is durable. A larger DiskWrite is a group
+  // alone.
   size_t group_bytes_max = size_t{16} << 20;
   // How long the thread polls for more work before it sleeps; 0: not at all. Polling saves the
   // wake-up (tens of microseconds) on a machine with cores to spare, and wastes a core on others.
@@ -25,7 +26,7 @@ struct LogWriterOptions {
 
 struct LogWriterStats {
   uint64_t syncs = 0;         // groups written
-  uint64_t persists = 0;      // Persists in them
+  uint64_t persists = 0;      // DiskWrites in them
   uint64_t bytes = 0;         // payload bytes in them
   uint64_t last_sync_us = 0;  // how long the last group took
   uint64_t sync_us = 0;       // of all groups together
@@ -48,11 +49,11 @@ class LogWriter {
   LogWriter& operator=(const LogWriter&) = delete;
 
   // Owner's thread. The core limits the queue: it stops proposing at uncommitted_bytes_max.
-  void submit(raft::Persist persist);
+  void submit(raft::DiskWrite persist);
 
-  // Owner's thread. Returns the Persists that became durable since the last call, in order. The
+  // Owner's thread. Returns the DiskWrites that became durable since the last call, in order. The
   // owner must send their sealed messages. Their `entries` are empty: the writer has freed them.
-  std::vector<raft::Persist> take_durable();
+  std::vector<raft::DiskWrite> take_durable();
 
   // Any thread: the disk is full or nearly so. The owner should refuse new work. What was submitted
   // is not lost: it waits, and is written once there is room.

@@ -5,12 +5,12 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/check.h"
 #include "raft/codec.h"
-#include "storage/log/die.h"
 
 namespace raftkv::storage {
 
-std::expected<raft::Restored, std::string> MemoryLogStore::recover() {
+std::expected<raft::RecoveredState, std::string> MemoryLogStore::recover() {
   if (recovered_) die("recover() was called twice in one life of the process");
   if (facts_damaged_) {
     return std::unexpected(
@@ -58,13 +58,14 @@ std::expected<void, std::string> MemoryLogStore::discard_log(Discard what) {
   return {};
 }
 
-std::expected<void, WriteError> MemoryLogStore::write(std::span<const raft::Persist* const> batch) {
+std::expected<void, WriteError> MemoryLogStore::write(
+    std::span<const raft::DiskWrite* const> batch) {
   if (full_) return std::unexpected(WriteError{.disk_full = true, .text = "the disk is full"});
-  for (const raft::Persist* persist : batch) stage(*persist);
+  for (const raft::DiskWrite* persist : batch) stage(*persist);
   return sync();
 }
 
-void MemoryLogStore::stage(const raft::Persist& persist) {
+void MemoryLogStore::stage(const raft::DiskWrite& persist) {
   if (!recovered_) die("a write came before recover()");
   may_discard_ = false;
   staged_state_.apply(persist);
@@ -72,7 +73,7 @@ void MemoryLogStore::stage(const raft::Persist& persist) {
                      .hard_state = persist.hard_state,
                      .cut = persist.cut,
                      .entries = persist.entries,
-                     .sealed = {}});
+                     .send_after_sync = {}});
 }
 
 std::expected<void, WriteError> MemoryLogStore::sync() {
@@ -98,7 +99,7 @@ std::expected<void, WriteError> MemoryLogStore::sync_through(uint64_t sequence) 
   return {};
 }
 
-void MemoryLogStore::apply(const raft::Persist& persist) {
+void MemoryLogStore::apply(const raft::DiskWrite& persist) {
   if (persist.hard_state) commit_hint_ = persist.hard_state->commit;
   if (!needs_sync(persist, hard_state_)) return;
   if (persist.hard_state) hard_state_ = *persist.hard_state;

@@ -26,7 +26,7 @@ class MemoryLogStore : public LogStore {
   // --- LogStore ----------------------------------------------------------------------------------
 
   // May be called again after crash(): the content of the disk is still there.
-  std::expected<raft::Restored, std::string> recover() override;
+  std::expected<raft::RecoveredState, std::string> recover() override;
   const std::optional<LogDamage>& damage() const override { return damage_; }
   // Those that are synced. May be called at any time.
   std::vector<raft::SnapshotMeta> snapshots() const override { return synced_.snapshots(); }
@@ -34,7 +34,7 @@ class MemoryLogStore : public LogStore {
 
   // Calls stage() for all, and then sync(). On a full disk nothing is staged.
   [[nodiscard]] std::expected<void, WriteError> write(
-      std::span<const raft::Persist* const> batch) override;
+      std::span<const raft::DiskWrite* const> batch) override;
   bool disk_full() const override { return full_; }
 
   // Only for synced entries. Ends the process for others.
@@ -47,7 +47,7 @@ class MemoryLogStore : public LogStore {
   // --- staged and synced writes ------------------------------------------------------------------
 
   // Hands a write to the disk. It may be lost until it is synced. Ignores sealed messages.
-  void stage(const raft::Persist& persist);
+  void stage(const raft::DiskWrite& persist);
 
   // Makes everything durable that was staged, or everything up to token.sequence `sequence`. After
   // an error (see fail_next_sync) the store is unusable, like a real one, until crash(). A full
@@ -55,14 +55,14 @@ class MemoryLogStore : public LogStore {
   [[nodiscard]] std::expected<void, WriteError> sync();
   [[nodiscard]] std::expected<void, WriteError> sync_through(uint64_t sequence);
 
-  // How many Persists are staged and not yet synced.
+  // How many DiskWrites are staged and not yet synced.
   size_t staged() const { return staged_.size(); }
   // The log that a crash now would leave at least, and the log as it will be once all is synced.
   const LogState& synced_log() const { return synced_; }
   const LogState& staged_log() const { return staged_state_; }
   const raft::HardState& hard_state() const { return hard_state_; }  // synced
 
-  // The process dies, and the disk stays. The first `survivors` of the staged Persists (0 to
+  // The process dies, and the disk stays. The first `survivors` of the staged DiskWrites (0 to
   // staged()) have reached the disk. The others are lost, also a torn one, since an incomplete
   // write counts as none. A commit index without a write after it is lost too, unless `keep_hint`.
   // Call recover() again after this.
@@ -81,7 +81,7 @@ class MemoryLogStore : public LogStore {
   void damage_facts() { facts_damaged_ = true; }
 
  private:
-  void apply(const raft::Persist& persist);
+  void apply(const raft::DiskWrite& persist);
   void drop_to(raft::Index first_index);
   void truncate_from(raft::Index index);
   std::optional<raft::Membership> newest_intact_membership() const;
@@ -95,7 +95,7 @@ class MemoryLogStore : public LogStore {
   uint64_t bytes_ = 0;
 
   // Handed to the disk, in order, without the sealed messages.
-  std::deque<raft::Persist> staged_;
+  std::deque<raft::DiskWrite> staged_;
 
   // Only in the process: lost in a crash.
   raft::Index commit_hint_ = 0;  // the newest commit index; reaches the disk with the next write

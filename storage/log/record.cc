@@ -172,7 +172,7 @@ std::expected<raft::Entry, std::string> decode_entry_record(raft::Index index,
         fmt::format("it has format version {}, this program knows {}", version, kVersion));
   }
   const auto kind = static_cast<uint8_t>(header[kKindAt]);
-  if (kind > static_cast<uint8_t>(raft::EntryKind::kHost)) {
+  if (kind > static_cast<uint8_t>(raft::EntryKind::kInternal)) {
     return std::unexpected(fmt::format("its kind is {}, which this program does not know", kind));
   }
   raft::Entry entry;
@@ -192,7 +192,7 @@ bool is_of_another_release(std::string_view record) {
   const char* header = record.data();
   if (get_u64(header) != entry_checksum(header, record.substr(kEntryHeaderBytes))) return false;
   return static_cast<uint8_t>(header[kVersionAt]) != kVersion ||
-         static_cast<uint8_t>(header[kKindAt]) > static_cast<uint8_t>(raft::EntryKind::kHost);
+         static_cast<uint8_t>(header[kKindAt]) > static_cast<uint8_t>(raft::EntryKind::kInternal);
 }
 
 std::string encode_hard_state(const raft::HardState& state) {
@@ -209,7 +209,7 @@ std::expected<raft::HardState, std::string> decode_hard_state(std::string_view r
 std::string encode_position(const Position& position) {
   const LogExtent& extent = position.extent;
   const uint64_t numbers[] = {position.write_number,   extent.first_index, extent.base_term,
-                              extent.last_index,       extent.last_term,   extent.lost_up_to,
+                              extent.last_index,       extent.last_term,   extent.repair_until,
                               position.snapshot_index, extent.lost_term,   position.origin};
   return encode_fact(kPositionTag, numbers);
 }
@@ -222,7 +222,7 @@ std::expected<Position, std::string> decode_position(std::string_view record) {
                              .base_term = (*numbers)[2],
                              .last_index = (*numbers)[3],
                              .last_term = (*numbers)[4],
-                             .lost_up_to = (*numbers)[5],
+                             .repair_until = (*numbers)[5],
                              .lost_term = (*numbers)[7]},
                   .snapshot_index = (*numbers)[6],
                   .origin = (*numbers)[8]};

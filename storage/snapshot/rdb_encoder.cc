@@ -8,7 +8,7 @@
 #include <limits>
 #include <optional>
 
-#include "storage/data/check.h"
+#include "base/check.h"
 #include "storage/snapshot/rdb_format.h"
 #include "storage/snapshot/type/codec.h"
 
@@ -73,7 +73,7 @@ void RdbEncoder::raw(std::string_view text) {
   const auto header = static_cast<uint32_t>(block_.bytes.size() - offset);
   block_.bytes.append(text);
   if (text.size() <= kCompressAbove) return;
-  data::check(text.size() <= rdb::kStringBytesMax, "a string of a snapshot can be read back");
+  RAFTKV_CHECK(text.size() <= rdb::kStringBytesMax, "a string of a snapshot can be read back");
   block_.long_strings.push_back({offset, header, static_cast<uint32_t>(text.size())});
 }
 

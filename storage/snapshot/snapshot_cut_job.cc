@@ -4,7 +4,7 @@
 #include <iterator>
 #include <utility>
 
-#include "storage/data/check.h"
+#include "base/check.h"
 
 namespace raftkv::storage {
 
@@ -126,7 +126,7 @@ bool SnapshotCutJob::walk_parts(size_t steps) {
 }
 
 void SnapshotCutJob::end_cut() {
-  data::check(keys_done_ == keys_total_, "a cut hands over each key of its moment once");
+  RAFTKV_CHECK(keys_done_ == keys_total_, "a cut hands over each key of its moment once");
   RdbEncoder(block_).end_mark();
   hand_over();
   block_ = {};

@@ -12,7 +12,7 @@
 #include <system_error>
 
 #include "storage/disk/sync_directory.h"
-#include "storage/snapshot/snapshot_sink.h"
+#include "storage/snapshot/snapshot_output.h"
 #include "storage/snapshot/snapshot_thread.h"
 
 namespace raftkv::storage {
@@ -68,8 +68,8 @@ std::expected<void, std::string> for_each_entry(const std::string& path, Visit v
 
 bool is_leftover(std::string_view name) {
   SnapshotId id;
-  if (!name.ends_with(SnapshotSink::kTemporarySuffix)) return false;
-  name.remove_suffix(std::strlen(SnapshotSink::kTemporarySuffix));
+  if (!name.ends_with(SnapshotOutput::kTemporarySuffix)) return false;
+  name.remove_suffix(std::strlen(SnapshotOutput::kTemporarySuffix));
   return parse_snapshot_name(name, id);
 }
 
@@ -99,7 +99,7 @@ std::expected<std::unique_ptr<SnapshotDirectory>, std::string> SnapshotDirectory
 
 std::unique_ptr<SnapshotWriter> SnapshotDirectory::write(SnapshotId id,
                                                          SnapshotWriterOptions options) {
-  auto sink = std::make_unique<SnapshotSink>(path_, path_of(id), options.step_bytes);
+  auto sink = std::make_unique<SnapshotOutput>(path_, path_of(id), options.step_bytes);
   return start_snapshot_thread(std::move(sink), std::move(options));
 }
 

@@ -3,8 +3,8 @@
 #include <fmt/format.h>
 
 #include <array>
-#include <charconv>
 
+#include "base/parse_number.h"
 #include "raft/codec.h"
 
 namespace raftkv::storage {
@@ -58,9 +58,7 @@ bool append_unhexed(std::string_view text, std::string& out) {
 
 std::expected<uint64_t, std::string> number(std::string_view name, std::string_view text) {
   uint64_t value = 0;
-  const char* end = text.data() + text.size();
-  const auto [stop, error] = std::from_chars(text.data(), end, value);
-  if (error == std::errc() && stop == end) return value;
+  if (parse_number(text, value)) return value;
   return std::unexpected(fmt::format("the field {} is no number: '{}'", name, text.substr(0, 40)));
 }
 

@@ -7,7 +7,7 @@
 #include <thread>
 #include <utility>
 
-#include "storage/data/check.h"
+#include "base/check.h"
 #include "storage/snapshot/crc64.h"
 #include "storage/snapshot/rdb_reader.h"
 
@@ -201,7 +201,7 @@ bool SnapshotLoader::done() const {
 }
 
 std::expected<LoadedSnapshot, std::string> SnapshotLoader::take() {
-  data::check(impl_->done && impl_->result.has_value(), "a load is taken once, when it is done");
+  RAFTKV_CHECK(impl_->done && impl_->result.has_value(), "a load is taken once, when it is done");
   std::expected<LoadedSnapshot, std::string> taken = std::move(*impl_->result);
   impl_->result.reset();
   return taken;

@@ -26,7 +26,7 @@ constexpr int kNiceness = 10;  // a tenth of the share of a thread that competes
 
 class SnapshotThread final : public SnapshotWriter {
  public:
-  SnapshotThread(std::unique_ptr<SnapshotSink> sink, SnapshotWriterOptions options)
+  SnapshotThread(std::unique_ptr<SnapshotOutput> sink, SnapshotWriterOptions options)
       : sink_(std::move(sink)), options_(std::move(options)) {
     thread_ = std::thread([this] { run(); });
     pthread_setname_np(thread_.native_handle(), "snap-writer");
@@ -178,7 +178,7 @@ class SnapshotThread final : public SnapshotWriter {
   }
 
   // --- for this thread only
-  std::unique_ptr<SnapshotSink> sink_;
+  std::unique_ptr<SnapshotOutput> sink_;
   const SnapshotWriterOptions options_;
   const Clock::time_point begun_ = Clock::now();
   RdbPacker packer_{options_.compress};
@@ -204,7 +204,7 @@ class SnapshotThread final : public SnapshotWriter {
 
 }  // namespace
 
-std::unique_ptr<SnapshotWriter> start_snapshot_thread(std::unique_ptr<SnapshotSink> sink,
+std::unique_ptr<SnapshotWriter> start_snapshot_thread(std::unique_ptr<SnapshotOutput> sink,
                                                       SnapshotWriterOptions options) {
   return std::make_unique<SnapshotThread>(std::move(sink), std::move(options));
 }

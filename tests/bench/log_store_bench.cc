@@ -14,7 +14,7 @@
 #include <string>
 #include <vector>
 
-#include "storage/log/rocks_log_store.h"
+#include "storage/log/rocksdb/rocks_log_store.h"
 
 namespace raftkv::storage {
 namespace {
@@ -34,8 +34,8 @@ raft::Payload random_payload(size_t bytes) {
   return std::make_shared<const std::string>(std::move(payload));
 }
 
-raft::Persist next_persist(raft::Index index, const raft::Payload& payload) {
-  raft::Persist persist;
+raft::DiskWrite next_persist(raft::Index index, const raft::Payload& payload) {
+  raft::DiskWrite persist;
   persist.entries.push_back({.term = 1,
                              .index = index,
                              .time_us = index,
@@ -57,8 +57,8 @@ void synced_groups(benchmark::State& state) {
   raft::Index index = 0;
   for (auto _ : state) {
     const auto begin = std::chrono::steady_clock::now();
-    const raft::Persist persist = next_persist(++index, payload);
-    const raft::Persist* group[] = {&persist};
+    const raft::DiskWrite persist = next_persist(++index, payload);
+    const raft::DiskWrite* group[] = {&persist};
     if (!store->write(group)) state.SkipWithError("the write failed");
     const std::chrono::duration<double, std::micro> took = std::chrono::steady_clock::now() - begin;
     took_us.push_back(took.count());
@@ -92,11 +92,11 @@ void recovery(benchmark::State& state) {
     auto store = open_store({});
     const auto payload = random_payload(64 << 10);
     for (raft::Index index = 1; index <= 6400; index += 16) {
-      raft::Persist persist;
+      raft::DiskWrite persist;
       for (raft::Index i = index; i < index + 16; ++i) {
         persist.entries.push_back(next_persist(i, payload).entries.front());
       }
-      const raft::Persist* group[] = {&persist};
+      const raft::DiskWrite* group[] = {&persist};
       if (!store->write(group)) state.SkipWithError("the write failed");
     }
   }
@@ -113,11 +113,11 @@ void read_a_megabyte(benchmark::State& state) {
   const auto payload = random_payload(static_cast<size_t>(state.range(0)));
   const auto count = static_cast<raft::Index>((64 << 20) / state.range(0));
   for (raft::Index index = 1; index <= count;) {
-    raft::Persist persist;
+    raft::DiskWrite persist;
     for (int i = 0; i < 256 && index <= count; ++i, ++index) {
       persist.entries.push_back(next_persist(index, payload).entries.front());
     }
-    const raft::Persist* group[] = {&persist};
+    const raft::DiskWrite* group[] = {&persist};
     if (!store->write(group)) state.SkipWithError("the write failed");
   }
   for (auto _ : state) {

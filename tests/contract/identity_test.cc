@@ -12,7 +12,7 @@
 #include <fstream>
 #include <iterator>
 
-#include "storage/log/directory_log.h"
+#include "storage/log/rocksdb/directory_log.h"
 #include "tests/contract/log_world.h"
 
 namespace raftkv::storage {

@@ -26,7 +26,7 @@ class LogStoreContract : public testing::TestWithParam<Kind> {
     ASSERT_TRUE(restored) << restored.error();
   }
   // A restart finds the entry damaged, and gives up the entries of the log.
-  raft::Restored give_up_damaged(raft::Index index) {
+  raft::RecoveredState give_up_damaged(raft::Index index) {
     world_->damage_and_restart(index);
     EXPECT_FALSE(store().recover());
     const auto discarded = store().discard_log(Discard::kEntries);

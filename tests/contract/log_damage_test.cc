@@ -42,8 +42,8 @@ TEST_P(DamagedStore, ADamagedLogThatIsGivenUpRemembersItsVoteAndHowFarItWent) {
   start();
   fill(store(), 9);
   write(store(), Write().hard_state(5, 3, 8));
-  const raft::Restored restored = give_up_damaged(4);
-  EXPECT_EQ(restored.lost_up_to, 9);
+  const raft::RecoveredState restored = give_up_damaged(4);
+  EXPECT_EQ(restored.repair_until, 9);
   EXPECT_EQ(restored.first_index, 1);
   EXPECT_EQ(restored.last_index, 0);
   EXPECT_EQ(restored.hard_state, (raft::HardState{.term = 5, .vote = 3, .commit = 0}));
@@ -55,13 +55,13 @@ TEST_P(DamagedStore, ADamagedLogBeginsBehindTheNewestSnapshot) {
   start();
   fill(store(), 9);
   write(store(), Write().hard_state(1, 1, 8).cut(6, 1, 5));
-  const raft::Restored restored = give_up_damaged(8);
+  const raft::RecoveredState restored = give_up_damaged(8);
   EXPECT_EQ(restored.snapshot, snapshot(6, 1));
   EXPECT_EQ(restored.first_index, 7);
   EXPECT_EQ(restored.last_index, 6);
   EXPECT_EQ(restored.base_term, 1);
   EXPECT_EQ(restored.last_time_us, time_of(6));
-  EXPECT_EQ(restored.lost_up_to, 9);
+  EXPECT_EQ(restored.repair_until, 9);
   EXPECT_EQ(restored.hard_state.commit, 6);
 }
 
@@ -69,18 +69,18 @@ TEST_P(DamagedStore, WhatWasLostIsRememberedUntilTheLogHasReachedItAgain) {
   start();
   fill(store(), 9);
   give_up_damaged(9);
-  EXPECT_EQ(world_->reopen().lost_up_to, 9) << "an emptied log lost its memory";
+  EXPECT_EQ(world_->reopen().repair_until, 9) << "an emptied log lost its memory";
   for (raft::Index index = 1; index <= 8; ++index) {
     write(store(), Write().append(index, 1, "again"));
-    const raft::Restored restored = world_->reopen();
-    EXPECT_EQ(restored.lost_up_to, 9);
+    const raft::RecoveredState restored = world_->reopen();
+    EXPECT_EQ(restored.repair_until, 9);
     EXPECT_EQ(restored.lost_term, 1);
     EXPECT_EQ(restored.last_index, index);
   }
   write(store(), Write().append(9, 1, "again"));
-  EXPECT_EQ(world_->reopen().lost_up_to, 0);
+  EXPECT_EQ(world_->reopen().repair_until, 0);
   write(store(), Write().append(4, 3));
-  EXPECT_EQ(world_->reopen().lost_up_to, 0) << "what was once reached was not lost";
+  EXPECT_EQ(world_->reopen().repair_until, 0) << "what was once reached was not lost";
 }
 
 // The log of a later leader has all entries that were committed before.
@@ -89,9 +89,9 @@ TEST_P(DamagedStore, AShorterLogOfALaterTermMakesGoodWhatWasLost) {
   fill(store(), 9);
   give_up_damaged(9);
   write(store(), Write().append(1, 1, "again"));
-  EXPECT_EQ(world_->reopen().lost_up_to, 9);
+  EXPECT_EQ(world_->reopen().repair_until, 9);
   write(store(), Write().append(2, 2, "later"));
-  EXPECT_EQ(world_->reopen().lost_up_to, 0);
+  EXPECT_EQ(world_->reopen().repair_until, 0);
 }
 
 TEST_P(DamagedStore, AnInstalledSnapshotMayCoverWhatWasLost) {
@@ -99,9 +99,9 @@ TEST_P(DamagedStore, AnInstalledSnapshotMayCoverWhatWasLost) {
   fill(store(), 9);
   give_up_damaged(2);
   write(store(), Write().install(8, 1));
-  EXPECT_EQ(world_->reopen().lost_up_to, 9);
+  EXPECT_EQ(world_->reopen().repair_until, 9);
   write(store(), Write().install(9, 1));
-  EXPECT_EQ(world_->reopen().lost_up_to, 0);
+  EXPECT_EQ(world_->reopen().repair_until, 0);
 }
 
 TEST_P(DamagedStore, DamageInTheSecondLifeOfADamagedLogForgetsNothing) {
@@ -109,8 +109,8 @@ TEST_P(DamagedStore, DamageInTheSecondLifeOfADamagedLogForgetsNothing) {
   fill(store(), 9);
   give_up_damaged(2);
   write(store(), Write().append(1, 1).append(2, 1).append(3, 1));
-  const raft::Restored restored = give_up_damaged(3);
-  EXPECT_EQ(restored.lost_up_to, 9);
+  const raft::RecoveredState restored = give_up_damaged(3);
+  EXPECT_EQ(restored.repair_until, 9);
   EXPECT_EQ(restored.lost_term, 1);
   EXPECT_EQ(restored.last_index, 0);
 }
@@ -124,8 +124,8 @@ TEST_P(DamagedStore, ADiscardedLogIsEmptyFromItsBeginningAndRemembersWhatItHeld)
   ASSERT_TRUE(discarded) << discarded.error();
   const auto again = store().recover();
   ASSERT_TRUE(again) << again.error();
-  for (const raft::Restored& restored : {*again, world_->reopen()}) {
-    EXPECT_EQ(restored.lost_up_to, 9);
+  for (const raft::RecoveredState& restored : {*again, world_->reopen()}) {
+    EXPECT_EQ(restored.repair_until, 9);
     EXPECT_EQ(restored.first_index, 1);
     EXPECT_EQ(restored.last_index, 0);
     EXPECT_EQ(restored.snapshot.index, 0);

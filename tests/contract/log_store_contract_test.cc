@@ -144,7 +144,7 @@ TEST_P(LogStoreContract, AHardStateWithoutEntriesLeavesTheLogAlone) {
   start();
   fill(store(), 3);
   write(store(), Write().hard_state(7, 2));
-  const raft::Restored restored = world_->reopen();
+  const raft::RecoveredState restored = world_->reopen();
   EXPECT_EQ(restored.last_index, 3);
   EXPECT_EQ(restored.hard_state.vote, 2);
 }
@@ -212,7 +212,7 @@ TEST_P(LogStoreContract, ReadDeliversExactlyTheRangeAndAppendsToWhatIsThere) {
 TEST_P(LogStoreContract, TermsAndTheirStartsAreRestored) {
   start();
   write(store(), Write().append(1, 1).append(2, 1).append(3, 4).append(4, 4).append(5, 9));
-  const raft::Restored restored = world_->reopen();
+  const raft::RecoveredState restored = world_->reopen();
   EXPECT_THAT(restored.term_starts, ElementsAre(raft::TermStart{.term = 1, .first_index = 1},
                                                 raft::TermStart{.term = 4, .first_index = 3},
                                                 raft::TermStart{.term = 9, .first_index = 5}));
@@ -234,7 +234,7 @@ TEST_P(LogStoreContract, AManyTimesReopenedStoreForgetsNothing) {
   start();
   for (raft::Index index = 1; index <= 8; ++index) {
     write(store(), Write().hard_state(index, 1).append(index, index, std::string(20'000, 'x')));
-    const raft::Restored restored = world_->reopen();
+    const raft::RecoveredState restored = world_->reopen();
     EXPECT_EQ(restored.last_index, index);
     EXPECT_EQ(restored.hard_state.term, index);
   }
@@ -267,14 +267,14 @@ TEST_P(LogStoreContract, ACutDropsWhatIsBeforeItAndRecordsTheSnapshot) {
   EXPECT_EQ(store().stats().first_index, 4);
   EXPECT_THAT(describe(read(store(), 4, 5)),
               ElementsAre(describe(entry(4, 2)), describe(entry(5, 3))));
-  const raft::Restored restored = world_->reopen();
+  const raft::RecoveredState restored = world_->reopen();
   EXPECT_EQ(restored.first_index, 4);
   EXPECT_EQ(restored.base_term, 2);
   EXPECT_EQ(restored.last_index, 5);
   EXPECT_EQ(restored.snapshot, snapshot(4, 2));
   EXPECT_THAT(restored.term_starts, ElementsAre(raft::TermStart{.term = 2, .first_index = 4},
                                                 raft::TermStart{.term = 3, .first_index = 5}));
-  EXPECT_EQ(restored.lost_up_to, 0);
+  EXPECT_EQ(restored.repair_until, 0);
   EXPECT_THAT(contents(store(), restored).entries,
               ElementsAre(describe(entry(4, 2)), describe(entry(5, 3))));
 }
@@ -285,7 +285,7 @@ TEST_P(LogStoreContract, ACutMayKeepATailBeforeTheSnapshotOrNothingAtAll) {
   write(store(), Write().cut(8, 1, 3));
   EXPECT_EQ(log(), entries_of(3, 9));
   write(store(), Write().cut(9, 1, 10));
-  const raft::Restored restored = world_->reopen();
+  const raft::RecoveredState restored = world_->reopen();
   EXPECT_EQ(restored.first_index, 10);
   EXPECT_EQ(restored.last_index, 9);
   EXPECT_EQ(restored.base_term, 1);
@@ -302,7 +302,7 @@ TEST_P(LogStoreContract, AnEarlierCutIsNotUndone) {
   fill(store(), 9);
   write(store(), Write().cut(6, 1, 5));
   write(store(), Write().cut(8, 1, 2));
-  const raft::Restored restored = world_->reopen();
+  const raft::RecoveredState restored = world_->reopen();
   EXPECT_EQ(restored.first_index, 5);
   EXPECT_EQ(restored.snapshot.index, 8);
 }
@@ -331,7 +331,7 @@ TEST_P(LogStoreContract, ASnapshotMayStandForEntriesOfItsOwnWrite) {
               ElementsAre(describe(entry(3, 1)), describe(entry(4, 1)), describe(entry(5, 2)),
                           describe(entry(6, 2)), describe(entry(7, 2))));
   write(store(), Write().append(8, 2).append(9, 3).cut(9, 3, 8));
-  const raft::Restored restored = world_->reopen();
+  const raft::RecoveredState restored = world_->reopen();
   EXPECT_EQ(restored.snapshot, snapshot(9, 3));
   EXPECT_EQ(restored.first_index, 8);
   EXPECT_EQ(restored.base_term, 2);
@@ -341,7 +341,7 @@ TEST_P(LogStoreContract, AnInstalledSnapshotBeginsTheLogAnewBehindIt) {
   start();
   fill(store(), 5);
   write(store(), Write().install(100, 7));
-  raft::Restored restored = world_->reopen();
+  raft::RecoveredState restored = world_->reopen();
   EXPECT_EQ(restored.first_index, 101);
   EXPECT_EQ(restored.last_index, 100);
   EXPECT_EQ(restored.base_term, 7);
@@ -396,7 +396,7 @@ TEST_P(LogStoreContract, MembershipsOfTheLogAreRestored) {
   write(store(), Write().append(membership_entry(5, 1, 72)).append(6, 1));
   write(store(), Write().append(5, 2));  // replaces the entry with the membership
   write(store(), Write().cut(2, 1, 2));
-  const raft::Restored restored = world_->reopen();
+  const raft::RecoveredState restored = world_->reopen();
   EXPECT_THAT(restored.memberships,
               ElementsAre(raft::MembershipAt{.index = 3, .membership = membership(71)}));
 }
@@ -425,7 +425,7 @@ TEST_P(LogStoreContract, BytesStayBoundedUnderEndlessWriting) {
   // Write-ahead logs, spare files, and table files with dropped entries take a few times the 1 MB
   // of a memtable.
   EXPECT_LT(most, 12 << 20);
-  const raft::Restored restored = world_->reopen();
+  const raft::RecoveredState restored = world_->reopen();
   EXPECT_EQ(restored.first_index, kCount - kTail);
   EXPECT_EQ(restored.last_index, kCount);
   EXPECT_EQ(read(store(), kCount - kTail, kCount).size(), kTail + 1);
@@ -438,7 +438,7 @@ TEST_P(LogStoreContract, AFullDiskRefusesAWriteWhichSucceedsOnceThereIsRoom) {
   write(store(), Write().hard_state(1, 1).append(1, 1, "before"));
   world_->set_disk_full(true);
   const Write more = Write().hard_state(2, 2).append(2, 2, "waits");
-  const raft::Persist* group[] = {&more.get()};
+  const raft::DiskWrite* group[] = {&more.get()};
   // A store checks the free space of its disk only now and then: every 200 ms or every MiB.
   const auto looked_by = std::chrono::steady_clock::now() + std::chrono::seconds(2);
   auto refused = store().write(group);

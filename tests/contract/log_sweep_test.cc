@@ -11,10 +11,10 @@
 #include <string>
 #include <thread>
 
-#include "storage/log/log_sweeper.h"
 #include "storage/log/record.h"
-#include "storage/log/rocks_database.h"
-#include "storage/log/rocks_log_store.h"
+#include "storage/log/rocksdb/log_sweeper.h"
+#include "storage/log/rocksdb/rocks_database.h"
+#include "storage/log/rocksdb/rocks_log_store.h"
 #include "tests/contract/log_world.h"
 #include "tests/support/unnamed_file.h"
 

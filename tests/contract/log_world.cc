@@ -14,8 +14,8 @@
 
 #include "raft/codec.h"
 #include "storage/log/memory_log_store.h"
-#include "storage/log/rocks_database.h"
-#include "storage/log/rocks_log_store.h"
+#include "storage/log/rocksdb/rocks_database.h"
+#include "storage/log/rocksdb/rocks_log_store.h"
 
 namespace raftkv::storage {
 namespace {
@@ -235,7 +235,7 @@ Write& Write::sequence(uint64_t sequence) {
 }
 
 void write_group(LogStore& store, const std::vector<Write>& group) {
-  std::vector<const raft::Persist*> pointers;
+  std::vector<const raft::DiskWrite*> pointers;
   for (const Write& write : group) pointers.push_back(&write.get());
   const auto written = store.write(pointers);
   ASSERT_TRUE(written) << written.error().text;
@@ -267,12 +267,12 @@ std::vector<raft::Entry> read(const LogStore& store, raft::Index first, raft::In
   return out;
 }
 
-Contents contents(const LogStore& store, const raft::Restored& restored) {
+Contents contents(const LogStore& store, const raft::RecoveredState& restored) {
   Contents found{.hard_state = restored.hard_state,
                  .first_index = restored.first_index,
                  .base_term = restored.base_term,
                  .snapshot = restored.snapshot,
-                 .lost_up_to = restored.lost_up_to,
+                 .repair_until = restored.repair_until,
                  .entries = {}};
   std::vector<raft::Entry> entries;
   if (restored.last_index >= restored.first_index) {
@@ -298,7 +298,7 @@ Contents contents(const LogStore& store, const raft::Restored& restored) {
   return found;
 }
 
-raft::Restored StoreWorld::reopen() {
+raft::RecoveredState StoreWorld::reopen() {
   restart();
   auto restored = store().recover();
   if (!restored) throw std::runtime_error(restored.error());
@@ -306,7 +306,7 @@ raft::Restored StoreWorld::reopen() {
 }
 
 Contents StoreWorld::reopened_contents() {
-  const raft::Restored restored = reopen();
+  const raft::RecoveredState restored = reopen();
   return contents(store(), restored);
 }
 

@@ -1,4 +1,4 @@
-// Helpers for the tests of log stores: directories, Persists that are made in one line, and a
+// Helpers for the tests of log stores: directories, DiskWrites that are made in one line, and a
 // common interface to both stores.
 #pragma once
 
@@ -48,7 +48,7 @@ raft::Entry membership_entry(raft::Index index, raft::Term term, uint64_t genera
 // A snapshot with the time of that entry. The generation of its membership is its index.
 raft::SnapshotMeta snapshot(raft::Index index, raft::Term term);
 
-// Makes a Persist by chained calls: Write().hard_state(2).append(5, 2).append(6, 2)
+// Makes a DiskWrite by chained calls: Write().hard_state(2).append(5, 2).append(6, 2)
 class Write {
  public:
   Write& hard_state(raft::Term term, raft::NodeId vote = 0, raft::Index commit = 0);
@@ -59,10 +59,10 @@ class Write {
   // Replaces the whole log by a snapshot at `index`.
   Write& install(raft::Index index, raft::Term term);
   Write& sequence(uint64_t sequence);
-  const raft::Persist& get() const { return persist_; }
+  const raft::DiskWrite& get() const { return persist_; }
 
  private:
-  raft::Persist persist_;
+  raft::DiskWrite persist_;
 };
 
 // One group; the test fails if the store returns an error.
@@ -77,7 +77,7 @@ struct Contents {
   raft::Index first_index = 1;
   raft::Term base_term = 0;
   raft::SnapshotMeta snapshot{};
-  raft::Index lost_up_to = 0;
+  raft::Index repair_until = 0;
   std::vector<std::string> entries{};  // described by describe()
 
   friend bool operator==(const Contents&, const Contents&) = default;
@@ -87,7 +87,7 @@ std::vector<std::string> describe(const std::vector<raft::Entry>& entries);
 std::vector<raft::Entry> read(const LogStore& store, raft::Index first, raft::Index last,
                               size_t bytes_limit = SIZE_MAX);
 // `restored` is what recover() of `store` returned. Fails the test if the two disagree.
-Contents contents(const LogStore& store, const raft::Restored& restored);
+Contents contents(const LogStore& store, const raft::RecoveredState& restored);
 
 // Flips a bit in the record of an entry, in the closed RocksDB store at `path`. The checksums of
 // RocksDB's blocks stay valid.
@@ -109,7 +109,7 @@ class StoreWorld {
   virtual void set_disk_full(bool full) = 0;
 
   // Calls restart() and recover(), which must succeed.
-  raft::Restored reopen();
+  raft::RecoveredState reopen();
   Contents reopened_contents();
 };
 

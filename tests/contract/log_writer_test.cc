@@ -24,14 +24,16 @@ using testing::SizeIs;
 // A store whose writes wait until the test lets them through. It remembers its groups.
 class GatedStore : public LogStore {
  public:
-  std::expected<raft::Restored, std::string> recover() override { return raft::Restored{}; }
+  std::expected<raft::RecoveredState, std::string> recover() override {
+    return raft::RecoveredState{};
+  }
 
   const std::optional<LogDamage>& damage() const override { return damage_; }
   std::vector<raft::SnapshotMeta> snapshots() const override { return {}; }
   std::expected<void, std::string> discard_log(Discard /*what*/) override { return {}; }
   bool disk_full() const override { return nearly_full_; }
 
-  std::expected<void, WriteError> write(std::span<const raft::Persist* const> batch) override {
+  std::expected<void, WriteError> write(std::span<const raft::DiskWrite* const> batch) override {
     std::unique_lock lock(mutex_);
     ++entered_;
     changed_.notify_all();
@@ -40,7 +42,7 @@ class GatedStore : public LogStore {
     if (fails_) return std::unexpected(WriteError{.disk_full = false, .text = "the disk is gone"});
     if (full_) return std::unexpected(WriteError{.disk_full = true, .text = "no room"});
     std::vector<uint64_t> group;
-    for (const raft::Persist* persist : batch) group.push_back(persist->token.sequence);
+    for (const raft::DiskWrite* persist : batch) group.push_back(persist->token.sequence);
     groups_.push_back(group);
     return {};
   }
@@ -98,12 +100,12 @@ class Owner {
     ++calls_;
     changed_.notify_all();
   }
-  // Waits until `count` Persists are durable, and returns their sequence numbers.
+  // Waits until `count` DiskWrites are durable, and returns their sequence numbers.
   std::vector<uint64_t> await(LogWriter& writer, size_t count) {
     std::vector<uint64_t> taken;
     size_t seen = 0;
     while (true) {
-      for (const raft::Persist& persist : writer.take_durable()) {
+      for (const raft::DiskWrite& persist : writer.take_durable()) {
         EXPECT_THAT(persist.entries, IsEmpty());
         taken.push_back(persist.token.sequence);
       }
@@ -124,7 +126,7 @@ class Owner {
   size_t calls_ = 0;
 };
 
-raft::Persist numbered(uint64_t sequence, size_t payload_bytes = 10) {
+raft::DiskWrite numbered(uint64_t sequence, size_t payload_bytes = 10) {
   return Write().sequence(sequence).append(sequence, 1, std::string(payload_bytes, 'x')).get();
 }
 
@@ -166,16 +168,16 @@ TEST_F(Writer, NothingIsDurableBeforeTheStoreSaysSo) {
 
 TEST_F(Writer, SealedMessagesComeBackWithTheirPersist) {
   auto writer = make();
-  raft::Persist persist = numbered(1);
-  persist.sealed.push_back({.from = 1, .to = 2, .term = 3, .body = raft::AppendReply{}});
+  raft::DiskWrite persist = numbered(1);
+  persist.send_after_sync.push_back({.from = 1, .to = 2, .term = 3, .body = raft::AppendReply{}});
   writer->submit(std::move(persist));
   store_.open();
   store_.await_write(1);
   while (owner_.calls() == 0) std::this_thread::yield();
   const auto durable = writer->take_durable();
   ASSERT_THAT(durable, SizeIs(1));
-  ASSERT_THAT(durable[0].sealed, SizeIs(1));
-  EXPECT_EQ(durable[0].sealed[0].to, 2);
+  ASSERT_THAT(durable[0].send_after_sync, SizeIs(1));
+  EXPECT_EQ(durable[0].send_after_sync[0].to, 2);
 }
 
 TEST_F(Writer, OrderIsKeptThroughAllGroups) {

@@ -15,12 +15,12 @@ class MemoryStore : public testing::Test {
  protected:
   MemoryStore() { recover(); }
 
-  raft::Restored recover() {
+  raft::RecoveredState recover() {
     auto restored = store_.recover();
     EXPECT_TRUE(restored) << restored.error();
     return *restored;
   }
-  raft::Restored crash(size_t survivors) {
+  raft::RecoveredState crash(size_t survivors) {
     store_.crash(survivors);
     return recover();
   }
@@ -34,7 +34,7 @@ TEST_F(MemoryStore, WhatWasOnlyStagedIsLostInACrash) {
   stage(Write().sequence(1).append(1, 1));
   sync();
   stage(Write().sequence(2).hard_state(2, 3).append(2, 2));
-  const raft::Restored restored = crash(0);
+  const raft::RecoveredState restored = crash(0);
   EXPECT_EQ(restored.last_index, 1);
   EXPECT_EQ(restored.hard_state, raft::HardState{});
 }
@@ -90,7 +90,7 @@ TEST_F(MemoryStore, AFailedSyncLeavesNothingDurableAndTheStoreUnusableUntilACras
   EXPECT_FALSE(store_.sync());
   EXPECT_FALSE(store_.sync()) << "a sync that is tried again must not succeed";
   const Write more = Write().sequence(2).append(2, 1);
-  const raft::Persist* group[] = {&more.get()};
+  const raft::DiskWrite* group[] = {&more.get()};
   EXPECT_FALSE(store_.write(group));
   EXPECT_EQ(crash(0).last_index, 0);
   write(store_, Write().sequence(1).append(1, 1));
@@ -104,7 +104,7 @@ TEST_F(MemoryStore, AStagedCutIsLostInACrash) {
   EXPECT_EQ(store_.stats().first_index, 1) << "what is staged is not there yet";
   EXPECT_EQ(crash(0).first_index, 1);
   stage(Write().sequence(3).cut(2, 1, 3));
-  const raft::Restored restored = crash(1);
+  const raft::RecoveredState restored = crash(1);
   EXPECT_EQ(restored.first_index, 3);
   EXPECT_EQ(restored.snapshot, snapshot(2, 1));
 }
@@ -145,10 +145,10 @@ TEST_F(MemoryStore, ADroppedEntryTakesItsDamageWithIt) {
   fill(store_, 5);
   store_.damage(2);
   write(store_, Write().cut(4, 1, 4));
-  EXPECT_EQ(crash(0).lost_up_to, 0);
+  EXPECT_EQ(crash(0).repair_until, 0);
   store_.damage(5);
   write(store_, Write().install(9, 2));
-  EXPECT_EQ(crash(0).lost_up_to, 0);
+  EXPECT_EQ(crash(0).repair_until, 0);
 }
 
 TEST_F(MemoryStore, AReplacedEntryIsNotDamagedAnyMore) {

@@ -70,7 +70,7 @@ TEST(Record, FactsAreReadBackAsTheyWereWritten) {
                                      .base_term = 6,
                                      .last_index = 8,
                                      .last_term = 7,
-                                     .lost_up_to = 12,
+                                     .repair_until = 12,
                                      .lost_term = 8},
                           .snapshot_index = 4};
   EXPECT_EQ(decode_position(encode_position(position)), position);
@@ -89,7 +89,7 @@ TEST(Record, APositionWithoutTheLostTermIsUnderstood) {
   const auto position =
       decode_position({reinterpret_cast<const char*>(kRecord), std::size(kRecord)});
   ASSERT_TRUE(position) << position.error();
-  EXPECT_EQ(position->extent.lost_up_to, 12);
+  EXPECT_EQ(position->extent.repair_until, 12);
   EXPECT_EQ(position->extent.lost_term, 0) << "not known";
   EXPECT_EQ(position->snapshot_index, 4);
 }

@@ -16,7 +16,7 @@
 
 #include "storage/log/log_writer.h"
 #include "storage/log/memory_log_store.h"
-#include "storage/log/rocks_log_store.h"
+#include "storage/log/rocksdb/rocks_log_store.h"
 #include "tests/contract/log_world.h"
 
 namespace raftkv::storage {
@@ -85,7 +85,7 @@ std::vector<Write> group_of(uint64_t step, LogEnd end) {
       end.last = front;
       end.term = term;
     }
-    const raft::Persist& made = write.get();
+    const raft::DiskWrite& made = write.get();
     if (!made.hard_state && !made.cut && made.entries.empty()) write.hard_state(term, 0, step);
   }
   return group;
@@ -296,7 +296,7 @@ class FailingDisk : public testing::Test {
   }
 
   std::expected<void, WriteError> try_write(const Write& write) {
-    const raft::Persist* group[] = {&write.get()};
+    const raft::DiskWrite* group[] = {&write.get()};
     return store_->write(group);
   }
 

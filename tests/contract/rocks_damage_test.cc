@@ -14,9 +14,9 @@
 #include <thread>
 
 #include "storage/log/record.h"
-#include "storage/log/rocks_database.h"
-#include "storage/log/rocks_log_store.h"
-#include "storage/log/rocks_options.h"
+#include "storage/log/rocksdb/rocks_database.h"
+#include "storage/log/rocksdb/rocks_log_store.h"
+#include "storage/log/rocksdb/rocks_options.h"
 #include "tests/contract/log_world.h"
 
 namespace raftkv::storage {
@@ -275,11 +275,11 @@ TEST_F(DamagedRocks, AFlippedByteInATableFileNeverPassesForSomethingElse) {
       const auto found = find_with(file, flipped(bytes, at));
       if (!found) {
         ++refused;
-      } else if (found->lost_up_to == 0) {
+      } else if (found->repair_until == 0) {
         EXPECT_EQ(*found, *intact) << file << " " << at;  // an unused property
       } else {
         ++repaired;
-        EXPECT_EQ(found->lost_up_to, 40);
+        EXPECT_EQ(found->repair_until, 40);
         EXPECT_TRUE(found->entries.empty());
         EXPECT_EQ(found->hard_state, intact->hard_state);
       }
@@ -306,7 +306,7 @@ TEST_F(DamagedRocks, AMissingTableFileIsNoticed) {
     if (!found) {
       ++refused;
     } else {
-      EXPECT_EQ(found->lost_up_to, 3) << file;
+      EXPECT_EQ(found->repair_until, 3) << file;
       ++repaired;
     }
   }
@@ -351,10 +351,10 @@ TEST_F(DamagedRocks, AManifestThatLostItsEndNeverBringsBackAnEarlierDay) {
     if (!found) {
       EXPECT_THAT(found.error(), HasSubstr("remove the node from the cluster")) << size;
       ++refused;
-    } else if (found->lost_up_to == 0) {
+    } else if (found->repair_until == 0) {
       EXPECT_EQ(*found, *intact) << size;
     } else {
-      EXPECT_EQ(found->lost_up_to, 4) << size;
+      EXPECT_EQ(found->repair_until, 4) << size;
       EXPECT_EQ(found->hard_state.term, intact->hard_state.term) << size;
       EXPECT_EQ(found->hard_state.vote, intact->hard_state.vote) << size;
     }
@@ -384,11 +384,11 @@ TEST_F(DamagedRocks, ALogThatIsGivenUpIsKeptUntilTheOthersHaveFilledItAgain) {
   live([](LogStore& store) { fill(store, 5); });
   damage_entry(path_, 3);
   const std::string kept = path_ + ".damaged";
-  EXPECT_EQ(find()->lost_up_to, 5);
+  EXPECT_EQ(find()->repair_until, 5);
   EXPECT_TRUE(fs::exists(kept + "/CURRENT"));
   live([](LogStore& store) { fill(store, 4); });
   damage_entry(path_, 2);
-  EXPECT_EQ(find()->lost_up_to, 5);
+  EXPECT_EQ(find()->repair_until, 5);
   {
     // The first damaged log must be kept, because it has all entries that the second one had.
     const auto first = RocksDatabase::open(kept, RocksDatabase::Mode::kReadOnly, {});
@@ -405,7 +405,7 @@ TEST_F(DamagedRocks, ALogThatIsGivenUpIsKeptUntilTheOthersHaveFilledItAgain) {
     EXPECT_FALSE(fs::exists(kept)) << "it has everything again";
   });
   damage_entry(path_, 1);
-  EXPECT_EQ(find()->lost_up_to, 5);
+  EXPECT_EQ(find()->repair_until, 5);
   EXPECT_TRUE(fs::exists(kept)) << "this is another damage";
 }
 
@@ -581,7 +581,7 @@ TEST_F(DamagedRocksDeathTest, ReadingADamagedEntryEndsTheProcess) {
     ASSERT_TRUE(opened) << opened.error();
     read(**opened, 1, 3);
   };
-  EXPECT_DEATH(damage_and_read(), "FATAL storage: log entry 2 in .* is damaged: it has 8 bytes");
+  EXPECT_DEATH(damage_and_read(), "raftkv: fatal: log entry 2 in .* is damaged: it has 8 bytes");
 }
 
 }  // namespace

@@ -7,7 +7,7 @@
 #include <string>
 #include <thread>
 
-#include "storage/log/rocks_log_store.h"
+#include "storage/log/rocksdb/rocks_log_store.h"
 #include "tests/contract/log_world.h"
 
 namespace raftkv::storage {

@@ -20,7 +20,7 @@
 #include <optional>
 
 #include "storage/log/memory_log_store.h"
-#include "storage/log/rocks_log_store.h"
+#include "storage/log/rocksdb/rocks_log_store.h"
 #include "tests/contract/log_world.h"
 
 namespace raftkv::storage {
@@ -221,7 +221,7 @@ constexpr char kChildSteps[] = "RAFTKV_STEPS_CHILD_STEPS";
 constexpr char kChildPowerFails[] = "RAFTKV_STEPS_CHILD_POWER_FAILS";
 
 // Does what a node does that has other voters: it discards damaged entries.
-std::expected<raft::Restored, std::string> recover_or_give_up(LogStore& store) {
+std::expected<raft::RecoveredState, std::string> recover_or_give_up(LogStore& store) {
   auto restored = store.recover();
   if (restored || !store.damage()) return restored;
   if (auto discarded = store.discard_log(Discard::kEntries); !discarded) {
@@ -318,7 +318,7 @@ TEST(RocksSteps, APowerFailureAtAnyStepLosesNothingThatWasAcknowledged) {
 // Runs `task` on copies of `original`, and ends the process at each step. `check` gets what the
 // next start finds.
 void die_in_task(const std::string& original, bool power_fails, const char* task,
-                 const std::function<void(const raft::Restored&)>& check) {
+                 const std::function<void(const raft::RecoveredState&)>& check) {
   bool survived = false;
   for (uint64_t steps = 1; !survived; steps += kStride) {
     TempDir dir;
@@ -333,7 +333,7 @@ void die_in_task(const std::string& original, bool power_fails, const char* task
     ASSERT_FALSE(testing::Test::HasFailure()) << "step " << steps;
     ASSERT_FALSE(fs::exists(path + ".rebuilt"));
     ASSERT_FALSE(fs::exists(path + ".replaced"));
-    ASSERT_EQ(fs::exists(path + ".damaged"), restored->lost_up_to != 0) << "step " << steps;
+    ASSERT_EQ(fs::exists(path + ".damaged"), restored->repair_until != 0) << "step " << steps;
     ASSERT_LT(steps, 5000);
   }
 }
@@ -353,8 +353,8 @@ TEST(RocksSteps, ADeathAtAnyStepOfARepairLeavesItToTheNextStart) {
   make_original(original);
   damage_entry(original, 8);
   for (const bool power_fails : {false, true}) {
-    die_in_task(original, power_fails, "repair", [](const raft::Restored& restored) {
-      EXPECT_EQ(restored.lost_up_to, 9);
+    die_in_task(original, power_fails, "repair", [](const raft::RecoveredState& restored) {
+      EXPECT_EQ(restored.repair_until, 9);
       EXPECT_EQ(restored.first_index, 7);
       EXPECT_EQ(restored.last_index, 6);
       EXPECT_EQ(restored.snapshot, snapshot(6, 1));
@@ -370,15 +370,15 @@ TEST(RocksSteps, ADeathAtAnyStepOfDiscardingALogLeavesTheOldOneOrNone) {
   size_t old_ones = 0;
   size_t discarded = 0;
   for (const bool power_fails : {false, true}) {
-    die_in_task(original, power_fails, "discard", [&](const raft::Restored& restored) {
+    die_in_task(original, power_fails, "discard", [&](const raft::RecoveredState& restored) {
       EXPECT_EQ(restored.hard_state.vote, 2);
-      if (restored.lost_up_to == 0) {
+      if (restored.repair_until == 0) {
         ++old_ones;
         EXPECT_EQ(restored.first_index, 4);
         EXPECT_EQ(restored.last_index, 9);
       } else {
         ++discarded;
-        EXPECT_EQ(restored.lost_up_to, 9);
+        EXPECT_EQ(restored.repair_until, 9);
         EXPECT_EQ(restored.first_index, 1);
         EXPECT_EQ(restored.last_index, 0);
         EXPECT_EQ(restored.snapshot.index, 0);

@@ -1,5 +1,5 @@
 // What can be saved from a damaged log if no other node has the entries.
-#include "storage/log/salvage.h"
+#include "storage/log/rocksdb/salvage.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-#include "storage/log/rocks_log_store.h"
+#include "storage/log/rocksdb/rocks_log_store.h"
 #include "tests/contract/log_world.h"
 
 namespace raftkv::storage {
@@ -235,7 +235,7 @@ TEST_F(Salvage, AVerdictOverDataThatAreLostIsNotHeard) {
   live([](LogStore& store) {
     for (raft::Index index = 1; index <= 9; ++index) {
       raft::Entry next = entry(index, 1, text_of(index));
-      if (index % 3 == 0) next.kind = raft::EntryKind::kHost;
+      if (index % 3 == 0) next.kind = raft::EntryKind::kInternal;
       write(store, Write().append(std::move(next)));
     }
   });

@@ -12,8 +12,8 @@
 #include <string>
 #include <vector>
 
-#include "storage/log/rocks_log_store.h"
-#include "storage/log/wal_reader.h"
+#include "storage/log/rocksdb/rocks_log_store.h"
+#include "storage/log/rocksdb/wal_reader.h"
 #include "tests/contract/log_world.h"
 
 namespace raftkv::storage {

@@ -21,7 +21,7 @@ file(GLOB resp_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/resp/*.cc)
 raftkv_fuzz_target(fuzz_resp ${resp_sources})
 
 file(GLOB codec_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/raft/codec*.cc
-  ${CMAKE_SOURCE_DIR}/raft/check*.cc ${CMAKE_SOURCE_DIR}/raft/membership.cc)
+  ${CMAKE_SOURCE_DIR}/raft/membership.cc)
 raftkv_fuzz_target(fuzz_codec ${codec_sources})
 
 # With all types of values.

@@ -313,7 +313,7 @@ class DamagedLog(unittest.TestCase):
             self.assertEqual(leader.process.wait(timeout=20 * TIME_FACTOR), -signal.SIGABRT)
             self.assertRegex(
                 log_of(leader),
-                "FATAL storage: log entry [0-9]+ in .* can't be read: Corruption: block checksum mismatch.*"
+                "raftkv: fatal: log entry [0-9]+ in .* can't be read: Corruption: block checksum mismatch.*"
                 "; start this node again: it gets its log back from the other voters",
             )
             # The two other nodes go on without this one, and the node that was behind catches up.

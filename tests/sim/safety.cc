@@ -150,7 +150,7 @@ void Safety::check_lease(const SimNode& node) {
 
 // --- the log -----------------------------------------------------------------------------------
 
-void Safety::written(const SimNode& node, const raft::Persist& persist) {
+void Safety::written(const SimNode& node, const raft::DiskWrite& persist) {
   if (persist.entries.empty()) return;
   raft::Term previous = node.log_store().staged_log().term_at(persist.entries.front().index - 1);
   for (const raft::Entry& entry : persist.entries) {
@@ -349,10 +349,10 @@ void Safety::check_vote(const raft::Message& message) {
   const SimNode& candidate = *nodes_[message.to - 1];
   if (candidate.sound() && candidate.log_store().hard_state().term == message.term &&
       candidate.log_end() < disk.staged_log().extent().lost()) {
-    fail_(
-        fmt::format("node {} votes for {} in term {}, which lacks a part of the log that it had "
-                    "itself up to {} and has lost",
-                    message.from, message.to, message.term, disk.staged_log().extent().lost_up_to));
+    fail_(fmt::format(
+        "node {} votes for {} in term {}, which lacks a part of the log that it had "
+        "itself up to {} and has lost",
+        message.from, message.to, message.term, disk.staged_log().extent().repair_until));
   }
   if (state.term < message.term || (state.term == message.term && state.vote != message.to)) {
     fail_(fmt::format("node {} votes for {} in term {}, but its disk does not know it",

@@ -25,7 +25,7 @@ class Safety {
 
   void after_turn(SimNode& node);
   // `node` has handed a write to its disk.
-  void written(const SimNode& node, const raft::Persist& persist);
+  void written(const SimNode& node, const raft::DiskWrite& persist);
   // `message` leaves its sender's process.
   void sent(const raft::Message& message);
 

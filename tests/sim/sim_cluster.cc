@@ -85,7 +85,7 @@ void SimCluster::add_node(const std::vector<server::Member>& members, const serv
     if (std::string wrong = leader_clocks_.after_turn(turned); !wrong.empty()) fail(wrong);
     for (auto& client : clients_) client->node_turned();
   };
-  nodes_.back()->after_write = [this](SimNode& writer, const raft::Persist& persist) {
+  nodes_.back()->after_write = [this](SimNode& writer, const raft::DiskWrite& persist) {
     safety_.written(writer, persist);
   };
   nodes_.back()->before_end = [this](SimNode& ending) {

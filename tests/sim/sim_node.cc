@@ -60,7 +60,7 @@ void SimNode::start() {
   if (!members_.empty()) options.raft.bootstrap = server::bootstrap_membership(members_);
   auto recovered = server::recover_log(disk_, options.raft);
   if (!recovered) throw std::runtime_error(recovered.error());
-  raft::Restored* const restored = &recovered->restored;
+  raft::RecoveredState* const restored = &recovered->restored;
   if (std::exchange(discard_, false)) {
     const auto left = server::leave_to_others(disk_, options.raft, "its data differ", *restored);
     if (!left) throw std::runtime_error(left.error());
@@ -82,9 +82,9 @@ void SimNode::start() {
   ++life_;
   trace_.say("node {} starts: term {}, log {} to {}, snapshot {}{}", id_, restored->hard_state.term,
              restored->first_index, restored->last_index, restored->snapshot.index,
-             restored->lost_up_to == 0
+             restored->repair_until == 0
                  ? ""
-                 : fmt::format(", lost what it held up to {}", restored->lost_up_to));
+                 : fmt::format(", lost what it held up to {}", restored->repair_until));
   stats_ = {};
   told_ = {};
   options.raft.random_seed = world_.random().next();
@@ -162,7 +162,7 @@ void SimNode::send(raft::Message message) {
   send_(std::move(message));
 }
 
-void SimNode::persist(raft::Persist persist) {
+void SimNode::persist(raft::DiskWrite persist) {
   if (persist.cut) ++counts_.log_cuts;
   disk_.stage(persist);
   if (after_write) after_write(*this, persist);
@@ -222,7 +222,7 @@ void SimNode::sync_group(size_t group) {
   }
   for (size_t i = 0; i < group; ++i) {
     // The completion waits for a turn like any input, also while the process is paused.
-    auto persist = std::make_shared<raft::Persist>(std::move(writing_.front()));
+    auto persist = std::make_shared<raft::DiskWrite>(std::move(writing_.front()));
     writing_.pop_front();
     enqueue([this, persist] { replica_->persisted(std::move(*persist)); });
   }

@@ -168,7 +168,7 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
   // Called after each turn, for the checks.
   std::function<void(SimNode&)> after_turn;
   // Called when a write was handed to its disk.
-  std::function<void(SimNode&, const raft::Persist&)> after_write;
+  std::function<void(SimNode&, const raft::DiskWrite&)> after_write;
   // Called before the process ends, for those that keep a pointer into it.
   std::function<void(SimNode&)> before_end;
   NodeCounts counts() const;
@@ -176,7 +176,7 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
 
   // --- ReplicaPorts
   void send(raft::Message message) override;
-  void persist(raft::Persist persist) override;
+  void persist(raft::DiskWrite persist) override;
   void run_beside(std::function<void()> work, std::function<void()> then) override;
   raft::MonotonicUs now_monotonic_us() override;
   uint64_t now_wall_us() override;
@@ -265,9 +265,9 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
   bool writing_snapshots_ = false;  // the next step of the writers is scheduled
   bool damaged_ = false;
   bool differences_expected_ = false;
-  bool discard_ = false;               // the next start begins without the data
-  NodeCounts counts_;                  // without what the present replica counts itself
-  std::deque<raft::Persist> writing_;  // handed to the disk, in order
+  bool discard_ = false;                 // the next start begins without the data
+  NodeCounts counts_;                    // without what the present replica counts itself
+  std::deque<raft::DiskWrite> writing_;  // handed to the disk, in order
   bool syncing_ = false;
   uint64_t hung_until_us_ = 0;
   bool crash_at_write_ = false;

@@ -1,4 +1,5 @@
 #include "tests/sim/world.h"
+#include "base/split_mix.h"
 
 namespace raftkv::sim {
 
@@ -11,13 +12,7 @@ uint64_t rotate_left(uint64_t value, int bits) {
 }  // namespace
 
 Random::Random(uint64_t seed) {
-  for (uint64_t& word : state_) {
-    seed += 0x9e3779b97f4a7c15;
-    uint64_t z = seed;
-    z = (z ^ (z >> 30)) * 0xbf58476d1ce4e5b9;
-    z = (z ^ (z >> 27)) * 0x94d049bb133111eb;
-    word = z ^ (z >> 31);
-  }
+  for (uint64_t& word : state_) word = next_random(seed);
 }
 
 uint64_t Random::next() {

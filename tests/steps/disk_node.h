@@ -23,7 +23,7 @@
 #include "server/peer/transport.h"
 #include "server/replica/replica.h"
 #include "server/snapshot_service.h"
-#include "storage/log/rocks_log_store.h"
+#include "storage/log/rocksdb/rocks_log_store.h"
 #include "storage/snapshot/snapshot_loader.h"
 #include "tests/support/one_node.h"
 #include "tests/unit/server/net_kit.h"
@@ -138,7 +138,7 @@ class DiskNode final : public server::ReplicaPorts {
     EXPECT_TRUE(opened) << opened.error();
     if (!opened) return false;
     EXPECT_EQ(restored->snapshot.index, newest.index) << "the newest recorded file is not there";
-    EXPECT_EQ(restored->lost_up_to, 0) << "what it held is lost";
+    EXPECT_EQ(restored->repair_until, 0) << "what it held is lost";
     started_at_ = newest.index;
     replica_ = std::make_unique<server::Replica>(options_, std::move(*restored), *store_,
                                                  service_.store(), stats_, *this);
@@ -227,7 +227,7 @@ class DiskNode final : public server::ReplicaPorts {
     EXPECT_TRUE(reply->accepted);
     on_acknowledged_(reply->match);
   }
-  void persist(raft::Persist persist) override { writing_.push_back(std::move(persist)); }
+  void persist(raft::DiskWrite persist) override { writing_.push_back(std::move(persist)); }
   void run_beside(std::function<void()> work, std::function<void()> then) override {
     work();
     then();
@@ -268,9 +268,9 @@ class DiskNode final : public server::ReplicaPorts {
     for (bool more = true; more;) {
       more = replica_->end_turn() || !writing_.empty();
       while (!writing_.empty()) {
-        raft::Persist persist = std::move(writing_.front());
+        raft::DiskWrite persist = std::move(writing_.front());
         writing_.pop_front();
-        const raft::Persist* const batch[] = {&persist};
+        const raft::DiskWrite* const batch[] = {&persist};
         const auto written = store_->write(batch);
         ASSERT_TRUE(written) << written.error().text;
         replica_->persisted(std::move(persist));
@@ -302,7 +302,7 @@ class DiskNode final : public server::ReplicaPorts {
   server::PeerTransport peers_;
   std::unique_ptr<storage::RocksLogStore> store_;
   server::SnapshotService service_;
-  std::deque<raft::Persist> writing_;
+  std::deque<raft::DiskWrite> writing_;
   std::unique_ptr<server::Replica> replica_;
   std::vector<raft::SnapshotMeta> recorded_;
   raft::Index started_at_ = 0;

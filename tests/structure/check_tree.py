@@ -20,9 +20,9 @@ CODE = (".h", ".cc")
 # Files that people write. Lock files and pictures are not checked.
 WRITTEN = CODE + (".py", ".sh", ".js", ".cmake", ".txt", ".md", ".yml")
 
-# By folder: the parts of the project that its files may include. The longest matching folder counts.
+# By folder: the parts of the project that its files may include besides base/. The longest matching folder counts.
 MAY_INCLUDE = {
-    "base": ("base/",),
+    "base": (),
     "raft": ("raft/",),
     "resp": ("resp/",),
     "storage": ("storage/", "raft/"),
@@ -33,7 +33,7 @@ MAY_INCLUDE = {
         *("storage/snapshot/", "storage/data/", "storage/disk/"),
         *("raft/types.h", "raft/codec.h"),
     ),
-    "server": ("server/", "raft/", "storage/", "resp/", "base/"),
+    "server": ("server/", "raft/", "storage/", "resp/"),
     "server/command": (
         *("server/command/", "raft/node.h", "raft/types.h", "resp/"),
         # DUMP and RESTORE use the format of Redis's files.
@@ -42,20 +42,20 @@ MAY_INCLUDE = {
     # Runs the scripts that it is given, and asks its caller for everything else.
     "server/script": ("server/script/", "resp/"),
     "server/replica": (
-        *("server/replica/", "server/command/", "server/script/", "server/net/request_sink.h"),
-        *("raft/", "storage/", "resp/", "base/"),
+        *("server/replica/", "server/command/", "server/script/"),
+        *("raft/", "storage/", "resp/"),
     ),
     # The reader of Redis's files does not depend on the server, and raftkv-cli import needs it.
     "client": (
-        *("client/", "base/", "storage/snapshot/rdb_file.h", "storage/snapshot/rdb_reader.h"),
+        *("client/", "storage/snapshot/rdb_file.h", "storage/snapshot/rdb_reader.h"),
         *("storage/snapshot/rdb_source.h", "storage/snapshot/rdb_payload.h"),
     ),
-    "tests": ("tests/", "server/", "raft/", "storage/", "resp/", "client/", "base/"),
+    "tests": ("tests/", "server/", "raft/", "storage/", "resp/", "client/"),
 }
 # By prefix of a library's header: the only folders that may include it. Other headers may be included everywhere.
 LIBRARY_HOMES = {
     "uv.h": ("server", "tests"),
-    "rocksdb/": ("storage/log", "tests"),
+    "rocksdb/": ("storage/log/rocksdb", "tests"),
     "hiredis": ("client", "tests"),
     "lua.hpp": ("server/script",),
     "gflags/": ("server", "client", "tests"),
@@ -119,7 +119,7 @@ def wrong_include(path, quoted, included):
     """Returns what is wrong with this line, or None."""
     if quoted:
         home = home_of(path, MAY_INCLUDE)
-        if not included.startswith(MAY_INCLUDE[home]):
+        if not included.startswith(("base/", *MAY_INCLUDE[home])):
             return f'{home} may not include "{included}"'
         return None
     pure = home_of(path, PURE)

@@ -28,7 +28,7 @@ class Tree(unittest.TestCase):
 
     def test_a_good_tree_has_no_problem(self):
         self.write("raft/node.cc", '#include "raft/node.h"\n#include <vector>\n')
-        self.write("storage/log/store.h", '#include "raft/types.h"\n#include <rocksdb/db.h>\n')
+        self.write("storage/log/rocksdb/store.h", '#include "raft/types.h"\n#include <rocksdb/db.h>\n')
         self.write("server/net/listener.h", '#include <uv.h>\n#include "resp/request_parser.h"\n')
         self.write("client/cli.cc", '#include <hiredis/hiredis.h>\n#include "client/cli.h"\n')
         self.assertEqual(self.found(), [])

@@ -31,7 +31,7 @@ inline void report_digest(OneNode& leader, raft::NodeId from, const server::Dige
   leader.replica().step({.from = from,
                          .to = 1,
                          .term = leader.replica().node().term(),
-                         .body = raft::HostNote{.bytes = server::encode_digest_report(report)}});
+                         .body = raft::SideMessage{.bytes = server::encode_digest_report(report)}});
 }
 
 }  // namespace raftkv::test

@@ -64,7 +64,7 @@ class OneNode final : public server::ReplicaPorts {
     beside_.clear();
     disk_.crash(0);
     snapshots_.crash();
-    raft::Restored restored = *disk_.recover();
+    raft::RecoveredState restored = *disk_.recover();
     server::StartPoint start =
         *server::find_start_point(disk_, snapshots_, options_.raft, restored);
     replica_ = std::make_unique<server::Replica>(options_, std::move(restored), disk_, snapshots_,
@@ -105,7 +105,7 @@ class OneNode final : public server::ReplicaPorts {
   bool finish_writes() {
     const bool any = !writing_.empty();
     while (!writing_.empty()) {
-      raft::Persist persist = std::move(writing_.front());
+      raft::DiskWrite persist = std::move(writing_.front());
       writing_.pop_front();
       if (!disk_.sync_through(persist.token.sequence)) std::abort();
       replica_->persisted(std::move(persist));
@@ -197,7 +197,7 @@ class OneNode final : public server::ReplicaPorts {
   void send(raft::Message message) override {
     if (std::holds_alternative<raft::TimeoutNow>(message.body)) told_to_lead.push_back(message.to);
     if (std::holds_alternative<raft::ReadRequest>(message.body)) ++read_requests;
-    if (std::holds_alternative<raft::HostNote>(message.body)) notes.push_back(message);
+    if (std::holds_alternative<raft::SideMessage>(message.body)) notes.push_back(message);
     if (!followers_answer_ || silent_.contains(message.to)) return;
     raft::Message answer{.from = message.to,
                          .to = 1,
@@ -229,7 +229,7 @@ class OneNode final : public server::ReplicaPorts {
     }
     answers_.push_back(std::move(answer));
   }
-  void persist(raft::Persist persist) override {
+  void persist(raft::DiskWrite persist) override {
     disk_.stage(persist);
     writing_.push_back(std::move(persist));
   }
@@ -269,7 +269,7 @@ class OneNode final : public server::ReplicaPorts {
   server::Stats stats_;
   storage::MemoryLogStore disk_;
   storage::SnapshotMemory snapshots_;
-  std::deque<raft::Persist> writing_;
+  std::deque<raft::DiskWrite> writing_;
   std::deque<raft::Message> answers_;
   std::map<raft::NodeId, raft::Index> follower_last_;
   raft::Term last_term_ = 1;  // of the log's last entry, while this node follows

@@ -2,7 +2,6 @@
 
 #include <limits>
 
-#include "storage/data/check.h"
 #include "storage/data/pages/inner_page.h"
 #include "storage/data/prefetch.h"
 

@@ -5,7 +5,7 @@
 #include <cstring>
 #include <new>
 
-#include "storage/data/check.h"
+#include "storage/data/allocate.h"
 #include "storage/data/pages/leaf_page.h"
 
 namespace raftkv::data {

@@ -5,7 +5,8 @@
 #include <cstring>
 #include <new>
 
-#include "storage/data/check.h"
+#include "base/check.h"
+#include "storage/data/allocate.h"
 #include "storage/data/pages/packed_number.h"
 
 namespace raftkv::data {
@@ -66,7 +67,8 @@ OutsideRecord* make_outside(const Record& record, Form form, size_t packed) {
   constexpr size_t kRoundedUpTo = 16384;  // the allocator may reserve more, which is never touched
   const size_t size = sizeof(OutsideRecord) + packed;
   const size_t rounded = size <= kRoundedUpTo ? good_size(size) : (size + kUnit - 1) & -kUnit;
-  check(rounded % kUnit == 0 && rounded / kUnit <= UINT32_MAX, "a record's memory can be told");
+  RAFTKV_CHECK(rounded % kUnit == 0 && rounded / kUnit <= UINT32_MAX,
+               "a record's memory can be told");
   auto* outside =
       new (allocate(rounded)) OutsideRecord{{}, static_cast<uint32_t>(rounded / kUnit), packed};
   pack(outside->data(), record, form);
@@ -212,7 +214,7 @@ void LeafPage::write(Position at, const Record& record, size_t packed, OutsideRe
 
 LeafPage* LeafPage::insert(LeafPage* page, Position at, const Record& record, uint8_t tag) {
   const Form form = page->form();
-  check(fits(record.value, form.value), "a record has the form of its pages");
+  RAFTKV_CHECK(fits(record.value, form.value), "a record has the form of its pages");
   const size_t packed = packed_size(record, form);
   OutsideRecord* outside = packed > kRecordBytesMax ? make_outside(record, form, packed) : nullptr;
   const size_t bytes = outside == nullptr ? packed : sizeof(outside);
@@ -225,7 +227,7 @@ LeafPage* LeafPage::insert(LeafPage* page, Position at, const Record& record, ui
 
 LeafPage* LeafPage::replace(LeafPage* page, Position at, const Record& record) {
   const Form form = page->form();
-  check(fits(record.value, form.value), "a record has the form of its pages");
+  RAFTKV_CHECK(fits(record.value, form.value), "a record has the form of its pages");
   const size_t packed = packed_size(record, form);
   OutsideRecord* outside = packed > kRecordBytesMax ? make_outside(record, form, packed) : nullptr;
   const size_t bytes = outside == nullptr ? packed : sizeof(outside);

@@ -14,7 +14,7 @@
 #include <cstddef>
 #include <cstdint>
 
-#include "storage/data/check.h"
+#include "storage/data/allocate.h"
 #include "storage/data/pages/page.h"
 
 namespace raftkv::data {

@@ -1,6 +1,6 @@
 #include "storage/data/pages/pages.h"
 
-#include "storage/data/check.h"
+#include "base/check.h"
 #include "storage/data/pages/change.h"
 #include "storage/data/pages/inner_page.h"
 
@@ -33,7 +33,7 @@ Cursor Pages::find(std::string_view key) const {
   Cursor cursor(root_);
   if (root_ == nullptr) return cursor;
   const Order order = form().order;
-  check(order != Order::kPlace, "records of a list have no keys");
+  RAFTKV_CHECK(order != Order::kPlace, "records of a list have no keys");
   const Probe probe(order, key);
   if (order == Order::kHash) {
     // With kHash, the place that a missing key would have does not matter.
@@ -49,7 +49,7 @@ Cursor Pages::find(std::string_view key) const {
 Cursor Pages::find_from(std::string_view key) const {
   Cursor cursor(root_);
   if (size() == 0) return cursor;
-  check(form().order == Order::kHash || form().order == Order::kBytes, "keys have an order");
+  RAFTKV_CHECK(form().order == Order::kHash || form().order == Order::kBytes, "keys have an order");
   cursor.go_to_key(Probe(form().order, key));
   cursor.settle();
   return cursor;
@@ -63,7 +63,7 @@ uint64_t Pages::scan(uint64_t cursor, uint64_t count,
     for (at = first(); at; at.next()) visit(at.record());
     return 0;
   }
-  check(form().order == Order::kHash, "a cursor is a hash");
+  RAFTKV_CHECK(form().order == Order::kHash, "a cursor is a hash");
   at.go_to_key(Probe("", cursor));  // no key comes before the empty one
   at.settle();
   // Keys with the same hash are visited together, because a cursor can't tell them apart.
@@ -82,7 +82,7 @@ uint64_t Pages::scan(uint64_t cursor, uint64_t count,
 
 bool Pages::put(const Record& record) {
   const Order order = form().order;
-  check(order != Order::kPlace, "records of a list have no keys");
+  RAFTKV_CHECK(order != Order::kPlace, "records of a list have no keys");
   const Probe probe(order, record.key);
   Cursor at(root_);
   const bool found = at.go_to_key(probe);
@@ -92,8 +92,9 @@ bool Pages::put(const Record& record) {
 
 void Pages::insert(uint64_t rank, const Record& record) {
   const Order order = form().order;
-  check(order == Order::kPlace || order == Order::kInserted, "the order follows from the keys");
-  check(rank <= size(), "a record is put behind another one or in front of all");
+  RAFTKV_CHECK(order == Order::kPlace || order == Order::kInserted,
+               "the order follows from the keys");
+  RAFTKV_CHECK(rank <= size(), "a record is put behind another one or in front of all");
   Cursor at(root_);
   at.go_to(rank);
   apply(at, record, Probe(order, record.key), false);
@@ -104,24 +105,25 @@ void Pages::replace(const Cursor& at, const Record& record) {
 }
 
 void Pages::apply(const Cursor& at, const Record& record, const Probe& probe, bool replaces) {
-  check(at.root_ == root_ && at.leaf_ != nullptr, "a cursor is not used after a change");
+  RAFTKV_CHECK(at.root_ == root_ && at.leaf_ != nullptr, "a cursor is not used after a change");
   const Form form = root_->form();
   Page* right = change_page(root_, {record, probe, at.path_, at.position_, replaces});
   if (right == nullptr) return lower_root();
-  check(root_->level + 1u < Cursor::kLevelsMax, "a tree is not so high");
+  RAFTKV_CHECK(root_->level + 1u < Cursor::kLevelsMax, "a tree is not so high");
   InnerPage* root = InnerPage::create(root_->level + 1u, form, 2);
   root = InnerPage::insert(root, 0, root_);
   root_ = InnerPage::insert(root, 1, right);
 }
 
 void Pages::erase(const Cursor& at) {
-  check(at.root_ == root_ && at.leaf_ != nullptr, "a cursor is not used after a change");
+  RAFTKV_CHECK(at.root_ == root_ && at.leaf_ != nullptr, "a cursor is not used after a change");
   Trash trash;
   erase(at.rank(), 1, trash);
 }
 
 void Pages::erase(uint64_t rank, uint64_t number, Trash& trash) {
-  check(rank <= size() && number <= size() - rank, "only records that are there can be erased");
+  RAFTKV_CHECK(rank <= size() && number <= size() - rank,
+               "only records that are there can be erased");
   if (number == 0) return;
   if (number == size()) {
     Pages none(form());
@@ -133,7 +135,7 @@ void Pages::erase(uint64_t rank, uint64_t number, Trash& trash) {
 }
 
 void Pages::order_by_hash() {
-  check(form().order == Order::kInserted, "what has an order keeps it");
+  RAFTKV_CHECK(form().order == Order::kInserted, "what has an order keeps it");
   Pages ordered(Form{Order::kHash, form().value});
   for (Cursor at = first(); at; at.next()) ordered.put(at.record());
   *this = std::move(ordered);

@@ -1,6 +1,6 @@
 #include "storage/data/type/set.h"
 
-#include "storage/data/check.h"
+#include "base/check.h"
 #include "storage/data/entry.h"
 
 namespace raftkv::data {
@@ -17,7 +17,7 @@ uint64_t Set::Editor::rank_of(int64_t number) const {
   while (low < high) {
     const uint64_t middle = low + (high - low) / 2;
     const auto member = canonical_integer(at(middle).key());
-    check(member.has_value(), "the members of a small set are integers");
+    RAFTKV_CHECK(member.has_value(), "the members of a small set are integers");
     (*member < number ? low : high) = *member < number ? middle + 1 : middle;
   }
   return low;

@@ -3,7 +3,7 @@
 #include <cmath>
 #include <cstring>
 
-#include "storage/data/check.h"
+#include "base/check.h"
 
 namespace raftkv::data {
 namespace {
@@ -82,7 +82,7 @@ void SortedSet::Editor::put(std::string_view member, double score) {
 }
 
 void SortedSet::Editor::set(std::string_view member, double score) {
-  check(!std::isnan(score), "a score is a number");
+  RAFTKV_CHECK(!std::isnan(score), "a score is a number");
   score += 0.0;  // turns -0 into 0
   if (!members_.exists()) members_ = Pages(kSmallSortedSet, {member, PackedNumber(score).view()});
   if (const auto old = this->score(member)) {
@@ -112,7 +112,7 @@ void SortedSet::Editor::leave_place(std::string_view member, double score) {
   Pages& order = is_small() ? members_ : order_;
   const Cursor place =
       is_small() ? order.find(member) : order.find(order_key(rank_key(score), member));
-  check(static_cast<bool>(place), "each member has its place in the order");
+  RAFTKV_CHECK(static_cast<bool>(place), "each member has its place in the order");
   order.erase(place);
 }
 

@@ -1,6 +1,6 @@
 #include "storage/data/type/stream.h"
 
-#include "storage/data/check.h"
+#include "base/check.h"
 #include "storage/data/type/packing.h"
 #include "storage/data/type/stream_record.h"
 
@@ -129,7 +129,7 @@ void Stream::Editor::set_head(const Head& head) {
 
 void Stream::Editor::add(StreamId id, const NewEntry& entry) {
   const std::string key = id_key(id);
-  check(size() == 0 || entries_.last().key() < key, "a new entry has the highest ID");
+  RAFTKV_CHECK(size() == 0 || entries_.last().key() < key, "a new entry has the highest ID");
   if (size() == 0) rest_.put({record_key(StreamRecord::kNames), entry.names()});
   entries_.put({key, entry.packed()});
 }

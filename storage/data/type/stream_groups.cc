@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "storage/data/check.h"
+#include "base/check.h"
 #include "storage/data/type/stream_record.h"
 
 namespace raftkv::data {
@@ -165,7 +165,7 @@ std::vector<StreamGroups::Named<StreamGroups::Consumer>> StreamGroups::consumers
 
 std::string_view StreamGroups::consumer_name(uint64_t group, uint64_t consumer) const {
   const Cursor at = rest_.find(record_key(Kind::kConsumer, group, consumer));
-  check(static_cast<bool>(at), "what is pending has a consumer");
+  RAFTKV_CHECK(static_cast<bool>(at), "what is pending has a consumer");
   return at.value().substr(sizeof(int64_t));
 }
 

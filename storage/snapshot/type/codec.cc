@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "storage/data/check.h"
+#include "base/check.h"
 
 namespace raftkv::storage {
 namespace {
@@ -15,7 +15,7 @@ constexpr const TypeCodec* kCodecs[] = {&kHashCodec, &kListCodec, &kSetCodec, &k
 const TypeCodec& codec_of(data::Type type) {
   const auto* const found =
       std::ranges::find_if(kCodecs, [&](const TypeCodec* codec) { return codec->type == type; });
-  data::check(found != std::end(kCodecs), "every type can be written");
+  RAFTKV_CHECK(found != std::end(kCodecs), "every type can be written");
   return **found;
 }
 

@@ -7,7 +7,7 @@
 #include <limits>
 #include <optional>
 
-#include "storage/data/check.h"
+#include "base/check.h"
 #include "storage/data/entry.h"
 
 namespace raftkv::storage {
@@ -159,7 +159,7 @@ void ListpackWriter::append(std::string_view text) {
 
 std::string ListpackWriter::finish() {
   bytes_.push_back(kEnd);
-  data::check(bytes_.size() <= std::numeric_limits<uint32_t>::max(), "a listpack is small");
+  RAFTKV_CHECK(bytes_.size() <= std::numeric_limits<uint32_t>::max(), "a listpack is small");
   const auto size = static_cast<uint32_t>(bytes_.size());
   const auto count = static_cast<uint16_t>(std::min(count_, kCountUnknown));
   std::memcpy(bytes_.data(), &size, sizeof(size));

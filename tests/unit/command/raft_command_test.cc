@@ -98,15 +98,15 @@ TEST(InfoRaft, CountsVotersAndNamesMembers) {
 }
 
 TEST(ClusterView, WhoIsNoMemberKnowsNoLeader) {
-  for (const Belonging self : {Belonging::kWaiting, Belonging::kRemoved}) {
+  for (const MembershipState self : {MembershipState::kWaiting, MembershipState::kRemoved}) {
     LocalWorld world;
     world.host.lead(2);
     world.host.membership_field.self = self;
     EXPECT_EQ(world.run({"CLUSTER", "SLOTS"}), "*0\r\n");
     EXPECT_THAT(reply_body(world.run({"CLUSTER", "INFO"})), HasSubstr("cluster_state:fail"));
     EXPECT_THAT(reply_body(world.run({"INFO", "raft"})),
-                HasSubstr(self == Belonging::kRemoved ? "raft_membership:removed"
-                                                      : "raft_membership:waiting"));
+                HasSubstr(self == MembershipState::kRemoved ? "raft_membership:removed"
+                                                            : "raft_membership:waiting"));
   }
 }
 

@@ -12,7 +12,7 @@
 #include <thread>
 #include <vector>
 
-#include "storage/data/check.h"
+#include "storage/data/allocate.h"
 #include "storage/data/pages/packed_number.h"
 
 namespace raftkv::data {

@@ -4,7 +4,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "raft/random.h"
+#include "base/split_mix.h"
 #include "tests/unit/raft/host.h"
 
 namespace raftkv::raft::test {
@@ -17,7 +17,7 @@ std::vector<Message> one_of_each() {
   entries[1].kind = EntryKind::kNoop;
   entries[1].payload = nullptr;
   entries[2].payload = text(std::string(1000, '\0') + "\xff");
-  entries[2].kind = EntryKind::kHost;
+  entries[2].kind = EntryKind::kInternal;
   const std::vector<decltype(Message::body)> bodies = {
       VoteRequest{.pre = true, .transfer = false, .last_index = 5, .last_term = 4},
       VoteRequest{.pre = false, .transfer = true, .last_index = UINT64_MAX, .last_term = 127},
@@ -33,8 +33,8 @@ std::vector<Message> one_of_each() {
       ReadRequest{.number = 1ULL << 50},
       ReadReply{.number = 77, .index = 88, .refused = false},
       ReadReply{.number = 79, .index = 0, .refused = true},
-      HostNote{.bytes = std::string("\0\xff note", 7)},
-      HostNote{},
+      SideMessage{.bytes = std::string("\0\xff note", 7)},
+      SideMessage{},
   };
   std::vector<Message> messages;
   for (const auto& body : bodies) {
@@ -94,7 +94,7 @@ TEST(Codec, EveryFieldArrivesInItsPlace) {
   EXPECT_EQ(read.number, 77U);
   EXPECT_EQ(read.index, 88U);
   EXPECT_FALSE(read.refused);
-  const auto note = std::get<HostNote>(decode_message(encoded(messages[14]))->body);
+  const auto note = std::get<SideMessage>(decode_message(encoded(messages[14]))->body);
   EXPECT_EQ(note.bytes, std::string("\0\xff note", 7));
 }
 
@@ -175,7 +175,7 @@ TEST(Codec, AnEmptyPayloadComesBackAsNone) {
 
 TEST(Codec, DamagedMessagesAreErrorsOrOtherMessagesButNeverWorse) {
   const auto messages = one_of_each();
-  Random random(1);
+  SplitMix random(1);
   size_t errors = 0;
   for (int round = 0; round < 100'000; round++) {
     std::string bytes = encoded(messages[random.below(messages.size())]);
@@ -195,7 +195,7 @@ TEST(Codec, DamagedMessagesAreErrorsOrOtherMessagesButNeverWorse) {
 }
 
 TEST(Codec, RandomBytesAreNoMessages) {
-  Random random(2);
+  SplitMix random(2);
   for (int round = 0; round < 50'000; round++) {
     std::string bytes(random.below(64), '\0');
     for (char& byte : bytes) byte = static_cast<char>(random.next());

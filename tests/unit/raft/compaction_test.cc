@@ -171,7 +171,7 @@ TEST(CompactionDeathTest, ALeaderThatContradictsWhatWasCompactedEndsTheProcess) 
 
 // --- an invalid log on the disk ----------------------------------------------------------------
 
-Restored restored_with_snapshot() {
+RecoveredState restored_with_snapshot() {
   return {.hard_state = {.term = 3, .vote = 0, .commit = 0},
           .snapshot = snapshot_of(5, 2, members({1})),
           .first_index = 4,
@@ -180,24 +180,24 @@ Restored restored_with_snapshot() {
           .last_time_us = 6,
           .term_starts = {{2, 4}, {3, 6}},
           .memberships = {},
-          .lost_up_to = 0};
+          .repair_until = 0};
 }
 
 TEST(CompactionDeathTest, ADiskThatContradictsItselfEndsTheProcess) {
   FakeDisk disk;
-  const auto start = [&](const Restored& restored) {
+  const auto start = [&](const RecoveredState& restored) {
     Node node(options_for(1, {1}), restored, disk, kStart);
   };
   start(restored_with_snapshot());
-  Restored gap = restored_with_snapshot();
+  RecoveredState gap = restored_with_snapshot();
   gap.first_index = 7;
   gap.last_index = 6;
   gap.term_starts = {};
   EXPECT_DEATH(start(gap), "the newest snapshot is at 5, the log goes from 7 to 6");
-  Restored other = restored_with_snapshot();
+  RecoveredState other = restored_with_snapshot();
   other.snapshot.term = 3;
   EXPECT_DEATH(start(other), "the snapshot at 5 has term 3, the log has 2");
-  Restored hole = restored_with_snapshot();
+  RecoveredState hole = restored_with_snapshot();
   hole.term_starts = {{3, 6}};
   EXPECT_DEATH(start(hole), "do not cover the log from index 4");
 }

@@ -91,9 +91,9 @@ Term FakeDisk::term_at(Index index) const {
   return index >= first_index_ && index <= last_index() ? entries_[index - first_index_].term : 0;
 }
 
-std::optional<Persist> FakeDisk::sync_one() {
+std::optional<DiskWrite> FakeDisk::sync_one() {
   if (pending_.empty()) return std::nullopt;
-  Persist persist = std::move(pending_.front());
+  DiskWrite persist = std::move(pending_.front());
   pending_.pop_front();
   if (persist.hard_state) state_ = *persist.hard_state;
   if (persist.cut) {
@@ -134,17 +134,17 @@ void FakeDisk::lose_log() {
   if (end() >= lost_) lost_ = {};
 }
 
-Restored FakeDisk::restored() const {
-  Restored restored{.hard_state = state_,
-                    .snapshot = snapshot_,
-                    .first_index = first_index_,
-                    .base_term = base_term_,
-                    .last_index = last_index(),
-                    .last_time_us = snapshot_.time_us,
-                    .term_starts = {},
-                    .memberships = {},
-                    .lost_up_to = lost_.index,
-                    .lost_term = lost_.term};
+RecoveredState FakeDisk::restored() const {
+  RecoveredState restored{.hard_state = state_,
+                          .snapshot = snapshot_,
+                          .first_index = first_index_,
+                          .base_term = base_term_,
+                          .last_index = last_index(),
+                          .last_time_us = snapshot_.time_us,
+                          .term_starts = {},
+                          .memberships = {},
+                          .repair_until = lost_.index,
+                          .lost_term = lost_.term};
   for (const Entry& entry : entries_) {
     restored.last_time_us = entry.time_us;
     if (restored.term_starts.empty() || restored.term_starts.back().term != entry.term) {
@@ -186,8 +186,8 @@ void Host::restart() {
   pump();
 }
 
-void Host::release(Persist& persist) {
-  for (Message& message : persist.sealed) sent_.push_back(std::move(message));
+void Host::release(DiskWrite& persist) {
+  for (Message& message : persist.send_after_sync) sent_.push_back(std::move(message));
   node_->persisted(persist.token);
 }
 

@@ -40,13 +40,13 @@ class FakeDisk : public LogReader {
   void hold(const std::vector<Term>& terms, HardState state);
   // A snapshot, and a log that begins after it.
   void hold(const SnapshotMeta& snapshot, const std::vector<Term>& terms, HardState state);
-  void queue(Persist persist) { pending_.push_back(std::move(persist)); }
+  void queue(DiskWrite persist) { pending_.push_back(std::move(persist)); }
   // Makes the oldest write durable and returns it.
-  std::optional<Persist> sync_one();
+  std::optional<DiskWrite> sync_one();
   void lose_pending() { pending_.clear(); }
   // Damages the log: all of it is lost, but not the snapshot.
   void lose_log();
-  Restored restored() const;
+  RecoveredState restored() const;
 
   const std::vector<Entry>& entries() const { return entries_; }  // from first_index() on
   Index first_index() const { return first_index_; }
@@ -57,7 +57,7 @@ class FakeDisk : public LogReader {
   const SnapshotMeta& snapshot() const { return snapshot_; }
   LogEnd lost() const { return lost_; }
   const HardState& state() const { return state_; }
-  const std::deque<Persist>& pending() const { return pending_; }
+  const std::deque<DiskWrite>& pending() const { return pending_; }
   size_t reads() const { return reads_; }
 
  private:
@@ -67,7 +67,7 @@ class FakeDisk : public LogReader {
   SnapshotMeta snapshot_;
   LogEnd lost_;  // the end of the lost log; empty once the log is as recent again
   HardState state_;
-  std::deque<Persist> pending_;
+  std::deque<DiskWrite> pending_;
   mutable size_t reads_ = 0;
 };
 
@@ -139,7 +139,7 @@ class Host {
 
  private:
   void boot();
-  void release(Persist& persist);
+  void release(DiskWrite& persist);
 
   Options options_;
   FakeDisk disk_;

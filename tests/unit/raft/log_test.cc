@@ -4,7 +4,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "raft/random.h"
+#include "base/split_mix.h"
 #include "tests/unit/raft/host.h"
 
 namespace raftkv::raft::test {
@@ -160,7 +160,7 @@ TEST(Log, LooksForASmallTermNoFurtherThanItKnows) {
 
 TEST(Log, BehavesLikeAPlainVector) {
   for (uint64_t seed = 0; seed < 50; seed++) {
-    Random random(seed);
+    SplitMix random(seed);
     FakeDisk disk;
     Log log({}, disk);
     std::vector<Entry> model;

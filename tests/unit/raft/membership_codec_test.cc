@@ -2,9 +2,9 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "base/split_mix.h"
 #include "raft/codec.h"
 #include "raft/membership.h"
-#include "raft/random.h"
 #include "tests/unit/raft/host.h"
 
 namespace raftkv::raft::test {
@@ -98,7 +98,7 @@ TEST(MembershipCodec, AFalseNumberAllocatesNothing) {
 }
 
 TEST(MembershipCodec, DamagedOnesAreErrorsOrSound) {
-  Random random(3);
+  SplitMix random(3);
   size_t errors = 0;
   for (int round = 0; round < 50'000; round++) {
     const auto all = some();

@@ -27,7 +27,7 @@ TEST(Restore, ReplacesALogThatDoesNotReachIt) {
   host.set_autosync(false);
   ASSERT_TRUE(host.restore(snapshot_of(10, 3, members(kThree))));
   ASSERT_THAT(host.disk().pending(), SizeIs(1));
-  const Persist& persist = host.disk().pending().front();
+  const DiskWrite& persist = host.disk().pending().front();
   ASSERT_TRUE(persist.cut);
   EXPECT_TRUE(persist.cut->replaces_log);
   EXPECT_EQ(persist.cut->first_index, 11U);

@@ -201,9 +201,9 @@ void World::sync_some() {
     // Some hosts report each write, others only the newest one of a group.
     const bool each = chance(1, 2);
     while (!member.synced.empty()) {
-      Persist done = std::move(member.synced.front());
+      DiskWrite done = std::move(member.synced.front());
       member.synced.pop_front();
-      for (const Message& message : done.sealed) launch(message);
+      for (const Message& message : done.send_after_sync) launch(message);
       if (each || member.synced.empty()) member.node->persisted(done.token);
     }
     check(member);
@@ -325,7 +325,7 @@ Term World::Image::term_at(Index index) const {
 World::Image World::log_of(const Member& member) const {
   const FakeDisk& disk = member.disk;
   Image log{disk.first_index() - 1, disk.term_at(disk.first_index() - 1), disk.entries()};
-  for (const Persist& persist : disk.pending()) {
+  for (const DiskWrite& persist : disk.pending()) {
     if (persist.cut) {
       const Index base = persist.cut->first_index - 1;
       if (persist.cut->replaces_log) {

@@ -12,7 +12,7 @@
 #include <string>
 #include <vector>
 
-#include "raft/random.h"
+#include "base/split_mix.h"
 #include "tests/unit/raft/host.h"
 
 namespace raftkv::raft::test {
@@ -59,8 +59,8 @@ class World {
     Options options;
     FakeDisk disk;
     std::unique_ptr<Node> node;
-    std::deque<Persist> synced;  // on the disk, but not yet reported to the node
-    uint64_t clock_rate = 1000;  // thousandths
+    std::deque<DiskWrite> synced;  // on the disk, but not yet reported to the node
+    uint64_t clock_rate = 1000;    // thousandths
     MonotonicUs clock_base = 0;
     bool paused = false;
     std::map<uint64_t, Index> reads;  // by number: how many entries were committed when the read
@@ -126,7 +126,7 @@ class World {
   Image log_of(const Member& member) const;
 
   Profile profile_;
-  Random random_;
+  SplitMix random_;
   std::vector<Member> members_;
   std::deque<Flying> network_;
   std::deque<Transfer> transfers_;

@@ -55,7 +55,7 @@ class ApplyRecords : public testing::Test {
 
   test::TempDir dir;
   TwoEntries log;
-  raft::Restored restored;
+  raft::RecoveredState restored;
 };
 
 TEST_F(ApplyRecords, NameTheCommandWithinWhichAProcessEndedWhateverEndedIt) {

@@ -40,16 +40,16 @@ class DifferenceRecordTest : public testing::Test {
 
   // Makes a log with five entries of term 3. The node has voted in term 4. Returns what a restart
   // finds.
-  raft::Restored make_log() {
+  raft::RecoveredState make_log() {
     EXPECT_TRUE(log.recover());
-    raft::Persist persist{.token = {.sequence = 1, .last_term = 3, .last_index = 5},
-                          .hard_state = raft::HardState{.term = 4, .vote = 2, .commit = 4},
-                          .entries = {},
-                          .sealed = {}};
+    raft::DiskWrite persist{.token = {.sequence = 1, .last_term = 3, .last_index = 5},
+                            .hard_state = raft::HardState{.term = 4, .vote = 2, .commit = 4},
+                            .entries = {},
+                            .send_after_sync = {}};
     for (raft::Index index = 1; index <= 5; ++index) {
       persist.entries.push_back({.term = 3, .index = index, .time_us = index, .payload = nullptr});
     }
-    const raft::Persist* batch[] = {&persist};
+    const raft::DiskWrite* batch[] = {&persist};
     EXPECT_TRUE(log.write(batch));
     log.crash(0);
     return *log.recover();
@@ -95,31 +95,31 @@ TEST_F(DifferenceRecordTest, AFileThatCannotBeWrittenIsAnError) {
 }
 
 TEST_F(DifferenceRecordTest, AStartThatHasNothingToDiscardLeavesTheLogAlone) {
-  raft::Restored restored = make_log();
+  raft::RecoveredState restored = make_log();
   ASSERT_TRUE(write_differences(folder, {.discard = false, .count = 1, .last = "x"}));
   const auto record = discard_what_differs(folder, log, options, restored);
   ASSERT_TRUE(record) << record.error();
   EXPECT_EQ(record->count, 1U);
   EXPECT_EQ(restored.last_index, 5U);
-  EXPECT_EQ(restored.lost_up_to, 0U);
+  EXPECT_EQ(restored.repair_until, 0U);
 }
 
 TEST_F(DifferenceRecordTest, WhatDiffersIsDiscardedAndTheVoteIsKept) {
-  raft::Restored restored = make_log();
+  raft::RecoveredState restored = make_log();
   ASSERT_TRUE(write_differences(folder, different));
   const auto record = discard_what_differs(folder, log, options, restored);
   ASSERT_TRUE(record) << record.error();
   EXPECT_FALSE(record->discard);
   EXPECT_EQ(record->count, 3U);
   EXPECT_EQ(restored.last_index, 0U);
-  EXPECT_EQ(restored.lost_up_to, 5U) << "others may count on what it had acknowledged";
+  EXPECT_EQ(restored.repair_until, 5U) << "others may count on what it had acknowledged";
   EXPECT_EQ(restored.hard_state.term, 4U);
   EXPECT_EQ(restored.hard_state.vote, 2U);
   EXPECT_EQ(read_differences(folder), *record) << "once is enough";
 }
 
 TEST_F(DifferenceRecordTest, WhoHasNobodyToGetOtherDataFromKeepsWhatItHas) {
-  raft::Restored restored = make_log();
+  raft::RecoveredState restored = make_log();
   ASSERT_TRUE(write_differences(folder, different));
   const raft::Options alone{.id = 1, .bootstrap = membership_of({1}), .opening = {}};
   const auto record = discard_what_differs(folder, log, alone, restored);
@@ -131,14 +131,14 @@ TEST_F(DifferenceRecordTest, WhoHasNobodyToGetOtherDataFromKeepsWhatItHas) {
 }
 
 TEST_F(DifferenceRecordTest, ACrashBeforeItIsNotedDiscardsOnceMore) {
-  raft::Restored restored = make_log();
+  raft::RecoveredState restored = make_log();
   ASSERT_TRUE(write_differences(folder, different));
   ASSERT_TRUE(discard_what_differs(folder, log, options, restored));
   ASSERT_TRUE(write_differences(folder, different));  // as if the second write had been lost
   log.crash(0);
   restored = *log.recover();
   ASSERT_TRUE(discard_what_differs(folder, log, options, restored));
-  EXPECT_EQ(restored.lost_up_to, 5U);
+  EXPECT_EQ(restored.repair_until, 5U);
 }
 
 }  // namespace

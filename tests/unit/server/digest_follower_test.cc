@@ -23,7 +23,7 @@ std::string set_command(const std::string& key, const std::string& value) {
 }
 
 DigestReport report_in(const raft::Message& message) {
-  return *server::decode_digest_report(std::get<raft::HostNote>(message.body).bytes);
+  return *server::decode_digest_report(std::get<raft::SideMessage>(message.body).bytes);
 }
 
 // Member 1 of three has some hundred keys, and follows node 2.
@@ -42,9 +42,9 @@ class DigestFollower : public testing::Test {
   void write(const std::string& key, const std::string& value) {
     node.follow_entry(node.now_ms() * 1000, set_command(key, value));
   }
-  void tell(const server::HostEntry& entry) {
-    node.follow_entry(node.now_ms() * 1000, server::encode_host_entry(entry),
-                      raft::EntryKind::kHost);
+  void tell(const server::InternalEntry& entry) {
+    node.follow_entry(node.now_ms() * 1000, server::encode_internal_entry(entry),
+                      raft::EntryKind::kInternal);
   }
   raft::Index last() { return node.replica().node().last_index(); }
   Digest digest() { return node.replica().state().digest(); }
@@ -64,7 +64,7 @@ class DigestFollower : public testing::Test {
   std::vector<raft::Message> reports() {
     std::vector<raft::Message> reports = node.notes;
     std::erase_if(reports, [](const raft::Message& message) {
-      return !server::decode_digest_report(std::get<raft::HostNote>(message.body).bytes);
+      return !server::decode_digest_report(std::get<raft::SideMessage>(message.body).bytes);
     });
     return reports;
   }
@@ -231,7 +231,7 @@ TEST_F(DigestFollower, AgreementIsRemembered) {
   EXPECT_EQ(status().last_ok_index, report.index);
   EXPECT_EQ(status().last_ok_wall_us / 1000, node.now_ms());
   EXPECT_TRUE(node.differences.empty());
-  EXPECT_FALSE(node.replica().taken_out());
+  EXPECT_FALSE(node.replica().diverged());
 }
 
 TEST_F(DigestFollower, WhoDiffersFromTheMajorityTakesItselfOut) {
@@ -291,7 +291,7 @@ TEST_F(DigestFollowerInSlices, ASnapshotOfWhatDiffersIsGivenUp) {
   ASSERT_TRUE(node.replica().snapshot_status().in_progress);
   tell(DigestVerdict{.index = report.index, .digest = Digest{.low = 1, .high = 1}});
   node.turn();
-  EXPECT_TRUE(node.replica().taken_out());
+  EXPECT_TRUE(node.replica().diverged());
   EXPECT_FALSE(node.replica().snapshot_status().in_progress);
 }
 
@@ -325,7 +325,7 @@ TEST_F(DigestFollowerBeforeASnapshot, WhoDiffersTakesNone) {
   const DigestReport report = check();
   tell(DigestVerdict{.index = report.index, .digest = Digest{.low = 1, .high = 1}});
   node.settle();
-  ASSERT_TRUE(node.replica().taken_out());
+  ASSERT_TRUE(node.replica().diverged());
   EXPECT_FALSE(node.replica().snapshot_status().in_progress);
   EXPECT_EQ(node.replica().snapshot_status().index, 0U);
 }

@@ -140,12 +140,12 @@ TEST_F(DigestPollTest, ACheckIsDueWhenSomethingIsNewAndTheIntervalIsOver) {
 // --- bytes -------------------------------------------------------------------------------------
 
 TEST(DigestCodec, WhatIsEncodedComesBack) {
-  const HostEntry entries[] = {DigestCheck{.with_sessions = true},
-                               DigestCheck{.with_sessions = false},
-                               DigestVerdict{.index = 300, .digest = kRight},
-                               DigestVerdict{.index = UINT64_MAX, .digest = std::nullopt}};
-  for (const HostEntry& entry : entries) {
-    EXPECT_EQ(decode_host_entry(encode_host_entry(entry)), entry);
+  const InternalEntry entries[] = {DigestCheck{.with_sessions = true},
+                                   DigestCheck{.with_sessions = false},
+                                   DigestVerdict{.index = 300, .digest = kRight},
+                                   DigestVerdict{.index = UINT64_MAX, .digest = std::nullopt}};
+  for (const InternalEntry& entry : entries) {
+    EXPECT_EQ(decode_internal_entry(encode_internal_entry(entry)), entry);
   }
   const DigestReport report{.index = 12345,
                             .digest = {.low = 0x0123456789abcdef, .high = 0xfedcba9876543210}};
@@ -166,11 +166,11 @@ TEST(DigestCodec, ANoteThatIsNoReportIsAnError) {
 }
 
 TEST(DigestCodecDeathTest, AnEntryThatIsNotKnownEndsTheProcess) {
-  const std::string bytes = encode_host_entry(DigestVerdict{.index = 300, .digest = kRight});
-  EXPECT_DEATH(decode_host_entry(bytes.substr(0, bytes.size() - 1)), "upgrade this node");
-  EXPECT_DEATH(decode_host_entry(bytes + "x"), "upgrade this node");
-  EXPECT_DEATH(decode_host_entry("\x07"), "unknown type.*upgrade this node");
-  EXPECT_DEATH(decode_host_entry(""), "upgrade this node");
+  const std::string bytes = encode_internal_entry(DigestVerdict{.index = 300, .digest = kRight});
+  EXPECT_DEATH(decode_internal_entry(bytes.substr(0, bytes.size() - 1)), "upgrade this node");
+  EXPECT_DEATH(decode_internal_entry(bytes + "x"), "upgrade this node");
+  EXPECT_DEATH(decode_internal_entry("\x07"), "unknown type.*upgrade this node");
+  EXPECT_DEATH(decode_internal_entry(""), "upgrade this node");
 }
 
 }  // namespace

@@ -134,9 +134,9 @@ TEST(Findings, LearnersDoNotCount) {
 
 TEST(Findings, WhoeverIsNoMemberHearsOnlyThat) {
   ClusterFacts facts = cluster_of(0);
-  facts.belonging = Belonging::kWaiting;
+  facts.belonging = MembershipState::kWaiting;
   EXPECT_THAT(findings(facts), ElementsAre(Field(&Finding::what, HasSubstr("waits to be added"))));
-  facts.belonging = Belonging::kRemoved;
+  facts.belonging = MembershipState::kRemoved;
   EXPECT_THAT(findings(facts), ElementsAre(Field(&Finding::severity, Severity::kError)));
 }
 

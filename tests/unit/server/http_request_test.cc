@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "server/http/access.h"
-#include "server/http/request_parser.h"
+#include "server/http/http_request_parser.h"
 #include "tests/support/fake_host.h"
 
 namespace raftkv::server {

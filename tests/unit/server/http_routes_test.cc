@@ -50,7 +50,7 @@ TEST_F(RoutesTest, ANodeIsReadyUnlessSomethingSpeaksAgainstIt) {
   host.loading_field = false;
   host.lead(0);
   not_ready_for("[-] leader");
-  host.membership_field.self = Belonging::kRemoved;
+  host.membership_field.self = MembershipState::kRemoved;
   not_ready_for("[-] member");
 }
 

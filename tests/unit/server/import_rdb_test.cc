@@ -10,7 +10,7 @@
 #include "server/command/member_context.h"
 #include "server/replica/start_point.h"
 #include "server/replica/state_machine.h"
-#include "storage/log/rocks_log_store.h"
+#include "storage/log/rocksdb/rocks_log_store.h"
 #include "storage/snapshot/rdb_encoder.h"
 #include "storage/snapshot/snapshot_directory.h"
 #include "storage/snapshot/snapshot_loader.h"
@@ -29,7 +29,7 @@ constexpr int64_t kNowMs = kNowUs / 1000;
 class ImportRdb : public testing::Test {
  protected:
   struct Started {
-    raft::Restored restored;
+    raft::RecoveredState restored;
     storage::SnapshotId snapshot;
     std::vector<raft::SnapshotMeta> recorded;
   };
@@ -160,10 +160,10 @@ TEST_F(ImportRdb, ANodeThatHasVotedIsNotFresh) {
     ASSERT_TRUE(directory.has_value()) << directory.error();
     auto log = storage::RocksLogStore::open(options_.data_dir + "/log", {.spare_wal_files = 0});
     ASSERT_TRUE((*log)->recover().has_value());
-    raft::Persist persist;
+    raft::DiskWrite persist;
     persist.token.sequence = 1;
     persist.hard_state = raft::HardState{.term = 3, .vote = 2, .commit = 0};
-    const raft::Persist* const batch[] = {&persist};
+    const raft::DiskWrite* const batch[] = {&persist};
     ASSERT_TRUE((*log)->write(batch).has_value());
   }
   EXPECT_THAT(refusal(), HasSubstr("is in use (term 3, last index 0)"));

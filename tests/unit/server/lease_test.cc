@@ -38,7 +38,7 @@ class Member final : public server::ReplicaPorts, public server::SessionOwner {
     for (int i = 0; i < 20; ++i) {
       replica_->end_turn();
       while (!writing_.empty()) {
-        raft::Persist persist = std::move(writing_.front());
+        raft::DiskWrite persist = std::move(writing_.front());
         writing_.pop_front();
         EXPECT_TRUE(disk_.sync_through(persist.token.sequence).has_value());
         replica_->persisted(std::move(persist));
@@ -68,7 +68,7 @@ class Member final : public server::ReplicaPorts, public server::SessionOwner {
   }
 
   void send(raft::Message message) override { sent_.push_back(std::move(message)); }
-  void persist(raft::Persist persist) override {
+  void persist(raft::DiskWrite persist) override {
     disk_.stage(persist);
     writing_.push_back(std::move(persist));
   }
@@ -107,7 +107,7 @@ class Member final : public server::ReplicaPorts, public server::SessionOwner {
   server::Stats stats_;
   storage::MemoryLogStore disk_;
   storage::SnapshotMemory snapshots_;
-  std::deque<raft::Persist> writing_;
+  std::deque<raft::DiskWrite> writing_;
   std::vector<raft::Message> sent_;
   std::map<uint64_t, raft::Index> last_;
   bool silent_ = false;

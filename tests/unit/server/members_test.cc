@@ -269,7 +269,7 @@ TEST(Members, NothingOfThisGoesIntoATransaction) {
 TEST(Members, ANodeWithoutAGroupWaitsToBeAdded) {
   test::OneNode node(test::OneNode::Waiting{});
   test::Client client(node);
-  EXPECT_EQ(node.replica().membership().self, server::Belonging::kWaiting);
+  EXPECT_EQ(node.replica().membership().self, server::MembershipState::kWaiting);
   EXPECT_THAT(client.call("SET a b"), StartsWith("-CLUSTERDOWN node 1 waits to be added"));
   client.call("READONLY");
   EXPECT_THAT(client.call("GET a"), StartsWith("-CLUSTERDOWN node 1 waits to be added"));

@@ -270,7 +270,7 @@ TEST(MemoryOfMembers, TheLeaderKeepsToTheSmallestAndTellsItsOwn) {
   Client client(node);
   const auto told = [&node](uint64_t to) {
     for (const raft::Message& message : node.notes) {
-      const auto* note = std::get_if<raft::HostNote>(&message.body);
+      const auto* note = std::get_if<raft::SideMessage>(&message.body);
       if (message.to == to && MemoryLimits::decode(note->bytes) == 10'000'000u) return true;
     }
     return false;
@@ -280,7 +280,7 @@ TEST(MemoryOfMembers, TheLeaderKeepsToTheSmallestAndTellsItsOwn) {
   node.replica().step({.from = 2,
                        .to = 1,
                        .term = node.replica().node().term(),
-                       .body = raft::HostNote{.bytes = small.take_note(0, 1).value()}});
+                       .body = raft::SideMessage{.bytes = small.take_note(0, 1).value()}});
   EXPECT_EQ(client.call("SETRANGE k 2000000 x"), test::kOutOfMemory);
   EXPECT_EQ(node.replica().memory().limits().smallest(), 1'000'000u);
   EXPECT_EQ(node.replica().memory().limits().own(), 10'000'000u);

@@ -16,7 +16,7 @@ namespace {
 
 using testing::AllOf;
 using testing::HasSubstr;
-using Standing = PeerBook::Standing;
+using PeerState = PeerBook::PeerState;
 
 // In these tests a node has the port 17000 + id, or another one after it has moved.
 Member member(uint64_t id, const std::string& mark = "", uint16_t peer_port = 0) {
@@ -65,7 +65,7 @@ class BookKeeper {
     book.arrived(hello);
   }
   uint16_t port_of(uint64_t id) const { return book.peers().at(id).where.peer_port; }
-  Standing standing(uint64_t id) const { return book.peers().at(id).standing; }
+  PeerState standing(uint64_t id) const { return book.peers().at(id).standing; }
   bool talks_to(uint64_t id) const { return book.peers().contains(id); }
 
   std::map<uint64_t, KnownPeer> peer_file;
@@ -252,7 +252,7 @@ TEST(PeerBook, AChangeThatWasLostShutsNobodyOut) {
   BookKeeper leader(4, {});
   leader.book.set_members({member(1), member(2), member(3), member(4, "2.5")}, at(6));
   old_leader.hears(leader);
-  EXPECT_EQ(old_leader.standing(4), Standing::kGuest);
+  EXPECT_EQ(old_leader.standing(4), PeerState::kGuest);
 }
 
 TEST(PeerBook, ARemovedNodeIsToldSo) {
@@ -265,14 +265,14 @@ TEST(PeerBook, ARemovedNodeIsToldSo) {
 TEST(PeerBook, WhoJoinsListensToEverybodyOfItsClusterUntilItIsTold) {
   BookKeeper four(4, {});
   four.hears(BookKeeper(1));
-  EXPECT_EQ(four.standing(1), Standing::kGuest);
+  EXPECT_EQ(four.standing(1), PeerState::kGuest);
   EXPECT_EQ(four.port_of(1), 17001);
   EXPECT_TRUE(four.peer_file.empty());
   Hello foreign = BookKeeper(2).book.hello(4, Purpose::kMessages);
   foreign.cluster_id = "beta";
   EXPECT_THAT(four.refuses(foreign), HasSubstr("belongs to cluster beta"));
   four.book.set_members({member(1), member(4, "1.8")}, at(9));
-  EXPECT_EQ(four.standing(1), Standing::kMember);
+  EXPECT_EQ(four.standing(1), PeerState::kMember);
   EXPECT_THAT(four.refuses(BookKeeper(2)), HasSubstr("node 2 is no member"));
 }
 
@@ -327,7 +327,7 @@ TEST(PeerBook, WhoLeavesIsTalkedToUntilEnoughIsSaid) {
   BookKeeper one(1);
   one.hears(BookKeeper(3));
   one.book.set_members({member(1), member(2)}, at(5));
-  EXPECT_EQ(one.standing(3), Standing::kLeaving);
+  EXPECT_EQ(one.standing(3), PeerState::kLeaving);
   EXPECT_EQ(one.book.reachable_member(3), nullptr);
   one.book.left(3);
   EXPECT_TRUE(one.talks_to(3));
@@ -353,9 +353,9 @@ TEST(PeerBook, AGuestIsTalkedToWhileItTalks) {
   five.book.set_members({member(1), member(5, "1.6")}, at(7));
   one.hears(five);
   one.book.set_members({member(1), member(2)}, at(6));
-  EXPECT_EQ(one.standing(5), Standing::kGuest);
+  EXPECT_EQ(one.standing(5), PeerState::kGuest);
   one.book.set_members({member(1), member(2)}, at(8));
-  EXPECT_EQ(one.standing(5), Standing::kLeaving);
+  EXPECT_EQ(one.standing(5), PeerState::kLeaving);
   one.book.part(5);
   one.book.set_members({member(1), member(2)}, at(6));
   one.hears(five);

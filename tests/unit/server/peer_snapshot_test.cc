@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "server/peer/pacer.h"
+#include "base/rate_limiter.h"
 #include "tests/unit/server/peer_snapshot_kit.h"
 
 namespace raftkv::server {
@@ -454,8 +454,8 @@ TEST_F(FakeSenderTest, ConnectionsForSnapshotsAreBounded) {
   EXPECT_THAT(frames_in(crowd[16].incoming).at(0).second, HasSubstr("too many connections"));
 }
 
-TEST(Pacer, SpreadsBytesAndCatchesUpALittle) {
-  Pacer pacer(1'000'000);
+TEST(RateLimiter, SpreadsBytesAndCatchesUpALittle) {
+  RateLimiter pacer(1'000'000);
   uint64_t now = 1'000'000'000;
   uint64_t sent = 0;
   for (const uint64_t end = now + 1'000'000'000; now < end;) {
@@ -474,10 +474,10 @@ TEST(Pacer, SpreadsBytesAndCatchesUpALittle) {
   size_t burst = 0;
   for (; pacer.delay_ns(now) == 0; ++burst) pacer.take(10'000, now);
   EXPECT_LE(burst, 4u);
-  EXPECT_EQ(Pacer(0).delay_ns(5), 0u);
-  EXPECT_EQ(Pacer(0).piece_bytes(1 << 20), size_t{1} << 20);
+  EXPECT_EQ(RateLimiter(0).delay_ns(5), 0u);
+  EXPECT_EQ(RateLimiter(0).piece_bytes(1 << 20), size_t{1} << 20);
   EXPECT_EQ(pacer.piece_bytes(1 << 20), 50'000u);
-  EXPECT_EQ(Pacer(10).piece_bytes(1 << 20), Pacer::kPieceBytesMin);
+  EXPECT_EQ(RateLimiter(10).piece_bytes(1 << 20), RateLimiter::kPieceBytesMin);
 }
 
 }  // namespace

@@ -506,7 +506,7 @@ TEST_F(FakePeerTest, WhatClientsPublishLeavesRoomForTheRest) {
   ASSERT_TRUE(until(peer, [&] { return one->status(2).connected; }));
   peer.reading = false;
   const raft::Message note{
-      .from = 1, .to = 2, .term = 1, .body = raft::HostNote{.bytes = std::string(100'000, 'n')}};
+      .from = 1, .to = 2, .term = 1, .body = raft::SideMessage{.bytes = std::string(100'000, 'n')}};
   ASSERT_TRUE(until(peer, [&] {
     one->transport.send(note);
     return one->status(2).dropped_messages >= 100;

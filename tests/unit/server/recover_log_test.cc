@@ -30,8 +30,8 @@ class RecoverLog : public testing::Test {
  protected:
   RecoverLog() { EXPECT_TRUE(log_.recover()); }
 
-  void write(raft::Persist persist) {
-    const raft::Persist* batch[] = {&persist};
+  void write(raft::DiskWrite persist) {
+    const raft::DiskWrite* batch[] = {&persist};
     ASSERT_TRUE(log_.write(batch));
   }
   // Appends an entry of term 1.
@@ -43,13 +43,13 @@ class RecoverLog : public testing::Test {
       entry.kind = raft::EntryKind::kMembership;
       entry.payload = std::make_shared<const std::string>(std::move(payload));
     }
-    raft::Persist persist;
+    raft::DiskWrite persist;
     persist.hard_state = raft::HardState{.term = 1, .vote = 1, .commit = last_ - 1};
     persist.entries.push_back(std::move(entry));
     write(std::move(persist));
   }
   void snapshot(raft::Index index, const raft::Membership& membership) {
-    raft::Persist persist;
+    raft::DiskWrite persist;
     persist.cut = raft::LogCut{
         .snapshot = {.index = index, .term = 1, .time_us = index, .membership = membership},
         .first_index = index + 1};
@@ -65,7 +65,7 @@ class RecoverLog : public testing::Test {
   }
   void expect_left_to_others(const std::expected<RecoveredLog, std::string>& recovered) {
     ASSERT_TRUE(recovered) << recovered.error();
-    EXPECT_EQ(recovered->restored.lost_up_to, last_);
+    EXPECT_EQ(recovered->restored.repair_until, last_);
     EXPECT_THAT(recovered->notice, AllOf(HasSubstr("is damaged"), HasSubstr("can't lead")));
   }
   void expect_kept(const std::expected<RecoveredLog, std::string>& recovered) {
@@ -73,7 +73,7 @@ class RecoverLog : public testing::Test {
     EXPECT_THAT(recovered.error(), AllOf(HasSubstr("is damaged"), HasSubstr("only voter"),
                                          HasSubstr("nothing was changed")));
     EXPECT_EQ(log_.synced_log().extent().last_index, last_);
-    EXPECT_EQ(log_.synced_log().extent().lost_up_to, 0U);
+    EXPECT_EQ(log_.synced_log().extent().repair_until, 0U);
   }
 
   storage::MemoryLogStore log_;
@@ -146,7 +146,7 @@ TEST_F(RecoverLog, TheOnlyVoterKeepsALogWhoseSnapshotIsMissing) {
   append();
   snapshot(1, voters({1}));
   log_.crash(0);
-  raft::Restored restored = *log_.recover();
+  raft::RecoveredState restored = *log_.recover();
   storage::SnapshotMemory none;
   const auto start =
       find_start_point(log_, none, {.id = 1, .bootstrap = voters({1}), .opening = {}}, restored);
@@ -172,7 +172,7 @@ TEST_F(RecoverLog, ASnapshotThatCannotBeReadNowIsNotTakenForLost) {
   append();
   snapshot(1, voters({1, 2, 3}));
   log_.crash(0);
-  raft::Restored restored = *log_.recover();
+  raft::RecoveredState restored = *log_.recover();
   const Unreadable files;
   const auto start =
       find_start_point(log_, files, {.id = 1, .bootstrap = voters({1}), .opening = {}}, restored);

@@ -56,11 +56,11 @@ class Skipping : public testing::Test {
     }
   }
   void hear(uint64_t from, Kind kind) {
-    node.replica().step(
-        {.from = from,
-         .to = 1,
-         .term = node.replica().node().term(),
-         .body = raft::HostNote{.bytes = SkipCommand::encode({.kind = kind, .command = command})}});
+    node.replica().step({.from = from,
+                         .to = 1,
+                         .term = node.replica().node().term(),
+                         .body = raft::SideMessage{
+                             .bytes = SkipCommand::encode({.kind = kind, .command = command})}});
   }
   std::string get(const std::string& key) {
     Client client(node);
@@ -69,7 +69,7 @@ class Skipping : public testing::Test {
   std::vector<Kind> notes_to(uint64_t member) {
     std::vector<Kind> kinds;
     for (const raft::Message& message : node.notes) {
-      const auto note = SkipCommand::decode(std::get<raft::HostNote>(message.body).bytes);
+      const auto note = SkipCommand::decode(std::get<raft::SideMessage>(message.body).bytes);
       if (note && message.to == member) kinds.push_back(note->kind);
     }
     return kinds;
@@ -149,14 +149,15 @@ TEST_F(SkippingOfThree, AFollowerGoesOnWhenTheEntryThatSaysSoIsCommitted) {
   node.depose();
   node.settle();
   EXPECT_EQ(node.replica().state().applied_index(), command.index - 1);
-  node.follow_entry(node.now_ms() * 1000,
-                    server::encode_host_entry(server::SkipDecision{.command = {command.index, 1}}),
-                    raft::EntryKind::kHost);
+  node.follow_entry(
+      node.now_ms() * 1000,
+      server::encode_internal_entry(server::SkipDecision{.command = {command.index, 1}}),
+      raft::EntryKind::kInternal);
   node.settle();
   EXPECT_EQ(node.replica().state().applied_index(), command.index - 1) << "that is another one";
   node.follow_entry(node.now_ms() * 1000,
-                    server::encode_host_entry(server::SkipDecision{.command = command}),
-                    raft::EntryKind::kHost);
+                    server::encode_internal_entry(server::SkipDecision{.command = command}),
+                    raft::EntryKind::kInternal);
   node.settle();
   EXPECT_EQ(node.replica().state().applied_index(), node.replica().node().last_index());
 }

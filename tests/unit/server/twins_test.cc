@@ -276,7 +276,7 @@ TEST_F(Twins, ComeToTheSameWhateverIsWrittenAndTakeNoMoreThanWasCounted) {
       const Callable& command = commands[writer.below(commands.size())];
       if (command.name[0].starts_with("flush") && writer.below(50) != 0) continue;
       std::vector<std::string> words;
-      if (command.spec->carries_at != nullptr) {
+      if (command.spec->wrapped_at != nullptr) {
         words = command.name;
         words.push_back(writer.sessions[writer.below(writer.sessions.size())]);
         words.push_back(std::to_string(1 + writer.below(200)));

@@ -1,0 +1,401 @@
+#include "server/net/client_connection.h"
+
+#include <glog/logging.h>
+#include <time.h>
+
+#include <algorithm>
+#include <cstring>
+#include <utility>
+
+namespace raftkv::server {
+namespace {
+
+// An incomplete request up to this size is copied to the shared buffer before more of it is read. A
+// longer one grows in the connection's own buffer.
+constexpr size_t kJoinBytesMax = size_t{16} << 10;
+static_assert(kJoinBytesMax < ConnectionContext::kReadBufferBytes / 2);
+// A connection reads about so much in one turn at most, so that the others get their share.
+constexpr size_t kTurnBytesMax = size_t{1} << 20;
+// Commands that need no data, such as INFO, run at once. So a pipeline of them could take any time.
+constexpr uint64_t kTurnMs = 5;
+// An empty input buffer up to this size is kept until the client has sent nothing for a while.
+constexpr size_t kKeptInputBytes = size_t{64} << 10;
+// A client that has closed its sending side is disconnected after this time, unless it still takes
+// bytes of its replies. The time is short because a client that crashed looks the same.
+constexpr uint64_t kHalfClosedMs = 1000;
+constexpr uint64_t kLingerMs = 1000;
+constexpr uint64_t kQuietMs = 2000;
+
+resp::ParserLimits parser_limits(const ClientOptions& options) {
+  resp::ParserLimits limits;
+  limits.request_bytes_max = options.query_buffer_bytes_max;
+  return limits;
+}
+
+// Asked after each command. The exact clock would take longer than some commands.
+uint64_t coarse_clock_ms() {
+  timespec time{};
+  clock_gettime(CLOCK_MONOTONIC_COARSE, &time);
+  return static_cast<uint64_t>(time.tv_sec) * 1000 +
+         static_cast<uint64_t>(time.tv_nsec) / 1'000'000;
+}
+
+}  // namespace
+
+bool ConnectionContext::turn_is_over() {
+  const uint64_t now_ms = coarse_clock_ms();
+  if (std::exchange(timed_turn, turn) != turn) turn_began_ms = now_ms;
+  return now_ms - turn_began_ms >= kTurnMs;
+}
+
+void DirtyConnections::drop_front(size_t count) {
+  slots_.erase(slots_.begin(), slots_.begin() + static_cast<ptrdiff_t>(count));
+  for (size_t slot = 0; slot < slots_.size(); ++slot) {
+    if (slots_[slot] != nullptr) slots_[slot]->moved_to_slot(slot);
+  }
+}
+
+ClientConnection::ClientConnection(ConnectionContext& context, uint64_t id)
+    : context_(context),
+      id_(id),
+      parser_(parser_limits(context.options)),
+      stream_(context.loop, *this),
+      writer_(stream_) {}
+
+int ClientConnection::accept(ListeningSocket& listener) {
+  const int error = stream_.accept(listener);
+  if (error == 0) stream_.set_tcp_options(kClientKeepaliveS);
+  return error;
+}
+
+void ClientConnection::refuse(std::string_view reply) {
+  const ByteStream::Piece piece = ByteStream::piece(reply);
+  stream_.try_write({&piece, 1});
+}
+
+ClientState ClientConnection::describe() const {
+  ClientState state;
+  state.id = id_;
+  state.address = format_address(stream_.remote_end());
+  state.local_address = format_address(stream_.local_end());
+  state.fd = stream_.descriptor();
+  return state;
+}
+
+void ClientConnection::start(RequestSink* sink) {
+  CHECK(sink_ == nullptr && sink != nullptr);
+  sink_ = sink;
+  active_ms_ = uv_now(context_.loop);
+  stream_.set_reading(true);
+}
+
+// --- input ------------------------------------------------------------------------------------
+
+std::span<char> ClientConnection::space() {
+  const std::span<char> shared(context_.read_buffer.get(), ConnectionContext::kReadBufferBytes);
+  if (phase_ != Phase::kOpen) return shared;
+  if (stopped() && !reads_ahead()) {
+    // Reading stops here, and not already when the command began to wait: most waits end before the
+    // client sends more, and stopping and starting costs two system calls.
+    stream_.set_reading(false);
+    return {};
+  }
+  if (turn_ != context_.turn) {
+    turn_ = context_.turn;
+    turn_bytes_ = 0;
+  }
+  if (turn_bytes_ >= kTurnBytesMax) return {};  // reading goes on in the next turn
+
+  if (!stopped() && input_.size() <= kJoinBytesMax) {
+    if (!input_.empty()) std::memcpy(shared.data(), input_.view().data(), input_.size());
+    return shared.subspan(input_.size());
+  }
+  const std::span<char> room =
+      input_.prepare(input_.room_for(parser_.bytes_needed(), kJoinBytesMax));
+  return room.first(std::min(room.size(), kTurnBytesMax));
+}
+
+void ClientConnection::on_received(size_t bytes) {
+  context_.stats->input_bytes += bytes;
+  sink_->state().total_input_bytes += bytes;
+  active_ms_ = uv_now(context_.loop);
+  if (phase_ != Phase::kOpen || killed_) return;
+  if (sink_->state().close_after_reply) return no_more_requests();
+  turn_bytes_ += bytes;
+  if (stopped()) {
+    input_.commit(bytes);
+    sink_->state().input_bytes = input_.size();
+  } else if (input_.size() <= kJoinBytesMax) {
+    execute_from({context_.read_buffer.get(), input_.size() + bytes}, true);
+  } else {
+    input_.commit(bytes);
+    execute_from(input_.view(), false);
+  }
+}
+
+void ClientConnection::on_input_end(int status) {
+  if (status != UV_EOF || phase_ != Phase::kOpen) return close();
+  // Received requests are still answered: the client may have closed only its sending side.
+  input_over_ = true;
+  deadline_ms_ = uv_now(context_.loop) + kHalfClosedMs;
+  if (sink_->awaits_element()) return close();
+  if (!stopped()) no_more_requests();
+  if (over() && sink_->output().empty() && !writer_.busy()) close();
+}
+
+// --- requests ---------------------------------------------------------------------------------
+
+// `input` is a suffix of input_. Or, if `shared`, it is in the shared buffer and begins with a copy
+// of input_.
+void ClientConnection::execute_from(std::string_view input, bool shared) {
+  // Each connection may execute one command in each turn, so none waits for ever.
+  bool turn_over = false;
+  while (!turn_over && execute_next(input)) turn_over = context_.turn_is_over();
+  held_ |= turn_over && !input.empty();
+  keep(input, shared);
+  sink_->state().input_bytes = input_.size();
+  if (turn_over || !sink_->output().empty() || phase_ != Phase::kOpen) need_attention();
+  if (!stopped() && input_.size() > context_.options.query_buffer_bytes_max) {
+    LOG(WARNING) << "client " << name() << " closed: its request takes more than "
+                 << context_.options.query_buffer_bytes_max << " bytes (client-query-buffer-limit)";
+    kill();
+  }
+}
+
+// Executes the first request of `input` and removes it. False if no other one can be executed now.
+bool ClientConnection::execute_next(std::string_view& input) {
+  if (input.empty()) return false;
+  if (held_back()) {
+    held_ = true;
+    return false;
+  }
+  parser_.set_unauthenticated(!sink_->state().authenticated);
+  switch (parser_.parse(input)) {
+    case resp::ParseStatus::kNeedMore:
+      input.remove_prefix(parser_.consumed());
+      return false;
+    case resp::ParseStatus::kError:
+      input.remove_prefix(input.size());
+      sink_->protocol_error(parser_.error());
+      no_more_requests();
+      return false;
+    case resp::ParseStatus::kRequest:
+      break;
+  }
+  const Execution execution = sink_->execute(parser_.args());
+  if (execution == Execution::kWait) {
+    // The request stays in the input, and is parsed again after may_resume().
+    blocked_ = true;
+    return false;
+  }
+  if (execution == Execution::kHangUp) hang_up();
+  if (asked_ns_ == 0 && sink_->state().outstanding != 0) asked_ns_ = uv_hrtime();
+  input.remove_prefix(parser_.consumed());
+  if (sink_->state().close_after_reply) no_more_requests();
+  return phase_ == Phase::kOpen && !killed_;
+}
+
+// A web page can make its reader's browser send an HTTP request to any address that the browser
+// reaches, with commands in its body. The session recognizes the first lines of such a request.
+void ClientConnection::hang_up() {
+  LOG_EVERY_T(WARNING, 60) << "client " << name()
+                           << " closed: it speaks HTTP. A web page may have tried to send commands "
+                              "to this node through somebody's browser";
+  hung_up_ = true;
+  kill();
+}
+
+// Keeps the input that is not executed yet.
+void ClientConnection::keep(std::string_view input, bool shared) {
+  if (phase_ != Phase::kOpen) {
+    input_.reset();
+    return;
+  }
+  if (shared) {
+    input_.consume(input_.size());
+    input_.append(input);
+  } else {
+    input_.consume(input_.size() - input.size());
+  }
+  if (input_.empty() && input_.capacity() > kKeptInputBytes) input_.reset();
+}
+
+bool ClientConnection::can_proceed() const {
+  if (phase_ != Phase::kOpen || killed_ || sink_->state().close_after_reply) return false;
+  return blocked_ ? resume_ && !output_full() : held_ && !held_back();
+}
+
+void ClientConnection::proceed() {
+  if (!can_proceed()) return;
+  blocked_ = resume_ = held_ = false;
+  execute_from(input_.view(), false);
+  if (input_over_ && sink_->awaits_element()) return close();
+  if (phase_ != Phase::kOpen || stopped()) return;
+  if (input_over_) {
+    no_more_requests();
+  } else {
+    stream_.set_reading(true);
+  }
+}
+
+void ClientConnection::no_more_requests() {
+  linger_ = true;
+  drain();
+}
+
+void ClientConnection::drain() {
+  if (phase_ != Phase::kOpen) return;
+  phase_ = Phase::kDraining;
+  stream_.set_reading(false);
+  need_attention();
+}
+
+void ClientConnection::send_off() {
+  if (phase_ != Phase::kOpen) return;
+  sink_->send_off();
+  if (sink_->state().close_after_reply) no_more_requests();
+}
+
+bool ClientConnection::held_back() const {
+  return sink_->state().outstanding >= context_.options.outstanding_commands_max || output_full();
+}
+
+bool ClientConnection::output_full() const {
+  return sink_->output().size() + writer_.unsent() >= context_.options.output_bytes_soft;
+}
+
+bool ClientConnection::reads_ahead() const {
+  return (output_full() || sink_->may_wait_for_ever()) &&
+         input_.size() < context_.options.query_buffer_bytes_max;
+}
+
+void ClientConnection::may_resume() {
+  resume_ = true;
+  need_attention();
+}
+
+// --- output and the end -----------------------------------------------------------------------
+
+void ClientConnection::write_replies() {
+  context_.attention.remove(std::exchange(attention_slot_, DirtyConnections::kNone));
+  if (hung_up_) return close();
+  if (!blocked_) resume_ = false;
+  resp::ReplyBuffer& output = sink_->output();
+  if (!output.empty() && !writer_.busy()) {
+    taken_ms_ = active_ms_ = uv_now(context_.loop);
+    if (writer_.write(output) != 0) return close();
+    account_sent();
+    time_replies();
+  }
+  sink_->state().output_bytes = output.size() + writer_.unsent();
+  if (killed_) return close();
+  if (over() && output.empty() && !writer_.busy()) return finish();
+  if (can_proceed()) return need_attention();
+  if (phase_ == Phase::kOpen && stopped() && reads_ahead()) stream_.set_reading(true);
+}
+
+// Measures the time until no reply is outstanding: once for each command, or once for a whole
+// pipeline.
+void ClientConnection::time_replies() {
+  if (asked_ns_ == 0 || sink_->state().outstanding != 0) return;
+  context_.reply_times.add((uv_hrtime() - std::exchange(asked_ns_, 0)) / 1000);
+}
+
+void ClientConnection::on_written(int status) {
+  if (writer_.written(status) != 0) return close();
+  if (writer_.busy()) return;
+  account_sent();
+  need_attention();
+}
+
+void ClientConnection::account_sent() {
+  const uint64_t sent = writer_.sent();
+  if (sent == accounted_) return;
+  taken_ms_ = active_ms_ = uv_now(context_.loop);
+  context_.stats->output_bytes += sent - accounted_;
+  sink_->state().total_output_bytes += sent - accounted_;
+  accounted_ = sent;
+}
+
+// Whether the client has left too many bytes of replies unread for too long. Replies that were not
+// offered to the socket yet do not count.
+bool ClientConnection::takes_nothing() const {
+  const ClientOptions& options = context_.options;
+  const uint64_t quiet_ms = uv_now(context_.loop) - taken_ms_;
+  if (writer_.unsent() <= options.output_bytes_hard || quiet_ms < options.output_patience_ms) {
+    return false;
+  }
+  LOG(WARNING) << "client " << name() << " closed: for " << quiet_ms / 1000
+               << " s it has read nothing of " << writer_.unsent()
+               << " bytes of replies, more than " << options.output_bytes_hard
+               << " (client-output-hard-bytes)";
+  return true;
+}
+
+bool ClientConnection::over() const {
+  return sink_->finished() || (phase_ == Phase::kDraining && sink_->state().outstanding == 0);
+}
+
+// Everything is answered and sent.
+void ClientConnection::finish() {
+  if (phase_ == Phase::kLingering) return;
+  if (input_over_ || !linger_) return close();
+  phase_ = Phase::kLingering;
+  deadline_ms_ = uv_now(context_.loop) + kLingerMs;
+  stream_.end_output();
+  stream_.set_reading(true);
+}
+
+void ClientConnection::kill() {
+  killed_ = true;
+  need_attention();
+}
+
+void ClientConnection::close() {
+  if (phase_ == Phase::kClosed) return;
+  phase_ = Phase::kClosed;
+  if (attention_slot_ != DirtyConnections::kNone) context_.attention.remove(attention_slot_);
+  if (sink_ != nullptr) std::exchange(sink_, nullptr)->close();
+  if (writer_.busy()) {
+    stream_.reset();
+  } else {
+    stream_.close();
+  }
+  context_.on_closing(*this);
+}
+
+void ClientConnection::housekeep() {
+  const uint64_t now = uv_now(context_.loop);
+  account_sent();
+  if (input_over_ || phase_ == Phase::kLingering) {
+    // A client that still takes bytes of its replies has not crashed.
+    if (now >= deadline_ms_ && now - taken_ms_ >= kHalfClosedMs) close();
+    return;
+  }
+  if (takes_nothing()) return close();
+  // A client that waits for the reply to a command (WAIT, SAVE, RAFT.MEMBERS ...) is not idle.
+  const bool idle = sink_->state().outstanding == 0 && !blocked_;
+  const uint64_t idle_limit_s = context_.options.idle_timeout_s;
+  if (idle_limit_s != 0 && idle && now - active_ms_ >= idle_limit_s * 1000) {
+    VLOG(1) << "client " << name() << " closed: idle for " << (now - active_ms_) / 1000 << " s";
+    return close();
+  }
+  if (now - active_ms_ < kQuietMs || !input_.empty()) return;
+  input_.reset();
+  if (parser_.args().capacity() != 0) {
+    parser_ = resp::RequestParser(parser_limits(context_.options));
+  }
+  if (sink_->output().empty()) sink_->output() = {};
+  sink_->rest();
+}
+
+void ClientConnection::need_attention() {
+  if (attention_slot_ != DirtyConnections::kNone || phase_ == Phase::kClosed) return;
+  attention_slot_ = context_.attention.add(*this);
+}
+
+std::string ClientConnection::name() const {
+  return "id=" + std::to_string(id_) + " addr=" + sink_->state().address;
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,85 @@
+// Says when the next snapshot is due, and how much of the log before a snapshot is kept. Both
+// depend on what was applied since the last one. Single-threaded, no I/O.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+
+#include "raft/types.h"
+
+namespace raftkv::server {
+
+struct SnapshotLimits {
+  // A snapshot is due when the entries since the last one have so many bytes, or when there are so
+  // many of them. 0: this limit does not count. Both 0: snapshots are taken only on request.
+  uint64_t log_bytes = uint64_t{1} << 30;
+  uint64_t log_entries = 0;
+  // The limit for the first snapshot of a node, and for the first after one from another node. If
+  // it differs between the nodes, they don't all take their snapshots at the same time. 0: as
+  // log_bytes.
+  uint64_t first_log_bytes = 0;
+  // How much of the log before a snapshot is kept for followers that are a little behind. It never
+  // exceeds either limit.
+  uint64_t tail_entries = 100'000;
+  uint64_t tail_bytes = uint64_t{64} << 20;
+  // A follower that has been silent for this time may be gone for good, so the log is not kept for
+  // it.
+  uint64_t patience_us = 60'000'000;
+  // The pause after a snapshot that failed.
+  uint64_t retry_us = 10'000'000;
+};
+
+class SnapshotTrigger {
+ public:
+  // `snapshot`: the index of the snapshot from which this process starts.
+  SnapshotTrigger(SnapshotLimits limits, raft::Index snapshot);
+
+  void applied(const raft::Entry& entry);
+  // The state was replaced by a snapshot from another node.
+  void restored(raft::Index index);
+
+  bool due() const;
+  raft::Index applied_index() const { return applied_; }
+  uint64_t bytes_applied() const { return bytes_total_; }  // since this process began
+  uint64_t bytes_since() const { return bytes_total_ - bytes_at_snapshot_; }
+  uint64_t entries_since() const { return applied_ - snapshot_; }
+
+  // A snapshot of the present state begins. What is applied from now on counts for the next one.
+  void begun();
+  // That snapshot failed. What counted for it counts again.
+  void failed();
+
+  // The first entry that must stay in the log if there is a snapshot at `snapshot`.
+  raft::Index first_kept(raft::Index snapshot) const;
+  // The bytes of the applied entries after `index`, as far as this process knows them. The result
+  // may be too large by up to kMarkBytes.
+  uint64_t bytes_behind(raft::Index index) const;
+  // The log now begins with the entry `first`.
+  void log_begins_at(raft::Index first);
+
+ private:
+  uint64_t log_bytes() const {
+    return first_ && limits_.first_log_bytes != 0 ? limits_.first_log_bytes : limits_.log_bytes;
+  }
+
+  // How many bytes had been applied when an entry ended. There is a mark for about every
+  // kMarkBytes, as far back as the log goes.
+  struct Mark {
+    raft::Index index = 0;
+    uint64_t bytes_end = 0;
+  };
+  static constexpr uint64_t kMarkBytes = uint64_t{1} << 18;
+
+  SnapshotLimits limits_;
+  raft::Index applied_;
+  raft::Index snapshot_;         // index of the last one that was begun
+  raft::Index before_snapshot_;  // index of the one before that
+  bool first_;                   // the next snapshot is the first: see first_log_bytes
+  bool before_first_ = false;
+  uint64_t bytes_total_ = 0;
+  uint64_t bytes_at_snapshot_ = 0;
+  uint64_t bytes_before_snapshot_ = 0;
+  std::deque<Mark> marks_;  // never empty
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,32 @@
+// Saves what can be read of a damaged log that no other node can repair. For --force_new_cluster.
+#pragma once
+
+#include <expected>
+#include <memory>
+#include <string>
+
+#include "raft/node.h"
+#include "storage/log/rocksdb/rocks_log_store.h"
+
+namespace raftkv::server {
+
+// The log with which the new cluster begins.
+struct LogToKeep {
+  std::unique_ptr<storage::RocksLogStore> log;
+  raft::RecoveredState restored;
+  // If not empty: what is wrong with the directory's log. Then `log` is a new one, without the
+  // entries that `lost` names.
+  std::string damage{};
+  std::string lost{};
+};
+
+// Opens the log of a directory, which must be locked. If the log is damaged, writes a new one
+// beside it. The error is one line for the operator.
+std::expected<LogToKeep, std::string> open_or_salvage(const std::string& data_dir);
+
+// Closes the log. If it is a new one, it takes the place of the damaged one, which stays in the
+// same directory as `old_name`. If `keep` is false, the new one is removed instead.
+std::expected<void, std::string> settle(LogToKeep kept, const std::string& data_dir, bool keep,
+                                        const std::string& old_name);
+
+}  // namespace raftkv::server

@@ -1,0 +1,22 @@
+// The only functions that allocate memory for the dataset.
+#pragma once
+
+#include <bit>
+#include <cstddef>
+
+namespace raftkv::data {
+
+// The size that the allocator reserves for `bytes` anyway. The rest can serve as room to grow.
+// These are jemalloc's classes: multiples of 16 up to 128, then four to each doubling.
+constexpr size_t good_size(size_t bytes) {
+  if (bytes <= 128) return bytes == 0 ? 16 : (bytes + 15) & ~size_t{15};
+  const size_t step = size_t{1} << (std::bit_width(bytes - 1) - 3);
+  return (bytes + step - 1) & ~(step - 1);
+}
+
+// malloc and realloc that end the process if memory is out: half an applied entry can't be undone.
+void* allocate(size_t bytes);
+void* reallocate(void* old, size_t bytes);
+void* allocate_zeroed_lines(size_t bytes);  // aligned to 64 bytes; freed with std::free()
+
+}  // namespace raftkv::data

@@ -1,0 +1,24 @@
+#include "storage/log/rocksdb/directory_log.h"
+
+#include <filesystem>
+#include <system_error>
+
+#include "storage/log/identity.h"
+
+namespace raftkv::storage {
+
+std::expected<std::unique_ptr<RocksLogStore>, std::string> open_log(
+    const std::string& data_dir, const RocksLogOptions& options) {
+  if (auto there = check_log_is_not_lost(data_dir); !there) return std::unexpected(there.error());
+  std::error_code ignored;
+  const bool existed = std::filesystem::exists(data_dir + "/log/CURRENT", ignored);
+  auto store = RocksLogStore::open(data_dir + "/log", options);
+  if (!store) return store;
+  // If the disk is full, a log that is older than the mark is used without it until the next start.
+  if (auto noted = note_log_was_made(data_dir); !noted && !existed) {
+    return std::unexpected(noted.error());
+  }
+  return store;
+}
+
+}  // namespace raftkv::storage

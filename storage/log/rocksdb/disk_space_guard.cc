@@ -1,0 +1,59 @@
+#include "storage/log/rocksdb/disk_space_guard.h"
+
+#include <rocksdb/env.h>
+
+#include <chrono>
+#include <utility>
+
+namespace raftkv::storage {
+namespace {
+
+constexpr uint64_t kLookAfterBytes = uint64_t{1} << 20;
+constexpr uint64_t kLookAfterMs = 200;
+constexpr size_t kSmallWriteBytes = size_t{64} << 10;
+// Each byte is written to the write-ahead log and to a table file.
+constexpr uint64_t kCopies = 2;
+
+uint64_t now_ms() {
+  const auto now = std::chrono::steady_clock::now().time_since_epoch();
+  return static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::milliseconds>(now).count());
+}
+
+}  // namespace
+
+DiskSpaceGuard::DiskSpaceGuard(rocksdb::Env* env, std::string path, const DiskRoomLimits& limits)
+    : env_(env), path_(std::move(path)), limits_(limits) {}
+
+bool DiskSpaceGuard::allows(size_t bytes) {
+  const uint64_t now = now_ms();
+  written_since_look_ += kCopies * bytes;
+  const bool small = bytes <= kSmallWriteBytes;
+  const uint64_t floor = small ? limits_.reserve_bytes / 2 : limits_.reserve_bytes;
+  const bool look_again = !looked_ || written_since_look_ >= kLookAfterBytes ||
+                          now - looked_at_ms_ >= kLookAfterMs || running_out();
+  if (look_again) {
+    look();
+    looked_ = true;
+    looked_at_ms_ = now;
+    written_since_look_ = kCopies * bytes;
+  }
+  return free_.load(std::memory_order_relaxed) >= floor + written_since_look_;
+}
+
+void DiskSpaceGuard::look() {
+  const uint64_t free = free_bytes();
+  free_.store(free, std::memory_order_relaxed);
+  const uint64_t low = limits_.reserve_bytes + limits_.slack_bytes;
+  // Once running_out() is true, it becomes false only when there is clearly more room.
+  const uint64_t enough = running_out() ? low + limits_.slack_bytes / 4 : low;
+  running_out_.store(free < enough, std::memory_order_relaxed);
+}
+
+// If the file system can't tell, there seems to be plenty of room: a failing write shows if not.
+uint64_t DiskSpaceGuard::free_bytes() const {
+  uint64_t free = 0;
+  if (!env_->GetFreeSpace(path_, &free).ok()) return UINT64_MAX / 2;
+  return free;
+}
+
+}  // namespace raftkv::storage

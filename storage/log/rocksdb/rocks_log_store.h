@@ -1,0 +1,84 @@
+// The Raft log in RocksDB. The column family `log` has the entries; `meta` has the hard state, the
+// position and the recorded snapshots (record.h). A group of DiskWrites is one write with one sync.
+//
+// On a disk with too little room nothing is written. If RocksDB meets a full disk all the same, it
+// refuses every further write. The store then closes it, and opens it again once there is room.
+// RocksDB's write-ahead log tells what is durable.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "storage/log/log_store.h"
+
+namespace rocksdb {
+class Env;
+}
+
+namespace raftkv::storage {
+
+struct RocksLogOptions {
+  // RocksDB gathers this much in memory before it writes a table file. Up to three times as much
+  // may be in memory. About as much is in the write-ahead log, and is replayed at the next start.
+  size_t memtable_bytes = size_t{32} << 20;
+  // The first flush after opening comes after so many bytes; 0: after memtable_bytes, like the
+  // others. The nodes of a cluster write the same log. If they all flushed at the same moment, no
+  // majority would be fast then. So each node should have its own value, below memtable_bytes.
+  size_t first_flush_bytes = 0;
+  // This many files of 1.25 * memtable_bytes are kept ready for the write-ahead log
+  // (wal_preallocator.h), besides the one or two in use. 0: none.
+  size_t spare_wal_files = 2;
+  // Writes wait while the disk has less room than this. RocksDB may need it for flushes. 0: seven
+  // times memtable_bytes.
+  uint64_t disk_reserve_bytes = 0;
+  // disk_full() is true this much earlier, so that accepted entries still have room.
+  uint64_t disk_slack_bytes = uint64_t{128} << 20;
+  // recover() calls this after every so many entries, with the index it has reached. May be empty.
+  std::function<void(raft::Index)> progress = {};
+  // Where the files are, for tests of failing disks. Null: on the machine. Must outlive the store.
+  rocksdb::Env* env = nullptr;
+};
+
+class RocksLogStore : public LogStore {
+ public:
+  // Opens or creates the store in the directory `path`, whose parent exists. If the write-ahead log
+  // is damaged, nothing on the disk is changed. The error is one line.
+  static std::expected<std::unique_ptr<RocksLogStore>, std::string> open(
+      const std::string& path, const RocksLogOptions& options = {});
+
+  ~RocksLogStore() override;
+  RocksLogStore(const RocksLogStore&) = delete;
+  RocksLogStore& operator=(const RocksLogStore&) = delete;
+
+  std::expected<raft::RecoveredState, std::string> recover() override;
+  const std::optional<LogDamage>& damage() const override;
+  std::vector<raft::SnapshotMeta> snapshots() const override;
+  std::expected<void, std::string> discard_log(Discard what) override;
+
+  // A group whose DiskWrites only move the commit index needs no sync: that index is a hint, and is
+  // written with the next group. A group without any change is not written.
+  [[nodiscard]] std::expected<void, WriteError> write(
+      std::span<const raft::DiskWrite* const> batch) override;
+  bool disk_full() const override;
+
+  // Ends the process if an entry is missing or damaged. The next recover() reports the damage.
+  void read(raft::Index first, raft::Index last, size_t bytes_limit,
+            std::vector<raft::Entry>& out) const override;
+
+  // Any thread. Reads the directory, so it should not be called in every turn.
+  LogStoreStats stats() const override;
+
+ private:
+  class Impl;
+  explicit RocksLogStore(std::unique_ptr<Impl> impl);
+  std::unique_ptr<Impl> impl_;
+};
+
+}  // namespace raftkv::storage

@@ -1,0 +1,138 @@
+#include "storage/log/rocksdb/rocks_options.h"
+
+#include <rocksdb/cache.h>
+#include <rocksdb/env.h>
+#include <rocksdb/rate_limiter.h>
+#include <rocksdb/table.h>
+
+#include <array>
+#include <cstdarg>
+#include <cstdio>
+#include <memory>
+
+namespace raftkv::storage {
+namespace {
+
+constexpr size_t kMiB = size_t{1} << 20;
+// The limit for flushes. It is more than the log grows by at the highest rate of writes, and it
+// spreads a memtable over a quarter of a second. The steps are small, because a large one would be
+// a burst.
+constexpr int64_t kFlushBytesPerSecond = 128 * kMiB;
+constexpr int64_t kRefillUs = 10'000;
+constexpr int32_t kFairness = 10;  // RocksDB's default, between priorities
+
+rocksdb::BlockBasedTableOptions table_options() {
+  rocksdb::BlockBasedTableOptions table;
+  table.checksum = rocksdb::kXXH3;
+  // Reads are runs of entries for a follower that fell behind. So the blocks are large, and the
+  // cache only has to hold index blocks.
+  table.block_size = 32 << 10;
+  table.block_cache = rocksdb::NewLRUCache(4 * kMiB);
+  return table;
+}
+
+// Sends RocksDB's warnings and errors to this process's stderr. RocksDB's own log file would end
+// the process when the disk is full: after a line that found no room, the next line fails an
+// assertion (release 7.8, as Debian builds it).
+class WarningsToStderr : public rocksdb::Logger {
+ public:
+  WarningsToStderr() : Logger(rocksdb::InfoLogLevel::WARN_LEVEL) {}
+
+  using rocksdb::Logger::Logv;
+  void Logv(const char* format, va_list arguments) override {
+    std::array<char, 1024> line;
+    std::vsnprintf(line.data(), line.size(), format, arguments);
+    std::fprintf(stderr, "RocksDB: %s\n", line.data());
+  }
+  // RocksDB's options, in hundreds of lines.
+  void LogHeader(const char* /*format*/, va_list /*arguments*/) override {}
+};
+
+}  // namespace
+
+rocksdb::DBOptions log_db_options(rocksdb::Env* env) {
+  rocksdb::DBOptions options;
+  if (env != nullptr) options.env = env;
+  options.create_if_missing = true;
+  options.create_missing_column_families = true;
+  // Blocks that are allocated but were never written make a sync slower, not faster.
+  options.allow_fallocate = false;
+
+  // Damage must be noticed, and RocksDB must not resume by itself after an error. After a failed
+  // sync the kernel may have dropped the dirty pages, so a retry that succeeds proves nothing.
+  options.paranoid_checks = true;
+  options.max_bgerror_resume_count = 0;
+  // Replays every intact write and skips damaged ones. This is the only mode that shows whether
+  // intact writes follow the damage. After a torn write at the end there are none. A damaged write
+  // in the middle has some after it, and wal_audit.h refuses the log. The stricter sounding modes
+  // stop at the first damage, and silently drop all acknowledged writes after it.
+  options.wal_recovery_mode = rocksdb::WALRecoveryMode::kSkipAnyCorruptedRecords;
+
+  // A write-ahead log file is kept until every family that wrote to it has flushed. The facts in
+  // `meta` are in every write. So all families flush together, and none keeps old files alive.
+  options.atomic_flush = true;
+  // The write-ahead log has everything, and is synced: no flush is needed at the end.
+  options.avoid_flush_during_shutdown = true;
+
+  // One thread writes: no concurrent inserts, no spinning for other writers.
+  options.allow_concurrent_memtable_write = false;
+  options.enable_write_thread_adaptive_yield = false;
+  options.max_background_jobs = 2;  // one flush, one compaction
+  options.max_subcompactions = 1;
+
+  // Flushed files go to the disk in small steps. Otherwise a log sync waits for one large
+  // write-back.
+  options.bytes_per_sync = kMiB;
+  // The speed of flushes is limited, too. A memtable that is written as fast as the disk takes it
+  // makes each log sync take ten times as long.
+  options.rate_limiter.reset(rocksdb::NewGenericRateLimiter(
+      kFlushBytesPerSecond, kRefillUs, kFairness, rocksdb::RateLimiter::Mode::kWritesOnly));
+  options.use_fsync = false;
+  options.allow_mmap_reads = false;
+  options.allow_mmap_writes = false;
+
+  options.max_open_files = 256;
+  options.skip_stats_update_on_db_open = true;
+  options.stats_dump_period_sec = 0;
+  options.stats_persist_period_sec = 0;
+  options.info_log = std::make_shared<WarningsToStderr>();
+  options.max_manifest_file_size = 4 * kMiB;
+  return options;
+}
+
+rocksdb::ColumnFamilyOptions log_family_options(size_t memtable_bytes) {
+  rocksdb::ColumnFamilyOptions options;
+  options.write_buffer_size = memtable_bytes;
+  options.max_write_buffer_number = 3;
+  // Compression would not pay: payloads are packed already, and the log is hardly ever read.
+  options.compression = rocksdb::kNoCompression;
+  options.table_factory.reset(rocksdb::NewBlockBasedTableFactory(table_options()));
+  // Keys only grow, so files do not overlap. "Compaction" moves them from level to level without
+  // rewriting them, except around a truncation.
+  options.compaction_style = rocksdb::kCompactionStyleLevel;
+  options.target_file_size_base = 64 * kMiB;
+  // A file whose entries were all cut off is deleted as a whole. RocksDB can't do that on level 0,
+  // so flushed files are moved on at once. That costs an entry in the manifest, no data.
+  options.level0_file_num_compaction_trigger = 1;
+  options.max_bytes_for_level_base = 1024 * kMiB;
+  options.force_consistency_checks = true;
+  return options;
+}
+
+rocksdb::ColumnFamilyOptions meta_family_options(size_t memtable_bytes) {
+  rocksdb::ColumnFamilyOptions options = log_family_options(memtable_bytes);
+  options.target_file_size_base = kMiB;
+  options.level0_file_num_compaction_trigger = 4;
+  return options;
+}
+
+}  // namespace raftkv::storage
+
+#ifdef __SANITIZE_THREAD__
+// Debian's RocksDB is built without ThreadSanitizer. So ThreadSanitizer does not know RocksDB's own
+// atomics, and reports races where RocksDB frees what it handed out.
+extern "C" const char* __tsan_default_suppressions();  // NOLINT(bugprone-reserved-identifier)
+extern "C" const char* __tsan_default_suppressions() {
+  return "race:librocksdb.so\n";
+}
+#endif

@@ -1,0 +1,226 @@
+#include "storage/log/rocksdb/salvage.h"
+
+#include <fmt/format.h>
+#include <rocksdb/env.h>
+#include <rocksdb/write_batch.h>
+
+#include <algorithm>
+#include <array>
+#include <filesystem>
+#include <functional>
+#include <limits>
+#include <memory>
+#include <system_error>
+#include <utility>
+
+#include "storage/log/record.h"
+#include "storage/log/rocksdb/rocks_database.h"
+#include "storage/log/rocksdb/rocks_replace.h"
+#include "storage/log/rocksdb/wreck.h"
+
+namespace raftkv::storage {
+namespace {
+
+namespace fs = std::filesystem;
+
+constexpr size_t kSalvageMemtableBytes = size_t{32} << 20;
+constexpr size_t kBatchBytes = size_t{1} << 20;
+
+// The log that is being made.
+class NewLog {
+ public:
+  NewLog(RocksDatabase& database, const raft::SnapshotMeta& base)
+      : database_(database), base_(base) {
+    last_.term = base.term;
+    last_.index = base.index;
+    last_.time_us = base.time_us;
+  }
+
+  raft::Index last_index() const { return last_.index; }
+  raft::Term last_term() const { return last_.term; }
+
+  void add(raft::Entry entry) {
+    const raft::Index gap = last_.index + 1;
+    if (entry.index > gap) lost_.push_back({.first = gap, .last = entry.index - 1});
+    while (last_.index + 1 < entry.index) put(in_place_of_next());
+    // After a gap the data differ from those that the old cluster agreed on. So its verdicts about
+    // digests must not reach the new one (server/replica/digests.cc).
+    if (entry.kind == raft::EntryKind::kInternal && !lost_.empty()) {
+      last_.time_us = entry.time_us;
+      last_.term = entry.term;
+      entry = in_place_of_next();
+    }
+    put(std::move(entry));
+  }
+
+  // `known_end`: the last entry that there was, according to the sources; 0: not known.
+  std::expected<Salvaged, std::string> finish(raft::Index known_end, raft::Term term) {
+    write();
+    if (status_.ok()) {
+      status_ = database_.db().Flush(rocksdb::FlushOptions(), database_.families());
+    }
+    LogFacts facts;
+    facts.position = Position{.write_number = 1,
+                              .extent = {.first_index = base_.index + 1,
+                                         .base_term = base_.term,
+                                         .last_index = last_.index,
+                                         .last_term = last_.term},
+                              .snapshot_index = base_.index};
+    facts.hard_state = {.term = std::max(term, last_.term), .vote = 0, .commit = last_.index};
+    if (base_.index != 0) facts.snapshots = {base_};
+    if (status_.ok()) status_ = database_.write_facts(facts);
+    if (!status_.ok()) return std::unexpected(status_.ToString());
+    if (known_end > last_.index) lost_.push_back({.first = last_.index + 1, .last = known_end});
+    return Salvaged{.lost = std::move(lost_), .open_end = known_end == 0 ? last_.index : 0};
+  }
+
+ private:
+  raft::Entry in_place_of_next() const {
+    return {.term = last_.term,
+            .index = last_.index + 1,
+            .time_us = last_.time_us,
+            .kind = raft::EntryKind::kNoop,
+            .payload = nullptr};
+  }
+
+  void put(raft::Entry entry) {
+    const EntryKey key = entry_key(entry.index);
+    const EntryHeader header = entry_header(entry);
+    const rocksdb::Slice key_part(key.data(), key.size());
+    const std::array<rocksdb::Slice, 2> value_parts = {
+        rocksdb::Slice(header.data(), header.size()),
+        entry.payload ? rocksdb::Slice(*entry.payload) : rocksdb::Slice()};
+    const rocksdb::Status put =
+        batch_.Put(database_.log(), rocksdb::SliceParts(&key_part, 1),
+                   rocksdb::SliceParts(value_parts.data(), value_parts.size()));
+    if (status_.ok()) status_ = put;
+    entry.payload = nullptr;
+    last_ = std::move(entry);
+    if (batch_.GetDataSize() >= kBatchBytes) write();
+  }
+
+  // Does not use the write-ahead log, whose writes are numbered. finish() makes the entries
+  // durable.
+  void write() {
+    rocksdb::WriteOptions options;
+    options.disableWAL = true;
+    if (status_.ok()) status_ = database_.db().Write(options, &batch_);
+    batch_.Clear();
+  }
+
+  RocksDatabase& database_;
+  const raft::SnapshotMeta base_;
+  raft::Entry last_;
+  rocksdb::WriteBatch batch_;
+  rocksdb::Status status_;
+  std::vector<LostEntries> lost_;
+};
+
+// Reads one part into the new log.
+class PartReader {
+ public:
+  PartReader(const LogPart& part, const std::string& directory, NewLog& log)
+      : part_(part), log_(log), source_(directory), all_files_(directory + ".all") {}
+
+  std::expected<void, std::string> read() {
+    if (auto opened = source_.open(part_.path, Wreck::By::kManifest); !opened) {
+      looked_at_all_ = true;
+      if (opened = source_.open(part_.path, Wreck::By::kAllFiles); !opened) return opened;
+    }
+    LogExtent extent = {.first_index = std::max(part_.first, log_.last_index() + 1),
+                        .base_term = log_.last_term(),
+                        .last_index = part_.last};
+    // The facts may be damaged, too: then only the entries tell.
+    const auto facts = source_.database().read_facts();
+    if (facts && facts->position) {
+      const LogExtent& whole = facts->position->extent;
+      extent.last_index = std::min(extent.last_index, whole.last_index);
+      known_end_ = std::max(whole.last_index, whole.repair_until);
+      term_ = facts->hard_state.term;
+    }
+    survey(source_, extent, [this](const raft::Entry& entry) {
+      if (entry.index > log_.last_index() + 1) fill_gap(entry.index - 1, entry.term);
+      log_.add(entry);
+    });
+    if (extent.last_index > log_.last_index()) {
+      fill_gap(extent.last_index, std::numeric_limits<raft::Term>::max());
+    }
+    if (error_.empty()) return {};
+    return std::unexpected(error_);
+  }
+
+  raft::Index known_end() const { return known_end_; }  // 0: it is not known
+  raft::Term term() const { return term_; }
+
+ private:
+  void survey(const Wreck& wreck, const LogExtent& extent,
+              const std::function<void(const raft::Entry&)>& visit) {
+    const Survey found = survey_log(wreck.database(), extent, visit);
+    if (found.of_another_release == 0) return;
+    error_ = fmt::format("log entry {} in {} was written by another release: use that one",
+                         found.of_another_release, part_.path);
+  }
+
+  // Entries up to `last` are missing. They may be in a file that the manifest does not name.
+  // `term`: that of the entry after them.
+  void fill_gap(raft::Index last, raft::Term term) {
+    if (!std::exchange(looked_at_all_, true)) {
+      has_all_ = all_files_.open(part_.path, Wreck::By::kAllFiles).has_value();
+    }
+    if (!has_all_) return;
+    const LogExtent extent = {.first_index = std::max(part_.first, log_.last_index() + 1),
+                              .base_term = log_.last_term(),
+                              .last_index = last};
+    survey(all_files_, extent, [this, term](const raft::Entry& entry) {
+      if (entry.term <= term) log_.add(entry);
+    });
+  }
+
+  const LogPart& part_;
+  NewLog& log_;
+  Wreck source_;
+  Wreck all_files_;             // opened when something is missing
+  bool looked_at_all_ = false;  // opening all_files_ was tried, or source_ has all files
+  bool has_all_ = false;
+  raft::Index known_end_ = 0;
+  raft::Term term_ = 0;
+  std::string error_;
+};
+
+}  // namespace
+
+std::expected<Salvaged, std::string> salvage_log(const std::vector<LogPart>& parts,
+                                                 const raft::SnapshotMeta& base,
+                                                 const std::string& into) {
+  const auto made = RocksDatabase::open(into, RocksDatabase::Mode::kReadWrite,
+                                        {.memtable_bytes = kSalvageMemtableBytes});
+  if (!made) return std::unexpected(fmt::format("{}: {}", into, made.error().ToString()));
+  NewLog log(**made, base);
+  raft::Index known_end = 0;
+  raft::Term term = 0;
+  for (const LogPart& part : parts) {
+    if (part.last <= log.last_index()) continue;
+    PartReader reader(part, into + ".source", log);
+    if (auto read = reader.read(); !read) return std::unexpected(read.error());
+    known_end = std::max(known_end, reader.known_end());
+    term = std::max(term, reader.term());
+  }
+  return log.finish(known_end, term);
+}
+
+std::string salvaged_path(const std::string& path) {
+  return fresh_path(path);
+}
+
+std::expected<void, std::string> adopt_salvaged(const std::string& path,
+                                                const std::string& old_path) {
+  std::error_code error;
+  // The log that an earlier repair kept aside has been read, too.
+  fs::rename(kept_path(path), old_path + ".damaged", error);
+  if (auto placed = put_in_place(path, rocksdb::Env::Default()); !placed) return placed;
+  fs::rename(kept_path(path), old_path, error);
+  if (!error) return {};
+  return std::unexpected(fmt::format("{} can't be renamed: {}", kept_path(path), error.message()));
+}
+
+}  // namespace raftkv::storage

@@ -1,0 +1,41 @@
+// For a damaged log that no other node can repair: makes a new log of all that can still be read.
+#pragma once
+
+#include <expected>
+#include <limits>
+#include <string>
+#include <vector>
+
+#include "raft/types.h"
+#include "storage/log/rocksdb/log_survey.h"
+
+namespace raftkv::storage {
+
+// Entries of a database that no process has open.
+struct LogPart {
+  std::string path;
+  raft::Index first = 1;
+  raft::Index last = std::numeric_limits<raft::Index>::max() - 1;  // if there are so many
+};
+
+struct Salvaged {
+  // In place of each lost entry there is an empty one, unless nothing follows it.
+  std::vector<LostEntries> lost;
+  // Not 0: the last entry that was found. It is not known whether there were more.
+  raft::Index open_end = 0;
+};
+
+// Makes a log in `into`, which must not exist yet. It has all intact entries of `parts` after the
+// snapshot `base` (index 0: none). The parts are in ascending order, and are not changed. The error
+// is one line.
+std::expected<Salvaged, std::string> salvage_log(const std::vector<LogPart>& parts,
+                                                 const raft::SnapshotMeta& base,
+                                                 const std::string& into);
+
+// Where to make a log that will replace the one at `path`.
+std::string salvaged_path(const std::string& path);
+// Moves that log to `path`. The old one, which no process has open, becomes `old_path`.
+std::expected<void, std::string> adopt_salvaged(const std::string& path,
+                                                const std::string& old_path);
+
+}  // namespace raftkv::storage

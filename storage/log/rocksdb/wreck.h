@@ -1,0 +1,47 @@
+// Reads as much of a damaged database as possible, without changing it.
+#pragma once
+
+#include <cstdint>
+#include <expected>
+#include <filesystem>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "storage/log/record.h"
+#include "storage/log/rocksdb/rocks_database.h"
+
+namespace raftkv::storage {
+
+// Works on links to the database's files, in a separate directory.
+class Wreck {
+ public:
+  // What tells which files count. A damaged manifest may not name all of them. Without the
+  // manifest, entries that were cut off may be there again.
+  enum class By : uint8_t { kManifest, kAllFiles };
+
+  // Creates `directory`, and removes it at the end.
+  explicit Wreck(std::string directory) : directory_(std::move(directory)) {}
+  ~Wreck();
+  Wreck(const Wreck&) = delete;
+  Wreck& operator=(const Wreck&) = delete;
+
+  // May be called once more after an error. The error is one line.
+  std::expected<void, std::string> open(const std::string& path, By by);
+  const RocksDatabase& database() const { return *database_; }
+
+ private:
+  std::expected<void, std::string> link_files(const std::string& path);
+  std::expected<void, std::string> open_links(By by);
+  std::expected<void, std::string> replay(const std::filesystem::path& log);
+
+  uint64_t last_write() const { return last_ ? last_->write_number : 0; }
+
+  const std::filesystem::path directory_;
+  std::vector<std::filesystem::path> logs_;  // the write-ahead log, oldest first
+  std::unique_ptr<RocksDatabase> database_;
+  std::optional<Position> last_;  // of the last write that was read
+};
+
+}  // namespace raftkv::storage
