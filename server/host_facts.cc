@@ -36,7 +36,7 @@ DiskFacts Server::disk() const {
 }
 
 std::expected<SnapshotFileFacts, std::string> Server::snapshot_file() {
-  const raft::SnapshotMeta& newest = replica_->newest_snapshot();
+  const raft::SnapshotMeta& newest = replica_->dataset().snapshots().newest();
   if (newest.index == 0) return SnapshotFileFacts{};
   const auto file = snapshots_->store().open({.term = newest.term, .index = newest.index});
   if (!file) return std::unexpected(file.error());
@@ -47,7 +47,7 @@ std::expected<SnapshotFileFacts, std::string> Server::snapshot_file() {
 }
 
 SessionFacts Server::sessions() const {
-  return replica_->state_facts().sessions;
+  return replica_->lender().state_facts().sessions;
 }
 
 MemoryFacts Server::memory() const {

@@ -180,7 +180,7 @@ std::expected<void, std::string> Server::start() {
       });
   replica_ = std::make_unique<Replica>(config_.replica, std::move(restored), *store_,
                                        snapshots_->store(), stats_, *this);
-  replica_->tracking().set_keys_max(config_.clients.tracked_keys_max);
+  replica_->effects().tracking().set_keys_max(config_.clients.tracked_keys_max);
   snapshot_reads_ = std::make_unique<SnapshotReads>(snapshots_->store());
   snapshots_->start(*replica_, *peers_, [this](const std::string& why, bool damaged) {
     if (damaged) return start_over(why);
@@ -355,7 +355,7 @@ void Server::run() {
 // All inputs have reached the replica by now. Messages to peers are sent before replies to clients,
 // because commands of other clients wait for them.
 TurnLoop::Rest Server::turn() {
-  replica_->touch();
+  replica_->begin_turn();
   const uint64_t began_us = replica_->monotonic_us();
   bool more = false;
   for (int i = 0; i < kTurnsInARow; ++i) {
@@ -365,7 +365,7 @@ TurnLoop::Rest Server::turn() {
     peers_->flush();
     clients_->flush();
     // Commands that waited may have run while replies were sent.
-    if (!replica_->in_turn()) break;
+    if (!replica_->consensus().in_turn()) break;
     more = true;
   }
   more |= http_->answer();
@@ -377,7 +377,7 @@ TurnLoop::Rest Server::turn() {
   if (watch_.led_otherwise(node.term(), node.leader())) {
     watch_.see_leadership(node.status(), now_us);
   }
-  if (replica_->may_be_discarded() && !shutdown_requested_) {
+  if (replica_->dataset().may_be_discarded() && !shutdown_requested_) {
     start_over("its data differed from the others': " + differences_.last);
   }
   if (shutdown_requested_) continue_shutdown();
@@ -389,7 +389,7 @@ TurnLoop::Rest Server::turn() {
 SinglePort::Leader Server::leader_now() {
   const raft::NodeId id = replica_->node().leader();
   if (id == 0) return {};
-  return {.id = id, .term = replica_->node().term(), .here = replica_->leads()};
+  return {.id = id, .term = replica_->node().term(), .here = replica_->is_leader()};
 }
 
 void Server::send(raft::Message message) {
@@ -466,7 +466,7 @@ void Server::tell_skipping(const std::string& what) {
 }
 
 void Server::digests_undecided(raft::Index index) {
-  const DigestStatus& own = replica_->digest_status();
+  const DigestStatus& own = replica_->digests().status();
   tell(
       Severity::kError, "data",
       fmt::format("THE DATA OF THE NODES DIFFER: at index {} no majority has the same. This node's "
@@ -477,7 +477,7 @@ void Server::digests_undecided(raft::Index index) {
 }
 
 DigestStatus Server::digest_status() const {
-  DigestStatus status = replica_->digest_status();
+  DigestStatus status = replica_->digests().status();
   status.mismatches = differences_.count;
   status.last_mismatch = differences_.last;
   return status;
@@ -548,12 +548,12 @@ void Server::continue_shutdown() {
   if (phase_ == Phase::kServing) {
     phase_ = Phase::kHandingOver;
     handover_deadline_us_ = now_monotonic_us() + 2 * config_.replica.raft.election_timeout_us;
-    handing_over_ = replica_->transfer(0);
+    handing_over_ = replica_->leadership().transfer(0);
   }
   if (phase_ == Phase::kRedirecting) return wait_for_quiet();
   if (phase_ != Phase::kHandingOver) return;
-  const bool leads = replica_->raft_status().role == raft::Role::kLeader;
-  if (handing_over_ && leads && replica_->transferring() &&
+  const bool leads = replica_->node().status().role == raft::Role::kLeader;
+  if (handing_over_ && leads && replica_->leadership().transferring() &&
       now_monotonic_us() < handover_deadline_us_) {
     return;
   }
@@ -587,7 +587,7 @@ void Server::drain_clients() {
 void Server::close_handles() {
   // A command that runs in another thread can't be stopped, and may take long. The process may end
   // without it, because the log is complete as soon as its writer has ended.
-  if (replica_->dataset_lent()) {
+  if (replica_->state().lent()) {
     writer_.reset();
     LOG(INFO) << "node " << config_.node_id << " ends in the middle of a long command";
     google::FlushLogFiles(google::INFO);
@@ -600,7 +600,7 @@ void Server::close_handles() {
     uv_close(handle, nullptr);
   }
   // An unfinished snapshot is useless. Its thread must end now, because it wakes the loop.
-  replica_->end_snapshots();
+  replica_->dataset().snapshots().end();
   snapshots_->stop();
   // The writer's thread wakes the loop through this handle. The writer ends after it has synced
   // what is queued.

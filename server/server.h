@@ -62,18 +62,18 @@ class Server final : public LendingHost,
   void run();
 
   // --- Host (host_facts.cc, server_settings.cc) --------------------------------------------------
-  raft::Status raft_status() const override { return replica_->raft_status(); }
+  raft::Status raft_status() const override { return replica_->node().status(); }
   uint64_t self_id() const override { return config_.node_id; }
-  const std::vector<Member>& members() const override { return replica_->members(); }
-  MembershipFacts membership() const override { return replica_->membership(); }
+  const std::vector<Member>& members() const override { return replica_->members().all(); }
+  MembershipFacts membership() const override { return replica_->members().facts(); }
   const std::string& cluster_id() const override { return config_.cluster_id; }
   const std::string& run_id() const override { return run_id_; }
   const data::Databases& databases() const override {
     return replica_->state().databases_to_count();
   }
-  DatasetFacts dataset_facts() const override { return replica_->state_facts().dataset; }
-  Tracking& tracking() override { return replica_->tracking(); }
-  TrackingFacts tracking_facts() const override { return replica_->tracking().facts(); }
+  DatasetFacts dataset_facts() const override { return replica_->lender().state_facts().dataset; }
+  Tracking& tracking() override { return replica_->effects().tracking(); }
+  TrackingFacts tracking_facts() const override { return replica_->effects().tracking().facts(); }
   EventClasses notified_events() const override { return replica_->state().settings().events; }
   uint64_t applied_index() const override { return replica_->state().applied_index(); }
   uint64_t log_time_us() const override { return replica_->state().log_time_us(); }
@@ -81,19 +81,19 @@ class Server final : public LendingHost,
   SnapshotStatus snapshot_status() const override { return replica_->snapshot_status(); }
   std::optional<LoadFacts> load_facts() const override { return snapshots_->load_facts(); }
   DigestStatus digest_status() const override;
-  bool request_snapshot() override { return replica_->request_snapshot(); }
+  bool request_snapshot() override { return replica_->dataset().request_snapshot(); }
   std::expected<SnapshotFileFacts, std::string> snapshot_file() override;
   std::expected<std::string, std::string> read_snapshot(uint64_t index, uint64_t term,
                                                         uint64_t offset, uint64_t count) override {
     return snapshot_reads_->read({.term = term, .index = index}, offset, count, now_monotonic_us());
   }
-  bool loading() const override { return replica_->loading(); }
+  bool loading() const override { return replica_->dataset().loading(); }
   Stats& stats() override { return stats_; }
   DiskFacts disk() const override;
   SessionFacts sessions() const override;
-  Subscriptions& subscriptions() override { return replica_->subscriptions(); }
+  Subscriptions& subscriptions() override { return replica_->effects().subscriptions(); }
   MemoryFacts memory() const override;
-  ScriptFacts script_facts() const override { return replica_->state_facts().scripts; }
+  ScriptFacts script_facts() const override { return replica_->lender().state_facts().scripts; }
   void release_memory() override;
   CommandTiming& command_timing() override { return replica_->state().timing(); }
   uint64_t wall_us() const override;
@@ -106,8 +106,10 @@ class Server final : public LendingHost,
   size_t relayed_client_count() const override { return single_->relayed(); }
   bool kill_client(uint64_t id) override { return clients_->kill(id); }
   ClientPause& client_pause() override { return replica_->pause(); }
-  const RunningScript* running_script() const override { return replica_->running_script(); }
-  void kill_script() override { replica_->kill_script(); }
+  const RunningScript* running_script() const override {
+    return replica_->scripts().running_script();
+  }
+  void kill_script() override { replica_->scripts().kill_script(); }
   Monitors& monitors() override { return replica_->monitors(); }
   bool password_required() const override { return passwords_.required(); }
   bool accepts_password(std::string_view given) const override { return passwords_.accept(given); }
@@ -115,9 +117,11 @@ class Server final : public LendingHost,
   std::expected<void, std::string> change_setting(std::string_view name,
                                                   std::string_view value) override;
   std::expected<void, std::string> rewrite_settings() override;
-  void set_active_expiry(bool on) override { replica_->set_active_expiry(on); }
-  bool transfer_leadership(uint64_t target) override { return replica_->transfer(target); }
-  bool handing_over() const override { return replica_->transferring(); }
+  void set_active_expiry(bool on) override { replica_->proposer().set_active_expiry(on); }
+  bool transfer_leadership(uint64_t target) override {
+    return replica_->leadership().transfer(target);
+  }
+  bool handing_over() const override { return replica_->leadership().transferring(); }
   void request_shutdown() override;
   std::optional<PeerTraffic> peer_traffic() const override;
   const EventLog& events() const override { return process_.events; }

@@ -143,7 +143,7 @@ void Server::compare_with_flags() const {
     LOG(WARNING) << "--cluster names " << names_of(config_.members)
                  << ", but the log says: " << names_of(log) << ". The log counts";
   }
-  const Member* known = replica_->member(config_.node_id);
+  const Member* known = replica_->members().find(config_.node_id);
   if (known == nullptr) return;
   const auto flagged = std::ranges::find(config_.members, config_.node_id, &Member::id);
   if (flagged != config_.members.end() && !same_addresses(*flagged, *known)) {

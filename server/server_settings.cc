@@ -103,7 +103,7 @@ std::expected<void, std::string> Server::change_setting(std::string_view name,
 // Passes on the settings that may change while the server runs.
 void Server::apply_settings() {
   clients_->options() = config_.clients;
-  replica_->tracking().set_keys_max(config_.clients.tracked_keys_max);
+  replica_->effects().tracking().set_keys_max(config_.clients.tracked_keys_max);
   replica_->memory().limits().set_own(config_.replica.maxmemory);
   command_timing().configure(config_.replica.timing);
   replica_->set_busy_reply_ms(config_.replica.busy_reply_ms);

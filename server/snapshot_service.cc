@@ -179,7 +179,7 @@ void SnapshotService::send(raft::NodeId to, const raft::SnapshotMeta& meta) {
         if (!source) {
           LOG(ERROR) << "the snapshot at index " << index << " can't be sent to node " << to << ": "
                      << source.error();
-          return replica_->snapshot_sent(to, 0);
+          return replica_->dataset().snapshot_sent(to, 0);
         }
         LOG(INFO) << "sending node " << to << " the snapshot at index " << index << ", "
                   << (*source)->offer().size << " bytes";
@@ -191,7 +191,7 @@ void SnapshotService::send(raft::NodeId to, const raft::SnapshotMeta& meta) {
             LOG(WARNING) << "the snapshot at index " << index << " did not reach node " << to
                          << ": " << result.error();
           }
-          replica_->snapshot_sent(to, result.value_or(0));
+          replica_->dataset().snapshot_sent(to, result.value_or(0));
         });
       });
 }
@@ -203,7 +203,7 @@ std::expected<std::unique_ptr<SnapshotSink>, std::string> SnapshotService::offer
   if (replica_ == nullptr || stopped_) return std::unexpected(std::string("not ready yet"));
   const auto meta = raft::decode_snapshot_meta(offer.meta);
   if (!meta) return std::unexpected("its description is damaged: " + meta.error());
-  if (!replica_->wants_snapshot(*meta)) {
+  if (!replica_->dataset().wants_snapshot(*meta)) {
     return std::unexpected(fmt::format("this node has index {} already", meta->index));
   }
   LOG(INFO) << "receiving a snapshot at index " << meta->index << " from node " << from << ", "
@@ -268,7 +268,7 @@ void SnapshotService::name_install() {
       [this, named] {
         if (stopped_) return;
         if (!*named) return fail_install(named->error());
-        replica_->when_home([this] {
+        replica_->lender().when_returned([this] {
           if (!stopped_) install_loaded();
         });
       });

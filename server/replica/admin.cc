@@ -50,7 +50,7 @@ std::string change_error(Replica& replica, const raft::MemberChange& change,
                          raft::ChangeError error) {
   switch (error) {
     case raft::ChangeError::kNotLeader:
-      return replica.redirect(0);
+      return replica.leadership().redirect(0);
     case raft::ChangeError::kInProgress:
       return std::string(kInProgress);
     case raft::ChangeError::kTransferring:
@@ -58,7 +58,7 @@ std::string change_error(Replica& replica, const raft::MemberChange& change,
     case raft::ChangeError::kNotMember:
       return not_a_member(change.id);
     case raft::ChangeError::kAlreadyMember: {
-      const Member* member = replica.member(change.id);
+      const Member* member = replica.members().find(change.id);
       return fmt::format("ERR {} has that role already",
                          member ? describe(*member) : fmt::format("node {}", change.id));
     }
@@ -75,7 +75,7 @@ std::string change_error(Replica& replica, const raft::MemberChange& change,
 
 std::vector<raft::NodeId> silent_ones(const Replica& replica,
                                       const std::vector<raft::NodeId>& voters) {
-  const raft::Status status = replica.raft_status();
+  const raft::Status status = replica.node().status();
   std::vector<raft::NodeId> silent;
   for (const raft::NodeId id : voters) {
     const auto peer = std::ranges::find(status.peers, id, &raft::PeerStatus::id);
@@ -116,12 +116,12 @@ std::string needed_meanwhile(const Replica& replica, raft::NodeId id) {
 // So no command is left with an unknown outcome, and no client is redirected to an address where
 // nobody listens yet. Null if `id` is another node, or if no other node can take over.
 std::unique_ptr<AdminWait> hand_over_first(Replica& replica, raft::NodeId id) {
-  if (id != replica.options().raft.id || !replica.transfer(0)) return nullptr;
+  if (id != replica.options().raft.id || !replica.leadership().transfer(0)) return nullptr;
   return std::make_unique<AdminWait>(replica, raft::NodeId{0}, true);
 }
 
 BegunAdmin change_members(Replica& replica, raft::MemberChange change) {
-  const auto index = replica.change_members(change);
+  const auto index = replica.leadership().change_members(change);
   if (!index) return wrong(change_error(replica, change, index.error()));
   return std::make_unique<AdminWait>(replica, std::move(change), *index);
 }
@@ -149,11 +149,11 @@ BegunAdmin begin_add(Replica& replica, Args args) {
   member->promote = args.size() == 5;
   // This mark is unique: a term has only one leader, and a leader's log only grows.
   member->mark = fmt::format("{}.{}", replica.node().term(), replica.node().last_index());
-  if (const Member* known = replica.member(member->id)) {
+  if (const Member* known = replica.members().find(member->id)) {
     return wrong(fmt::format("ERR {} is a member already; a new node needs an id of its own",
                              describe(*known)));
   }
-  if (const std::string conflict = address_conflict(replica.members(), *member);
+  if (const std::string conflict = address_conflict(replica.members().all(), *member);
       !conflict.empty()) {
     return wrong("ERR " + conflict);
   }
@@ -168,9 +168,9 @@ BegunAdmin begin_update(Replica& replica, Args args) {
   if (!member) return wrong(member.error());
   const bool force = args.size() == 6 && same_word(args[5], "force");
   if (args.size() > (force ? 6U : 5U)) return wrong(kSyntaxError);
-  const Member* known = replica.member(member->id);
+  const Member* known = replica.members().find(member->id);
   if (known == nullptr) return wrong(not_a_member(member->id));
-  if (const std::string conflict = address_conflict(replica.members(), *member);
+  if (const std::string conflict = address_conflict(replica.members().all(), *member);
       !conflict.empty()) {
     return wrong("ERR " + conflict);
   }
@@ -197,7 +197,7 @@ static BegunAdmin change_voters(Replica& replica, raft::MemberChange::Kind kind,
   if (!id) return wrong(id.error());
   const bool force = args.size() == 4 && same_word(args[3], "force");
   if (args.size() > (force ? 4U : 3U)) return wrong(kSyntaxError);
-  const Member* member = replica.member(*id);
+  const Member* member = replica.members().find(*id);
   if (member == nullptr) return wrong(not_a_member(*id));
   const bool promote = kind == raft::MemberChange::Kind::kPromote;
   if (promote && member->role != MemberRole::kLearner) {
@@ -238,14 +238,15 @@ BegunAdmin begin_transfer(Replica& replica, Args args) {
     if (!id) return wrong(id.error());
     target = *id;
     if (target == replica.options().raft.id) return nullptr;
-    const Member* member = replica.member(target);
+    const Member* member = replica.members().find(target);
     if (member == nullptr) return wrong(not_a_member(target));
     if (member->role != MemberRole::kVoter) {
       return wrong(fmt::format("ERR {} can't lead: it does not vote", describe(*member)));
     }
   }
-  if (replica.transferring() && !replica.transfer(target)) return wrong(std::string(kTransferring));
-  if (!replica.transfer(target)) {
+  if (replica.leadership().transferring() && !replica.leadership().transfer(target))
+    return wrong(std::string(kTransferring));
+  if (!replica.leadership().transfer(target)) {
     return wrong(target == 0
                      ? "ERR there is no other voter that answers"
                      : fmt::format("ERR nothing is heard from node {}; start it first", target));
@@ -254,10 +255,10 @@ BegunAdmin begin_transfer(Replica& replica, Args args) {
 }
 
 AdminWait::AdminWait(const Replica& replica, raft::MemberChange change, raft::Index index)
-    : change_(std::move(change)), index_(index), term_(replica.leading_term()) {}
+    : change_(std::move(change)), index_(index), term_(replica.consensus().leading_term()) {}
 
 AdminWait::AdminWait(const Replica& replica, raft::NodeId target, bool then_there)
-    : target_(target), then_there_(then_there), term_(replica.leading_term()) {}
+    : target_(target), then_there_(then_there), term_(replica.consensus().leading_term()) {}
 
 bool AdminWait::over(Replica& replica) {
   if (over_) return true;
@@ -302,7 +303,7 @@ std::optional<std::string> AdminWait::judge_change(Replica& replica) {
   if (node.is_leader() && node.term() == term_) return std::nullopt;
   // A later leader has replaced the entry. But until the new entry is committed, a third leader may
   // still have the old one, and commit that.
-  if (at.index < index_ && node.commit_index() >= index_) return replica.redirect(0);
+  if (at.index < index_ && node.commit_index() >= index_) return replica.leadership().redirect(0);
   if (!waited_long_enough(replica)) return std::nullopt;
   return std::string(kUnknownChange);
 }
@@ -310,7 +311,7 @@ std::optional<std::string> AdminWait::judge_change(Replica& replica) {
 std::optional<std::string> AdminWait::judge_transfer(Replica& replica) {
   const raft::Node& node = replica.node();
   if (node.is_leader() && node.term() == term_) {
-    if (replica.transferring()) return std::nullopt;
+    if (replica.leadership().transferring()) return std::nullopt;
     return "ERR leadership was not taken over, and stays here: the node lags behind, or can't lead "
            "yet";
   }
@@ -319,7 +320,7 @@ std::optional<std::string> AdminWait::judge_transfer(Replica& replica) {
     if (!waited_long_enough(replica)) return std::nullopt;
     return std::string(kUnknownTransfer);
   }
-  if (then_there_) return replica.redirect(0);
+  if (then_there_) return replica.leadership().redirect(0);
   if (target_ == 0 || leader == target_) return "";
   return fmt::format("ERR node {} leads now, not node {}", leader, target_);
 }

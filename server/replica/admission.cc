@@ -86,7 +86,7 @@ Verdict Admission::judge(const ClientState& client, Args args, size_t queued_byt
   judge_command(client, args, verdict);
   if (!verdict.error.empty()) return verdict;
   const CommandSpec& spec = *verdict.spec;
-  if (const RunningScript* script = replica_.running_script();
+  if (const RunningScript* script = replica_.scripts().running_script();
       script != nullptr && holds_up(*script, spec)) {
     verdict.error = busy_error(*script);
     return verdict;
@@ -104,20 +104,20 @@ Verdict Admission::judge(const ClientState& client, Args args, size_t queued_byt
   const size_t bytes = encoded_size(args);
   const bool queued = is_queued(client, spec);
   if ((verdict.needs & kNeedsDisk) != 0 && !queued && verdict.route == Route::kLeader) {
-    verdict.needs_dataset = replica_.dataset_lent() && grows_by_dataset(carried);
+    verdict.needs_dataset = replica_.state().lent() && grows_by_dataset(carried);
     if (verdict.needs_dataset) return verdict;
     verdict.growth = replica_.memory().growth_of(spec, args, client.database, bytes);
   }
   const PlannedWrite write{carried, call.args, client.database};
   if (redirects(verdict.route)) {
-    verdict.error = replica_.redirect(command_slot(spec, args));
+    verdict.error = replica_.leadership().redirect(command_slot(spec, args));
   } else if (lacks_memory(verdict, &write) || (queued && queue_lacks_memory())) {
     verdict.error = kOutOfMemoryError;
   } else if (const std::string_view lack = node_error(verdict.route, verdict.needs);
              !lack.empty()) {
     verdict.error = lack;
-  } else if (queued_bytes + bytes > replica_.command_bytes_max()) {
-    verdict.error = too_large(queued_bytes + bytes, replica_.command_bytes_max());
+  } else if (queued_bytes + bytes > replica_.options().command_bytes_max) {
+    verdict.error = too_large(queued_bytes + bytes, replica_.options().command_bytes_max);
   }
   return verdict;
 }
@@ -129,7 +129,7 @@ Verdict Admission::judge_queued(const ClientState& client, Needs needs, uint16_t
   verdict.growth = growth;
   verdict.route = route(client, needs);
   if (redirects(verdict.route)) {
-    verdict.error = replica_.redirect(slot);
+    verdict.error = replica_.leadership().redirect(slot);
   } else if (lacks_memory(verdict, nullptr)) {
     verdict.error = exec_abort(kOutOfMemoryError);
   } else if (const std::string_view lack = node_error(verdict.route, needs); !lack.empty()) {
@@ -139,10 +139,10 @@ Verdict Admission::judge_queued(const ClientState& client, Needs needs, uint16_t
 }
 
 Route Admission::route(const ClientState& client, Needs needs) const {
-  if ((needs & (kNeedsData | kNeedsLeader)) == 0 || replica_.leads()) return Route::kLeader;
+  if ((needs & (kNeedsData | kNeedsLeader)) == 0 || replica_.is_leader()) return Route::kLeader;
   if ((needs & (kNeedsLeader | kNeedsDisk)) != 0) return Route::kElsewhere;
-  if (!replica_.belongs() || replica_.diverged()) return Route::kElsewhere;
-  if (replica_.read_mode() == ReadMode::kStale) return Route::kStale;
+  if (!replica_.members().belongs() || replica_.dataset().diverged()) return Route::kElsewhere;
+  if (replica_.options().read_mode == ReadMode::kStale) return Route::kStale;
   if (!client.readonly) return Route::kElsewhere;
   switch (replica_.options().follower_reads) {
     case FollowerReads::kOff:
@@ -170,23 +170,25 @@ bool Admission::holds_up(const RunningScript& script, const CommandSpec& spec) c
 // Whether the client is sent to another node. A node that is loading and knows no leader says
 // instead that it is loading, because clients wait for that.
 bool Admission::redirects(Route route) const {
-  return route == Route::kElsewhere && (!replica_.loading() || replica_.node().leader() != 0);
+  return route == Route::kElsewhere &&
+         (!replica_.dataset().loading() || replica_.node().leader() != 0);
 }
 
 // The error for what this node lacks, in Redis's order; empty if it lacks nothing.
 std::string_view Admission::node_error(Route route, Needs needs) const {
-  if ((needs & kNeedsDisk) != 0 && replica_.disk_full()) return kDiskFullError;
+  if ((needs & kNeedsDisk) != 0 && replica_.consensus().ports().disk_full()) return kDiskFullError;
   const bool needs_loaded = (needs & kNeedsLoaded) != 0 || route == Route::kElsewhere;
-  if (needs_loaded && replica_.loading()) return kLoadingError;
+  if (needs_loaded && replica_.dataset().loading()) return kLoadingError;
   return {};
 }
 
 bool Admission::lacks_memory(Verdict& verdict, const PlannedWrite* write) const {
-  if (replica_.loading()) return false;  // the dataset's size is not known yet, and nothing runs
+  if (replica_.dataset().loading())
+    return false;  // the dataset's size is not known yet, and nothing runs
   MemoryBudget::Room room = replica_.memory().room_for(verdict.growth);
-  if (room != MemoryBudget::Room::kFits && replica_.may_evict()) {
-    verdict.needs_dataset = replica_.dataset_lent();
-    if (!verdict.needs_dataset) room = replica_.make_room(verdict.growth, write);
+  if (room != MemoryBudget::Room::kFits && replica_.evictions().may_evict()) {
+    verdict.needs_dataset = replica_.state().lent();
+    if (!verdict.needs_dataset) room = replica_.evictions().make_room(verdict.growth, write);
   }
   verdict.memory_unclear = room == MemoryBudget::Room::kUnclear;
   return room != MemoryBudget::Room::kFits;
@@ -194,7 +196,7 @@ bool Admission::lacks_memory(Verdict& verdict, const PlannedWrite* write) const 
 
 // Whatever the command is, it takes memory in the queue of the transaction.
 bool Admission::queue_lacks_memory() const {
-  return replica_.leads() && replica_.memory().exhausted() && !replica_.may_evict();
+  return replica_.is_leader() && replica_.memory().exhausted() && !replica_.evictions().may_evict();
 }
 
 std::string exec_abort(std::string_view reason) {

@@ -12,7 +12,6 @@
 #include "base/check.h"
 #include "server/command/args.h"
 #include "server/command/number_args.h"
-#include "server/command/scripting/eval_command.h"
 #include "server/replica/replica.h"
 #include "server/replica/session.h"
 
@@ -59,7 +58,7 @@ bool Session::may_pop(const CommandSpec& spec, Args args) const {
 
 Execution Session::pop(const CommandSpec& spec, Args args) {
   if (issued_ != completed_) return wait_for(Wait::kDrained);
-  if (replica_.dataset_lent()) return wait_for(Wait::kDataset);
+  if (replica_.state().lent()) return wait_for(Wait::kDataset);
   const PopStep done = std::exchange(pop_step_, PopStep::kNone);
   if (done != PopStep::kNone) begun_ = nullptr;
   if (done == PopStep::kPopped) {
@@ -74,7 +73,7 @@ Execution Session::pop(const CommandSpec& spec, Args args) {
   if (may_pop(spec, args)) {
     if (!replica_.accepts_commands()) return wait_for(Wait::kReplica);
     const Growth none{};  // a pop takes no memory
-    replica_.add_write(begin_pop_step(spec, PopStep::kPopped), spec, args, none);
+    replica_.batches().add_write(begin_pop_step(spec, PopStep::kPopped), spec, args, none);
     return wait_for(Wait::kDrained);
   }
   if (!pop_wait_ && !looked) return make_sure(spec, args);
@@ -105,12 +104,12 @@ Execution Session::make_sure(const CommandSpec& spec, Args args) {
 
 // False if leadership was lost meanwhile. Then the command must be judged again.
 bool Session::is_sure() const {
-  return replica_.leads() && popped_.text() == "*0\r\n";
+  return replica_.is_leader() && popped_.text() == "*0\r\n";
 }
 
 void Session::begin_element_wait(uint64_t timeout_us) {
   const uint64_t now = replica_.monotonic_us();
-  pop_wait_ = PopWait{.order = replica_.key_waits().next_order(),
+  pop_wait_ = PopWait{.order = replica_.effects().key_waits().next_order(),
                       .deadline_us = timeout_us == 0 ? UINT64_MAX : now + timeout_us,
                       .sure = false,
                       .words = {}};
@@ -126,7 +125,8 @@ Execution Session::wait_for_element(const CommandSpec& spec, std::vector<PlacedK
     ++replica_.counter().of(spec).calls;
     return answer_pop(spec);
   }
-  replica_.key_waits().add(this, pop_wait_->order, pop_wait_->deadline_us, std::move(names));
+  replica_.effects().key_waits().add(this, pop_wait_->order, pop_wait_->deadline_us,
+                                     std::move(names));
   wait_ = Wait::kElement;
   return Execution::kWait;
 }
@@ -151,53 +151,8 @@ Execution Session::answer_pop(const CommandSpec& spec) {
 // If this client was woken for an element that it does not take, another client may take it.
 void Session::pass_on_element() {
   if (pop_wait_ && wait_ != Wait::kElement) {
-    replica_.key_waits().wake_all({.first = state_.database, .second = state_.database});
+    replica_.effects().key_waits().wake_all({.first = state_.database, .second = state_.database});
   }
-}
-
-// Wakes clients that wait for what the commands have written that begin at `payload` and end where
-// the entry's reader stands.
-void Replica::wake_waiting_since(std::string_view payload) {
-  if (key_waits_.empty()) [[likely]]
-    return;
-  payload.remove_suffix(progress_.reader().remaining());
-  for_each_command(payload, [this](const CommandSpec& spec, Args args, uint32_t database) {
-    if (spec.is_write()) wake_waiting(spec, args, database);
-  });
-}
-
-// Wakes clients that wait for elements of the keys that a command has written to. The command ran
-// in `database`, but may have written to another one as well.
-void Replica::wake_waiting(const CommandSpec& spec, Args args, uint32_t database) {
-  if (key_waits_.empty()) [[likely]]
-    return;
-  const WrappedCommand call = unwrap(spec, args);
-  if (call.spec->runs_script()) {
-    if (call.spec == &spec) return;  // SCRIPT LOAD
-    PayloadReader written(written_of_outcome(call.args));
-    while (!written.done()) {
-      written.next_item();
-      const Args one = written.next_command();
-      wake_waiting(*CommandTable::instance().resolve(one), one, written.database());
-    }
-    return;
-  }
-  const Reach reach = reach_of(*call.spec, call.args, database);
-  if (call.spec->keys.empty()) return key_waits_.wake_all(reach);  // FLUSHALL, SWAPDB
-  for_each_key(*call.spec, call.args, [&](std::string_view key) {
-    wake_waiting_for(*call.spec, {reach.first, key});
-    if (reach.second != reach.first) wake_waiting_for(*call.spec, {reach.second, key});
-  });
-}
-
-void Replica::wake_waiting_for(const CommandSpec& spec, const PlacedKeyView& key) {
-  data::Clock clock = data::Clock::at(state_.log_time_ms());
-  const data::Entry* entry = state_.keyspace(key.database).find(key.key, clock);
-  const data::Type type = entry == nullptr ? data::Type::kString : data::Keyspace::type_of(*entry);
-  if (type == data::Type::kStream) return wake_readers(spec, key, entry);
-  wake_consumers(key);
-  if (data::facts_of(type).trees == 0) return;
-  key_waits_.touch(key, data::Keyspace::trees_of(entry, type).front().size());
 }
 
 }  // namespace raftkv::server

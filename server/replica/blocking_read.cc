@@ -8,13 +8,12 @@
 #include "server/replica/payload.h"
 #include "server/replica/replica.h"
 #include "server/replica/session.h"
-#include "storage/data/type/stream.h"
 
 namespace raftkv::server {
 
 Execution Session::read_stream(const CommandSpec& spec, Args args) {
   if (issued_ != completed_) return wait_for(Wait::kDrained);
-  if (replica_.dataset_lent()) return wait_for(Wait::kDataset);
+  if (replica_.state().lent()) return wait_for(Wait::kDataset);
   const data::Keyspace& keyspace = replica_.state().keyspace(state_.database);
   const data::TimeMs now = replica_.state().log_time_ms();
   const PopStep done = std::exchange(pop_step_, PopStep::kNone);
@@ -63,30 +62,11 @@ Execution Session::try_stream(const CommandSpec& spec, Args args) {
   if (spec.is_write()) {
     const Growth growth =
         replica_.memory().growth_of(spec, args, state_.database, encoded_size(args));
-    replica_.add_write(origin, spec, args, growth);
+    replica_.batches().add_write(origin, spec, args, growth);
   } else {
-    replica_.add_read(origin, spec, args);
+    replica_.reads().add(origin, spec, args);
   }
   return wait_for(Wait::kDrained);
-}
-
-// Wakes the clients that wait for entries of a stream, after a command has written to its key.
-void Replica::wake_readers(const CommandSpec& spec, const PlacedKeyView& key,
-                           const data::Entry* entry) {
-  const auto stream = data::view_of<data::Stream>(entry);
-  // Commands of consumer groups add no entries. They are the writes to streams that may run without
-  // free memory.
-  const bool may_add = std::string_view(spec.group) != "stream" || (spec.flags & kDenyOom) != 0;
-  if (may_add) key_waits_.touch(key, UINT64_MAX);
-  // Each waiting consumer takes at least one entry.
-  key_waits_.touch_groups(key, [&](std::string_view name) {
-    const auto group = stream.groups().find(name);
-    return group ? stream.count_after(group->last_id) : UINT64_MAX;
-  });
-}
-
-void Replica::wake_consumers(const PlacedKeyView& key) {
-  key_waits_.touch_groups(key, [](std::string_view) { return UINT64_MAX; });
 }
 
 }  // namespace raftkv::server

@@ -1,7 +1,6 @@
 #include "server/replica/long_script.h"
 
 #include "server/command/scripting/eval_command.h"
-#include "server/replica/replica.h"
 
 namespace raftkv::server {
 namespace {
@@ -25,11 +24,12 @@ RunningScript facts_of(const Batch& batch, uint64_t now_us) {
 
 }  // namespace
 
-LongScript::LongScript(Replica& replica, script::Interpreter& interpreter, const Batch& batch)
-    : last_index_(replica.node().last_index()),
-      facts_(facts_of(batch, replica.monotonic_us())),
-      work_([this, &replica, &interpreter, &batch](SlicedWork&) {
-        result_ = rehearse(replica, interpreter, batch, this);
+LongScript::LongScript(const ScriptContext& context, script::Interpreter& interpreter,
+                       const Batch& batch)
+    : last_index_(context.consensus.node().last_index()),
+      facts_(facts_of(batch, context.consensus.monotonic_us())),
+      work_([this, &context, &interpreter, &batch](SlicedWork&) {
+        result_ = rehearse(context, interpreter, batch, this);
       }) {}
 
 LongScript::~LongScript() {

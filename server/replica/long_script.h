@@ -15,7 +15,7 @@ namespace raftkv::server {
 class LongScript final : private ScriptPace {
  public:
   // Runs the first item of `batch`. All arguments must outlive this object.
-  LongScript(Replica& replica, script::Interpreter& interpreter, const Batch& batch);
+  LongScript(const ScriptContext& context, script::Interpreter& interpreter, const Batch& batch);
   // Ends the script if it still runs.
   ~LongScript();
 

@@ -14,7 +14,6 @@
 #include "server/replica/library_commands.h"
 #include "server/replica/library_loader.h"
 #include "server/replica/payload.h"
-#include "server/replica/replica.h"
 #include "server/replica/session.h"
 #include "server/script/shebang.h"
 
@@ -68,16 +67,16 @@ class LoggedCommands {
 
 class RehearsalRun final : public script::Caller {
  public:
-  RehearsalRun(Replica& replica, script::Interpreter& interpreter, const Batch& batch,
+  RehearsalRun(const ScriptContext& context, script::Interpreter& interpreter, const Batch& batch,
                ScriptPace* pace)
-      : replica_(replica),
+      : context_(context),
         interpreter_(interpreter),
         batch_(batch),
         pace_(pace),
-        time_us_(std::max(batch.time_us, replica.state().log_time_us())) {
-    replica_.state().databases().begin_trial();
+        time_us_(std::max(batch.time_us, context.state.log_time_us())) {
+    context_.state.databases().begin_trial();
   }
-  ~RehearsalRun() { replica_.state().databases().undo_trial(); }
+  ~RehearsalRun() { context_.state.databases().undo_trial(); }
   RehearsalRun(const RehearsalRun&) = delete;
   RehearsalRun& operator=(const RehearsalRun&) = delete;
 
@@ -87,7 +86,9 @@ class RehearsalRun final : public script::Caller {
   void call(Args args, resp::ReplyWriter& reply) override;
   bool knows(Args args) override { return CommandTable::instance().resolve(args) != nullptr; }
   void log(int level, std::string_view text) override {
-    tell([this, level, said = std::string(text)] { replica_.tell_script(level, said); });
+    tell([this, level, said = std::string(text)] {
+      context_.consensus.ports().tell_script(level, said);
+    });
   }
   bool goes_on() override;
 
@@ -116,13 +117,13 @@ class RehearsalRun final : public script::Caller {
 
   // Without a clock, only the time of scripts counts.
   uint64_t now_ns() const {
-    const auto clock = replica_.options().precise_clock_ns;
+    const auto clock = context_.consensus.options().precise_clock_ns;
     return clock != nullptr ? clock() : interpreter_.busy_ns();
   }
-  uint64_t slice_ns() const { return replica_.options().rehearsal_slice_us * 1000; }
+  uint64_t slice_ns() const { return context_.consensus.options().rehearsal_slice_us * 1000; }
   data::TimeMs time_ms() const { return static_cast<data::TimeMs>(time_us_ / 1000); }
 
-  Replica& replica_;
+  const ScriptContext& context_;
   script::Interpreter& interpreter_;
   const Batch& batch_;
   ScriptPace* const pace_;
@@ -221,7 +222,7 @@ void RehearsalRun::run_plain(const CommandSpec& spec, Args args) {
   if (spec.data != nullptr) {
     resp::ReplyBuffer unread;
     resp::ReplyWriter reply(unread);
-    replica_.state().try_write(spec, args, database_, time_ms(), writes_, reply);
+    context_.state.try_write(spec, args, database_, time_ms(), writes_, reply);
   } else if (concerns_libraries(args)) {
     change_libraries(args);
   } else if (same_word(args[0], "script")) {
@@ -314,8 +315,8 @@ ScriptOutcome RehearsalRun::run_script(const CommandSpec& spec, Args args,
     out.cut_back(begin);
     reply.error(killed_error(spec));
   }
-  replica_.state().count_script(spec, args, out.text(), now_ns() - began_ns,
-                                origin_->session->state());
+  context_.state.count_script(spec, args, out.text(), now_ns() - began_ns,
+                              origin_->session->state());
   ScriptOutcome outcome{.reply = std::move(out.text()),
                         .commands = stopped_ ? 0 : commands_.count() - before,
                         .publications = std::exchange(publications_, {})};
@@ -339,7 +340,7 @@ void RehearsalRun::load_script(std::string_view source, resp::ReplyWriter& reply
 // Without free memory EVAL still runs a new script, but EVALSHA will not find it.
 bool RehearsalRun::has_room_for(std::string_view source) const {
   const Growth growth{.need = Growth::Need::kMemory, .bytes = 2 * source.size()};
-  return replica_.memory().room_for(growth) == MemoryBudget::Room::kFits;
+  return context_.memory.room_for(growth) == MemoryBudget::Room::kFits;
 }
 
 void RehearsalRun::remember(const std::string& sha, Args command) {
@@ -350,7 +351,7 @@ void RehearsalRun::remember(const std::string& sha, Args command) {
 
 ScriptTable::Source RehearsalRun::find_script(const std::string& sha) const {
   if (const auto at = loaded_.find(sha); at != loaded_.end()) return at->second;
-  return flushed_ ? nullptr : replica_.state().scripts().find(sha);
+  return flushed_ ? nullptr : context_.state.scripts().find(sha);
 }
 
 void RehearsalRun::evaluate(const CommandSpec& spec, Args args, resp::ReplyWriter& reply) {
@@ -385,7 +386,7 @@ bool RehearsalRun::allows(const EvalCall& call, bool no_writes, bool allow_oom,
   if (no_writes) return true;
   if (call.read_only) {
     reply.error("ERR Can not execute a script with write flag using *_ro command.");
-  } else if (!allow_oom && replica_.memory().exhausted() && !replica_.may_evict()) {
+  } else if (!allow_oom && context_.memory.exhausted() && !context_.evictions.may_evict()) {
     reply.error(kOutOfMemoryError);
   } else {
     return true;
@@ -396,11 +397,11 @@ bool RehearsalRun::allows(const EvalCall& call, bool no_writes, bool allow_oom,
 // --- functions ----------------------------------------------------------------------------------
 
 const LibrarySet& RehearsalRun::libraries() const {
-  return changed_libraries_ ? *changed_libraries_ : replica_.state().libraries();
+  return changed_libraries_ ? *changed_libraries_ : context_.state.libraries();
 }
 
 void RehearsalRun::change_libraries(Args args) {
-  if (!changed_libraries_) changed_libraries_ = replica_.state().libraries();
+  if (!changed_libraries_) changed_libraries_ = context_.state.libraries();
   resp::ReplyBuffer unread;
   resp::ReplyWriter reply(unread);
   server::change_libraries(*changed_libraries_, args, reply);
@@ -417,7 +418,8 @@ void RehearsalRun::load_libraries(Args args, resp::ReplyWriter& reply) {
   };
   LoggedCommands logged = commands_;
   for (const auto& command : *commands) logged.add(words(command), 0);
-  if (logged.bytes().size() > replica_.command_bytes_max()) return reply.error(kBeyondEntry);
+  if (logged.bytes().size() > context_.consensus.options().command_bytes_max)
+    return reply.error(kBeyondEntry);
   commands_ = std::move(logged);
   for (const auto& command : *commands) change_libraries(words(command));
   writes_ += commands->size();
@@ -457,7 +459,7 @@ void RehearsalRun::call(Args args, resp::ReplyWriter& reply) {
     return reply.error("ERR " + lower_word(args[0]) +
                        " command is not allowed with BLOCK option from scripts");
   }
-  if (replica_.monitors().any()) [[unlikely]]
+  if (context_.monitors.any()) [[unlikely]]
     show(*spec, args);
   if (spec->refusal != nullptr) {
     if (const std::string error = spec->refusal(args); !error.empty()) return reply.error(error);
@@ -465,19 +467,19 @@ void RehearsalRun::call(Args args, resp::ReplyWriter& reply) {
   if (spec->is_write()) return write(*spec, args, reply);
   if (spec->data == nullptr) return answer_besides(*spec, args, reply);
   has_read_ = true;
-  const data::Clock clock{replica_.state().log_time_ms(), time_ms()};
-  if (!replica_.state().run_read(*spec, args, database_, clock, reply)) done_.unsettled = true;
+  const data::Clock clock{context_.state.log_time_ms(), time_ms()};
+  if (!context_.state.run_read(*spec, args, database_, clock, reply)) done_.unsettled = true;
 }
 
 // Shows a command to clients in MONITOR. SELECT is shown with the database that it selects.
 void RehearsalRun::show(const CommandSpec& spec, Args args) {
   const auto chosen = spec.flags & kSelectsDatabase
-                          ? parse_database(args[1], replica_.state().databases().count())
+                          ? parse_database(args[1], context_.state.databases().count())
                           : std::expected<uint32_t, std::string>(database_);
   tell([this, &spec, words = std::vector<std::string>(args.begin(), args.end()),
         database = chosen.value_or(database_)] {
-    replica_.monitors().show(spec, std::vector<std::string_view>(words.begin(), words.end()),
-                             database, "lua");
+    context_.monitors.show(spec, std::vector<std::string_view>(words.begin(), words.end()),
+                           database, "lua");
   });
 }
 
@@ -485,12 +487,12 @@ std::string_view RehearsalRun::write_error(const CommandSpec& spec, Args args,
                                            Growth& growth) const {
   if (read_only_) return "ERR Write commands are not allowed from read-only scripts.";
   const size_t bytes = encoded_size(args);
-  growth = replica_.memory().growth_of(spec, args, database_, bytes);
+  growth = context_.memory.growth_of(spec, args, database_, bytes);
   // No key is evicted while a script runs. As in Redis, the script may exceed the memory limit, and
   // the next turn makes room.
-  if (replica_.may_evict()) growth.need = std::min(growth.need, Growth::Need::kLittle);
-  if (replica_.memory().room_for(growth) != MemoryBudget::Room::kFits) return kOutOfMemoryError;
-  if (commands_.bytes().size() + bytes > replica_.command_bytes_max()) {
+  if (context_.evictions.may_evict()) growth.need = std::min(growth.need, Growth::Need::kLittle);
+  if (context_.memory.room_for(growth) != MemoryBudget::Room::kFits) return kOutOfMemoryError;
+  if (commands_.bytes().size() + bytes > context_.consensus.options().command_bytes_max) {
     return kBeyondEntry;
   }
   return {};
@@ -501,14 +503,14 @@ void RehearsalRun::write(const CommandSpec& spec, Args args, resp::ReplyWriter& 
   if (const std::string_view error = write_error(spec, args, growth); !error.empty()) {
     return reply.error(error);
   }
-  const data::Databases& databases = replica_.state().databases();
+  const data::Databases& databases = context_.state.databases();
   const size_t before = databases.trial_changes();
-  replica_.state().try_write(spec, args, database_, time_ms(), writes_, reply);
+  context_.state.try_write(spec, args, database_, time_ms(), writes_, reply);
   if (databases.trial_changes() == before) return;  // an error, or nothing to do
   ++writes_;
   commands_.add(args, database_);
   done_.growth += growth;
-  replica_.touch_watches(spec, args, database_);
+  context_.effects.write_accepted(spec, args, database_);
 }
 
 // Answers commands that need no data.
@@ -520,7 +522,7 @@ void RehearsalRun::answer_besides(const CommandSpec& spec, Args args, resp::Repl
     if (in_once_) return reply.error("ERR RAFT.ONCE can't tell whether a message was sent");
     const Publication& one =
         publications_.emplace_back(!spec.keys.empty(), std::string(args[1]), std::string(args[2]));
-    return reply.integer(static_cast<int64_t>(replica_.subscriptions().listeners_of(one)));
+    return reply.integer(static_cast<int64_t>(context_.effects.subscriptions().listeners_of(one)));
   }
   if (same_word(args[0], "time")) {  // the time of the entry, also if the script runs for long
     reply.array(2);
@@ -528,7 +530,7 @@ void RehearsalRun::answer_besides(const CommandSpec& spec, Args args, resp::Repl
     return reply.bulk_integer(static_cast<int64_t>(time_us_ % 1'000'000));
   }
   if (spec.flags & kSelectsDatabase) {  // for the rest of the script, and not for its client
-    const auto number = parse_database(args[1], replica_.state().databases().count());
+    const auto number = parse_database(args[1], context_.state.databases().count());
     if (!number) return reply.error(number.error());
     database_ = *number;
     return reply.ok();
@@ -538,9 +540,9 @@ void RehearsalRun::answer_besides(const CommandSpec& spec, Args args, resp::Repl
 
 }  // namespace
 
-Rehearsed rehearse(Replica& replica, script::Interpreter& interpreter, const Batch& batch,
-                   ScriptPace* pace) {
-  return RehearsalRun(replica, interpreter, batch, pace).run();
+Rehearsed rehearse(const ScriptContext& context, script::Interpreter& interpreter,
+                   const Batch& batch, ScriptPace* pace) {
+  return RehearsalRun(context, interpreter, batch, pace).run();
 }
 
 }  // namespace raftkv::server

@@ -12,12 +12,23 @@
 #include <vector>
 
 #include "server/command/growth.h"
+#include "server/command/monitors.h"
 #include "server/replica/batch.h"
+#include "server/replica/effects.h"
+#include "server/replica/evictions.h"
 #include "server/script/interpreter.h"
 
 namespace raftkv::server {
 
-class Replica;
+// The parts of the replica that scripts use.
+struct ScriptContext {
+  Consensus& consensus;
+  StateMachine& state;
+  MemoryBudget& memory;
+  const Evictions& evictions;
+  Effects& effects;
+  Monitors& monitors;
+};
 
 // Asked when a script has run for a slice of time. False ends the script, which then has no effect.
 class ScriptPace {
@@ -41,7 +52,7 @@ struct Rehearsed {
 };
 
 // Without `pace`, each script may run for one slice of time. With it, only the first item runs.
-Rehearsed rehearse(Replica& replica, script::Interpreter& interpreter, const Batch& batch,
-                   ScriptPace* pace = nullptr);
+Rehearsed rehearse(const ScriptContext& context, script::Interpreter& interpreter,
+                   const Batch& batch, ScriptPace* pace = nullptr);
 
 }  // namespace raftkv::server

@@ -33,4 +33,13 @@ struct RunBeside {
   bool settled = true;  // see StateMachine::run_read()
 };
 
+// The part of a client's state that a command in another thread may use.
+inline ClientState copy_for_other_thread(const ClientState& client) {
+  ClientState copy;
+  copy.address = client.address;
+  copy.name = client.name;
+  copy.no_touch = client.no_touch;
+  return copy;
+}
+
 }  // namespace raftkv::server

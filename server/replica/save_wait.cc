@@ -20,7 +20,7 @@ bool SaveWait::over(Replica& replica) {
     return over_ = true;
   }
   if (status.index < wanted_ && !status.in_progress && !status.requested) {
-    replica.request_snapshot();
+    replica.dataset().request_snapshot();
   }
   return false;
 }

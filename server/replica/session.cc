@@ -54,7 +54,7 @@ Session::Session(Replica& replica, Host& host, SessionOwner& owner, ClientState 
 }
 
 Session* Session::open(Replica& replica, Host& host, SessionOwner& owner, ClientState state) {
-  replica.touch();
+  replica.begin_turn();
   state.created_us = state.last_command_us = replica.monotonic_us();
   return new Session(replica, host, owner, std::move(state));
 }
@@ -63,8 +63,8 @@ void Session::close() {
   RAFTKV_CHECK(!closed(), "a session was closed twice");
   owner_ = nullptr;
   unwatch();
-  replica_.subscriptions().remove_all(*this);
-  replica_.tracking().leave(state_.id);
+  replica_.effects().subscriptions().remove_all(*this);
+  replica_.effects().tracking().leave(state_.id);
   state_.tracker = nullptr;
   replica_.monitors().remove(*this);
   pass_on_element();
@@ -76,7 +76,7 @@ void Session::close() {
 }
 
 Execution Session::execute(Args args) {
-  replica_.touch();
+  replica_.begin_turn();
   // Checked for each command, because each may get a reply that must be held, even if it is an
   // error.
   if (held_bytes_ > kHeldBytesMax) return wait_for(Wait::kDrained);
@@ -111,7 +111,7 @@ Execution Session::run(const Verdict& verdict, Args args) {
   const CommandSpec& spec = *verdict.spec;
   if (is_own(spec, args)) return run_own(spec, args);
   // While a script uses the dataset, FUNCTION STATS tells about that script, and needs no data.
-  const bool beside = spec.local != nullptr && replica_.running_script() != nullptr;
+  const bool beside = spec.local != nullptr && replica_.scripts().running_script() != nullptr;
   return spec.is_data() && !beside ? run_data(verdict, args) : run_local(spec, args);
 }
 
@@ -127,7 +127,7 @@ Execution Session::run_shown(const Verdict& verdict, Args args) {
 }
 
 void Session::protocol_error(std::string_view error) {
-  replica_.touch();
+  replica_.begin_turn();
   silent_ = false;
   answer_error(error);
   state_.close_after_reply = true;
@@ -140,8 +140,8 @@ void Session::send_off() {
 }
 
 // A client of the single port must be connected to the leader.
-bool Session::must_leave() {
-  return state_.standalone && !replica_.leads();
+bool Session::must_leave() const {
+  return state_.standalone && !replica_.is_leader();
 }
 
 Execution Session::leave() {
@@ -217,7 +217,7 @@ bool Session::answers_at_length(const CommandSpec& spec, Args args) const {
   constexpr size_t kLongBytes = size_t{64} << 10;
   if (spec.flags & kFast) return false;
   if (spec.keys.empty()) return (spec.flags & (kDangerousCategory | kStateMachine)) != 0;
-  if (replica_.dataset_lent()) return true;  // can't be measured now
+  if (replica_.state().lent()) return true;  // can't be measured now
   uint64_t bytes = 0;
   uint64_t elements = 0;
   for_each_key(spec, args, [&](std::string_view key) {
@@ -261,7 +261,7 @@ void Session::end_wait() {
   if (wait_ == Wait::kReplicated || wait_ == Wait::kSynced) {
     replica_.replication_waits().remove(this);
   } else if (wait_ == Wait::kElement) {
-    if (pop_wait_) replica_.key_waits().remove(pop_wait_->order);
+    if (pop_wait_) replica_.effects().key_waits().remove(pop_wait_->order);
   } else if (wait_ != Wait::kNone) {
     replica_.turn_waits().remove(this, wait_);
   }
@@ -324,7 +324,7 @@ void Session::show_to_monitors(const CommandSpec& spec, Args args) {
 // make room for it, it waits until that is done.
 bool Session::must_wait_for_memory(const Verdict& verdict) {
   return verdict.memory_unclear &&
-         (!std::exchange(waited_for_memory_, true) || replica_.may_evict());
+         (!std::exchange(waited_for_memory_, true) || replica_.evictions().may_evict());
 }
 
 bool Session::can_resume() {
@@ -334,15 +334,15 @@ bool Session::can_resume() {
     case Wait::kDrained:
       return issued_ == completed_;
     case Wait::kDataset:
-      return !replica_.dataset_lent();
+      return !replica_.state().lent();
     case Wait::kReplica:
       return replica_.accepts_commands() && !replica_.memory().awaited();
     case Wait::kMemory:
       return replica_.memory().known();
     case Wait::kApplied:
-      return replica_.applied_batch() >= watch_after_ || watches_touched();
+      return replica_.batches().applied() >= watch_after_ || watches_touched();
     case Wait::kScripts:
-      return !replica_.scripts_wait() || watches_touched();
+      return !replica_.batches().scripts_wait() || watches_touched();
     case Wait::kReplicated:
     case Wait::kSynced:
       break;  // ReplicationWaits knows
@@ -391,8 +391,8 @@ void Session::apply_reset() {
   if (!std::exchange(state_.reset_requested, false)) return;
   end_multi();
   unwatch();
-  replica_.subscriptions().remove_all(*this);
-  stop_tracking(replica_.tracking(), state_);
+  replica_.effects().subscriptions().remove_all(*this);
+  stop_tracking(replica_.effects().tracking(), state_);
   replica_.monitors().remove(*this);
   state_.readonly = false;
   state_.reply_mode = ReplyMode::kOn;
@@ -430,22 +430,22 @@ Execution Session::run_data(const Verdict& verdict, Args args) {
   if (verdict.route == Route::kStale) return run_here(spec, args);
   if (!replica_.accepts_commands()) return wait_for(Wait::kReplica);
   const bool writes = spec.runs_script() || (spec.is_write() && !only_reads(spec, args));
-  if (!writes && replica_.read_mode() == ReadMode::kStale &&
-      replica_.applied_batch() >= reads_after_) {
+  if (!writes && replica_.options().read_mode == ReadMode::kStale &&
+      replica_.batches().applied() >= reads_after_) {
     return run_here(spec, args);
   }
   if (writes) {
     // Other writes wait until it is known how much memory is free. This one must not overtake them.
     if (replica_.memory().awaited()) return wait_for(Wait::kReplica);
     begin_command(&spec);
-    replica_.add_write(take_origin(), spec, args, verdict.growth);
+    replica_.batches().add_write(take_origin(), spec, args, verdict.growth);
     return Execution::kDone;
   }
   // A client gets one long reply at a time. So a client that does not read its replies is noticed
   // before the next one is made.
   if (issued_ != completed_ && answers_at_length(spec, args)) return wait_for(Wait::kDrained);
   begin_command(&spec);
-  replica_.add_read(take_origin(), spec, args);
+  replica_.reads().add(take_origin(), spec, args);
   return Execution::kDone;
 }
 
@@ -454,24 +454,24 @@ Execution Session::run_here(const CommandSpec& spec, Args args) {
   // If the reply had to wait, the client could get the message that a key has changed before the
   // reply with the old value.
   if (tracks_next() && issued_ != completed_) return wait_for(Wait::kDrained);
-  if (replica_.dataset_lent()) return wait_for(Wait::kDataset);
+  if (replica_.state().lent()) return wait_for(Wait::kDataset);
   if (const auto run = std::exchange(run_beside_, nullptr)) {
     begin_command(&spec);
     answer_with([&](resp::ReplyBuffer& out) {
       out.append(run->reply);
-      replica_.tell_of_stale_read(*this, *run, args);
+      replica_.effects().stale_read_ran_beside(*this, *run, args);
     });
     return Execution::kDone;
   }
-  run_beside_ = replica_.lend_stale_read(spec, args, state_);
+  run_beside_ = replica_.reads().lend_stale_read(spec, args, state_);
   if (run_beside_ != nullptr) return wait_for(Wait::kDataset);
   begin_command(&spec);
   answer_with([&](resp::ReplyBuffer& out) {
     resp::ReplyWriter reply(out, state_.protocol);
     const bool settled = replica_.state().run_read(spec, args, state_.database,
-                                                   replica_.local_clock(), reply, &state_);
+                                                   replica_.reads().local_clock(), reply, &state_);
     RAFTKV_CHECK(settled, "a read that settles its own time met an unsettled deadline");
-    if (tracked_) replica_.remember_read(*this, spec, args);
+    if (tracked_) replica_.effects().remember_read(*this, spec, args);
   });
   return Execution::kDone;
 }
@@ -522,6 +522,16 @@ resp::ReplyBuffer& Session::begin_reply(const ReplyTo& origin) {
     output_.append(unanswered_);
   replying_ = true;
   return output_;
+}
+
+void Session::fail(const ReplyTo& origin, std::string_view error) {
+  give_up_oldest();
+  if (passes_over(origin, error)) return;
+  resp::ReplyBuffer& out = begin_reply(origin);
+  const size_t before = out.text().size();
+  resp::ReplyWriter(out, origin.protocol).error(error);
+  replica_.counter().count_error(std::string_view(out.text()).substr(before));
+  end_reply(origin);
 }
 
 bool Session::passes_over(const ReplyTo& origin, std::string_view error) {

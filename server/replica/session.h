@@ -59,6 +59,8 @@ class Session final : public RequestSink, public Listener, private SessionComman
   // client of the single port can't follow redirects. True: this is such a client, and its reply is
   // complete.
   bool passes_over(const ReplyTo& origin, std::string_view error);
+  // Answers the oldest outstanding command with this error. May delete the session.
+  void fail(const ReplyTo& origin, std::string_view error);
   void watched_key_changed() { watch_dirty_ = true; }
   // Answers a command that a script of this client calls, and that needs no data.
   void answer_in_script(const CommandSpec& spec, Args args, resp::ReplyWriter& reply);
@@ -121,7 +123,7 @@ class Session final : public RequestSink, public Listener, private SessionComman
   void forget_caching(const CommandSpec* spec);
   bool answers_at_length(const CommandSpec& spec, Args args) const;
   Execution refuse(std::string_view error, const CommandSpec* spec);
-  bool must_leave();
+  bool must_leave() const;
   Execution leave();
   Execution run_local(const CommandSpec& spec, Args args);
   void apply_reset();
@@ -312,6 +314,10 @@ void Session::answer_with(Write write) {
   held_bytes_ -= reply.size();
   write(reply);
   held_bytes_ += reply.size();
+}
+
+inline Asker asker_of(const ReplyTo& origin) {
+  return {.client = &origin.session->state(), .keeper = origin.tracked ? &origin : nullptr};
 }
 
 }  // namespace raftkv::server

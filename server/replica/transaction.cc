@@ -151,7 +151,7 @@ Execution Session::exec(const CommandSpec& spec, Args) {
     // The dataset is needed to say how much memory the commands take, and whether watched keys have
     // expired.
     const bool needs_dataset = (queued_needs_ & kNeedsData) != 0 || !watched_.empty();
-    if (needs_dataset && replica_.dataset_lent()) return wait_for(Wait::kDataset);
+    if (needs_dataset && replica_.state().lent()) return wait_for(Wait::kDataset);
     // Only the leader knows whether watched keys have changed, even if no command needs the leader.
     const Needs watching = watched_.empty() ? 0 : kNeedsLeader;
     verdict =
@@ -167,11 +167,11 @@ Execution Session::exec(const CommandSpec& spec, Args) {
     }
     // The time of a batch that was proposed before WATCH may still end a watched key. So wait until
     // that batch is applied.
-    if (!watched_.empty() && replica_.applied_batch() < watch_after_ && !watches_touched()) {
+    if (!watched_.empty() && replica_.batches().applied() < watch_after_ && !watches_touched()) {
       return wait_for(Wait::kApplied);
     }
     // An earlier script may still write to a watched key. That is known once the script has run.
-    if (!watched_.empty() && replica_.scripts_wait() && !watches_touched()) {
+    if (!watched_.empty() && replica_.batches().scripts_wait() && !watches_touched()) {
       if (++waits_for_scripts_ <= kWaitsForScriptsMax) return wait_for(Wait::kScripts);
       watch_dirty_ = true;
     }
@@ -232,13 +232,14 @@ void Session::exec_here() {
     }
     resp::ReplyWriter reply(out, state_.protocol);
     const bool settled = replica_.state().run_read(*queued.spec, args, state_.database,
-                                                   replica_.local_clock(), reply, &state_);
+                                                   replica_.reads().local_clock(), reply, &state_);
     RAFTKV_CHECK(settled, "a read that settles its own time met an unsettled deadline");
-    if (tracks_next()) replica_.remember_read(*this, *queued.spec, args);
+    if (tracks_next()) replica_.effects().remember_read(*this, *queued.spec, args);
   }
   answer_with([&](resp::ReplyBuffer& to) { to.append(out); });
   send_pushed();
-  for (const Publication& one : std::exchange(queued_publications_, {})) replica_.publish(one);
+  for (const Publication& one : std::exchange(queued_publications_, {}))
+    replica_.effects().publish(one);
 }
 
 // The growth of all writes of the transaction together.
@@ -319,16 +320,16 @@ Execution Session::watch(const CommandSpec& spec, Args args) {
   }
   const bool first = watched_.empty();
   // If the term has changed since the first WATCH, another leader may have written meanwhile.
-  if (!first && watch_term_ != replica_.leading_term()) watch_dirty_ = true;
-  watch_term_ = replica_.leading_term();
+  if (!first && watch_term_ != replica_.consensus().leading_term()) watch_dirty_ = true;
+  watch_term_ = replica_.consensus().leading_term();
   for (std::string_view key : args.subspan(1)) {
-    if (const auto* watched = replica_.watches().add({state_.database, key}, this))
+    if (const auto* watched = replica_.effects().watches().add({state_.database, key}, this))
       watched_.push_back(watched);
   }
   state_.watched = watched_.size();
   // Writes that were proposed before this moment don't count as changes. So this connection's later
   // reads must see them.
-  watch_after_ = replica_.newest_batch();
+  watch_after_ = replica_.batches().newest();
   reads_after_ = std::max(reads_after_, watch_after_);
   answer(kOk);
   return Execution::kDone;
@@ -336,14 +337,14 @@ Execution Session::watch(const CommandSpec& spec, Args args) {
 
 // True also if leadership has changed since WATCH: then this node can't know what was written.
 bool Session::watches_touched() const {
-  return watch_dirty_ || watch_term_ != replica_.leading_term();
+  return watch_dirty_ || watch_term_ != replica_.consensus().leading_term();
 }
 
 bool Session::watches_changed() const {
   if (watches_touched()) return true;
   // A key whose deadline has passed is gone, even if the log has not settled that yet.
   for (const WatchTable::Watched* watched : watched_) {
-    data::Clock clock{std::numeric_limits<data::TimeMs>::min(), replica_.now_ms()};
+    data::Clock clock{std::numeric_limits<data::TimeMs>::min(), replica_.consensus().now_ms()};
     const PlacedKey& key = watched->first;
     replica_.state().keyspace(key.database).find(key.key, clock);
     if (clock.unsettled) return true;
@@ -364,7 +365,8 @@ void Session::unwatch_in_exec(Args, resp::ReplyWriter& reply) {
 }
 
 void Session::unwatch() {
-  for (const WatchTable::Watched* watched : watched_) replica_.watches().remove(*watched, this);
+  for (const WatchTable::Watched* watched : watched_)
+    replica_.effects().watches().remove(*watched, this);
   watched_.clear();
   watch_dirty_ = false;
   state_.watched = 0;
@@ -439,13 +441,13 @@ Execution Session::wait(const CommandSpec& spec, Args args) {
   if (!call) return refuse(call.error(), &spec);
   if (issued_ != completed_) return wait_for(Wait::kDrained);
   // Leadership may have been lost since the command was admitted.
-  if (!replica_.leads()) {
+  if (!replica_.is_leader()) {
     wait_deadline_us_ = 0;
     begun_ = nullptr;
-    return refuse(replica_.redirect(0), &spec);
+    return refuse(replica_.leadership().redirect(0), &spec);
   }
   wait_replicas_ = call->replicas > 0 ? static_cast<size_t>(call->replicas) : 0;
-  const size_t reached = replica_.replicas_with(last_write_index_);
+  const size_t reached = replica_.consensus().replicas_with(last_write_index_);
   if (wait_deadline_us_ == 0) {
     constexpr int64_t kLongestMs = std::numeric_limits<int64_t>::max() / 1'000'000;
     wait_deadline_us_ =
@@ -478,7 +480,7 @@ void Session::wait_in_exec(Args args, resp::ReplyWriter& reply) {
   const auto call = read_wait(args);
   if (!call) return reply.error(call.error());
   reply_wait(reply, *call, is_durable(replica_, last_write_index_),
-             replica_.replicas_with(last_write_index_));
+             replica_.consensus().replicas_with(last_write_index_));
 }
 
 // --- PUBLISH, SPUBLISH --------------------------------------------------------------------------
@@ -488,7 +490,8 @@ Execution Session::publish(const CommandSpec& spec, Args args) {
   if (issued_ != completed_) return wait_for(Wait::kDrained);
   begin_own(spec);
   const bool to_shard = !spec.keys.empty();
-  const size_t sent = replica_.publish({to_shard, std::string(args[1]), std::string(args[2])});
+  const size_t sent =
+      replica_.effects().publish({to_shard, std::string(args[1]), std::string(args[2])});
   answer_with([&](resp::ReplyBuffer& out) {
     resp::ReplyWriter(out, state_.protocol).integer(static_cast<int64_t>(sent));
   });
@@ -499,13 +502,13 @@ Execution Session::publish(const CommandSpec& spec, Args args) {
 void Session::publish_in_exec(Args args, resp::ReplyWriter& reply) {
   const Publication& one =
       queued_publications_.emplace_back(false, std::string(args[1]), std::string(args[2]));
-  reply.integer(static_cast<int64_t>(replica_.subscriptions().listeners_of(one)));
+  reply.integer(static_cast<int64_t>(replica_.effects().subscriptions().listeners_of(one)));
 }
 
 void Session::shard_publish_in_exec(Args args, resp::ReplyWriter& reply) {
   const Publication& one =
       queued_publications_.emplace_back(true, std::string(args[1]), std::string(args[2]));
-  reply.integer(static_cast<int64_t>(replica_.subscriptions().listeners_of(one)));
+  reply.integer(static_cast<int64_t>(replica_.effects().subscriptions().listeners_of(one)));
 }
 
 }  // namespace raftkv::server

@@ -28,4 +28,16 @@ class TurnShare {
   bool any_ = false;
 };
 
+struct TurnShares {
+  TurnShare entries;
+  TurnShare reads;
+  TurnShare scripts;
+
+  void begin_turn() {
+    entries.begin_turn();
+    reads.begin_turn();
+    scripts.begin_turn();
+  }
+};
+
 }  // namespace raftkv::server

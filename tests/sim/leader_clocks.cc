@@ -26,9 +26,9 @@ bool LeaderClocks::most_still_know(const std::vector<raft::NodeId>& voters) cons
 }
 
 std::string LeaderClocks::after_turn(SimNode& node) {
-  const raft::Term term = node.replica().leading_term();
+  const raft::Term term = node.replica().consensus().leading_term();
   if (term == 0 || term < term_) return {};
-  const uint64_t log_us = node.replica().now_us();
+  const uint64_t log_us = node.replica().consensus().now_us();
   std::string wrong;
   if (term > term_ && most_still_know(node.replica().node().membership().membership.voters)) {
     const uint64_t latest = log_us_ + kFastest * (world_.now_us() - world_us_) + kClockSlackUs;
@@ -44,7 +44,8 @@ std::string LeaderClocks::after_turn(SimNode& node) {
   log_us_ = log_us;
   knew_.clear();
   for (const auto& other : nodes_) {
-    if (other->up() && other->replica().clock().known()) knew_[other->id()] = other->life();
+    if (other->up() && other->replica().consensus().clock().known())
+      knew_[other->id()] = other->life();
   }
   return wrong;
 }

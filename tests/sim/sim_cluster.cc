@@ -269,7 +269,7 @@ bool SimCluster::agreed() const {
   }
   return last != 0 && std::all_of(nodes_.begin(), nodes_.end(), [this, last](const auto& node) {
            return !counts(*node) ||
-                  (node->applied_index() == last && !node->replica().dataset_lent());
+                  (node->applied_index() == last && !node->replica().state().lent());
          });
 }
 

@@ -58,7 +58,7 @@ void SimCluster::fault_of(SimNode& node) {
   if (random.chance(profile_.transfers)) {
     ++totals_.transfers;
     trace_.say("node {} is asked to hand over leadership", node.id());
-    node.enqueue([&node] { node.replica().transfer(0); });
+    node.enqueue([&node] { node.replica().leadership().transfer(0); });
   }
   disk_faults(node);
 }
@@ -219,7 +219,7 @@ void SimCluster::forsake_leader() {
   ++totals_.forsakings;
   trace_.say("node {} is asked to hand over leadership, and will be deaf", leads->id());
   forsaken_ = leads->id();
-  leads->enqueue([leads] { leads->replica().transfer(0); });
+  leads->enqueue([leads] { leads->replica().leadership().transfer(0); });
 }
 
 void SimCluster::stun_leader() {
@@ -323,7 +323,7 @@ void SimCluster::return_tick() {
     side_.erase(home_);
     if (random.chance(profile_.estranged)) estrange();
     trace_.say("node {} is asked to hand over to node {}", leads->id(), home_);
-    return leads->enqueue([leads, home = home_] { leads->replica().transfer(home); });
+    return leads->enqueue([leads, home = home_] { leads->replica().leadership().transfer(home); });
   }
   if (!cut_.empty()) return;
   if (random.chance(profile_.deaf_returns)) {
@@ -331,7 +331,7 @@ void SimCluster::return_tick() {
     return forsake_leader();
   }
   if (random.chance(profile_.goes_willingly)) {
-    return leads->enqueue([leads] { leads->replica().transfer(0); });
+    return leads->enqueue([leads] { leads->replica().leadership().transfer(0); });
   }
   cuts_in_flight_ = random.chance(0.3);
   isolate(*leads);

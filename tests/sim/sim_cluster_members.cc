@@ -111,7 +111,7 @@ void SimCluster::change_members() {
   constexpr const char* kWords[] = {"add", "promote", "remove"};
   trace_.say("node {} is asked to {} node {}", asked->id(),
              kWords[static_cast<size_t>(change.kind)], change.id);
-  asked->enqueue([asked, change] { (void)asked->replica().change_members(change); });
+  asked->enqueue([asked, change] { (void)asked->replica().leadership().change_members(change); });
 }
 
 bool SimCluster::choose_change(const raft::Membership& membership, raft::NodeId leader,

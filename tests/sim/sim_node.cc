@@ -134,7 +134,7 @@ void SimNode::replace() {
 }
 
 bool SimNode::means(const SimNode& other) const {
-  const server::Member* member = replica_->member(other.id());
+  const server::Member* member = replica_->members().find(other.id());
   return member == nullptr || member->mark == describe(other.id(), other.incarnation()).mark;
 }
 
@@ -244,7 +244,7 @@ void SimNode::schedule_turn() {
 }
 
 void SimNode::turn() {
-  replica_->touch();
+  replica_->begin_turn();
   const bool stops = std::exchange(stops_next_, false);
   if (!stops && !world_.random().chance(profile_.stops_in_turn)) return finish_turn();
   uint64_t us = stops ? next_stop_us_ : 0;
@@ -263,7 +263,7 @@ void SimNode::finish_turn() {
   for (const auto& input : inputs) input();
   if (replica_->end_turn()) schedule_turn();
   notice_repair();
-  if (replica_->may_be_discarded()) start_without_data();
+  if (replica_->dataset().may_be_discarded()) start_without_data();
   tell_snapshots();
   if (replica_->snapshot_status().in_progress) write_snapshots();
   if (after_turn) after_turn(*this);

@@ -188,10 +188,10 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
   void digests_undecided(raft::Index index) override;
 
   // --- Host
-  raft::Status raft_status() const override { return replica_->raft_status(); }
+  raft::Status raft_status() const override { return replica_->node().status(); }
   uint64_t self_id() const override { return id_; }
-  const std::vector<server::Member>& members() const override { return replica_->members(); }
-  server::MembershipFacts membership() const override { return replica_->membership(); }
+  const std::vector<server::Member>& members() const override { return replica_->members().all(); }
+  server::MembershipFacts membership() const override { return replica_->members().facts(); }
   const std::string& cluster_id() const override { return cluster_id_; }
   const std::string& run_id() const override { return cluster_id_; }
   const data::Databases& databases() const override {
@@ -200,10 +200,10 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
   const data::Keyspace& keyspace() const { return replica_->state().keyspace(); }
   uint64_t applied_index() const override { return replica_->state().applied_index(); }
   uint64_t log_time_us() const override { return replica_->state().log_time_us(); }
-  server::Subscriptions& subscriptions() override { return replica_->subscriptions(); }
-  server::Tracking& tracking() override { return replica_->tracking(); }
+  server::Subscriptions& subscriptions() override { return replica_->effects().subscriptions(); }
+  server::Tracking& tracking() override { return replica_->effects().tracking(); }
   uint64_t snapshot_index() const override { return replica_->snapshot_status().index; }
-  bool loading() const override { return replica_->loading(); }
+  bool loading() const override { return replica_->dataset().loading(); }
   server::Stats& stats() override { return stats_; }
   server::DiskFacts disk() const override { return {}; }
   uint64_t wall_us() const override { return world_.now_us(); }
@@ -221,7 +221,9 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
   std::expected<void, std::string> change_setting(std::string_view, std::string_view) override {
     return std::unexpected("no settings here");
   }
-  bool transfer_leadership(uint64_t target) override { return replica_->transfer(target); }
+  bool transfer_leadership(uint64_t target) override {
+    return replica_->leadership().transfer(target);
+  }
   void request_shutdown() override {}
 
  private:

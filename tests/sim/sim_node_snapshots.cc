@@ -32,7 +32,7 @@ NodeCounts SimNode::counts() const {
   if (replica_ == nullptr) return counts;
   counts.snapshots += replica_->snapshot_status().saves;
   counts.installs += replica_->snapshot_status().installs;
-  counts.digest_checks += replica_->digest_status().checks;
+  counts.digest_checks += replica_->digests().status().checks;
   return counts;
 }
 
@@ -62,7 +62,8 @@ void SimNode::load(storage::SnapshotId id) {
 
 // A node is sound again when it has reached the index that its damaged log ended at.
 void SimNode::notice_repair() {
-  if (!damaged_ || replica_->awaits_dataset() || replica_->raft_status().repairing) return;
+  if (!damaged_ || replica_->dataset().awaits_snapshot() || replica_->node().status().repairing)
+    return;
   damaged_ = false;
   ++counts_.repairs;
   trace_.say("node {} has again all that it held", id_);
@@ -146,7 +147,7 @@ void SimNode::send_snapshot(raft::NodeId to, const raft::SnapshotMeta& meta) {
     if (life != life_) return;
     enqueue([this, to, term, index] {
       if (index != 0) transferred_[to] = {term, index};
-      replica_->snapshot_sent(to, index);
+      replica_->dataset().snapshot_sent(to, index);
     });
   };
   world_.after(world_.random().below(2000), [this, to, meta, done, life = life_] {
@@ -182,7 +183,7 @@ void SimNode::receive_snapshot(const SnapshotTransfer& transfer,
   }
   enqueue(
       [this, meta = transfer.meta, bytes = transfer.bytes, respond = std::move(respond)]() mutable {
-        if (install_ != nullptr || !replica_->wants_snapshot(meta)) return respond(0);
+        if (install_ != nullptr || !replica_->dataset().wants_snapshot(meta)) return respond(0);
         install_ = std::make_unique<Install>();
         install_->meta = meta;
         install_->respond = std::move(respond);
@@ -221,7 +222,7 @@ void SimNode::install() {
         (void)snapshots_.remove(id_of(install_->meta));
         return fail_install();
       }
-      replica_->when_home([this, loaded] {
+      replica_->lender().when_returned([this, loaded] {
         const std::unique_ptr<Install> install = std::move(install_);
         replica_->install(std::move(**loaded));
         install->respond(install->meta.index);

@@ -53,7 +53,7 @@ struct History {
     leader.become_leader();
     write(leader, kSnapshot);
     gather(leader);
-    EXPECT_TRUE(leader.replica().request_snapshot());
+    EXPECT_TRUE(leader.replica().dataset().request_snapshot());
     leader.settle();
     take_file(leader);
     write(leader, kLast);
@@ -88,7 +88,7 @@ struct History {
                             entries);
   }
   void take_file(OneNode& leader) {
-    meta = leader.replica().newest_snapshot();
+    meta = leader.replica().dataset().snapshots().newest();
     EXPECT_EQ(meta.index, kSnapshot);
     const auto source = leader.snapshot_files().open({.term = meta.term, .index = meta.index});
     ASSERT_TRUE(source) << source.error();
@@ -144,7 +144,7 @@ class DiskNode final : public server::ReplicaPorts {
                                                  service_.store(), stats_, *this);
     service_.start(*replica_, peers_, [](const std::string& why, bool) { ADD_FAILURE() << why; });
     loop_.end_of_turn = [this] { settle(); };
-    return until([this] { return !replica_->awaits_dataset(); }, "loading the snapshot");
+    return until([this] { return !replica_->dataset().awaits_snapshot(); }, "loading the snapshot");
   }
 
   // Sends the leader's entries up to index `to`, each of them committed at once.
@@ -158,7 +158,7 @@ class DiskNode final : public server::ReplicaPorts {
   // entry arrives, if the leader has one.
   void take_snapshot() {
     const uint64_t saves = replica_->snapshot_status().saves;
-    EXPECT_TRUE(replica_->request_snapshot());
+    EXPECT_TRUE(replica_->dataset().request_snapshot());
     replica_->end_turn();  // begins the snapshot; its file may be complete already
     follow(std::min(last() + 1, History::kLast));
     until([this, saves] { return replica_->snapshot_status().saves > saves; }, "the snapshot");

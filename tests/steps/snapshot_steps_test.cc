@@ -191,7 +191,7 @@ void expect_whole_files(DiskNode& node) {
 Found start_again(DiskNode& node) {
   if (!node.start()) return {};
   expect_whole_files(node);
-  EXPECT_EQ(node.replica().newest_snapshot().index, node.started_at());
+  EXPECT_EQ(node.replica().dataset().snapshots().newest().index, node.started_at());
   node.follow(0);  // adds no entry, but commits what is there
   const auto digest = history().digests.find(node.last());
   EXPECT_TRUE(digest != history().digests.end() &&
@@ -311,11 +311,11 @@ TEST(SnapshotFiles, ADamagedOneFromElsewhereDoesNotReplaceOnesOwn) {
     const auto installed = node.receive_file(damaged, [&node] {
       node.follow(History::kSnapshot);
       node.take_snapshot();
-      EXPECT_EQ(node.replica().newest_snapshot().index, History::kSnapshot);
+      EXPECT_EQ(node.replica().dataset().snapshots().newest().index, History::kSnapshot);
     });
     ASSERT_TRUE(installed);
     EXPECT_FALSE(*installed);
-    EXPECT_EQ(node.file_names(), names({node.replica().newest_snapshot()}));
+    EXPECT_EQ(node.file_names(), names({node.replica().dataset().snapshots().newest()}));
   }
   DiskNode node(history(), folder.path());
   EXPECT_EQ(start_again(node).started_at, History::kSnapshot);

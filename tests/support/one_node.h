@@ -141,7 +141,7 @@ class OneNode final : public server::ReplicaPorts {
   // The follower `to` has installed the snapshot that this node has sent.
   void finish_transfer(raft::NodeId to, raft::Index index) {
     follower_last_[to] = index;
-    replica_->snapshot_sent(to, index);
+    replica_->dataset().snapshot_sent(to, index);
   }
   // The followers still answer heartbeats, but do not acknowledge entries any more.
   void stop_followers_disks() { followers_store_ = false; }

@@ -127,7 +127,7 @@ TEST(DigestSim, ReplicasThatAgreeGoOn) {
   group.write(0, 20);
   group.pass(5 * kSecond);
   for (uint64_t id : {1, 2, 3}) {
-    EXPECT_EQ(group.node(id).replica().digest_status().checks, 1U);
+    EXPECT_EQ(group.node(id).replica().digests().status().checks, 1U);
     EXPECT_EQ(group.node(id).life(), 1U);
   }
   group.expect_agreement();
@@ -150,8 +150,8 @@ TEST(DigestSim, AFollowerWithOtherDataIsFoundAndGetsTheRightOnes) {
   group.pass(5 * kSecond);
   group.expect_agreement();
   EXPECT_EQ(wrong.differences.size(), 1U);
-  EXPECT_EQ(wrong.replica().digest_status().mismatches, 0U);
-  EXPECT_GT(wrong.replica().digest_status().checks, 0U);
+  EXPECT_EQ(wrong.replica().digests().status().mismatches, 0U);
+  EXPECT_GT(wrong.replica().digests().status().checks, 0U);
 }
 
 TEST(DigestSim, ALeaderWithOtherDataIsFoundAndFollowsFromThenOn) {

@@ -46,7 +46,7 @@ INSTANTIATE_TEST_SUITE_P(One, LoadingAlone, ::testing::Values(1));
 INSTANTIATE_TEST_SUITE_P(Three, LoadingFollower, ::testing::Values(3));
 
 TEST_P(LoadingAlone, ADiskWithoutRoomIsToldFirst) {
-  ASSERT_TRUE(node_.replica().loading());
+  ASSERT_TRUE(node_.replica().dataset().loading());
   Client client(node_);
   EXPECT_THAT(client.call("SET x 1"), StartsWith("-LOADING "));
   EXPECT_THAT(client.call("WATCH x"), StartsWith("-LOADING "));
@@ -58,7 +58,7 @@ TEST_P(LoadingAlone, ADiskWithoutRoomIsToldFirst) {
 }
 
 TEST_P(LoadingFollower, SendsClientsToTheLeader) {
-  ASSERT_TRUE(node_.replica().loading());
+  ASSERT_TRUE(node_.replica().dataset().loading());
   node_.fill_disk(true);
   Client client(node_);
   EXPECT_THAT(client.call("SET x 1"), StartsWith("-MOVED 16287 127.0.0.1:7002"));

@@ -48,7 +48,7 @@ class DigestFollower : public testing::Test {
   }
   raft::Index last() { return node.replica().node().last_index(); }
   Digest digest() { return node.replica().state().digest(); }
-  const server::DigestStatus& status() { return node.replica().digest_status(); }
+  const server::DigestStatus& status() { return node.replica().digests().status(); }
   // Node 2 sends heartbeats, so that this node goes on following it.
   void pass_ms(uint64_t ms) {
     for (uint64_t i = 0; i < ms; i += 100) {
@@ -231,7 +231,7 @@ TEST_F(DigestFollower, AgreementIsRemembered) {
   EXPECT_EQ(status().last_ok_index, report.index);
   EXPECT_EQ(status().last_ok_wall_us / 1000, node.now_ms());
   EXPECT_TRUE(node.differences.empty());
-  EXPECT_FALSE(node.replica().diverged());
+  EXPECT_FALSE(node.replica().dataset().diverged());
 }
 
 TEST_F(DigestFollower, WhoDiffersFromTheMajorityTakesItselfOut) {
@@ -243,7 +243,7 @@ TEST_F(DigestFollower, WhoDiffersFromTheMajorityTakesItselfOut) {
                                  .term = node.replica().node().term(),
                                  .time_us = node.now_ms() * 1000,
                                  .membership = node.replica().node().membership().membership};
-  ASSERT_TRUE(node.replica().wants_snapshot(offer));
+  ASSERT_TRUE(node.replica().dataset().wants_snapshot(offer));
   tell(DigestVerdict{.index = report.index, .digest = theirs});
   const raft::Index verdict = last();
   write("key:1", "behind the verdict");
@@ -253,17 +253,17 @@ TEST_F(DigestFollower, WhoDiffersFromTheMajorityTakesItselfOut) {
   EXPECT_EQ(node.differences[0].own, report.digest);
   EXPECT_EQ(node.differences[0].majority, theirs);
   EXPECT_EQ(status().mismatches, 1U);
-  EXPECT_TRUE(node.replica().may_be_discarded());
+  EXPECT_TRUE(node.replica().dataset().may_be_discarded());
   EXPECT_EQ(node.replica().state().applied_index(), verdict) << "nothing is applied any more";
   EXPECT_THAT(client.call("GET key:1"), StartsWith("-MOVED "));
-  EXPECT_FALSE(node.replica().request_snapshot());
-  EXPECT_FALSE(node.replica().wants_snapshot(offer));
+  EXPECT_FALSE(node.replica().dataset().request_snapshot());
+  EXPECT_FALSE(node.replica().dataset().wants_snapshot(offer));
   for (int i = 0; i < 100; ++i) {
     node.pass_ms(50);
     node.settle();
   }
   EXPECT_FALSE(node.replica().node().is_leader()) << "whoever leads serves";
-  EXPECT_EQ(node.replica().raft_status().elections_started, 1U) << "that of its first term";
+  EXPECT_EQ(node.replica().node().status().elections_started, 1U) << "that of its first term";
 }
 
 TEST_F(DigestFollower, AVerdictOnAnotherCheckSaysNothing) {
@@ -286,12 +286,12 @@ TEST_F(DigestFollower, ASecondVerdictSaysNothing) {
 
 TEST_F(DigestFollowerInSlices, ASnapshotOfWhatDiffersIsGivenUp) {
   const DigestReport report = check();
-  ASSERT_TRUE(node.replica().request_snapshot());
+  ASSERT_TRUE(node.replica().dataset().request_snapshot());
   node.turn();
   ASSERT_TRUE(node.replica().snapshot_status().in_progress);
   tell(DigestVerdict{.index = report.index, .digest = Digest{.low = 1, .high = 1}});
   node.turn();
-  EXPECT_TRUE(node.replica().diverged());
+  EXPECT_TRUE(node.replica().dataset().diverged());
   EXPECT_FALSE(node.replica().snapshot_status().in_progress);
 }
 
@@ -325,7 +325,7 @@ TEST_F(DigestFollowerBeforeASnapshot, WhoDiffersTakesNone) {
   const DigestReport report = check();
   tell(DigestVerdict{.index = report.index, .digest = Digest{.low = 1, .high = 1}});
   node.settle();
-  ASSERT_TRUE(node.replica().diverged());
+  ASSERT_TRUE(node.replica().dataset().diverged());
   EXPECT_FALSE(node.replica().snapshot_status().in_progress);
   EXPECT_EQ(node.replica().snapshot_status().index, 0U);
 }
@@ -364,7 +364,7 @@ server::LoadedState another_state() {
     Client client(leader);
     for (int i = 0; i < 400; ++i) client.call("SET other:" + std::to_string(i) + " value");
   }
-  EXPECT_TRUE(leader.replica().request_snapshot());
+  EXPECT_TRUE(leader.replica().dataset().request_snapshot());
   leader.settle();
   auto snapshot = leader.read_snapshot(
       {.term = leader.replica().node().term(), .index = leader.replica().snapshot_status().index});

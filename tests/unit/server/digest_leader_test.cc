@@ -20,7 +20,7 @@ using testing::StartsWith;
 
 // The leader has stopped using its data and told another node to lead, but no node does.
 void wait_for_a_successor_in_vain(OneNode& leader) {
-  for (int i = 0; i < 20 && !leader.replica().may_be_discarded(); ++i) {
+  for (int i = 0; i < 20 && !leader.replica().dataset().may_be_discarded(); ++i) {
     leader.pass_ms(50);
     leader.settle();
   }
@@ -31,7 +31,7 @@ class DigestLeader : public testing::Test {
   DigestLeader() : node(digest_options(), 3), client(node) { client.call("SET a 1"); }
 
   void pass_interval() { pass_digest_interval(node); }
-  const server::DigestStatus& status() { return node.replica().digest_status(); }
+  const server::DigestStatus& status() { return node.replica().digests().status(); }
   void report(raft::NodeId from, const Digest& digest, raft::Index index = 0) {
     if (index == 0) index = status().last_index;
     report_digest(node, from, {index, digest});
@@ -101,7 +101,7 @@ TEST_F(DigestLeader, SessionsAreLeftOutWhenTheyAreTooMuchForOneGo) {
   }
   const auto digest_of_check = [&] {
     pass_digest_interval(leader);
-    return leader.replica().digest_status().last_value;
+    return leader.replica().digests().status().last_value;
   };
   const server::StateMachine& state = leader.replica().state();
   EXPECT_EQ(digest_of_check(), state.keyspace().digest(0));
@@ -139,7 +139,7 @@ TEST_F(DigestLeaderBeforeACheck, ItComesWhenItIsDue) {
 TEST_F(DigestLeaderBeforeACheck, ItWaitsForRoomOnTheDisk) {
   node.fill_disk(true);
   for (int i = 0; i < 10; ++i) pass(100);
-  ASSERT_FALSE(node.replica().transferring()) << "nobody took over from it";
+  ASSERT_FALSE(node.replica().leadership().transferring()) << "nobody took over from it";
   EXPECT_EQ(last(), before);
   node.fill_disk(false);
   node.settle();
@@ -151,9 +151,9 @@ TEST_F(DigestLeaderBeforeACheck, NoHandOverWaitsForIt) {
   client.send("SET a 3");
   node.settle();
   ASSERT_EQ(last(), before + 1);
-  ASSERT_TRUE(node.replica().transfer(2));
+  ASSERT_TRUE(node.replica().leadership().transfer(2));
   pass(200);
-  ASSERT_TRUE(node.replica().transferring()) << "what was written is not there yet";
+  ASSERT_TRUE(node.replica().leadership().transferring()) << "what was written is not there yet";
   EXPECT_EQ(last(), before + 1);
 }
 
@@ -164,7 +164,7 @@ TEST(DigestLeaderInSlices, OneCheckAtATime) {
   Client client(node);
   for (int i = 0; i < 2000; ++i) client.send("SET key:" + std::to_string(i) + " value");
   node.settle();
-  const server::DigestStatus& status = node.replica().digest_status();
+  const server::DigestStatus& status = node.replica().digests().status();
   const raft::Index before = node.replica().node().last_index();
   const auto turn = [&] {
     node.pass_ms(300);
@@ -227,11 +227,11 @@ TEST_F(DigestLeader, ALeaderInTheMinorityServesNothingAndHandsOver) {
   report(3, other());
   ASSERT_EQ(node.differences.size(), 1U);
   EXPECT_THAT(node.told_to_lead, testing::Contains(testing::AnyOf(2U, 3U)));
-  EXPECT_FALSE(node.replica().may_be_discarded()) << "its successor is not there yet";
+  EXPECT_FALSE(node.replica().dataset().may_be_discarded()) << "its successor is not there yet";
   EXPECT_THAT(reader.call("GET a"), HasSubstr("-LOADING"));
   node.depose();
   node.settle();
-  EXPECT_TRUE(node.replica().may_be_discarded());
+  EXPECT_TRUE(node.replica().dataset().may_be_discarded());
 }
 
 TEST_F(DigestLeader, WhatStandsBehindTheVerdictIsNotAnsweredFromTheWrongData) {
@@ -261,13 +261,13 @@ TEST_F(DigestLeader, WhatHasNotEnteredTheLogBeforeTheVerdictDoesNotAfterIt) {
   Client second(leader);
   first.call("SET a 1");
   pass_digest_interval(leader);
-  const Digest own = leader.replica().digest_status().last_value;
+  const Digest own = leader.replica().digests().status().last_value;
   const Digest theirs{.low = own.low ^ 1, .high = own.high};
   leader.stop_followers_disks();
   first.send("INCR a");
   leader.settle();
   for (const raft::NodeId from : {2, 3}) {
-    report_digest(leader, from, {leader.replica().digest_status().last_index, theirs});
+    report_digest(leader, from, {leader.replica().digests().status().last_index, theirs});
   }
   second.send("INCR b");
   leader.settle();
@@ -318,8 +318,8 @@ TEST_F(DigestLeaderWithShortLog, SendsItsSnapshot) {
 
 TEST_F(DigestLeaderWithShortLog, SendsNoneOfWhatDiffers) {
   pass_digest_interval(node);
-  const Digest own = node.replica().digest_status().last_value;
-  const DigestReport theirs{node.replica().digest_status().last_index, {own.low ^ 1, own.high}};
+  const Digest own = node.replica().digests().status().last_value;
+  const DigestReport theirs{node.replica().digests().status().last_index, {own.low ^ 1, own.high}};
   for (const raft::NodeId from : {2, 3}) report_digest(node, from, theirs);
   node.settle();
   ASSERT_EQ(node.differences.size(), 1U);
@@ -335,7 +335,7 @@ TEST_F(DigestLeader, ALeaderThatNobodyTakesOverFromDoesNotWaitForEver) {
   report(3, other());
   ASSERT_EQ(node.differences.size(), 1U);
   wait_for_a_successor_in_vain(node);
-  EXPECT_TRUE(node.replica().may_be_discarded());
+  EXPECT_TRUE(node.replica().dataset().may_be_discarded());
   EXPECT_THAT(client.call("SET a 2"), StartsWith("-LOADING"));
   const raft::Index verdict = last();
   pass_interval();

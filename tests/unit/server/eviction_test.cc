@@ -271,7 +271,8 @@ TEST_F(Eviction, IsToldToWhoeverWatchesTheKey) {
   choose("allkeys-lru");
   client.call("CONFIG SET notify-keyspace-events Ee");
   Client listener(node);
-  node.replica().subscriptions().add(listener.session(), server::ChannelKind::kPattern, "*");
+  node.replica().effects().subscriptions().add(listener.session(), server::ChannelKind::kPattern,
+                                               "*");
   Client watcher(node);
   write("k", 0, 30);
   watcher.call("WATCH k0");

@@ -73,7 +73,7 @@ TEST_F(Functions, AreThereAfterARestartAndFromASnapshot) {
   const auto digest = node.replica().state().digest_of_parts();
   for (const bool with_snapshot : {false, true}) {
     if (with_snapshot) {
-      node.replica().request_snapshot();
+      node.replica().dataset().request_snapshot();
       node.settle();
     }
     client.close();

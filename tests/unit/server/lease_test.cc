@@ -29,7 +29,7 @@ class Member final : public server::ReplicaPorts, public server::SessionOwner {
   ~Member() override { session_->close(); }
 
   void win() {
-    for (int i = 0; i < 100 && !replica_->leads(); ++i) {
+    for (int i = 0; i < 100 && !replica_->is_leader(); ++i) {
       pass_ms(50);
       settle();
     }
@@ -135,7 +135,7 @@ TEST(Lease, EndsForReadsThatCameInATurnDuringWhichTheProcessWasStopped) {
   leader.settle();
   leader.replies();
   leader.silence_others();
-  leader.replica().touch();  // the turn begins; then the process is stopped for five seconds
+  leader.replica().begin_turn();  // the turn begins; then the process is stopped for five seconds
   leader.pass_ms(5000);
   leader.send_command({"GET", "x"});
   leader.replica().end_turn();
@@ -151,7 +151,7 @@ TEST(Lease, IsKeptByAFollowerThatHeardOfItAfterItsProcessWasStoppedInATurn) {
   Member follower;
   follower.replica().step(heartbeat(1));
   follower.replica().end_turn();
-  follower.replica().touch();  // the turn begins; then the process is stopped
+  follower.replica().begin_turn();  // the turn begins; then the process is stopped
   follower.pass_ms(kTimeoutMs * 3 / 4);
   follower.replica().step(heartbeat(2));
   follower.replica().end_turn();

@@ -23,7 +23,7 @@ class Lending : public ::testing::Test {
     node.stop_worker();
     ASSERT_TRUE(sender.send(command));
     node.settle();
-    ASSERT_TRUE(node.replica().dataset_lent());
+    ASSERT_TRUE(node.replica().state().lent());
   }
   void finish() {
     node.start_worker();
@@ -56,7 +56,7 @@ TEST_F(Lending, CommandsThatNeedNoDataAreAnsweredMeanwhile) {
   begin(client, "EXISTS a a");
   EXPECT_TRUE(other.send("PING"));
   EXPECT_EQ(other.take(), "+PONG\r\n");
-  EXPECT_EQ(node.replica().state_facts().dataset.databases.front().keys, 1u);
+  EXPECT_EQ(node.replica().lender().state_facts().dataset.databases.front().keys, 1u);
   finish();
 }
 
@@ -154,7 +154,7 @@ TEST_F(Lending, ExpiryAndBackgroundWorkWaitForTheDataset) {
   begin(client, "EXISTS a a");
   node.pass_ms(100);
   node.settle();
-  EXPECT_TRUE(node.replica().dataset_lent());
+  EXPECT_TRUE(node.replica().state().lent());
   finish();
   EXPECT_EQ(client.take(), ":2\r\n");
   EXPECT_EQ(client.call("GET a"), "$-1\r\n");
@@ -170,7 +170,7 @@ TEST_F(Lending, AClientThatKeepsAStaleReadHearsWhatChangedBeforeItsReply) {
   Client reader(stale, state);
   Client writer(stale);
   reader.session().state().tracker =
-      stale.replica().tracking().start(7, reader.session(), {}, nullptr, {});
+      stale.replica().effects().tracking().start(7, reader.session(), {}, nullptr, {});
   writer.call("INCR k");
   stale.stop_worker();
   ASSERT_FALSE(reader.send("EXISTS k k"));  // to be sent again after may_resume()

@@ -98,7 +98,7 @@ TEST(LogForFollowers, IsKeptWhenATransferThatNobodyNeededFails) {
   ASSERT_EQ(leader.snapshots_wanted.size(), 2u);
   write_some(leader, 100);
   EXPECT_EQ(first_index(leader), sent + 1);
-  leader.replica().snapshot_sent(kLagging, 0);
+  leader.replica().dataset().snapshot_sent(kLagging, 0);
   write_some(leader, 100);
   EXPECT_EQ(first_index(leader), sent + 1);
   leader.wake_follower(kLagging);

@@ -34,7 +34,7 @@ class LongScripts : public testing::Test {
   void begin(std::string_view script) {
     ASSERT_EQ(send(client, {"EVAL", script, "0"}), Execution::kDone);
     run_turns();
-    ASSERT_NE(node.replica().running_script(), nullptr);
+    ASSERT_NE(node.replica().scripts().running_script(), nullptr);
   }
 
   // In these tests an instruction counts as 10 ns, and a slice lasts 10 ms.
@@ -54,7 +54,7 @@ TEST_F(LongScripts, AreAnsweredLikeOthers) {
   EXPECT_EQ(client.take(), "");
   node.settle();
   EXPECT_EQ(client.take(), ":20000000\r\n");
-  EXPECT_EQ(node.replica().running_script(), nullptr);
+  EXPECT_EQ(node.replica().scripts().running_script(), nullptr);
   EXPECT_EQ(call(client, {"GET", "k"}), "$1\r\n2\r\n");
 }
 
@@ -71,7 +71,7 @@ TEST_F(LongScripts, LetOthersBeAnsweredWithoutData) {
 
 TEST_F(LongScripts, ThatAreKilledHaveChangedNothing) {
   begin(kEndless);
-  node.replica().kill_script();
+  node.replica().scripts().kill_script();
   node.settle();
   EXPECT_THAT(client.take(), StartsWith("-ERR Script killed by user with SCRIPT KILL"));
   EXPECT_EQ(call(client, {"EXISTS", "k"}), ":0\r\n");
@@ -84,7 +84,7 @@ TEST_F(LongScripts, EndATransactionWhenTheyAreKilled) {
   call(client, {"EVAL", kEndless, "0"});
   ASSERT_EQ(send(client, {"EXEC"}), Execution::kDone);
   run_turns();
-  node.replica().kill_script();
+  node.replica().scripts().kill_script();
   node.settle();
   EXPECT_THAT(client.take(), StartsWith("-EXECABORT Transaction discarded because of: "));
   EXPECT_EQ(call(client, {"EXISTS", "k"}), ":0\r\n");
@@ -98,10 +98,10 @@ TEST_F(LongScripts, MayBeManyShortOnesOfATransaction) {
     }
     ASSERT_EQ(send(client, {"EXEC"}), Execution::kDone);
     run_turns(3);
-    ASSERT_NE(node.replica().running_script(), nullptr);
+    ASSERT_NE(node.replica().scripts().running_script(), nullptr);
   };
   exec();
-  node.replica().kill_script();
+  node.replica().scripts().kill_script();
   node.settle();
   EXPECT_THAT(client.take(), StartsWith("-EXECABORT Transaction discarded because of: Script kil"));
   EXPECT_EQ(call(client, {"EXISTS", "k"}), ":0\r\n");
@@ -114,7 +114,7 @@ TEST_F(LongScripts, PauseWhileTheyAreCompiled) {
   const std::string source = "return 5 --" + std::string(1'000'000, 'x');
   ASSERT_EQ(send(client, {"SCRIPT", "LOAD", source}), Execution::kDone);
   run_turns(2);
-  ASSERT_NE(node.replica().running_script(), nullptr);
+  ASSERT_NE(node.replica().scripts().running_script(), nullptr);
   node.settle();
   EXPECT_THAT(client.take(), StartsWith("$40\r\n"));
   EXPECT_EQ(call(client, {"EVAL", source, "0"}), ":5\r\n");
@@ -132,7 +132,7 @@ TEST_F(LongScripts, AreNotWaitedForWithoutEnd) {
   }
   EXPECT_TRUE(other.send("MULTI"));
   EXPECT_EQ(other.take(), "+OK\r\n");
-  node.replica().kill_script();
+  node.replica().scripts().kill_script();
   node.settle();
 }
 
@@ -143,14 +143,14 @@ TEST_F(LongScripts, EndWithTheLeadership) {
   node.settle();
   EXPECT_THAT(client.take(), StartsWith("-MOVED "));
   EXPECT_THAT(other.take(), StartsWith("-MOVED "));
-  EXPECT_EQ(node.replica().running_script(), nullptr);
+  EXPECT_EQ(node.replica().scripts().running_script(), nullptr);
   EXPECT_EQ(node.replica().state().keyspace().size(), 0u);
 }
 
 TEST_F(LongScripts, RunAgainIfSomethingElseHasEnteredTheLog) {
   begin(kLong);
   const raft::MemberChange change{.kind = raft::MemberChange::Kind::kAddLearner, .id = 4};
-  ASSERT_TRUE(node.replica().change_members(change).has_value());
+  ASSERT_TRUE(node.replica().leadership().change_members(change).has_value());
   node.settle();
   EXPECT_EQ(client.take(), ":20000000\r\n");
   EXPECT_EQ(call(client, {"GET", "k"}), "$1\r\n2\r\n");

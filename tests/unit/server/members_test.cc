@@ -14,7 +14,7 @@ using ::testing::StartsWith;
 constexpr char kAddFour[] = "RAFT.MEMBERS ADD 4 127.0.0.1:7004 127.0.0.1:17004";
 
 std::string role_of(test::OneNode& node, uint64_t id) {
-  const server::Member* member = node.replica().member(id);
+  const server::Member* member = node.replica().members().find(id);
   return member ? server::member_role_text(member->role) : "none";
 }
 
@@ -50,13 +50,13 @@ TEST(Members, ALearnerIsPromotedByHandIfThatWasAskedFor) {
 TEST(Members, EachAdditionIsMarkedAndTheMarkStaysWhenTheNodeMoves) {
   test::OneNode node({}, 3);
   test::Client client(node);
-  const auto mark = [&node] { return node.replica().member(4)->mark; };
-  EXPECT_EQ(node.replica().member(3)->mark, "");
+  const auto mark = [&node] { return node.replica().members().find(4)->mark; };
+  EXPECT_EQ(node.replica().members().find(3)->mark, "");
   EXPECT_EQ(client.call(kAddFour), "+OK\r\n");
   const std::string first = mark();
   EXPECT_NE(first, "");
   EXPECT_EQ(client.call("RAFT.MEMBERS UPDATE 4 127.0.0.1:7009 127.0.0.1:17009"), "+OK\r\n");
-  EXPECT_EQ(node.replica().member(4)->peer_port, 17009);
+  EXPECT_EQ(node.replica().members().find(4)->peer_port, 17009);
   EXPECT_EQ(mark(), first);
   node.settle();
   EXPECT_EQ(client.call("RAFT.MEMBERS REMOVE 4"), "+OK\r\n");
@@ -168,7 +168,7 @@ TEST(Members, RefusesWhatMakesNoSense) {
   EXPECT_THAT(refused("RAFT.MEMBERS PROMOTE 2"), StartsWith("-ERR node 2 (voter"));
   EXPECT_THAT(refused("RAFT.TRANSFER 9"), StartsWith("-ERR node 9 is no member"));
   EXPECT_THAT(refused("RAFT.TRANSFER 2 3"), StartsWith("-ERR syntax error"));
-  EXPECT_EQ(node.replica().membership().index, 0U);
+  EXPECT_EQ(node.replica().members().facts().index, 0U);
 }
 
 TEST(Members, TheLastVoterStays) {
@@ -192,7 +192,7 @@ TEST(Members, ARemovalThatLeavesNoMajorityNeedsForce) {
                         "heard from 4, 5"));
   EXPECT_EQ(client.call("RAFT.MEMBERS REMOVE 5"), "+OK\r\n");
   EXPECT_FALSE(client.send("RAFT.MEMBERS REMOVE 2 FORCE"));
-  EXPECT_EQ(node.replica().membership().joint, true);
+  EXPECT_EQ(node.replica().members().facts().joint, true);
 }
 
 TEST(Members, AddressesCanBeChanged) {
@@ -200,9 +200,9 @@ TEST(Members, AddressesCanBeChanged) {
   test::Client client(node);
   EXPECT_EQ(client.call("RAFT.MEMBERS UPDATE 3 127.0.0.1:8003 127.0.0.1:18003"), "+OK\r\n");
   EXPECT_EQ(node.told_members[2].client_port, 8003);
-  const raft::Index index = node.replica().membership().index;
+  const raft::Index index = node.replica().members().facts().index;
   EXPECT_EQ(client.call("RAFT.MEMBERS UPDATE 3 127.0.0.1:8003 127.0.0.1:18003"), "+OK\r\n");
-  EXPECT_EQ(node.replica().membership().index, index);
+  EXPECT_EQ(node.replica().members().facts().index, index);
   EXPECT_THAT(client.call("RAFT.MEMBERS UPDATE 3 127.0.0.1:7002 127.0.0.1:18003"),
               StartsWith("-ERR 127.0.0.1:7002 is an address of node 2"));
 }
@@ -218,7 +218,7 @@ TEST(Members, AMoveThatTakesTheMajorityAwayNeedsForce) {
   const std::string move = "RAFT.MEMBERS UPDATE 2 127.0.0.1:8002 127.0.0.1:18002";
   EXPECT_THAT(client.call(move), HasSubstr("until node 2 has been started at its new address, "
                                            "because nothing is heard from 3"));
-  EXPECT_EQ(node.replica().membership().index, 0U);
+  EXPECT_EQ(node.replica().members().facts().index, 0U);
   EXPECT_THAT(client.call(move + " PERHAPS"), StartsWith("-ERR syntax error"));
   EXPECT_EQ(client.call(move + " FORCE"), "+OK\r\n");
   // Node 3 is silent, so the majority does not depend on it: it may move.
@@ -269,7 +269,7 @@ TEST(Members, NothingOfThisGoesIntoATransaction) {
 TEST(Members, ANodeWithoutAGroupWaitsToBeAdded) {
   test::OneNode node(test::OneNode::Waiting{});
   test::Client client(node);
-  EXPECT_EQ(node.replica().membership().self, server::MembershipState::kWaiting);
+  EXPECT_EQ(node.replica().members().facts().self, server::MembershipState::kWaiting);
   EXPECT_THAT(client.call("SET a b"), StartsWith("-CLUSTERDOWN node 1 waits to be added"));
   client.call("READONLY");
   EXPECT_THAT(client.call("GET a"), StartsWith("-CLUSTERDOWN node 1 waits to be added"));
@@ -277,7 +277,7 @@ TEST(Members, ANodeWithoutAGroupWaitsToBeAdded) {
     node.pass_ms(50);
     node.settle();
   }
-  EXPECT_EQ(node.replica().raft_status().elections_started, 0U);
+  EXPECT_EQ(node.replica().node().status().elections_started, 0U);
 }
 
 // --- handing over -------------------------------------------------------------------------------
@@ -377,7 +377,7 @@ TEST(Transfer, ALeaderThatIsToRemoveOrMoveItselfHandsOverFirst) {
     EXPECT_FALSE(client.send(change));
     node.settle();
     EXPECT_EQ(node.told_to_lead.size(), 1U);
-    EXPECT_EQ(node.replica().membership().index, 0U);
+    EXPECT_EQ(node.replica().members().facts().index, 0U);
     node.depose();
     node.settle();
     EXPECT_TRUE(client.send(change));

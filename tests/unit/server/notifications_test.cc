@@ -26,7 +26,7 @@ server::ClientState in_resp3() {
 class Notifications : public testing::TestWithParam<bool> {
  protected:
   void listen(Client& client, const char* pattern) {
-    node.replica().subscriptions().add(client.session(), ChannelKind::kPattern, pattern);
+    node.replica().effects().subscriptions().add(client.session(), ChannelKind::kPattern, pattern);
   }
   std::string settled(Client& client) {
     node.settle();
@@ -114,7 +114,7 @@ TEST_P(Notifications, StayAsTheyAreAfterARestartAndWithASnapshot) {
   writer.call("CONFIG SET notify-keyspace-events AKn");
   for (const bool with_snapshot : {false, true}) {
     if (with_snapshot) {
-      node.replica().request_snapshot();
+      node.replica().dataset().request_snapshot();
       node.settle();
     }
     writer.close();

@@ -43,7 +43,7 @@ TEST(Order, ALeaseIsJudgedByTheTimeAtWhichItsReadsHadCome) {
   ASSERT_TRUE(node.replica().node().lease_valid());
   // A turn has begun. Then the process is stopped for ten seconds before it reads what its clients
   // have sent meanwhile.
-  node.replica().touch();
+  node.replica().begin_turn();
   node.silence_followers();
   node.pass_ms(10'000);
   ASSERT_TRUE(client.send("GET x"));
@@ -151,7 +151,7 @@ TEST(Order, AConnectionThatClosedMeanwhileIsForgottenWithItsLeader) {
   }
   node.depose();
   node.settle();
-  EXPECT_FALSE(node.replica().leads());
+  EXPECT_FALSE(node.replica().is_leader());
 }
 
 TEST(Order, LeadershipLostAndWonInOneTurnRefusesWhatWaited) {

@@ -90,7 +90,7 @@ TEST(Save, AFailureIsToldWithItsCause) {
 TEST(Save, AnOlderSnapshotUnderWayIsNotItsAnswer) {
   OneNode node(slowly());
   fill(node, 2000);
-  ASSERT_TRUE(node.replica().request_snapshot());
+  ASSERT_TRUE(node.replica().dataset().request_snapshot());
   node.turn();
   ASSERT_TRUE(node.replica().snapshot_status().in_progress);
   Client client(node);
@@ -108,7 +108,7 @@ TEST(Save, AnOlderSnapshotThatFailsIsNotItsFailure) {
   OneNode node(slowly());
   fill(node, 2000);
   node.snapshot_files().fail_next_write("no space left on device");
-  ASSERT_TRUE(node.replica().request_snapshot());
+  ASSERT_TRUE(node.replica().dataset().request_snapshot());
   node.turn();
   Client client(node);
   EXPECT_TRUE(client.send("SET later 1"));

@@ -199,7 +199,7 @@ TEST_F(ScriptsInTheLog, AreKnownByTheirSha1AfterARestartAndFromASnapshot) {
   EXPECT_EQ(node.replica().state().scripts().count(), 2u);
   for (const bool with_snapshot : {false, true}) {
     if (with_snapshot) {
-      node.replica().request_snapshot();
+      node.replica().dataset().request_snapshot();
       node.settle();
     }
     client.close();

@@ -107,7 +107,8 @@ TEST_F(Skipping, WhatTheLogSaysHoldsInALaterLifeToo) {
   const raft::Index last = node.replica().node().last_index();
   node.restart();
   node.become_leader();
-  if (node.replica().awaits_dataset()) GTEST_SKIP() << "it starts from a snapshot behind it";
+  if (node.replica().dataset().awaits_snapshot())
+    GTEST_SKIP() << "it starts from a snapshot behind it";
   node.settle();
   EXPECT_GE(node.replica().state().applied_index(), command.index);
   EXPECT_GE(node.replica().node().last_index(), last);

@@ -82,12 +82,12 @@ TEST(SnapshotLife, ARestartedNodeHasTheSnapshotAndTheLogBehindIt) {
   const auto digest = node.replica().state().digest();
   const server::StartPoint start = node.restart();
   EXPECT_EQ(start.snapshot.index, 30u);
-  EXPECT_TRUE(node.replica().loading());
+  EXPECT_TRUE(node.replica().dataset().loading());
   auto snapshot = node.read_snapshot(start.snapshot);
   ASSERT_TRUE(snapshot.has_value()) << snapshot.error();
   node.replica().loaded(std::move(*snapshot));
   node.become_leader();
-  EXPECT_FALSE(node.replica().loading());
+  EXPECT_FALSE(node.replica().dataset().loading());
   EXPECT_EQ(node.replica().state().digest(), digest);
   expect_there(node, 0, 50);
 }
@@ -130,7 +130,7 @@ TEST(SnapshotLife, NoneIsTakenBeforeOneThatIsRecordedAndLost) {
   OneNode node(every(30, 1000));
   write_range(node, 0, 40);
   ASSERT_EQ(node.replica().snapshot_status().recorded_index, 30u);
-  ASSERT_TRUE(node.replica().request_snapshot());
+  ASSERT_TRUE(node.replica().dataset().request_snapshot());
   node.settle();
   const raft::Index lost = node.replica().snapshot_status().recorded_index;
   ASSERT_GT(lost, 35u);
@@ -164,7 +164,7 @@ TEST(SnapshotLife, WithoutAnyFileANodeNeitherVotesNorGuesses) {
     node.settle();
   }
   EXPECT_FALSE(node.replica().node().is_leader()) << "it lost what it had acknowledged";
-  EXPECT_TRUE(node.replica().raft_status().repairing);
+  EXPECT_TRUE(node.replica().node().status().repairing);
   EXPECT_LT(node.replica().node().last_index(), last);
 }
 
@@ -185,7 +185,7 @@ TEST(SnapshotLife, TheOldFileStaysUntilTheNewOneIsRecorded) {
   // The file is complete at once, but the log's disk does not record it yet.
   {
     Client client(node);
-    ASSERT_TRUE(node.replica().request_snapshot());
+    ASSERT_TRUE(node.replica().dataset().request_snapshot());
     node.settle();
   }
   ASSERT_GT(node.replica().snapshot_status().index, 20u);
@@ -218,7 +218,7 @@ TEST(SnapshotLife, SessionsThatExecuteOnceComeBackToo) {
     id = id.substr(1, id.size() - 3);
     EXPECT_EQ(client.call("RAFT.ONCE " + id + " 1 INCR n"), ":1\r\n");
   }
-  ASSERT_TRUE(node.replica().request_snapshot());
+  ASSERT_TRUE(node.replica().dataset().request_snapshot());
   node.settle();
   const server::StartPoint start = node.restart();
   ASSERT_NE(start.snapshot.index, 0u);
@@ -244,7 +244,7 @@ TEST(SnapshotLife, ManySessionsAreWrittenInSlicesAndAsTheyWereWhenItBegan) {
   }
   const std::string before = node.replica().state().once().encode();
   const raft::Index index = node.replica().state().applied_index();
-  ASSERT_TRUE(node.replica().request_snapshot());
+  ASSERT_TRUE(node.replica().dataset().request_snapshot());
   for (const std::string& id : ids) ASSERT_TRUE(client.send("RAFT.ONCE " + id + " 2 GETEX value"));
   ASSERT_TRUE(client.send("RAFT.SESSION CLOSE " + ids[50]));
   node.turn();
@@ -262,7 +262,7 @@ TEST(SnapshotLife, ManySessionsAreWrittenInSlicesAndAsTheyWereWhenItBegan) {
 TEST(SnapshotLife, AFollowerTakesOverTheLeadersState) {
   OneNode leader(every(0));
   write_range(leader, 0, 50);
-  ASSERT_TRUE(leader.replica().request_snapshot());
+  ASSERT_TRUE(leader.replica().dataset().request_snapshot());
   leader.settle();
   const raft::Index index = leader.replica().snapshot_status().index;
   auto snapshot = leader.read_snapshot({.term = leader.replica().node().term(), .index = index});
@@ -270,10 +270,10 @@ TEST(SnapshotLife, AFollowerTakesOverTheLeadersState) {
 
   OneNode follower({}, 3);
   write_range(follower, 100, 105);
-  EXPECT_FALSE(follower.replica().wants_snapshot(snapshot->meta)) << "it leads";
+  EXPECT_FALSE(follower.replica().dataset().wants_snapshot(snapshot->meta)) << "it leads";
   follower.depose();
   follower.settle();
-  ASSERT_TRUE(follower.replica().wants_snapshot(snapshot->meta));
+  ASSERT_TRUE(follower.replica().dataset().wants_snapshot(snapshot->meta));
   EXPECT_TRUE(follower.replica().install(std::move(*snapshot)));
   follower.settle();
   EXPECT_EQ(follower.replica().state().applied_index(), index);
@@ -293,7 +293,7 @@ TEST(SnapshotLife, WhatWasNotDurableWhenItWasTakenIsCutWhenItIs) {
   const raft::Index last = node.replica().node().last_index();
   ASSERT_EQ(node.replica().state().applied_index(), last)
       << "a majority without this node has them";
-  ASSERT_TRUE(node.replica().request_snapshot());
+  ASSERT_TRUE(node.replica().dataset().request_snapshot());
   node.settle();
   ASSERT_EQ(node.replica().snapshot_status().index, last);
   ASSERT_EQ(node.log_store().stats().first_index, first);
@@ -306,7 +306,7 @@ TEST(SnapshotLife, WhatWasNotDurableWhenItWasTakenIsCutWhenItIs) {
 TEST(SnapshotLife, WhatAnInstalledOneHoldsIsCutFromALogThatAgreesWithIt) {
   OneNode leader(every(0));
   write_range(leader, 0, 5);
-  ASSERT_TRUE(leader.replica().request_snapshot());
+  ASSERT_TRUE(leader.replica().dataset().request_snapshot());
   leader.settle();
   auto snapshot = leader.read_snapshot(
       {.term = leader.replica().node().term(), .index = leader.replica().snapshot_status().index});

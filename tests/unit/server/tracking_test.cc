@@ -41,7 +41,7 @@ class ClientTracking : public testing::TestWithParam<bool> {
     client.session().state().id = id;
     server::Listener* to = redirect != nullptr ? &redirect->session() : nullptr;
     client.session().state().tracker =
-        node.replica().tracking().start(id, client.session(), options, to, prefixes);
+        node.replica().effects().tracking().start(id, client.session(), options, to, prefixes);
   }
   std::string settled(Client& client) {
     node.settle();
@@ -152,7 +152,7 @@ TEST_P(ClientTracking, ReachesARedirectInResp2WhileThatListens) {
   source.call("GET k");
   writer.call("SET k 1");
   EXPECT_EQ(target.take(), "");
-  node.replica().subscriptions().add(target.session(), ChannelKind::kChannel, "x");
+  node.replica().effects().subscriptions().add(target.session(), ChannelKind::kChannel, "x");
   source.call("GET k");
   writer.call("SET k 1");
   EXPECT_EQ(target.take(),
@@ -171,11 +171,11 @@ TEST_P(ClientTracking, SaysThatARedirectIsGone) {
 
 TEST_P(ClientTracking, TellsOfTheOldestKeysBeyondTheLimit) {
   track(reader, 2);
-  node.replica().tracking().set_keys_max(2);
+  node.replica().effects().tracking().set_keys_max(2);
   reader.call("GET a");
   reader.call("GET b");
   EXPECT_EQ(reader.call("GET c"), "_\r\n" + changed({"a"}));
-  EXPECT_EQ(node.replica().tracking().facts().keys, 2u);
+  EXPECT_EQ(node.replica().effects().tracking().facts().keys, 2u);
   const std::string longer(2000, 'x');
   EXPECT_THAT(reader.call("GET " + longer), testing::HasSubstr(changed({"b"}) + changed({"c"})));
 }
@@ -190,7 +190,7 @@ TEST_P(ClientTracking, TellsToForgetAllWhenNobodyLeads) {
     node.settle();
   }
   EXPECT_EQ(settled(reader), kForgetAll);
-  EXPECT_EQ(node.replica().tracking().facts().keys, 0u);
+  EXPECT_EQ(node.replica().effects().tracking().facts().keys, 0u);
 }
 
 TEST_P(ClientTracking, TellsOnFollowersWhatTheyApply) {
@@ -208,7 +208,7 @@ TEST_P(ClientTracking, TellsToForgetAllWhenASnapshotIsInstalled) {
   OneNode leader;
   Client other(leader);
   for (int i = 0; i < 20; ++i) other.call("SET k 1");
-  leader.replica().request_snapshot();
+  leader.replica().dataset().request_snapshot();
   leader.settle();
   auto state = leader.read_snapshot(
       {.term = leader.replica().node().term(), .index = leader.replica().snapshot_status().index});

@@ -108,9 +108,9 @@ TEST_F(TurnShares, NoSnapshotBeginsInsideAnEntry) {
   while (next(client_).empty()) {
   }
   ASSERT_TRUE(node_.replica().state().in_entry());
-  ASSERT_TRUE(node_.replica().request_snapshot());
+  ASSERT_TRUE(node_.replica().dataset().request_snapshot());
   node_.settle();
-  const raft::SnapshotMeta& newest = node_.replica().newest_snapshot();
+  const raft::SnapshotMeta& newest = node_.replica().dataset().snapshots().newest();
   const auto saved = node_.read_snapshot({.term = newest.term, .index = newest.index});
   ASSERT_TRUE(saved.has_value()) << saved.error();
   data::Clock clock = data::Clock::at(0);

@@ -1,0 +1,86 @@
+// The settings of a replica. The server fills them from its flags, the simulator from a seed.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+
+#include "raft/node.h"
+#include "server/command/host.h"
+#include "server/replica/command_place.h"
+#include "server/replica/once_table.h"
+#include "server/replica/snapshot_keeper.h"
+#include "storage/data/databases.h"
+
+namespace raftkv::server {
+
+enum class ReadMode : uint8_t {
+  kReadIndex,  // a round of heartbeats confirms each batch of reads
+  kLease,      // no round while the leader's lease lasts; trusts clocks to drift by less than 10 %
+  kStale,      // any node answers from what it has
+};
+
+// What a node that does not lead does with the reads of a connection that said READONLY.
+enum class FollowerReads : uint8_t {
+  kOff,           // the client is redirected to the leader
+  kLinearizable,  // the leader says up to which index this node must have applied, then it answers
+  kStale,         // it answers from what it has
+};
+
+struct ReplicaOptions {
+  raft::Options raft;
+  ReadMode read_mode = ReadMode::kReadIndex;
+  FollowerReads follower_reads = FollowerReads::kLinearizable;
+  // A batch of this size is closed, and the next one begins.
+  size_t batch_bytes = size_t{1} << 20;
+  // The largest command, or transaction, that is accepted.
+  size_t command_bytes_max = size_t{64} << 20;
+  // Limit for commands that wait to be proposed, and another of the same size for waiting reads.
+  // Above it the replica accepts no more commands, and connections are not read from.
+  size_t queue_bytes_max = size_t{8} << 20;
+  CommandTimingOptions timing;
+  // Bytes that dataset and sessions may use before writes are refused; 0: no limit.
+  uint64_t maxmemory = 0;
+  // The limits that the log records with each RAFT.ONCE session that this node opens as leader.
+  OnceLimits once;
+  // How many entries of this leader may be uncommitted. While there are so many, the next batch
+  // gathers writes: under load that makes batches large and syncs few.
+  size_t entries_inflight_max = 4;
+  // How long a batch waits at most for more writes (write_gathering.h). 0: it does not wait.
+  uint64_t gathering_us_max = 1'000;
+  // The seed of the dataset's hash function. It counts only if this node is the first leader of its
+  // cluster.
+  uint64_t hash_seed = 0;
+  // How many databases there are while this node leads.
+  uint32_t databases = data::Databases::kUsual;
+  SnapshotKeeperOptions snapshots;
+  // Time between two checks that the replicas have equal data. The leader's value counts. 0: no
+  // checks.
+  uint64_t digest_interval_us = 0;
+  // Time that a turn may spend on the digest.
+  uint64_t digest_slice_us = 500;
+  // An entry that only expires keys is proposed at most this often.
+  uint64_t expire_interval_us = 20'000;
+  // A leader whose disk is full hands over after it has led for this time, and tries again after
+  // the same time. If all disks are full, leadership changes no more often than this.
+  uint64_t full_disk_handover_us = 3'000'000;
+  // Time that a turn may spend on applying entries, and again on reads. The next turn does the
+  // rest.
+  uint64_t apply_slice_us = 10'000;
+  // A command that takes at least so many steps (server/command/work.h) runs in another thread.
+  uint64_t lent_steps_min = 20'000;
+  // Time that a turn may spend on running scripts before their batch enters the log. The scripts
+  // that did not run in this time get an entry of their own, which costs another round trip.
+  uint64_t rehearsal_slice_us = 10'000;
+  // After a script has run for this time, other clients get the error BUSY instead of waiting for
+  // its end. 0: they always wait.
+  uint64_t busy_reply_ms = 5'000;
+  uint64_t (*precise_clock_ns)() = nullptr;
+  // A command in the log of this node that must not be applied (skip_command.h).
+  std::optional<CommandPlace> skip_command;
+  // Memory that outlives the process. The replica writes there which command it is applying, while
+  // it applies entries that may have ended the process before. May be null.
+  ApplyProgress* progress = nullptr;
+};
+
+}  // namespace raftkv::server

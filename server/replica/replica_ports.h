@@ -1,0 +1,59 @@
+// What a replica needs from its host: network, disk, clocks, a thread and the event log.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "raft/node.h"
+#include "server/command/command.h"
+#include "server/command/host.h"
+#include "server/replica/digest_taker.h"
+
+namespace raftkv::server {
+
+class ReplicaPorts {
+ public:
+  virtual ~ReplicaPorts() = default;
+  virtual void send(raft::Message message) = 0;
+  // Hands this to the log writer. When it is durable, the host calls Replica::persisted().
+  virtual void persist(raft::DiskWrite persist) = 0;
+  // Runs `work` in another thread, then calls `then` in the replica's thread, as an input of a
+  // turn. Neither is called after the replica has ended.
+  virtual void run_beside(std::function<void()> work, std::function<void()> then) = 0;
+  // True: the disk is full or nearly so, and no new write should be accepted. Asked at each write.
+  virtual bool disk_full() const { return false; }
+  // The reason that another member gives for refusing connections with this node; empty if none
+  // refuses them.
+  virtual std::string refusal_by_members() const { return ""; }
+  virtual raft::MonotonicUs now_monotonic_us() = 0;
+  virtual uint64_t now_wall_us() = 0;
+  // For the event log: this node became leader, or lost leadership.
+  virtual void leadership_changed(const raft::Status& status) = 0;
+  // Called in the first turn, when the membership changes (before anything is sent to the new
+  // members), and when it is committed.
+  virtual void membership_changed(const MembershipFacts& facts,
+                                  const std::vector<Member>& members) = 0;
+  // Sends the snapshot's file to `to`. The host reports the result to Dataset::snapshot_sent().
+  virtual void send_snapshot(raft::NodeId to, const raft::SnapshotMeta& meta) = 0;
+  // This replica's dataset differs from that of a majority, so it answers and applies nothing from
+  // now on. Before this returns, the host must note durably that the next start discards the log
+  // (LogStore::discard_log()) before it reads anything from it. The host ends the replica as soon
+  // as Dataset::may_be_discarded().
+  virtual void dataset_differs(const DigestDifference& difference) = 0;
+  // For the event log: progress of --skip_command.
+  virtual void tell_skipping(const std::string& what) { (void)what; }
+  // For the event log: a script has called redis.log(). Levels go from 0 (debug) to 3 (warning).
+  virtual void tell_script(int level, std::string_view text) { (void)level, (void)text; }
+  // For the event log: a client has deleted all keys of one database, or of all databases.
+  virtual void keys_deleted(const CommandSpec& by, const ClientState& client) {
+    (void)by, (void)client;
+  }
+  // For the event log: no majority of the voters has equal datasets. Nobody knows which one is
+  // right, so all replicas go on.
+  virtual void digests_undecided(raft::Index index) = 0;
+};
+
+}  // namespace raftkv::server
