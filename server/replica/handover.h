@@ -29,9 +29,9 @@ class Handover {
 
   // This node does not lead any more.
   void end(raft::MonotonicUs now);
-  // After a handover, while no new leader is known: the node that will most likely lead. Else 0.
+  // From a transfer until a new leader is known: the node that will most likely lead. Else 0.
   raft::NodeId successor(raft::MonotonicUs now) const {
-    return now < successor_until_ ? successor_ : 0;
+    return (active_ && told_) || now < successor_until_ ? successor_ : 0;
   }
 
  private:
