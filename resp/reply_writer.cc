@@ -1,5 +1,6 @@
 #include "resp/reply_writer.h"
 
+#include <algorithm>
 #include <charconv>
 #include <cmath>
 #include <cstdio>
@@ -72,6 +73,18 @@ void ReplyWriter::integer(int64_t value) {
 }
 
 void ReplyWriter::bulk(std::string_view bytes) {
+  // Most elements are short, and one append is faster than three.
+  constexpr size_t kShortBytes = 99;
+  if (bytes.size() <= kShortBytes) {
+    char whole[sizeof "$99\r\n\r\n" + kShortBytes];
+    whole[0] = '$';
+    char* end = std::to_chars(whole + 1, whole + 3, bytes.size()).ptr;
+    end = std::copy_n("\r\n", 2, end);
+    end = std::ranges::copy(bytes, end).out;
+    end = std::copy_n("\r\n", 2, end);
+    text().append(whole, static_cast<size_t>(end - whole));
+    return;
+  }
   header('$', static_cast<int64_t>(bytes.size()));
   text().append(bytes);
   text().append(kCrlf);

@@ -7,37 +7,11 @@
 
 #include "raft/types.h"
 #include "server/replica/command_place.h"
+#include "server/replica/keys_ahead.h"
 #include "server/replica/payload.h"
 #include "storage/data/databases.h"
 
 namespace raftkv::server {
-
-// Reads the commands of a payload ahead, and prefetches the memory of their keys, several at a
-// time. In a large dataset each lookup waits for memory, but a group of prefetches waits only once.
-class KeysAhead {
- public:
-  explicit KeysAhead(const data::Databases& databases) : databases_(databases) {}
-
-  void begin(std::string_view payload) {
-    reader_.reset(payload);
-    in_item_ = fetched_ = 0;
-  }
-  // Call this before each command.
-  void next() {
-    if (fetched_ == 0) fetch();
-    if (fetched_ > 0) --fetched_;
-  }
-
- private:
-  static constexpr size_t kCommands = 16;
-
-  void fetch();
-
-  PayloadReader reader_{""};
-  const data::Databases& databases_;
-  size_t in_item_ = 0;
-  size_t fetched_ = 0;
-};
 
 class EntryProgress {
  public:

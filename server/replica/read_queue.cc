@@ -4,11 +4,23 @@
 #include <iterator>
 #include <utility>
 
+#include "server/replica/payload.h"
 #include "server/replica/session.h"
 
 namespace raftkv::server {
+namespace {
 
-void ReadQueue::add(BatchNumber before, uint64_t time_us, uint64_t came_us, ReadItem item,
+// Few reads are redirected after they were accepted, so their slots are computed only then.
+ReadItem& with_slot(const ReadGroup& group, ReadItem& item) {
+  if (item.spec == nullptr || item.reply != nullptr) return item;
+  PayloadReader reader(std::string_view(group.arguments).substr(item.offset));
+  item.slot = command_slot(*item.spec, reader.next_command());
+  return item;
+}
+
+}  // namespace
+
+void ReadQueue::add(BatchNumber before, uint64_t time_us, uint64_t came_us, ReadItem&& item,
                     std::string_view arguments) {
   ReadGroup& last = group(before, time_us, came_us);
   item.offset = last.arguments.size();
@@ -168,7 +180,7 @@ void ReadQueue::drop_before(BatchNumber number, const std::function<void(ReadIte
   while (!groups_.empty() && groups_.front().before <= number) {
     for (ReadItem& item : groups_.front().items) {
       if (item.postponed) item.origin.session->count_postponed(-1);
-      drop(item);
+      drop(with_slot(groups_.front(), item));
     }
     pop_front();
   }
@@ -181,7 +193,7 @@ void ReadQueue::retry_postponed(uint64_t since_us, const std::function<void(Read
     std::erase_if(group.items, [&](ReadItem& item) {
       if (!std::exchange(item.postponed, false)) return false;
       item.origin.session->count_postponed(-1);
-      if (late) drop(item);
+      if (late) drop(with_slot(group, item));
       return late;
     });
   }
@@ -196,7 +208,7 @@ void ReadQueue::drop_older(uint64_t since_us, const std::function<void(ReadItem&
   while (!groups_.empty() && groups_.front().came_us < since_us) {
     for (ReadItem& item : groups_.front().items) {
       if (item.postponed) item.origin.session->count_postponed(-1);
-      drop(item);
+      drop(with_slot(groups_.front(), item));
     }
     pop_front();
   }

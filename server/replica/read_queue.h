@@ -50,7 +50,7 @@ class ReadQueue {
   using Run = std::function<ReadResult(const ReadGroup&, ReadItem&, bool early)>;
 
   // Adds a read that came at `time_us`, with its arguments as one payload item.
-  void add(BatchNumber before, uint64_t time_us, uint64_t came_us, ReadItem item,
+  void add(BatchNumber before, uint64_t time_us, uint64_t came_us, ReadItem&& item,
            std::string_view arguments);
   // Calls `number()` for each group that has no number yet.
   void register_groups(const std::function<uint64_t()>& number);

@@ -13,8 +13,7 @@ void Reads::add(ReplyTo origin, const CommandSpec& spec, Args args) {
   }
   encoded_.clear();
   append_command(encoded_, args, origin.database);
-  enqueue({.origin = origin, .spec = &spec, .plan = nullptr, .slot = command_slot(spec, args)},
-          encoded_);
+  enqueue({.origin = origin, .spec = &spec, .plan = nullptr}, encoded_);
 }
 
 void Reads::add_transaction(ReplyTo origin, std::unique_ptr<TransactionPlan> plan,
@@ -22,7 +21,7 @@ void Reads::add_transaction(ReplyTo origin, std::unique_ptr<TransactionPlan> pla
   enqueue({.origin = origin, .plan = std::move(plan), .slot = slot}, arguments);
 }
 
-void Reads::enqueue(ReadItem item, std::string_view arguments) {
+void Reads::enqueue(ReadItem&& item, std::string_view arguments) {
   item.after = item.origin.session->reads_after();
   queue_.add(batches_.open().number, consensus_.now_us(), consensus_.monotonic_us(),
              std::move(item), arguments);
@@ -70,6 +69,20 @@ void Reads::settle_deadlines(BatchNumber before) {
   if (consensus_.leading() && before == batches_.open().number) batches_.force_open();
 }
 
+// Before every sixteenth read, prefetches its key and those of the next ones.
+void Reads::prefetch_keys(const ReadGroup& group, const ReadItem& item) {
+  const auto place = static_cast<size_t>(&item - group.items.data());
+  if (place % KeysAhead::kCommands != 0 || place + 1 == group.items.size()) return;
+  // To parse commands with many arguments twice would cost more than it saves.
+  constexpr size_t kBytesMax = size_t{16} << 10;
+  const size_t after = place + KeysAhead::kCommands;
+  const size_t end =
+      after < group.items.size() ? group.items[after].offset : group.arguments.size();
+  if (end - item.offset > kBytesMax) return;
+  ahead_.begin(std::string_view(group.arguments).substr(item.offset, end - item.offset));
+  ahead_.next();
+}
+
 ReadResult Reads::run_read(const ReadGroup& group, ReadItem& item, bool early) {
   Session& session = *item.origin.session;
   if (item.reply != nullptr) {
@@ -79,6 +92,7 @@ ReadResult Reads::run_read(const ReadGroup& group, ReadItem& item, bool early) {
     return ReadResult::kDone;
   }
   if (item.beside != nullptr) return answer_lent_read(item);
+  prefetch_keys(group, item);
   // On a follower, entries that were applied after the read came may have settled a later time than
   // the read's own.
   const auto time = std::max(static_cast<data::TimeMs>(group.time_us / 1000), state_.log_time_ms());

@@ -15,6 +15,7 @@
 #include "server/replica/dataset.h"
 #include "server/replica/effects.h"
 #include "server/replica/follower_reads.h"
+#include "server/replica/keys_ahead.h"
 #include "server/replica/leadership.h"
 #include "server/replica/lender.h"
 #include "server/replica/read_queue.h"
@@ -81,7 +82,8 @@ class Reads {
   raft::MonotonicUs next_deadline() const { return on_follower_.next_deadline(); }
 
  private:
-  void enqueue(ReadItem item, std::string_view arguments);
+  void enqueue(ReadItem&& item, std::string_view arguments);
+  void prefetch_keys(const ReadGroup& group, const ReadItem& item);
   void settle_deadlines(BatchNumber before);
   ReadResult run_read(const ReadGroup& group, ReadItem& item, bool early);
   bool run_read_steps(const Asker& asker, PayloadReader& reader, const CommandSpec* spec,
@@ -100,6 +102,7 @@ class Reads {
   ReadQueue queue_;
   FollowerReader on_follower_;
   const ReadQueue::Run run_ = std::bind_front(&Reads::run_read, this);
+  KeysAhead ahead_{state_.databases()};
   bool more_ = false;
   // The newest batch that must be proposed because a read waits for its time.
   BatchNumber settles_deadlines_ = 0;

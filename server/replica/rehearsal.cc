@@ -11,6 +11,7 @@
 #include "server/command/local_text.h"
 #include "server/command/scripting/eval_command.h"
 #include "server/replica/admission.h"
+#include "server/replica/keys_ahead.h"
 #include "server/replica/library_commands.h"
 #include "server/replica/library_loader.h"
 #include "server/replica/payload.h"
@@ -107,6 +108,7 @@ class RehearsalRun final : public script::Caller {
   void evaluate(const CommandSpec& spec, Args args, resp::ReplyWriter& reply);
   void call_function(const CommandSpec& spec, Args args, resp::ReplyWriter& reply);
   bool allows(const EvalCall& call, bool no_writes, bool allow_oom, resp::ReplyWriter& reply);
+  const std::string& sha_of(std::string_view source);
   ScriptTable::Source find_script(const std::string& sha) const;
   bool has_room_for(std::string_view source) const;
   void remember(const std::string& sha, Args command);
@@ -136,6 +138,8 @@ class RehearsalRun final : public script::Caller {
   // The scripts that this batch has loaded so far.
   std::map<std::string, ScriptTable::Source, std::less<>> loaded_;
   bool flushed_ = false;
+  std::string_view last_source_;  // of sha_of(); it points into the batch
+  std::string last_sha_;
   // The libraries with this batch's changes so far. Empty if it has not changed them.
   std::optional<LibrarySet> changed_libraries_;
 
@@ -154,6 +158,8 @@ class RehearsalRun final : public script::Caller {
 Rehearsed RehearsalRun::run() {
   const std::string_view bytes = *batch_.sealed;
   PayloadReader reader(bytes);
+  KeysAhead ahead(context_.state.databases(), /*key_place=*/3);  // EVAL script count key
+  ahead.begin(bytes);
   const uint64_t end_ns = now_ns() + slice_ns();
   for (const BatchItem& item : batch_.items) {
     // At least one item runs. No item runs after a script that was stopped, because the dataset
@@ -161,6 +167,7 @@ Rehearsed RehearsalRun::run() {
     if (stopped_ || (done_.items > 0 && (pace_ != nullptr || now_ns() >= end_ns))) break;
     const auto [payload, outcomes, growth] =
         std::tuple(done_.payload.size(), done_.outcomes.size(), done_.growth);
+    ahead.next();
     if (!item.read) run_item(item, reader);
     if (too_long_) {
       done_.payload.resize(payload);
@@ -349,6 +356,13 @@ void RehearsalRun::remember(const std::string& sha, Args command) {
   ++writes_;
 }
 
+// The EVALs of a batch often have the same script, and to compare is faster than to hash.
+const std::string& RehearsalRun::sha_of(std::string_view source) {
+  if (last_sha_.empty() || source != last_source_) last_sha_ = script::sha1_hex(source);
+  last_source_ = source;
+  return last_sha_;
+}
+
 ScriptTable::Source RehearsalRun::find_script(const std::string& sha) const {
   if (const auto at = loaded_.find(sha); at != loaded_.end()) return at->second;
   return flushed_ ? nullptr : context_.state.scripts().find(sha);
@@ -357,7 +371,7 @@ ScriptTable::Source RehearsalRun::find_script(const std::string& sha) const {
 void RehearsalRun::evaluate(const CommandSpec& spec, Args args, resp::ReplyWriter& reply) {
   const auto call = read_eval(spec, args);
   if (!call) return reply.error(call.error());
-  const std::string sha = call->by_sha ? lower_word(call->script) : script::sha1_hex(call->script);
+  const std::string sha = call->by_sha ? lower_word(call->script) : sha_of(call->script);
   const ScriptTable::Source known = find_script(sha);
   if (known == nullptr && call->by_sha) {
     return reply.error("NOSCRIPT No matching script. Please use EVAL.");

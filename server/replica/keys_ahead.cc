@@ -1,4 +1,4 @@
-#include "server/replica/entry_progress.h"
+#include "server/replica/keys_ahead.h"
 
 namespace raftkv::server {
 
@@ -12,9 +12,9 @@ void KeysAhead::fetch() {
     ++fetched_;
     const Args args = reader_.next_command();
     if (count == 0) database = reader_.database();
-    // Nearly all commands have a key as their first argument. For the others the prefetch is
-    // useless, and does no harm. Keys in another database than that of the first key are left out.
-    if (args.size() > 1 && reader_.database() == database) keys[count++] = args[1];
+    // Keys in another database than that of the first key are left out.
+    if (args.size() > key_place_ && reader_.database() == database)
+      keys[count++] = args[key_place_];
   }
   // Prefetching the key of a single command gains nothing.
   if (count > 1) databases_.at(database).prefetch({keys, count});
