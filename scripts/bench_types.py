@@ -1,39 +1,39 @@
 #!/usr/bin/python3 -B
-"""Compares containers (hashes, lists, sets, sorted sets) with a stock Redis: their memory, their speed, and how long
-other clients wait during long commands.
+"""Compares RaftKV with a stock Redis: the memory of containers, and the speed of containers, scripts and messages.
 
-   scripts/bench_types.py [--parts memory,speed,waits] [--rounds 3] [--seconds 3] [--elements 10000000] [--dir FOLDER]
+   scripts/bench_types.py [--parts memory,speed] [--rounds 3] [--seconds 3] [--only REGEX] [--dir FOLDER]
 
    memory  Both servers load the same RDB file. The used_memory of a server without data is subtracted.
    speed   redis-benchmark with 50 clients and a pipeline of 16. It runs in turn on one node, which syncs each write,
            and on a Redis with appendfsync always. The ratio is computed for each round.
-   waits   Three nodes have one container with --elements elements. During long commands a client sends a SET every
-           10 ms, and another client a PING, which needs no data. "SET, ms longer" is the longest wait of a SET,
-           minus the time of the long command.
 
 Build first (scripts/build.sh). Writes Markdown tables.
 """
 
 import argparse
+import contextlib
 import csv
 import io
+import multiprocessing
 import os
-import statistics
+import re
+import selectors
+import shlex
+import socket
 import subprocess
 import sys
 import tempfile
-import threading
-import time
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from bench import RaftkvSystem, RedisSystem, machine, row_of, spread, thousands  # noqa: E402
 from cluster import BUILD_DIR, HOST  # noqa: E402
-from wire import Connection  # noqa: E402
+from wire import Connection, encode  # noqa: E402
 
 MANY = 1_000_000
 SMALL = 100_000
 SMALL_SIZE = 10
 IN_ONE_CALL = 1_000
+SUBSCRIBERS = 100
 
 
 def element(number):
@@ -147,108 +147,71 @@ COMMANDS = {
     "LPUSH": "LPUSH list value",
     "LRANGE 100": "LRANGE list 0 99",
     "RPOP": "RPOP list",
+    "EVAL of INCR": """EVAL "return redis.call('INCR', KEYS[1])" 1 counter:__rand_int__""",
+    f"PUBLISH to {SUBSCRIBERS}": "PUBLISH channel message",
 }
+
+
+def listen(port, ready):
+    """Subscribes with many connections, and drops what they receive."""
+    selector = selectors.DefaultSelector()
+    for _ in range(SUBSCRIBERS):
+        connection = socket.create_connection((HOST, port))
+        connection.sendall(encode("SUBSCRIBE", "channel"))
+        connection.recv(100)
+        selector.register(connection, selectors.EVENT_READ)
+    ready.set()
+    buffer = bytearray(1 << 20)
+    while all(key.fileobj.recv_into(buffer) for key, _ in selector.select()):
+        pass
+
+
+@contextlib.contextmanager
+def subscribers(port):
+    ready = multiprocessing.Event()
+    process = multiprocessing.Process(target=listen, args=(port, ready), daemon=True)
+    process.start()
+    ready.wait(60)
+    yield
+    if not process.is_alive():
+        raise RuntimeError("the server has closed the connection of a subscriber")
+    process.terminate()
 
 
 def rate(port, command, requests):
     words = ["redis-benchmark", "-h", HOST, "-p", str(port), "-c", "50", "-P", "16", "-r", "1000000", "--csv"]
-    result = subprocess.run([*words, "-n", str(requests), *command.split()], capture_output=True, text=True, timeout=600)
+    words += ["-n", str(requests), *shlex.split(command)]
+    with subscribers(port) if command.startswith("PUBLISH") else contextlib.nullcontext():
+        result = subprocess.run(words, capture_output=True, text=True, timeout=600)
     if result.returncode != 0 or "rror" in result.stdout + result.stderr:
         raise RuntimeError(f"{command}: {result.stdout}{result.stderr}")
     return float(list(csv.DictReader(io.StringIO(result.stdout)))[-1]["rps"])
 
 
 def measure_speed(arguments):
+    """Both servers get the same number of each command, so that their containers have the same sizes."""
+    commands = {title: command for title, command in COMMANDS.items() if re.search(arguments.only, title)}
     rates = {}
-    for _ in range(arguments.rounds):
-        for name, open_system in (
-            ("Redis", lambda: RedisSystem(arguments.dir)),
-            ("RaftKV", lambda: RaftkvSystem(arguments.dir, 1, [])),
-        ):
-            system = open_system()
-            try:
-                for title, command in COMMANDS.items():
-                    probe = rate(system.target(), command, 50_000)
-                    found = rate(system.target(), command, int(probe * arguments.seconds))
-                    rates.setdefault((name, title), []).append(found)
-            finally:
-                system.close()
+    for number in range(arguments.rounds):
+        with contextlib.closing(RedisSystem(arguments.dir)) as redis:
+            with contextlib.closing(RaftkvSystem(arguments.dir, 1, [])) as ours:
+                # The server that comes second finds the machine in another state, so the order alternates.
+                systems = [("Redis", redis), ("RaftKV", ours)][:: 1 if number % 2 == 0 else -1]
+                for title, command in commands.items():
+                    probe = min(rate(system.target(), command, 50_000) for _, system in systems)
+                    for name, system in systems:
+                        found = rate(system.target(), command, int(probe * arguments.seconds))
+                        rates.setdefault((name, title), []).append(found)
     yield row_of(["c50 P16, commands/s", "RaftKV, one node", "Redis", "ratio"])
     yield row_of(["---"] * 4)
-    for title in COMMANDS:
+    for title in commands:
         ours, theirs = rates[("RaftKV", title)], rates[("Redis", title)]
         ratios = [mine / other for mine, other in zip(ours, theirs)]
         yield row_of([title, spread(ours, thousands), spread(theirs, thousands), spread(ratios, "{:.2f}".format)])
     yield ""
 
 
-# --- waits ------------------------------------------------------------------------------------------------------------
-
-
-class Asker(threading.Thread):
-    """Sends a command every 10 ms and remembers the longest wait."""
-
-    def __init__(self, port, *command):
-        super().__init__()
-        self.connection = Connection((HOST, port), timeout=300)
-        self.command = command
-        self.over = threading.Event()
-        self.longest = 0.0
-
-    def run(self):
-        while not self.over.wait(0.01):
-            began = time.monotonic()
-            self.connection.call(*self.command)
-            self.longest = max(self.longest, time.monotonic() - began)
-
-    def __enter__(self):
-        self.start()
-        return self
-
-    def __exit__(self, *_):
-        self.over.set()
-        self.join()
-        self.connection.close()
-
-
-def run_beside(system, commands):
-    """Runs the commands. Returns their time in seconds, the longest wait of a SET and of a PING, and whether the
-    leader stayed the same."""
-    term = system.leader.raft()["raft_term"]
-    port = system.target()
-    with Connection((HOST, port), timeout=300) as connection:
-        with Asker(port, "SET", "beside", "1") as writer, Asker(port, "PING") as pinger:
-            began = time.monotonic()
-            for command in commands:
-                connection.call(*command)
-            took = time.monotonic() - began
-    return took, writer.longest, pinger.longest, system.leader.raft()["raft_term"] == term
-
-
-def measure_waits(arguments):
-    system = RaftkvSystem(arguments.dir, 3, [])
-    try:
-        fill(system.target(), large("set", "big", arguments.elements))
-        steps = {
-            "nothing": [("PING",)] * 100,
-            "HGETALL's like, SMEMBERS": [("SMEMBERS", "big")],
-            "COPY": [("COPY", "big", "copy")],
-            "a snapshot, the set is written to": [("BGSAVE",)] + [("SADD", "big", f"new:{n}") for n in range(3_000)],
-            "DEL": [("DEL", "copy")],
-            "SUNIONSTORE": [("SUNIONSTORE", "copy", "big", "beside them")],
-        }
-        yield row_of([f"beside, {arguments.elements:,} elements", "the command, s", "SET, ms longer", "PING, ms", "leader stayed"])
-        yield row_of(["---"] * 5)
-        for title, commands in steps.items():
-            took, write, ping, stayed = run_beside(system, commands)
-            longer = max(0.0, write - (took if len(commands) == 1 else 0))
-            yield row_of([title, f"{took:.2f}", f"{longer * 1000:.0f}", f"{ping * 1000:.0f}", "yes" if stayed else "NO"])
-    finally:
-        system.close()
-    yield ""
-
-
-PARTS = {"memory": measure_memory, "speed": measure_speed, "waits": measure_waits}
+PARTS = {"memory": measure_memory, "speed": measure_speed}
 
 
 def main():
@@ -256,7 +219,7 @@ def main():
     parser.add_argument("--parts", default=",".join(PARTS))
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=3.0)
-    parser.add_argument("--elements", type=int, default=10_000_000)
+    parser.add_argument("--only", default="", help="measure the speed only of commands that match this regex")
     parser.add_argument("--dir", default=os.path.join(BUILD_DIR, "bench"))
     arguments = parser.parse_args()
     unknown = set(arguments.parts.split(",")) - set(PARTS)
