@@ -1,4 +1,4 @@
-// The tables of families that only the table of all commands needs (table.cc).
+// The tables of families that only the table of all commands needs (command_table.cc).
 #pragma once
 
 #include "server/command/command.h"
