@@ -1,5 +1,7 @@
 #include "client/check/cells.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cstring>
 #include "base/parse_number.h"
@@ -45,24 +47,41 @@ CellId CellTable::string(std::string_view bytes) {
   return intern(scratch_);
 }
 
-CellId CellTable::list(std::span<const CellId> elements) {
+CellId CellTable::container(Kind kind, std::span<const CellId> elements) {
   if (elements.empty()) return kAbsent;
-  scratch_.assign(1, kList);
+  scratch_.assign(1, kind);
   for (const CellId element : elements) {
     scratch_.append(reinterpret_cast<const char*>(&element), sizeof element);
   }
   return intern(scratch_);
 }
 
+CellId CellTable::list(std::span<const CellId> elements) {
+  return container(kList, elements);
+}
+
 CellId CellTable::set(std::vector<CellId> elements) {
-  if (elements.empty()) return kAbsent;
   std::sort(elements.begin(), elements.end());
   elements.erase(std::unique(elements.begin(), elements.end()), elements.end());
-  scratch_.assign(1, kSet);
-  for (const CellId element : elements) {
-    scratch_.append(reinterpret_cast<const char*>(&element), sizeof element);
-  }
+  return container(kSet, elements);
+}
+
+CellId CellTable::sorted_set(std::span<const CellId> elements) {
+  return container(kSortedSet, elements);
+}
+
+CellId CellTable::with_score(Scored element) {
+  const double score = element.score == 0 ? 0 : element.score;  // -0 has other bytes than 0
+  scratch_.assign(1, kScored);
+  scratch_.append(reinterpret_cast<const char*>(&score), sizeof score);
+  scratch_.append(element.member);
   return intern(scratch_);
+}
+
+Scored CellTable::scored(CellId cell) const {
+  Scored element{.member = bytes(cell).substr(sizeof(double))};
+  std::memcpy(&element.score, bytes(cell).data(), sizeof(double));
+  return element;
 }
 
 std::string_view CellTable::bytes(CellId cell) const {
@@ -91,15 +110,22 @@ std::optional<int64_t> CellTable::integer(CellId cell) const {
   return number;
 }
 
+std::string CellTable::element_text(CellId cell, size_t limit) const {
+  if (is_string(cell)) return cut(std::string(bytes(cell)), limit);
+  const Scored element = scored(cell);
+  return fmt::format("{}={}", cut(std::string(element.member), limit), element.score);
+}
+
 std::string CellTable::display(CellId cell, size_t limit) const {
   if (cell == kAbsent) return "(nil)";
   if (is_string(cell)) return "'" + cut(std::string(bytes(cell)), limit) + "'";
+  if (kind_of(cell) == kScored) return element_text(cell, limit);
   std::string text;
   size_t shown = 0;
   const std::vector<CellId> all = elements(cell);
   for (const CellId element : all) {
     if (text.size() >= limit) break;
-    text += (shown++ == 0 ? "" : ", ") + cut(std::string(bytes(element)), limit);
+    text += (shown++ == 0 ? "" : ", ") + element_text(element, limit);
   }
   if (shown < all.size()) text += ", ... (" + std::to_string(all.size() - shown) + " more)";
   return is_list(cell) ? "[" + text + "]" : "{" + text + "}";

@@ -4,6 +4,7 @@
 
 #include <absl/container/flat_hash_map.h>
 
+#include <compare>
 #include <cstdint>
 #include <deque>
 #include <optional>
@@ -18,6 +19,14 @@ using CellId = uint32_t;
 constexpr CellId kAbsent = 0;  // the key does not exist; also stands for an empty list or set
 constexpr CellId kNoCell = UINT32_MAX;
 
+// An element of a sorted set. Elements compare as Redis orders them.
+struct Scored {
+  double score = 0;
+  std::string_view member;
+
+  friend auto operator<=>(const Scored&, const Scored&) = default;
+};
+
 // Not thread-safe. Only forget_since() removes contents.
 class CellTable {
  public:
@@ -28,12 +37,18 @@ class CellTable {
   CellId string(std::string_view bytes);
   CellId list(std::span<const CellId> elements);  // each element is a string; empty: kAbsent
   CellId set(std::vector<CellId> elements);       // in any order, also with repeats
+  CellId with_score(Scored element);
+  // Each element is from with_score(). Their order is kept, so a read in a wrong order fits no
+  // state.
+  CellId sorted_set(std::span<const CellId> elements);
 
   [[nodiscard]] bool is_string(CellId cell) const { return kind_of(cell) == kString; }
   [[nodiscard]] bool is_list(CellId cell) const { return kind_of(cell) == kList; }
   [[nodiscard]] bool is_set(CellId cell) const { return kind_of(cell) == kSet; }
+  [[nodiscard]] bool is_sorted_set(CellId cell) const { return kind_of(cell) == kSortedSet; }
+  [[nodiscard]] Scored scored(CellId cell) const;                   // of a cell from with_score()
   [[nodiscard]] std::string_view bytes(CellId cell) const;          // of a string
-  [[nodiscard]] std::vector<CellId> elements(CellId cell) const;    // of a list, set or kAbsent
+  [[nodiscard]] std::vector<CellId> elements(CellId cell) const;    // of a container or kAbsent
   [[nodiscard]] size_t element_count(CellId cell) const;            // the same
   [[nodiscard]] std::optional<int64_t> integer(CellId cell) const;  // nothing if INCR refuses it
   [[nodiscard]] CellId with_integer(int64_t number) { return string(std::to_string(number)); }
@@ -45,7 +60,7 @@ class CellTable {
     return contents_[cell].starts_with(contents_[beginning]);
   }
 
-  // A text for people: 'text', (nil), [a, b] or {a, b}, cut to about `limit` characters.
+  // A text for people: 'text', (nil), [a, b], {a, b} or {a=1}, cut to about `limit` characters.
   [[nodiscard]] std::string display(CellId cell, size_t limit = 60) const;
 
   [[nodiscard]] size_t size() const { return contents_.size(); }
@@ -54,14 +69,24 @@ class CellTable {
   void forget_since(size_t size);
 
  private:
-  enum Kind : char { kNothing = 0, kString = 's', kList = 'l', kSet = 't' };
+  enum Kind : char {
+    kNothing = 0,
+    kString = 's',
+    kList = 'l',
+    kSet = 't',
+    kSortedSet = 'z',
+    kScored = 'e'
+  };
 
   [[nodiscard]] Kind kind_of(CellId cell) const {
     return contents_[cell].empty() ? kNothing : static_cast<Kind>(contents_[cell][0]);
   }
   CellId intern(std::string_view content);
+  CellId container(Kind kind, std::span<const CellId> elements);
+  [[nodiscard]] std::string element_text(CellId cell, size_t limit) const;
 
-  // One byte for the kind, then the bytes of a string, or four bytes for each element's number.
+  // One byte for the kind, then the bytes of a string, or a score and its member, or four bytes for
+  // each element's number.
   std::deque<std::string> contents_;
   absl::flat_hash_map<std::string_view, CellId> ids_;
   std::string scratch_;

@@ -122,8 +122,11 @@ class Explainer {
       case ActionKind::kIncr:
         return about_count(operation, action.result, "was told");
       case ActionKind::kLrange:
+        return about_elements(operation, action, ActionKind::kRpush);
       case ActionKind::kSmembers:
-        return about_elements(operation, action);
+        return about_elements(operation, action, ActionKind::kSadd);
+      case ActionKind::kZrange:
+        return about_sorted_set(operation, action);
       default:
         return {};
     }
@@ -255,9 +258,25 @@ class Explainer {
     return std::count(all.begin(), all.end(), element);
   }
 
-  Text about_elements(const Operation& read, const Action& action) const {
-    const ActionKind adding =
-        action.kind == ActionKind::kLrange ? ActionKind::kRpush : ActionKind::kSadd;
+  Text about_sorted_set(const Operation& read, const Action& action) const {
+    const std::vector<CellId> seen = history_.cells.elements(action.value);
+    const auto wrong = std::ranges::is_sorted_until(
+        seen, {}, [this](CellId element) { return history_.cells.scored(element); });
+    if (wrong == seen.end()) return about_elements(read, action, ActionKind::kZadd);
+    return fmt::format("client {} saw {} before {}: the order is wrong", read.client,
+                       show(*(wrong - 1)), show(*wrong));
+  }
+
+  // In a sorted set any score counts, because a later zadd may have changed it.
+  bool has_member(CellId container, CellId element) const {
+    const CellTable& cells = history_.cells;
+    if (!cells.is_sorted_set(container)) return count_in(container, element) > 0;
+    return std::ranges::any_of(cells.elements(container), [&](CellId other) {
+      return cells.scored(other).member == cells.scored(element).member;
+    });
+  }
+
+  Text about_elements(const Operation& read, const Action& action, ActionKind adding) const {
     const bool only_adds = !any([&](const Operation&, const Action& other) {
       return other.kind != adding && other.kind != action.kind;
     });
@@ -295,7 +314,7 @@ class Explainer {
       }
       if (done.kind != adding) continue;
       for (const CellId element : history_.cells.elements(done.value)) {
-        if (count_in(action.value, element) > 0) continue;
+        if (has_member(action.value, element)) continue;
         return fmt::format(
             "client {} did not see {}, which client {} had added before: an acknowledged write "
             "was lost, or the read was stale",

@@ -23,17 +23,26 @@ enum class ActionKind : uint8_t {
   kSadd,
   kSrem,
   kSmembers,
+  kZadd,
+  kZrem,
+  kZrange,
 };
 
 [[nodiscard]] const char* name_of(ActionKind kind);
+
+// Whether the command returns the whole content of its key, and never changes it.
+constexpr bool is_look(ActionKind kind) {
+  return kind == ActionKind::kGet || kind == ActionKind::kLrange || kind == ActionKind::kSmembers ||
+         kind == ActionKind::kZrange;
+}
 
 // One command on one key.
 struct Action {
   ActionKind kind = ActionKind::kGet;
   bool has_result = false;  // a reply was recorded; false if the outcome is unknown
   uint32_t key = 0;
-  // The content that was written or appended, or that a read saw. For rpush, sadd and srem: a list
-  // of the given elements, in their order.
+  // The content that was written or appended, or that a read saw. For rpush, sadd, srem, zadd and
+  // zrem: a list of the given elements, in their order.
   CellId value = kNoCell;
   CellId expect = kNoCell;  // of a cas
   int64_t amount = 0;       // of an incr

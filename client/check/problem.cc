@@ -33,10 +33,6 @@ void sort_by_call(std::vector<Entry>& entries) {
                    [](const Entry& a, const Entry& b) { return a.call < b.call; });
 }
 
-bool only_looks(ActionKind kind) {
-  return kind == ActionKind::kGet || kind == ActionKind::kLrange || kind == ActionKind::kSmembers;
-}
-
 // Whether each reply in the problem is possible with only one content of the key. If not, a reply
 // may need a write although no operation names its content.
 bool replies_name_cells(const Problem& problem) {
@@ -69,7 +65,7 @@ bool is_idle(const History& history, const Entry& entry) {
   const auto actions = history.actions_of(*entry.operation);
   return is_read(history, entry) ||
          std::all_of(actions.begin(), actions.end(),
-                     [](const Action& action) { return only_looks(action.kind); });
+                     [](const Action& action) { return is_look(action.kind); });
 }
 
 std::vector<Problem> split(History& history) {

@@ -3,8 +3,13 @@
 #include <absl/container/flat_hash_map.h>
 #include <fmt/format.h>
 
+#include <algorithm>
+#include <cmath>
 #include <nlohmann/json.hpp>
 #include <optional>
+#include <set>
+
+#include "base/parse_number.h"
 
 namespace raftkv::client::check {
 namespace {
@@ -51,8 +56,18 @@ std::optional<int64_t> result_of(const Json& object, bool as_bool) {
   return integer_of(field, "result");
 }
 
+// A string is allowed, because Redis replies with one, and JSON has no number for "inf".
+double score_of(const Json& field) {
+  if (field.is_number()) return field.get<double>();
+  double score = 0;
+  if (!field.is_string() || !parse_number(field.get<std::string>(), score) || std::isnan(score)) {
+    refuse(fmt::format("a score must be a number, not {}", field.dump().substr(0, 60)));
+  }
+  return score;
+}
+
 std::optional<ActionKind> kind_of(std::string_view op) {
-  for (int i = 0; i <= static_cast<int>(ActionKind::kSmembers); ++i) {
+  for (int i = 0; i <= static_cast<int>(ActionKind::kZrange); ++i) {
     if (op == name_of(static_cast<ActionKind>(i))) return static_cast<ActionKind>(i);
   }
   return std::nullopt;
@@ -109,10 +124,33 @@ class HistoryReader {
     for (const Json& element : field) elements.push_back(string_cell(element, name));
     return elements;
   }
-  CellId given_elements(const Json& object) {
+  std::vector<CellId> scored_elements_of(const Json& field) {
+    const auto is_pair = [](const Json& pair) { return pair.is_array() && pair.size() == 2; };
+    if (!field.is_array() || !std::all_of(field.begin(), field.end(), is_pair)) {
+      refuse("\"value\" must be an array of [member, score]");
+    }
+    std::vector<CellId> elements;
+    for (const Json& pair : field) {
+      const std::string_view member = history_.cells.bytes(string_cell(pair[0], "member"));
+      elements.push_back(history_.cells.with_score({score_of(pair[1]), member}));
+    }
+    return elements;
+  }
+  CellId initial_sorted_set(const Json& field) {
+    CellTable& cells = history_.cells;
+    std::vector<CellId> elements = scored_elements_of(field);
+    std::set<std::string_view> members;
+    for (const CellId element : elements) members.insert(cells.scored(element).member);
+    if (members.size() != elements.size()) refuse("\"value\" has a member twice");
+    std::ranges::sort(elements, {}, [&cells](CellId element) { return cells.scored(element); });
+    return cells.sorted_set(elements);
+  }
+  CellId given_elements(const Json& object, bool with_scores) {
     const Json& field = need(object, "value");
     std::vector<CellId> elements;
-    if (field.is_array()) {
+    if (with_scores) {
+      elements = scored_elements_of(field);
+    } else if (field.is_array()) {
       elements = elements_of(field, "value");
     } else {
       elements.push_back(string_cell(field, "value"));
@@ -137,6 +175,10 @@ class HistoryReader {
       return;
     }
     const Json* type = find(object, "type");
+    if (type != nullptr && *type == "zset") {
+      history_.initial[key] = initial_sorted_set(value);
+      return;
+    }
     const bool set = type != nullptr && *type == "set";
     std::vector<CellId> elements = elements_of(value, "value");
     history_.initial[key] =
@@ -211,7 +253,8 @@ class HistoryReader {
     if (!kind) {
       refuse(
           fmt::format("unknown op \"{}\": it must be get, set, del, cas, incr, append, rpush, "
-                      "lrange, sadd, srem, smembers, txn or init (no txn or init in a txn)",
+                      "lrange, sadd, srem, smembers, zadd, zrem, zrange, txn or init "
+                      "(no txn or init in a txn)",
                       op.substr(0, 60)));
     }
     Action action;
@@ -240,7 +283,9 @@ class HistoryReader {
       case ActionKind::kRpush:
       case ActionKind::kSadd:
       case ActionKind::kSrem:
-        action.value = given_elements(object);
+      case ActionKind::kZadd:
+      case ActionKind::kZrem:
+        action.value = given_elements(object, action.kind == ActionKind::kZadd);
         return;
       default:
         return;
@@ -268,6 +313,10 @@ class HistoryReader {
         return;
       case ActionKind::kSmembers:
         action.value = history_.cells.set(elements_of(seen(object), "value"));
+        action.has_result = true;
+        return;
+      case ActionKind::kZrange:
+        action.value = history_.cells.sorted_set(scored_elements_of(seen(object)));
         action.has_result = true;
         return;
       default: {

@@ -67,11 +67,28 @@ Next apply_sadd_or_srem(const Action& action, bool check_reply, CellId cell, Cel
   return cells.set(std::move(members));
 }
 
+Next apply_zadd_or_zrem(const Action& action, bool check_reply, CellId cell, CellTable& cells) {
+  if (cell != kAbsent && !cells.is_sorted_set(cell)) return std::nullopt;
+  const bool adds = action.kind == ActionKind::kZadd;
+  const auto scored = [&cells](CellId element) { return cells.scored(element); };
+  std::vector<CellId> elements = cells.elements(cell);
+  const int64_t size_before = std::ssize(elements);
+  for (const CellId given : cells.elements(action.value)) {
+    const std::string_view member = adds ? scored(given).member : cells.bytes(given);
+    std::erase_if(elements, [&](CellId element) { return scored(element).member == member; });
+    if (adds) elements.insert(std::ranges::lower_bound(elements, scored(given), {}, scored), given);
+  }
+  const int64_t growth = std::ssize(elements) - size_before;
+  if (contradicts(action, check_reply, adds ? growth : -growth)) return std::nullopt;
+  return cells.sorted_set(elements);
+}
+
 }  // namespace
 
 const char* name_of(ActionKind kind) {
-  constexpr const char* kNames[] = {"get",   "set",    "del",  "cas",  "incr",    "append",
-                                    "rpush", "lrange", "sadd", "srem", "smembers"};
+  constexpr const char* kNames[] = {"get",      "set",   "del",    "cas",   "incr",
+                                    "append",   "rpush", "lrange", "sadd",  "srem",
+                                    "smembers", "zadd",  "zrem",   "zrange"};
   return kNames[static_cast<size_t>(kind)];
 }
 
@@ -80,6 +97,7 @@ Next apply(const Action& action, bool check_reply, CellId cell, CellTable& cells
     case ActionKind::kGet:
     case ActionKind::kLrange:
     case ActionKind::kSmembers:
+    case ActionKind::kZrange:
       return !check_reply || action.value == cell ? Next(cell) : std::nullopt;
     case ActionKind::kSet:
       return action.value;
@@ -97,6 +115,9 @@ Next apply(const Action& action, bool check_reply, CellId cell, CellTable& cells
     case ActionKind::kSadd:
     case ActionKind::kSrem:
       return apply_sadd_or_srem(action, check_reply, cell, cells);
+    case ActionKind::kZadd:
+    case ActionKind::kZrem:
+      return apply_zadd_or_zrem(action, check_reply, cell, cells);
   }
   return std::nullopt;
 }
@@ -106,11 +127,13 @@ bool is_read(const Action& action) {
     case ActionKind::kGet:
     case ActionKind::kLrange:
     case ActionKind::kSmembers:
+    case ActionKind::kZrange:
       return true;
     case ActionKind::kDel:
     case ActionKind::kCas:
     case ActionKind::kSadd:
     case ActionKind::kSrem:
+    case ActionKind::kZrem:  // but a zadd that returns 0 may have changed a score
       return action.has_result && action.result == 0;
     default:
       return false;
@@ -122,6 +145,7 @@ CellId required_cell(const Action& action, CellTable& cells) {
     case ActionKind::kGet:
     case ActionKind::kLrange:
     case ActionKind::kSmembers:
+    case ActionKind::kZrange:
       return action.value;
     case ActionKind::kDel:
       return action.has_result && action.result == 0 ? kAbsent : kNoCell;
@@ -159,6 +183,7 @@ bool reply_names_cell(const Action& action, bool check_reply) {
     case ActionKind::kGet:
     case ActionKind::kLrange:
     case ActionKind::kSmembers:
+    case ActionKind::kZrange:
     case ActionKind::kSet:
       return true;
     case ActionKind::kDel:

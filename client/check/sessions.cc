@@ -17,10 +17,6 @@ struct Event {
   const Action* action = nullptr;
 };
 
-bool is_look(ActionKind kind) {
-  return kind == ActionKind::kGet || kind == ActionKind::kLrange || kind == ActionKind::kSmembers;
-}
-
 class KeySessions {
  public:
   KeySessions(const History& history, uint32_t key, std::vector<Event> events)

@@ -16,6 +16,8 @@ std::string command_of(const History& history, const Action& action) {
     case ActionKind::kRpush:
     case ActionKind::kSadd:
     case ActionKind::kSrem:
+    case ActionKind::kZadd:
+    case ActionKind::kZrem:
       return name + " " + cells.display(action.value, kValueShown);
     case ActionKind::kCas:
       return fmt::format("cas {} -> {}", cells.display(action.expect, kValueShown),
@@ -36,6 +38,7 @@ std::string reply_of(const History& history, const Action& action) {
     case ActionKind::kLrange:
       return action.value == kAbsent ? "[]" : history.cells.display(action.value, kValueShown);
     case ActionKind::kSmembers:
+    case ActionKind::kZrange:
       return action.value == kAbsent ? "{}" : history.cells.display(action.value, kValueShown);
     case ActionKind::kCas:
       if (!action.has_result) return "not recorded";

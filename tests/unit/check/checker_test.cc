@@ -159,6 +159,23 @@ TEST(Checker, ASetLosesNoMember) {
               HasSubstr("did not see 'a'"));
 }
 
+TEST(Checker, ASortedSetHasTheLastScoreOfEachMemberInOrder) {
+  const auto seeing = [](const std::string& elements) {
+    return R"({"op":"init","key":"k","type":"zset","value":[["c","inf"],["b",1]]})"
+           "\n" +
+           line(1, 0, 1, R"("op":"zadd","value":[["a",2.5]],"result":1)") +
+           line(1, 2, 3, R"("op":"zadd","value":[["b","2.50"]],"result":0)") +
+           line(2, 4, 5, R"("op":"zrange","value":[)" + elements + R"(,["c","inf"]])");
+  };
+  EXPECT_TRUE(linearizable(seeing(R"(["a",2.5],["b",2.5])")));
+  EXPECT_FALSE(linearizable(seeing(R"(["b",1],["a",2.5])")));
+  EXPECT_THAT(violation_of(seeing(R"(["b",2.5],["a",2.5])")).reason,
+              HasSubstr("saw b=2.5 before a=2.5"));
+  EXPECT_THAT(violation_of(seeing(R"(["b",2.5])")).reason, HasSubstr("did not see a=2.5"));
+  EXPECT_THAT(violation_of(seeing(R"(["a",2],["b",2.5])")).reason,
+              HasSubstr("saw a=2, which nothing had added"));
+}
+
 TEST(Checker, ATransactionIsNotTorn) {
   const auto txn = [](int client, int call, int returned, const std::string& ops) {
     return R"({"client":)" + std::to_string(client) + R"(,"op":"txn","ok":true,"call":)" +

@@ -47,8 +47,14 @@ class Generator {
 
   Json command(const std::string& op) {
     Json line = {{"op", op}, {"key", "k" + std::to_string(random_() % options_.keys)}};
-    if (op == "set" || op == "append" || op == "rpush" || op == "sadd" || op == "srem") {
+    if (op == "set" || op == "append" || op == "rpush" || op == "sadd" || op == "srem" ||
+        op == "zrem") {
       line["value"] = value();
+    }
+    if (op == "zadd") {
+      do {
+        line["value"].push_back(Json::array({value(), random_() % 3}));
+      } while (chance(0.3));
     }
     if (op == "cas") {
       line["value"] = value();
@@ -126,7 +132,8 @@ class Generator {
 void lie_about_a_reply(Json& line, std::mt19937_64& random) {
   const std::string op = line["op"];
   if (op == "txn") return lie_about_a_reply(line["ops"][random() % line["ops"].size()], random);
-  if (!line.contains("result") && op != "get" && op != "lrange" && op != "smembers") return;
+  const bool looks = op == "get" || op == "lrange" || op == "smembers" || op == "zrange";
+  if (!line.contains("result") && !looks) return;
   if (op == "get") {
     line["value"] = random() % 4 == 0 ? Json() : Json(std::to_string(random() % 4));
   } else if (op == "cas") {
@@ -136,7 +143,8 @@ void lie_about_a_reply(Json& line, std::mt19937_64& random) {
   } else if (line["value"].is_array()) {
     Json& value = line["value"];
     if (value.empty() || random() % 3 == 0) {
-      value.push_back(std::to_string(random() % 4));
+      const Json element = std::to_string(random() % 4);
+      value.push_back(op == "zrange" ? Json::array({element, random() % 3}) : element);
     } else if (random() % 2 == 0) {
       value.erase(random() % value.size());
     } else {

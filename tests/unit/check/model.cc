@@ -12,6 +12,27 @@ std::vector<std::string> listed(const Json& value) {
 
 }  // namespace
 
+std::optional<Json> ModelStore::execute_on_sorted_set(Json line) {
+  const std::string key = line["key"];
+  auto* scores = std::get_if<Scores>(&keys_.try_emplace(key, Scores()).first->second);
+  if (scores == nullptr) return std::nullopt;
+  if (line["op"] == "zadd") {
+    const size_t before = scores->size();
+    for (const Json& pair : line["value"]) (*scores)[pair[0].get<std::string>()] = pair[1];
+    line["result"] = scores->size() - before;
+  } else if (line["op"] == "zrem") {
+    line["result"] = scores->erase(line["value"].get<std::string>());
+  } else {
+    std::set<std::pair<int, std::string>> ordered;
+    for (const auto& [member, score] : *scores) ordered.emplace(score, member);
+    line["value"] = Json::array();
+    for (const auto& [score, member] : ordered)
+      line["value"].push_back(Json::array({member, score}));
+  }
+  if (scores->empty()) keys_.erase(key);
+  return line;
+}
+
 std::optional<Json> ModelStore::execute(const Json& line) {
   Json done = line;
   const std::string op = line["op"];
@@ -29,6 +50,7 @@ std::optional<Json> ModelStore::execute(const Json& line) {
     done["ops"] = ops;
     return done;
   }
+  if (op.starts_with('z')) return execute_on_sorted_set(line);
   const std::string key = line["key"];
   const bool there = keys_.contains(key);
   auto* text = there ? std::get_if<std::string>(&keys_[key]) : nullptr;

@@ -26,7 +26,10 @@ class ModelStore {
   bool operator<(const ModelStore& other) const { return keys_ < other.keys_; }
 
  private:
-  using Value = std::variant<std::string, std::vector<std::string>, std::set<std::string>>;
+  using Scores = std::map<std::string, int>;
+  using Value = std::variant<std::string, std::vector<std::string>, std::set<std::string>, Scores>;
+
+  std::optional<Json> execute_on_sorted_set(Json line);
 
   std::map<std::string, Value> keys_;
 };

@@ -26,6 +26,8 @@ const Mix kMixes[] = {
     {"List", {"rpush", "rpush", "lrange"}, 1, 0},
     {"ListOfFewValues", {"rpush", "rpush", "lrange", "del"}, 1, 2},
     {"Set", {"sadd", "srem", "smembers"}},
+    {"SortedSet", {"zadd", "zadd", "zrem", "zrange"}},
+    {"SortedSetAndOthers", {"zadd", "zrem", "zrange", "sadd", "del", "txn"}},
     {"Everything", {"set", "get", "del", "cas", "incr", "append", "rpush", "lrange", "sadd"}},
     {"Transactions", {"set", "get", "incr", "txn", "txn"}, 3},
     {"TransactionsOfEverything", {"set", "get", "del", "incr", "rpush", "lrange", "txn"}, 2},

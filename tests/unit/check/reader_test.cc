@@ -75,6 +75,16 @@ TEST(Reader, ErrorsAreCountedButOnlyTheFirstAreKept) {
   EXPECT_EQ(read(text).errors.size(), kInputErrorsShown);
 }
 
+TEST(Reader, ASortedSetNeedsMembersWithScores) {
+  const auto error_for = [](const std::string& value) {
+    return read(R"({"op":"init","key":"k","type":"zset","value":)" + value + "}").errors.at(0).what;
+  };
+  EXPECT_THAT(error_for(R"(["a",1])"), HasSubstr("an array of [member, score]"));
+  EXPECT_THAT(error_for(R"([["a","nan"]])"), HasSubstr("a score must be a number"));
+  EXPECT_THAT(error_for(R"([["a",null]])"), HasSubstr("a score must be a number"));
+  EXPECT_THAT(error_for(R"([["a",1],["a",2]])"), HasSubstr("a member twice"));
+}
+
 TEST(Reader, AKeyBeginsOnce) {
   const std::string init = R"({"op":"init","key":"k","value":["a"]})";
   EXPECT_EQ(read(init).error_count, 0);
