@@ -135,8 +135,9 @@ class Run:
         self.say(f"all healed; the cluster went on within {took:.2f} s")
         time.sleep(1.0)  # until all locks have expired
         self.operations += read_everything(arena.cluster, self.operations)
-        index, keys = compare_replicas(arena.cluster, self.problems)
-        self.say(f"{len(arena.cluster.serving)} members compared: {keys} keys at index {index}")
+        index, types = compare_replicas(arena.cluster, self.problems)
+        counts = ", ".join(f"{count} {name}" for name, count in sorted(types.items()))
+        self.say(f"{len(arena.cluster.serving)} members compared: {types.total()} keys at index {index} ({counts})")
         index = compare_digests(arena.cluster, self.problems)
         self.say(f"they have compared digests themselves, the last time behind index {index}")
 

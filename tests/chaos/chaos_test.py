@@ -118,6 +118,40 @@ class QuickChecks(unittest.TestCase):
         story = Story("app:0:0").append("a;", 2).append("b;", 2).get("b;").get("a;")
         self.assertIn("rewritten", self.found(story))
 
+    def test_lists_keep_the_order_of_their_pushes(self):
+        def found(*seen):
+            story = Story("list:0:0").add("lrange", value=[])
+            story.add("rpush", value="a", result=1).add("rpush", value="bb", result=2)
+            return self.found(story.add("lrange", value=list(seen)))
+
+        self.assertEqual(found("a", "bb"), set())
+        self.assertEqual(found("bb", "a"), {"moved"})
+        self.assertEqual(found("a"), {"stale read"})
+        self.assertEqual(found("a", "bb", "a"), {"twice"})
+
+    def test_sets_have_what_was_added_and_not_removed(self):
+        def found(*seen):
+            story = Story("set:0:0").add("sadd", value="a", result=1).add("sadd", value="b", result=1)
+            story.add("srem", value="a", result=1).add("sadd", value="c", ok="unknown")
+            return self.found(story.add("smembers", value=list(seen)))
+
+        self.assertEqual(found("b"), set())
+        self.assertEqual(found("c", "b"), set())
+        self.assertEqual(found("a", "b"), {"stale read"})
+        self.assertEqual(found(), {"stale read"})
+        self.assertEqual(found("b", "b"), {"twice"})
+        self.assertEqual(found("b", "d"), {"invented value"})
+
+    def test_sorted_sets_have_the_last_score(self):
+        def found(score):
+            story = Story("zset:0:0").add("zadd", value=[["a", "1"]], result=1)
+            story.add("zadd", value=[["a", "2"]], result=0)
+            return self.found(story.add("zrange", value=[["a", score]], client=FINAL_CLIENT))
+
+        self.assertEqual(found("2"), set())
+        self.assertEqual(found("1"), {"lost write"})
+        self.assertEqual(found("3"), {"invented value"})
+
     def test_errors_that_no_fault_explains(self):
         def found(error):
             return self.found(Story("reg:0:0").set("a", ok=False, error=error))
@@ -232,6 +266,7 @@ class ShortRun(unittest.TestCase):
         print(result.stdout)
         self.assertEqual(result.returncode, 0, f"{result.stdout}{result.stderr}\nall about it is in {folder}")
         self.assertIn("PASS: checked", result.stdout)
+        self.assertRegex(result.stdout, r"members compared: .* hash, .* list, .* set, .* stream, .* string, .* zset")
         shutil.rmtree(folder)
 
 

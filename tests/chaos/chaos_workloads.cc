@@ -85,33 +85,15 @@ Load::Load(const LoadPlan& plan, History& history, int64_t id, uint64_t seed)
       session_(plan, seed) {}
 
 void Load::step() {
-  switch (draw(0, 19)) {
-    case 0:
-    case 1:
-    case 2:
-    case 3:
-    case 4:
-    case 5:
-      return registers();
-    case 6:
-    case 7:
-    case 8:
-      return counters();
-    case 9:
-    case 10:
-    case 11:
-      return appends();
-    case 12:
-    case 13:
-    case 14:
-      return swaps();
-    case 15:
-    case 16:
-      return transfer();
-    case 17:
-      return audit();
-    default:
-      return lock();
+  // Each workload with its share of the steps, in percent.
+  static constexpr std::pair<void (Load::*)(), int64_t> kShares[] = {
+      {&Load::registers, 20}, {&Load::counters, 10},   {&Load::appends, 10},   {&Load::swaps, 12},
+      {&Load::transfer, 8},   {&Load::audit, 4},       {&Load::lock, 8},       {&Load::lists, 8},
+      {&Load::sets, 8},       {&Load::sorted_sets, 8}, {&Load::other_types, 4}};
+  int64_t rest = draw(0, 99);
+  for (const auto& [workload, share] : kShares) {
+    if (rest < share) return (this->*workload)();
+    rest -= share;
   }
 }
 
@@ -137,6 +119,20 @@ void Load::get(const std::string& name) {
   json fields = {{"client", id_}, {"op", "get"}, {"key", name}};
   fields["value"] = result ? text_or_null(*result) : json(nullptr);
   history_.record(std::move(fields), call, outcome_of(result), error_of(result));
+}
+
+json Load::read_elements(const std::string& op, const std::vector<std::string>& args) {
+  const int64_t call = now_ns();
+  const Result result = client_.command(args, Retry::kRead);
+  const bool scored = op == "zrange";
+  json elements = json::array();
+  for (size_t i = 0; result && i < result->elements.size(); i += scored ? 2 : 1) {
+    const json member = result->elements[i].text;
+    elements.push_back(scored ? json::array({member, result->elements.at(i + 1).text}) : member);
+  }
+  history_.record({{"client", id_}, {"op", op}, {"key", args[1]}, {"value", elements}}, call,
+                  outcome_of(result), error_of(result));
+  return elements;
 }
 
 Result Load::write(json fields, std::vector<std::string> args) {
@@ -179,6 +175,59 @@ void Load::appends() {
   if (draw(0, 2) == 0) return get(name);
   const std::string value = unique() + ";";
   write({{"op", "append"}, {"key", name}, {"value", value}}, {"APPEND", name, value});
+}
+
+void Load::lists() {
+  const std::string name = key("list");
+  if (draw(0, 2) == 0) {
+    read_elements("lrange", {"LRANGE", name, "0", "-1"});
+    return;
+  }
+  const std::string value = unique();
+  write(micro("rpush", name, value), {"RPUSH", name, value});
+}
+
+// Each member is added only once, so that a read shows which writes it saw.
+void Load::sets() {
+  const std::string name = key("set");
+  if (draw(0, 1) == 0) {
+    const std::string member = unique();
+    write(micro("sadd", name, member), {"SADD", name, member});
+    return;
+  }
+  const json members = read_elements("smembers", {"SMEMBERS", name});
+  if (members.empty() || draw(0, 1) == 0) return;
+  const std::string member = members.front();
+  write(micro("srem", name, member), {"SREM", name, member});
+}
+
+void Load::sorted_sets() {
+  const std::string name = key("zset");
+  const int64_t number = draw(0, 9);
+  // One member is long. It turns a small sorted set into a large one.
+  const std::string member(number == 0 ? 65 : 1, static_cast<char>('a' + number));
+  const int64_t what = draw(0, 9);
+  if (what < 4) {
+    read_elements("zrange", {"ZRANGE", name, "0", "-1", "WITHSCORES"});
+  } else if (what < 6) {
+    write(micro("zrem", name, member), {"ZREM", name, member});
+  } else {
+    // The first digits mix the order. The others make the score unique.
+    const std::string score = fmt::format("{}{:04d}{:09d}", draw(1, 99), id_, ++serial_);
+    write(micro("zadd", name, json::array({json::array({member, score})})),
+          {"ZADD", name, score, member});
+  }
+}
+
+// The commands on streams depend on the time, which must be the same on all members.
+void Load::other_types() {
+  const std::string stream = key("stream");
+  const client::Command commands[] = {
+      {.args = {"HSET", key("hash"), std::to_string(draw(0, 9)), unique()}},
+      {.args = {"XGROUP", "CREATE", stream, "group", "0", "MKSTREAM"}},
+      {.args = {"XADD", stream, "MAXLEN", "10", "*", "token", unique()}},
+      {.args = {"XREADGROUP", "GROUP", "group", std::to_string(id_), "STREAMS", stream, ">"}}};
+  client_.pipeline(commands);
 }
 
 void Load::swaps() {

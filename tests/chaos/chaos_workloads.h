@@ -4,6 +4,8 @@
 //   reg:E:K  set, get, del       ctr:E:K  incr, get       app:E:K  append, get
 //   cas:E:K  SET NX, WATCH and MULTI, get, del            {bank:E}:A  transfers, sums
 //   lock:E:K  SET NX PX          fence:E:K  incr, by the client that holds the lock
+//   list:E:K  rpush, lrange      set:E:K  sadd, srem, smembers      zset:E:K  zadd, zrem, zrange
+//   hash:E:K, stream:E:K  are not in the history; the members must agree on them at the end
 #pragma once
 
 #include <cstdint>
@@ -68,6 +70,10 @@ class Load {
   void registers();
   void counters();
   void appends();
+  void lists();
+  void sets();
+  void sorted_sets();
+  void other_types();
   void swaps();
   void watched_swap(const std::string& key);
   void transfer();
@@ -76,6 +82,8 @@ class Load {
   void release(const std::string& key, const std::string& token);
 
   void get(const std::string& key);
+  // Reads a whole container, and records that as `op`. Returns the elements; none after an error.
+  nlohmann::json read_elements(const std::string& op, const std::vector<std::string>& args);
   // Sends a write with the bundled client, and records it.
   client::Result write(nlohmann::json fields, std::vector<std::string> args);
   // Sends WATCH, then a read. Neither changes anything. Without a result the caller must give up;

@@ -10,6 +10,7 @@ NEVER = float("inf")
 FINAL_CLIENT = 0  # reads all keys at the end
 ACCOUNTS = 5
 OPENING_BALANCE = 100
+READS = ("get", "lrange", "smembers", "zrange")
 
 
 class Problems:
@@ -61,7 +62,7 @@ def by_key(operations):
 
 def behind(op):
     """The name of the problem if `op` does not see an earlier operation."""
-    return "lost write" if op["client"] == FINAL_CLIENT or op["op"] != "get" else "stale read"
+    return "lost write" if op["client"] == FINAL_CLIENT or op["op"] not in READS else "stale read"
 
 
 def check_registers(key, operations, problems):
@@ -146,17 +147,23 @@ def check_counters(key, operations, problems):
             problems.add(behind(op), f"{key}: {number}, after {done} increments had been acknowledged", op)
 
 
+def parts_of(content):
+    """The parts of a list or of an appended string, each with the length that it adds."""
+    if isinstance(content, list):
+        return [(element, 1) for element in content]
+    return [(token + ";", len(token) + 1) for token in content.split(";")[:-1]]
+
+
 def check_appends(key, operations, problems):
-    """app: a part that was read once must stay. Each acknowledged part must be there once, at its place."""
-    appends = {op["value"]: op for op in operations if op["op"] == "append"}
-    times = collections.Counter(op["value"] for op in operations if op["op"] == "append" and may_have(op))
-    reads = [op for op in operations if op["op"] == "get" and op["ok"] is True]
+    """app and list: a part that was read once must stay. Each acknowledged part must be there once, at its place."""
+    appends = {op["value"]: op for op in operations if op["op"] not in READS}
+    times = collections.Counter(op["value"] for op in operations if op["op"] not in READS and may_have(op))
+    reads = [op for op in operations if op["op"] in READS and op["ok"] is True]
     longest = max(reads, key=lambda op: len(op["value"] or ""), default=None)
     whole = (longest["value"] or "") if longest else ""
     ends, at = {}, 0
-    for token in whole.split(";")[:-1]:
-        token += ";"
-        at += len(token)
+    for token, length in parts_of(whole):
+        at += length
         if token not in appends:
             problems.add("invented value", f"{key}: '{token}' was read, which nobody appended", longest)
         elif token in ends and times[token] == 1:
@@ -172,7 +179,7 @@ def check_appends(key, operations, problems):
     at, required, by = 0, 0, None
     for read in reads:
         value = read["value"] or ""
-        if not whole.startswith(value):
+        if value and whole[: len(value)] != value:
             problems.add("rewritten", f"{key}: a read is no beginning of a longer one", read, longest)
             continue
         while at < len(needed) and needed[at][0] < read["call"]:
@@ -182,6 +189,26 @@ def check_appends(key, operations, problems):
             at += 1
         if len(value) < required:
             problems.add(behind(read), f"{key}: a read lacks what was acknowledged before it", by, read)
+
+
+def check_members(key, operations, problems):
+    """set and zset: each member is checked as a register. Its value is its score, or "member" in a set."""
+    writes = collections.defaultdict(list)
+    reads = []
+    for op in operations:
+        if op["op"] in ("srem", "zrem"):
+            writes[op["value"]].append({**op, "op": "del"})
+        elif op["op"] in ("sadd", "zadd"):
+            member, value = op["value"][0] if op["op"] == "zadd" else (op["value"], "member")
+            writes[member].append({**op, "op": "set", "value": value})
+        elif op["ok"] is True:
+            seen = dict(op["value"]) if op["op"] == "zrange" else dict.fromkeys(op["value"], "member")
+            if len(seen) != len(op["value"]):
+                problems.add("twice", f"{key}: a member is there twice", op)
+            reads.append((op, seen))
+    for member in sorted(set(writes).union(*(seen for _, seen in reads))):
+        gets = [{**op, "op": "get", "value": seen.get(member)} for op, seen in reads]
+        check_registers(f"{key}, member '{member}'", writes[member] + gets, problems)
 
 
 def check_bank(operations, problems):
@@ -243,6 +270,9 @@ CHECKS = {
     "ctr": check_counters,
     "fence": check_counters,
     "app": check_appends,
+    "list": check_appends,
+    "set": check_members,
+    "zset": check_members,
 }
 
 
@@ -281,7 +311,7 @@ def longest_write_gap(operations, begin, end):
     times = sorted(
         op["return"]
         for op in operations
-        if op["op"] not in ("get", "lock") and op["ok"] is True and begin <= op["return"] <= end
+        if op["op"] not in (*READS, "lock") and op["ok"] is True and begin <= op["return"] <= end
     )
     edges = [begin, *times, end]
     return max((later - earlier, earlier) for earlier, later in zip(edges, edges[1:]))

@@ -1,12 +1,13 @@
 """The checks after the last fault: the cluster goes on, every key is read once more, and all replicas have the
 same data."""
 
+import collections
 import os
 import subprocess
 import time
 
 from chaos_cluster import CLI, ConnectionLost, ErrorReply, until
-from checks import ACCOUNTS, FINAL_CLIENT
+from checks import ACCOUNTS, FINAL_CLIENT, kind_of
 
 PROGRESS_S = 30.0
 READS_AT_ONCE = 500
@@ -55,27 +56,44 @@ def read_bank(connection, accounts):
     return {"client": FINAL_CLIENT, "op": "txn", "ops": steps, "call": call, "return": ended, "ok": True}
 
 
+def read_command(key):
+    """The command that reads all of the key. Its name is that of the operation in a history."""
+    return {
+        "list": ("lrange", key, 0, -1),
+        "set": ("smembers", key),
+        "zset": ("zrange", key, 0, -1, "WITHSCORES"),
+    }.get(kind_of(key), ("get", key))
+
+
+def value_in_history(op, reply):
+    if op == "get":
+        return None if reply is None else reply.decode()
+    texts = [element.decode() for element in reply]
+    return list(zip(texts[::2], texts[1::2])) if op == "zrange" else texts
+
+
 def read_keys(connection, keys):
     operations = []
     for start in range(0, len(keys), READS_AT_ONCE):
         part = keys[start : start + READS_AT_ONCE]
         call = time.monotonic_ns()
-        replies = connection.pipeline([("GET", key) for key in part])
+        replies = connection.pipeline([read_command(key) for key in part])
         if len(replies) != len(part):
             raise AssertionError(f"{len(part)} last reads, {len(replies)} replies")
         ended = time.monotonic_ns()
         for key, reply in zip(part, replies):
             if isinstance(reply, ErrorReply):
                 raise AssertionError(f"the last read of {key}: {reply}")
-            value = None if reply is None else reply.decode()
+            op = read_command(key)[0]
+            value = value_in_history(op, reply)
             operations.append(
-                {"client": FINAL_CLIENT, "op": "get", "key": key, "value": value, "call": call, "return": ended, "ok": True}
+                {"client": FINAL_CLIENT, "op": op, "key": key, "value": value, "call": call, "return": ended, "ok": True}
             )
     return operations
 
 
 def dataset(node):
-    """The keys and values that this node itself has."""
+    """{key: (type, deadline, dump)}, as this node itself has them. Equal values have equal dumps."""
     with node.connect(timeout=20) as connection:
         if connection.call("READONLY") != "OK":
             raise AssertionError(f"{node} refuses READONLY")
@@ -89,9 +107,10 @@ def dataset(node):
         values = {}
         for start in range(0, len(keys), READS_AT_ONCE):
             part = keys[start : start + READS_AT_ONCE]
-            values.update(zip(part, connection.pipeline([("GET", key) for key in part])))
+            replies = [connection.pipeline([(ask, key) for key in part]) for ask in ("TYPE", "PEXPIRETIME", "DUMP")]
+            values.update(zip(part, zip(*replies)))
         size = connection.call("DBSIZE")
-    errors = [reply for reply in values.values() if isinstance(reply, ErrorReply)]
+    errors = [reply for replies in values.values() for reply in replies if isinstance(reply, ErrorReply)]
     if errors or len(values) != len(keys):
         raise AssertionError(f"{node} does not answer reads: {errors[:1]}")
     if size != len(keys):
@@ -115,7 +134,7 @@ def same_index(cluster):
 
 def compare_replicas(cluster, problems):
     """Checks that all members have the same keys and values. Returns the applied index and the number of
-    keys."""
+    keys of each type."""
     index = same_index(cluster)
     held = {node: dataset(node) for node in cluster.serving}
     first, *others = cluster.serving
@@ -126,7 +145,7 @@ def compare_replicas(cluster, problems):
                 "replicas differ",
                 f"at index {index}: {first} has {held[first].get(key)!r} in {key.decode()}, {node} has {held[node].get(key)!r}",
             )
-    return index, len(held[first])
+    return index, collections.Counter(kind for kind, _, _ in held[first].values())
 
 
 def compare_digests(cluster, problems):
