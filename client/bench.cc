@@ -106,7 +106,7 @@ class Worker {
         if (!results[i] && outcome_.first_error.empty()) {
           outcome_.first_error = results[i].error().text;
         }
-        const bool there = results[i] && results[i]->text == value_of(serials[i]);
+        const bool there = results[i] && shows_write(*results[i], own_operands(serials[i]));
         ++(there ? outcome_.verified : outcome_.lost);
       }
       reads.clear();
@@ -117,7 +117,8 @@ class Worker {
         ++failed;
         continue;
       }
-      reads.push_back({.args = {"GET", own_key(serial)}, .retry = Retry::kRead});
+      reads.push_back({.args = {}, .retry = Retry::kRead});
+      fill_in(plan_.type->read, own_operands(serial), reads.back().args);
       serials.push_back(serial);
       if (reads.size() == kVerifiedAtOnce) check();
     }
@@ -165,27 +166,40 @@ class Worker {
   // Without sessions, a write with an unknown outcome is not sent again, so that the bench can
   // count it. `command` may hold an earlier command, whose memory is used again.
   void draw_command(Command& command) {
-    auto& args = command.args;
+    const BenchType& type = *plan_.type;
     const bool read = std::bernoulli_distribution(plan_.read_share)(random_);
     command.retry = read ? Retry::kRead : Retry::kUnsafe;
     command.once = !read && plan_.once;
-    args.resize(read || plan_.incr ? 2 : 3);
-    args[0] = read ? "GET" : plan_.incr ? "INCR" : "SET";
-    if (args.size() == 3 && plan_.verify) {
-      const uint64_t serial = serial_++;
-      args[1] = own_key(serial);
-      args[2] = value_of(serial);
-      return;
-    }
-    args[1].clear();
-    std::uniform_int_distribution<int64_t> key(0, plan_.keyspace - 1);
-    fmt::format_to(std::back_inserter(args[1]), "bench:{:012d}", key(random_));
-    if (args.size() == 3) args[2].assign(text_at(random_()));
+    if (read) return fill_in(type.read, drawn_operands(), command.args);
+    if (plan_.verify) return fill_in(type.write, own_operands(serial_++), command.args);
+    const bool removes = !type.removal.empty() && random_() % 2 == 0;
+    fill_in(removes ? type.removal : type.write, drawn_operands(), command.args);
   }
 
-  std::string own_key(uint64_t serial) const { return fmt::format("{}{}", own_keys_, serial); }
+  // Operands are valid until the next ones are made.
+  BenchOperands drawn_operands() {
+    key_ = plan_.type->key_prefix;
+    std::uniform_int_distribution<int64_t> key(0, plan_.keyspace - 1);
+    fmt::format_to(std::back_inserter(key_), "{:012d}", key(random_));
+    const auto elements = static_cast<uint64_t>(plan_.elements);
+    return {.key = key_,
+            .value = text_at(random_()),
+            .element = random_() % elements,
+            .elements = elements,
+            .position = random_()};
+  }
+
   // The value contains the serial, so that no two writes have the same value.
-  std::string value_of(uint64_t serial) { return fmt::format("{}:{}", serial, text_at(serial)); }
+  BenchOperands own_operands(uint64_t serial) {
+    key_ = fmt::format("{}{}", own_keys_, serial);
+    own_value_ = fmt::format("{}:{}", serial, text_at(serial));
+    const auto elements = static_cast<uint64_t>(plan_.elements);
+    return {.key = key_,
+            .value = own_value_,
+            .element = serial % elements,
+            .elements = elements,
+            .position = serial};
+  }
 
   void note_gap() {
     outcome_.longest_gap =
@@ -215,6 +229,8 @@ class Worker {
   ClusterClient client_;
   std::mt19937_64 random_;
   std::string text_;
+  std::string key_;
+  std::string own_value_;
   std::vector<Command> batch_;
   Clock::time_point last_success_;
   Clock::time_point warm_at_;

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "client/address.h"
+#include "client/bench_type.h"
 #include "client/cluster_client.h"
 #include "client/latency_histogram.h"
 
@@ -36,7 +37,8 @@ struct BenchPlan {
   // Every write gets its own key. At the end each acknowledged write is read back.
   bool verify = false;
   bool once = false;  // writes are sent in sessions and repeated until they have a reply
-  bool incr = false;  // writes are INCRs, not SETs
+  const BenchType* type = &bench_types().front();
+  int64_t elements = 1;  // different ones in each key
   // If given, it is called about once a second. The load ends when it returns true.
   std::function<bool()> ends_early;
 };

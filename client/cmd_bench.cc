@@ -22,6 +22,14 @@ int64_t threads_by_default() {
   return std::max<int64_t>(1, std::thread::hardware_concurrency() / 2);
 }
 
+std::string bench_type_names() {
+  std::string names;
+  for (const BenchType& type : bench_types()) {
+    names += fmt::format("{}{}", names.empty() ? "" : ", ", type.name);
+  }
+  return names;
+}
+
 double ms(std::chrono::nanoseconds latency) {
   return static_cast<double>(latency.count()) / 1e6;
 }
@@ -105,6 +113,9 @@ class BenchCommand : public CliCommand {
     flags.number("rate", &rate_, 0, 1'000'000'000,
                  "operations per second of all connections together; latencies count from the\n"
                  "      time at which each batch was due. 0: no limit");
+    flags.text("type", &type_, "one of " + bench_type_names());
+    flags.number("elements", &elements_, 1, 1'000'000'000,
+                 "how many different fields, members or bits a key gets; the length of a stream");
     flags.number("value_size", &value_size_, 0, 64 << 20, "bytes in a value");
     flags.share("read_share", &read_share_, "how many of the operations are reads");
     flags.number("duration_s", &duration_s_, 0, 7 * 24 * 3600,
@@ -128,17 +139,8 @@ class BenchCommand : public CliCommand {
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
-    if (verify_ && incr_) {
-      console.err(
-          "raftkv-cli bench: --verify reads back written values, but --incr does not write any; "
-          "give one of --verify and --incr\n");
-      return kExitUsage;
-    }
-    if (duration_s_ != 0 && warmup_s_ >= duration_s_) {
-      console.err(
-          fmt::format("raftkv-cli bench: --duration_s {} leaves no time after --warmup_s {}; "
-                      "give a --duration_s that is longer than --warmup_s\n",
-                      duration_s_, warmup_s_));
+    if (const std::string problem = problem_of_flags(); !problem.empty()) {
+      console.err(fmt::format("raftkv-cli bench: {}\n", problem));
       return kExitUsage;
     }
     if (operations_ == 0 && duration_s_ == 0) operations_ = 10'000;
@@ -157,7 +159,8 @@ class BenchCommand : public CliCommand {
                       .keyspace = keyspace_,
                       .verify = verify_,
                       .once = once_,
-                      .incr = incr_,
+                      .type = incr_ ? &bench_counter() : named_type(),
+                      .elements = elements_,
                       .ends_early = &EndBySignal::asked};
     const EndBySignal end_by_signal;
     std::function<void(uint64_t)> progress;
@@ -171,6 +174,32 @@ class BenchCommand : public CliCommand {
   }
 
  private:
+  // Null if there is no such type.
+  const BenchType* named_type() const {
+    const auto found = std::ranges::find(bench_types(), std::string_view(type_), &BenchType::name);
+    return found == bench_types().end() ? nullptr : &*found;
+  }
+
+  // Empty if nothing is wrong.
+  std::string problem_of_flags() const {
+    if (named_type() == nullptr) {
+      return fmt::format("--type takes one of {}, not '{}'", bench_type_names(), type_);
+    }
+    if (incr_ && type_ != bench_counter().name)
+      return "--incr writes strings; give one of --type and --incr";
+    if (verify_ && incr_) {
+      return "--verify reads back written values, but --incr does not write any; "
+             "give one of --verify and --incr";
+    }
+    if (duration_s_ != 0 && warmup_s_ >= duration_s_) {
+      return fmt::format(
+          "--duration_s {} leaves no time after --warmup_s {}; "
+          "give a --duration_s that is longer than --warmup_s",
+          duration_s_, warmup_s_);
+    }
+    return "";
+  }
+
   // Some failed operations are no reason to fail: a change of the leader costs a few. The command
   // fails if no operation succeeded, if it gave up early, or if a write was lost.
   int conclude(const Console& console, const BenchOutcome& outcome) const {
@@ -192,6 +221,8 @@ class BenchCommand : public CliCommand {
     return failed ? kExitFailed : kExitOk;
   }
 
+  std::string type_ = "string";
+  int64_t elements_ = 100;
   int64_t operations_ = 0;
   int64_t clients_ = 1;
   int64_t threads_ = 0;

@@ -54,6 +54,29 @@ TEST(CliBench, DoesExactlyAsManyOperationsWhateverTheClientsAndTheirBatches) {
   EXPECT_EQ(connections(node, 7), 7U);
 }
 
+TEST(CliBench, ATypeMustExistAndNotComeWithIncr) {
+  FakeNode node(serve);
+  EXPECT_THAT(bench(node, {"--type", "tree"}).err, HasSubstr("--type takes one of string, hash,"));
+  EXPECT_EQ(bench(node, {"--type", "hash", "--incr"}).exit_code, kExitUsage);
+  EXPECT_TRUE(node.requests().empty());
+}
+
+TEST(CliBench, AListIsPushedToAndPopped) {
+  FakeNode node(serve);
+  bench(node, {"--type", "list", "--n", "100"});
+  std::set<std::string> commands;
+  for (const Args& request : node.requests()) commands.insert(request[0]);
+  EXPECT_THAT(commands, ::testing::ElementsAre("LPUSH", "RPOP"));
+}
+
+TEST(CliBench, VerifyNoticesAnElementThatIsMissing) {
+  for (const auto& [type, reply] :
+       {std::pair{"set", ":0"}, {"hash", "$-1"}, {"list", "*0"}, {"zset", "*1\r\n$1\r\nx"}}) {
+    FakeNode node([answer = text(reply)](const Args&) { return answer; });
+    EXPECT_THAT(bench(node, {"--type", type, "--n", "3", "--verify"}).out, HasSubstr("lost=3"));
+  }
+}
+
 TEST(CliBench, ASignalEndsItWithTheFiguresSoFar) {
   for (const int signal : {SIGINT, SIGTERM}) {
     FakeNode node(serve);

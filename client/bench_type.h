@@ -1,0 +1,45 @@
+// The commands with which the bench writes and reads each type of value.
+#pragma once
+
+#include <cstdint>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "client/reply.h"
+
+namespace raftkv::client {
+
+// The words of a command. A word that begins with '$' stands for one of the BenchOperands.
+using BenchPattern = std::vector<std::string_view>;
+
+struct BenchType {
+  std::string_view name;
+  std::string_view key_prefix;  // a run must not meet the keys of a run with another type
+  BenchPattern write;
+  BenchPattern read;
+  BenchPattern removal = {};  // half of the writes, if `write` alone would add data without end
+};
+
+struct BenchOperands {
+  std::string_view key;
+  std::string_view value;
+  uint64_t element = 0;   // the number of a field, member or bit
+  uint64_t elements = 1;  // at most in one key
+  uint64_t position = 0;  // any number; gives a score or a longitude
+};
+
+// The first one is the string.
+std::span<const BenchType> bench_types();
+// Strings that are written by INCR.
+const BenchType& bench_counter();
+
+// `args` may hold an earlier command, whose memory is used again.
+void fill_in(const BenchPattern& pattern, const BenchOperands& operands,
+             std::vector<std::string>& args);
+
+// Whether `reply` to the type's read shows a write, which was the only one to its key.
+bool shows_write(const Reply& reply, const BenchOperands& written);
+
+}  // namespace raftkv::client
