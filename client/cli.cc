@@ -72,8 +72,9 @@ constexpr std::array kCommands = {
           "Has a node take a snapshot, downloads it, and verifies it. Stock Redis loads the file.",
           make_export_command},
     Entry{
-        "import", "bring in the keys of a Redis RDB file",
+        "import", "bring in the keys of an RDB file or of a running Redis",
         "Checks the whole file first. If the cluster can't hold part of it, nothing is sent.\n"
+        "With --from, writes to that Redis during the import may be missed: stop them first.\n"
         "Keys that the cluster has already are left alone and counted, unless --replace is given.",
         make_import_command},
     Entry{"check", "is a recorded history linearizable?",
@@ -162,7 +163,7 @@ int run_command(const Entry& entry, std::span<const std::string> args, const Con
   if (!nodes) {
     return usage_error(console, fmt::format("{}: --nodes: {}", entry.name, nodes.error()), see);
   }
-  auto password = find_password(common.password_file);
+  auto password = find_password(common.password_file, {"RAFTKV_PASSWORD", "REDISCLI_AUTH"});
   if (!password) {
     return usage_error(console,
                        fmt::format("{}: --password_file {}: {}", entry.name, common.password_file,

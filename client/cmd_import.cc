@@ -1,4 +1,4 @@
-// import: writes the data of a Redis RDB file to the cluster.
+// import: writes the data of an RDB file or of a running Redis to the cluster.
 #include <fmt/format.h>
 
 #include <nlohmann/json.hpp>
@@ -6,6 +6,7 @@
 #include "client/commands.h"
 #include "client/fastest_first.h"
 #include "client/import.h"
+#include "client/password.h"
 
 namespace raftkv::client {
 namespace {
@@ -16,11 +17,27 @@ std::string join(const std::vector<std::string>& names, uint64_t of) {
   return names.size() < of ? text + ", ..." : text;
 }
 
+ImportProgress progress_line(const Console& console, uint64_t all) {
+  if (!console.err_is_terminal) return {};
+  return [&console, all](uint64_t done) { console.err(fmt::format("\r{} of {} keys", done, all)); };
+}
+
+void clear_progress_line(const Console& console) {
+  if (console.err_is_terminal) console.err("\r                                        \r");
+}
+
 class ImportCommand : public CliCommand {
  public:
   void declare(Flags& flags) override {
-    flags.argument("file", &plan_.file,
-                   "the RDB file: a dump of any Redis up to 7.2, or a snapshot");
+    flags.optional_argument("file", &file_,
+                            "the RDB file: a dump of any Redis up to 7.2, or a snapshot");
+    flags.text("from", &from_, "host:port of a running Redis (2.8 to 7.2), instead of a file");
+    flags.text("from_user", &source_.user, "the ACL user for that Redis");
+    flags.text("from_password_file", &from_password_file_,
+               "a file whose first line is the password of that Redis. Without it the environment\n"
+               "      variable RAFTKV_FROM_PASSWORD counts");
+    flags.toggle("one_shard", &source_.one_shard,
+                 "that Redis is one master of a Redis Cluster: import the keys that it has");
     flags.toggle("replace", &plan_.replace, "overwrite keys that the cluster has already");
     flags.toggle("skip-unsupported", &plan_.skip_unsupported,
                  "leave out the data of modules, which RaftKV can't hold");
@@ -31,37 +48,70 @@ class ImportCommand : public CliCommand {
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
+    if (const std::string problem = read_source_flags(); !problem.empty()) {
+      console.err(fmt::format("raftkv-cli import: {}\nSee: raftkv-cli help import\n", problem));
+      return kExitUsage;
+    }
     plan_.nodes = fastest_first(nodes, std::chrono::milliseconds(common.timeout_ms));
     plan_.client.command_timeout = std::chrono::milliseconds(common.timeout_ms);
     plan_.patience = std::chrono::seconds(patience_s_);
-    const auto check = check_import(plan_.file);
-    ImportOutcome nothing;
-    if (!check) {
-      nothing.error = check.error();
-    } else if (!check->unsupported.empty() && !plan_.skip_unsupported) {
-      nothing.error =
-          fmt::format("{} has data that RaftKV can't hold: {}. --skip-unsupported leaves it out",
-                      plan_.file, check->unsupported);
-    }
-    if (!nothing.error.empty()) return conclude(console, common.json, nothing, "nothing was sent");
-    if (!check->unsupported.empty() && !common.json) {
-      console.err(fmt::format("raftkv-cli import: left out: {}\n", check->unsupported));
-    }
-    std::function<void(uint64_t)> progress;
-    if (console.err_is_terminal) {
-      progress = [&console, all = check->keys](uint64_t done) {
-        console.err(fmt::format("\r{} of {} keys", done, all));
-      };
-    }
-    const ImportOutcome outcome = run_import(plan_, progress);
-    if (console.err_is_terminal) console.err("\r                                        \r");
-    return conclude(console, common.json, outcome,
-                    outcome.doubt ? "the last keys sent may or may not be there; importing the "
-                                    "file again is safe"
-                                  : "importing the file again is safe");
+    source_.patience = plan_.patience;
+    return from_.empty() ? from_file(console, common.json) : from_redis(console, common.json);
   }
 
  private:
+  // Returns what is wrong with the flags, or an empty text.
+  std::string read_source_flags() {
+    if (file_.empty() == from_.empty()) return "give either an RDB file or --from HOST:PORT";
+    if (from_.empty()) return "";
+    const auto address = parse_address(from_);
+    if (!address) return "--from: " + address.error();
+    const auto password = find_password(from_password_file_, {"RAFTKV_FROM_PASSWORD"});
+    if (!password) {
+      return fmt::format("--from_password_file {}: {}", from_password_file_, password.error());
+    }
+    source_.address = *address;
+    source_.password = *password;
+    return "";
+  }
+
+  int from_file(const Console& console, bool json) const {
+    const auto check = check_import(file_);
+    if (!check) return refuse(console, json, check.error());
+    if (!check->unsupported.empty() && !plan_.skip_unsupported) {
+      return refuse(
+          console, json,
+          fmt::format("{} has data that RaftKV can't hold: {}. --skip-unsupported leaves it out",
+                      file_, check->unsupported));
+    }
+    if (!check->unsupported.empty() && !json) {
+      console.err(fmt::format("raftkv-cli import: left out: {}\n", check->unsupported));
+    }
+    const ImportOutcome outcome = import_file(file_, plan_, progress_line(console, check->keys));
+    clear_progress_line(console);
+    return conclude(console, json, outcome, "importing the file again is safe");
+  }
+
+  int from_redis(const Console& console, bool json) const {
+    auto source = RedisSource::open(source_);
+    if (!source) return refuse(console, json, source.error());
+    uint64_t all = 0;
+    for (const auto& [database, keys] : source->databases()) all += keys;
+    const ImportOutcome outcome = import_live(*source, plan_, progress_line(console, all));
+    clear_progress_line(console);
+    if (outcome.unsupported != 0) {
+      console.err(
+          fmt::format("raftkv-cli import: left out: {} keys of modules\n", outcome.unsupported));
+    }
+    return conclude(console, json, outcome, "importing again is safe");
+  }
+
+  int refuse(const Console& console, bool json, std::string error) const {
+    ImportOutcome nothing;
+    nothing.error = std::move(error);
+    return conclude(console, json, nothing, "nothing was sent");
+  }
+
   int conclude(const Console& console, bool json, const ImportOutcome& outcome,
                std::string_view advice) const {
     if (json) {
@@ -83,8 +133,9 @@ class ImportCommand : public CliCommand {
                               libraries, outcome.elapsed.count()));
     }
     if (!outcome.error.empty()) {
-      console.err(fmt::format("raftkv-cli import: {}; {} keys were imported; {}\n", outcome.error,
-                              outcome.imported, advice));
+      console.err(fmt::format(
+          "raftkv-cli import: {}; {} keys were imported; {}{}\n", outcome.error, outcome.imported,
+          outcome.doubt ? "the last keys sent may or may not be there; " : "", advice));
       return outcome.doubt ? kExitUnknown : kExitFailed;
     }
     if (outcome.existing == 0) return kExitOk;
@@ -95,6 +146,10 @@ class ImportCommand : public CliCommand {
     return kExitFailed;
   }
 
+  std::string file_;
+  std::string from_;
+  std::string from_password_file_;
+  RedisSource::Options source_;
   ImportPlan plan_;
   int64_t patience_s_ = 30;
 };

@@ -78,6 +78,18 @@ std::expected<Connection, std::string> Connection::connect(const Address& addres
 
 Task<std::expected<Connection, std::string>> Connection::connect(IoLoop& loop, Address address,
                                                                  Deadline deadline) {
+  return open(loop, std::move(address), deadline, own_password());
+}
+
+std::expected<Connection, std::string> Connection::connect_without_login(const Address& address,
+                                                                         Deadline deadline) {
+  IoLoop loop;
+  return loop.run(open(loop, address, deadline, ""));
+}
+
+Task<std::expected<Connection, std::string>> Connection::open(IoLoop& loop, Address address,
+                                                              Deadline deadline,
+                                                              std::string password) {
   redisContext* context = redisConnectNonBlock(address.host.c_str(), address.port);
   if (context == nullptr) co_return std::unexpected("out of memory");
   Connection connection(context);
@@ -88,9 +100,9 @@ Task<std::expected<Connection, std::string>> Connection::connect(IoLoop& loop, A
   socklen_t size = sizeof error;
   if (getsockopt(context->fd, SOL_SOCKET, SO_ERROR, &error, &size) != 0) error = errno;
   if (error != 0) co_return std::unexpected(error_text(error));
-  if (!own_password().empty()) {
+  if (!password.empty()) {
     // The reply to AUTH is read together with that to the first command. This saves a round trip.
-    const std::string login[] = {"AUTH", own_password()};
+    const std::string login[] = {"AUTH", password};
     connection.append(login);
     connection.logging_in_ = true;
   }

@@ -38,6 +38,9 @@ class Connection {
   [[nodiscard]] static Task<std::expected<Connection, std::string>> connect(IoLoop& loop,
                                                                             Address address,
                                                                             Deadline deadline);
+  // For a server outside of the cluster, which must not learn the cluster's password.
+  [[nodiscard]] static std::expected<Connection, std::string> connect_without_login(
+      const Address& address, Deadline deadline);
 
   // Queues a command; nothing is sent before flush() or receive().
   void append(std::span<const std::string> args);
@@ -70,6 +73,11 @@ class Connection {
 
   explicit Connection(redisContext* context) : context_(context) {}
 
+  // An empty `password`: no login.
+  [[nodiscard]] static Task<std::expected<Connection, std::string>> open(IoLoop& loop,
+                                                                         Address address,
+                                                                         Deadline deadline,
+                                                                         std::string password);
   [[nodiscard]] Task<std::expected<void, std::string>> exchange(IoLoop& loop, Deadline deadline);
   void append_size(char mark, size_t size);
   void send_some();

@@ -1,4 +1,4 @@
-// Writes the keys and the function libraries of a Redis RDB file to a cluster.
+// Writes the keys and the function libraries of an RDB file or of a running Redis to a cluster.
 #pragma once
 
 #include <chrono>
@@ -9,11 +9,11 @@
 #include <vector>
 
 #include "client/cluster_client.h"
+#include "client/redis_source.h"
 
 namespace raftkv::client {
 
 struct ImportPlan {
-  std::string file;
   std::vector<Address> nodes;
   ClientOptions client;
   int64_t pipeline = 128;
@@ -24,10 +24,11 @@ struct ImportPlan {
 };
 
 struct ImportOutcome {
-  uint64_t keys = 0;                       // in the file
+  uint64_t keys = 0;                       // that were read
   uint64_t imported = 0;                   // written, or found there equal (value and deadline)
   uint64_t expired = 0;                    // not sent, because their deadline had passed
   uint64_t existing = 0;                   // not changed, because they have another value there
+  uint64_t unsupported = 0;                // keys of modules that import_live() has left out
   uint64_t libraries = 0;                  // function libraries that are there now
   uint64_t bytes = 0;                      // of keys and values sent
   std::vector<std::string> some_existing;  // a few of their names
@@ -44,7 +45,14 @@ struct ImportCheck {
 // Reads the whole file and sends nothing. The error names what is wrong with the file.
 std::expected<ImportCheck, std::string> check_import(const std::string& file);
 
-// `progress` is called after each batch with the number of keys that are done. It may be empty.
-ImportOutcome run_import(const ImportPlan& plan, const std::function<void(uint64_t)>& progress);
+// Is called after each batch with the number of keys that are done. It may be empty.
+using ImportProgress = std::function<void(uint64_t)>;
+
+ImportOutcome import_file(const std::string& file, const ImportPlan& plan,
+                          const ImportProgress& progress);
+// Each key is copied as it is when the import reaches it. A key that is gone by then counts as
+// expired.
+ImportOutcome import_live(RedisSource& source, const ImportPlan& plan,
+                          const ImportProgress& progress);
 
 }  // namespace raftkv::client

@@ -7,9 +7,10 @@
 
 namespace raftkv::client {
 
-std::expected<std::string, std::string> find_password(const std::string& file) {
+std::expected<std::string, std::string> find_password(
+    const std::string& file, std::initializer_list<const char*> variables) {
   if (file.empty()) {
-    for (const char* name : {"RAFTKV_PASSWORD", "REDISCLI_AUTH"}) {
+    for (const char* name : variables) {
       const char* value = std::getenv(name);
       if (value != nullptr && *value != '\0') return value;
     }

@@ -3,13 +3,15 @@
 #pragma once
 
 #include <expected>
+#include <initializer_list>
 #include <string>
 
 namespace raftkv::client {
 
-// The first line of `file`. Without a file: the environment variable RAFTKV_PASSWORD, or else
-// REDISCLI_AUTH, which redis-cli uses, too. Empty if there is no password. The error says what is
+// The first line of `file`. Without a file: the first of the environment `variables` that is
+// set. Empty if there is no password. The error says what is
 // wrong with the file.
-[[nodiscard]] std::expected<std::string, std::string> find_password(const std::string& file);
+[[nodiscard]] std::expected<std::string, std::string> find_password(
+    const std::string& file, std::initializer_list<const char*> variables);
 
 }  // namespace raftkv::client
