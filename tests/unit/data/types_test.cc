@@ -1,4 +1,4 @@
-// Compares lists, sets and sorted sets with simple containers of the standard library, for
+// Compares hashes, lists, sets and sorted sets with simple containers of the standard library, for
 // different sizes.
 #include <gtest/gtest.h>
 
@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "storage/data/entry.h"
+#include "storage/data/type/hash.h"
 #include "storage/data/type/list.h"
 #include "storage/data/type/set.h"
 #include "storage/data/type/sorted_set.h"
@@ -44,6 +45,39 @@ class World {
  public:
   typename T::Editor editor;
 };
+
+void expect_same(const Hash& hash, const std::map<std::string, std::string>& model) {
+  std::map<std::string, std::string> fields;
+  for (Cursor at = hash.first(); at; at.next())
+    ASSERT_TRUE(fields.emplace(at.key(), at.value()).second);
+  ASSERT_EQ(fields, model);
+}
+
+TEST(HashType, DoesWhatAMapDoes) {
+  for (const uint64_t fields : {20, 800, 5000}) {
+    World<Hash> world(fields);
+    std::map<std::string, std::string> model;
+    bool small = true;
+    for (int step = 0; step < 10'000; ++step) {
+      const std::string field = std::to_string(world.below(fields));
+      const Cursor found = world.editor.find(field);
+      ASSERT_EQ(found ? found.value() : "none", model.contains(field) ? model[field] : "none");
+      if (world.below(3) != 0) {
+        // Long values come late, so that some hashes become large by their number of fields.
+        const std::string value = step < 5000 ? std::to_string(step) : world.word();
+        ASSERT_EQ(world.editor.set(field, value), model.insert_or_assign(field, value).second);
+        small = small && model.size() <= 512 && value.size() <= 64;
+      } else {
+        ASSERT_EQ(world.editor.erase(field), model.erase(field) == 1);
+      }
+      ASSERT_EQ(world.editor.size(), model.size());
+      ASSERT_EQ(world.editor.is_small(), small);
+      if (step % 500 == 0) expect_same(world.editor, model);
+    }
+    expect_same(world.editor, model);
+    EXPECT_FALSE(small);
+  }
+}
 
 void expect_same(const List& list, const std::vector<std::string>& model) {
   ASSERT_EQ(list.size(), model.size());
