@@ -491,7 +491,8 @@ class Generator:
         if r.randrange(4) == 0:  # across the sizes at which small containers become large ones
             numbers = [b"%d" % i for i in range(r.choice([127, 128, 129, 511, 512, 513, 600]))]
             commands += [[b"SADD", r.choice(SETS)] + numbers, [b"RPUSH", r.choice(LISTS)] + numbers]
-            commands += [[b"ZADD", r.choice(SORTED_SETS)] + [part for number in numbers for part in (number, number)]]
+            pairs = [part for number in numbers for part in (number, number)]
+            commands += [[b"ZADD", r.choice(SORTED_SETS)] + pairs, [b"HSET", b"hash"] + pairs]
         commands += [self.command() for _ in range(300)]
         for key in KEYS:
             commands += [[b"TYPE", key], [b"OBJECT", b"ENCODING", key]]

@@ -214,4 +214,6 @@ class Generator:
         self.spread = r.choice([0.01, 1, 20])
         self.members = r.choice([20, 400])
         add = [[b"GEOADD", key] + self.point() + [self.member()] for key in (b"a", b"b") for _ in range(self.members // 3)]
-        return [[b"FLUSHALL"]] + add + [self.command() for _ in range(200)]
+        # The dumps of distances may differ in their last bit, see near().
+        end = [[b"ZREVRANGE", b"far", b"0", b"-1", b"WITHSCORES"], [b"DEL", b"far"]]
+        return [[b"FLUSHALL"]] + add + [self.command() for _ in range(200)] + end

@@ -4,8 +4,8 @@
     diff_redis.py --redis-port 6379 --node-port 7001 [--seed 1] [--rounds 200]
 
 All keys of both servers are deleted first. Replies must be equal byte for byte, with a few exceptions: the order of
-KEYS, times that were measured some milliseconds apart, and the texts of documentation. Exit code 0: no difference;
-1: differences, each printed with the commands before it.
+KEYS, times that were measured some milliseconds apart, and the texts of documentation. After each round the dumps of
+all keys are compared. Exit code 0: no difference; 1: differences, each printed with the commands before it.
 """
 
 import argparse
@@ -16,6 +16,7 @@ import time
 import diff_bitmap
 import diff_containers
 import diff_databases
+import diff_dumps
 import diff_functions
 import diff_geo
 import diff_hash
@@ -193,6 +194,7 @@ class Pair:
         self.redis = Connection(redis_port)
         self.node = Connection(node_port)
         self.sent = 0
+        self.dumps = 0
         self.differences = 0
 
     def run(self, commands, label, apart=False, special={}):
@@ -211,6 +213,10 @@ class Pair:
                 self.sent += 1
                 if not comparison(args, special)(a, b):
                     self.report(label, commands[max(0, i + j - 12) : i + j], args, a, b)
+
+    def run_and_dump(self, commands, label, special={}):
+        self.run(commands, label, special=special)
+        diff_dumps.compare(self, label)
 
     def report(self, label, before, args, a, b):
         self.differences += 1
@@ -309,17 +315,17 @@ def main():
         scripts = diff_scripts.Generator(f"{options.seed}/{protocol.decode()}")
         streams = diff_stream.Generator(f"{options.seed}/{protocol.decode()}")
         for number in range(options.rounds // 2):
-            pair.run(generator.round(), f"seed {options.seed} round {number}")
-            pair.run(containers.round(), f"seed {options.seed} containers {number}")
-            pair.run(streams.round(), f"seed {options.seed} streams {number}")
+            pair.run_and_dump(generator.round(), f"seed {options.seed} round {number}")
+            pair.run_and_dump(containers.round(), f"seed {options.seed} containers {number}")
+            pair.run_and_dump(streams.round(), f"seed {options.seed} streams {number}")
             diff_stream.exchange(pair)
             pair.run(scripts.round(), f"seed {options.seed} scripts {number}")
             for family in drawn_families:
                 special = getattr(sys.modules[family.__module__], "COMPARE", {})
-                pair.run(family.round(), f"seed {options.seed} {family.__module__} {number}", special=special)
+                pair.run_and_dump(family.round(), f"seed {options.seed} {family.__module__} {number}", special)
             if number % 4 == 0:
                 pair.run(generator.glob_round(), f"seed {options.seed} patterns {number}")
-    print(f"{pair.sent} commands, {pair.differences} differences")
+    print(f"{pair.sent} commands, {pair.dumps} dumps, {pair.differences} differences")
     return 1 if pair.differences else 0
 
 
