@@ -4,6 +4,8 @@
 // leader counts for it before it enters the log.
 #include <gtest/gtest.h>
 
+#include <cstdlib>
+#include <iostream>
 #include <random>
 
 #include "server/replica/library_commands.h"
@@ -242,6 +244,12 @@ class Replica {
   Stats stats_;
 };
 
+// A long run sets the environment variable (docs/testing.md).
+uint64_t twin_commands_min() {
+  const char* given = std::getenv("RAFTKV_TWIN_COMMANDS");
+  return given == nullptr ? 140'000 : std::stoull(given);
+}
+
 class Twins : public testing::Test {
  protected:
   // The bytes that the leader counts for a command. Nothing if it would refuse the command.
@@ -267,8 +275,10 @@ TEST_F(Twins, ComeToTheSameWhateverIsWrittenAndTakeNoMoreThanWasCounted) {
   const auto all_took_effect = [&] {
     return std::ranges::all_of(commands, [&](const auto& c) { return applied[c.name.back()] > 0; });
   };
+  uint64_t compared = 0;
   // Some commands seldom get valid arguments, so there are more rounds until each has taken effect.
-  for (uint32_t seed = 0; seed < 4 || (seed < 40 && !all_took_effect()); ++seed) {
+  for (uint32_t seed = 0; compared < twin_commands_min() || (seed < 40 && !all_took_effect());
+       ++seed) {
     Writer writer(seed);
     uint64_t time_us = static_cast<uint64_t>(Writer::kStartMs) * 1000;
     if (one.state.log_time_us() > time_us) time_us = one.state.log_time_us();
@@ -305,6 +315,7 @@ TEST_F(Twins, ComeToTheSameWhateverIsWrittenAndTakeNoMoreThanWasCounted) {
       if (is_session_open(*command.spec) && reply[0] == ':') {
         writer.sessions.push_back(reply.substr(1, reply.size() - 3));
       }
+      ++compared;
       if (reply[0] != '-') ++applied[command.name.back()];
       if (step % 100 == 0) {
         ASSERT_EQ(one.state.digest(), two.state.digest()) << testing::PrintToString(words);
@@ -313,6 +324,7 @@ TEST_F(Twins, ComeToTheSameWhateverIsWrittenAndTakeNoMoreThanWasCounted) {
     }
     ASSERT_EQ(one.state.digest(), two.state.digest());
   }
+  std::cout << compared << " commands of " << commands.size() << " kinds were compared\n";
   for (const Callable& command : commands) {
     EXPECT_GT(applied[command.name.back()], 0) << command.name.back() << " never took effect";
   }
