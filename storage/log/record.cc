@@ -187,10 +187,18 @@ std::expected<raft::Entry, std::string> decode_entry_record(raft::Index index,
   return entry;
 }
 
+raft::Index claimed_index(std::string_view record) {
+  return record.size() < kEntryHeaderBytes ? 0 : get_u64(record.data() + kIndexAt);
+}
+
+bool is_intact_entry_record(std::string_view record) {
+  return record.size() >= kEntryHeaderBytes &&
+         get_u64(record.data()) == entry_checksum(record.data(), record.substr(kEntryHeaderBytes));
+}
+
 bool is_of_another_release(std::string_view record) {
-  if (record.size() < kEntryHeaderBytes) return false;
+  if (!is_intact_entry_record(record)) return false;
   const char* header = record.data();
-  if (get_u64(header) != entry_checksum(header, record.substr(kEntryHeaderBytes))) return false;
   return static_cast<uint8_t>(header[kVersionAt]) != kVersion ||
          static_cast<uint8_t>(header[kKindAt]) > static_cast<uint8_t>(raft::EntryKind::kInternal);
 }

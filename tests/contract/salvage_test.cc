@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "storage/log/rocksdb/rocks_log_store.h"
+#include "storage/log/rocksdb/table_scan.h"
 #include "tests/contract/log_world.h"
 
 namespace raftkv::storage {
@@ -29,6 +30,11 @@ std::string text_of(raft::Index index) {
   std::string text;
   while (text.size() < 500) text += name;
   return text;
+}
+
+std::string with_flip(std::string bytes, size_t at, int mask) {
+  bytes[at] = static_cast<char>(bytes[at] ^ mask);
+  return bytes;
 }
 
 class Salvage : public testing::Test {
@@ -66,14 +72,27 @@ class Salvage : public testing::Test {
   // Changes the file that contains the entry. `change` gets the file's bytes and the place of the
   // entry.
   void damage(raft::Index index, const std::function<void(std::string&, size_t)>& change) const {
-    for (const fs::path& file : tables()) {
-      std::string bytes = slurp(file);
-      const size_t at = bytes.find(text_of(index));
-      if (at == std::string::npos) continue;
-      change(bytes, at);
-      return put(file, bytes);
+    const fs::path file = table_with(text_of(index));
+    std::string bytes = slurp(file);
+    ASSERT_FALSE(bytes.empty());
+    change(bytes, bytes.find(text_of(index)));
+    put(file, bytes);
+  }
+
+  fs::path table_with(const std::string& text, const std::string& name = "log") const {
+    for (const fs::path& file : tables(name)) {
+      if (slurp(file).contains(text)) return file;
     }
-    FAIL() << "no table file holds entry " << index;
+    ADD_FAILURE() << "no table file holds " << text;
+    return {};
+  }
+  // Makes a log with one table file of entries, and returns that file.
+  fs::path make_table(const std::vector<std::string>& payloads, const std::string& name = "log") {
+    Write all;
+    for (size_t i = 0; i < payloads.size(); ++i) all.append(i + 1, 1, payloads[i]);
+    live([&](LogStore& store) { write(store, all); }, name);
+    live([](LogStore&) {}, name);
+    return table_with(payloads.front(), name);
   }
 
   std::vector<LostEntries> salvage(const std::vector<LogPart>& parts,
@@ -123,6 +142,61 @@ TEST_F(Salvage, OneFlippedBitCostsOneEntry) {
   expect_saved(400, lost);
 }
 
+// A round opens six databases. So each byte is tried only from the second row to the end of its
+// block, and every 17th byte elsewhere. The next test has more masks.
+TEST_F(Salvage, NoFlippedByteEndsTheProcessOrCostsMoreThanOneEntry) {
+  const fs::path file = make_table({"<1>", "<2>"}, "intact");
+  const std::string bytes = slurp(file);
+  const size_t block_end = bytes.find("<2>") + 3 + 13;
+  for (size_t at = 0; at < bytes.size(); ++at) {
+    if (at % 17 != 0 && (at < bytes.find("<1>") || at >= block_end)) continue;
+    SCOPED_TRACE(at);
+    fs::remove_all(dir_ / "log");
+    fs::copy(dir_ / "intact", dir_ / "log");
+    put(dir_ / "log" / file.filename(), with_flip(bytes, at, 0x80));
+    {
+      const auto opened = RocksLogStore::open(dir_ / "log", options());
+      ASSERT_TRUE(opened) << opened.error();
+      const bool recovered = (*opened)->recover().has_value();
+      EXPECT_NE(recovered, (*opened)->damage().has_value());
+      EXPECT_FALSE(recovered && at < block_end);
+    }
+    size_t lost = 0;
+    for (const LostEntries& part : salvage()) lost += part.last - part.first + 1;
+    EXPECT_LE(lost, at < block_end ? 1 : 0);
+  }
+}
+
+// The entries fill two blocks. One of them holds a table file of another log with the same indices.
+TEST_F(Salvage, AScanLosesOneRecordToAnyFlippedByteAndTakesNoClientDataForARecord) {
+  const std::string filler(32 << 10, '.');
+  std::vector<std::string> payloads(22, "<true>");
+  payloads[18] = filler;
+  payloads[19] = slurp(make_table(std::vector<std::string>(22, "<false>"), "other"));
+  const std::string bytes = slurp(make_table(payloads));
+  const auto intact = scan_table(bytes, 1, 22);
+  ASSERT_EQ(intact.size(), 22);
+  const size_t filler_at = bytes.find(filler);
+  for (size_t at = 0; at < bytes.size(); at += at == filler_at ? filler.size() : 1) {
+    for (const int mask : {0x01, 0x10, 0x80, 0xff}) {
+      const std::string damaged = with_flip(bytes, at, mask);
+      const auto found = scan_table(damaged, 1, 22);
+      ASSERT_GE(found.size(), 21) << at << " " << mask;
+      ASSERT_TRUE(std::ranges::includes(intact, found)) << at << " " << mask;
+    }
+  }
+}
+
+TEST_F(Salvage, EntriesThatWereReplacedDoNotComeBack) {
+  make_log(9);
+  live([](LogStore& store) { write(store, Write().append(4, 2, "new").append(5, 2, "new")); });
+  damage(2, [](std::string& bytes, size_t at) { bytes[at] ^= 1; });
+  EXPECT_THAT(salvage(), ElementsAre(LostEntries{.first = 2, .last = 2}));
+  std::vector<raft::Term> terms;
+  for (const raft::Entry& found : salvaged()) terms.push_back(found.term);
+  EXPECT_THAT(terms, ElementsAre(1, 1, 1, 2, 2));
+}
+
 TEST_F(Salvage, TheSourceIsNotChanged) {
   make_log(100);
   damage(50, [](std::string& bytes, size_t at) { bytes[at] ^= 1; });
@@ -140,20 +214,16 @@ TEST_F(Salvage, ASectorThatMakesNoSenseCostsWhatItHeld) {
   const auto lost = salvage();
   ASSERT_FALSE(lost.empty());
   EXPECT_EQ(lost.front().first, 200);
-  EXPECT_LE(lost.back().last, 200 + 2 * (32 << 10) / 500) << "more than two blocks";
+  EXPECT_LE(lost.back().last, 200 + 4096 / 500);
   expect_saved(400, lost);
 }
 
-TEST_F(Salvage, AMutilatedTableFileCostsWhatItHeld) {
+TEST_F(Salvage, ATableFileWithoutItsFooterCostsNothing) {
   make_log(1000);
   ASSERT_GT(tables().size(), 3);
   damage(500, [](std::string& bytes, size_t) { bytes.resize(bytes.size() - 100); });
-  const auto lost = salvage();
-  ASSERT_EQ(lost.size(), 1);
-  EXPECT_LE(lost.front().first, 500);
-  EXPECT_GE(lost.front().last, 500);
-  EXPECT_LE(lost.front().last - lost.front().first, 400);
-  expect_saved(1000, lost);
+  EXPECT_THAT(salvage(), IsEmpty());
+  expect_saved(1000, {});
 }
 
 TEST_F(Salvage, DamagedFactsCostNothing) {

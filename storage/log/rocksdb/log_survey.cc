@@ -1,6 +1,8 @@
 #include "storage/log/rocksdb/log_survey.h"
 
 #include <fmt/format.h>
+#include <rocksdb/env.h>
+#include <rocksdb/metadata.h>
 
 #include <algorithm>
 #include <memory>
@@ -9,61 +11,72 @@
 
 #include "raft/codec.h"
 #include "storage/log/record.h"
+#include "storage/log/rocksdb/table_scan.h"
 
 namespace raftkv::storage {
 namespace {
 
-// Visits all keys that can be read. RocksDB stops at a block or a file that it can't read; this
-// goes on after it.
-class StubbornIterator {
- public:
-  StubbornIterator(const RocksDatabase& database, raft::Index from) : from_(from) {
-    rocksdb::ReadOptions options;
-    options.verify_checksums = false;
-    options.fill_cache = false;
-    options.readahead_size = 4 << 20;
-    it_.reset(database.db().NewIterator(options, database.log()));
-    if (!reads_from(from_)) leap();
-  }
-
-  bool valid() const { return it_->Valid(); }
-  std::string_view key() const { return {it_->key().data(), it_->key().size()}; }
-  std::string_view value() const { return {it_->value().data(), it_->value().size()}; }
-  // `index`: the one after the last entry that was found.
-  void next(raft::Index index) {
-    it_->Next();
-    if (it_->status().ok()) return;
-    from_ = std::max(from_ + 1, index);  // moves on in any case
-    if (!reads_from(from_)) leap();
-  }
-
- private:
-  bool reads_from(raft::Index index) {
-    const EntryKey key = entry_key(index);
-    it_->Seek(rocksdb::Slice(key.data(), key.size()));
-    return it_->status().ok();
-  }
-  // Moves to the first index after `from_` from which something can be read. If there is none, this
-  // is not valid any more.
-  void leap() {
-    raft::Index bad = from_;
-    raft::Index step = 1;
-    while (bad + step > bad && !reads_from(bad + step)) {
-      bad += step;
-      step *= 2;
-    }
-    if (bad + step <= bad) return;  // the highest possible index was reached
-    from_ = bad + step;
-    while (from_ - bad > 1) {
-      const raft::Index middle = bad + (from_ - bad) / 2;
-      (reads_from(middle) ? from_ : bad) = middle;
-    }
-    reads_from(from_);
-  }
-
-  raft::Index from_;
-  std::unique_ptr<rocksdb::Iterator> it_;
+struct LogTable {
+  std::string path;
+  uint64_t bytes = 0;
+  raft::Index first = 0;  // its lowest key
+  raft::Index last = 0;
 };
+
+// The table files of entries. Of two files with the same key, the newer one comes first.
+std::vector<LogTable> list_tables(const RocksDatabase& database) {
+  rocksdb::ColumnFamilyMetaData family;
+  database.db().GetColumnFamilyMetaData(database.log(), &family);
+  std::vector<LogTable> tables;
+  for (const rocksdb::LevelMetaData& level : family.levels) {
+    for (const rocksdb::SstFileMetaData& file : level.files) {
+      const auto first = parse_entry_key(file.smallestkey);
+      const auto last = parse_entry_key(file.largestkey);
+      if (!first || !last) continue;
+      tables.push_back(
+          {.path = file.db_path + file.name, .bytes = file.size, .first = *first, .last = *last});
+    }
+  }
+  return tables;
+}
+
+// Pages that are missing or can't be read are zeros.
+std::string read_table(rocksdb::Env& env, const LogTable& table) {
+  constexpr size_t kPageBytes = 4096;
+  std::unique_ptr<rocksdb::RandomAccessFile> file;
+  if (!env.NewRandomAccessFile(table.path, &file, rocksdb::EnvOptions()).ok()) return {};
+  std::string bytes(table.bytes, '\0');
+  for (size_t at = 0; at < bytes.size(); at += kPageBytes) {
+    rocksdb::Slice page;
+    file->Read(at, std::min(kPageBytes, bytes.size() - at), &page, &bytes[at])
+        .PermitUncheckedError();
+  }
+  return bytes;
+}
+
+// Visits the intact records of `extent` in order. Only the newest file with a key counts for that
+// key: an older file has an entry that was replaced. One file is in memory at a time.
+void visit_records(const RocksDatabase& database, const LogExtent& extent,
+                   const std::function<void(raft::Index, std::string_view)>& visit) {
+  // A compaction must not delete a file of the list.
+  const bool paused = database.db().PauseBackgroundWork().ok();
+  const std::vector<LogTable> tables = list_tables(database);
+  for (raft::Index first = extent.first_index; first <= extent.last_index;) {
+    raft::Index last = extent.last_index;
+    for (const LogTable& table : tables) {
+      if (table.first > first) last = std::min(last, table.first - 1);
+      if (table.first > first || table.last < first) continue;
+      last = std::min(last, table.last);
+      const std::string bytes = read_table(*database.db().GetEnv(), table);
+      for (const auto& [index, record] : scan_table(bytes, table.first, table.last)) {
+        if (index >= first && index <= last) visit(index, record);
+      }
+      break;
+    }
+    first = last + 1;
+  }
+  if (paused) database.db().ContinueBackgroundWork().PermitUncheckedError();
+}
 
 }  // namespace
 
@@ -90,19 +103,15 @@ Survey survey_log(const RocksDatabase& database, const LogExtent& extent,
     if (index > next) survey.lost.push_back({.first = next, .last = index - 1});
     next = index + 1;
   };
-  for (StubbornIterator it(database, next); it.valid(); it.next(next)) {
-    // The key itself may be damaged: only an intact record tells for sure which entry it is.
-    const auto index = parse_entry_key(it.key());
-    if (!index || *index < next || *index > extent.last_index) continue;
-    const std::string_view record = it.value();
-    const auto entry = decode_entry_record(*index, record);
-    if (!entry && is_of_another_release(record)) survey.of_another_release = *index;
-    // An old entry of an earlier term shows again if the one that replaced it is damaged.
-    if (!entry || entry->term < term) continue;
+  visit_records(database, extent, [&](raft::Index index, std::string_view record) {
+    const auto entry = decode_entry_record(index, record);
+    if (!entry && is_of_another_release(record)) survey.of_another_release = index;
+    // An old entry of an earlier term shows again if the write that replaced it is lost.
+    if (!entry || entry->term < term) return;
     term = entry->term;
-    found(*index);
+    found(index);
     visit(*entry);
-  }
+  });
   found(extent.last_index + 1);
   return survey;
 }

@@ -27,7 +27,8 @@ struct Survey {
   raft::Index of_another_release = 0;  // an entry that is intact, but not understood; 0: none
 };
 
-// Calls `visit` with each entry of `extent` that is intact, in order.
+// Calls `visit` with each entry of `extent` that is intact, in order. Only table files are read:
+// they have all entries of a Wreck, and of a database that was just opened for writing.
 Survey survey_log(const RocksDatabase& database, const LogExtent& extent,
                   const std::function<void(const raft::Entry&)>& visit);
 

@@ -105,6 +105,7 @@ rocksdb::ColumnFamilyOptions log_family_options(size_t memtable_bytes) {
   options.write_buffer_size = memtable_bytes;
   options.max_write_buffer_number = 3;
   // Compression would not pay: payloads are packed already, and the log is hardly ever read.
+  // table_scan.h relies on this.
   options.compression = rocksdb::kNoCompression;
   options.table_factory.reset(rocksdb::NewBlockBasedTableFactory(table_options()));
   // Keys only grow, so files do not overlap. "Compaction" moves them from level to level without

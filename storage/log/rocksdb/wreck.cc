@@ -35,6 +35,11 @@ std::expected<void, std::string> Wreck::open(const std::string& path, By by) {
   for (const fs::path& log : logs_) {
     if (done) done = replay(log);
   }
+  if (done) {
+    const rocksdb::Status flushed =
+        database_->db().Flush(rocksdb::FlushOptions(), database_->families());
+    if (!flushed.ok()) done = std::unexpected(flushed.ToString());
+  }
   if (done && by == By::kManifest) {
     done = check_no_table_file_is_later(path, last_write(), rocksdb::Env::Default());
   }

@@ -27,7 +27,8 @@ class Wreck {
   Wreck(const Wreck&) = delete;
   Wreck& operator=(const Wreck&) = delete;
 
-  // May be called once more after an error. The error is one line.
+  // Afterwards all entries are in table files. May be called once more after an error. The error is
+  // one line.
   std::expected<void, std::string> open(const std::string& path, By by);
   const RocksDatabase& database() const { return *database_; }
 
