@@ -20,6 +20,8 @@ constexpr size_t kTurnBytesMax = size_t{1} << 20;
 constexpr uint64_t kTurnMs = 5;
 // An empty input buffer up to this size is kept until the client has sent nothing for a while.
 constexpr size_t kKeptInputBytes = size_t{64} << 10;
+// With so many bytes of unsent replies, the commands of a client that has not logged in wait.
+constexpr size_t kUnauthenticatedOutputBytes = size_t{16} << 10;
 // A client that has closed its sending side is disconnected after this time, unless it still takes
 // bytes of its replies. The time is short because a client that crashed looks the same.
 constexpr uint64_t kHalfClosedMs = 1000;
@@ -261,10 +263,14 @@ bool ClientConnection::held_back() const {
 }
 
 bool ClientConnection::output_full() const {
-  return sink_->output().size() + writer_.unsent() >= context_.options.output_bytes_soft;
+  const size_t bytes = sink_->output().size() + writer_.unsent();
+  return bytes >= context_.options.output_bytes_soft ||
+         (bytes >= kUnauthenticatedOutputBytes && !sink_->state().authenticated);
 }
 
 bool ClientConnection::reads_ahead() const {
+  // Otherwise a client without the password could fill a whole query buffer on each connection.
+  if (!sink_->state().authenticated) return false;
   return (output_full() || sink_->may_wait_for_ever()) &&
          input_.size() < context_.options.query_buffer_bytes_max;
 }

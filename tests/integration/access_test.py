@@ -2,6 +2,7 @@
 """Who may use a node: passwords, protected mode, and what clients without access can do."""
 
 import os
+import re
 import signal
 import socket
 import subprocess
@@ -87,6 +88,15 @@ class Password(ClusterTestCase):
             self.assertEqual(stranger.read(), f"ERR Protocol error: {error}")
             self.assertTrue(stranger.closed_within(5))
         self.assertEqual(self.stranger().call(*["x"] * 10)[:19], "ERR unknown command")
+
+    def test_a_stranger_that_reads_no_reply_takes_little_memory(self):
+        stranger = self.stranger().socket
+        stranger.settimeout(0.5)
+        with self.assertRaises(TimeoutError):
+            for _ in range(100):  # far more than fits into the buffers of two sockets
+                stranger.sendall(b"PING\r\n" * 200_000)
+        buffers = re.findall(rb" (?:qbuf|omem)=(\d+)", self.leader.call("CLIENT", "LIST"))
+        self.assertLess(max(map(int, buffers)), 512 << 10)
 
     def test_no_command_shows_it_and_none_sets_it(self):
         with self.leader.connect() as client:
