@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <limits>
+#include <numeric>
 #include <string_view>
 #include <vector>
 
@@ -49,19 +50,26 @@ size_t memory_of_set_like(const data::Entry* source, bool sorted) {
   return has_two ? memory + kLongerScoreBytes * members : 2 * memory + kScoresBytes * members;
 }
 
-// For each key that the command reads, the growth by a new set with all its elements.
-std::vector<Growth> growth_by_source(const GrowthFacts& facts, Args args) {
+// The growth by a new set. `combine` gets the memory of a copy of each set that the command reads,
+// and returns the memory of the result.
+template <typename Combine>
+Growth of_new_set(const GrowthFacts& facts, Args args, Combine combine) {
   const CommandSpec* spec = CommandTable::instance().resolve(args);
   const std::string_view group = spec->group;
   const bool sorted = group == "sorted-set" || group == "geo";
-  std::vector<Growth> sources;
+  std::vector<size_t> sources;
   for_each_key_place(*spec, args, [&](size_t place, uint32_t access) {
-    if ((access & kKeyRo) == 0) return;
-    const size_t present = memory_of_set_like(find(facts, args[place]), sorted);
-    const size_t bytes = std::max(present, facts.value_on_its_way);
-    sources.push_back({.bytes = bytes, .value = bytes, .guessed = bytes > present});
+    if (access & kKeyRo) sources.push_back(memory_of_set_like(find(facts, args[place]), sorted));
   });
-  return sources;
+  if (sources.empty()) return {};
+  const size_t present = combine(sources);
+  // Members that are on their way count once, in whichever sets they arrive. `value` has no factor,
+  // or it would multiply with each command that uses the result of the one before.
+  const size_t coming = facts.value_on_its_way;
+  return {.bytes = present + (sorted ? 3 : 1) * coming,
+          .value = present + coming,
+          .arguments = present,
+          .guessed = coming != 0};
 }
 
 }  // namespace
@@ -79,7 +87,7 @@ Growth growth_of(const CommandSpec& spec, Args args, size_t encoded_bytes,
   if (growth.need == Growth::Need::kNothing) return growth;
   growth.bytes += rounded(encoded_bytes, args.size()) + kEntryBytes * args.size();
   growth.value = std::max(growth.value, encoded_bytes);
-  growth.arguments = encoded_bytes;
+  growth.arguments += encoded_bytes;
   return growth;
 }
 
@@ -130,32 +138,26 @@ Growth of_incrbyfloat(const GrowthFacts&, Args) {
 Growth of_copy(const GrowthFacts& facts, Args args) {
   const size_t present = memory_of(find(facts, args[1]));
   const size_t value = std::max(present, facts.value_on_its_way);
-  return {.bytes = value, .value = value, .guessed = value > present};
+  return {.bytes = value, .value = value, .arguments = present, .guessed = value > present};
 }
 
 Growth of_union(const GrowthFacts& facts, Args args) {
-  Growth all;
-  for (const Growth& source : growth_by_source(facts, args)) {
-    all.bytes += source.bytes;
-    all.guessed = all.guessed || source.guessed;
-  }
-  all.value = all.bytes;
-  return all;
+  return of_new_set(facts, args,
+                    [](const auto& all) { return std::reduce(all.begin(), all.end()); });
 }
 
 Growth of_intersection(const GrowthFacts& facts, Args args) {
-  const std::vector<Growth> sources = growth_by_source(facts, args);
-  return sources.empty() ? Growth() : *std::ranges::min_element(sources, {}, &Growth::bytes);
+  return of_new_set(facts, args, std::ranges::min);
 }
 
 Growth of_part(const GrowthFacts& facts, Args args) {
-  const std::vector<Growth> sources = growth_by_source(facts, args);
-  return sources.empty() ? Growth() : sources.front();
+  return of_new_set(facts, args, [](const auto& all) { return all.front(); });
 }
 
-// No memory is added, but the new key may get a larger value than it had.
+// No memory is added, but the new key may get a larger value than it had. Also for LMOVE, whose
+// element may be as large as its list.
 Growth of_rename(const GrowthFacts& facts, Args args) {
-  return {.bytes = 0, .value = memory_of(find(facts, args[1]))};
+  return {.arguments = memory_of(find(facts, args[1]))};
 }
 
 // Any key of the two databases may get a larger value than it had. There is no list of the largest
@@ -170,7 +172,7 @@ Growth of_restore(const GrowthFacts&, Args args) {
   const size_t factor = storage::memory_factor_max(payload);
   const size_t packed = factor == 1 ? 0 : payload.size();  // a string's count as arguments
   const size_t value = factor * (storage::unpacked_bytes_max(payload) + packed);
-  return {.bytes = rounded(value), .value = value};
+  return {.bytes = rounded(value), .value = value, .arguments = value};
 }
 
 }  // namespace growth

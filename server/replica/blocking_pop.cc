@@ -72,8 +72,9 @@ Execution Session::pop(const CommandSpec& spec, Args args) {
   popped_.clear();
   if (may_pop(spec, args)) {
     if (!replica_.accepts_commands()) return wait_for(Wait::kReplica);
-    const Growth none{};  // a pop takes no memory
-    replica_.batches().add_write(begin_pop_step(spec, PopStep::kPopped), spec, args, none);
+    const Growth growth =
+        replica_.memory().growth_of(spec, args, state_.database, encoded_size(args));
+    replica_.batches().add_write(begin_pop_step(spec, PopStep::kPopped), spec, args, growth);
     return wait_for(Wait::kDrained);
   }
   if (!pop_wait_ && !looked) return make_sure(spec, args);

@@ -2,6 +2,7 @@
 
 #include "server/command/doc_args.h"
 #include "server/command/families.h"
+#include "server/command/growth.h"
 #include "server/command/list/handlers.h"
 #include "server/command/session_commands.h"
 
@@ -159,7 +160,8 @@ std::span<const CommandSpec> commands() {
        .summary = "Moves an element from one end of a list to one end of another, and returns it.",
        .since = "6.2.0",
        .complexity = "O(1)",
-       .arguments = kLmoveArguments},
+       .arguments = kLmoveArguments,
+       .growth = growth::of_rename},
       {.name = "rpoplpush",
        .arity = 3,
        .flags = kWrite | kDenyOom,
@@ -171,7 +173,8 @@ std::span<const CommandSpec> commands() {
        .complexity = "O(1)",
        .arguments = kRpoplpushArguments,
        .deprecated_since = "6.2.0",
-       .replaced_by = "`LMOVE` with the `RIGHT` and `LEFT` arguments"},
+       .replaced_by = "`LMOVE` with the `RIGHT` and `LEFT` arguments",
+       .growth = growth::of_rename},
       {.name = "llen",
        .arity = 2,
        .flags = kReadonly | kFast,
@@ -285,7 +288,8 @@ std::span<const CommandSpec> commands() {
            "Moves an element from one list to another and returns it; waits if there is none.",
        .since = "6.2.0",
        .complexity = "O(1)",
-       .arguments = kBlmoveArguments},
+       .arguments = kBlmoveArguments,
+       .growth = growth::of_rename},
       {.name = "brpoplpush",
        .arity = 4,
        .flags = kWrite | kDenyOom | kNoScript | kBlocking,
@@ -299,7 +303,8 @@ std::span<const CommandSpec> commands() {
        .complexity = "O(1)",
        .arguments = kBrpoplpushArguments,
        .deprecated_since = "6.2.0",
-       .replaced_by = "`BLMOVE` with the `RIGHT` and `LEFT` arguments"},
+       .replaced_by = "`BLMOVE` with the `RIGHT` and `LEFT` arguments",
+       .growth = growth::of_rename},
       {.name = "blmpop",
        .arity = -5,
        .flags = kWrite | kBlocking | kMovableKeys,

@@ -306,8 +306,15 @@ Growth growth_of_sort(const GrowthFacts& facts, Args args) {
   constexpr uint64_t kBytesAround = 16;  // of a value in a list
   const uint64_t values = elements->size() * std::max<size_t>(options.get.size(), 1);
   const uint64_t present = bytes_of(sorter, *elements) + values * kBytesAround;
-  const uint64_t value = std::max<uint64_t>(present, facts.value_on_its_way);
-  return {.bytes = value + value / 4, .value = value, .guessed = value > present};
+  const uint64_t coming = facts.value_on_its_way;
+  const uint64_t bytes = present + coming * options.get.size();
+  return {.bytes = bytes + bytes / 4, .value = present + coming, .guessed = coming != 0};
+}
+
+bool stores_values_of_patterns(const CommandSpec& spec, Args args) {
+  if (spec.data != sort) return false;
+  const auto given = parse_options(args.subspan(2), true);
+  return given && given->destination && !given->get.empty();
 }
 
 }  // namespace raftkv::server::sort

@@ -58,7 +58,7 @@ Growth growth_of_delivering(const GrowthFacts& facts, std::string_view key, uint
   const uint64_t most = std::min<uint64_t>(
       entries, std::max<uint64_t>(present, facts.value_on_its_way / kEntryBytesMin));
   return {.bytes = most * kPendingBytes,
-          .value = memory + most * kPendingBytes,
+          .value = memory + present * kPendingBytes,
           .guessed = most > present};
 }
 

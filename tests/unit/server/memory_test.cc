@@ -121,6 +121,51 @@ TEST_F(Memory, WhatIsMadeOfSetsThatGrowMeanwhileIsCounted) {
   EXPECT_LE(used(), 10'000'000u);
 }
 
+TEST_F(Memory, CopiesOfAnElementThatIsBeingMovedAreCounted) {
+  client.call("RPUSH a " + std::string(900'000, 'x'));
+  client.call("MULTI");
+  client.call("RPOPLPUSH a b");
+  client.call("RENAME b c");
+  for (int i = 0; i < 20; ++i) client.call("COPY c " + std::to_string(i));
+  EXPECT_THAT(client.call("EXEC"), HasSubstr("OOM"));
+  ASSERT_TRUE(client.send("RPOPLPUSH a b"));
+  for (int i = 0; i < 20; ++i) {
+    while (!client.send("COPY b " + std::to_string(i))) node.settle();
+  }
+  node.settle();
+  EXPECT_LE(used(), 10'000'000u);
+}
+
+TEST_F(Memory, SortedCopiesOfASetOnItsWayAreCounted) {
+  ASSERT_TRUE(client.send("SADD set " + std::string(500'000, 'x')));
+  for (int i = 0; i < 20; ++i) {
+    while (!client.send("ZUNIONSTORE " + std::to_string(i) + " 1 set")) node.settle();
+  }
+  node.settle();
+  EXPECT_LE(used(), 10'000'000u);
+}
+
+TEST_F(Memory, SortWaitsForTheWritesThatDecideHowMuchItStores) {
+  client.call("SETRANGE a 3000000 x");
+  ASSERT_TRUE(client.send("RPUSH list a a a a a"));
+  while (!client.send("SORT list BY nosort GET * STORE copy")) node.settle();
+  node.settle();
+  EXPECT_EQ(client.take(), std::string(":5\r\n") + test::kOutOfMemory);
+}
+
+TEST_F(Memory, ALongTransactionOnSmallValuesIsNotRefused) {
+  client.call("SADD a 1");
+  client.call("SADD b 2");
+  client.call("XGROUP CREATE stream group 0 MKSTREAM");
+  for (const char* command : {"SUNIONSTORE c a b", "SUNIONSTORE a a b", "ZUNIONSTORE z 2 z a",
+                              "XREADGROUP GROUP group me STREAMS stream >"}) {
+    client.call("MULTI");
+    client.call("SETRANGE unrelated 1000000 x");
+    for (int i = 0; i < 40; ++i) client.call(command);
+    EXPECT_THAT(client.call("EXEC"), StartsWith("*41")) << command;
+  }
+}
+
 TEST_F(Memory, WithoutMemoryRedisRefusesTheSameCommands) {
   fill();
   int written = 0;
