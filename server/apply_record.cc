@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
 #include <cstring>
 #include <new>
@@ -22,7 +23,7 @@ struct ApplyRecord::Page {
   ApplyProgress progress;
   CommandPlace death;
   uint64_t deaths;
-  CommandPlace accepted;
+  std::array<CommandPlace, kSkippedCommandsMax> accepted;  // newest first; index 0: none
 };
 
 std::expected<ApplyRecord, std::string> ApplyRecord::open(const std::string& data_dir) {
@@ -52,7 +53,12 @@ std::expected<ApplyRecord, std::string> ApplyRecord::open(const std::string& dat
   if (last.index == 0) return ApplyRecord(page, std::nullopt);
   page->deaths = last == page->death ? page->deaths + 1 : 1;
   page->death = last;
-  return ApplyRecord(page, Death{.command = last, .times = page->deaths});
+  Death death{.command = last,
+              .times = page->deaths,
+              .skipped = {page->accepted.rbegin(), page->accepted.rend()}};
+  std::erase(death.skipped, CommandPlace{});
+  std::erase(death.skipped, last);
+  return ApplyRecord(page, std::move(death));
 }
 
 ApplyRecord::~ApplyRecord() {
@@ -60,11 +66,11 @@ ApplyRecord::~ApplyRecord() {
 }
 
 ApplyRecord::ApplyRecord(ApplyRecord&& other) noexcept
-    : page_(std::exchange(other.page_, nullptr)), death_(other.death_) {}
+    : page_(std::exchange(other.page_, nullptr)), death_(std::move(other.death_)) {}
 
 ApplyRecord& ApplyRecord::operator=(ApplyRecord&& other) noexcept {
   std::swap(page_, other.page_);
-  death_ = other.death_;
+  death_ = std::move(other.death_);
   return *this;
 }
 
@@ -73,11 +79,14 @@ ApplyProgress* ApplyRecord::progress() const {
 }
 
 bool ApplyRecord::may_skip(const CommandPlace& command) const {
-  return command == page_->death || command == page_->accepted;
+  return command == page_->death || std::ranges::count(page_->accepted, command) != 0;
 }
 
 void ApplyRecord::accept_skipping(const CommandPlace& command) {
-  page_->accepted = command;
+  auto& accepted = page_->accepted;
+  if (std::ranges::count(accepted, command) != 0) return;
+  std::shift_right(accepted.begin(), accepted.end(), 1);
+  accepted.front() = command;
 }
 
 namespace {
@@ -111,12 +120,18 @@ std::string describe(const ApplyRecord::Death& death, const raft::LogReader& log
   const std::string which = fmt::format("command {} of entry {}{}", command.place, command.index,
                                         name.empty() ? "" : fmt::format(" ({})", name));
   if (death.times < 2) return fmt::format("the process before ended while it applied {}", which);
+  // Until a snapshot has their result, the commands that were skipped before must be named again.
+  std::string earlier;
+  for (const CommandPlace& skipped : death.skipped) {
+    if (in_log(skipped, restored)) earlier += fmt::format("{}:{},", skipped.index, skipped.place);
+  }
   return fmt::format(
       "THIS NODE HAS ENDED {} TIMES WHILE IT APPLIED {}. If it ends there again, and the other "
       "nodes "
-      "do, too, start all of them with --skip_command={}:{}; docs/operations.md, \"When a command "
+      "do, too, start all of them with --skip_command={}{}:{}; docs/operations.md, \"When a "
+      "command "
       "ends every node\", says more",
-      death.times, which, command.index, command.place);
+      death.times, which, earlier, command.index, command.place);
 }
 
 std::optional<CommandPlace> command_to_skip(const CommandPlace& wanted, ApplyRecord& record,

@@ -8,6 +8,8 @@
 #include <expected>
 #include <optional>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "raft/log_reader.h"
 #include "raft/node.h"
@@ -29,6 +31,7 @@ class ApplyRecord {
   struct Death {
     CommandPlace command;
     uint64_t times = 0;
+    std::vector<CommandPlace> skipped{};  // what earlier starts were told to skip, oldest first
   };
   const std::optional<Death>& death() const { return death_; }
   // Whether the last process that ended within a command ended within this one, or
@@ -41,7 +44,7 @@ class ApplyRecord {
 
  private:
   struct Page;
-  ApplyRecord(Page* page, std::optional<Death> death) : page_(page), death_(death) {}
+  ApplyRecord(Page* page, std::optional<Death> death) : page_(page), death_(std::move(death)) {}
 
   Page* page_;
   std::optional<Death> death_;

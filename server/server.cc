@@ -138,11 +138,12 @@ std::expected<void, std::string> Server::watch_applying(const raft::RecoveredSta
   if (const auto& death = apply_record_->death()) {
     tell(Severity::kWarning, "process", describe(*death, *store_, restored));
   }
-  if (auto& skip = config_.replica.skip_command) {
+  std::erase_if(config_.replica.skip_commands, [&](const CommandPlace& wanted) {
     std::string notice;
-    skip = command_to_skip(*skip, *apply_record_, *store_, restored, notice);
+    const auto skipped = command_to_skip(wanted, *apply_record_, *store_, restored, notice);
     tell(Severity::kWarning, "data", notice);
-  }
+    return !skipped;
+  });
   return {};
 }
 

@@ -3,6 +3,8 @@
 #pragma once
 
 #include <atomic>
+#include <compare>
+#include <cstddef>
 #include <cstdint>
 
 #include "raft/types.h"
@@ -13,8 +15,11 @@ struct CommandPlace {
   raft::Index index = 0;
   uint64_t place = 0;
 
-  friend bool operator==(const CommandPlace&, const CommandPlace&) = default;
+  friend auto operator<=>(const CommandPlace&, const CommandPlace&) = default;
 };
+
+// How many commands --skip_command may name.
+inline constexpr size_t kSkippedCommandsMax = 200;
 
 // The command that a replica is applying, in memory that outlives the process (apply_record.h).
 struct ApplyProgress {

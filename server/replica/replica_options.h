@@ -3,7 +3,7 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <optional>
+#include <vector>
 
 #include "raft/node.h"
 #include "server/command/host.h"
@@ -76,8 +76,8 @@ struct ReplicaOptions {
   // its end. 0: they always wait.
   uint64_t busy_reply_ms = 5'000;
   uint64_t (*precise_clock_ns)() = nullptr;
-  // A command in the log of this node that must not be applied (skip_command.h).
-  std::optional<CommandPlace> skip_command;
+  // Commands in the log of this node that must not be applied (skip_command.h).
+  std::vector<CommandPlace> skip_commands;
   // Memory that outlives the process. The replica writes there which command it is applying, while
   // it applies entries that may have ended the process before. May be null.
   ApplyProgress* progress = nullptr;

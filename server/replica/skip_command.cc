@@ -26,8 +26,8 @@ bool majority(const std::vector<raft::NodeId>& voters, const auto& agrees) {
 }  // namespace
 
 bool SkipCommand::look_ahead(const raft::LogReader& log, raft::Index committed) {
-  looked_at_ = std::max(looked_at_, command_.index);
-  if (decided_ || looked_at_ >= committed) return decided_;
+  looked_at_ = std::max(looked_at_, command().index);
+  if (undecided_.empty() || looked_at_ >= committed) return false;
   std::vector<raft::Entry> entries;
   log.read(looked_at_ + 1, committed, kReadBytes, entries);
   looked_at_ = entries.back().index;
@@ -35,9 +35,15 @@ bool SkipCommand::look_ahead(const raft::LogReader& log, raft::Index committed) 
     if (entry.kind != raft::EntryKind::kInternal || !entry.payload) continue;
     const InternalEntry what = decode_internal_entry(*entry.payload);
     const auto* skip = std::get_if<SkipDecision>(&what);
-    if (skip != nullptr && skip->command == command_) decided_ = true;
+    if (skip == nullptr || skip->command != command()) continue;
+    decided_.insert(undecided_.extract(undecided_.begin()));
+    looked_at_ = 0;
+    since_us_ = 0;
+    applied_.clear();
+    waiting_.clear();
+    return true;
   }
-  return decided_;
+  return false;
 }
 
 // --- notes -------------------------------------------------------------------------------------
@@ -65,11 +71,11 @@ std::optional<SkipCommand::Note> SkipCommand::take_note(raft::MonotonicUs now) {
   if (since_us_ == 0) since_us_ = again_us_ = now + kFirstNoteUs;
   if (now < again_us_) return std::nullopt;
   again_us_ = now + kAgainUs;
-  return Note{.kind = Note::Kind::kWaits, .command = command_};
+  return Note{.kind = Note::Kind::kWaits, .command = command()};
 }
 
-void SkipCommand::heard_waiting(raft::NodeId member, CommandPlace command, raft::MonotonicUs now) {
-  if (command == command_) waiting_[member] = now;
+void SkipCommand::heard_waiting(raft::NodeId member, CommandPlace place, raft::MonotonicUs now) {
+  if (place == command()) waiting_[member] = now;
 }
 
 bool SkipCommand::waits(raft::NodeId member, raft::MonotonicUs now) const {

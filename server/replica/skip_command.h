@@ -10,6 +10,8 @@
 // A member that has already applied the command says so, and then nothing is skipped. This member
 // takes over leadership, and cuts its log after the command. The others discard their data, and get
 // that of this member.
+//
+// Several commands are decided one after the other, in the order of the log.
 #pragma once
 
 #include <cstdint>
@@ -18,6 +20,7 @@
 #include <set>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "raft/log_reader.h"
 #include "raft/node.h"
@@ -27,16 +30,17 @@ namespace raftkv::server {
 
 class SkipCommand {
  public:
-  explicit SkipCommand(std::optional<CommandPlace> command)
-      : command_(command.value_or(CommandPlace{})) {}
+  explicit SkipCommand(const std::vector<CommandPlace>& commands)
+      : undecided_(commands.begin(), commands.end()) {}
 
-  const CommandPlace& command() const { return command_; }
+  // The next command to be decided; index 0: none.
+  CommandPlace command() const { return undecided_.empty() ? CommandPlace{} : *undecided_.begin(); }
   // True while nothing of this entry may be applied.
-  bool holds(raft::Index index) const { return index == command_.index && !decided_; }
-  bool skips(CommandPlace command) const { return decided_ && command == command_; }
+  bool holds(raft::Index index) const { return index == command().index; }
+  bool skips(CommandPlace place) const { return decided_.contains(place); }
 
   // Reads the log after that entry, up to `committed`, a part of it in each call. True if the log
-  // says that the command is skipped.
+  // says that the command is skipped. Then command() is the next one.
   bool look_ahead(const raft::LogReader& log, raft::Index committed);
 
   // --- what members tell each other ------------------------------------------------------------
@@ -57,7 +61,7 @@ class SkipCommand {
 
   // What this node, which waits, should tell all others now, if anything.
   std::optional<Note> take_note(raft::MonotonicUs now);
-  void heard_waiting(raft::NodeId member, CommandPlace command, raft::MonotonicUs now);
+  void heard_waiting(raft::NodeId member, CommandPlace place, raft::MonotonicUs now);
   // This member says that it has applied the command. True if that is news.
   bool heard_applied(raft::NodeId member) { return applied_.insert(member).second; }
   // For a leader that waits: whether all members that it hears from wait as well, and a majority of
@@ -68,8 +72,9 @@ class SkipCommand {
  private:
   bool waits(raft::NodeId member, raft::MonotonicUs now) const;
 
-  CommandPlace command_;  // index 0: none
-  bool decided_ = false;
+  std::set<CommandPlace> undecided_;
+  std::set<CommandPlace> decided_;
+  // The rest is about command().
   raft::Index looked_at_ = 0;
   raft::MonotonicUs since_us_ = 0;  // when this node first says that it waits
   raft::MonotonicUs again_us_ = 0;

@@ -8,8 +8,9 @@ namespace raftkv::server {
 void Skipping::advance() {
   if (!dataset_.waits_to_skip() || dataset_.diverged()) return;
   const raft::Status status = consensus_.node().status();
-  const CommandPlace& command = skip_.command();
+  const CommandPlace command = skip_.command();
   if (skip_.look_ahead(log_reader_, std::min(status.commit, status.durable))) {
+    skip_proposed_in_ = 0;
     consensus_.ports().tell_skipping(
         fmt::format("all members skip command {} of entry {}; this node goes on without it",
                     command.place, command.index));

@@ -87,16 +87,22 @@ std::optional<std::string> join_error(const Config& config) {
   return std::nullopt;
 }
 
-std::expected<std::optional<CommandPlace>, std::string> parse_skip_command(std::string_view text) {
-  if (text.empty()) return std::nullopt;
-  const std::vector<std::string_view> parts = split(text, ':');
-  CommandPlace command;
-  if (parts.size() == 2 && parse_number(parts[0], command.index) &&
-      parse_number(parts[1], command.place) && command.index != 0 && command.place != 0) {
-    return command;
+std::expected<std::vector<CommandPlace>, std::string> parse_skip_command(std::string_view text) {
+  std::vector<CommandPlace> commands;
+  if (text.empty()) return commands;
+  for (const std::string_view one : split(text, ',')) {
+    const std::vector<std::string_view> parts = split(one, ':');
+    CommandPlace& command = commands.emplace_back();
+    if (parts.size() != 2 || !parse_number(parts[0], command.index) ||
+        !parse_number(parts[1], command.place) || command.index == 0 || command.place == 0) {
+      return wrong(fmt::format(
+          "--skip_command={} is not INDEX:PLACE, two numbers from 1 as a node's log names them",
+          one));
+    }
   }
-  return wrong(fmt::format(
-      "--skip_command={} is not INDEX:PLACE, two numbers from 1 as a node's log names them", text));
+  if (commands.size() <= kSkippedCommandsMax) return commands;
+  return wrong(fmt::format("--skip_command names {} commands; give {} at most", commands.size(),
+                           kSkippedCommandsMax));
 }
 
 std::expected<void, std::string> set_http(Config& config) {
@@ -249,7 +255,7 @@ std::expected<Config, std::string> make_config(GivenSettings given) {
   if (auto set = set_cluster_id(config); !set) return wrong(set.error());
   const auto skip_command = parse_skip_command(config.texts.skip_command);
   if (!skip_command) return wrong(skip_command.error());
-  config.replica.skip_command = *skip_command;
+  config.replica.skip_commands = *skip_command;
   derive_options(config);
   return config;
 }

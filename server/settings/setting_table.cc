@@ -524,7 +524,8 @@ constexpr SettingSpec kSettingSpecs[] = {
      .unit = "index:place",
      .field = FIELD(texts.skip_command),
      .meaning = "A command that crashes every node which applies it, as the nodes' logs name it. "
-                "If all nodes have this setting, they skip the command."},
+                "If all nodes have this setting, they skip the command. Commas separate several "
+                "commands."},
     {.name = "shutdown_grace_ms",
      .usual = "1000",
      .unit = "ms",

@@ -37,8 +37,8 @@ def log_of(node):
         return log.read()
 
 
-def find_command(node):
-    told = re.search(r"ENDED \d+ TIMES WHILE IT APPLIED command 2 of entry \d+ \(SETRANGE\).*--skip_command=(\d+:2)", log_of(node))
+def find_command(node, flag):
+    told = re.search(rf"ENDED \d+ TIMES WHILE IT APPLIED command \d of entry \d+ \(SETRANGE\).*--skip_command=({flag});", log_of(node))
     return told and told.group(1)
 
 
@@ -55,15 +55,21 @@ class WayOut(unittest.TestCase):
 
         return until(look, 90, what, pause=0.2)
 
-    def poison(self, cluster, nodes):
+    def poison(self, cluster, nodes, times=1):
         """Lets these nodes end in the middle of a command, again and again. Returns the command's place."""
         for node in nodes:
             limit_memory(node)
         with cluster.wait_leader().connect() as leader:
             self.assertEqual(leader.call("SET", "early", "1"), "OK")
-            commands = (("SET", "before", "1"), POISON, ("SET", "after", "1"))
+            commands = (("SET", "before", "1"), *[POISON] * times, ("SET", "after", "1"))
             leader.send_raw(b"".join(encode(*command) for command in commands))
-            told = self.keep_running(nodes, lambda: next(filter(None, map(find_command, nodes)), None), "a node says why")
+            return self.wait_for_advice(nodes, r"\d+:2")
+
+    def wait_for_advice(self, nodes, flag):
+        """Stops the nodes when one of them advises such a value of --skip_command, and returns the value."""
+        told = self.keep_running(
+            nodes, lambda: next(filter(None, (find_command(node, flag) for node in nodes)), None), "a node says why"
+        )
         for node in nodes:
             if node.alive():
                 node.kill()
@@ -90,10 +96,11 @@ class WayOut(unittest.TestCase):
         for node in cluster.nodes:
             cluster.wait_caught_up(node, 120)  # perhaps by a snapshot of 300 MB
 
-    def test_all_nodes_go_on_without_the_command(self):
+    def test_all_nodes_go_on_without_a_command_that_was_sent_twice(self):
         with Cluster(nodes=3, flags=list(FLAGS)) as cluster:
-            command = self.poison(cluster, cluster.nodes)
+            command = self.poison(cluster, cluster.nodes, times=2)
             cluster.flags.append(f"--skip_command={command}")
+            cluster.flags[-1] = "--skip_command=" + self.wait_for_advice(cluster.nodes, rf"{command},\d+:\d")
             self.expect_data(cluster, 0)
             # From now on the nodes start without the flag.
             cluster.flags.pop()

@@ -45,7 +45,7 @@ class Skipping : public testing::Test {
   }
 
   void restart() {
-    node.options().skip_command = command;
+    node.options().skip_commands = {command};
     node.restart();
     node.become_leader();
   }
@@ -90,12 +90,21 @@ TEST_F(Skipping, ANodeAloneGoesOnWithoutTheCommandAndWithAllOthers) {
   // The log begins after the entry, so that no node gets it again, and this one does not read it
   // again.
   EXPECT_GT(node.replica().node().first_index(), command.index);
-  node.options().skip_command.reset();
+  node.options().skip_commands.clear();
   const server::StartPoint start = node.restart();
   ASSERT_GE(start.snapshot.index, command.index);
   node.replica().loaded(std::move(*node.read_snapshot(start.snapshot)));
   node.become_leader();
   EXPECT_EQ(get("a"), "$1\r\n1\r\n");
+}
+
+TEST_F(Skipping, SeveralCommandsAreDecidedOneAfterTheOther) {
+  node.options().skip_commands = {{command.index + 1, 1}, command, {command.index, 1}};
+  node.restart();
+  node.become_leader();
+  pass_s(8);
+  for (const char* key : {"a", "c"}) EXPECT_EQ(get(key), "$1\r\n1\r\n") << key;
+  for (const char* key : {"b", "d"}) EXPECT_EQ(get(key), "$-1\r\n") << key;
 }
 
 TEST_F(Skipping, WhatTheLogSaysHoldsInALaterLifeToo) {
@@ -145,7 +154,7 @@ TEST_F(SkippingOfThree, WhoeverIsDownIsNotWaitedForAsLongAsThereIsAMajority) {
 }
 
 TEST_F(SkippingOfThree, AFollowerGoesOnWhenTheEntryThatSaysSoIsCommitted) {
-  node.options().skip_command = command;
+  node.options().skip_commands = {command};
   node.restart();
   node.depose();
   node.settle();
