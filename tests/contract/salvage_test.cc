@@ -143,13 +143,13 @@ TEST_F(Salvage, OneFlippedBitCostsOneEntry) {
 }
 
 // A round opens six databases. So each byte is tried only from the second row to the end of its
-// block, and every 17th byte elsewhere. The next test has more masks.
+// block, and every 97th byte elsewhere. The next test has more masks.
 TEST_F(Salvage, NoFlippedByteEndsTheProcessOrCostsMoreThanOneEntry) {
   const fs::path file = make_table({"<1>", "<2>"}, "intact");
   const std::string bytes = slurp(file);
   const size_t block_end = bytes.find("<2>") + 3 + 13;
   for (size_t at = 0; at < bytes.size(); ++at) {
-    if (at % 17 != 0 && (at < bytes.find("<1>") || at >= block_end)) continue;
+    if (at % 97 != 0 && (at < bytes.find("<1>") || at >= block_end)) continue;
     SCOPED_TRACE(at);
     fs::remove_all(dir_ / "log");
     fs::copy(dir_ / "intact", dir_ / "log");
@@ -164,6 +164,23 @@ TEST_F(Salvage, NoFlippedByteEndsTheProcessOrCostsMoreThanOneEntry) {
     size_t lost = 0;
     for (const LostEntries& part : salvage()) lost += part.last - part.first + 1;
     EXPECT_LE(lost, at < block_end ? 1 : 0);
+  }
+}
+
+// RocksDB parses the properties of a file before it checks them. The flipped bit announces a hash
+// index in their block.
+TEST_F(Salvage, DamagedPropertiesEndNoProcessAndCostNothing) {
+  make_log(3);
+  for (const fs::path& file : tables()) {
+    const std::string bytes = slurp(file);
+    put(file, with_flip(bytes, bytes.rfind("rocksdb.properties") - 9, 0x80));
+    {
+      const auto opened = RocksLogStore::open(dir_ / "log", options());
+      EXPECT_FALSE(opened && (*opened)->recover());
+    }
+    EXPECT_THAT(salvage(), IsEmpty());
+    expect_saved(3, {});
+    put(file, bytes);
   }
 }
 

@@ -67,7 +67,7 @@ void visit_records(const RocksDatabase& database, const LogExtent& extent,
       if (table.first > first) last = std::min(last, table.first - 1);
       if (table.first > first || table.last < first) continue;
       last = std::min(last, table.last);
-      const std::string bytes = read_table(*database.db().GetEnv(), table);
+      const std::string bytes = read_table(database.plain_env(), table);
       for (const auto& [index, record] : scan_table(bytes, table.first, table.last)) {
         if (index >= first && index <= last) visit(index, record);
       }

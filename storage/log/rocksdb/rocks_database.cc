@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "storage/log/rocksdb/rocks_options.h"
+#include "storage/log/rocksdb/table_guard.h"
 
 namespace raftkv::storage {
 
@@ -27,6 +28,9 @@ std::expected<std::unique_ptr<RocksDatabase>, rocksdb::Status> RocksDatabase::op
   }
 
   std::unique_ptr<RocksDatabase> opened(new RocksDatabase());
+  opened->plain_env_ = db_options.env;
+  opened->guarded_env_ = guard_tables(*db_options.env);
+  db_options.env = opened->guarded_env_.get();
   rocksdb::DB* db = nullptr;
   const rocksdb::Status status =
       mode == Mode::kReadWrite || mode == Mode::kWreck

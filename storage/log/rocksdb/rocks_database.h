@@ -44,6 +44,8 @@ class RocksDatabase {
   RocksDatabase& operator=(const RocksDatabase&) = delete;
 
   rocksdb::DB& db() const { return *db_; }
+  // Opens damaged table files, too, unlike the environment of db(): see table_guard.h.
+  rocksdb::Env& plain_env() const { return *plain_env_; }
   rocksdb::ColumnFamilyHandle* log() const { return log_; }  // null in kReadOnlyFacts
   rocksdb::ColumnFamilyHandle* meta() const { return meta_; }
   const std::vector<rocksdb::ColumnFamilyHandle*>& families() const { return handles_; }
@@ -57,6 +59,8 @@ class RocksDatabase {
   RocksDatabase() = default;
   std::expected<std::optional<std::string>, std::string> read_fact(const char* key) const;
 
+  rocksdb::Env* plain_env_ = nullptr;
+  std::unique_ptr<rocksdb::Env> guarded_env_;  // must outlive db_
   std::vector<rocksdb::ColumnFamilyHandle*> handles_;
   rocksdb::ColumnFamilyHandle* log_ = nullptr;
   rocksdb::ColumnFamilyHandle* meta_ = nullptr;

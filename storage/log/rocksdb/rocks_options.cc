@@ -10,6 +10,8 @@
 #include <cstdio>
 #include <memory>
 
+#include "storage/log/rocksdb/table_guard.h"
+
 namespace raftkv::storage {
 namespace {
 
@@ -24,6 +26,7 @@ constexpr int32_t kFairness = 10;  // RocksDB's default, between priorities
 rocksdb::BlockBasedTableOptions table_options() {
   rocksdb::BlockBasedTableOptions table;
   table.checksum = rocksdb::kXXH3;
+  table.format_version = kTableFormatVersion;
   // Reads are runs of entries for a follower that fell behind. So the blocks are large, and the
   // cache only has to hold index blocks.
   table.block_size = 32 << 10;

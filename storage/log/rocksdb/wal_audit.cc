@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "storage/log/rocksdb/rocks_options.h"
+#include "storage/log/rocksdb/table_guard.h"
 #include "storage/log/rocksdb/wal_reader.h"
 
 namespace raftkv::storage {
@@ -196,7 +197,7 @@ std::expected<void, std::string> check_no_table_file_is_later(const std::string&
   const auto files = find_files(path, ".sst", env);
   if (!files) return std::unexpected(files.error());
   for (const std::string& file : *files) {
-    const auto position = position_in_table_file(file, env);
+    const auto position = position_in_table_file(file, guard_tables(*env).get());
     if (position && position->write_number > last_number) {
       return std::unexpected(
           fmt::format("{} holds write {}, but the files that the manifest names end with write {}: "
@@ -209,7 +210,7 @@ std::expected<void, std::string> check_no_table_file_is_later(const std::string&
 }
 
 std::expected<WalAudit, std::string> audit_wal(const std::string& path, rocksdb::Env* env) {
-  const auto tables = look_at_table_files(path, env);
+  const auto tables = look_at_table_files(path, guard_tables(*env).get());
   if (!tables) return std::unexpected(tables.error());
   if (!tables->complete) return WalAudit{};
 

@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "storage/log/rocksdb/rocks_options.h"
+#include "storage/log/rocksdb/table_guard.h"
 #include "storage/log/rocksdb/wal_audit.h"
 #include "storage/log/rocksdb/wal_reader.h"
 
@@ -70,7 +71,7 @@ std::expected<void, std::string> Wreck::link_files(const std::string& path) {
 std::expected<void, std::string> Wreck::open_links(By by) {
   if (by == By::kAllFiles) {
     const rocksdb::Status repaired = rocksdb::RepairDB(
-        directory_, log_db_options(nullptr),
+        directory_, log_db_options(guard_tables(*rocksdb::Env::Default()).get()),
         {{rocksdb::kDefaultColumnFamilyName, meta_family_options(kRepairMemtableBytes)},
          {kLogFamily, log_family_options(kRepairMemtableBytes)},
          {kMetaFamily, meta_family_options(kRepairMemtableBytes)}});

@@ -1,0 +1,93 @@
+#include "storage/log/rocksdb/table_guard.h"
+
+#include <rocksdb/file_system.h>
+#include <rocksdb/table.h>
+#include <xxhash.h>
+
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "base/wire.h"
+
+// The end of a table file:
+//   properties | directory of such blocks | footer
+//   footer: kind of checksums u8 | place of the directory | place of the index | zeros |
+//           version u32 | magic u64
+// A place is two varints. After each block come its type u8 and its checksum u32.
+namespace raftkv::storage {
+namespace {
+
+constexpr size_t kFooterBytes = 53;
+constexpr size_t kFooterVersionAt = 41;
+constexpr size_t kTypeAndChecksumBytes = 5;
+// The properties and the directory have about 1 KiB together.
+constexpr size_t kTableEndBytes = 16 << 10;
+constexpr std::string_view kPropertiesName = "rocksdb.properties";
+
+uint32_t u32_at(std::string_view bytes, size_t at) {
+  uint32_t number = 0;
+  for (size_t i = 4; i-- > 0;) number = number << 8 | static_cast<uint8_t>(bytes[at + i]);
+  return number;
+}
+
+// `end` is the end of a file, from the offset `from` on. Reads a place, and returns the block there
+// if it is intact.
+std::optional<std::string_view> take_block(WireReader& place, std::string_view end, uint64_t from) {
+  const uint64_t offset = place.varint("the offset");
+  const uint64_t size = place.varint("the size");
+  if (place.failed() || offset < from || offset - from > end.size()) return std::nullopt;
+  end.remove_prefix(offset - from);
+  if (size > end.size() || end.size() - size < kTypeAndChecksumBytes) return std::nullopt;
+  const auto checksum = static_cast<uint32_t>(XXH3_64bits(end.data(), size));
+  if (end[size] != rocksdb::kNoCompression || u32_at(end, size + 1) != checksum)
+    return std::nullopt;
+  return end.substr(0, size);
+}
+
+bool is_safe_to_open(std::string_view end, uint64_t from) {
+  if (end.size() < kFooterBytes) return false;
+  const std::string_view footer = end.substr(end.size() - kFooterBytes);
+  // RocksDB judges other formats itself.
+  if (footer[0] != rocksdb::kXXH3 || u32_at(footer, kFooterVersionAt) != kTableFormatVersion)
+    return true;
+  WireReader places(footer.substr(1));
+  const auto directory = take_block(places, end, from);
+  places.varint("the offset of the index");
+  if (!directory || places.varint("the size of the index") > from + end.size()) return false;
+  const size_t name_at = directory->find(kPropertiesName);
+  if (name_at == std::string_view::npos) return false;
+  WireReader place(directory->substr(name_at + kPropertiesName.size()));
+  return take_block(place, end, from).has_value();
+}
+
+class TableGuard : public rocksdb::FileSystemWrapper {
+ public:
+  using FileSystemWrapper::FileSystemWrapper;
+  const char* Name() const override { return "raftkv.TableGuard"; }
+
+  rocksdb::IOStatus NewRandomAccessFile(const std::string& name,
+                                        const rocksdb::FileOptions& options,
+                                        std::unique_ptr<rocksdb::FSRandomAccessFile>* file,
+                                        rocksdb::IODebugContext* debug) override {
+    rocksdb::IOStatus status = target()->NewRandomAccessFile(name, options, file, debug);
+    if (!status.ok() || !name.ends_with(".sst")) return status;
+    uint64_t size = 0;
+    status = target()->GetFileSize(name, options.io_options, &size, debug);
+    if (!status.ok()) return status;
+    const uint64_t from = size > kTableEndBytes ? size - kTableEndBytes : 0;
+    std::string buffer(size - from, '\0');
+    rocksdb::Slice end;
+    status = (*file)->Read(from, buffer.size(), options.io_options, &end, buffer.data(), debug);
+    if (!status.ok() || is_safe_to_open({end.data(), end.size()}, from)) return status;
+    return rocksdb::IOStatus::Corruption("the end of a table file is damaged", name);
+  }
+};
+
+}  // namespace
+
+std::unique_ptr<rocksdb::Env> guard_tables(const rocksdb::Env& base) {
+  return rocksdb::NewCompositeEnv(std::make_shared<TableGuard>(base.GetFileSystem()));
+}
+
+}  // namespace raftkv::storage
