@@ -121,8 +121,9 @@ def fill_keys(port, first, end):
 
 def measure_keys(system, times, million):
     port = system.target()
-    fill(port, [("MSET", "a", "abcde" * 4000, "b", "badce" * 4000), ("SETRANGE", "large", 50 * million - 1, "x")])
-    yield row(system, "LCS of twice 20 KB", times, packet(("LCS", "a", "b", "LEN")))
+    # LCS refuses longer strings, as in Redis.
+    fill(port, [("MSET", "a", "abcde" * 2300, "b", "badce" * 2300), ("SETRANGE", "large", 50 * million - 1, "x")])
+    yield row(system, "LCS of twice 11.5 KB", times, packet(("LCS", "a", "b", "LEN")))
     yield row(system, "WATCH of 50,000 keys", times, packet(("WATCH", *map(element, range(50_000)))))
     yield row(system, "500 COPY of 50 MB", times, packet(*[("COPY", "large", "copy", "REPLACE")] * 500))
     fill_keys(port, 0, million)

@@ -1,6 +1,9 @@
 #!/usr/bin/python3
 """What a node does if its log on the disk is damaged. The state after a power failure must not count as
-damage."""
+damage.
+
+RAFTKV_POWER_CUTS=200 makes so many power failures in each case: first with each single page missing, then with
+random subsets of the pages."""
 
 import os
 import random
@@ -23,6 +26,11 @@ from recovery_test import (
 )
 
 PAGE = 4096
+LARGE_BYTES = 300_000
+PAGES_MAX = LARGE_BYTES // PAGE + 2
+# Numbers below PAGES_MAX stand for single pages, the others for random subsets.
+CUTS = range(int(os.environ.get("RAFTKV_POWER_CUTS", "0"))) or range(PAGES_MAX - 1, PAGES_MAX + 2)
+CUTS_OF_A_CLUSTER = 10
 
 
 def write_ahead_log(node):
@@ -32,13 +40,14 @@ def write_ahead_log(node):
         return path, file.read()
 
 
-def tear(path, before, chance):
+def tear(path, before, chance, cut):
     """Undoes some pages of what was written since `before`. Before a sync the kernel may write pages in any
     order. Returns how many pages that write has."""
     with open(path, "r+b") as file:
         after = file.read()
         written = [at for at in range(0, len(after), PAGE) if after[at : at + PAGE] != before[at : at + PAGE]]
-        for at in chance.sample(written, chance.randint(1, len(written))):
+        subset = chance.sample(written, chance.randint(1, len(written)))
+        for at in [written[cut % len(written)]] if cut < PAGES_MAX else subset:
             file.seek(at)
             file.write(before[at : at + PAGE])
     return len(written)
@@ -50,13 +59,17 @@ class TornWrite(unittest.TestCase):
         have written it, or have not begun. If no majority has written it, it was not acknowledged, and is dropped.
         Nothing else may be missing, and no node may call its log damaged."""
         chance = random.Random(10 * nodes + torn)
+        for first in range(0, len(CUTS), CUTS_OF_A_CLUSTER):
+            self.cut_power(nodes, torn, others_are_done, chance, CUTS[first : first + CUTS_OF_A_CLUSTER])
+
+    def cut_power(self, nodes, torn, others_are_done, chance, cuts):
         with Cluster(nodes) as cluster:
             written = write(self, cluster, "a", 100)
-            for attempt in range(3):
+            for cut in cuts:
                 for node in cluster.nodes:
                     cluster.wait_caught_up(node)
                 before = {node: write_ahead_log(node) for node in cluster.nodes}
-                large = os.urandom(300_000)
+                large = os.urandom(LARGE_BYTES)
                 self.assertEqual(cluster.call("SET", "large", large), "OK")
                 written_index = int(cluster.wait_leader().raft()["raft_applied_index"])
                 for node in cluster.nodes:
@@ -71,7 +84,7 @@ class TornWrite(unittest.TestCase):
                 interrupted = chance.sample(cluster.nodes, torn)
                 for node, (path, bytes_before) in before.items():
                     if node in interrupted:
-                        self.assertGreater(tear(path, bytes_before, chance), 70, f"{node}: the write is not there")
+                        self.assertGreater(tear(path, bytes_before, chance, cut), 70, f"{node}: the write is not there")
                     elif not others_are_done:
                         with open(path, "wb") as file:
                             file.write(bytes_before)
@@ -80,7 +93,7 @@ class TornWrite(unittest.TestCase):
                 cluster.wait_all()
                 check_everywhere(self, cluster, written)
                 self.assertEqual(cluster.call("GETDEL", "large"), large if others_are_done else None)
-                written |= write(self, cluster, f"after:{attempt}", 20)
+                written |= write(self, cluster, f"after:{cut}", 20)
 
     def test_of_a_node_alone_costs_nothing_but_the_write(self):
         self.lose_power_while_writing(1, 1)
