@@ -9,7 +9,6 @@
 
 #include <algorithm>
 
-#include "base/check.h"
 #include "server/command/args.h"
 #include "server/command/number_args.h"
 #include "server/replica/replica.h"
@@ -27,11 +26,22 @@ void for_each_source(const CommandSpec& spec, Args args, Visit visit) {
 }
 
 data::Type type_of_source(const CommandSpec& spec) {
+  if (std::string_view(spec.group) == "stream") return data::Type::kStream;
   return std::string_view(spec.group) == "list" ? data::Type::kList : data::Type::kZset;
 }
 
 std::string_view timeout_of(const CommandSpec& spec, Args args) {
   return spec.keys.rows().front().counted ? args[1] : args.back();
+}
+
+// Finds the errors in the arguments. The real keys may have elements that belong to earlier
+// clients.
+void pop_from_nothing(const CommandSpec& spec, Args args, resp::ReplyWriter& reply) {
+  static data::Databases empty(0);
+  data::Clock clock = data::Clock::at(0);
+  uint64_t random_state = 0;
+  DataContext context{empty, 0, clock, args, reply, random_state};
+  spec.data(context);
 }
 
 }  // namespace
@@ -50,8 +60,15 @@ bool Session::may_pop(const CommandSpec& spec, Args args) const {
   for_each_source(spec, args, [&](std::string_view key) {
     data::Clock clock = data::Clock::at(replica_.state().log_time_ms());
     const data::Entry* entry = keyspace.find(key, clock);
-    found = found || (entry != nullptr &&
-                      (!pop_wait_ || data::Keyspace::type_of(*entry) == type_of_source(spec)));
+    if (found || entry == nullptr) return;
+    const data::Type type = data::Keyspace::type_of(*entry);
+    if (type != type_of_source(spec)) {
+      found = !pop_wait_;
+      return;
+    }
+    found = replica_.effects().key_waits().has_turn(
+        pop_wait_ ? pop_wait_->order : UINT64_MAX, {state_.database, key}, type,
+        data::Keyspace::trees_of(entry, type).front().size());
   });
   return found;
 }
@@ -79,13 +96,9 @@ Execution Session::pop(const CommandSpec& spec, Args args) {
   }
   if (!pop_wait_ && !looked) return make_sure(spec, args);
   if (!pop_wait_) {
-    // Nothing can be popped, so this only finds errors in the arguments.
     resp::ReplyWriter reply(popped_, state_.protocol);
-    const bool settled = replica_.state().run_read(
-        spec, args, state_.database, data::Clock::at(replica_.state().log_time_ms()), reply);
-    RAFTKV_CHECK(settled, "a read at the log's own time met an unsettled deadline");
-    if (!found_nothing()) return answer_pop(spec);
-    replica_.counter().take_back_call(spec);
+    pop_from_nothing(spec, args, reply);
+    if (!found_nothing()) return fail_pop(spec);
     begin_element_wait(*parse_timeout(timeout_of(spec, args)));
   }
   std::vector<PlacedKey> keys;
@@ -127,7 +140,7 @@ Execution Session::wait_for_element(const CommandSpec& spec, std::vector<PlacedK
     return answer_pop(spec);
   }
   replica_.effects().key_waits().add(this, pop_wait_->order, pop_wait_->deadline_us,
-                                     std::move(names));
+                                     type_of_source(spec), std::move(names));
   wait_ = Wait::kElement;
   return Execution::kWait;
 }
@@ -147,6 +160,15 @@ Execution Session::answer_pop(const CommandSpec& spec) {
   answer_with([&](resp::ReplyBuffer& out) { out.append(popped_); });
   popped_.clear();
   return Execution::kDone;
+}
+
+// Replies with the error in popped_, which no run of the command has counted.
+Execution Session::fail_pop(const CommandSpec& spec) {
+  CommandStats& stats = replica_.counter().of(spec);
+  ++stats.calls;
+  ++stats.failed;
+  replica_.counter().count_error(popped_.text());
+  return answer_pop(spec);
 }
 
 // If this client was woken for an element that it does not take, another client may take it.

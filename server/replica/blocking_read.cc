@@ -37,11 +37,7 @@ Execution Session::read_stream(const CommandSpec& spec, Args args) {
   const char* end = first || !spec.is_write() ? nullptr : stream::end_of_wait(keyspace, now, args);
   if (end != nullptr) {
     resp::ReplyWriter(popped_, state_.protocol).error(end);
-    CommandStats& stats = replica_.counter().of(spec);
-    ++stats.calls;
-    ++stats.failed;
-    replica_.counter().count_error(popped_.text());
-    return answer_pop(spec);
+    return fail_pop(spec);
   }
   if (stream::finds(keyspace, now, args)) return try_stream(spec, args);
   pop_wait_->sure |= looked;

@@ -96,7 +96,7 @@ void Effects::wake_waiting_for(const CommandSpec& spec, const PlacedKeyView& key
   if (type == data::Type::kStream) return wake_readers(spec, key, entry);
   wake_consumers(key);
   if (data::facts_of(type).trees == 0) return;
-  key_waits_.touch(key, data::Keyspace::trees_of(entry, type).front().size());
+  key_waits_.touch(key, data::Keyspace::trees_of(entry, type).front().size(), type);
 }
 
 // Wakes the clients that wait for entries of a stream, after a command has written to its key.

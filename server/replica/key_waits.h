@@ -1,5 +1,9 @@
 // Clients that wait for elements of keys (BLPOP and its relatives), in the order in which they
 // came. A client that waits costs nothing until a command writes to its keys or its time is up.
+//
+// A pop takes a round trip through the log. So a client of a list or sorted set keeps its place in
+// the line after it was woken, until its command ends. Each client before it has a right to one
+// element, and later clients do not try to take these.
 #pragma once
 
 #include <cstddef>
@@ -14,6 +18,7 @@
 
 #include "server/command/command.h"
 #include "server/replica/placed_key.h"
+#include "storage/data/type.h"
 
 namespace raftkv::server {
 
@@ -24,13 +29,19 @@ class KeyWaits {
   // A new place in the order. A client that must wait again keeps its place.
   uint64_t next_order() { return ++last_order_; }
 
-  // Adds a session until it is woken. `deadline_us` is on the monotonic clock; UINT64_MAX: none.
-  void add(Session* session, uint64_t order, uint64_t deadline_us, std::vector<PlacedKey> keys);
-  // Removes a session, even if it was woken already.
+  // A session sleeps until a key of this type has an element for it. `deadline_us` is on the
+  // monotonic clock; UINT64_MAX: none.
+  void add(Session* session, uint64_t order, uint64_t deadline_us, data::Type type,
+           std::vector<PlacedKey> keys);
+  // Removes a session, even if it was woken already. Wakes the next client, which may take its
+  // element.
   void remove(uint64_t order);
+  // Whether one of so many elements is left for this client by the clients that came earlier.
+  bool has_turn(uint64_t order, const PlacedKeyView& key, data::Type type, uint64_t elements) const;
 
-  // The key has so many elements now. Wakes as many clients, the longest waiting first.
-  void touch(const PlacedKeyView& key, uint64_t elements);
+  // The key has so many elements now. Wakes clients until as many are awake, the longest waiting
+  // first.
+  void touch(const PlacedKeyView& key, uint64_t elements, data::Type type = data::Type::kStream);
   // The same for clients that wait for a consumer group of this stream. Their key is name_of(key,
   // group).
   void touch_groups(const PlacedKeyView& key,
@@ -42,8 +53,9 @@ class KeyWaits {
   // The sessions that were woken since the last call, in the order in which they came.
   std::vector<Session*> take_woken();
 
-  bool empty() const { return waits_.empty(); }
-  size_t size() const { return waits_.size(); }
+  // These count only clients that sleep.
+  bool empty() const { return deadlines_.empty(); }
+  size_t size() const { return deadlines_.size(); }
   uint64_t next_deadline() const {
     return deadlines_.empty() ? UINT64_MAX : deadlines_.begin()->first;
   }
@@ -52,16 +64,24 @@ class KeyWaits {
   struct Wait {
     Session* session;
     uint64_t deadline_us;
+    data::Type type;
     std::vector<PlacedKey> keys;
   };
+  // The orders of the clients of one key.
+  struct Line {
+    std::set<uint64_t> asleep;
+    std::set<uint64_t> awake;
+  };
+  using Lines = std::map<PlacedKey, Line, PlacedKeyLess>;
 
   void wake(uint64_t order);
-  Session* take(uint64_t order);
+  Wait take(uint64_t order);
+  const Line* find(const PlacedKeyView& key, data::Type type) const;
 
   uint64_t last_order_ = 0;
   std::map<uint64_t, Wait> waits_;  // by order
-  std::map<PlacedKey, std::set<uint64_t>, PlacedKeyLess> by_key_;
-  std::set<std::pair<uint64_t, uint64_t>> deadlines_;  // with the order
+  std::map<data::Type, Lines> lines_;
+  std::set<std::pair<uint64_t, uint64_t>> deadlines_;  // of clients that sleep, with the order
   std::map<uint64_t, Session*> woken_;
 };
 

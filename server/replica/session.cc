@@ -69,6 +69,7 @@ void Session::close() {
   replica_.monitors().remove(*this);
   pass_on_element();
   end_wait();
+  if (pop_wait_) replica_.effects().key_waits().remove(pop_wait_->order);
   admin_.reset();
   save_.reset();
   held_.clear();
@@ -159,6 +160,7 @@ void Session::rest() {
 
 // Called once for each command, as soon as it does not have to wait any more.
 void Session::begin_command(const CommandSpec* spec) {
+  if (pop_wait_) replica_.effects().key_waits().remove(pop_wait_->order);
   pop_wait_.reset();
   run_beside_.reset();
   switch (state_.reply_mode) {

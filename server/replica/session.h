@@ -171,6 +171,7 @@ class Session final : public RequestSink, public Listener, private SessionComman
   bool is_sure() const;
   ReplyTo begin_pop_step(const CommandSpec& spec, PopStep step);
   Execution answer_pop(const CommandSpec& spec);
+  Execution fail_pop(const CommandSpec& spec);
   void pass_on_element();
   bool found_nothing() const;
   void begin_element_wait(uint64_t timeout_us);

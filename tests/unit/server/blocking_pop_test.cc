@@ -106,6 +106,28 @@ TEST(BlockingPop, WhoLeavesBeforeTakingItsElementLeavesItToOthers) {
   EXPECT_EQ(reply_to(node, second, "BLPOP q 0"), "*2\r\n$1\r\nq\r\n$3\r\njob\r\n");
 }
 
+TEST(BlockingPop, ALaterClientDoesNotTakeTheElementOfAWokenOne) {
+  OneNode node;
+  Client first(node);
+  Client later(node);
+  EXPECT_EQ(reply_to(node, first, "BLPOP q 0", 50), "");
+  EXPECT_EQ(later.call("RPUSH q job"), ":1\r\n");
+  EXPECT_THAT(reply_to(node, later, "BLPOP q never"), StartsWith("-ERR timeout"));
+  EXPECT_EQ(reply_to(node, later, "BLPOP q 0.01"), "*-1\r\n");
+  EXPECT_THAT(reply_to(node, first, "BLPOP q 0"), HasSubstr("job"));
+}
+
+TEST(BlockingPop, AClientOfAnotherTypeDoesNotHoldUpTheLine) {
+  OneNode node;
+  Client first(node);
+  Client second(node);
+  Client other(node);
+  EXPECT_EQ(reply_to(node, first, "BZPOPMIN q 0", 50), "");
+  EXPECT_EQ(reply_to(node, second, "BLPOP q 0", 50), "");
+  EXPECT_EQ(other.call("RPUSH q job"), ":1\r\n");
+  EXPECT_TRUE(second.may_resume_called());
+}
+
 TEST(BlockingPop, CountsAsOneCallHoweverOftenItTries) {
   OneNode node;
   Client client(node);
