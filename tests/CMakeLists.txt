@@ -16,8 +16,13 @@ raftkv_test(steps_test DIRS steps LINK raftkv_server LABELS contract)
 
 # The simulator: a test with fixed and daily seeds, and a tool that runs any number of seeds.
 file(GLOB sim_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*.cc)
+# The book of peers by itself, without the sockets of the library that it belongs to.
+set(peer ${CMAKE_SOURCE_DIR}/server/peer)
+add_library(raftkv_sim_book STATIC ${peer}/peer_book.cc ${peer}/hello.cc ${peer}/tagged_fields.cc)
+target_link_libraries(raftkv_sim_book PUBLIC raftkv_command PkgConfig::glog)
+raftkv_unite(raftkv_sim_book 3)
 add_library(raftkv_sim STATIC ${sim_sources})
-target_link_libraries(raftkv_sim PUBLIC raftkv_replica raftkv_log raftkv_check)
+target_link_libraries(raftkv_sim PUBLIC raftkv_sim_book raftkv_replica raftkv_log raftkv_check)
 raftkv_precompile(raftkv_sim ${RAFTKV_COMMON_HEADERS} <fmt/format.h>)
 raftkv_unite(raftkv_sim 10)
 raftkv_test(sim_test DIRS sim/test LINK raftkv_sim LABELS sim)

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <iterator>
 
+#include "tests/sim/extremes.h"
+
 namespace raftkv::sim {
 
 namespace {
@@ -223,6 +225,49 @@ void draw_kind_of_return(Random& random, Profile& profile) {
 }
 
 }  // namespace
+
+void draw_applications(Random& random, Profile& profile) {
+  ApplicationProfile& load = profile.applications.emplace();
+  load.writers = random.between(2, 4);
+  load.sorted_queue = random.chance(0.3);
+  load.containers.long_elements = random.chance(0.5);
+  if (random.chance(0.5)) {
+    load.containers.large = static_cast<ContainerType>(random.below(kContainerTypes));
+  }
+  profile.clients = load.writers + random.between(2, 4);
+  profile.readers = profile.musing_writers = profile.bankers = 0;
+  // The digest of containers after each entry takes long.
+  profile.duration_us = 4'000'000;
+  // Unlike consensus, published messages rely on connections that repeat nothing.
+  profile.duplicate = 0;
+  profile.node.options.maxmemory = Extremes::kMemoryBytesMax;
+  profile.node.options.command_bytes_max = Extremes::kCommandBytesMax;
+}
+
+void draw_connections(Random& random, Profile& profile) {
+  draw_changing_members(random, profile);
+  profile.connections = true;
+  profile.spares = random.between(1, 2);
+  profile.reuses = 0.7;
+  profile.crashes = 0.02;
+  profile.clients = random.between(1, 3);
+  profile.musing_readers = profile.musing_writers = 1;
+  profile.musing_us_max = 300'000;
+  profile.duration_us = 16'000'000;
+  // An id is used again when the logs have been cut after its removal.
+  profile.node.disk.snapshot_us_max = 5'000;
+  profile.node.options.snapshots.limits.log_entries = random.between(3, 10);
+  profile.node.options.snapshots.limits.tail_entries = 0;
+  // A voter may move only if the other voters are a majority.
+  if (random.chance(0.3)) {
+    profile.voters_min = 1;
+    profile.nodes = 2;
+    profile.node.read_mode = server::ReadMode::kLease;
+    profile.clock_drift_ppm_max = Profile().clock_drift_ppm_max;
+  } else {
+    profile.moves = 0.2;
+  }
+}
 
 void draw_narrow_world(Random& random, Faults& faults, Profile& profile) {
   if (random.chance(0.04)) return draw_entries_in_steps(random, profile);

@@ -25,5 +25,9 @@ class Faults {
 
 // Makes of some worlds, of several nodes, narrow ones; leaves the others as they are.
 void draw_narrow_world(Random& random, Faults& faults, Profile& profile);
+// Keeps the faults, and replaces the load (tests/sim/applications.h).
+void draw_applications(Random& random, Profile& profile);
+// Members come, go and move all the time, while some nodes are down or cut off and miss that.
+void draw_connections(Random& random, Profile& profile);
 
 }  // namespace raftkv::sim

@@ -70,13 +70,7 @@ Pipeline OnceCounters::next(Random& random) {
 Step OnceCounters::open_session(Random& random) {
   // Some sessions expire: every replica must forget them at the same place in the log.
   if (random.chance(0.3)) return plain({"RAFT.SESSION", "OPEN", "TTL", "1"});
-  // The others must not expire, although wall clocks jump by hours and a starting node trusts its
-  // own.
-  return {.args = {"RAFT.SESSION", "OPEN", "TTL", "315360000"},
-          .replied = [this](const Reply& reply) -> std::string {
-            session_ = reply.integer;
-            return session_ > 0 ? "" : "a session without a number";
-          }};
+  return open_lasting_session(session_);
 }
 
 std::vector<std::string> OnceCounters::call(uint64_t sequence, const std::string& key,

@@ -15,6 +15,10 @@ static_assert((1'000'000.0 + kTrustedDriftPpm) / (1'000'000 - kTrustedDriftPpm) 
 // A leader that asks a majority before each read does not depend on clocks.
 constexpr int32_t kWildDriftPpm = 600'000;
 
+constexpr uint64_t kSeedsInRound = 500;
+constexpr uint64_t kFirstWithApplications = 400;
+constexpr uint64_t kFirstWithConnections = 460;
+
 void draw_snapshots(Random& random, NodeProfile& node) {
   server::SnapshotKeeperOptions& snapshots = node.options.snapshots;
   node.disk.snapshot_us_max = random.between(200, 50'000);
@@ -98,7 +102,8 @@ bool Profile::disturbs_clocks() const {
          failed_syncs > 0 || damage > 0 || clock_drift_ppm_max > 20'000;
 }
 
-Profile Profile::draw(Random& random) {
+Profile Profile::of_seed(uint64_t seed) {
+  Random random(seed);
   Profile profile;
   Faults faults(random);
   constexpr size_t kSizes[] = {1, 2, 3, 3, 3, 3, 3, 4, 5, 5, 5, 6, 7};
@@ -133,6 +138,12 @@ Profile Profile::draw(Random& random) {
   }
   profile.caches = random.chance(0.15);
   if (profile.caches) profile.node.options.maxmemory = random.between(150'000, 400'000);
+  const uint64_t place = (seed - 1) % kSeedsInRound;
+  if (place >= kFirstWithConnections) {
+    draw_connections(random, profile);
+  } else if (place >= kFirstWithApplications) {
+    draw_applications(random, profile);
+  }
   return profile;
 }
 

@@ -4,11 +4,19 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 
+#include "tests/sim/containers.h"
 #include "tests/sim/sim_node.h"
 #include "tests/sim/world.h"
 
 namespace raftkv::sim {
+
+struct ApplicationProfile {
+  size_t writers = 2;  // the other clients wait for elements of the queue
+  bool sorted_queue = false;
+  ContainerProfile containers{};
+};
 
 // A chance is the probability that a fault begins within a tenth of a second, unless its comment
 // says otherwise.
@@ -27,6 +35,7 @@ struct Profile {
   bool caches = false;  // memory is short, and clients write keys that may be evicted
   double restless = 0;  // chance, before each pipeline, that a writing client changes its node
   uint64_t duration_us = 8'000'000;
+  std::optional<ApplicationProfile> applications;  // replaces the load of strings
 
   // --- the network
   double loss = 0;  // of a message
@@ -79,9 +88,12 @@ struct Profile {
   // --- members
   double transfers = 0;
   double changes = 0;
-  double wipes = 0;   // a node's disk is gone for good; a node with a new id replaces it
-  size_t spares = 0;  // nodes that may be added
-  double reuses = 0;  // chance, at each change, that a new node takes the id of a removed one
+  double wipes = 0;       // a node's disk is gone for good; a node with a new id replaces it
+  size_t spares = 0;      // nodes that may be added
+  double reuses = 0;      // chance, at each change, that a new node takes the id of a removed one
+  size_t voters_min = 3;  // the operator keeps so many
+  bool connections = false;  // a message needs a connection that both nodes have accepted
+  double moves = 0;          // a member gets another address
 
   NodeProfile node;
 
@@ -89,7 +101,9 @@ struct Profile {
   // The clock stands still in a process that is stopped, and a message that is late brings an old
   // time of the leader's clock.
   bool disturbs_clocks() const;
-  static Profile draw(Random& random);
+  // Of each 500 seeds, the first 400 give worlds with a load of strings, the next 60 worlds of
+  // applications, and the last 40 worlds with connections. So a range of seeds chooses a family.
+  static Profile of_seed(uint64_t seed);
 };
 
 }  // namespace raftkv::sim

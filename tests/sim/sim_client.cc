@@ -116,9 +116,7 @@ void SimClient::issue_pipeline() {
     trace_.say("client {} to node {}: {}", number_, node_->id(), fmt::join(step.args, " "));
     pending_.push_back({std::move(step), safety_.committed()});
   }
-  node_->enqueue([this, connection = connection_] {
-    if (connection == connection_) execute_waiting();
-  });
+  execute_in_next_turn();
   world_.after(character_.patience_us, [this, patience = ++patience_] {
     if (patience == patience_ && !pending_.empty()) {
       preferred_ = world_.random().below(nodes_.size());
@@ -127,22 +125,42 @@ void SimClient::issue_pipeline() {
   });
 }
 
+void SimClient::execute_in_next_turn() {
+  node_->enqueue([this, connection = connection_] {
+    if (connection == connection_) execute_waiting();
+  });
+}
+
+// Blocking pops go on in the order in which the node wakes them, as in the server.
+void SimClient::may_resume() {
+  if (pending_.empty() || !pending_.front().step.waits) {
+    resume_ = true;
+    return;
+  }
+  tell_waiting(pending_.front().step, false);
+  execute_in_next_turn();
+}
+
+void SimClient::tell_waiting(const Step& step, bool asleep) {
+  trace_.say("client {} {}", number_, asleep ? "waits for an element" : "goes on with its pop");
+  if (std::string wrong = step.waits(node_->id(), asleep); !wrong.empty()) fail_(wrong);
+}
+
 void SimClient::execute_waiting() {
   for (Pending& pending : pending_) {
     if (pending.sent) continue;
     const std::vector<std::string_view> args(pending.step.args.begin(), pending.step.args.end());
-    if (session_->execute(args) == server::Execution::kWait) return;
+    if (session_->execute(args) == server::Execution::kWait) {
+      if (session_->awaits_element()) tell_waiting(pending.step, true);
+      return;
+    }
     pending.sent = true;
   }
 }
 
 void SimClient::node_turned() {
   if (session_ == nullptr || !node_->up() || life_ != node_->life()) return;
-  if (std::exchange(resume_, false)) {
-    node_->enqueue([this, connection = connection_] {
-      if (connection == connection_) execute_waiting();
-    });
-  }
+  if (std::exchange(resume_, false)) execute_in_next_turn();
   if (std::exchange(output_ready_, false)) read_replies();
 }
 
@@ -163,6 +181,7 @@ void SimClient::on_reply(const Reply& reply) {
                to_text(reply));
   }
   if (reply.is_error()) {
+    if (step.may_fail && reply.text.starts_with("ERR ")) return lose(step, false);
     const bool unknown = reply.text.starts_with("UNKNOWN ");
     if (!unknown && !is_refusal(reply)) {
       return fail_(fmt::format("{} gave an unexpected error: {}", step.args[0], reply.text));
@@ -175,7 +194,9 @@ void SimClient::on_reply(const Reply& reply) {
   }
   ++totals_.acknowledged;
   if (!step.replied) return;
-  if (!character_.stays_anywhere) ++totals_.confirmed;
+  // The timeout of a pop shows no progress of the cluster.
+  const bool by_majority = !step.local && !(step.waits && reply.is_nil());
+  if (!character_.stays_anywhere && by_majority) ++totals_.confirmed;
   if (std::string wrong = stale(command, reply); !wrong.empty()) fail_(wrong);
   if (std::string wrong = step.replied(reply); !wrong.empty()) fail_(wrong);
 }
@@ -184,7 +205,7 @@ std::string SimClient::stale(const Pending& command, const Reply& reply) const {
   const std::string& name = command.step.args[0];
   // A node may say without asking others that a watched key may have changed.
   if (playing_->reads_stale() || (name == "EXEC" && reply.is_nil())) return "";
-  if (node_->applied_index() >= command.committed) return "";
+  if (command.step.local || node_->applied_index() >= command.committed) return "";
   return fmt::format("stale: node {} answered {} from index {}, but {} was committed before",
                      node_->id(), name, node_->applied_index(), command.committed);
 }
@@ -203,7 +224,8 @@ void SimClient::disconnect() {
     trace_.say("client {} loses node {} with {} commands open", number_, node_->id(),
                pending_.size());
   }
-  for (const Pending& pending : pending_) lose(pending.step, pending.sent);
+  // A blocking pop may enter the log before the session has finished with the command.
+  for (const Pending& pending : pending_) lose(pending.step, pending.sent || pending.step.waits);
   pending_.clear();
   for (auto& workload : workloads_) workload->disconnected();
   ++patience_;

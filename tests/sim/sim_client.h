@@ -65,7 +65,7 @@ class SimClient final : public server::SessionOwner {
   const Totals& totals() const { return totals_; }
 
   void output_ready() override { output_ready_ = true; }
-  void may_resume() override { resume_ = true; }
+  void may_resume() override;
   // Called after each turn of any node. Reads the replies that have come.
   void node_turned();
 
@@ -75,7 +75,9 @@ class SimClient final : public server::SessionOwner {
   void act();
   void connect();
   void issue_pipeline();
+  void execute_in_next_turn();
   void execute_waiting();
+  void tell_waiting(const Step& step, bool asleep);
   void read_replies();
   void on_reply(const Reply& reply);
   void lose(const Step& step, bool maybe);

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <exception>
+#include <functional>
 #include <utility>
 
 #include "raft/codec.h"
@@ -35,6 +36,9 @@ SimCluster::SimCluster(uint64_t seed, Profile profile)
       safety_(
           nodes_, [this](const SimNode& node) { return is_lost(node); },
           [this](std::string what) { fail(std::move(what)); }) {
+  if (profile_.applications) applications_.emplace(*profile_.applications);
+  if (profile_.connections)
+    peers_.emplace(world_, trace_, std::bind_front(&SimCluster::check_refusal, this));
   const std::vector<server::Member> all = make_members(profile_.nodes + profile_.spares);
   const std::vector<server::Member> first(all.begin(), all.begin() + profile_.nodes);
   for (const server::Member& member : all) add_node(first, member, member.id > first.size());
@@ -53,7 +57,7 @@ SimCluster::SimCluster(uint64_t seed, Profile profile)
   for (size_t i = 0; i < profile_.clients; ++i) {
     auto character = SimClient::Character::draw(world_.random(), profile_);
     // At least one client must write, or nothing shows whether the cluster makes progress.
-    if (i == 0) {
+    if (i == 0 || applications_) {
       character.stays_anywhere = character.only_reads = character.only_watches = false;
     }
     clients_.push_back(std::make_unique<SimClient>(
@@ -80,22 +84,40 @@ void SimCluster::add_node(const std::vector<server::Member>& members, const serv
       world_, trace_, member.id, joins ? std::vector<server::Member>() : members, node,
       [this](raft::Message m) { route(std::move(m)); },
       [this](SnapshotTransfer transfer) { carry(std::move(transfer)); }));
-  nodes_.back()->after_turn = [this](SimNode& turned) {
+  watch(*nodes_.back());
+}
+
+void SimCluster::watch(SimNode& node) {
+  node.after_start = [this](SimNode& started) {
+    if (applications_) applications_->started(started);
+    if (peers_) peers_->started(started);
+  };
+  node.after_membership = [this, &node](const auto& facts, const auto& members) {
+    if (!peers_) return;
+    peers_->set_members(node.id(), members, facts);
+    if (!facts.committed && !facts.joint) restart_sole_voter(node);
+  };
+  node.after_turn = [this](SimNode& turned) {
     safety_.after_turn(turned);
     if (std::string wrong = leader_clocks_.after_turn(turned); !wrong.empty()) fail(wrong);
     for (auto& client : clients_) client->node_turned();
+    if (!applications_) return;
+    if (std::string wrong = applications_->after_turn(turned); !wrong.empty()) fail(wrong);
   };
-  nodes_.back()->after_write = [this](SimNode& writer, const raft::DiskWrite& persist) {
+  node.after_write = [this](SimNode& writer, const raft::DiskWrite& persist) {
     safety_.written(writer, persist);
   };
-  nodes_.back()->before_end = [this](SimNode& ending) {
+  node.before_end = [this](SimNode& ending) {
     totals_.once_duplicates += ending.stats().once_duplicates;
     for (auto& client : clients_) client->connection_lost(ending);
+    if (applications_) applications_->ends(ending);
+    if (peers_) peers_->ends(ending.id());
   };
 }
 
 std::vector<std::unique_ptr<Workload>> SimCluster::draw_workloads(
     uint64_t client, const SimClient::Character& character) {
+  if (applications_) return applications_->workloads_of(client);
   std::vector<std::unique_ptr<Workload>> workloads;
   if (character.stays_anywhere &&
       profile_.node.follower_reads == server::FollowerReads::kLinearizable) {
@@ -156,7 +178,7 @@ void SimCluster::route(raft::Message message) {
     ++totals_.lost;
     return;
   }
-  if (cut_.contains({message.from, message.to})) {
+  if (cut_.contains({message.from, message.to}) || !connected(message.from, message.to)) {
     ++totals_.cut_off;
     return;
   }
@@ -202,6 +224,7 @@ bool SimCluster::may_hear(const SimNode& to, const SimNode& from,
                           std::pair<uint64_t, uint64_t> incarnations,
                           const raft::Message& message) const {
   if (incarnations != std::pair(from.incarnation(), to.incarnation()) || !to.up()) return false;
+  if (peers_) return connected(from.id(), to.id());
   const bool is_request = std::holds_alternative<raft::VoteRequest>(message.body) ||
                           std::holds_alternative<raft::Append>(message.body) ||
                           std::holds_alternative<raft::Heartbeat>(message.body);
@@ -230,6 +253,11 @@ void SimCluster::heal() {
     if (!node->up()) node->start();
     node->resume();
   }
+  // A node that has missed a change of the members does not know all receivers.
+  if (applications_ && profile_.changes == 0) {
+    applications_->messages().expect_listeners(
+        static_cast<size_t>(std::ranges::count_if(nodes_, &SimNode::up)));
+  }
 }
 
 void SimCluster::check_progress() {
@@ -251,7 +279,8 @@ void SimCluster::check_progress() {
   do {
     world_.run_until(world_.now_us() + 2'000'000);
     follow_membership();
-  } while (!(agreed() && finished() && unbounded_log().empty()) && world_.now_us() < latest);
+  } while (!(agreed() && finished() && unbounded_log().empty() && missing_connection().empty()) &&
+           world_.now_us() < latest);
   check_agreement();
 }
 
@@ -292,6 +321,7 @@ void SimCluster::check_agreement() {
     }
     if (std::string wrong = check_values(*node); !wrong.empty()) fail(wrong);
   }
+  if (std::string wrong = missing_connection(); !wrong.empty()) fail(wrong + ":" + states());
   if (std::string wrong = registers_.judge(); !wrong.empty()) fail(wrong);
   if (std::string wrong = unbounded_log(); !wrong.empty()) fail(wrong + ":" + states());
 }
@@ -313,17 +343,8 @@ std::string SimCluster::unbounded_log() const {
 }
 
 std::string SimCluster::check_values(SimNode& node) {
-  const FinalValue value_of = [&node](const std::string& key) {
-    data::Clock clock = data::Clock::at(node.replica().state().log_time_ms());
-    Reply reply;
-    const data::Entry* entry = node.keyspace().find(key, clock);
-    if (entry == nullptr) return reply;
-    data::IntBuffer buffer;
-    reply.kind = Reply::Kind::kText;
-    reply.text = data::Keyspace::string_of(*entry, buffer);
-    reply.integer = data::Keyspace::integer_of(*entry).value_or(0);
-    return reply;
-  };
+  if (applications_) return applications_->check_final(node);
+  const FinalValue value_of = [&node](const std::string& key) { return node.read({"GET", key}); };
   std::string wrong = counters_.check_final(value_of);
   if (wrong.empty()) wrong = once_.check_final(value_of);
   if (wrong.empty()) wrong = appends_.check_final(value_of);
@@ -342,6 +363,7 @@ void SimCluster::play() {
   for (auto& client : clients_) client->start();
   fault_tick();
   return_tick();
+  if (peers_) dial_tick();
   const uint64_t end = world_.now_us() + profile_.duration_us;
   while (failure_.empty() && world_.step(end)) {
   }
@@ -361,6 +383,11 @@ std::string SimCluster::run() {
     totals_.acknowledged += client->totals().acknowledged;
     totals_.unknown += client->totals().unknown;
     totals_.refused += client->totals().refused;
+  }
+  if (applications_) {
+    totals_.large_reads = applications_->large_reads();
+    totals_.served_waiters = applications_->queue().served_after_waiting();
+    totals_.deliveries = applications_->messages().deliveries();
   }
   totals_.once_retries = once_.retries;
   for (auto& node : nodes_) {

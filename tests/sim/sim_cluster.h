@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -12,6 +13,7 @@
 
 #include "tests/sim/accounts.h"
 #include "tests/sim/appends.h"
+#include "tests/sim/applications.h"
 #include "tests/sim/cached.h"
 #include "tests/sim/counters.h"
 #include "tests/sim/deadlines.h"
@@ -23,6 +25,7 @@
 #include "tests/sim/safety.h"
 #include "tests/sim/sim_client.h"
 #include "tests/sim/sim_node.h"
+#include "tests/sim/sim_peers.h"
 #include "tests/sim/trace.h"
 #include "tests/sim/world.h"
 
@@ -48,6 +51,9 @@ class SimCluster {
     uint64_t once_duplicates = 0;  // of these, commands that had been executed before
     uint64_t judged = 0;           // operations on registers, judged as one history
     uint64_t undecided = 0;        // histories too large to be judged
+    uint64_t large_reads = 0;      // of whole containers that no small encoding holds
+    uint64_t served_waiters = 0;   // blocking pops that got an element after they had waited
+    uint64_t deliveries = 0;       // of published messages
     // What the cluster did.
     uint64_t leaders = 0;
     uint64_t snapshots = 0;
@@ -85,6 +91,8 @@ class SimCluster {
     uint64_t transfers = 0;
     uint64_t wipes = 0;
     uint64_t reused_ids = 0;
+    uint64_t moves = 0;
+    uint64_t refused_peers = 0;
   };
   const Totals& totals() const { return totals_; }
   // Prints each event.
@@ -93,6 +101,7 @@ class SimCluster {
  private:
   void add_node(const std::vector<server::Member>& members, const server::Member& member,
                 bool joins);
+  void watch(SimNode& node);
   void play();
   void route(raft::Message message);
   // Whether the receiver accepts `message`. `incarnations`: of sender and receiver when it was
@@ -112,6 +121,16 @@ class SimCluster {
   bool all_sound() const;
   std::string states() const;
   std::string unbounded_log() const;
+
+  // --- sim_cluster_peers.cc
+  void dial_tick();
+  bool connected(uint64_t from, uint64_t to) const;
+  void announce_move();
+  void finish_moves();
+  void restart_sole_voter(SimNode& node);
+  bool is_in_a_log(raft::Index removal) const;
+  void check_refusal(const server::Hello& hello, const std::string& why);
+  std::string missing_connection() const;
 
   // --- sim_cluster_faults.cc
   void fault_tick();
@@ -158,6 +177,8 @@ class SimCluster {
   AppendHistory appends_;
   DeadlineHistory deadlines_;
   RegisterHistory registers_{world_};
+  std::optional<Applications> applications_;
+  std::optional<SimPeers> peers_;
   Safety safety_;
   LeaderClocks leader_clocks_{world_, nodes_};
   std::set<std::pair<uint64_t, uint64_t>> cut_;  // from -> to
@@ -170,10 +191,10 @@ class SimCluster {
   std::set<uint64_t> side_;    // the leader that was cut off last, and the nodes cut off with it
   std::map<std::pair<uint64_t, uint64_t>, uint64_t> link_delay_us_;
   bool faults_on_ = true;
-  raft::MembershipAt members_;     // the newest committed one that any node knows
-  std::set<uint64_t> were_added_;  // nodes that are or were members
-  std::set<uint64_t> retired_;     // nodes that were removed, and have been stopped
-  std::set<uint64_t> lost_;        // nodes whose disk is gone
+  raft::MembershipAt members_;               // the newest committed one that any node knows
+  std::set<uint64_t> were_added_;            // nodes that are or were members
+  std::map<uint64_t, raft::Index> retired_;  // removed nodes, with the index of the removal
+  std::set<uint64_t> lost_;                  // nodes whose disk is gone
   std::string failure_;
   Totals totals_;
 };

@@ -29,6 +29,7 @@ void SimCluster::fault_tick() {
   if (random.chance(profile_.stuns)) stun_leader();
   if (!cut_.empty() && random.chance(0.1)) mend();
   follow_membership();
+  if (peers_ && random.chance(profile_.moves)) announce_move();
   if (random.chance(profile_.changes)) change_members();
   for (auto& node : nodes_) {
     if (!retired_.contains(node->id()) && !is_lost(*node)) fault_of(*node);

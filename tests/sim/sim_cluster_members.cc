@@ -13,8 +13,6 @@ namespace {
 
 // How long it takes until a sender notices that a transfer was lost.
 constexpr uint64_t kTransferTimeoutUs = 500'000;
-// The cluster always keeps so many voters.
-constexpr size_t kVotersMin = 3;
 
 }  // namespace
 
@@ -42,7 +40,8 @@ void SimCluster::carry_part(std::shared_ptr<SnapshotTransfer> transfer, uint64_t
   world_.after(delay, [this, transfer, parts, life, lost] {
     SimNode& receiver = *nodes_[transfer->to - 1];
     const bool cut = cut_.contains({transfer->from, transfer->to}) ||
-                     cut_.contains({transfer->to, transfer->from});
+                     cut_.contains({transfer->to, transfer->from}) ||
+                     !connected(transfer->from, transfer->to);
     if (lost) ++totals_.lost_files;
     if (lost || cut || !receiver.up() || receiver.life() != life) {
       world_.after(kTransferTimeoutUs, [transfer] { transfer->done(0); });
@@ -77,7 +76,8 @@ void SimCluster::follow_membership() {
   }
   if (members_.membership.joint()) return;
   for (uint64_t id : were_added_) {
-    if (members_.membership.contexts.contains(id) || !retired_.insert(id).second) continue;
+    if (members_.membership.contexts.contains(id) || !retired_.emplace(id, members_.index).second)
+      continue;
     SimNode& node = *nodes_[id - 1];
     world_.after(world_.random().below(3'000'000), [&node, incarnation = node.incarnation()] {
       if (node.up() && node.incarnation() == incarnation) node.crash();
@@ -88,15 +88,16 @@ void SimCluster::follow_membership() {
 // Starts another node with the id of a removed one.
 void SimCluster::reuse_id() {
   if (retired_.empty() || members_.membership.joint()) return;
-  const auto id = std::next(retired_.begin(),
-                            static_cast<std::ptrdiff_t>(world_.random().below(retired_.size())));
-  SimNode& node = *nodes_[*id - 1];
+  const auto [id, removal] = *std::next(
+      retired_.begin(), static_cast<std::ptrdiff_t>(world_.random().below(retired_.size())));
+  if (peers_ && is_in_a_log(removal)) return;
+  SimNode& node = *nodes_[id - 1];
   ++totals_.reused_ids;
-  trace_.say("another node takes the id {}", *id);
+  trace_.say("another node takes the id {}", id);
   if (node.up()) node.crash();
   node.replace();
-  were_added_.erase(*id);
-  lost_.erase(*id);
+  were_added_.erase(id);
+  lost_.erase(id);
   retired_.erase(id);
 }
 
@@ -111,7 +112,7 @@ void SimCluster::change_members() {
   constexpr const char* kWords[] = {"add", "promote", "remove"};
   trace_.say("node {} is asked to {} node {}", asked->id(),
              kWords[static_cast<size_t>(change.kind)], change.id);
-  asked->enqueue([asked, change] { (void)asked->replica().leadership().change_members(change); });
+  asked->ask_for(change);
 }
 
 bool SimCluster::choose_change(const raft::Membership& membership, raft::NodeId leader,
@@ -125,7 +126,7 @@ bool SimCluster::choose_change(const raft::Membership& membership, raft::NodeId 
   // A member whose disk is gone is removed first, if enough voters stay.
   const auto gone = std::ranges::find_if(
       lost_, [&](raft::NodeId id) { return membership.contexts.contains(id); });
-  if (gone != lost_.end() && membership.voters.size() > kVotersMin) {
+  if (gone != lost_.end() && membership.voters.size() > profile_.voters_min) {
     change = {.kind = Kind::kRemove, .id = *gone};
     return true;
   }
@@ -136,7 +137,7 @@ bool SimCluster::choose_change(const raft::Membership& membership, raft::NodeId 
       });
       if (spare == nodes_.end()) return false;
       change.id = (*spare)->id();
-      server::Member member = describe(change.id, (*spare)->incarnation());
+      server::Member member = (*spare)->as_member();
       member.promote = random.chance(0.6);
       change.context = server::encode_member_context(member);
       if (!(*spare)->up()) (*spare)->start();
@@ -153,7 +154,7 @@ bool SimCluster::choose_change(const raft::Membership& membership, raft::NodeId 
         return true;
       }
       // The other nodes may be needed to repair a damaged disk.
-      if (membership.voters.size() <= kVotersMin || !all_sound()) return false;
+      if (membership.voters.size() <= profile_.voters_min || !all_sound()) return false;
       change.id = random.chance(0.3) ? leader : pick(membership.voters);
       return true;
   }
@@ -170,7 +171,7 @@ bool SimCluster::all_sound() const {
 // one intact node has all that the others lose.
 bool SimCluster::may_damage(const SimNode& next) const {
   const size_t voters =
-      profile_.changes > 0 ? std::min(kVotersMin, profile_.nodes) : profile_.nodes;
+      profile_.changes > 0 ? std::min(profile_.voters_min, profile_.nodes) : profile_.nodes;
   // A removed node is not needed; but a leader may not know of the removal yet.
   const auto unsound = std::ranges::count_if(nodes_, [this](const auto& node) {
     return !node->sound() || (is_lost(*node) && !retired_.contains(node->id()));

@@ -22,6 +22,9 @@ constexpr uint64_t kFullDiskRetryUs = 50'000;
 constexpr int64_t kWrongClockUsMax = 7'200'000'000;
 constexpr uint64_t kSetRightUsMax = 3'000'000;
 constexpr uint64_t kLongBesideUs = 3'000'000;
+constexpr uint64_t kSleeplessTurnsMax = 100;
+// Two for each follower of the largest simulated cluster.
+constexpr std::ptrdiff_t kReadsForFollowersMax = 18;
 
 }  // namespace
 
@@ -101,6 +104,7 @@ void SimNode::start() {
   timer_at_us_ = 0;
   schedule_turn();
   if (start->snapshot.index != 0) load(start->snapshot);
+  if (after_start) after_start(*this);
 }
 
 void SimNode::crash() {
@@ -133,6 +137,12 @@ void SimNode::replace() {
   damaged_ = discard_ = false;
 }
 
+server::Member SimNode::as_member() const {
+  server::Member member = describe(id_, incarnation_);
+  member.peer_port = peer_port_;
+  return member;
+}
+
 bool SimNode::means(const SimNode& other) const {
   const server::Member* member = replica_->members().find(other.id());
   return member == nullptr || member->mark == describe(other.id(), other.incarnation()).mark;
@@ -156,6 +166,23 @@ void SimNode::enqueue(std::function<void()> input) {
 
 server::Session* SimNode::connect(server::SessionOwner& owner) {
   return server::Session::open(*replica_, *this, owner, {});
+}
+
+void SimNode::ask_for(const raft::MemberChange& change) {
+  enqueue([this, change] { (void)replica_->leadership().change_members(change); });
+}
+
+Reply SimNode::read(const Words& args) {
+  const std::vector<std::string_view> views(args.begin(), args.end());
+  server::StateMachine& state = replica_->state();
+  resp::ReplyBuffer out;
+  resp::ReplyWriter writer(out);
+  // All deadlines are settled at the log's own time.
+  (void)state.run_read(*server::CommandTable::instance().resolve(views), views, 0,
+                       data::Clock::at(state.log_time_ms()), writer);
+  const std::string bytes = out.str();
+  std::string_view rest = bytes;
+  return take_reply(rest);
 }
 
 void SimNode::send(raft::Message message) {
@@ -261,7 +288,11 @@ void SimNode::finish_turn() {
   turn_scheduled_ = false;
   std::vector<std::function<void()>> inputs = std::exchange(inputs_, {});
   for (const auto& input : inputs) input();
-  if (replica_->end_turn()) schedule_turn();
+  disk_.reads.clear();
+  const raft::Index applied = applied_index();
+  const bool has_work = replica_->end_turn();
+  if (has_work) schedule_turn();
+  check_turn(inputs.empty() && !has_work && disk_.reads.empty(), applied);
   notice_repair();
   if (replica_->dataset().may_be_discarded()) start_without_data();
   tell_snapshots();
@@ -269,6 +300,21 @@ void SimNode::finish_turn() {
   if (after_turn) after_turn(*this);
   if (!inputs_.empty()) schedule_turn();
   arm_timer();
+}
+
+// Work takes no simulated time. So this counts what would keep a real loop from its clients.
+void SimNode::check_turn(bool idle, raft::Index applied_before) {
+  const bool sleepless = idle && replica_->next_deadline() <= now_monotonic_us();
+  sleepless_turns_ = sleepless ? sleepless_turns_ + 1 : 0;
+  if (sleepless_turns_ > kSleeplessTurnsMax) {
+    throw std::runtime_error(fmt::format("node {} has no work, but its timer is always due", id_));
+  }
+  const auto for_followers = std::ranges::count_if(
+      disk_.reads, [applied_before](raft::Index first) { return first <= applied_before; });
+  if (for_followers > kReadsForFollowersMax) {
+    throw std::runtime_error(fmt::format(
+        "node {} reads its disk {} times for followers in one turn", id_, for_followers));
+  }
 }
 
 void SimNode::leadership_changed(const raft::Status& status) {
@@ -281,6 +327,7 @@ void SimNode::leadership_changed(const raft::Status& status) {
 
 void SimNode::membership_changed(const server::MembershipFacts& facts,
                                  const std::vector<server::Member>& members) {
+  if (after_membership) after_membership(facts, members);
   if (!trace_.on()) return;
   std::string text;
   for (const server::Member& member : members) {

@@ -18,6 +18,7 @@
 #include "storage/log/memory_log_store.h"
 #include "storage/snapshot/snapshot_memory.h"
 #include "tests/sim/trace.h"
+#include "tests/sim/workload.h"
 #include "tests/sim/world.h"
 
 namespace raftkv::sim {
@@ -80,6 +81,17 @@ struct NodeProfile {
 // The node as the log names it as a member. A later node with the same id has another mark.
 server::Member describe(uint64_t id, uint64_t incarnation);
 
+// Notes where each read of the log begins.
+class WatchedLog final : public storage::MemoryLogStore {
+ public:
+  void read(raft::Index first, raft::Index last, size_t bytes_limit,
+            std::vector<raft::Entry>& out) const override {
+    reads.push_back(first);
+    MemoryLogStore::read(first, last, bytes_limit, out);
+  }
+  mutable std::vector<raft::Index> reads;
+};
+
 class SimNode final : public server::ReplicaPorts, public server::Host {
  public:
   using Send = std::function<void(raft::Message)>;
@@ -98,6 +110,11 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
   // process must have ended. The new node waits until it is added to the cluster.
   void replace();
   uint64_t incarnation() const { return incarnation_; }
+  // The members that the node's flags name. Empty for a node that joins.
+  const std::vector<server::Member>& founders() const { return members_; }
+  // This node, with the address at which it listens.
+  server::Member as_member() const;
+  void move_to(uint16_t peer_port) { peer_port_ = peer_port; }
   // The index of the last snapshot that this node, as leader of the present term, has sent to `to`
   // and that was installed there. 0: none.
   raft::Index transferred(raft::NodeId to) const;
@@ -159,12 +176,19 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
   // Runs `input` in the next turn, if the process still lives then.
   void enqueue(std::function<void()> input);
   server::Session* connect(server::SessionOwner& owner);
+  // Asks for a change of the members in the next turn. The node may refuse.
+  void ask_for(const raft::MemberChange& change);
+  // Answers a read from what the node has applied.
+  Reply read(const Words& args);
 
   server::Replica& replica() { return *replica_; }
   uint64_t id() const { return id_; }
   // How often the process was started. Code that keeps a pointer into the process checks this
   // first.
   uint64_t life() const { return life_; }
+  std::function<void(SimNode&)> after_start;
+  std::function<void(const server::MembershipFacts&, const std::vector<server::Member>&)>
+      after_membership;
   // Called after each turn, for the checks.
   std::function<void(SimNode&)> after_turn;
   // Called when a write was handed to its disk.
@@ -197,7 +221,6 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
   const data::Databases& databases() const override {
     return replica_->state().databases_to_count();
   }
-  const data::Keyspace& keyspace() const { return replica_->state().keyspace(); }
   uint64_t applied_index() const override { return replica_->state().applied_index(); }
   uint64_t log_time_us() const override { return replica_->state().log_time_us(); }
   server::Subscriptions& subscriptions() override { return replica_->effects().subscriptions(); }
@@ -230,6 +253,7 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
   void schedule_turn();
   void turn();
   void finish_turn();
+  void check_turn(bool idle, raft::Index applied_before);
   void arm_timer();
   void start_sync();
   void sync_group(size_t group);
@@ -253,13 +277,14 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
   const Trace& trace_;
   const uint64_t id_;
   std::vector<server::Member> members_;
+  uint16_t peer_port_ = describe(id_, 0).peer_port;
   NodeProfile profile_;
   Send send_;
   SendSnapshot send_snapshot_;
   std::string cluster_id_ = std::string(40, 'c');
   server::Stats stats_;
 
-  storage::MemoryLogStore disk_;
+  WatchedLog disk_;
   storage::SnapshotMemory snapshots_{storage::SnapshotMemory::Finish::kWhenTold};
   std::unique_ptr<Install> install_;
   // By receiver: the last snapshot that was installed there, and the term in which it was sent.
@@ -284,6 +309,7 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
   uint64_t next_stop_us_ = 0;
   std::function<void()> after_stop_;
   uint64_t timer_at_us_ = 0;
+  uint64_t sleepless_turns_ = 0;  // in a row: without input or work, but with a timer that is due
   std::vector<std::function<void()>> inputs_;
 };
 

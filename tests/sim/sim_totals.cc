@@ -24,6 +24,9 @@ constexpr Count kClients[] = {
     {&Totals::once_duplicates, "answered from what was kept"},
     {&Totals::judged, "operations judged as a history"},
     {&Totals::undecided, "histories undecided"},
+    {&Totals::large_reads, "reads of large containers"},
+    {&Totals::served_waiters, "pops served after waiting"},
+    {&Totals::deliveries, "published messages delivered"},
 };
 constexpr Count kCluster[] = {
     {&Totals::leaders, "leaders"},
@@ -34,6 +37,8 @@ constexpr Count kCluster[] = {
     {&Totals::repairs, "repairs"},
     {&Totals::transfers, "hand-overs asked for"},
     {&Totals::digest_checks, "digests compared"},
+    {&Totals::moves, "moves to other addresses"},
+    {&Totals::refused_peers, "handshakes refused"},
 };
 constexpr Count kMessages[] = {
     {&Totals::messages, "messages"},

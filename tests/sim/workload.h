@@ -12,7 +12,9 @@
 
 namespace raftkv::sim {
 
-// One command. Exactly one of its two functions is called, once. Either may be empty.
+using Words = std::vector<std::string>;
+
+// One command. Either `replied` or `lost` is called, once. Each function may be empty.
 struct Step {
   std::vector<std::string> args;
   // Gets the reply if that is no error. Returns what is wrong with the reply, empty if nothing is.
@@ -20,11 +22,18 @@ struct Step {
   // Called when the command was refused (MOVED and the like), and so surely had no effect. With
   // `maybe`, nobody knows whether it had one.
   std::function<void(bool maybe)> lost{};
+  // Of a blocking pop: called when `node` makes the client wait for an element (`asleep`), and when
+  // the node wakes the client. Returns what is wrong.
+  std::function<std::string(uint64_t node, bool asleep)> waits{};
+  bool local = false;     // any node answers, without the log
+  bool may_fail = false;  // an ERR counts as a refusal
 };
 
 using Pipeline = std::vector<Step>;
 // Returns the value that a key has on one replica at the end of the run, nil if there is none.
 using FinalValue = std::function<Reply(const std::string& key)>;
+// Returns the reply of one replica to a read at the end of the run.
+using FinalRead = std::function<Reply(const Words& args)>;
 
 // The part of a workload that one client plays. The clients share a history: what they have
 // learned.
@@ -47,5 +56,10 @@ class Workload {
 inline Step plain(std::vector<std::string> args) {
   return {.args = std::move(args)};
 }
+// An EVAL that calls `command`, and has the same reply.
+Words in_script(Words command);
+// Opens a session for RAFT.ONCE. It does not expire, although wall clocks jump by hours and a
+// starting node trusts its own.
+Step open_lasting_session(int64_t& session);
 
 }  // namespace raftkv::sim

@@ -74,8 +74,7 @@ constexpr unsigned kPatienceS = 120;
 // A failed check ends the process, so each seed runs in one of its own.
 [[noreturn]] void run_seed(uint64_t seed, bool verbose, SimCluster::Totals& totals) {
   alarm(kPatienceS);
-  Random random(seed);
-  SimCluster cluster(seed, Profile::draw(random));
+  SimCluster cluster(seed, Profile::of_seed(seed));
   if (verbose) cluster.set_verbose();
   const std::string failure = cluster.run();
   if (!failure.empty()) fmt::print("seed {}: {}\n", seed, failure);

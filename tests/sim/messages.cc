@@ -1,0 +1,87 @@
+#include "tests/sim/messages.h"
+
+#include <fmt/format.h>
+
+#include <string_view>
+#include <utility>
+
+namespace raftkv::sim {
+
+Pipeline MessageHistory::publish(Random& random) {
+  const size_t number = messages_.size();
+  const std::string text = std::to_string(number);
+  const bool writes = random.chance(0.7);
+  messages_.push_back({.writes = writes, .listeners_min = listeners_min_});
+  Pipeline pipeline = {plain({"PUBLISH", "news", text})};
+  if (writes && random.chance(0.5)) {
+    pipeline = {plain({"MULTI"}), pipeline[0], plain({"SETBIT", "published", text, "1"}),
+                plain({"EXEC"})};
+  } else if (writes) {
+    pipeline = {plain({"EVAL",
+                       "redis.call('PUBLISH', 'news', ARGV[1]) "
+                       "return redis.call('SETBIT', KEYS[1], ARGV[1], 1)",
+                       "1", "published", text})};
+  }
+  Step& last = pipeline.back();
+  last.local = !writes;
+  last.replied = [this, number](const Reply&) {
+    messages_[number].acknowledged = true;
+    return std::string();
+  };
+  last.lost = [this, number](bool maybe) { messages_[number].refused = !maybe; };
+  return pipeline;
+}
+
+std::string MessageHistory::heard(uint64_t node, size_t number) {
+  if (messages_.at(number).heard_by.insert(node).second) return {};
+  return fmt::format("the subscriber of node {} got message {} twice", node, number);
+}
+
+std::string MessageHistory::check_final(const FinalRead& read) const {
+  for (size_t number = 0; number < messages_.size(); ++number) {
+    const Message& message = messages_[number];
+    if (message.acknowledged && message.heard_by.size() < message.listeners_min) {
+      return fmt::format("message {} reached {} of {} nodes", number, message.heard_by.size(),
+                         message.listeners_min);
+    }
+    if (message.heard_by.empty()) continue;
+    if (message.refused ||
+        (message.writes && read({"GETBIT", "published", std::to_string(number)}).integer == 0)) {
+      return fmt::format("message {} was delivered, but its command never took effect", number);
+    }
+  }
+  return {};
+}
+
+uint64_t MessageHistory::deliveries() const {
+  uint64_t sum = 0;
+  for (const Message& message : messages_) sum += message.heard_by.size();
+  return sum;
+}
+
+Subscriber::Subscriber(SimNode& node, MessageHistory& history)
+    : node_(node.id()), history_(history), session_(node.connect(*this)) {
+  node.enqueue([this] {
+    const std::string_view by_name[] = {"SUBSCRIBE", "news"};
+    const std::string_view by_pattern[] = {"PSUBSCRIBE", "n*"};
+    session_->execute(node_ % 2 == 0 ? by_pattern : by_name);
+  });
+}
+
+Subscriber::~Subscriber() {
+  session_->close();
+}
+
+std::string Subscriber::read() {
+  const std::string output = std::exchange(session_->output(), {}).str();
+  std::string wrong;
+  for (std::string_view rest = output; !rest.empty() && wrong.empty();) {
+    const Reply reply = take_reply(rest);
+    if (reply.items.empty()) return "a subscriber got " + to_text(reply);
+    if (!reply.items[0].text.ends_with("message")) continue;
+    wrong = history_.heard(node_, static_cast<size_t>(reply.items.back().integer));
+  }
+  return wrong;
+}
+
+}  // namespace raftkv::sim

@@ -1,0 +1,105 @@
+// The parts of a simulated cluster that exist only with connections: nodes that move to other
+// addresses, and the checks that members reach each other.
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "server/command/member_context.h"
+#include "tests/sim/sim_cluster.h"
+
+namespace raftkv::sim {
+
+namespace {
+
+constexpr uint64_t kDialTickUs = 20'000;
+constexpr uint16_t kFirstMovedPort = 20'000;
+
+}  // namespace
+
+void SimCluster::dial_tick() {
+  world_.after(kDialTickUs, [this] { dial_tick(); });
+  follow_membership();
+  finish_moves();
+  peers_->dial_all(cut_);
+}
+
+bool SimCluster::connected(uint64_t from, uint64_t to) const {
+  return !peers_ || peers_->connected(from, to);
+}
+
+void SimCluster::announce_move() {
+  SimNode* const asked = leader();
+  if (asked == nullptr) return;
+  server::Member member = asked->members()[world_.random().below(asked->members().size())];
+  if (member.id == asked->id()) return;
+  member.peer_port = static_cast<uint16_t>(kFirstMovedPort + world_.random().below(10'000));
+  trace_.say("node {} is asked to move node {}", asked->id(), member.id);
+  asked->ask_for({.kind = raft::MemberChange::Kind::kUpdateContext,
+                  .id = member.id,
+                  .context = server::encode_member_context(member)});
+}
+
+// The operator starts a node at its new address when that address is committed.
+void SimCluster::finish_moves() {
+  for (const server::Member& member : server::members_of(members_.membership)) {
+    SimNode& node = *nodes_[member.id - 1];
+    if (node.as_member().peer_port == member.peer_port) continue;
+    ++totals_.moves;
+    trace_.say("node {} moves to port {}", member.id, member.peer_port);
+    if (node.up()) node.crash();
+    node.move_to(member.peer_port);
+    node.start();
+  }
+}
+
+// The leader has removed itself, and leaves `node` as the only voter. The node restarts before the
+// leader hears its answer, so the leader's lease still depends on the node's promise.
+void SimCluster::restart_sole_voter(SimNode& node) {
+  const auto voters =
+      std::ranges::count(node.members(), server::MemberRole::kVoter, &server::Member::role);
+  const uint64_t leads = node.raft_status().leader;
+  if (!faults_on_ || voters != 1 || leads == 0 || leads == node.id() ||
+      node.membership().self != server::MembershipState::kVoter)
+    return;
+  cut_.insert({node.id(), leads});
+  world_.after(2 * profile_.node.disk.sync_us_max, [this, &node, life = node.life()] {
+    if (node.life() != life) return;
+    crash(node);
+    node.start();
+  });
+}
+
+// Whether a leader could still send entries from before this removal. A new node with the same id
+// would take the memberships in them for its own: see "Open" in docs/testing.md.
+bool SimCluster::is_in_a_log(raft::Index removal) const {
+  return std::ranges::any_of(members_.membership.contexts, [&](const auto& member) {
+    const storage::LogExtent& log = nodes_[member.first - 1]->log_store().synced_log().extent();
+    const storage::LogExtent& staged = nodes_[member.first - 1]->log_store().staged_log().extent();
+    return log.first_index <= removal && removal <= staged.last_index;
+  });
+}
+
+// A node that is behind must let in the members of the newest committed membership: one of them
+// may be the leader from which it has to learn that membership.
+void SimCluster::check_refusal(const server::Hello& hello, const std::string& why) {
+  ++totals_.refused_peers;
+  trace_.say("node {} refuses: {}", hello.target_id, why);
+  const SimNode& refuser = *nodes_[hello.target_id - 1];
+  if (hello.seat && hello.seat->committed && hello.seat->index == members_.index &&
+      counts(refuser) && refuser.raft_status().commit < members_.index) {
+    fail(fmt::format("node {} is behind and refuses a member: {}", refuser.id(), why));
+  }
+}
+
+// Two followers need no connection now, but they will when the leader fails.
+std::string SimCluster::missing_connection() const {
+  for (const auto& from : nodes_) {
+    for (const auto& to : nodes_) {
+      if (from == to || !counts(*from) || !counts(*to) || connected(from->id(), to->id())) continue;
+      return fmt::format("member {} can't connect to member {}", from->id(), to->id());
+    }
+  }
+  return "";
+}
+
+}  // namespace raftkv::sim
