@@ -2,18 +2,20 @@
 # Tests the simulator: does it notice mistakes in the code? Each mutant is a patch that adds one mistake.
 #
 #   scripts/mutants.sh [NAME ...]            these mutants; default: all of tests/mutants/*.patch
-#     --seeds N      how many clusters to simulate for each mutant (300)
-#     --start S      the first seed (1)
-#     --enough K     go on to the next mutant once K seeds have failed (0: run all seeds)
-#     --jobs J       how many compilers and simulations run at once (all cores)
-#     --dir DIR      the folder for a copy of the tree and its build (build-mutants/)
+#     --seeds N      how many clusters to simulate at most for each mutant (1000)
+#     --start S      the first seed (the one that tests/mutants/seeds.txt has for the mutant, or else 1)
+#     --enough K     go on to the next mutant once K seeds have failed (1; 0: run all seeds)
+#     --jobs J       how many simulations run at once (all cores)
+#     --remember     write the first seed that failed to tests/mutants/seeds.txt
+#     --dir DIR      the folder for the mutants' programs and logs (build-mutants/)
 #     --report FILE  also write the table to this file, as Markdown
 #     --list         only print the mutants and their mistakes
 #     --check        only check whether each patch still applies to the tree
 #
-# The tree is copied and built. Without a patch it must pass all seeds. Then each mutant is patched in, built,
-# run on the same seeds, and removed again. A mutant is caught if a seed fails: by a check of the simulator or of
-# the code itself, by contradictory replies to clients, or because there is no progress in time.
+# The simulator is built in build/. For each mutant, only the units that include a patched file are compiled again,
+# from copies, and are linked before the libraries of build/. A mutant is caught if a seed fails that passes without
+# the patch: by a check of the simulator or of the code itself, by contradictory replies to clients, or because there
+# is no progress in time.
 #
 # Exit code 0: all were caught; 1: at least one survived, does not apply or does not build.
 set -euo pipefail
@@ -22,9 +24,11 @@ source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 
 mutants_dir="$ROOT/tests/mutants"
 dir="$ROOT/build-mutants"
-seeds=300
-start=1
-enough=0
+remembered="$mutants_dir/seeds.txt"
+seeds=1000
+start=""
+enough=1
+remember=0
 jobs="$(nproc)"
 report=""
 list=0
@@ -34,6 +38,7 @@ while (($#)); do
   case "$1" in
     -h | --help) usage; exit 0 ;;
     --list) list=1; shift ;;
+    --remember) remember=1; shift ;;
     --check) check=1; shift ;;
     --seeds | --start | --enough | --jobs | --dir | --report)
       (($# >= 2)) || die "$1 needs a value"
@@ -82,47 +87,70 @@ if ((check)); then
   exit "$stale"
 fi
 
-tree="$dir/tree"
-# The same relative path as in the real tree, so that the compiler's cache has the files of its builds.
-build="$tree/build"
-# Replaces the files of the last run. They keep their times, so that only changed files are compiled. But files
-# that a mutant patches get a new time: their objects may come from a mutant of the last run.
-copy_tree() {
-  mkdir -p "$tree"
-  find "$tree" -mindepth 1 -maxdepth 1 ! -name build -exec rm -rf {} +
-  (cd "$ROOT" && git ls-files -z --cached --others --exclude-standard |
-    while IFS= read -r -d '' file; do [[ -f "$file" ]] && printf '%s\0' "$file"; done |
-    tar --null -T - -cf -) | tar -xf - -C "$tree"
-  sed -nE 's/^\+\+\+ b\/([^[:space:]]+).*/\1/p' "$mutants_dir"/*.patch | sort -u |
-    (cd "$tree" && xargs touch -c)
+build="$ROOT/build"
+# The compiler looks here first, and finds only the patched files.
+patched="$dir/patched"
+
+files_of() { sed -nE 's/^\+\+\+ b\/([^[:space:]]+).*/\1/p' "$mutants_dir/$1.patch"; }
+patch_copies() {
+  rm -rf "$patched"
+  mkdir "$patched"
+  files_of "$1" | (cd "$ROOT" && xargs cp --parents -t "$patched") &&
+    patch -p1 -s -f --no-backup-if-mismatch -d "$patched" <"$mutants_dir/$1.patch"
 }
-configure() {
-  if ! cmake -S "$tree" -B "$build" -G Ninja -DCMAKE_BUILD_TYPE=Release >"$dir/configure.log" 2>&1; then
-    cat "$dir/configure.log" >&2
-    die "cmake could not configure $build"
-  fi
+# objects_of NAME: the simulator's objects that depend on a patched file. The whole unit is compiled again, because
+# the unit's other files may have inlined the patched function.
+objects_of() {
+  files_of "$1" | awk -v root="$ROOT" '
+    NR == FNR { wanted["    ../" $0]; wanted["    " root "/" $0]; next }
+    /: #deps/ { object = substr($1, 1, length($1) - 1) }
+    $0 in wanted { print object }' - "$dir/deps" | sort -u
 }
-# build_sim LOG
-build_sim() { nice -n 10 cmake --build "$build" -j "$jobs" --target raftkv-sim >"$1" 2>&1; }
-# run_seeds LOG SEEDS ENOUGH
+# compile OBJECT OUTPUT: with the object's own flags, but -O1. -O3 compiles twice as long; with -O0 seeds are slow.
+compile() {
+  local command source
+  command="$(grep -F -- " -o $1 " "$dir/commands")"
+  source="${command##* -c }"
+  source="${source//\"/}"
+  if [[ "$source" == */Unity/* ]]; then source="$(<"$source")"; else source="#include \"$source\""; fi
+  printf '%s\n' "${source//"$ROOT/"/}" >"$2.cc"
+  command="${command%% -MD *}"
+  # The precompiled headers do not fit these flags.
+  command="${command%% -Winvalid-pch *}"
+  (cd "$build" && eval "$command -O1 -w -iquote ${patched@Q} -o ${2@Q} -c ${2@Q}.cc")
+}
+# The linker takes an object from a library only if a symbol is still missing, so the new objects replace the old.
+build_mutant() {
+  local object objects=() link
+  for object in $(objects_of "$1"); do
+    objects+=("$patched/${#objects[@]}.o")
+    compile "$object" "${objects[-1]}" || return
+  done
+  ((${#objects[@]})) || { say "error: the simulator has none of the patched files"; return 1; }
+  link="$(tail -1 "$dir/commands")"
+  (cd "$build" && eval "${link/ -o raftkv-sim /" -o ${dir@Q}/raftkv-sim ${objects[*]@Q} "}")
+}
 run_seeds() {
-  nice -n 10 "$build/raftkv-sim" --seeds "$2" --start "$start" --jobs "$jobs" --enough "$3" >"$1" 2>&1
+  local from="${start:-$(awk -v name="$1" '$1 == name { print $2 }' "$remembered")}"
+  "$dir/raftkv-sim" --seeds "$seeds" --start "${from:-1}" --jobs "$jobs" --enough "$enough"
 }
-patch_tree() { (cd "$tree" && patch -p1 -s --no-backup-if-mismatch "$@"); }
+# remember_seed NAME SEED
+remember_seed() {
+  { awk -v name="$1" '$1 != name' "$remembered"; printf '%s %s\n' "$1" "$2"; } | LC_ALL=C sort >"$dir/seeds.txt"
+  mv "$dir/seeds.txt" "$remembered"
+}
 cell() { printf '%s' "${1//|/\\|}"; }
 
 mkdir -p "$dir"
 exec 9>"$dir/lock"
 flock -n 9 || die "another run uses $dir; choose another with --dir"
-copy_tree
-configure
-say "building the tree as it is"
-build_sim "$dir/build.log" || { cat "$dir/build.log" >&2; die "the tree does not build"; }
-say "running $seeds seeds on it"
-if ! run_seeds "$dir/control.log" "$seeds" 1; then
-  cat "$dir/control.log" >&2
-  die "the tree fails without a mutant, so the mutants can't be tested"
+say "building the simulator as it is"
+if ! (cd "$ROOT" && cmake --preset release && ninja -C "$build" -j "$jobs" raftkv-sim) >"$dir/build.log" 2>&1; then
+  cat "$dir/build.log" >&2
+  die "the tree does not build"
 fi
+ninja -C "$build" -t commands raftkv-sim >"$dir/commands"
+sed -nE 's/.* -o ([^ ]+\.o) -c .*/\1/p' "$dir/commands" | xargs ninja -C "$build" -t deps >"$dir/deps"
 
 rows=()
 survivors=0
@@ -130,32 +158,28 @@ broken=0
 caught=0
 printf '%-32s %-14s %s\n' mutant caught 'as'
 for name in "${names[@]}"; do
-  patch="$mutants_dir/$name.patch"
   log="$dir/$name.log"
   verdict=""
   as=""
-  if ! patch_tree --dry-run <"$patch" >"$log" 2>&1; then
+  if ! patch_copies "$name" >"$log" 2>&1; then
     verdict="does not apply"
     broken=$((broken + 1))
+  elif ! build_mutant "$name" >"$log" 2>&1; then
+    verdict="does not build"
+    as="$(grep -m1 -E 'error:' "$log" || true)"
+    broken=$((broken + 1))
+  elif run_seeds "$name" >"$log" 2>&1; then
+    verdict="SURVIVED"
+    survivors=$((survivors + 1))
   else
-    patch_tree <"$patch"
-    if ! build_sim "$log"; then
-      verdict="does not build"
-      as="$(grep -m1 -E 'error:' "$log" || true)"
-      broken=$((broken + 1))
-    elif run_seeds "$log" "$seeds" "$enough"; then
-      verdict="SURVIVED"
-      survivors=$((survivors + 1))
-    else
-      verdict="$(sed -nE 's/^([0-9]+) seeds, ([0-9]+) failed.*/\2 of \1/p' "$log")"
-      first="$(sed -nE 's/^ +raftkv-sim --seed ([0-9]+) .*/\1/p' "$log" | head -1)"
-      [[ -n "$verdict" && -n "$first" ]] || die "raftkv-sim failed without a seed, see $log"
-      # The reason is the first line of the output that is not part of the summary.
-      as="$("$build/raftkv-sim" --seed "$first" 2>&1 | grep -vE '^ |seeds, ' | head -1 || true)"
-      as="${as#*": at "}"
-      caught=$((caught + 1))
-    fi
-    patch_tree -R <"$patch"
+    verdict="$(sed -nE 's/^([0-9]+) seeds, ([0-9]+) failed.*/\2 of \1/p' "$log")"
+    first="$(awk '$1 == "raftkv-sim" && $2 == "--seed" { print $3; exit }' "$log")"
+    [[ -n "$verdict" && -n "$first" ]] || die "raftkv-sim failed without a seed, see $log"
+    "$build/raftkv-sim" --seed "$first" >"$dir/control.log" 2>&1 ||
+      die "seed $first fails without a mutant, too: raftkv-sim --seed $first --verbose"
+    if ((remember)); then remember_seed "$name" "$first"; fi
+    as="$(head -1 "$log")"
+    caught=$((caught + 1))
   fi
   printf '%-32s %-14s %s\n' "$name" "$verdict" "${as:0:120}"
   rows+=("| \`$name\` | $(cell "$(wrong_of "$name")") | $(cell "$(rule_of "$name")") | $verdict |")
