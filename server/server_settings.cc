@@ -39,6 +39,7 @@ std::string_view what_redis_wants(SettingSpec::Kind kind) {
 std::expected<SettingValue, std::string> parse_for_redis(const SettingSpec& spec,
                                                          std::string_view text) {
   auto value = parse_setting(spec, text);
+  if (spec.kind == SettingSpec::Kind::kPercentiles) return value;
   // A negative number is a number, but out of range.
   if (!value && (spec.kind != SettingSpec::Kind::kNumber || !parse_integer(text))) {
     return std::unexpected(std::string(what_redis_wants(spec.kind)));

@@ -36,8 +36,6 @@ constexpr Fact kFacts[] = {
     {"daemonize", "no"},
     {"supervised", "no"},
     {"activedefrag", "no"},
-    {"latency-tracking", "yes"},
-    {"latency-tracking-info-percentiles", "50 99 99.9"},
     {"timeout", "0"},
     {"maxclients", "10000"},
     {"proto-max-bulk-len", "536870912"},

@@ -7,6 +7,7 @@
 #include "server/command/dataset_facts.h"
 #include "server/command/eviction.h"
 #include "server/command/info.h"
+#include "server/command/latency_text.h"
 
 namespace raftkv::server {
 
@@ -158,13 +159,21 @@ void write_info_commandstats(const InfoSource& source, InfoText& text) {
 }
 
 void write_info_latencystats(const InfoSource& source, InfoText& text) {
+  if (setting_value(source.host, "latency-tracking") == "no") return;
+  const auto percentiles =
+      parse_percentiles(setting_value(source.host, "latency-tracking-info-percentiles"));
+  if (!percentiles || percentiles->empty()) return;
   for (const auto& [name, one] : source.host.stats().commands) {
     if (one.times.count() == 0) continue;
-    const auto us = [&times = one.times](double part) {
-      return static_cast<double>(times.quantile(part)) / 1000;
-    };
+    // quantile() takes a part below 1. This part means the slowest call.
+    const double slowest = 1 - 0.5 / static_cast<double>(one.times.count());
+    std::vector<std::string> values;
+    for (const double percentile : *percentiles) {
+      const uint64_t ns = one.times.quantile(std::min(percentile / 100, slowest));
+      values.push_back(fmt::format("p{}={:.3f}", percentile, static_cast<double>(ns) / 1000));
+    }
     text.field(fmt::format("latency_percentiles_usec_{}", name),
-               fmt::format("p50={:.3f},p99={:.3f},p99.9={:.3f}", us(0.5), us(0.99), us(0.999)));
+               fmt::format("{}", fmt::join(values, ",")));
   }
 }
 

@@ -6,6 +6,8 @@
 #include <span>
 #include <vector>
 
+#include "server/command/args.h"
+
 namespace raftkv::server {
 namespace {
 
@@ -154,6 +156,20 @@ std::string latency_report(const CommandTiming& timing, uint64_t now_s) {
     for (const std::string& line : advice_for(kind, options)) advice += "- " + line + "\n";
   }
   return out + "\nWhat can be done:\n\n" + advice;
+}
+
+std::optional<std::vector<double>> parse_percentiles(std::string_view text) {
+  std::vector<double> percentiles;
+  while (!text.empty()) {
+    const std::string_view word = text.substr(0, text.find(' '));
+    text.remove_prefix(std::min(word.size() + 1, text.size()));
+    if (word.empty()) continue;
+    const std::optional<long double> value = parse_long_double(word);
+    if (!value || *value < 0 || *value > 100) return std::nullopt;
+    if (percentiles.size() == kPercentilesMax) return std::nullopt;
+    percentiles.push_back(static_cast<double>(*value));
+  }
+  return percentiles;
 }
 
 }  // namespace raftkv::server

@@ -347,6 +347,7 @@ void ClientConnection::finish() {
   if (phase_ == Phase::kLingering) return;
   if (input_over_ || !linger_) return close();
   phase_ = Phase::kLingering;
+  sink_->stop_listening();
   deadline_ms_ = uv_now(context_.loop) + kLingerMs;
   stream_.end_output();
   stream_.set_reading(true);

@@ -45,9 +45,7 @@ void CommandCounter::count_error(std::string_view reply) {
 void CommandCounter::count_call(const CommandSpec& spec, std::string_view reply) {
   CommandStats& stats = of(spec);
   ++stats.calls;
-  if (reply.front() != '-') return;
-  ++stats.failed;
-  count_error(reply);
+  if (reply.front() == '-') ++stats.failed;
 }
 
 void CommandCounter::take_back_call(const CommandSpec& spec) {

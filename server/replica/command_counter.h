@@ -20,7 +20,7 @@ class CommandCounter {
   CommandStats& of(const CommandSpec& spec);
   // `reply` is an error reply ("-ERR ...").
   void count_error(std::string_view reply);
-  // Counts a call that ran elsewhere, by its reply.
+  // Counts a call that ran elsewhere, by its reply. An error needs count_error() as well.
   void count_call(const CommandSpec& spec, std::string_view reply);
   // Undoes the count of a call that found nothing. Its client waits, and the call counts when it is
   // answered.

@@ -6,8 +6,12 @@
 #include "server/command/bitmap/handlers.h"
 #include "server/command/geo/handlers.h"
 #include "server/command/local_text.h"
+#include "server/command/scripting/eval_command.h"
 #include "server/command/sort/handlers.h"
 #include "server/command/strings.h"
+#include "server/replica/library_commands.h"
+#include "server/replica/state_machine.h"
+#include "server/script/shebang.h"
 
 namespace raftkv::server {
 
@@ -26,6 +30,23 @@ bool only_reads(const CommandSpec& spec, Args args) {
     return has_none_of({"STORE", "STOREDIST"});
   }
   return spec.data == strings::getex && args.size() == 2;
+}
+
+bool script_only_reads(const CommandSpec& spec, Args args, const StateMachine& state) {
+  if (spec.is_write()) return !concerns_libraries(args);  // SCRIPT LOAD changes neither
+  const auto call = read_eval(spec, args);
+  if (!call || call->read_only) return true;
+  if (calls_function(spec)) {
+    const LibrarySet::Callee callee = state.libraries().find_function(call->script);
+    return callee.library != nullptr && (callee.function->flags & script::kNoWrites) != 0;
+  }
+  const auto has_flag = [](std::string_view source) {
+    const auto shebang = script::read_shebang(source);
+    return shebang && shebang->no_writes;
+  };
+  if (!call->by_sha) return has_flag(call->script);
+  const ScriptTable::Source source = state.scripts().find(lower_word(call->script));
+  return source != nullptr && has_flag(*source);
 }
 
 }  // namespace raftkv::server

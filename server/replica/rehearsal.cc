@@ -112,6 +112,9 @@ class RehearsalRun final : public script::Caller {
   ScriptTable::Source find_script(const std::string& sha) const;
   bool has_room_for(std::string_view source) const;
   void remember(const std::string& sha, Args command);
+  void run_called(Args args, resp::ReplyWriter& reply);
+  void reject(const CommandSpec* spec, std::string_view error, resp::ReplyWriter& reply);
+  void count_call(const CommandSpec& spec, resp::ReplyWriter& reply);
   void show(const CommandSpec& spec, Args args);
   std::string_view write_error(const CommandSpec& spec, Args args, Growth& growth) const;
   void write(const CommandSpec& spec, Args args, resp::ReplyWriter& reply);
@@ -146,6 +149,9 @@ class RehearsalRun final : public script::Caller {
   // Of the script that runs now.
   const ReplyTo* origin_ = nullptr;
   bool read_only_ = false;
+  // The script has the flag allow-oom, or has written: an error now would leave its work half done.
+  bool may_exceed_memory_ = false;
+  std::string last_error_;  // of the commands that it has called, without the line end
   bool has_read_ = false;
   bool stopped_ = false;
   std::vector<std::function<void()>> to_tell_;
@@ -200,8 +206,8 @@ bool RehearsalRun::has_time_for(const CommandSpec& spec) {
   return false;
 }
 
-// Tells others about the running script (MONITOR, redis.log). If the script turns out to be long,
-// it runs again from the beginning. So `what` is called only when a run counts.
+// Tells others about the running script (MONITOR, redis.log, INFO). If the script turns out to be
+// long, it runs again from the beginning. So `what` is called only when a run counts.
 void RehearsalRun::tell(std::function<void()> what) {
   if (pace_ != nullptr) return what();
   to_tell_.push_back(std::move(what));
@@ -301,6 +307,7 @@ ScriptOutcome RehearsalRun::run_script(const CommandSpec& spec, Args args,
                                        resp::Protocol protocol) {
   const size_t before = commands_.count();
   publications_.clear();
+  last_error_.clear();
   resp::ReplyBuffer out;
   resp::ReplyWriter reply(out, protocol);
   const resp::ReplyBuffer::Place begin = out.end();
@@ -324,6 +331,9 @@ ScriptOutcome RehearsalRun::run_script(const CommandSpec& spec, Args args,
   }
   context_.state.count_script(spec, args, out.text(), now_ns() - began_ns,
                               origin_->session->state());
+  // The error of a command is counted already.
+  const bool passed_on = !last_error_.empty() && out.text().starts_with(last_error_);
+  if (out.text().starts_with('-') && !passed_on) context_.state.counter().count_error(out.text());
   ScriptOutcome outcome{.reply = std::move(out.text()),
                         .commands = stopped_ ? 0 : commands_.count() - before,
                         .publications = std::exchange(publications_, {})};
@@ -385,6 +395,7 @@ void RehearsalRun::evaluate(const CommandSpec& spec, Args args, resp::ReplyWrite
   if (known == nullptr && has_room_for(source)) remember(sha, remembering(source));
   if (shebang->bytes != 0 && !allows(*call, shebang->no_writes, shebang->allow_oom, reply)) return;
   read_only_ = call->read_only || shebang->no_writes;
+  may_exceed_memory_ = shebang->bytes != 0 && shebang->allow_oom;
   const script::Run run{.sha = sha,
                         .source = body,
                         .keys = call->keys,
@@ -447,7 +458,8 @@ void RehearsalRun::call_function(const CommandSpec& spec, Args args, resp::Reply
   if (!call) return reply.error(call.error());
   const uint32_t flags = callee.function->flags;
   const bool no_writes = (flags & script::kNoWrites) != 0;
-  if (!allows(*call, no_writes, (flags & script::kAllowOom) != 0, reply)) return;
+  may_exceed_memory_ = (flags & script::kAllowOom) != 0;
+  if (!allows(*call, no_writes, may_exceed_memory_, reply)) return;
   read_only_ = no_writes;
   const script::Run run{.sha = callee.library->sha,
                         .source = callee.library->body(),
@@ -461,25 +473,56 @@ void RehearsalRun::call_function(const CommandSpec& spec, Args args, resp::Reply
 // --- redis.call() -------------------------------------------------------------------------------
 
 void RehearsalRun::call(Args args, resp::ReplyWriter& reply) {
+  run_called(args, reply);
+  const std::string& text = reply.buffer().text();
+  if (text.starts_with('-')) last_error_.assign(text, 0, text.find('\r'));
+}
+
+void RehearsalRun::reject(const CommandSpec* spec, std::string_view error,
+                          resp::ReplyWriter& reply) {
+  reply.error(error);
+  tell([this, spec, text = reply.buffer().text()] {
+    if (spec != nullptr) ++context_.state.counter().of(*spec).rejected;
+    context_.state.counter().count_error(text);
+  });
+}
+
+void RehearsalRun::count_call(const CommandSpec& spec, resp::ReplyWriter& reply) {
+  const std::string& text = reply.buffer().text();
+  CommandCounter& counter = context_.state.counter();
+  if (!text.starts_with('-')) return tell([&counter, &spec] { ++counter.of(spec).calls; });
+  tell([&counter, &spec, text] {
+    counter.count_call(spec, text);
+    counter.count_error(text);
+  });
+}
+
+void RehearsalRun::run_called(Args args, resp::ReplyWriter& reply) {
   const CommandSpec* spec = CommandTable::instance().resolve(args);
-  if (spec == nullptr) return reply.error("ERR Unknown Redis command called from script");
+  if (spec == nullptr) return reject(spec, "ERR Unknown Redis command called from script", reply);
   if (!arity_fits(*spec, args.size())) {
-    return reply.error("ERR Wrong number of args calling Redis command from script");
+    return reject(spec, "ERR Wrong number of args calling Redis command from script", reply);
   }
   if ((spec->flags & (kNoScript | kStateMachine)) != 0 || !spec->subcommands.empty()) {
-    return reply.error("ERR This Redis command is not allowed from script");
+    return reject(spec, "ERR This Redis command is not allowed from script", reply);
   }
   if (spec->flags & kBlocking && asks_to_wait(args)) {
-    return reply.error("ERR " + lower_word(args[0]) +
-                       " command is not allowed with BLOCK option from scripts");
+    return reject(
+        spec,
+        "ERR " + lower_word(args[0]) + " command is not allowed with BLOCK option from scripts",
+        reply);
   }
   if (context_.monitors.any()) [[unlikely]]
     show(*spec, args);
   if (spec->refusal != nullptr) {
-    if (const std::string error = spec->refusal(args); !error.empty()) return reply.error(error);
+    const std::string error = spec->refusal(args);
+    if (!error.empty()) return reject(spec, error, reply);
   }
   if (spec->is_write()) return write(*spec, args, reply);
-  if (spec->data == nullptr) return answer_besides(*spec, args, reply);
+  if (spec->data == nullptr) {
+    answer_besides(*spec, args, reply);
+    return count_call(*spec, reply);
+  }
   has_read_ = true;
   const data::Clock clock{context_.state.log_time_ms(), time_ms()};
   if (!context_.state.run_read(*spec, args, database_, clock, reply)) done_.unsettled = true;
@@ -504,7 +547,9 @@ std::string_view RehearsalRun::write_error(const CommandSpec& spec, Args args,
   growth = context_.memory.growth_of(spec, args, database_, bytes);
   // No key is evicted while a script runs. As in Redis, the script may exceed the memory limit, and
   // the next turn makes room.
-  if (context_.evictions.may_evict()) growth.need = std::min(growth.need, Growth::Need::kLittle);
+  if (context_.evictions.may_evict() || may_exceed_memory_) {
+    growth.need = std::min(growth.need, Growth::Need::kLittle);
+  }
   if (context_.memory.room_for(growth) != MemoryBudget::Room::kFits) return kOutOfMemoryError;
   if (commands_.bytes().size() + bytes > context_.consensus.options().command_bytes_max) {
     return kBeyondEntry;
@@ -515,12 +560,14 @@ std::string_view RehearsalRun::write_error(const CommandSpec& spec, Args args,
 void RehearsalRun::write(const CommandSpec& spec, Args args, resp::ReplyWriter& reply) {
   Growth growth;
   if (const std::string_view error = write_error(spec, args, growth); !error.empty()) {
-    return reply.error(error);
+    return reject(&spec, error, reply);
   }
   const data::Databases& databases = context_.state.databases();
   const size_t before = databases.trial_changes();
   context_.state.try_write(spec, args, database_, time_ms(), writes_, reply);
-  if (databases.trial_changes() == before) return;  // an error, or nothing to do
+  // A command that enters the log is counted when it is applied.
+  if (databases.trial_changes() == before) return count_call(spec, reply);
+  may_exceed_memory_ = true;
   ++writes_;
   commands_.add(args, database_);
   done_.growth += growth;

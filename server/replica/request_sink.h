@@ -54,6 +54,10 @@ class RequestSink {
   // one, or the element would be lost.
   virtual bool awaits_element() const { return false; }
 
+  // The last reply is sent, so no message can reach the client any more. The connection may stay
+  // open for a while, until the client closes its side.
+  virtual void stop_listening() {}
+
   // The client was idle for a while: frees memory that was kept for its next command.
   virtual void rest() {}
 

@@ -63,10 +63,7 @@ void Session::close() {
   RAFTKV_CHECK(!closed(), "a session was closed twice");
   owner_ = nullptr;
   unwatch();
-  replica_.effects().subscriptions().remove_all(*this);
-  replica_.effects().tracking().leave(state_.id);
-  state_.tracker = nullptr;
-  replica_.monitors().remove(*this);
+  stop_listening();
   pass_on_element();
   end_wait();
   if (pop_wait_) replica_.effects().key_waits().remove(pop_wait_->order);
@@ -74,6 +71,13 @@ void Session::close() {
   save_.reset();
   held_.clear();
   if (issued_ == completed_) delete this;
+}
+
+void Session::stop_listening() {
+  replica_.effects().subscriptions().remove_all(*this);
+  replica_.effects().tracking().leave(state_.id);
+  state_.tracker = nullptr;
+  replica_.monitors().remove(*this);
 }
 
 Execution Session::execute(Args args) {
@@ -93,10 +97,12 @@ Execution Session::execute(Args args) {
   if (!verdict.error.empty()) {
     if (begins_http_line(args[0])) return Execution::kHangUp;
     const bool exec = verdict.spec != nullptr && (verdict.spec->flags & kEndsMulti) != 0;
-    return exec ? refuse_exec(verdict.error, *verdict.spec) : refuse(verdict.error, verdict.spec);
+    return exec ? refuse_exec(verdict.error, *verdict.spec, args)
+                : refuse(verdict.error, verdict.spec);
   }
   if (replica_.pause().holds_writes(replica_.monotonic_us())) [[unlikely]] {
-    if (const Wait pause = pause_for(verdict); pause != Wait::kNone) return wait_for(pause);
+    const Wait pause = pause_for(*verdict.spec, args);
+    if (pause != Wait::kNone) return wait_for(pause);
   }
   const CommandSpec& spec = *verdict.spec;
   if (is_config_set(spec)) [[unlikely]] {
@@ -277,14 +283,26 @@ void Session::forget_wait() {
 
 // What CLIENT PAUSE makes the command wait for. A client that already waits for an element may take
 // it during a pause.
-Session::Wait Session::pause_for(const Verdict& verdict) const {
+Session::Wait Session::pause_for(const CommandSpec& spec, Args args) const {
   const uint64_t now_us = replica_.monotonic_us();
   if (pop_wait_) return Wait::kNone;
   if (replica_.pause().holds_all(now_us)) return Wait::kPause;
-  const CommandSpec& spec = *verdict.spec;
-  const Needs needs = spec.flags & kEndsMulti ? queued_needs_ : verdict.needs;
-  const bool publishes = (spec.flags & kPubsub) != 0 && spec.session != nullptr;
-  return (needs & kNeedsDisk) != 0 || publishes ? Wait::kWritePause : Wait::kNone;
+  const auto pause_of = [this](const CommandSpec& command, Args words) {
+    if (command.runs_script()) {
+      if (replica_.state().lent()) return Wait::kDataset;  // the dataset has the scripts' flags
+      return script_only_reads(command, words, replica_.state()) ? Wait::kNone : Wait::kWritePause;
+    }
+    const bool publishes = (command.flags & kPubsub) != 0 && command.session != nullptr;
+    return command.is_write() || publishes ? Wait::kWritePause : Wait::kNone;
+  };
+  if (!(spec.flags & kEndsMulti)) return pause_of(spec, args);
+  PayloadReader reader(queued_bytes_);
+  for (const Queued& queued : queued_) {
+    reader.next_item();
+    const Wait pause = pause_of(*queued.spec, reader.next_command());
+    if (pause != Wait::kNone) return pause;
+  }
+  return Wait::kNone;
 }
 
 // If an element arrives at the same moment, the client still gets it.
@@ -306,9 +324,7 @@ bool Session::unblock(bool with_error) {
 Execution Session::answer_unblocked(const CommandSpec& spec) {
   pass_on_element();
   begin_own(spec);
-  ++replica_.counter().of(spec).failed;
-  answer_error("UNBLOCKED client unblocked via CLIENT UNBLOCK");
-  return Execution::kDone;
+  return fail(spec, "UNBLOCKED client unblocked via CLIENT UNBLOCK");
 }
 
 // Shows SELECT with the database that it selects. EXEC is not shown here, but after its commands:
@@ -513,6 +529,12 @@ void Session::answer_error(std::string_view error) {
     resp::ReplyWriter(out, state_.protocol).error(error);
     replica_.counter().count_error(std::string_view(out.text()).substr(before));
   });
+}
+
+Execution Session::fail(const CommandSpec& spec, std::string_view error) {
+  ++replica_.counter().of(spec).failed;
+  answer_error(error);
+  return Execution::kDone;
 }
 
 resp::ReplyBuffer& Session::begin_reply(const ReplyTo& origin) {

@@ -39,6 +39,7 @@ class Session final : public RequestSink, public Listener, private SessionComman
   Execution execute(Args args) override;
   void protocol_error(std::string_view error) override;
   void send_off() override;
+  void stop_listening() override;
   void rest() override;
 
   // Listener: a message between two replies.
@@ -132,12 +133,12 @@ class Session final : public RequestSink, public Listener, private SessionComman
   Execution run_data(const Verdict& verdict, Args args);
   Execution run_here(const CommandSpec& spec, Args args);
   Execution wait_for(Wait reason);
-  Wait pause_for(const Verdict& verdict) const;
+  Wait pause_for(const CommandSpec& spec, Args args) const;
   Execution answer_unblocked(const CommandSpec& spec);
   Execution run(const Verdict& verdict, Args args);
   Execution run_shown(const Verdict& verdict, Args args);
   void show_to_monitors(const CommandSpec& spec, Args args);
-  void show_transaction(const CommandSpec& exec, bool runs);
+  void show_transaction(const CommandSpec& exec, Args exec_args, bool runs);
   bool paused() const { return wait_ == Wait::kPause || wait_ == Wait::kWritePause; }
   void end_wait();
   // Like end_wait(), for a session that was already taken off the list on which it waited.
@@ -150,6 +151,8 @@ class Session final : public RequestSink, public Listener, private SessionComman
   void answer_with(Write write);
   void answer(std::string_view reply);
   void answer_error(std::string_view error);
+  // Answers a command that was admitted and has failed.
+  Execution fail(const CommandSpec& spec, std::string_view error);
 
   // transaction.cc: the commands of the session itself
   Execution multi(const CommandSpec& spec, Args args) override;
@@ -191,7 +194,7 @@ class Session final : public RequestSink, public Listener, private SessionComman
   void begin_own(const CommandSpec& spec);
   Execution queue(const Verdict& verdict, Args args);
   void end_multi();
-  Execution refuse_exec(std::string_view error, const CommandSpec& spec);
+  Execution refuse_exec(std::string_view error, const CommandSpec& spec, Args args);
   void exec_here();
   Growth queued_growth() const;
   void exec_replicated(const Growth& growth);

@@ -113,10 +113,7 @@ void Session::begin_own(const CommandSpec& spec) {
 
 Execution Session::multi(const CommandSpec& spec, Args) {
   begin_own(spec);
-  if (in_multi_) {
-    answer_error("ERR MULTI calls can not be nested");
-    return Execution::kDone;
-  }
+  if (in_multi_) return fail(spec, "ERR MULTI calls can not be nested");
   in_multi_ = true;
   state_.multi_queued = 0;
   answer(kOk);
@@ -125,10 +122,7 @@ Execution Session::multi(const CommandSpec& spec, Args) {
 
 Execution Session::discard(const CommandSpec& spec, Args) {
   begin_own(spec);
-  if (!in_multi_) {
-    answer_error("ERR DISCARD without MULTI");
-    return Execution::kDone;
-  }
+  if (!in_multi_) return fail(spec, "ERR DISCARD without MULTI");
   end_multi();
   unwatch();
   answer(kOk);
@@ -162,17 +156,20 @@ void Session::end_multi() {
 }
 
 // Refuses EXEC itself, which ends the transaction.
-Execution Session::refuse_exec(std::string_view error, const CommandSpec& spec) {
+Execution Session::refuse_exec(std::string_view error, const CommandSpec& spec, Args args) {
   if (replica_.monitors().any()) [[unlikely]]
-    show_transaction(spec, false);
+    show_transaction(spec, args, false);
   refuse(exec_abort(error), &spec);
   end_multi();
   unwatch();
   return Execution::kDone;
 }
 
-Execution Session::exec(const CommandSpec& spec, Args) {
-  if (!in_multi_) return refuse("ERR EXEC without MULTI", &spec);
+Execution Session::exec(const CommandSpec& spec, Args args) {
+  if (!in_multi_) {
+    begin_own(spec);
+    return fail(spec, "ERR EXEC without MULTI");
+  }
   Verdict verdict;
   if (multi_failed_) {
     verdict.error = "EXECABORT Transaction discarded because of previous errors.";
@@ -209,9 +206,9 @@ Execution Session::exec(const CommandSpec& spec, Args) {
   begin_own(spec);
   const bool changed = verdict.error.empty() && !watched_.empty() && watches_changed();
   if (replica_.monitors().any()) [[unlikely]]
-    show_transaction(spec, verdict.error.empty() && !changed);
+    show_transaction(spec, args, verdict.error.empty() && !changed);
   if (!verdict.error.empty()) {
-    answer_error(verdict.error);
+    fail(spec, verdict.error);
   } else if (changed) {
     answer_with(
         [&](resp::ReplyBuffer& out) { resp::ReplyWriter(out, state_.protocol).null_array(); });
@@ -226,7 +223,7 @@ Execution Session::exec(const CommandSpec& spec, Args) {
 }
 
 // Shows clients in MONITOR the queued commands, if they run, and then EXEC.
-void Session::show_transaction(const CommandSpec& exec, bool runs) {
+void Session::show_transaction(const CommandSpec& exec, Args exec_args, bool runs) {
   const uint32_t database = state_.database;
   PayloadReader reader(queued_bytes_);
   for (const Queued& queued : queued_) {
@@ -239,8 +236,7 @@ void Session::show_transaction(const CommandSpec& exec, bool runs) {
           parse_database(args[1], host_.databases().count()).value_or(state_.database);
     }
   }
-  const std::string_view word[] = {"EXEC"};
-  replica_.monitors().show(exec, word, state_.database, state_.address);
+  replica_.monitors().show(exec, exec_args, state_.database, state_.address);
   state_.database = database;
 }
 
@@ -354,10 +350,7 @@ void Session::run_local_step(const CommandSpec& spec, Args args, resp::ReplyBuff
 
 Execution Session::watch(const CommandSpec& spec, Args args) {
   begin_own(spec);
-  if (in_multi_) {
-    answer_error("ERR WATCH inside MULTI is not allowed");
-    return Execution::kDone;
-  }
+  if (in_multi_) return fail(spec, "ERR WATCH inside MULTI is not allowed");
   const bool first = watched_.empty();
   // If the term has changed since the first WATCH, another leader may have written meanwhile.
   if (!first && watch_term_ != replica_.consensus().leading_term()) watch_dirty_ = true;

@@ -231,7 +231,8 @@ class Interpreter::Machine {
     lua_setfield(lua_, -2, "__index");
     lua_pushcfunction(lua_, refuse_change);
     lua_setfield(lua_, -2, "__newindex");
-    lua_pushboolean(lua_, 0);
+    lua_createtable(lua_, 0, 0);
+    protect(lua_);
     lua_setfield(lua_, -2, "__metatable");
   }
 

@@ -71,6 +71,12 @@ int rawset(lua_State* lua) {
   return 1;
 }
 
+// Upvalue 1 is Lua's own function.
+int setmetatable(lua_State* lua) {
+  if (look_through(lua, 1)) return refuse_change(lua);
+  return lua_tocfunction(lua, lua_upvalueindex(1))(lua);
+}
+
 int type(lua_State* lua) {
   luaL_checkany(lua, 1);
   const int kind = lua_type(lua, 1);
@@ -226,6 +232,20 @@ void open_own(lua_State* lua, const char* name, lua_CFunction library) {
   lua_setfield(lua, -2, name);
 }
 
+// ("x"):upper() works by the metatable of strings. A script could change that table, so
+// getmetatable() returns a protected copy. The globals are at the top of the stack.
+void protect_string_metatable(lua_State* lua) {
+  const int globals = lua_gettop(lua);
+  lua_pushliteral(lua, "");
+  lua_getmetatable(lua, -1);
+  lua_createtable(lua, 0, 1);
+  lua_getfield(lua, globals, "string");
+  lua_setfield(lua, -2, "__index");
+  protect(lua);
+  lua_setfield(lua, -2, "__metatable");
+  lua_pop(lua, 2);
+}
+
 }  // namespace
 
 int refuse_change(lua_State* lua) {
@@ -258,7 +278,7 @@ void push_globals(lua_State* lua) {
   lua_createtable(lua, 0, 64);
   for (const char* name :
        {"_VERSION", "assert", "error", "gcinfo", "getmetatable", "ipairs", "rawequal", "select",
-        "setmetatable", "tonumber", "tostring", "coroutine", "math", "string", "table"}) {
+        "tonumber", "tostring", "coroutine", "math", "string", "table"}) {
     lua_getglobal(lua, name);
     lua_setfield(lua, -2, name);
   }
@@ -275,6 +295,9 @@ void push_globals(lua_State* lua) {
   lua_getfield(lua, -1, "next");
   lua_pushcclosure(lua, pairs, 1);
   lua_setfield(lua, -2, "pairs");
+  lua_getglobal(lua, "setmetatable");
+  lua_pushcclosure(lua, setmetatable, 1);
+  lua_setfield(lua, -2, "setmetatable");
 
   lua_getfield(lua, -1, "math");
   set_function(lua, "random", random);
@@ -297,12 +320,7 @@ void push_globals(lua_State* lua) {
   open_own(lua, "struct", open_struct);
   open_own(lua, "redis", open_redis);
 
-  // Hides the metatable of strings, by which ("x"):upper() works: a script could change it.
-  lua_pushliteral(lua, "");
-  lua_getmetatable(lua, -1);
-  lua_pushboolean(lua, 0);
-  lua_setfield(lua, -2, "__metatable");
-  lua_pop(lua, 2);
+  protect_string_metatable(lua);
   miss_loudly(lua);
 }
 

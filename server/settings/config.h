@@ -52,6 +52,8 @@ struct Config {
   std::string requirepass_file;  // empty: none
   std::string requirepass;       // a password in the settings file; empty: none
   DebugClients debug_clients = DebugClients::kNone;
+  bool latency_tracking = true;
+  std::string latency_percentiles;
   uint64_t shutdown_grace_ms = 0;
   size_t peer_queue_bytes_max = 0;
   uint64_t snapshot_rate_bytes = 0;

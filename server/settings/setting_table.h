@@ -27,7 +27,8 @@ struct SettingSpec {
     kSwitch,  // true or false
     kChoice,  // one of the words in `choices`
     kText,
-    kSecret,  // a text that only the settings file may have, and that is never shown
+    kPercentiles,  // a text of numbers from 0 to 100
+    kSecret,       // a text that only the settings file may have, and that is never shown
   };
   // When a new value takes effect.
   enum class Change : uint8_t {

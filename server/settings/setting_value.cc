@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "base/parse_number.h"
+#include "server/command/latency_text.h"
 #include "server/command/local_text.h"
 #include "server/settings/config.h"
 #include "server/settings/machine_memory.h"
@@ -70,6 +71,7 @@ std::optional<uint64_t> parse_number_value(const SettingSpec& spec, std::string_
     case Kind::kChoice:
       return parse_choice(spec.choices, text);
     case Kind::kText:
+    case Kind::kPercentiles:
     case Kind::kSecret:
       break;
   }
@@ -91,6 +93,9 @@ std::string what_is_allowed(const SettingSpec& spec) {
     case Kind::kSecret:
       return "give a password without blanks and quotes, or write it into a file and name that in "
              "requirepass_file";
+    case Kind::kPercentiles:
+      return fmt::format("give up to {} numbers from 0 to 100, such as 50 99 99.9",
+                         kPercentilesMax);
     case Kind::kText:
       break;
   }
@@ -110,6 +115,9 @@ std::string with_unit(const SettingSpec& spec, uint64_t value) {
 std::expected<SettingValue, std::string> parse_setting(const SettingSpec& spec,
                                                        std::string_view text) {
   if (spec.kind == Kind::kText) return std::string(text);
+  if (spec.kind == Kind::kPercentiles) {
+    if (const auto all = parse_percentiles(text)) return fmt::format("{}", fmt::join(*all, " "));
+  }
   // Quotes would belong to the password, which is not so in the settings file of Redis.
   if (spec.kind == Kind::kSecret && text.find_first_of(" \t\"'") == std::string_view::npos) {
     return std::string(text);
@@ -146,8 +154,8 @@ void set_setting(const SettingSpec& spec, const SettingValue& value, Config& con
 }
 
 std::string setting_text(const SettingSpec& spec, const SettingValue& value) {
-  if (spec.kind == Kind::kText) return std::get<std::string>(value);
   if (spec.kind == Kind::kSecret) return std::get<std::string>(value).empty() ? "" : "(not shown)";
+  if (const auto* const text = std::get_if<std::string>(&value)) return *text;
   const uint64_t number = std::get<uint64_t>(value);
   if (spec.or_minus_one && number == UINT64_MAX) return "-1";
   if (spec.kind == Kind::kSwitch) return number != 0 ? "yes" : "no";

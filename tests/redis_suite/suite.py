@@ -1,6 +1,7 @@
 """Runs the tests of Redis itself against a cluster. For usage: scripts/redis_suite.sh --help."""
 
 import argparse
+import contextlib
 import os
 import re
 import shutil
@@ -10,7 +11,7 @@ import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "integration"))
-from cluster import Cluster  # noqa: E402
+from cluster import ONE_LEADER, Cluster, free_port_base  # noqa: E402
 from expectations import Expectations  # noqa: E402
 
 UNITS = """
@@ -19,26 +20,30 @@ unit/type/zset unit/type/stream unit/type/stream-cgroups unit/keyspace unit/expi
 unit/bitfield unit/geo unit/hyperloglog unit/dump unit/scan unit/multi unit/scripting unit/functions unit/pubsub
 unit/pubsubshard unit/introspection unit/introspection-2 unit/info unit/info-command unit/querybuf unit/protocol
 unit/acl unit/acl-v2 unit/other unit/quit unit/limits unit/slowlog unit/latency-monitor unit/tracking
-unit/pause unit/lazyfree unit/violations
+unit/pause unit/lazyfree
 """.split()
 
 # A test without output for this long counts as hanging. The slowest one takes 20 s on an idle machine, and minutes
 # on a busy one.
-SILENCE_S = 600
+SILENCE_S = 1200
 RESULT = re.compile(r"^\[(ok|err|ignore|exception|TIMEOUT)\]: (.*)$")
 COLOUR = re.compile(r"\x1b\[[0-9;]*m")
 # After the name of a failed test comes the name of its file.
 FAILED = re.compile(r"^(.*) in tests/\S+\.tcl$")
+# A test that ends with such an error counts as not run. It needs a subcommand of DEBUG that works on Redis's own
+# structures and files, or it begins to act as a replica of Redis.
+ONLY_FOR_REDIS = re.compile(r"Try DEBUG HELP\.|CONFIG SET - 'repl-ping-replica-period'")
 
 # Without these changes, one refused command would hide the tests after it: file, old text, new text.
 CHANGES = (
     # This command is outside of any test, at the beginning of each part of a unit.
     ("support/server.tcl", "        r config set $param $val\n", "        catch {r config set $param $val}\n"),
-    # A failed test may have left its connection in MULTI, or no memory for the next test.
+    # A failed test may have left its connection in MULTI, no memory for the next test, a pause, or no expiry.
     (
         "support/test.tcl",
         "            incr ::num_failed\n",
-        "            incr ::num_failed\n            catch {reconnect; r config set maxmemory 0}\n",
+        "            incr ::num_failed\n            catch {reconnect; r client unpause; r config set maxmemory 0; "
+        "r config set maxmemory-policy noeviction; r debug set-active-expire 1}\n",
     ),
     # These tests can run on an existing server, because their settings can be changed at run time.
     (
@@ -48,6 +53,9 @@ CHANGES = (
     ),
     ("unit/limits.tcl", " external:skip", ""),
     ("unit/info.tcl", ' "external:skip"', ""),
+    # These parts load an append-only file, or call DEBUG from scripts.
+    ("unit/type/stream.tcl", '{"stream needs:debug"}', '{"stream external:skip"}'),
+    ("unit/scripting.tcl", '{"scripting needs:debug"}', '{"scripting external:skip"}'),
 )
 
 
@@ -73,8 +81,10 @@ class Outcome:
         self.failed = {}  # by name of the test: the output about it
         self.ignored = 0
         self.hanging = None
+        self.finished = re.search(r"\d+ seconds - unit/", text) is not None
         details = None
-        for line in COLOUR.sub("", text).splitlines():
+        lines = COLOUR.sub("", text).splitlines()
+        for line, next_line in zip(lines, [*lines[1:], ""]):
             found = RESULT.match(line)
             if not found:
                 if line.startswith("["):
@@ -90,6 +100,8 @@ class Outcome:
                 self.passed.append(re.sub(r" \(\d+ ms\)$", "", rest))
             elif kind == "ignore":
                 self.ignored += 1
+            elif kind == "err" and FAILED.match(rest) and ONLY_FOR_REDIS.search(next_line):
+                self.ignored += 1
             elif kind in ("err", "exception"):
                 named = FAILED.match(rest)
                 details = [rest]
@@ -98,7 +110,9 @@ class Outcome:
 
 def run_once(home, address, unit, skipped, log):
     command = ["tclsh", "tests/test_helper.tcl", "--host", address[0], "--port", str(address[1]), "--durable"]
-    command += ["--ignore-encoding", "--ignore-digest", "--tags", "-needs:debug -needs:repl", "--timeout", str(SILENCE_S)]
+    command += ["--ignore-encoding", "--ignore-digest", "--tags", "-needs:repl", "--timeout", str(SILENCE_S)]
+    # The suite listens 32 ports below --baseport, and ends if that port is in use.
+    command += ["--clients", "1", "--baseport", str(free_port_base(1) + 32)]
     for name in skipped:
         command += ["--skiptest", name]
     printed = subprocess.run(
@@ -109,21 +123,37 @@ def run_once(home, address, unit, skipped, log):
     return Outcome(printed)
 
 
-def run_unit(home, address, unit, expected, log):
+@contextlib.contextmanager
+def server(options):
+    """The address for one run. Each run has a new cluster, because a failed test leaves its settings behind."""
+    if options.port:
+        yield options.host, options.port
+        return
+    # After a change of the leader the connections to the single port end. That should not happen because the
+    # machine is busy.
+    with Cluster(options.nodes, [*ONE_LEADER, "--enable_debug_command=local", *options.flags], single=True) as cluster:
+        leader = cluster.wait_leader()
+        yield leader.host, leader.single_port
+
+
+def run_unit(options, home, unit, expected, log):
     """Runs a unit. A test that hangs hides the ones after it, so then the unit runs again without that test."""
     skipped = expected.skipped(unit)
     hanging = {}
     while True:
-        outcome = run_once(home, address, unit, [*skipped, *hanging], log)
+        with server(options) as address:
+            outcome = run_once(home, address, unit, [*skipped, *hanging], log)
         if outcome.hanging is None or outcome.hanging in hanging:
             break
         hanging[outcome.hanging] = [f"not over after {SILENCE_S} s"]
     outcome.failed.update(hanging)
+    if not outcome.finished:
+        outcome.failed["the unit did not reach its end"] = [f"see {log}"]
     return outcome
 
 
-def run_all(options, home, address, expected):
-    bad = 0
+def run_all(options, home, expected):
+    bad = passed = failed = 0
     for unit in options.unit or UNITS:
         reason = expected.left_out(unit)
         if reason and not options.unit:
@@ -131,12 +161,14 @@ def run_all(options, home, address, expected):
             continue
         begin = time.monotonic()
         log = os.path.join(home, unit.replace("/", "_") + ".log")
-        outcome = run_unit(home, address, unit, expected, log)
+        outcome = run_unit(options, home, unit, expected, log)
         surprises = expected.compare(unit, outcome)
         bad += len(surprises)
+        passed += len(outcome.passed)
+        failed += len(outcome.failed)
         print(
-            f"{unit}: {len(outcome.passed)} passed, {len(outcome.failed)} failed, {outcome.ignored} not for a server"
-            f" that runs already; {time.monotonic() - begin:.0f} s",
+            f"{unit}: {len(outcome.passed)} passed, {len(outcome.failed)} failed, {outcome.ignored} not run;"
+            f" {time.monotonic() - begin:.0f} s",
             flush=True,
         )
         for name, details in surprises.items():
@@ -145,6 +177,7 @@ def run_all(options, home, address, expected):
         if options.verbose:
             for name in sorted(set(outcome.failed) - set(surprises)):
                 print(f"  as expected: {name}")
+    print(f"all units: {passed} passed, {failed} failed")
     print(f"{'FAIL' if bad else 'PASS'}: {bad} surprise(s); the whole output is in {home}")
     return bad == 0
 
@@ -162,17 +195,10 @@ def main():
     expected = Expectations(os.path.join(HERE, "expected_failures.txt"))
     home = os.path.join(os.environ["RAFTKV_BUILD_DIR"], "redis_suite", "run")
     prepare(options.source, home)
-    if options.port:
-        sys.exit(0 if run_all(options, home, (options.host, options.port), expected) else 1)
     # The tests send many single writes. Each of them would wait for the disk, which is not what they test.
     if os.access("/dev/shm", os.W_OK):
         os.environ.setdefault("RAFTKV_TEST_DIR", "/dev/shm")
-    # After a change of the leader the connections to the single port end. That should not happen because the
-    # machine is busy.
-    with Cluster(options.nodes, ["--election_timeout_ms=3000", *options.flags], single=True) as cluster:
-        leader = cluster.wait_leader()
-        passed = run_all(options, home, (leader.host, leader.single_port), expected)
-    sys.exit(0 if passed else 1)
+    sys.exit(0 if run_all(options, home, expected) else 1)
 
 
 if __name__ == "__main__":

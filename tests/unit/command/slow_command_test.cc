@@ -141,8 +141,12 @@ TEST(InfoLatencystats, HasPercentilesInMicroseconds) {
   CommandStats& stats = world.host.stats_field.commands["get"];
   for (int i = 0; i < 200; ++i) stats.add_time(1000);
   stats.add_time(50'000);
-  EXPECT_THAT(world.run({"INFO", "latencystats"}),
-              HasSubstr("latency_percentiles_usec_get:p50=1.024,p99=1.024,p99.9=57.344\r\n"));
+  world.host.settings_field = {{"latency-tracking-info-percentiles", "0 99 99.9 100", true}};
+  EXPECT_THAT(
+      world.run({"INFO", "latencystats"}),
+      HasSubstr("latency_percentiles_usec_get:p0=1.024,p99=1.024,p99.9=57.344,p100=57.344\r\n"));
+  world.host.settings_field.push_back({"latency-tracking", "no", true});
+  EXPECT_THAT(world.run({"INFO", "latencystats"}), testing::Not(HasSubstr("usec_get")));
 }
 
 }  // namespace

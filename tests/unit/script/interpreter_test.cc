@@ -70,6 +70,16 @@ TEST_F(Scripts, AskTheCallerAndReturnValues) {
   EXPECT_TRUE(done);
 }
 
+TEST_F(Scripts, ReadSharedMetatablesAndChangeOnlyTheirOwn) {
+  EXPECT_EQ(run("return getmetatable('').__index.len('abc')"), ":3\r\n");
+  EXPECT_EQ(run("return setmetatable({}, {__index = {x = 4}}).x"), ":4\r\n");
+  for (const char* attempt :
+       {"setmetatable(_G, {})", "setmetatable(redis, {})", "getmetatable(_G).__index = {}",
+        "getmetatable('').__index = {}", "rawget(getmetatable(''), '__index').len = 1"}) {
+    EXPECT_THAT(run(attempt), HasSubstr("Attempt to modify a readonly table")) << attempt;
+  }
+}
+
 TEST_F(Scripts, LeaveNothingForTheNextOne) {
   // The effect of each attempt must be gone afterwards.
   for (const char* attempt : {"x = 1",

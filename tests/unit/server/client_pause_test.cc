@@ -1,6 +1,7 @@
 // Those parts of CLIENT PAUSE and CLIENT UNBLOCK that can't be compared with a stock Redis.
 #include <gtest/gtest.h>
 
+#include "server/script/interpreter.h"
 #include "tests/support/one_node.h"
 
 namespace raftkv {
@@ -57,6 +58,45 @@ TEST(ClientPause, SendsWritersToANewLeader) {
   node.depose();
   node.pass_ms(100);
   EXPECT_TRUE(go_on(node, writer, "SET k v").starts_with("-MOVED "));
+}
+
+TEST(ClientPause, OfWritesHoldsOnlyScriptsAndTransactionsThatMayWrite) {
+  using Command = std::vector<std::string_view>;
+  OneNode node;
+  const auto runs = [&](Client& client, const Command& command) {
+    const bool done = client.session().execute(command) == server::Execution::kDone;
+    node.settle();
+    return done;
+  };
+  const auto expect = [&](bool passes, const Command& command) {
+    SCOPED_TRACE(testing::PrintToString(command));
+    Client alone(node);
+    Client queuing(node);
+    queuing.call("MULTI");
+    runs(queuing, command);
+    node.replica().pause().hold_writes(node.replica().monotonic_us() + 60'000'000);
+    EXPECT_EQ(runs(alone, command), passes);
+    EXPECT_EQ(runs(queuing, {"EXEC"}), passes);
+    node.replica().pause().end();
+  };
+  const std::string_view reading = "#!lua flags=no-writes\nreturn 1";
+  const Command load{
+      "FUNCTION", "LOAD",
+      "#!lua name=l\nlocal function f() end redis.register_function('writes', f)\n"
+      "redis.register_function{function_name='reads', callback=f, flags={'no-writes'}}"};
+  Client loader(node);
+  runs(loader, load);
+  expect(true, {"SCRIPT", "LOAD", reading});
+  expect(true, {"EVAL", reading, "0"});
+  expect(true, {"EVALSHA", script::sha1_hex(reading), "0"});
+  expect(true, {"EVAL_RO", "return 1", "0"});
+  expect(true, {"FCALL", "reads", "0"});
+  expect(false, {"EVAL", "return 1", "0"});
+  expect(false, {"EVALSHA", script::sha1_hex("return 1"), "0"});
+  expect(false, {"FCALL", "writes", "0"});
+  expect(false, {"PUBLISH", "channel", "text"});
+  expect(false, {"RAFT.ONCE", "1", "1", "INCR", "k"});
+  expect(false, load);
 }
 
 TEST(ClientUnblock, LeavesAloneWhoeverDoesNotWaitForOthers) {

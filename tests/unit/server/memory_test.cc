@@ -49,6 +49,29 @@ TEST_F(Memory, AWriteIsRefusedForWhatItsArgumentsWouldTakeAndNotForTheirOwnSize)
   EXPECT_EQ(client.call("SETRANGE k 5000000 x"), ":5000001\r\n");
 }
 
+TEST_F(Memory, AScriptGetsAQuarterMoreWithAllowOomOrAfterItsFirstWrite) {
+  const auto call = [&](const std::vector<std::string_view>& words) {
+    while (client.session().execute(words) != server::Execution::kDone) node.settle();
+    node.settle();
+    std::string reply = client.take();
+    client.call("DEL k");
+    return reply;
+  };
+  const std::string write = "return redis.call('SETRANGE', 'k', 1200000, 'x')";
+  const std::string flag = "#!lua flags=allow-oom\n";
+  call({"FUNCTION", "LOAD",
+        "#!lua name=l\nlocal function f() " + write +
+            " end "
+            "redis.register_function{function_name='f', callback=f, flags={'allow-oom'}}"});
+  fill();
+  EXPECT_THAT(call({"EVAL", write, "0"}), StartsWith("-OOM "));
+  EXPECT_EQ(call({"EVAL", flag + write, "0"}), ":1200001\r\n");
+  EXPECT_EQ(call({"FCALL", "f", "0"}), ":1200001\r\n");
+  EXPECT_EQ(call({"EVAL", "redis.call('INCR', 'n') " + write, "0"}), ":1200001\r\n");
+  EXPECT_THAT(call({"EVAL", flag + "redis.call('SETRANGE', 'k', 4000000, 'x')", "0"}),
+              StartsWith("-OOM "));
+}
+
 TEST_F(Memory, ScriptsRunWithoutAnyButAreNotKept) {
   for (int i = 0; i < 30; ++i) {
     const std::string script = "return " + std::to_string(i) + "--" + std::string(900'000, 'x');

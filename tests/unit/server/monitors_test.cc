@@ -48,5 +48,12 @@ TEST(Monitors, AreForgottenWhenTheyGo) {
   EXPECT_EQ(world.client.call("SET k v"), "+OK\r\n");
 }
 
+TEST(Monitors, SeeExecAsTheClientWroteIt) {
+  MonitoredNode world;
+  world.client.call("multi");
+  world.client.call("exec");
+  EXPECT_THAT(world.monitor.take(), EndsWith("\"exec\"\r\n"));
+}
+
 }  // namespace
 }  // namespace raftkv

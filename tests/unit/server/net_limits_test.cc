@@ -383,6 +383,7 @@ TEST_F(ListenerLimitsTest, QuitIsAnsweredThenTheConnectionEnds) {
   ASSERT_TRUE(until([&] { return client.ended; }));
   EXPECT_EQ(client.incoming, bulk("OK"));
   EXPECT_EQ(world_.executed.size(), 1u);
+  EXPECT_EQ(world_.stopped_listening, 1) << "although the client has not closed its side";
   client.close();
   EXPECT_TRUE(until([&] { return listener_->size() == 0; }));
 }

@@ -30,6 +30,7 @@ class ScriptedSink final : public RequestSink {
     std::vector<std::vector<std::string>> executed;  // by all sinks, in order
     std::vector<ScriptedSink*> sinks;                // open ones, in the order of their opening
     bool wait_allowed = false;
+    int stopped_listening = 0;
   };
 
   ScriptedSink(World& world, SessionOwner& owner, ClientState state)
@@ -39,6 +40,7 @@ class ScriptedSink final : public RequestSink {
   ~ScriptedSink() override { std::erase(world_.sinks, this); }
 
   void close() override { delete this; }
+  void stop_listening() override { ++world_.stopped_listening; }
   Execution execute(Args args) override {
     EXPECT_FALSE(args.empty());
     EXPECT_FALSE(state_.close_after_reply);

@@ -44,6 +44,23 @@ constexpr std::string_view kIncrement = "return redis.call('INCR', KEYS[1])";
 // This script is stopped when it has taken too much memory.
 constexpr std::string_view kHungry = "local s = 'x' while true do s = s .. s end";
 
+TEST_F(ScriptsInTheLog, HaveEachCommandAndEachErrorCountedOnce) {
+  eval(
+      "redis.call('SET', 'k', 'v') redis.call('DEL', 'none') redis.pcall('INCR', 'k') "
+      "redis.pcall('SET') redis.call('PING') redis.call('LLEN', 'k')");
+  eval("return redis.error_reply('OWN error')");
+  server::Stats& stats = node.replica().stats();
+  for (const char* name : {"set", "del", "incr", "ping", "llen"}) {
+    EXPECT_EQ(stats.commands[name].calls, 1u) << name;
+  }
+  EXPECT_EQ(stats.commands["set"].rejected, 1u);
+  EXPECT_EQ(stats.commands["incr"].failed, 1u);
+  EXPECT_EQ(stats.commands["eval"].failed, 2u);
+  EXPECT_EQ(stats.errors["ERR"], 2u);
+  EXPECT_EQ(stats.errors["WRONGTYPE"], 1u);
+  EXPECT_EQ(stats.errors["OWN"], 1u);
+}
+
 TEST_F(ScriptsInTheLog, WriteAndAnswer) {
   EXPECT_EQ(eval(kIncrement, {"1", "k"}), ":1\r\n");
   EXPECT_EQ(eval(kIncrement, {"1", "k"}), ":2\r\n");

@@ -71,5 +71,17 @@ TEST(SettingTable, SettingsThatContradictEachOtherAreRefused) {
               HasSubstr("--client_output_hard_bytes=268435456 is less"));
 }
 
+TEST(SettingTable, PercentilesAreAFewNumbersUpToAHundred) {
+  const std::string flag = "--latency_tracking_info_percentiles=";
+  EXPECT_EQ(config_of({flag + "0.0  99.90 100"}).value().latency_percentiles, "0 99.9 100");
+  std::string many;
+  for (int i = 0; i < 33; ++i) many += "1 ";
+  for (const char* bad : {"50 a", "101", "-1", "nan", many.c_str()}) {
+    const auto config = config_of({flag + bad});
+    ASSERT_FALSE(config) << bad;
+    EXPECT_THAT(config.error(), HasSubstr("up to 32 numbers from 0 to 100"));
+  }
+}
+
 }  // namespace
 }  // namespace raftkv::server

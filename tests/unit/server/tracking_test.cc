@@ -59,6 +59,17 @@ class ClientTracking : public testing::TestWithParam<bool> {
   Client reader{node, client_state(2, resp::Protocol::kResp3)};
 };
 
+TEST_P(ClientTracking, TellsThatTheReceiverOfItsMessagesHasQuit) {
+  Client receiver{node, client_state(3)};
+  TrackingOptions redirected;
+  redirected.redirect = 3;
+  track(reader, 2, redirected, {}, &receiver);
+  reader.call("GET k");
+  receiver.session().stop_listening();
+  writer.call("SET k 1");
+  EXPECT_EQ(reader.take(), ">2\r\n" + bulk("tracking-redir-broken") + ":3\r\n");
+}
+
 TEST_P(ClientTracking, TellsOnceOfAKeyThatWasRead) {
   track(reader, 2);
   reader.call("GET k");

@@ -222,5 +222,17 @@ TEST(Watch, OfManyKeysTakesTimeForEachKeyOnce) {
   EXPECT_LT(took_ms, 5'000);
 }
 
+TEST(TransactionErrors, CountAsFailedCalls) {
+  test::OneNode node;
+  test::Client client(node);
+  for (const char* command : {"EXEC", "DISCARD", "MULTI", "MULTI", "WATCH k", "SET", "EXEC"}) {
+    client.call(command);
+  }
+  auto& counts = node.replica().stats().commands;
+  EXPECT_EQ(counts["exec"].failed, 2u);
+  EXPECT_EQ(counts["exec"].rejected, 0u);
+  for (const char* name : {"discard", "multi", "watch"}) EXPECT_EQ(counts[name].failed, 1u) << name;
+}
+
 }  // namespace
 }  // namespace raftkv
