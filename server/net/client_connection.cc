@@ -285,6 +285,10 @@ void ClientConnection::may_resume() {
 void ClientConnection::write_replies() {
   context_.attention.remove(std::exchange(attention_slot_, DirtyConnections::kNone));
   if (hung_up_) return close();
+  if (sink_->overrun()) {
+    LOG(WARNING) << "client " << name() << " closed: it reads its messages too slowly";
+    return close();
+  }
   if (!blocked_) resume_ = false;
   resp::ReplyBuffer& output = sink_->output();
   if (!output.empty() && !writer_.busy()) {
@@ -381,7 +385,7 @@ void ClientConnection::housekeep() {
   }
   if (takes_nothing()) return close();
   // A client that waits for the reply to a command (WAIT, SAVE, RAFT.MEMBERS ...) is not idle.
-  const bool idle = sink_->state().outstanding == 0 && !blocked_;
+  const bool idle = sink_->state().outstanding == 0 && !blocked_ && !sink_->awaits_messages();
   const uint64_t idle_limit_s = context_.options.idle_timeout_s;
   if (idle_limit_s != 0 && idle && now - active_ms_ >= idle_limit_s * 1000) {
     VLOG(1) << "client " << name() << " closed: idle for " << (now - active_ms_) / 1000 << " s";

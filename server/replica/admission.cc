@@ -188,6 +188,8 @@ bool Admission::lacks_memory(Verdict& verdict, const PlannedWrite* write) const 
     return false;  // the dataset's size is not known yet, and nothing runs
   MemoryBudget::Room room = replica_.memory().room_for(verdict.growth);
   if (room != MemoryBudget::Room::kFits && replica_.evictions().may_evict()) {
+    // A pause must not cost keys. The write waits for its end, and is judged again.
+    if (replica_.pause().holds_writes(replica_.monotonic_us())) return false;
     verdict.needs_dataset = replica_.state().lent();
     if (!verdict.needs_dataset) room = replica_.evictions().make_room(verdict.growth, write);
   }

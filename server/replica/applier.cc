@@ -138,7 +138,8 @@ bool Applier::apply_own(const raft::Entry& entry) {
   while (progress_.items_done() < batch.items.size()) {
     if (share_.over() || !dataset_.may_apply()) return false;
     BatchItem& item = batch.items[progress_.items_done()];
-    if (item_beside_ == nullptr && !item.own() && lend_item(batch, item)) return false;
+    const bool runs = !item.own() && item.refusal == nullptr;
+    if (item_beside_ == nullptr && runs && lend_item(batch, item)) return false;
     progress_.take_item();
     const uint64_t before_ns = state_.busy_ns();
     apply_item(entry, batch, item);
@@ -152,6 +153,7 @@ bool Applier::apply_own(const raft::Entry& entry) {
 void Applier::apply_item(const raft::Entry& entry, Batch& batch, BatchItem& item) {
   if (item.own()) return apply_eviction();
   Session& session = *item.origin.session;
+  if (item.refusal != nullptr) return session.fail(item.origin, item.refusal);
   effects_.notifier().set_author(session.state().id);
   const std::string_view payload = progress_.reader().rest();
   if (item_beside_ != nullptr) {
@@ -231,6 +233,7 @@ bool Applier::lend_item(Batch& batch, BatchItem& item) {
 // --- items of other leaders ---------------------------------------------------------------------
 
 bool Applier::apply_foreign() {
+  effects_.notifier().set_author(0);
   PayloadReader& reader = progress_.reader();
   // The item ran in another thread. If a client of this node waited for its reply, it got an error
   // when leadership was lost.

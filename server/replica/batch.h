@@ -49,6 +49,9 @@ struct TransactionPlan {
   std::vector<Step> steps;
   std::vector<Publication> publications;  // sent once the transaction has taken effect
 
+  // The memory that it needs is known only by a trial, so it is rehearsed like a script.
+  bool needs_trial = false;
+
   // If false, no command of the transaction needs the dataset, and it has no arguments.
   bool needs_data() const {
     return std::any_of(steps.begin(), steps.end(), [](const Step& s) { return s.spec != nullptr; });
@@ -81,6 +84,8 @@ struct BatchItem {
   bool read = false;
   size_t read_offset = 0;  // of a read, in Batch::read_arguments
   uint16_t slot = 0;
+  // The error, if the rehearsal has left the item out of the entry (rehearsal.h).
+  const char* refusal = nullptr;
 
   // True for a command of the node itself, such as an eviction: no client waits for a reply.
   bool own() const { return origin.session == nullptr; }
@@ -121,7 +126,7 @@ struct Batch {
   std::string read_arguments;
   // Propose it even if it is empty, because its time settles deadlines.
   bool forced = false;
-  // Whether it holds scripts, and whether it holds commands of RAFT.ONCE.
+  // Whether it is rehearsed, as for scripts, and whether it holds commands of RAFT.ONCE.
   bool scripts = false;
   bool once = false;
   // The outcomes of its scripts, in order. Set when it is proposed.

@@ -1,5 +1,8 @@
 #include "server/replica/long_script.h"
 
+#include <chrono>
+#include <utility>
+
 #include "server/command/scripting/eval_command.h"
 
 namespace raftkv::server {
@@ -35,6 +38,26 @@ LongScript::LongScript(const ScriptContext& context, script::Interpreter& interp
 LongScript::~LongScript() {
   kill();
   while (!over_) resume();
+}
+
+void LongScript::run_beside(const std::function<void()>& command) {
+  if (killed_) return command();
+  command_ = &command;
+  work_.pause();
+}
+
+void LongScript::start_command() {
+  if (command_ != nullptr)
+    running_ = std::async(std::launch::async, *std::exchange(command_, nullptr));
+}
+
+bool LongScript::command_ended() {
+  return !running_.valid() ||
+         running_.wait_for(std::chrono::milliseconds(1)) == std::future_status::ready;
+}
+
+void LongScript::wait_for_command() {
+  if (running_.valid()) running_.get();
 }
 
 bool LongScript::goes_on() {

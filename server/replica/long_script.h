@@ -3,7 +3,8 @@
 // script ends, because it contains the script's unfinished changes.
 #pragma once
 
-#include <memory>
+#include <functional>
+#include <future>
 
 #include "base/sliced_work.h"
 #include "raft/types.h"
@@ -21,6 +22,12 @@ class LongScript final : private ScriptPace {
 
   // Runs the next slice. True when the script has ended.
   bool resume() { return over_ = work_.resume(); }
+  // If the slice has ended at a long command, starts that in another thread. The dataset must be
+  // lent.
+  void start_command();
+  // Waits a moment for that command. True if none runs any more, so that resume() may be called.
+  bool command_ended();
+  void wait_for_command();
   // The script ends with the next resume(), and has no effect.
   void kill() { killed_ = true; }
   Rehearsed take() { return std::move(result_); }
@@ -33,12 +40,15 @@ class LongScript final : private ScriptPace {
  private:
   // ScriptPace
   bool goes_on() override;
+  void run_beside(const std::function<void()>& command) override;
 
   const raft::Index last_index_;
   const RunningScript facts_;
   Rehearsed result_;
   bool killed_ = false;
   bool over_ = false;
+  const std::function<void()>* command_ = nullptr;  // that waits for start_command()
+  std::future<void> running_;
   SlicedWork work_;
 };
 

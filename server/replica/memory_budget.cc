@@ -45,6 +45,14 @@ MemoryBudget::Room MemoryBudget::room_for(const Growth& growth) const {
   return certain ? Room::kNone : Room::kUnclear;
 }
 
+bool MemoryBudget::overflows(const CommandSpec& spec, Args args, uint32_t database) const {
+  const uint64_t limit = limits_.smallest();
+  if (limit == 0 || spec.growth == nullptr || spec.growth == growth::of_arguments) return false;
+  const Growth growth =
+      server::growth_of(spec, args, 0, {.databases = state_.databases(), .database = database});
+  return growth.need == Growth::Need::kMemory && used() + growth.bytes > limit + limit / 4;
+}
+
 bool MemoryBudget::is_large(const Growth& growth) const {
   constexpr uint64_t kLargeShare = 64;
   return growth.bytes > limits_.smallest() / kLargeShare;

@@ -55,6 +55,9 @@ class MemoryBudget {
   Growth growth_of(const CommandSpec& spec, Args args, uint32_t database, size_t bytes,
                    const Growth& before = {}) const;
   Room room_for(const Growth& growth) const;
+  // For a write in a rehearsal, where the dataset has the effects of all earlier writes: whether it
+  // would exceed the limit by more than a quarter. Its admission could only estimate those effects.
+  bool overflows(const CommandSpec& spec, Args args, uint32_t database) const;
 
   // A write was accepted. Its batch keeps the sum of the bytes for remove().
   void add(const Growth& growth);

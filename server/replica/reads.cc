@@ -66,7 +66,9 @@ void Reads::run_granted() {
 void Reads::settle_deadlines(BatchNumber before) {
   settles_deadlines_ = std::max(settles_deadlines_, before);
   // A leader settles the deadline with an entry. A follower waits for an entry.
-  if (consensus_.leading() && before == batches_.open().number) batches_.force_open();
+  if (before == 0 || !consensus_.leading()) return;
+  // A batch of scripts that only read counts as applied, although it had no entry.
+  if (before == batches_.open().number || before <= batches_.applied()) batches_.force_open();
 }
 
 // Before every sixteenth read, prefetches its key and those of the next ones.

@@ -4,17 +4,18 @@
 
 #include <algorithm>
 #include <functional>
-#include <map>
 #include <tuple>
 #include <utility>
 
 #include "server/command/local_text.h"
 #include "server/command/scripting/eval_command.h"
+#include "server/command/work.h"
 #include "server/replica/admission.h"
 #include "server/replica/keys_ahead.h"
 #include "server/replica/library_commands.h"
 #include "server/replica/library_loader.h"
 #include "server/replica/payload.h"
+#include "server/replica/rehearsal_run.h"
 #include "server/replica/session.h"
 #include "server/script/shebang.h"
 
@@ -25,141 +26,20 @@ namespace {
 constexpr std::string_view kTogether =
     "ERR a transaction can't have both scripts and RAFT.ONCE; send one of them by itself";
 
-constexpr std::string_view kBeyondEntry =
-    "ERR the script writes more than --max_entry_bytes allows; raise the limit on every node";
+constexpr char kSortTogether[] =
+    "ERR a transaction can't have both SORT with STORE and RAFT.ONCE; send one of them by itself";
 
-// Whether XREAD or XREADGROUP is called with BLOCK.
-bool asks_to_wait(Args args) {
-  const auto is = [](const char* word) {
-    return [word](std::string_view argument) { return same_word(argument, word); };
-  };
-  return std::any_of(args.begin(), std::ranges::find_if(args, is("STREAMS")), is("BLOCK"));
-}
+// A command of so many steps (server/command/work.h) takes about as long as a slice.
+constexpr uint64_t kLongSteps = 100'000;
+// No further script runs for a client that has so many bytes of replies to read.
+constexpr size_t kUnreadRepliesMax = size_t{128} << 20;
 
 std::string killed_error(const CommandSpec& spec) {
   return fmt::format("ERR Script killed by user with {} KILL. It has changed nothing",
                      calls_function(spec) ? "FUNCTION" : "SCRIPT");
 }
 
-// Collects commands for the log, as one transaction.
-class LoggedCommands {
- public:
-  size_t count() const { return count_; }
-  const std::string& bytes() const { return bytes_; }
-  void add(Args args, uint32_t database) {
-    append_command(bytes_, args, database);
-    ++count_;
-  }
-  void clear() {
-    bytes_.clear();
-    count_ = 0;
-  }
-  void move_to(std::string& payload) {
-    if (count_ == 0) return;
-    append_transaction(payload, count_);
-    payload.append(bytes_);
-    clear();
-  }
-
- private:
-  std::string bytes_;
-  size_t count_ = 0;
-};
-
-class RehearsalRun final : public script::Caller {
- public:
-  RehearsalRun(const ScriptContext& context, script::Interpreter& interpreter, const Batch& batch,
-               ScriptPace* pace)
-      : context_(context),
-        interpreter_(interpreter),
-        batch_(batch),
-        pace_(pace),
-        time_us_(std::max(batch.time_us, context.state.log_time_us())) {
-    context_.state.databases().begin_trial();
-  }
-  ~RehearsalRun() { context_.state.databases().undo_trial(); }
-  RehearsalRun(const RehearsalRun&) = delete;
-  RehearsalRun& operator=(const RehearsalRun&) = delete;
-
-  Rehearsed run();
-
-  // script::Caller
-  void call(Args args, resp::ReplyWriter& reply) override;
-  bool knows(Args args) override { return CommandTable::instance().resolve(args) != nullptr; }
-  void log(int level, std::string_view text) override {
-    tell([this, level, said = std::string(text)] {
-      context_.consensus.ports().tell_script(level, said);
-    });
-  }
-  bool goes_on() override;
-
- private:
-  bool has_time_for(const CommandSpec& spec);
-  void tell(std::function<void()> what);
-  void run_item(const BatchItem& item, PayloadReader& reader);
-  void run_plain(const CommandSpec& spec, Args args);
-  void run_once(const CommandSpec& spec, Args args);
-  void run_transaction(const BatchItem& item, PayloadReader& reader);
-  ScriptOutcome run_script(const CommandSpec& spec, Args args, resp::Protocol protocol);
-  void load_script(std::string_view source, resp::ReplyWriter& reply);
-  void load_libraries(Args args, resp::ReplyWriter& reply);
-  const LibrarySet& libraries() const;
-  void change_libraries(Args args);
-  void evaluate(const CommandSpec& spec, Args args, resp::ReplyWriter& reply);
-  void call_function(const CommandSpec& spec, Args args, resp::ReplyWriter& reply);
-  bool allows(const EvalCall& call, bool no_writes, bool allow_oom, resp::ReplyWriter& reply);
-  const std::string& sha_of(std::string_view source);
-  ScriptTable::Source find_script(const std::string& sha) const;
-  bool has_room_for(std::string_view source) const;
-  void remember(const std::string& sha, Args command);
-  void run_called(Args args, resp::ReplyWriter& reply);
-  void reject(const CommandSpec* spec, std::string_view error, resp::ReplyWriter& reply);
-  void count_call(const CommandSpec& spec, resp::ReplyWriter& reply);
-  void show(const CommandSpec& spec, Args args);
-  std::string_view write_error(const CommandSpec& spec, Args args, Growth& growth) const;
-  void write(const CommandSpec& spec, Args args, resp::ReplyWriter& reply);
-  void answer_besides(const CommandSpec& spec, Args args, resp::ReplyWriter& reply);
-
-  // Without a clock, only the time of scripts counts.
-  uint64_t now_ns() const {
-    const auto clock = context_.consensus.options().precise_clock_ns;
-    return clock != nullptr ? clock() : interpreter_.busy_ns();
-  }
-  uint64_t slice_ns() const { return context_.consensus.options().rehearsal_slice_us * 1000; }
-  data::TimeMs time_ms() const { return static_cast<data::TimeMs>(time_us_ / 1000); }
-
-  const ScriptContext& context_;
-  script::Interpreter& interpreter_;
-  const Batch& batch_;
-  ScriptPace* const pace_;
-  const uint64_t time_us_;
-  Rehearsed done_;
-  uint64_t writes_ = 0;         // commands that the entry has so far
-  LoggedCommands commands_;     // of the present item
-  uint32_t database_ = 0;       // where the present command or script runs
-  uint64_t item_pause_ns_ = 0;  // when the present item must pause, unless a script has done so
-  // The scripts that this batch has loaded so far.
-  std::map<std::string, ScriptTable::Source, std::less<>> loaded_;
-  bool flushed_ = false;
-  std::string_view last_source_;  // of sha_of(); it points into the batch
-  std::string last_sha_;
-  // The libraries with this batch's changes so far. Empty if it has not changed them.
-  std::optional<LibrarySet> changed_libraries_;
-
-  // Of the script that runs now.
-  const ReplyTo* origin_ = nullptr;
-  bool read_only_ = false;
-  // The script has the flag allow-oom, or has written: an error now would leave its work half done.
-  bool may_exceed_memory_ = false;
-  std::string last_error_;  // of the commands that it has called, without the line end
-  bool has_read_ = false;
-  bool stopped_ = false;
-  std::vector<std::function<void()>> to_tell_;
-  bool too_long_ = false;  // it takes longer than a slice, and needs a pace
-  bool killed_ = false;
-  bool in_once_ = false;
-  std::vector<Publication> publications_;
-};
+}  // namespace
 
 Rehearsed RehearsalRun::run() {
   const std::string_view bytes = *batch_.sealed;
@@ -179,6 +59,7 @@ Rehearsed RehearsalRun::run() {
       done_.payload.resize(payload);
       done_.outcomes.resize(outcomes);
       done_.growth = growth;
+      done_.refusal = nullptr;
       break;
     }
     for (const auto& tell : std::exchange(to_tell_, {})) tell();
@@ -199,11 +80,26 @@ bool RehearsalRun::goes_on() {
 // million. False after goes_on() has said so.
 bool RehearsalRun::has_time_for(const CommandSpec& spec) {
   if (now_ns() < item_pause_ns_ || goes_on()) return true;
+  stop(killed_error(spec));
+  return false;
+}
+
+// Leaves the present item out of the entry.
+void RehearsalRun::refuse_item(const char* error) {
+  stopped_ = true;
+  done_.refusal = error;
+}
+
+// Ends the present transaction without an effect.
+void RehearsalRun::stop(std::string_view error) {
   stopped_ = true;
   resp::ReplyBuffer reply;
-  resp::ReplyWriter(reply).error(killed_error(spec));
+  resp::ReplyWriter(reply).error(error);
   done_.outcomes.push_back({.reply = std::move(reply.text())});
-  return false;
+}
+
+bool RehearsalRun::takes_long(const CommandSpec& spec, Args args) const {
+  return steps_of(spec, args, context_.state.databases(), database_) >= kLongSteps;
 }
 
 // Tells others about the running script (MONITOR, redis.log, INFO). If the script turns out to be
@@ -216,6 +112,7 @@ void RehearsalRun::tell(std::function<void()> what) {
 void RehearsalRun::run_item(const BatchItem& item, PayloadReader& reader) {
   const PayloadReader::Item shape = reader.next_item();
   origin_ = &item.origin;
+  reply_bytes_ = published_bytes_ = 0;
   item_pause_ns_ = now_ns() + slice_ns();
   if (shape.transaction) return run_transaction(item, reader);
   const Args args = reader.next_command();
@@ -225,8 +122,12 @@ void RehearsalRun::run_item(const BatchItem& item, PayloadReader& reader) {
     commands_.move_to(done_.payload);
   } else if (item.spec->wrapped_at != nullptr) {
     run_once(*item.spec, args);
+  } else if (context_.memory.overflows(*item.spec, args, database_)) {
+    refuse_item(kOutOfMemoryError.data());
   } else {
-    run_plain(*item.spec, args);
+    // Only later items need the trial of a write. After a long one they get an entry of their own.
+    stopped_ = takes_long(*item.spec, args);
+    if (!stopped_) run_plain(*item.spec, args);
     append_command(done_.payload, args, database_);
   }
 }
@@ -235,7 +136,9 @@ void RehearsalRun::run_plain(const CommandSpec& spec, Args args) {
   if (spec.data != nullptr) {
     resp::ReplyBuffer unread;
     resp::ReplyWriter reply(unread);
-    context_.state.try_write(spec, args, database_, time_ms(), writes_, reply);
+    run_command(spec, args, reply, [&] {
+      context_.state.try_write(spec, args, database_, time_ms(), writes_, reply);
+    });
   } else if (concerns_libraries(args)) {
     change_libraries(args);
   } else if (same_word(args[0], "script")) {
@@ -252,7 +155,13 @@ void RehearsalRun::run_once(const CommandSpec& spec, Args args) {
   ++writes_;
   in_once_ = true;
   const WrappedCommand call = unwrap(spec, args);
-  const ScriptOutcome outcome = run_script(*call.spec, call.args, resp::Protocol::kResp3);
+  ScriptOutcome outcome = run_script(*call.spec, call.args, resp::Protocol::kResp3);
+  if (outcome.reply.size() + commands_.bytes().size() >
+      context_.consensus.options().command_bytes_max) {
+    outcome.reply =
+        "-ERR the script's reply and writes exceed --max_entry_bytes; nothing changed\r\n";
+    commands_.clear();
+  }
   const Args numbers = args.first(args.size() - call.args.size());
   std::vector<std::string_view> logged(numbers.begin(), numbers.end());
   std::ranges::copy(outcome_of_eval(outcome.reply, commands_.bytes()), std::back_inserter(logged));
@@ -272,6 +181,7 @@ void RehearsalRun::run_transaction(const BatchItem& item, PayloadReader& reader)
     once = once || step.spec->wrapped_at != nullptr;
   }
   if (scripts && once) refusal = kTogether;
+  if (item.plan->needs_trial && once) refuse_item(kSortTogether);
   for (const TransactionPlan::Step& step : item.plan->steps) {
     if (step.spec == nullptr) continue;
     const Args args = reader.next_command();
@@ -279,12 +189,18 @@ void RehearsalRun::run_transaction(const BatchItem& item, PayloadReader& reader)
     if (!refusal.empty() || stopped_ || !has_time_for(*step.spec)) continue;
     if (step.spec->runs_script()) {
       done_.outcomes.push_back(run_script(*step.spec, args, step.protocol));
+    } else if (context_.memory.overflows(*step.spec, args, database_)) {
+      refuse_item(kOutOfMemoryError.data());
     } else {
       if (step.spec->is_write()) run_plain(*step.spec, args);
       commands_.add(args, database_);
     }
   }
   if (too_long_) return;
+  if (done_.refusal != nullptr) return done_.outcomes.resize(first_outcome);
+  if (!stopped_ && scripts &&
+      commands_.bytes().size() > context_.consensus.options().command_bytes_max)
+    stop(kBeyondEntry);
   if (refusal.empty() && !stopped_) return commands_.move_to(done_.payload);
   // No command of the transaction takes effect.
   std::string why(refusal);
@@ -312,7 +228,9 @@ ScriptOutcome RehearsalRun::run_script(const CommandSpec& spec, Args args,
   resp::ReplyWriter reply(out, protocol);
   const resp::ReplyBuffer::Place begin = out.end();
   const uint64_t began_ns = now_ns();
-  if (spec.is_write()) {
+  if (origin_->session->output().text().size() + reply_bytes_ > kUnreadRepliesMax) {
+    reply.error("ERR the script did not run, because 128 MB of earlier replies wait to be read");
+  } else if (spec.is_write()) {
     concerns_libraries(args) ? load_libraries(args, reply) : load_script(args[2], reply);
   } else if (calls_function(spec)) {
     call_function(spec, args, reply);
@@ -334,6 +252,7 @@ ScriptOutcome RehearsalRun::run_script(const CommandSpec& spec, Args args,
   // The error of a command is counted already.
   const bool passed_on = !last_error_.empty() && out.text().starts_with(last_error_);
   if (out.text().starts_with('-') && !passed_on) context_.state.counter().count_error(out.text());
+  reply_bytes_ += out.size();
   ScriptOutcome outcome{.reply = std::move(out.text()),
                         .commands = stopped_ ? 0 : commands_.count() - before,
                         .publications = std::exchange(publications_, {})};
@@ -469,137 +388,6 @@ void RehearsalRun::call_function(const CommandSpec& spec, Args args, resp::Reply
                         .random_seed = time_us_ + writes_};
   stopped_ = !interpreter_.run(run, *this, reply);
 }
-
-// --- redis.call() -------------------------------------------------------------------------------
-
-void RehearsalRun::call(Args args, resp::ReplyWriter& reply) {
-  run_called(args, reply);
-  const std::string& text = reply.buffer().text();
-  if (text.starts_with('-')) last_error_.assign(text, 0, text.find('\r'));
-}
-
-void RehearsalRun::reject(const CommandSpec* spec, std::string_view error,
-                          resp::ReplyWriter& reply) {
-  reply.error(error);
-  tell([this, spec, text = reply.buffer().text()] {
-    if (spec != nullptr) ++context_.state.counter().of(*spec).rejected;
-    context_.state.counter().count_error(text);
-  });
-}
-
-void RehearsalRun::count_call(const CommandSpec& spec, resp::ReplyWriter& reply) {
-  const std::string& text = reply.buffer().text();
-  CommandCounter& counter = context_.state.counter();
-  if (!text.starts_with('-')) return tell([&counter, &spec] { ++counter.of(spec).calls; });
-  tell([&counter, &spec, text] {
-    counter.count_call(spec, text);
-    counter.count_error(text);
-  });
-}
-
-void RehearsalRun::run_called(Args args, resp::ReplyWriter& reply) {
-  const CommandSpec* spec = CommandTable::instance().resolve(args);
-  if (spec == nullptr) return reject(spec, "ERR Unknown Redis command called from script", reply);
-  if (!arity_fits(*spec, args.size())) {
-    return reject(spec, "ERR Wrong number of args calling Redis command from script", reply);
-  }
-  if ((spec->flags & (kNoScript | kStateMachine)) != 0 || !spec->subcommands.empty()) {
-    return reject(spec, "ERR This Redis command is not allowed from script", reply);
-  }
-  if (spec->flags & kBlocking && asks_to_wait(args)) {
-    return reject(
-        spec,
-        "ERR " + lower_word(args[0]) + " command is not allowed with BLOCK option from scripts",
-        reply);
-  }
-  if (context_.monitors.any()) [[unlikely]]
-    show(*spec, args);
-  if (spec->refusal != nullptr) {
-    const std::string error = spec->refusal(args);
-    if (!error.empty()) return reject(spec, error, reply);
-  }
-  if (spec->is_write()) return write(*spec, args, reply);
-  if (spec->data == nullptr) {
-    answer_besides(*spec, args, reply);
-    return count_call(*spec, reply);
-  }
-  has_read_ = true;
-  const data::Clock clock{context_.state.log_time_ms(), time_ms()};
-  if (!context_.state.run_read(*spec, args, database_, clock, reply)) done_.unsettled = true;
-}
-
-// Shows a command to clients in MONITOR. SELECT is shown with the database that it selects.
-void RehearsalRun::show(const CommandSpec& spec, Args args) {
-  const auto chosen = spec.flags & kSelectsDatabase
-                          ? parse_database(args[1], context_.state.databases().count())
-                          : std::expected<uint32_t, std::string>(database_);
-  tell([this, &spec, words = std::vector<std::string>(args.begin(), args.end()),
-        database = chosen.value_or(database_)] {
-    context_.monitors.show(spec, std::vector<std::string_view>(words.begin(), words.end()),
-                           database, "lua");
-  });
-}
-
-std::string_view RehearsalRun::write_error(const CommandSpec& spec, Args args,
-                                           Growth& growth) const {
-  if (read_only_) return "ERR Write commands are not allowed from read-only scripts.";
-  const size_t bytes = encoded_size(args);
-  growth = context_.memory.growth_of(spec, args, database_, bytes);
-  // No key is evicted while a script runs. As in Redis, the script may exceed the memory limit, and
-  // the next turn makes room.
-  if (context_.evictions.may_evict() || may_exceed_memory_) {
-    growth.need = std::min(growth.need, Growth::Need::kLittle);
-  }
-  if (context_.memory.room_for(growth) != MemoryBudget::Room::kFits) return kOutOfMemoryError;
-  if (commands_.bytes().size() + bytes > context_.consensus.options().command_bytes_max) {
-    return kBeyondEntry;
-  }
-  return {};
-}
-
-void RehearsalRun::write(const CommandSpec& spec, Args args, resp::ReplyWriter& reply) {
-  Growth growth;
-  if (const std::string_view error = write_error(spec, args, growth); !error.empty()) {
-    return reject(&spec, error, reply);
-  }
-  const data::Databases& databases = context_.state.databases();
-  const size_t before = databases.trial_changes();
-  context_.state.try_write(spec, args, database_, time_ms(), writes_, reply);
-  // A command that enters the log is counted when it is applied.
-  if (databases.trial_changes() == before) return count_call(spec, reply);
-  may_exceed_memory_ = true;
-  ++writes_;
-  commands_.add(args, database_);
-  done_.growth += growth;
-  context_.effects.write_accepted(spec, args, database_);
-}
-
-// Answers commands that need no data.
-void RehearsalRun::answer_besides(const CommandSpec& spec, Args args, resp::ReplyWriter& reply) {
-  if (spec.flags & kPubsub && spec.session != nullptr) {  // PUBLISH, SPUBLISH
-    if (read_only_) {
-      return reply.error("ERR Write commands are not allowed from read-only scripts.");
-    }
-    if (in_once_) return reply.error("ERR RAFT.ONCE can't tell whether a message was sent");
-    const Publication& one =
-        publications_.emplace_back(!spec.keys.empty(), std::string(args[1]), std::string(args[2]));
-    return reply.integer(static_cast<int64_t>(context_.effects.subscriptions().listeners_of(one)));
-  }
-  if (same_word(args[0], "time")) {  // the time of the entry, also if the script runs for long
-    reply.array(2);
-    reply.bulk_integer(static_cast<int64_t>(time_us_ / 1'000'000));
-    return reply.bulk_integer(static_cast<int64_t>(time_us_ % 1'000'000));
-  }
-  if (spec.flags & kSelectsDatabase) {  // for the rest of the script, and not for its client
-    const auto number = parse_database(args[1], context_.state.databases().count());
-    if (!number) return reply.error(number.error());
-    database_ = *number;
-    return reply.ok();
-  }
-  origin_->session->answer_in_script(spec, args, reply);
-}
-
-}  // namespace
 
 Rehearsed rehearse(const ScriptContext& context, script::Interpreter& interpreter,
                    const Batch& batch, ScriptPace* pace) {

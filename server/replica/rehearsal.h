@@ -8,6 +8,7 @@
 #pragma once
 
 #include <cstddef>
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -34,6 +35,8 @@ struct ScriptContext {
 class ScriptPace {
  public:
   virtual bool goes_on() = 0;
+  // Runs a long command while the loop goes on. `command` may use only what a lent dataset allows.
+  virtual void run_beside(const std::function<void()>& command) = 0;
 
  protected:
   ~ScriptPace() = default;
@@ -49,6 +52,7 @@ struct Rehearsed {
   // How much of the batch has run in the time of a turn: its items, and the bytes of its payload.
   size_t items = 0;  // 0: the first item has a script that exceeds its slice (long_script.h)
   size_t bytes = 0;
+  const char* refusal = nullptr;  // of the last of these items: see BatchItem::refusal
 };
 
 // Without `pace`, each script may run for one slice of time. With it, only the first item runs.

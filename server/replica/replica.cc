@@ -57,6 +57,12 @@ void Replica::step(raft::Message message) {
     return on_side_message(message.from, note->bytes);
   }
   consensus_.step(std::move(message));
+  follow_election();
+}
+
+// A new leader takes the commands that come in the rest of this turn. It could not redirect them.
+void Replica::follow_election() {
+  if (!consensus_.leading() && node().is_leader()) follow_core();
 }
 
 // A note of an unknown kind comes from a later release. Ignoring it does no harm.
@@ -77,6 +83,7 @@ void Replica::persisted(raft::DiskWrite write) {
   begin_turn();
   for (raft::Message& message : write.send_after_sync) consensus_.send(std::move(message));
   consensus_.node().persisted(write.token);
+  follow_election();
   if (write.cut) dataset_.snapshots().recorded(consensus_.node(), write.cut->snapshot.index);
 }
 
@@ -99,6 +106,7 @@ bool Replica::install(LoadedState state) {
   applier_.forget();
   dataset_.install(std::move(state));
   effects_.tracking().all_changed();
+  effects_.key_waits().wake_all({.all = true});
   return true;
 }
 

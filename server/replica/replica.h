@@ -104,6 +104,7 @@ class Replica {
   Stats& stats() { return counter().stats(); }
 
  private:
+  void follow_election();
   void on_side_message(raft::NodeId from, std::string_view note);
 
   // The phases of end_turn(), in turn.cc.

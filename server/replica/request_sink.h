@@ -58,6 +58,9 @@ class RequestSink {
   // open for a while, until the client closes its side.
   virtual void stop_listening() {}
 
+  // The client has subscribed to messages, or is in MONITOR. So it may be silent for ever.
+  virtual bool awaits_messages() const { return false; }
+
   // The client was idle for a while: frees memory that was kept for its next command.
   virtual void rest() {}
 
@@ -68,6 +71,8 @@ class RequestSink {
   const ClientState& state() const { return state_; }
   // Nothing outstanding and close_after_reply is set: flush output() and close the connection.
   bool finished() const { return state_.close_after_reply && state_.outstanding == 0; }
+  // The client has left too many messages unread: close the connection without a flush.
+  bool overrun() const { return overrun_; }
 
  protected:
   explicit RequestSink(ClientState state) : state_(std::move(state)) {}
@@ -75,6 +80,7 @@ class RequestSink {
 
   resp::ReplyBuffer output_;
   ClientState state_;
+  bool overrun_ = false;
 };
 
 }  // namespace raftkv::server

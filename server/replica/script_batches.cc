@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "server/replica/long_script.h"
+#include "server/replica/session.h"
 
 namespace raftkv::server {
 namespace {
@@ -83,6 +84,7 @@ bool ScriptBatches::propose_rehearsed(Rehearsed done) {
   if (!index) return false;
   std::optional<Batch> rest;
   if (done.items < batch.items.size()) rest = split_off(batch, done);
+  batch.items.back().refusal = done.refusal;
   batch.outcomes = std::move(done.outcomes);
   context_.memory.add(done.growth);
   batch.growth += done.growth.bytes;
@@ -94,8 +96,11 @@ bool ScriptBatches::propose_rehearsed(Rehearsed done) {
 // Scripts that have written nothing need no entry. Their replies wait like reads, until it is
 // confirmed that this node still leads.
 bool ScriptBatches::needs_entry(const Batch& batch, const Rehearsed& done) const {
+  // A reply without an entry may leave after a later write. A client that caches values would get
+  // the old value after its invalidation.
   const auto is_script = [](const BatchItem& item) {
-    return !item.read && item.spec != nullptr && item.spec->runs_script();
+    return !item.read && item.spec != nullptr && item.spec->runs_script() &&
+           item.origin.session->state().tracker == nullptr;
   };
   const auto publishes = [](const ScriptOutcome& one) { return !one.publications.empty(); };
   return !done.payload.empty() || done.unsettled || batch.forced ||
@@ -108,8 +113,15 @@ bool ScriptBatches::needs_entry(const Batch& batch, const Rehearsed& done) const
 // began, which is the usual case.
 void ScriptBatches::advance_long_script() {
   if (long_script_ == nullptr) return;
+  // A simulation has no precise clock, and must not depend on how long a real thread takes.
+  if (consensus_.options().precise_clock_ns != nullptr && !long_script_->command_ended()) return;
+  long_script_->wait_for_command();
   state_.take_back();
-  if (!long_script_->resume()) return state_.lend();
+  state_.tell_lent_events();
+  if (!long_script_->resume()) {
+    state_.lend();
+    return long_script_->start_command();
+  }
   Rehearsed done = long_script_->take();
   const bool holds = long_script_->last_index() == consensus_.node().last_index();
   long_script_.reset();
@@ -119,6 +131,7 @@ void ScriptBatches::advance_long_script() {
 
 void ScriptBatches::end_long_script() {
   if (long_script_ == nullptr) return;
+  long_script_->wait_for_command();
   state_.take_back();
   long_script_.reset();
   lender_.end_loan();

@@ -508,7 +508,9 @@ void Session::push(std::string_view bytes) {
   notify_output();
   (replying_ ? pushed_ : output_.text()).append(bytes);
   // Long values in its replies don't count: they are not in the text.
-  if (output_.text().size() + pushed_.size() > kUnreadBytesMax) state_.close_after_reply = true;
+  if (output_.text().size() + pushed_.size() <= kUnreadBytesMax) return;
+  state_.close_after_reply = overrun_ = true;
+  owner_->output_ready();
 }
 
 void Session::send_pushed() {

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "base/check.h"
+#include "server/command/sort/handlers.h"
 #include "server/replica/payload.h"
 #include "server/replica/session.h"
 
@@ -19,6 +20,17 @@ uint16_t slot_of_write(const BatchItem& item, PayloadReader& writes) {
   if (!shape.transaction) return command_slot(*item.spec, writes.next_command());
   for (size_t i = 0; i < shape.commands; ++i) writes.next_command();
   return item.slot;
+}
+
+// Whether the transaction stores the result of a SORT. Its own earlier writes can multiply the size
+// of that result.
+bool stores_sorted(std::string_view transaction) {
+  bool found = false;
+  for_each_command(transaction, [&](const CommandSpec& spec, Args args, uint32_t) {
+    const WrappedCommand call = unwrap(spec, args);
+    found |= call.spec->data == sort::sort && sort::stored_key_place(call.args) != 0;
+  });
+  return found;
 }
 
 }  // namespace
@@ -82,8 +94,11 @@ void WriteBatches::add_transaction(ReplyTo origin, std::unique_ptr<TransactionPl
       return step.spec != nullptr && holds(*step.spec);
     });
   };
-  keep_apart(any([](const CommandSpec& spec) { return spec.runs_script(); }),
-             any([](const CommandSpec& spec) { return spec.wrapped_at != nullptr; }));
+  const bool once = any([](const CommandSpec& spec) { return spec.wrapped_at != nullptr; });
+  const bool sorts = any([](const CommandSpec& spec) { return spec.data == sort::sort; });
+  plan->needs_trial = (once || sorts) && stores_sorted(arguments);
+  keep_apart(plan->needs_trial || any([](const CommandSpec& spec) { return spec.runs_script(); }),
+             once);
   BatchItem& item = open_.items.emplace_back();
   item.origin = origin;
   item.slot = slot;

@@ -5,7 +5,7 @@ import threading
 import time
 import unittest
 
-from cluster import Cluster, LeaderClient, main, until
+from cluster import Cluster, ClusterTestCase, LeaderClient, main, until
 from wire import ConnectionLost, ErrorReply
 
 MIB = 1 << 20
@@ -66,6 +66,26 @@ class Eviction(unittest.TestCase):
                 cluster.call("SET", "changed", str(time.time()))
                 until(lambda n=node, c=checks: int(n.raft()["raft_digest_checks"]) > c, 30, f"{node} compares")
                 self.assertEqual(node.raft()["raft_digest_mismatches"], "0")
+
+
+class Paused(ClusterTestCase):
+    NODES = 1
+    FLAGS = ["--maxmemory=4000000"]
+
+    def test_a_write_that_waits_for_the_end_of_a_pause_evicts_nothing(self):
+        node = self.cluster.wait_leader()
+        node.call("CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
+        for key in range(25):
+            node.call("SET", key, "v" * 100_000)
+        node.call("CLIENT", "PAUSE", 600_000, "WRITE")
+        with node.connect() as writer:
+            writer.send("SET", "large", "v" * 2_000_000)
+            until(lambda: b"blocked_clients:1" in node.call("INFO", "clients"), 10, "the write waits")
+            fields = node.raft()
+            self.assertEqual(fields["raft_applied_index"], fields["raft_last_index"])
+            self.assertEqual(node.call("DBSIZE"), 25)
+            node.call("CLIENT", "UNPAUSE")
+            self.assertEqual(writer.read(), "OK")
 
 
 if __name__ == "__main__":

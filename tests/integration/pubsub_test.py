@@ -95,5 +95,23 @@ class PubSub(ClusterTestCase):
         self.assertLess(leader.info("memory")["used_memory_rss"] - before, 100 << 20)
 
 
+class Listeners(ClusterTestCase):
+    NODES = 1
+    FLAGS = ["--timeout=1"]
+
+    def test_a_silent_subscriber_stays_until_it_has_too_much_unread(self):
+        node = self.cluster.wait_leader()
+        with node.connect() as subscriber:
+            subscriber.call("SUBSCRIBE", "channel")
+            with node.connect() as idle:
+                self.assertEqual(idle.socket.recv(1), b"")
+            self.assertEqual(node.call("PUBLISH", "channel", "x"), 1)
+            counts = [node.call("PUBLISH", "channel", "x" * 1_000_000) for _ in range(60)]
+            self.assertEqual(counts[-1], 0)
+
+    def test_a_long_pattern_is_refused(self):
+        self.assertIn("256 bytes", self.cluster.wait_leader().call("PSUBSCRIBE", "*a" * 200))
+
+
 if __name__ == "__main__":
     main()

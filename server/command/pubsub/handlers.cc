@@ -30,6 +30,11 @@ void confirm(LocalContext& context, const char* word, ChannelKind kind,
 }
 
 void begin(LocalContext& context, ChannelKind kind) {
+  // The loop of each node matches patterns, in a time that may grow with their length.
+  const auto too_long = [](std::string_view pattern) { return pattern.size() > 256; };
+  if (kind == ChannelKind::kPattern && std::ranges::any_of(context.args, too_long)) {
+    return context.reply.error("ERR a pattern may have 256 bytes at most; use a shorter one");
+  }
   for (const std::string_view name : context.args.subspan(1)) {
     context.host.subscriptions().add(*context.client.listener, kind, name);
     confirm(context, kWord[static_cast<size_t>(kind)], kind, name);

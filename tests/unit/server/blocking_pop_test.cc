@@ -150,5 +150,26 @@ TEST(BlockingPop, CountsAsOneCallHoweverOftenItTries) {
   EXPECT_EQ(stats.errors.at("NOGROUP"), 1u);
 }
 
+TEST(BlockingReads, WakeUpWhenASnapshotReplacesTheDataset) {
+  test::OneNode leader({}, 3);
+  test::Client(leader).call("XADD s 1-1 f v");
+  leader.replica().dataset().request_snapshot();
+  leader.settle();
+  const raft::SnapshotMeta meta = leader.replica().dataset().snapshots().newest();
+
+  test::OneNode follower({}, 3);
+  follower.depose();
+  follower.settle();
+  test::Client reader(follower);
+  reader.call("READONLY");
+  while (!reader.session().awaits_element()) {
+    ASSERT_FALSE(reader.send("XREAD BLOCK 0 STREAMS s 0"));
+    follower.settle();
+  }
+  ASSERT_TRUE(follower.install(*leader.read_snapshot({.index = meta.index, .term = meta.term})));
+  follower.settle();
+  EXPECT_FALSE(reader.session().awaits_element());
+}
+
 }  // namespace
 }  // namespace raftkv

@@ -160,5 +160,59 @@ TEST_F(LongScripts, EndWithTheNode) {
   begin(kEndless);
 }
 
+TEST_F(LongScripts, RunALongCommandBesideTheLoop) {
+  call(client, {"SET", "key", "1"});
+  const std::string pattern(200, '*');
+  send(client,
+       {"EVAL", "redis.call('INCR', 'key') return redis.call('KEYS', ARGV[1])", "0", pattern});
+  run_turns(2);
+  EXPECT_TRUE(node.replica().state().lent());
+  node.settle();
+  EXPECT_EQ(client.take(), "*1\r\n$3\r\nkey\r\n");
+  EXPECT_EQ(call(client, {"GET", "key"}), "$1\r\n2\r\n");
+}
+
+TEST_F(LongScripts, LeaveNoTraceIfLeadershipEndsInALongCommand) {
+  send(client, {"EVAL", "return redis.call('SETRANGE', 'k', 60000000, 'x')", "0"});
+  run_turns(2);
+  node.depose();
+  node.settle();
+  EXPECT_THAT(client.take(), StartsWith("-MOVED"));
+  EXPECT_EQ(node.replica().state().keyspace().size(), 0U);
+}
+
+TEST_F(LongScripts, SeeALongWriteOfTheirBatch) {
+  send(client, {"SETRANGE", "k", "60000000", "x"});
+  EXPECT_EQ(call(client, {"EVAL", "return redis.call('STRLEN', 'k')", "0"}),
+            ":60000001\r\n:60000001\r\n");
+}
+
+TEST_F(LongScripts, DoNotRunForAClientThatLeavesItsRepliesUnread) {
+  client.session().output().text().append(size_t{129} << 20, 'x');
+  send(client, {"EVAL", "redis.call('SET', 'k', 1)", "0"});
+  node.settle();
+  EXPECT_TRUE(client.session().output().text().ends_with("wait to be read\r\n"));
+  EXPECT_EQ(other.call("EXISTS k"), ":0\r\n");
+}
+
+TEST(ScriptLimits, HoldForMessagesForKeptRepliesAndForWholeTransactions) {
+  server::ReplicaOptions options;
+  options.command_bytes_max = 1000;
+  OneNode node(options);
+  Client client(node);
+  const auto refused = testing::HasSubstr("--max_entry_bytes");
+  const std::string publish = "redis.call('PUBLISH','c',('x'):rep(600));";
+  EXPECT_THAT(client.call("EVAL " + publish + publish + " 0"), refused);
+  const std::string write = "EVAL redis.call('SET','k',('x'):rep(600));return(('x'):rep(600)) 0";
+  EXPECT_THAT(
+      client.call("RAFT.ONCE " + client.call("RAFT.SESSION OPEN").substr(1) + " 1 " + write),
+      refused);
+  client.call("MULTI");
+  client.call(write);
+  client.call("SET other " + std::string(600, 'x'));
+  EXPECT_THAT(client.call("EXEC"), refused);
+  EXPECT_EQ(client.call("DBSIZE"), ":0\r\n");
+}
+
 }  // namespace
 }  // namespace raftkv::test

@@ -34,6 +34,28 @@ class Memory : public testing::Test {
   }
 };
 
+TEST_F(Memory, ATransactionCanNotMultiplyItsOwnWrites) {
+  const auto sort = [this](int elements) {
+    client.call("MULTI");
+    client.call("SETRANGE v 1000000 x");
+    for (int i = 0; i < elements; ++i) client.call("RPUSH list v");
+    client.call("SORT list BY nosort GET * STORE sorted");
+    return client.call("EXEC");
+  };
+  EXPECT_EQ(sort(50), test::kOutOfMemory);
+  EXPECT_EQ(client.call("DBSIZE"), ":0\r\n");
+  EXPECT_EQ(sort(2), "*4\r\n:1000001\r\n:1\r\n:2\r\n:2\r\n");
+}
+
+TEST_F(Memory, WritesAfterAScriptAreJudgedByWhatItWrote) {
+  for (const char* command :
+       {"EVAL redis.call('SETRANGE','a',4500000,'x') 0", "COPY a b", "COPY a c", "SET d 1"}) {
+    ASSERT_TRUE(client.send(command));
+  }
+  node.settle();
+  EXPECT_EQ(client.take(), std::string("$-1\r\n:1\r\n") + test::kOutOfMemory + "+OK\r\n");
+}
+
 TEST_F(Memory, AWriteIsRefusedForWhatItsArgumentsWouldTakeAndNotForTheirOwnSize) {
   const raft::Index last = node.replica().node().last_index();
   EXPECT_EQ(client.call("SETRANGE k 200000000 x"), test::kOutOfMemory);

@@ -267,5 +267,18 @@ TEST(Order, AnEmptyWatchedTransactionAlsoSaysThatNothingChanged) {
   EXPECT_EQ(client.take(), "") << "another leader may have changed x already";
 }
 
+TEST(NewLeaders, TakeCommandsInTheTurnOfTheirElection) {
+  test::OneNode node({}, 3);
+  test::Client client(node);
+  node.depose();
+  while (!node.replica().node().is_leader()) {
+    node.pass_ms(50);
+    node.turn();
+    node.finish_writes();
+    node.deliver_answers();
+  }
+  EXPECT_EQ(client.call("SET k v"), "+OK\r\n");
+}
+
 }  // namespace
 }  // namespace raftkv

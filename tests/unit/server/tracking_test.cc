@@ -234,5 +234,35 @@ TEST_P(ClientTracking, TellsToForgetAllWhenASnapshotIsInstalled) {
 INSTANTIATE_TEST_SUITE_P(, ClientTracking, testing::Bool(),
                          [](const auto& run) { return run.param ? "BesideTheLoop" : "InTheLoop"; });
 
+TEST_P(ClientTracking, AScriptThatOnlyReadsHasItsPlaceInTheLog) {
+  Client reader(node, client_state(7, resp::Protocol::kResp3));
+  const std::string script = "EVAL return(redis.call('GET',KEYS[1])) 1 k";
+  reader.call(script);
+  track(reader, 7);
+  const raft::Index before = node.replica().node().last_index();
+  reader.call(script);
+  EXPECT_EQ(node.replica().node().last_index(), before + 1);
+}
+
+TEST(TrackingOnFollowers, ALongReadDoesNotMakeItsClientTheAuthorOfTheNextWrite) {
+  server::ReplicaOptions options;
+  options.lent_steps_min = 0;
+  OneNode node(options, 3);
+  node.depose();
+  node.settle();
+  Client reader(node, client_state(7, resp::Protocol::kResp3));
+  TrackingOptions no_loop;
+  no_loop.no_loop = true;
+  reader.session().state().tracker =
+      node.replica().effects().tracking().start(7, reader.session(), no_loop, nullptr, {});
+  reader.call("READONLY");
+  ASSERT_EQ(reader.call("GET k"), "_\r\n");
+  std::string payload;
+  server::append_command(payload, std::vector<std::string_view>{"SET", "k", "v"}, 0);
+  node.follow_entry(node.now_ms() * 1000, payload);
+  node.settle();
+  EXPECT_EQ(reader.take(), changed({"k"}));
+}
+
 }  // namespace
 }  // namespace raftkv
