@@ -16,9 +16,11 @@
 #include "server/command/sort/handlers.h"
 #include "server/command/sorted_set/handlers.h"
 #include "server/command/stream/handlers.h"
+#include "server/command/stream/read_call.h"
 #include "server/command/strings.h"
 #include "server/command/work_parts.h"
 #include "storage/data/container.h"
+#include "storage/snapshot/rdb_payload.h"
 
 namespace raftkv::server {
 namespace {
@@ -35,15 +37,28 @@ uint64_t of_arguments(Args args) {
   return args.size() + of_bytes(bytes);
 }
 
-// The steps for the whole value of the key.
-uint64_t size_of(const data::Keyspace& keyspace, std::string_view key) {
+struct ValueSize {
+  uint64_t elements = 0;
+  uint64_t steps = 0;  // for the whole value
+
+  uint64_t steps_for(uint64_t count) const {
+    constexpr uint64_t kCountMax = uint64_t{1} << 32;  // so that the product can't overflow
+    return std::min(count, kCountMax) * (elements == 0 ? 1 : steps / elements);
+  }
+};
+
+ValueSize size_of(const data::Keyspace& keyspace, std::string_view key) {
   // An expired value counts, too: deleting it takes time.
   data::Clock clock = data::Clock::at(std::numeric_limits<data::TimeMs>::min());
   const data::Entry* entry = keyspace.find(key, clock);
-  if (entry == nullptr) return 0;
+  if (entry == nullptr) return {};
   const data::Type type = data::Keyspace::type_of(*entry);
-  if (type == data::Type::kString) return of_bytes(data::Keyspace::string_length(*entry));
-  return data::Keyspace::trees_of(entry, type).front().size();
+  if (type == data::Type::kString)
+    return {.steps = of_bytes(data::Keyspace::string_length(*entry))};
+  const auto& trees = data::Keyspace::trees_of(entry, type);
+  const uint64_t elements = trees.front().size();
+  const uint64_t pending = type == data::Type::kStream ? trees[1].size() : 0;
+  return {elements, elements + pending + of_bytes(data::Keyspace::memory_of(*entry))};
 }
 
 // Calls visit(size) for the value of each key that the command reads.
@@ -51,17 +66,20 @@ template <typename Visit>
 void for_each_read(DataContext& context, Visit visit) {
   const CommandSpec* spec = CommandTable::instance().resolve(context.args);
   for_each_key_place(*spec, context.args, [&](size_t place, uint32_t access) {
-    if ((access & (kKeyRo | kKeyRw)) != 0) visit(size_of(context.keyspace, context.args[place]));
+    if ((access & (kKeyRo | kKeyRw)) != 0)
+      visit(size_of(context.keyspace, context.args[place]).steps);
   });
 }
 
+// A key or a pattern may be named COUNT, too. So the largest number after such a word counts.
 std::optional<uint64_t> count_option(Args args) {
+  std::optional<uint64_t> most;
   for (size_t i = 1; i + 1 < args.size(); ++i) {
     if (!same_word(args[i], "COUNT")) continue;
     const auto count = parse_integer(args[i + 1]);
-    return count && *count > 0 ? static_cast<uint64_t>(*count) : 0;
+    if (count) most = std::max<uint64_t>(most.value_or(0), std::max<int64_t>(*count, 0));
   }
-  return std::nullopt;
+  return most;
 }
 
 // A match may take the product of the lengths of pattern and text. The texts are not known here, so
@@ -95,9 +113,10 @@ uint64_t of_smallest(DataContext& context) {
 uint64_t of_count(DataContext& context) {
   const auto count = context.args.size() > 2 ? parse_integer(context.args[2]) : std::nullopt;
   if (!count) return 0;
+  const ValueSize size = size_of(context.keyspace, context.args[1]);
   // With a negative count, the command draws that many elements, with repetition.
-  if (*count < 0) return 0 - static_cast<uint64_t>(*count);
-  return std::min(static_cast<uint64_t>(*count), size_of(context.keyspace, context.args[1]));
+  if (*count < 0) return size.steps_for(0 - static_cast<uint64_t>(*count));
+  return size.steps_for(std::min(static_cast<uint64_t>(*count), size.elements));
 }
 
 uint64_t of_scan(DataContext& context) {
@@ -109,28 +128,38 @@ uint64_t of_scan(DataContext& context) {
   return steps;
 }
 
-uint64_t of_counted_values(DataContext& context) {
-  const std::optional<uint64_t> count = count_option(context.args);
-  return count ? *count : of_values(context);
+uint64_t of_group_read(DataContext& context) {
+  const auto call = stream::parse_read_call(context.args);
+  if (!call) return 0;
+  const uint64_t all = of_values(context);
+  return call->count == 0 ? all : std::min(call->count, all) * call->keys.size();
+}
+
+// COUNT 0 asks for all entries.
+uint64_t of_stream_info(DataContext& context) {
+  return count_option(context.args) == 0U ? of_values(context) : of_scan(context);
 }
 
 uint64_t of_places(DataContext& context) {
   const auto start = parse_integer(context.args[2]);
   const auto stop = parse_integer(context.args[3]);
   if (!start || !stop) return 0;
-  return place_range(*start, *stop, size_of(context.keyspace, context.args[1])).count;
+  const ValueSize size = size_of(context.keyspace, context.args[1]);
+  return size.steps_for(place_range(*start, *stop, size.elements).count);
 }
 
 // RESTORE creates a container element by element.
 uint64_t of_payload(DataContext& context) {
-  constexpr uint64_t kBytesInElement = 16;
-  return context.args[3].size() / kBytesInElement;
+  constexpr uint64_t kBytesInElement = 4;
+  const std::string_view payload = context.args[3];
+  return (payload.size() + storage::unpacked_bytes_max(payload)) / kBytesInElement;
 }
 
 // SORT compares each element with about ten others, and may look up keys for it.
 uint64_t of_sorting(DataContext& context) {
   constexpr uint64_t kStepsOfElement = 8;
-  return kStepsOfElement * of_values(context);
+  const uint64_t patterns = (context.args.size() - 2) / 2;
+  return (kStepsOfElement + patterns) * of_values(context);
 }
 
 uint64_t of_sketches(DataContext& context) {
@@ -204,8 +233,11 @@ constexpr WorkRow kWorkRows[] = {
     {stream::xrange, stream::work_of_xrange},
     {stream::xrevrange, stream::work_of_xrevrange},
     {stream::xread, stream::work_of_xread},
-    {stream::xreadgroup, of_counted_values},
-    {stream::xinfo_stream, of_scan},
+    {stream::xreadgroup, of_group_read},
+    {stream::xinfo_stream, of_stream_info},
+    {stream::xinfo_groups, of_values},
+    {stream::xinfo_consumers, of_values},
+    {stream::xgroup_delconsumer, of_values},
     {stream::xpending, of_values},
     {stream::xautoclaim, of_scan},
     {geo::geosearch, geo::work_of_geosearch},
@@ -260,6 +292,16 @@ const WorkTable kWork;
 
 uint64_t work_of_writing(const DataContext& context, size_t end) {
   return of_bytes(context.keyspace.write_cost(context.args[1], end));
+}
+
+uint64_t steps_moved_by(const CommandSpec& spec, Args args, data::Databases& databases,
+                        uint32_t database) {
+  const WrappedCommand call = unwrap(spec, args);
+  const DataHandler handler = call.spec == nullptr ? nullptr : call.spec->data;
+  if (handler == generic::swapdb) return databases.live_memory();
+  const bool moves = handler == generic::copy || handler == generic::move ||
+                     handler == generic::rename || handler == generic::renamenx;
+  return moves ? size_of(databases.at(database), call.args[1]).steps : 0;
 }
 
 WorkOf work_of(const CommandSpec& spec) {

@@ -21,4 +21,9 @@ WorkOf work_of(const CommandSpec& spec);
 uint64_t steps_of(const CommandSpec& spec, Args args, data::Databases& databases,
                   uint32_t database);
 
+// The steps for a whole value that the call gives to another key at no cost (COPY, RENAME ...). A
+// later command of the same transaction may work on that value.
+uint64_t steps_moved_by(const CommandSpec& spec, Args args, data::Databases& databases,
+                        uint32_t database);
+
 }  // namespace raftkv::server

@@ -49,14 +49,17 @@ bool Lender::may_take_long(const CommandSpec* spec, const TransactionPlan* plan,
 
 bool Lender::takes_long(std::string_view bytes) {
   uint64_t steps = 0;
+  uint64_t moved = 0;
   measured_.reset(bytes);
   const size_t commands = measured_.next_item().commands;
   for (size_t i = 0; i < commands; ++i) {
     const Args args = measured_.next_command();
     const CommandSpec* spec = CommandTable::instance().resolve(args);
-    if (spec != nullptr) {
-      steps += steps_of_call(*spec, args, measured_.database(), state_.databases());
-    }
+    if (spec == nullptr) continue;
+    steps += steps_of_call(*spec, args, measured_.database(), state_.databases());
+    if (commands == 1) break;
+    if (may_take_long(*spec, {})) steps += moved;
+    moved = std::max(moved, steps_moved_by(*spec, args, state_.databases(), measured_.database()));
   }
   return steps >= consensus_.options().lent_steps_min;
 }

@@ -269,6 +269,30 @@ Options settled(Options options, const data::Entry* entry) {
   return options;
 }
 
+constexpr uint64_t kBytesAround = 16;  // of a value in a list
+
+// A bound for the bytes that a call with GET stores, if to find all values would take too long for
+// the loop. Otherwise nothing.
+std::optional<uint64_t> bound_if_long(const GrowthFacts& facts, const data::Entry* entry,
+                                      const Options& options) {
+  constexpr uint64_t kStepsMax = 200'000;
+  constexpr uint64_t kStepsOfElement = 8;
+  if (entry == nullptr) return std::nullopt;
+  const Type type = data::Keyspace::type_of(*entry);
+  const uint64_t size = data::Keyspace::trees_of(entry, type).front().size();
+  if (size * (kStepsOfElement + options.get.size()) <= kStepsMax) return std::nullopt;
+  const uint64_t chosen = std::min<uint64_t>(size, options.count);
+  // Only the elements of a list can name one value several times.
+  const uint64_t repeats = type == Type::kList ? chosen : 1;
+  const uint64_t any = std::min<uint64_t>(facts.databases.live_memory(), kStringBytesMax) * repeats;
+  uint64_t bytes = 0;
+  for (const std::string_view pattern : options.get) {
+    bytes = std::min<uint64_t>(bytes + (pattern == "#" ? data::Keyspace::memory_of(*entry) : any),
+                               kStringBytesMax);
+  }
+  return bytes + std::min(chosen * options.get.size(), std::max(chosen, kValuesMax)) * kBytesAround;
+}
+
 void run(DataContext& context, bool may_store) {
   const auto given = parse_options(context.args.subspan(2), may_store);
   if (!given) return context.reply.error(given.error());
@@ -300,10 +324,11 @@ Growth growth_of_sort(const GrowthFacts& facts, Args args) {
   const data::Entry* entry = facts.keyspace.find(args[1], clock);
   if (!can_be_sorted(entry)) return {};
   const Options options = settled(*given, entry);
+  if (const auto most = bound_if_long(facts, entry, options))
+    return {.bytes = *most + *most / 4, .value = *most};
   Sorter sorter(facts.keyspace, clock, options);
   const auto elements = sorter.sorted(entry);
   if (!elements) return {};
-  constexpr uint64_t kBytesAround = 16;  // of a value in a list
   const uint64_t values = elements->size() * std::max<size_t>(options.get.size(), 1);
   const uint64_t present = bytes_of(sorter, *elements) + values * kBytesAround;
   const uint64_t coming = facts.value_on_its_way;

@@ -22,6 +22,15 @@ class Work : public testing::Test {
     return server::steps_of(*spec, server::Args(args), world.databases, 0);
   }
 
+  std::string run(const std::vector<std::string>& words) {
+    const std::vector<std::string_view> args(words.begin(), words.end());
+    resp::ReplyBuffer out;
+    resp::ReplyWriter reply(out);
+    server::DataContext context{world.databases, 0, data::Clock::at(1), args, reply};
+    server::CommandTable::instance().resolve(args)->data(context);
+    return out.str();
+  }
+
   DataWorld world;
 };
 
@@ -30,6 +39,30 @@ TEST_F(Work, OfCommandsThatWalkAllKeysGrowsWithTheKeys) {
   EXPECT_GE(steps({"KEYS", "x"}), 1000u);
   EXPECT_GE(steps({"CLUSTER", "COUNTKEYSINSLOT", "1"}), 1000u);
   EXPECT_GE(steps({"CLUSTER", "GETKEYSINSLOT", "1", "1"}), 1000u);
+}
+
+TEST_F(Work, OfALongPatternIsLongWhateverTheKeysAre) {
+  EXPECT_GE(steps({"KEYS", std::string(1000, '?')}), 100'000u);
+  EXPECT_GE(steps({"SCAN", "0", "MATCH", std::string(1000, '?')}), 100'000u);
+}
+
+TEST_F(Work, CountsTheBytesOfElementsAndThePatternsOfSort) {
+  run({"RPUSH", "l", std::string(kMiB, 'a'), std::string(kMiB, 'b')});
+  EXPECT_GE(steps({"DUMP", "l"}), 2 * kStepsOfMiB);
+  EXPECT_GE(steps({"LRANGE", "l", "0", "0"}), kStepsOfMiB);
+  EXPECT_GE(steps({"LPOP", "l", "1"}), kStepsOfMiB);
+  EXPECT_GE(steps({"SORT", "l", "GET", "#"}), steps({"SORT", "l"}) + kStepsOfMiB);
+}
+
+TEST_F(Work, OfStreamsKnowsThatZeroMeansAllAndCountsPendingEntries) {
+  for (int i = 0; i < 1000; ++i) run({"XADD", "s", "*", "f", "v"});
+  run({"XGROUP", "CREATE", "s", "g", "0"});
+  EXPECT_GE(steps({"XINFO", "STREAM", "s", "FULL", "COUNT", "0"}), 1000u);
+  EXPECT_GE(steps({"XREADGROUP", "GROUP", "g", "c", "COUNT", "0", "STREAMS", "s", ">"}), 1000u);
+  EXPECT_GE(steps({"XREADGROUP", "GROUP", "g", "count", "STREAMS", "s", ">"}), 1000u);
+  run({"XREADGROUP", "GROUP", "g", "c", "STREAMS", "s", ">"});
+  ASSERT_EQ(run({"XTRIM", "s", "MAXLEN", "0"}), ":1000\r\n");
+  EXPECT_GE(steps({"XGROUP", "DELCONSUMER", "s", "g", "c"}), 1000u);
 }
 
 TEST_F(Work, OfAStringThatGrowsIsToMoveItAndToFillTheGap) {

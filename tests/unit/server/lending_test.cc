@@ -210,5 +210,18 @@ TEST_F(Lending, CallsAndErrorsAreCountedOnce) {
   EXPECT_EQ(node.replica().counter().stats().errors.at("WRONGTYPE"), 1u);
 }
 
+TEST(LongTransactions, IncludeThoseThatWorkOnAValueWhichTheyMoved) {
+  test::OneNode node;
+  test::Client client(node);
+  for (const char* command : {"SETRANGE a 20000000 x", "MULTI", "RENAME a b", "BITCOUNT b"})
+    client.call(command);
+  node.stop_worker();
+  client.call("EXEC");
+  EXPECT_TRUE(node.replica().state().lent());
+  node.start_worker();
+  node.settle();
+  EXPECT_EQ(client.take(), "*2\r\n+OK\r\n:4\r\n");
+}
+
 }  // namespace
 }  // namespace raftkv::test

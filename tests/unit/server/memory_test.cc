@@ -376,5 +376,13 @@ TEST(MemoryOfMembers, TheLeaderKeepsToTheSmallestAndTellsItsOwn) {
   EXPECT_EQ(node.replica().memory().limits().own(), 10'000'000u);
 }
 
+TEST_F(Memory, ALargeSortIsJudgedByABoundAndNotSortedInTheLoop) {
+  std::string push = "RPUSH list";
+  for (int i = 0; i < 30'000; ++i) push += " 1";
+  client.call(push);
+  EXPECT_EQ(client.call("SORT list GET # STORE sorted"), ":30000\r\n");
+  EXPECT_EQ(client.call("SORT list GET absent:* STORE sorted"), test::kOutOfMemory);
+}
+
 }  // namespace
 }  // namespace raftkv
