@@ -61,7 +61,7 @@ std::span<const BenchType> bench_types() {
 }
 
 const BenchType& bench_counter() {
-  static const BenchType kCounter = {"string", "bench:", {"INCR", "$key"}, {"GET", "$key"}};
+  static const BenchType kCounter = {"string", "bench:counter:", {"INCR", "$key"}, {"GET", "$key"}};
   return kCounter;
 }
 

@@ -84,7 +84,8 @@ constexpr std::array kCommands = {
 };
 
 constexpr std::string_view kExitCodes =
-    "Exit codes: 0 done, 1 failed (nothing was changed) or no such key, 2 wrong command line,\n"
+    "Exit codes: 0 done, 1 failed (only import may have done a part) or no such key, 2 wrong "
+    "command line,\n"
     "3 outcome unknown: the write may or may not have happened, 74 done, but the output can't be\n"
     "written.\n";
 

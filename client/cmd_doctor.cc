@@ -45,12 +45,12 @@ std::string json_of(const Diagnosis& diagnosis) {
 }
 
 std::string text_of(const Diagnosis& diagnosis) {
-  std::string text;
+  std::string text = diagnosis.summary.empty() ? "" : diagnosis.summary + "\n";
   for (const Finding& finding : diagnosis.findings) {
     text += fmt::format("{}{}: {}\n", text.empty() ? "" : "\n", finding.severity, finding.what);
     if (!finding.advice.empty()) text += finding.advice + "\n";
   }
-  return text.empty() ? diagnosis.summary + "\n" : text;
+  return text;
 }
 
 class DoctorCommand : public CliCommand {

@@ -6,6 +6,7 @@
 #include "client/commands.h"
 #include "client/fastest_first.h"
 #include "client/import.h"
+#include "client/info_text.h"
 #include "client/password.h"
 
 namespace raftkv::client {
@@ -26,6 +27,23 @@ void clear_progress_line(const Console& console) {
   if (console.err_is_terminal) console.err("\r                                        \r");
 }
 
+// A cluster that is a cache accepts all keys, and evicts some of them if they do not fit.
+ImportOutcome minding_evictions(const ImportPlan& plan, const auto& import) {
+  ClusterClient client(plan.nodes, plan.client);
+  const auto evicted = [&client] {
+    const Result info = client.command({"INFO", "stats"}, Retry::kRead);
+    return info ? InfoText(info->text).number("evicted_keys") : std::nullopt;
+  };
+  const auto before = evicted();
+  ImportOutcome outcome = import();
+  if (!before || !outcome.error.empty()) return outcome;
+  if (const auto after = evicted(); after > before) {
+    outcome.error = fmt::format("the cluster has evicted {} keys meanwhile: raise --maxmemory",
+                                *after - *before);
+  }
+  return outcome;
+}
+
 class ImportCommand : public CliCommand {
  public:
   void declare(Flags& flags) override {
@@ -40,7 +58,7 @@ class ImportCommand : public CliCommand {
                  "that Redis is one master of a Redis Cluster: import the keys that it has");
     flags.toggle("replace", &plan_.replace, "overwrite keys that the cluster has already");
     flags.toggle("skip-unsupported", &plan_.skip_unsupported,
-                 "leave out the data of modules, which RaftKV can't hold");
+                 "leave out the data of modules, and functions that the source does not show");
     flags.number("pipeline", &plan_.pipeline, 1, 100'000, "keys sent without waiting in between");
     flags.number("patience_s", &patience_s_, 1, 3600,
                  "stop when nothing has succeeded for so many seconds");
@@ -87,7 +105,8 @@ class ImportCommand : public CliCommand {
     if (!check->unsupported.empty() && !json) {
       console.err(fmt::format("raftkv-cli import: left out: {}\n", check->unsupported));
     }
-    const ImportOutcome outcome = import_file(file_, plan_, progress_line(console, check->keys));
+    const ImportOutcome outcome = minding_evictions(
+        plan_, [&] { return import_file(file_, plan_, progress_line(console, check->keys)); });
     clear_progress_line(console);
     return conclude(console, json, outcome, "importing the file again is safe");
   }
@@ -97,8 +116,13 @@ class ImportCommand : public CliCommand {
     if (!source) return refuse(console, json, source.error());
     uint64_t all = 0;
     for (const auto& [database, keys] : source->databases()) all += keys;
-    const ImportOutcome outcome = import_live(*source, plan_, progress_line(console, all));
+    const ImportOutcome outcome = minding_evictions(
+        plan_, [&] { return import_live(*source, plan_, progress_line(console, all)); });
     clear_progress_line(console);
+    if (!outcome.libraries_unread.empty()) {
+      console.err(
+          fmt::format("raftkv-cli import: left out: functions: {}\n", outcome.libraries_unread));
+    }
     if (outcome.unsupported != 0) {
       console.err(
           fmt::format("raftkv-cli import: left out: {} keys of modules\n", outcome.unsupported));

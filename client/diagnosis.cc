@@ -36,6 +36,12 @@ std::optional<Finding> unreachable(const NodeStatus& node, const MembersView& vi
   }
   // If the leader does not hear the node either, there is a finding of the leader about that.
   if (!member->active.value_or(false)) return std::nullopt;
+  // A new leader counts all members as active for a moment, also one that has never answered it.
+  if (member->match == 0U) {
+    return Finding{"warning", "unreachable", member->id,
+                   fmt::format("n{} does not answer: {}: {}", member->id, address, node.trouble),
+                   fmt::format("Start n{} again, if it is down.", member->id)};
+  }
   return Finding{"warning", "unreachable", member->id,
                  fmt::format("n{} answers the leader, and not this machine: {}: {}", member->id,
                              address, node.trouble),
@@ -85,14 +91,20 @@ std::optional<Diagnosis> diagnose(const ClusterStatus& status) {
     for (const Finding& finding : node.findings) {
       if (finding.node != 0 && finding.node == node.id) add(finding);
     }
-    if (!witness->membership) continue;
+    // CLIENT PAUSE explains why a node does not answer.
+    const bool paused = std::ranges::any_of(
+        all, [&node](const Finding& one) { return one.rule == "paused" && one.node == node.id; });
+    if (!witness->membership || (paused && !node.up())) continue;
     auto seen =
         node.up() ? cut_off(node, *witness->membership) : unreachable(node, *witness->membership);
     if (seen) add(*std::move(seen));
   }
   std::ranges::stable_sort(all, {}, gravity);
   Diagnosis diagnosis;
-  if (all.front().severity == "good") diagnosis.summary = all.front().what;
+  // Notes alone do not make a cluster unwell.
+  const auto first =
+      std::ranges::find_if(all, [](const Finding& finding) { return finding.severity != "note"; });
+  if (first != all.end() && first->severity == "good") diagnosis.summary = first->what;
   std::erase_if(all, [](const Finding& finding) { return finding.severity == "good"; });
   diagnosis.findings = std::move(all);
   return diagnosis;

@@ -29,6 +29,7 @@ struct ImportOutcome {
   uint64_t expired = 0;                    // not sent, because their deadline had passed
   uint64_t existing = 0;                   // not changed, because they have another value there
   uint64_t unsupported = 0;                // keys of modules that import_live() has left out
+  std::string libraries_unread;            // why the source's functions were left out, if they were
   uint64_t libraries = 0;                  // function libraries that are there now
   uint64_t bytes = 0;                      // of keys and values sent
   std::vector<std::string> some_existing;  // a few of their names

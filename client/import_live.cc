@@ -26,14 +26,17 @@ class LiveImport {
   bool copy_all() {
     // Errors that can be found early come before the first write.
     const auto libraries = source_.libraries();
-    if (!libraries) return fail(libraries.error());
+    if (!libraries && !plan_.skip_unsupported) {
+      return fail(libraries.error() + " (--skip-unsupported leaves functions out)");
+    }
+    if (!libraries) writer_.leave_out_libraries(libraries.error());
     for (const auto& [database, keys] : source_.databases()) {
       if (!writer_.require_database(database)) return false;
     }
     for (const auto& [database, keys] : source_.databases()) {
       if (!copy_database(database)) return false;
     }
-    for (const std::string& code : *libraries) {
+    for (const std::string& code : libraries.value_or(std::vector<std::string>())) {
       if (!writer_.take_library(code)) return false;
     }
     return true;

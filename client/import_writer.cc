@@ -102,6 +102,7 @@ void ImportWriter::count_expired() {
 }
 
 bool ImportWriter::take_library(const std::string& code) {
+  if (!send_all()) return false;  // a library that is refused must not cost keys
   ClusterClient& client = database(0)->client;
   std::vector<std::string> load = {"FUNCTION", "LOAD", code};
   if (plan_.replace) load.insert(load.begin() + 2, "REPLACE");
@@ -173,6 +174,11 @@ bool ImportWriter::send(Database& to) {
         refused.push_back(std::move(batch[i]));
         continue;
       }
+      if (trouble.contains("--max_entry_bytes")) {
+        if (too_large_++ == 0)
+          first_too_large_ = storage::printable_key(batch[i].args[1]) + ": " + trouble;
+        continue;
+      }
       if (results[i].error().kind == ClientError::Kind::kServer) return fail(trouble, doubt);
       doubt = doubt || results[i].error().kind == ClientError::Kind::kOutcomeUnknown;
       open.push_back(std::move(batch[i]));
@@ -226,9 +232,15 @@ bool ImportWriter::fail(std::string error, bool doubt) {
   return false;
 }
 
+bool ImportWriter::send_all() {
+  return std::ranges::all_of(databases_, [this](auto& numbered) { return send(numbered.second); });
+}
+
 ImportOutcome ImportWriter::finish() {
-  for (auto& [number, database] : databases_) {
-    if (outcome_.error.empty()) send(database);
+  if (outcome_.error.empty() && send_all() && too_large_ != 0) {
+    fail(fmt::format("{} keys are too large and were left out, the first is {}", too_large_,
+                     first_too_large_),
+         false);
   }
   outcome_.elapsed = Clock::now() - begun_;
   return std::move(outcome_);

@@ -37,6 +37,7 @@ class ImportWriter {
   bool take_library(const std::string& code);
   void count_expired();
   void count_unsupported() { ++outcome_.unsupported; }
+  void leave_out_libraries(std::string why) { outcome_.libraries_unread = std::move(why); }
   // `doubt`: the last keys that were sent may or may not be there.
   bool fail(std::string error, bool doubt);
   // Sends the last batches, unless the import has failed.
@@ -55,6 +56,7 @@ class ImportWriter {
   Database* database(uint32_t number);
   bool look_at_library(ClusterClient& client, const std::string& code, const std::string& refusal);
   void note_existing(std::string name);
+  bool send_all();
   bool send(Database& to);
   void count(const Command& done);
   bool look_at(Database& in, const std::vector<Command>& refused);
@@ -64,6 +66,8 @@ class ImportWriter {
   const int64_t expiry_slack_ms_;
   const Clock::time_point begun_ = Clock::now();
   ImportOutcome outcome_;
+  uint64_t too_large_ = 0;                  // keys that the cluster has refused for their size
+  std::string first_too_large_;             // its name, with the refusal
   std::map<uint32_t, Database> databases_;  // by number
 };
 

@@ -100,7 +100,7 @@ void bgrewriteaof(LocalContext& context) {
 
 void no_replication(LocalContext& context) {
   context.reply.error(
-      "ERR nodes replicate by Raft, and not by Redis's protocol. raftkv-cli snapshot copies all "
+      "ERR nodes replicate by Raft, and not by Redis's protocol. raftkv-cli export copies all "
       "data into an RDB file");
 }
 

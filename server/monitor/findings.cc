@@ -111,6 +111,13 @@ std::optional<Finding> waiting_writes(const ClusterFacts& facts) {
   if (leader == facts.members.end() || !leader->told || leader->told->leader != facts.leader) {
     return std::nullopt;
   }
+  if (leader->told->long_script) {
+    return Finding{
+        Severity::kError, "script", facts.leader,
+        fmt::format("A script has run on {} for seconds. Nothing can be read or written.",
+                    node_name(facts.leader)),
+        "SCRIPT KILL or FUNCTION KILL on that node ends the script, without an effect."};
+  }
   if (leader->told->pauses_writes) {
     return Finding{Severity::kWarning, "paused", facts.leader,
                    fmt::format("{} holds all writes back: a client has sent CLIENT PAUSE.",

@@ -142,6 +142,9 @@ NodeFacts Monitor::measure() {
       .write_wait_us = write_wait_us(status),
       .pauses_writes = host_.client_pause().holds_writes(host_.monotonic_us()),
       .lacks_memory = lacks_memory()};
+  constexpr uint64_t kLongScriptUs = 2'000'000;
+  const RunningScript* script = host_.running_script();
+  facts.long_script = script != nullptr && host_.monotonic_us() >= script->since_us + kLongScriptUs;
   const std::vector<Setting> settings = host_.settings();
   facts.memory_max_bytes = number_in(settings, "maxmemory");
   facts.snapshot_log_bytes = number_in(settings, "snapshot_log_bytes");

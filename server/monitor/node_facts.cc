@@ -47,6 +47,7 @@ enum FactTag : uint8_t {
   kWriteWait,
   kPausesWrites,
   kLacksMemory,
+  kLongScript,
 };
 
 struct NumberField {
@@ -148,6 +149,7 @@ std::string encode_node_facts(const NodeFacts& facts) {
   put_numbers(kClientsFit, kWriteWait);
   put_field(note, kPausesWrites, static_cast<uint8_t>(facts.pauses_writes));
   put_field(note, kLacksMemory, static_cast<uint8_t>(facts.lacks_memory));
+  put_field(note, kLongScript, static_cast<uint8_t>(facts.long_script));
   return note;
 }
 
@@ -169,6 +171,7 @@ std::optional<NodeFacts> decode_node_facts(std::string_view note) {
   facts.repairing = flag(kRepairing);
   facts.pauses_writes = flag(kPausesWrites);
   facts.lacks_memory = flag(kLacksMemory);
+  facts.long_script = flag(kLongScript);
   std::string followers;
   fields->get(kFollowers, kFollowersBytesMax, followers);
   facts.followers = decode_followers(followers);

@@ -56,6 +56,7 @@ struct NodeFacts {
   uint64_t write_wait_us = 0;       // of a leader: how long its oldest write has waited
   bool pauses_writes = false;       // CLIENT PAUSE
   bool lacks_memory = false;        // it has just refused commands with the error OOM
+  bool long_script = false;         // a script has run for seconds
 
   friend bool operator==(const NodeFacts&, const NodeFacts&) = default;
 };

@@ -41,7 +41,7 @@ class Consensus {
   bool in_turn() const { return in_turn_; }
   // Reads both clocks again.
   void tick();
-  // Reads only the monotonic clock again.
+  // Gives the core the present monotonic time. This does not advance the log's clock.
   void tick_core();
   raft::MonotonicUs monotonic_us() const { return monotonic_us_; }
   const LogClock& clock() const { return clock_; }

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "base/closest_word.h"
+#include "server/command/shared_setting.h"
 #include "server/settings/settings_file.h"
 
 DEFINE_string(config, "",
@@ -49,6 +50,11 @@ std::string did_you_mean(std::string_view name, bool also_flags) {
        {"flagfile", "config, a file with 'name = value' in each line"}}};
   for (const auto& [theirs, ours] : kElsewhere) {
     if (name == theirs) return fmt::format("; did you mean {}?", ours);
+  }
+  std::string dashed(name);
+  std::ranges::replace(dashed, '_', '-');
+  if (std::ranges::count(SharedValues::names(), dashed) != 0) {
+    return fmt::format("; it belongs to the whole cluster: send CONFIG SET {} once", dashed);
   }
   std::vector<std::string> names;
   for (const SettingSpec& spec : setting_table()) names.emplace_back(spec.name);

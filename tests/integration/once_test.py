@@ -45,7 +45,7 @@ class ExactlyOnce(ClusterTestCase):
         figures = json.loads(out)
         self.assertEqual((figures["unknown"], figures["errors"]), (0, 0), err)
         self.assertGreater(figures["writes"], 200)
-        counters = self.cluster.call("MGET", *(f"bench:{i:012d}" for i in range(KEYS)))
+        counters = self.cluster.call("MGET", *(f"bench:counter:{i:012d}" for i in range(KEYS)))
         self.assertEqual(sum(int(value or 0) for value in counters), figures["writes"])
         # This number depends on chance: a killed leader may lose entries that no other node has yet.
         duplicates = sum(int(node.raft()["raft_once_duplicates"]) for node in self.cluster.nodes)

@@ -12,7 +12,7 @@ from rdb_test import CONTAINERS, FUTURE, LIBRARY, VALUES, StockRedis
 
 class Tools(ClusterTestCase):
     NODES = 1
-    FLAGS = ONE_LEADER
+    FLAGS = [*ONE_LEADER, "--max_entry_bytes=8000000"]
 
     def setUp(self):
         super().setUp()
@@ -71,6 +71,24 @@ class Tools(ClusterTestCase):
         self.imports(0, "imported=1", "--from_password_file", path, "--from_user", "reader")
         theirs.call("ACL", "SETUSER", "reader", "-dump")
         self.imports(1, "refuses DUMP: NOPERM", "--from_password_file", path, "--from_user", "reader")
+
+    def test_import_names_a_key_that_is_too_large_and_brings_the_others(self):
+        self.start_source().pipeline([("SETRANGE", "large", 9_000_000, "x"), *[("SET", n, n) for n in range(50)]])
+        self.imports(1, "the first is 'large'", "--pipeline", "1")
+        self.assertEqual(self.ours.call("DBSIZE"), 50)
+
+    def test_import_fails_if_the_cluster_evicts_keys(self):
+        self.start_source().pipeline([("SETRANGE", n, 10_000, "x") for n in range(400)])
+        for name, value, usual in (("maxmemory", 2_000_000, 0), ("maxmemory-policy", "allkeys-lru", "noeviction")):
+            self.ours.call("CONFIG", "SET", name, value)
+            self.addCleanup(self.ours.call, "CONFIG", "SET", name, usual)
+        self.imports(1, "has evicted")
+
+    def test_import_can_do_without_functions(self):
+        self.start_source().pipeline([("SET", "k", "v"), ("ACL", "SETUSER", "default", "-function")])
+        self.imports(1, "--skip-unsupported")
+        self.imports(0, "left out: functions", "--skip-unsupported")
+        self.assertEqual(self.ours.call("GET", "k"), b"v")
 
     def test_import_writes_nothing_if_a_database_is_missing_here(self):
         self.start_source("--databases", "20").pipeline([("SET", "a", 1), ("SELECT", 19), ("SET", "b", 2)])

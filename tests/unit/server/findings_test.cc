@@ -119,6 +119,8 @@ TEST(Findings, AllIsNotWellWhileWritesWait) {
   EXPECT_THAT(first(facts).advice, HasSubstr("n2 and n3 have not stored it"));
   leader.pauses_writes = true;
   EXPECT_THAT(first(facts).what, HasSubstr("n1 holds all writes back"));
+  leader.long_script = true;
+  EXPECT_THAT(first(facts).advice, HasSubstr("SCRIPT KILL"));
   // What a node said of its writes before another one led.
   facts.members[0].told->leader = 2;
   EXPECT_EQ(first(facts).severity, Severity::kGood);
@@ -350,7 +352,8 @@ TEST(NodeFacts, SurviveTheirJourney) {
                         .leader = 22,
                         .write_wait_us = 23,
                         .pauses_writes = true,
-                        .lacks_memory = true};
+                        .lacks_memory = true,
+                        .long_script = true};
   const std::string note = encode_node_facts(facts);
   EXPECT_EQ(decode_node_facts(note), facts);
   // Another kind of message, and one that is cut off.
