@@ -131,7 +131,7 @@ class Worker {
   // Returns early when the load is stopped.
   Task<void> wait_until(IoLoop& loop, Clock::time_point due) {
     for (auto now = Clock::now(); now < due && !load_.stopped(); now = Clock::now()) {
-      co_await loop.until(std::min(due, now + kStopSeen));
+      co_await loop.sleep_until(std::min(due, now + kStopSeen));
     }
   }
 

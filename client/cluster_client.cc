@@ -217,7 +217,8 @@ Task<void> ClusterClient::pause_if_going_in_circles(IoLoop& loop, Deadline deadl
   setbacks_ = 0;
   const auto longest = std::min(kPauseMax, kPauseMin * (1 << std::min(pauses_++, 8)));
   std::uniform_int_distribution<int64_t> part(longest.count() * 500, longest.count() * 1000);
-  co_await loop.until(std::min(deadline, Clock::now() + std::chrono::microseconds(part(jitter_))));
+  co_await loop.sleep_until(
+      std::min(deadline, Clock::now() + std::chrono::microseconds(part(jitter_))));
 }
 
 }  // namespace raftkv::client

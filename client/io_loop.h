@@ -44,7 +44,7 @@ class IoLoop {
   IoLoop& operator=(const IoLoop&) = delete;
 
   Wait ready(int fd, short events, Deadline deadline) { return {*this, fd, events, deadline}; }
-  Wait until(Deadline deadline) { return {*this, -1, 0, deadline}; }
+  Wait sleep_until(Deadline deadline) { return {*this, -1, 0, deadline}; }
 
   // Blocks until the task is done. Meanwhile the other tasks of this loop go on.
   template <typename T>

@@ -2,6 +2,7 @@
 raftkv_module(command DIRS command command/hash command/list command/pubsub command/scripting
     command/set command/sorted_set command/stream
     command/bitmap command/hyperloglog command/geo command/sort
+    command/strings command/generic command/connection command/cluster command/info command/inspection
   LINK raftkv_data raftkv_snapshot raftkv_resp fmt::fmt
   HEADERS <fmt/format.h>)
 # Replicas on different processors must come to the same numbers: a product and a sum may not become one
@@ -12,7 +13,9 @@ set_source_files_properties(
   PROPERTIES COMPILE_OPTIONS -ffp-contract=off)
 raftkv_module(script DIRS script LINK raftkv_resp PkgConfig::crypto raftkv_lua fmt::fmt
   HEADERS <fmt/format.h>)
-raftkv_module(replica DIRS replica LINK raftkv_command raftkv_script raftkv_raft raftkv_snapshot
+raftkv_module(replica DIRS replica replica/apply replica/dataset replica/digest replica/effects replica/group
+    replica/memory replica/read replica/scripts replica/session replica/state replica/write
+  LINK raftkv_command raftkv_script raftkv_raft raftkv_snapshot
   HEADERS <fmt/format.h>)
 raftkv_module(server DIRS . http monitor net peer relay settings EXCLUDE "(main|allocator)\\.cc$"
   LINK raftkv_replica raftkv_log PkgConfig::libuv PkgConfig::crypto http_parser gflags PkgConfig::glog Threads::Threads

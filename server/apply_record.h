@@ -13,7 +13,7 @@
 
 #include "raft/log_reader.h"
 #include "raft/node.h"
-#include "server/replica/command_place.h"
+#include "server/replica/apply/command_place.h"
 
 namespace raftkv::server {
 

@@ -14,7 +14,7 @@
 #include <system_error>
 #include <utility>
 
-#include "server/replica/recover_log.h"
+#include "server/replica/dataset/recover_log.h"
 #include "storage/snapshot/snapshot_output.h"
 
 namespace raftkv::server {

@@ -11,7 +11,7 @@
 #include <system_error>
 #include <utility>
 
-#include "server/command/process_memory.h"
+#include "server/command/info/process_memory.h"
 #include "server/net/fd_limit.h"
 #include "server/net/loopback_name.h"
 #include "server/peer/on_pool.h"

@@ -4,8 +4,8 @@
 
 #include <vector>
 
-#include "server/replica/library_commands.h"
-#include "server/replica/library_loader.h"
+#include "server/replica/scripts/library_loader.h"
+#include "server/replica/state/library_commands.h"
 
 namespace raftkv::server {
 
@@ -17,7 +17,7 @@ std::string ImportedLibraries::add(std::string_view code) {
     const std::vector<std::string_view> words(command.begin(), command.end());
     resp::ReplyBuffer unread;
     resp::ReplyWriter reply(unread);
-    change_libraries(libraries_, words, reply);
+    change_libraries(libraries_, Scripting::kLoadLibrary, words, reply);
   }
   return {};
 }

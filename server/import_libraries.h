@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-#include "server/replica/library_set.h"
+#include "server/replica/state/library_set.h"
 #include "server/script/interpreter.h"
 
 namespace raftkv::server {

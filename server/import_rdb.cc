@@ -13,7 +13,7 @@
 #include <utility>
 
 #include "server/import_libraries.h"
-#include "server/replica/library_table.h"
+#include "server/replica/state/library_table.h"
 #include "storage/log/rocksdb/directory_log.h"
 #include "storage/snapshot/rdb_file.h"
 #include "storage/snapshot/rdb_reader.h"

@@ -12,7 +12,7 @@
 #include "raft/codec.h"
 #include "raft/membership_history.h"
 #include "server/cluster_identity.h"
-#include "server/command/member_context.h"
+#include "server/command/cluster/member_context.h"
 #include "server/difference_record.h"
 #include "server/peer/known_peers.h"
 #include "server/salvage_directory.h"

@@ -11,13 +11,13 @@
 #include <utility>
 
 #include "server/cluster_identity.h"
-#include "server/command/info.h"
+#include "server/command/info/info.h"
 #include "server/command/local_text.h"
 #include "server/command/version.h"
 #include "server/import_rdb.h"
 #include "server/net/sockets.h"
-#include "server/replica/recover_log.h"
-#include "server/replica/session.h"
+#include "server/replica/dataset/recover_log.h"
+#include "server/replica/session/session.h"
 #include "server/restart_process.h"
 #include "server/stagger.h"
 #include "storage/log/rocksdb/directory_log.h"
@@ -448,7 +448,7 @@ void Server::keys_deleted(const CommandSpec& by, const ClientState& client) {
   watch_.see_emptied(upper_word(by.name), client.address, monotonic_us());
 }
 
-void Server::tell_script(int level, std::string_view text) {
+void Server::log_script_message(int level, std::string_view text) {
   constexpr size_t kBytesMax = 1024;
   constexpr int kWarning = 3;
   constexpr int kNotice = 2;

@@ -13,9 +13,9 @@
 #include <vector>
 
 #include "server/apply_record.h"
-#include "server/command/dataset_facts.h"
 #include "server/command/event_log.h"
 #include "server/command/host.h"
+#include "server/command/info/dataset_facts.h"
 #include "server/difference_record.h"
 #include "server/http/http_server.h"
 #include "server/http/routes.h"
@@ -151,7 +151,7 @@ class Server final : public LendingHost,
   void dataset_differs(const DigestDifference& difference) override;
   void digests_undecided(raft::Index index) override;
   void tell_skipping(const std::string& what) override;
-  void tell_script(int level, std::string_view text) override;
+  void log_script_message(int level, std::string_view text) override;
   void keys_deleted(const CommandSpec& by, const ClientState& client) override;
 
   std::expected<void, std::string> import_dump(const storage::Identity& identity);

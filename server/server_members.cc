@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "server/command/member_context.h"
+#include "server/command/cluster/member_context.h"
 #include "server/net/sockets.h"
 #include "server/peer/on_pool.h"
 #include "server/server.h"

@@ -10,7 +10,7 @@
 #include "raft/codec.h"
 #include "server/peer/on_pool.h"
 #include "server/peer/snapshot_files.h"
-#include "server/replica/start_point.h"
+#include "server/replica/dataset/start_point.h"
 #include "storage/disk/sync_directory.h"
 
 namespace raftkv::server {

@@ -107,6 +107,8 @@ enum CommandFlag : uint32_t {
   // Ours, not shown: the state machine runs the command on data outside of the keyspace: the
   // sessions of RAFT.SESSION and RAFT.ONCE, and the scripts.
   kStateMachine = 1u << 30,
+  // Ours, not shown: replies with the time. A script gets the time of its entry instead.
+  kTellsTime = 1u << 31,
 };
 
 // How an argument is described by COMMAND DOCS (as redis-cli's hints use it).
@@ -129,6 +131,24 @@ struct Reach {
   bool covers(uint32_t database) const { return all || database == first || database == second; }
 };
 
+// What a command does with scripts and libraries. These commands have no handlers on the keyspace:
+// the leader's rehearsal and the state machine act on this value.
+enum class Scripting : uint8_t {
+  kNone,
+  kRunSource,
+  kRunBySha,
+  kCallFunction,
+  kFlushScripts,
+  // All from here on concern libraries.
+  kLoadLibrary,
+  kRestoreLibraries,
+  kDeleteLibrary,
+  kFlushLibraries,
+  kListLibraries,
+  kDumpLibraries,
+  kCountLibraries,
+};
+
 struct CommandSpec {
   const char* name;  // lower case; of a subcommand the second word only
   int arity;         // as Redis: negative means "at least"; counts the container's name too
@@ -142,6 +162,7 @@ struct CommandSpec {
   SessionHandler session = nullptr;
   // EXEC calls this instead of `session` for a command that was queued.
   SessionStepHandler session_in_exec = nullptr;
+  Scripting scripting = Scripting::kNone;
   const char* group =
       "";  // "string", "generic", "connection", "cluster", "server", "transactions", "raft"
   const char* summary = "";  // our own words
@@ -169,10 +190,11 @@ struct CommandSpec {
 
   bool is_write() const { return flags & (kWrite | kUnshownWrite); }
   bool runs_script() const { return flags & kRunsScript; }
+  bool concerns_libraries() const { return scripting >= Scripting::kLoadLibrary; }
   bool is_data() const { return data != nullptr || (flags & kStateMachine); }
 };
 
-// The tables of the families, each in a file of its own (strings.cc, generic.cc, ...).
+// The tables of the families, besides those in families.h.
 std::span<const CommandSpec> string_commands();
 std::span<const CommandSpec> generic_commands();
 std::span<const CommandSpec> scripting_commands();   // EVAL SCRIPT: kStateMachine

@@ -13,11 +13,11 @@
 #include <vector>
 
 #include "raft/node.h"
-#include "server/command/client_pause.h"
 #include "server/command/client_state.h"
 #include "server/command/command.h"
-#include "server/command/command_timing.h"
-#include "server/command/duration_histogram.h"
+#include "server/command/connection/client_pause.h"
+#include "server/command/inspection/command_timing.h"
+#include "server/command/inspection/duration_histogram.h"
 #include "server/command/running_script.h"
 
 namespace raftkv::server {

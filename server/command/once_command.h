@@ -1,5 +1,6 @@
 // RAFT.SESSION and RAFT.ONCE: writes that are executed only once, even if the client sends them
-// again (Ongaro's thesis, 6.3). The state machine executes them (server/replica/once_apply.cc).
+// again (Ongaro's thesis, 6.3). The state machine executes them
+// (server/replica/state/once_apply.cc).
 #pragma once
 
 #include <cstdint>

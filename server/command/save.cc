@@ -2,7 +2,7 @@
 #include <fmt/format.h>
 
 #include "server/command/host.h"
-#include "server/command/info.h"
+#include "server/command/info/info.h"
 #include "server/command/local_text.h"
 #include "server/command/session_commands.h"
 

@@ -4,13 +4,13 @@
 
 #include <algorithm>
 
-#include "server/command/cluster_view.h"
+#include "server/command/cluster/cluster_view.h"
 #include "server/command/config_command.h"
 #include "server/command/host.h"
-#include "server/command/info.h"
-#include "server/command/introspection_command.h"
+#include "server/command/info/info.h"
+#include "server/command/inspection/introspection_command.h"
+#include "server/command/inspection/monitors.h"
 #include "server/command/local_text.h"
-#include "server/command/monitors.h"
 #include "server/command/one_node.h"
 
 namespace raftkv::server {
@@ -121,7 +121,7 @@ std::span<const CommandSpec> server_commands() {
        .tips = "nondeterministic_output request_policy:all_shards response_policy:special"},
       {.name = "time",
        .arity = 1,
-       .flags = kLoading | kStale | kFast,
+       .flags = kLoading | kStale | kFast | kTellsTime,
        .keys = {},
        .local = time,
        .group = "server",

@@ -6,7 +6,7 @@
 #include <iterator>
 #include <vector>
 
-#include "server/command/info.h"
+#include "server/command/info/info.h"
 #include "server/command/version.h"
 
 namespace raftkv::server {

@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "server/command/cluster/member_context.h"
 #include "server/command/local_text.h"
-#include "server/command/member_context.h"
 #include "server/monitor/findings.h"
 #include "server/net/loopback_name.h"
 #include "server/net/sockets.h"

@@ -6,7 +6,7 @@
 #include <cstdlib>
 #include <map>
 
-#include "server/command/info.h"
+#include "server/command/info/info.h"
 #include "server/monitor/rules.h"
 
 namespace raftkv::server {

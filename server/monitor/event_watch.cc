@@ -4,7 +4,7 @@
 
 #include <utility>
 
-#include "server/command/info.h"
+#include "server/command/info/info.h"
 
 namespace raftkv::server {
 

@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <cstdlib>
 
-#include "server/command/info.h"
+#include "server/command/info/info.h"
 #include "server/monitor/rules.h"
 
 namespace raftkv::server {

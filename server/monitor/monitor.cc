@@ -6,7 +6,7 @@
 #include <numeric>
 #include <utility>
 
-#include "server/command/member_context.h"
+#include "server/command/cluster/member_context.h"
 #include "server/command/version.h"
 
 namespace raftkv::server {

@@ -5,8 +5,8 @@
 #include <string>
 #include <vector>
 
-#include "server/command/duration_histogram.h"
 #include "server/command/event_log.h"
+#include "server/command/inspection/duration_histogram.h"
 
 namespace raftkv::server {
 

@@ -23,13 +23,13 @@
 #include <vector>
 
 #include "resp/request_parser.h"
-#include "server/command/duration_histogram.h"
 #include "server/command/host.h"
+#include "server/command/inspection/duration_histogram.h"
 #include "server/net/byte_buffer.h"
 #include "server/net/byte_stream.h"
 #include "server/net/client_options.h"
 #include "server/net/output_writer.h"
-#include "server/replica/request_sink.h"
+#include "server/replica/session/request_sink.h"
 
 namespace raftkv::server {
 

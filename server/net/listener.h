@@ -12,12 +12,12 @@
 #include <string>
 #include <string_view>
 
-#include "server/command/duration_histogram.h"
 #include "server/command/host.h"
+#include "server/command/inspection/duration_histogram.h"
 #include "server/net/byte_stream.h"
 #include "server/net/client_options.h"
 #include "server/net/client_source.h"
-#include "server/replica/request_sink.h"
+#include "server/replica/session/request_sink.h"
 
 namespace raftkv::server {
 

@@ -5,7 +5,7 @@
 #include <tuple>
 #include <variant>
 
-#include "server/replica/state_machine.h"
+#include "server/replica/state/state_machine.h"
 
 namespace raftkv::server {
 namespace {
@@ -71,7 +71,7 @@ void Consensus::hear_time(raft::NodeId from, raft::Term term, uint64_t time_us) 
 }
 
 void Consensus::send(raft::Message message) {
-  if (clock_.known()) message.time_us = now_us();
+  if (clock_.known()) message.time_us = log_now_us();
   ports_.send(std::move(message));
 }
 

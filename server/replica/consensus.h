@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "raft/node.h"
-#include "server/replica/digest_codec.h"
+#include "server/replica/digest/digest_codec.h"
 #include "server/replica/log_clock.h"
 #include "server/replica/replica_options.h"
 #include "server/replica/replica_ports.h"
@@ -46,8 +46,8 @@ class Consensus {
   raft::MonotonicUs monotonic_us() const { return monotonic_us_; }
   const LogClock& clock() const { return clock_; }
   // The time that this node's entries get when it leads.
-  uint64_t now_us() const { return clock_.now_us(); }
-  data::TimeMs now_ms() const { return static_cast<data::TimeMs>(now_us() / 1000); }
+  uint64_t log_now_us() const { return clock_.now_us(); }
+  data::TimeMs log_now_ms() const { return static_cast<data::TimeMs>(log_now_us() / 1000); }
 
   void step(raft::Message message);
   void send(raft::Message message);

@@ -4,7 +4,7 @@
 #include <variant>
 
 #include "base/check.h"
-#include "server/replica/session.h"
+#include "server/replica/session/session.h"
 
 namespace raftkv::server {
 

@@ -13,12 +13,12 @@
 #include <string_view>
 #include <vector>
 
-#include "server/command/monitors.h"
-#include "server/replica/applier.h"
-#include "server/replica/proposer.h"
-#include "server/replica/replication_waits.h"
-#include "server/replica/skipping.h"
-#include "server/replica/turn_waits.h"
+#include "server/command/inspection/monitors.h"
+#include "server/replica/apply/applier.h"
+#include "server/replica/apply/skipping.h"
+#include "server/replica/session/replication_waits.h"
+#include "server/replica/session/turn_waits.h"
+#include "server/replica/write/proposer.h"
 
 namespace raftkv::server {
 

@@ -7,9 +7,9 @@
 
 #include "raft/node.h"
 #include "server/command/host.h"
-#include "server/replica/command_place.h"
-#include "server/replica/once_table.h"
-#include "server/replica/snapshot_keeper.h"
+#include "server/replica/apply/command_place.h"
+#include "server/replica/dataset/snapshot_keeper.h"
+#include "server/replica/state/once_table.h"
 #include "storage/data/databases.h"
 
 namespace raftkv::server {

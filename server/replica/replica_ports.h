@@ -10,7 +10,7 @@
 #include "raft/node.h"
 #include "server/command/command.h"
 #include "server/command/host.h"
-#include "server/replica/digest_taker.h"
+#include "server/replica/digest/digest_taker.h"
 
 namespace raftkv::server {
 
@@ -46,7 +46,7 @@ class ReplicaPorts {
   // For the event log: progress of --skip_command.
   virtual void tell_skipping(const std::string& what) { (void)what; }
   // For the event log: a script has called redis.log(). Levels go from 0 (debug) to 3 (warning).
-  virtual void tell_script(int level, std::string_view text) { (void)level, (void)text; }
+  virtual void log_script_message(int level, std::string_view text) { (void)level, (void)text; }
   // For the event log: a client has deleted all keys of one database, or of all databases.
   virtual void keys_deleted(const CommandSpec& by, const ClientState& client) {
     (void)by, (void)client;

@@ -7,7 +7,7 @@
 
 #include "base/check.h"
 #include "server/replica/replica.h"
-#include "server/replica/session.h"
+#include "server/replica/session/session.h"
 
 namespace raftkv::server {
 

@@ -9,7 +9,7 @@
 
 #include "base/parse_number.h"
 #include "server/cluster_identity.h"
-#include "server/command/member_context.h"
+#include "server/command/cluster/member_context.h"
 #include "server/settings/setting_table.h"
 #include "server/stagger.h"
 

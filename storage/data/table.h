@@ -114,7 +114,7 @@ class Table {
     return ((reversed >> 1) & 0x5555555555555555) | ((reversed & 0x5555555555555555) << 1);
   }
   // The bits of a place that do not choose the bucket (of 2^level).
-  uint64_t place_rest() const { return ~uint64_t{0} >> level_; }
+  uint64_t within_bucket_mask() const { return ~uint64_t{0} >> level_; }
   // Visits the bucket at the place, and the one that was split off from it, if there is one.
   template <typename Visit>
   void visit_buckets(uint64_t place, Visit visit) const {
@@ -176,7 +176,7 @@ inline Entry** Table::find_slot(std::string_view key, uint64_t hash) const {
 
 template <typename Visit>
 uint64_t Table::walk(uint64_t place, Visit visit) {
-  const uint64_t rest = place_rest();
+  const uint64_t rest = within_bucket_mask();
   const uint64_t next = (place | rest) + 1;
   fetch_ahead(next, (next | rest) + 1);
   // After the table has shrunk, the first bucket may have entries that the walk has already passed.

@@ -28,7 +28,7 @@ bool LeaderClocks::most_still_know(const std::vector<raft::NodeId>& voters) cons
 std::string LeaderClocks::after_turn(SimNode& node) {
   const raft::Term term = node.replica().consensus().leading_term();
   if (term == 0 || term < term_) return {};
-  const uint64_t log_us = node.replica().consensus().now_us();
+  const uint64_t log_us = node.replica().consensus().log_now_us();
   std::string wrong;
   if (term > term_ && most_still_know(node.replica().node().membership().membership.voters)) {
     const uint64_t latest = log_us_ + kFastest * (world_.now_us() - world_us_) + kClockSlackUs;

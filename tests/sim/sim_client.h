@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "server/replica/session.h"
+#include "server/replica/session/session.h"
 #include "tests/sim/profile.h"
 #include "tests/sim/safety.h"
 #include "tests/sim/sim_node.h"

@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "raft/codec.h"
-#include "server/command/member_context.h"
+#include "server/command/cluster/member_context.h"
 
 namespace raftkv::sim {
 

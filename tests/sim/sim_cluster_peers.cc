@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "server/command/member_context.h"
+#include "server/command/cluster/member_context.h"
 #include "tests/sim/sim_cluster.h"
 
 namespace raftkv::sim {

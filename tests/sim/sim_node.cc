@@ -6,9 +6,9 @@
 #include <stdexcept>
 #include <utility>
 
-#include "server/command/member_context.h"
-#include "server/replica/recover_log.h"
-#include "server/replica/start_point.h"
+#include "server/command/cluster/member_context.h"
+#include "server/replica/dataset/recover_log.h"
+#include "server/replica/dataset/start_point.h"
 #include "storage/snapshot/snapshot_loader.h"
 
 namespace raftkv::sim {

@@ -14,7 +14,7 @@
 #include "raft/types.h"
 #include "server/command/host.h"
 #include "server/replica/replica.h"
-#include "server/replica/session.h"
+#include "server/replica/session/session.h"
 #include "storage/log/memory_log_store.h"
 #include "storage/snapshot/snapshot_memory.h"
 #include "tests/sim/trace.h"

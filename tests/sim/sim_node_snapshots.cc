@@ -2,7 +2,7 @@
 #include <stdexcept>
 #include <utility>
 
-#include "server/replica/start_point.h"
+#include "server/replica/dataset/start_point.h"
 #include "storage/snapshot/crc64.h"
 #include "storage/snapshot/snapshot_loader.h"
 #include "tests/sim/sim_node.h"

@@ -73,6 +73,9 @@ FLAG = re.compile(r"^DEFINE_(?:bool|u?int32|u?int64|double|string)\(\s*(\w+)", r
 STREAM_HOME = ("server/net/byte_stream.h", "server/net/byte_stream.cc")
 STREAM_WORD = re.compile(r"\buv_(?:accept|alloc|buf|connect|listen|read|shutdown|stream|tcp|try_write|write)\w*")
 
+# A command's declaration says what the command is. Code that compares names would miss a new relative of it.
+BY_NAME = re.compile(r"same_word\([\w.]*args\[0\]|\bspec(?:\.|->)name\)?(?: [!=]= (?:std::string_view\()?\"|\.starts_with)")
+
 PREFETCH_HOME = "storage/data/prefetch.h"
 WALK = "_ZN6raftkv4data3Cut7advanceEm"  # Cut::advance(size_t)
 
@@ -171,6 +174,13 @@ def check_streams(root):
                 yield f"{path}:{number}: {match.group(0)} belongs into {STREAM_HOME[1]}; use the class ByteStream"
 
 
+def check_names(root):
+    for path in files_under(root, ("server",), CODE):
+        for number, line in enumerate(read(root, path).splitlines(), 1):
+            if BY_NAME.search(line):
+                yield f"{path}:{number}: a command is recognized by its name; use a field of its CommandSpec"
+
+
 def check_walk(server):
     """If the compiler has removed the prefetches, the walk over the dataset waits for memory at each key."""
     if platform.machine() != "x86_64":
@@ -225,6 +235,7 @@ def problems(root, server=None, optimized=False):
     yield from check_words(root)
     yield from check_prefetches(root)
     yield from check_streams(root)
+    yield from check_names(root)
     yield from check_flags(root)
     yield from check_named_tests(root)
     if server:

@@ -10,10 +10,10 @@
 #include <string_view>
 #include <vector>
 
+#include "server/command/connection/tracking.h"
 #include "server/command/host.h"
-#include "server/command/monitors.h"
+#include "server/command/inspection/monitors.h"
 #include "server/command/pubsub/subscriptions.h"
-#include "server/command/tracking.h"
 
 namespace raftkv::test {
 

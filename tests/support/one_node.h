@@ -14,10 +14,10 @@
 #include <utility>
 #include <vector>
 
-#include "server/command/member_context.h"
+#include "server/command/cluster/member_context.h"
+#include "server/replica/dataset/start_point.h"
 #include "server/replica/replica.h"
-#include "server/replica/session.h"
-#include "server/replica/start_point.h"
+#include "server/replica/session/session.h"
 #include "storage/log/memory_log_store.h"
 #include "storage/snapshot/snapshot_loader.h"
 #include "storage/snapshot/snapshot_memory.h"

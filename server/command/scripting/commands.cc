@@ -35,13 +35,14 @@ constexpr char kOnLeader[] =
     "is "
     "killed, has changed nothing.";
 
-constexpr CommandSpec evaluating(const char* name, uint32_t flags, uint32_t access,
-                                 const char* summary, const char* since,
+constexpr CommandSpec evaluating(const char* name, Scripting scripting, uint32_t flags,
+                                 uint32_t access, const char* summary, const char* since,
                                  std::span<const ArgDoc> arguments) {
   return {.name = name,
           .arity = -3,
           .flags = kRun | flags,
           .keys = counted_keys(2, access),
+          .scripting = scripting,
           .group = "scripting",
           .summary = summary,
           .since = since,
@@ -75,6 +76,7 @@ constexpr CommandSpec kScriptSubcommands[] = {
      .arity = -2,
      .flags = kNoScript | kStateMachine | kUnshownWrite,
      .keys = {},
+     .scripting = Scripting::kFlushScripts,
      .group = "scripting",
      .summary = "Forgets all scripts.",
      .since = "2.6.0",
@@ -95,7 +97,7 @@ constexpr CommandSpec kScriptSubcommands[] = {
      .arity = 2,
      .flags = kNoScript | kAllowBusy,
      .keys = {},
-     .local = kill_script,
+     .local = [](LocalContext& context) { kill_script(context, /*function=*/false); },
      .group = "scripting",
      .summary = "Stops the script that runs, whatever it has written.",
      .since = "2.6.0",
@@ -118,12 +120,12 @@ constexpr CommandSpec kScriptSubcommands[] = {
 
 }  // namespace
 
-void kill_script(LocalContext& context) {
+void kill_script(LocalContext& context, bool function) {
   const RunningScript* running = context.host.running_script();
   if (running == nullptr) {
     return context.reply.error("NOTBUSY No scripts in execution right now.");
   }
-  if (running->function != same_word(context.args[0], "function")) {
+  if (running->function != function) {
     return context.reply.error(busy_error(*running));
   }
   context.host.kill_script();
@@ -132,17 +134,19 @@ void kill_script(LocalContext& context) {
 
 std::span<const CommandSpec> scripting_commands() {
   static const CommandSpec kCommands[] = {
-      evaluating("eval", 0, kAnyAccess, "Runs a Lua script.", "2.6.0", kEvalArguments),
-      evaluating("evalsha", 0, kAnyAccess, "Runs a Lua script that the server knows.", "2.6.0",
-                 kEvalShaArguments),
-      evaluating("eval_ro", kReadonly, kReadAccess, "Runs a Lua script that may not write.",
-                 "7.0.0", kEvalArguments),
-      evaluating("evalsha_ro", kReadonly, kReadAccess,
+      evaluating("eval", Scripting::kRunSource, 0, kAnyAccess, "Runs a Lua script.", "2.6.0",
+                 kEvalArguments),
+      evaluating("evalsha", Scripting::kRunBySha, 0, kAnyAccess,
+                 "Runs a Lua script that the server knows.", "2.6.0", kEvalShaArguments),
+      evaluating("eval_ro", Scripting::kRunSource, kReadonly, kReadAccess,
+                 "Runs a Lua script that may not write.", "7.0.0", kEvalArguments),
+      evaluating("evalsha_ro", Scripting::kRunBySha, kReadonly, kReadAccess,
                  "Runs a Lua script that the server knows and that may not write.", "7.0.0",
                  kEvalShaArguments),
-      evaluating("fcall", 0, kAnyAccess, "Calls a function.", "7.0.0", kFcallArguments),
-      evaluating("fcall_ro", kReadonly, kReadAccess, "Calls a function that may not write.",
-                 "7.0.0", kFcallArguments),
+      evaluating("fcall", Scripting::kCallFunction, 0, kAnyAccess, "Calls a function.", "7.0.0",
+                 kFcallArguments),
+      evaluating("fcall_ro", Scripting::kCallFunction, kReadonly, kReadAccess,
+                 "Calls a function that may not write.", "7.0.0", kFcallArguments),
       {.name = "function",
        .arity = -2,
        .flags = 0,

@@ -16,7 +16,7 @@ std::expected<EvalCall, std::string> read_eval(const CommandSpec& spec, Args arg
   }
   if (*count < 0) return std::unexpected(std::string("ERR Number of keys can't be negative"));
   const auto keys = static_cast<size_t>(*count);
-  return EvalCall{.by_sha = std::string_view(spec.name).starts_with("evalsha"),
+  return EvalCall{.by_sha = spec.scripting == Scripting::kRunBySha,
                   .read_only = (spec.flags & kReadonly) != 0,
                   .script = args[1],
                   .keys = rest.first(keys),

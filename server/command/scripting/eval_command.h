@@ -12,7 +12,7 @@ namespace raftkv::server {
 
 // FCALL and FCALL_RO, which call a function by its name.
 constexpr bool calls_function(const CommandSpec& spec) {
-  return std::string_view(spec.name).starts_with("fcall");
+  return spec.scripting == Scripting::kCallFunction;
 }
 
 struct EvalCall {

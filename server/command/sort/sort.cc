@@ -19,7 +19,7 @@
 #include "server/command/sort/handlers.h"
 #include "server/command/sort/options.h"
 #include "server/command/sort/values.h"
-#include "server/command/strings.h"
+#include "server/command/strings/handlers.h"
 #include "storage/data/type/list.h"
 #include "storage/data/type/set.h"
 #include "storage/data/type/sorted_set.h"

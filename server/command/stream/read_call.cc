@@ -45,8 +45,9 @@ const char* take_streams(Args streams, ReadCall& call) {
 }  // namespace
 
 std::expected<ReadCall, std::string> parse_read_call(Args args) {
-  const bool in_group = same_word(args[0], "XREADGROUP");
+  const bool in_group = CommandTable::instance().resolve(args)->is_write();
   ReadCall call;
+  call.in_group = in_group;
   bool has_group = false;
   for (size_t i = 1; i < args.size() && call.keys.empty(); ++i) {
     const size_t more = args.size() - 1 - i;

@@ -16,6 +16,7 @@ struct ReadCall {
   uint64_t count = 0;                // of each stream; 0: all
   std::string_view group;            // XREADGROUP
   std::string_view consumer;
+  bool in_group = false;
   bool no_ack = false;
   Args keys;
   Args ids;  // one for each key

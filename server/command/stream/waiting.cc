@@ -35,7 +35,7 @@ std::string_view group_of(Args args) {
 
 bool finds(const data::Keyspace& keyspace, data::TimeMs now, Args args) {
   const auto call = parse_read_call(args);
-  const bool in_group = same_word(args[0], "XREADGROUP");
+  const bool in_group = call->in_group;
   for (size_t i = 0; i < call->keys.size(); ++i) {
     const data::Entry* entry = find(keyspace, now, call->keys[i]);
     if (!is_stream(entry)) {

@@ -44,7 +44,7 @@ Task<short> events_of(IoLoop& loop, int fd, Clock::duration patience) {
 }
 
 Task<void> note_at(IoLoop& loop, Deadline deadline, std::string& notes, char mark) {
-  co_await loop.until(deadline);
+  co_await loop.sleep_until(deadline);
   EXPECT_GE(Clock::now(), deadline);
   notes += mark;
 }
@@ -72,7 +72,7 @@ TEST(IoLoop, AHangUpIsNews) {
 }
 
 Task<void> note_after(IoLoop& loop, Deadline deadline, std::string& notes, char mark) {
-  co_await loop.until(deadline);
+  co_await loop.sleep_until(deadline);
   notes += mark;
 }
 
@@ -97,7 +97,7 @@ Task<void> read_and_send(IoLoop& loop, int fd, const Sockets& next, std::string&
   notes += events == POLLIN ? 'r' : '-';
   next.send();
   // This wait begins while other tasks are waiting.
-  co_await loop.until(Clock::now() + 1ms);
+  co_await loop.sleep_until(Clock::now() + 1ms);
   notes += 'w';
 }
 

@@ -2,7 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "server/command/debug_command.h"
+#include "server/command/inspection/debug_command.h"
 #include "tests/support/run_local.h"
 
 namespace raftkv::server {

@@ -4,7 +4,7 @@
 #include <map>
 #include <sstream>
 
-#include "server/command/info.h"
+#include "server/command/info/info.h"
 #include "tests/support/run_local.h"
 
 namespace raftkv::server {

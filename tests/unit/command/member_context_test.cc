@@ -1,7 +1,7 @@
 // How a member is encoded in the log.
 #include <gtest/gtest.h>
 
-#include "server/command/member_context.h"
+#include "server/command/cluster/member_context.h"
 
 namespace raftkv::server {
 namespace {

@@ -2,7 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "server/command/latency_text.h"
+#include "server/command/inspection/latency_text.h"
 #include "tests/support/run_local.h"
 
 namespace raftkv::server {

@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-#include "server/replica/snapshot_keeper.h"
+#include "server/replica/dataset/snapshot_keeper.h"
 
 namespace raftkv::server {
 namespace {

@@ -166,7 +166,7 @@ TEST(BlockingReads, WakeUpWhenASnapshotReplacesTheDataset) {
     ASSERT_FALSE(reader.send("XREAD BLOCK 0 STREAMS s 0"));
     follower.settle();
   }
-  ASSERT_TRUE(follower.install(*leader.read_snapshot({.index = meta.index, .term = meta.term})));
+  ASSERT_TRUE(follower.install(*leader.read_snapshot({.term = meta.term, .index = meta.index})));
   follower.settle();
   EXPECT_FALSE(reader.session().awaits_element());
 }

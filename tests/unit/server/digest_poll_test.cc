@@ -1,6 +1,6 @@
 // How a leader judges the reports of the replicas, and how checks, reports and verdicts are
 // encoded.
-#include "server/replica/digest_poll.h"
+#include "server/replica/digest/digest_poll.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

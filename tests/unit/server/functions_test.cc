@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "server/replica/library_set.h"
+#include "server/replica/state/library_set.h"
 #include "storage/snapshot/rdb_libraries.h"
 #include "storage/snapshot/rdb_payload.h"
 #include "tests/support/cpu_time.h"

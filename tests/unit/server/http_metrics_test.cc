@@ -6,7 +6,7 @@
 #include <set>
 #include <sstream>
 
-#include "server/command/info.h"
+#include "server/command/info/info.h"
 #include "server/http/metrics.h"
 #include "tests/support/fake_host.h"
 

@@ -7,9 +7,9 @@
 #include <filesystem>
 #include <fstream>
 
-#include "server/command/member_context.h"
-#include "server/replica/start_point.h"
-#include "server/replica/state_machine.h"
+#include "server/command/cluster/member_context.h"
+#include "server/replica/dataset/start_point.h"
+#include "server/replica/state/state_machine.h"
 #include "storage/log/rocksdb/rocks_log_store.h"
 #include "storage/snapshot/rdb_encoder.h"
 #include "storage/snapshot/snapshot_directory.h"

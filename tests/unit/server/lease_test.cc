@@ -4,9 +4,9 @@
 #include <algorithm>
 #include <deque>
 
-#include "server/command/member_context.h"
+#include "server/command/cluster/member_context.h"
 #include "server/replica/replica.h"
-#include "server/replica/session.h"
+#include "server/replica/session/session.h"
 #include "storage/log/memory_log_store.h"
 #include "storage/snapshot/snapshot_memory.h"
 #include "tests/support/fake_host.h"

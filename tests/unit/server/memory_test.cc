@@ -2,7 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "server/replica/memory_limits.h"
+#include "server/replica/memory/memory_limits.h"
 #include "tests/support/one_node.h"
 
 namespace raftkv {

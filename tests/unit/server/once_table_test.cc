@@ -1,5 +1,5 @@
 // The table of sessions: which commands are executed, and which replies are kept for how long.
-#include "server/replica/once_table.h"
+#include "server/replica/state/once_table.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

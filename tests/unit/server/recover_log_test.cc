@@ -1,5 +1,5 @@
 // Which nodes may give up damaged data: only those that can get them back from others.
-#include "server/replica/recover_log.h"
+#include "server/replica/dataset/recover_log.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -9,7 +9,7 @@
 #include <utility>
 
 #include "raft/codec.h"
-#include "server/replica/start_point.h"
+#include "server/replica/dataset/start_point.h"
 #include "storage/log/memory_log_store.h"
 #include "storage/snapshot/snapshot_memory.h"
 

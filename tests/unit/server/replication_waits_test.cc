@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "server/replica/replication_waits.h"
+#include "server/replica/session/replication_waits.h"
 #include "tests/support/cpu_time.h"
 #include "tests/support/one_node.h"
 

@@ -1,5 +1,5 @@
 // The order of replies and effects on one connection, and what a session does while it waits.
-#include "server/replica/session.h"
+#include "server/replica/session/session.h"
 
 #include <fmt/format.h>
 #include <gmock/gmock.h>

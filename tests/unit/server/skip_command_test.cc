@@ -1,5 +1,5 @@
 // All replicas skip a command that ends each node, or none does.
-#include "server/replica/skip_command.h"
+#include "server/replica/apply/skip_command.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -2,7 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "server/command/tracking.h"
+#include "server/command/connection/tracking.h"
 #include "tests/support/one_node.h"
 
 namespace raftkv {
@@ -235,12 +235,12 @@ INSTANTIATE_TEST_SUITE_P(, ClientTracking, testing::Bool(),
                          [](const auto& run) { return run.param ? "BesideTheLoop" : "InTheLoop"; });
 
 TEST_P(ClientTracking, AScriptThatOnlyReadsHasItsPlaceInTheLog) {
-  Client reader(node, client_state(7, resp::Protocol::kResp3));
+  Client cacher(node, client_state(7, resp::Protocol::kResp3));
   const std::string script = "EVAL return(redis.call('GET',KEYS[1])) 1 k";
-  reader.call(script);
-  track(reader, 7);
+  cacher.call(script);
+  track(cacher, 7);
   const raft::Index before = node.replica().node().last_index();
-  reader.call(script);
+  cacher.call(script);
   EXPECT_EQ(node.replica().node().last_index(), before + 1);
 }
 

@@ -8,10 +8,10 @@
 #include <iostream>
 #include <random>
 
-#include "server/replica/library_commands.h"
-#include "server/replica/memory_budget.h"
+#include "server/replica/memory/memory_budget.h"
 #include "server/replica/payload.h"
-#include "server/replica/state_machine.h"
+#include "server/replica/state/library_commands.h"
+#include "server/replica/state/state_machine.h"
 #include "storage/data/type/stream.h"
 #include "storage/snapshot/rdb_payload.h"
 #include "storage/snapshot/snapshot_cut_job.h"

@@ -1,5 +1,5 @@
 // When a leader lets writes gather for one entry, and that it does not wait in vain.
-#include "server/replica/write_gathering.h"
+#include "server/replica/write/write_gathering.h"
 
 #include <gtest/gtest.h>
 

@@ -1,0 +1,297 @@
+// RAFT.MEMBERS, RAFT.EVENTS, RAFT.FINDINGS and RAFT.TRANSFER. The handlers here only read, and any
+// node runs them. Commands that change the group are handled by the session
+// (server/replica/session/admin.h), because their connection waits until the change is committed.
+#include <algorithm>
+
+#include "server/command/cluster/member_context.h"
+#include "server/command/event_log.h"
+#include "server/command/eviction.h"
+#include "server/command/finding.h"
+#include "server/command/host.h"
+#include "server/command/local_text.h"
+#include "server/command/session_commands.h"
+#include "server/command/shared_setting.h"
+
+namespace raftkv::server {
+namespace {
+
+void text_field(resp::ReplyWriter& reply, std::string_view name, std::string_view value) {
+  reply.bulk(name);
+  reply.bulk(value);
+}
+
+// Other nodes than the leader write -1 for what only the leader knows.
+void write_member(const Host& host, const raft::Status& status, const Member& member,
+                  resp::ReplyWriter& reply) {
+  const bool leads = status.role == raft::Role::kLeader;
+  const bool self = member.id == host.self_id();
+  const auto peer = std::ranges::find(status.peers, member.id, &raft::PeerStatus::id);
+  int64_t match = -1;
+  int64_t active = -1;
+  if (leads && self) {
+    match = static_cast<int64_t>(status.durable);
+    active = 1;
+  } else if (peer != status.peers.end()) {
+    match = static_cast<int64_t>(peer->match);
+    active = peer->active ? 1 : 0;
+  }
+  reply.map(10);
+  number_field(reply, "id", member.id);
+  text_field(reply, "name", cluster_node_name(host.cluster_id(), member.id));
+  text_field(reply, "role", member_role_text(member.role));
+  text_field(reply, "client", client_endpoint(member).to_string());
+  text_field(reply, "peer", peer_endpoint(member).to_string());
+  number_field(reply, "leader", member.id == status.leader ? 1 : 0);
+  number_field(reply, "promote", member.promote && member.role == MemberRole::kLearner ? 1 : 0);
+  reply.bulk("active");
+  reply.integer(active);
+  reply.bulk("match");
+  reply.integer(match);
+  reply.bulk("lag");
+  reply.integer(match < 0 ? -1
+                          : static_cast<int64_t>(
+                                status.last - std::min(status.last, static_cast<uint64_t>(match))));
+}
+
+void members_list(LocalContext& context) {
+  const Host& host = context.host;
+  const raft::Status status = host.raft_status();
+  const MembershipFacts facts = host.membership();
+  resp::ReplyWriter& reply = context.reply;
+  reply.map(7);
+  text_field(reply, "cluster_id", host.cluster_id());
+  number_field(reply, "answered_by", host.self_id());
+  number_field(reply, "leader", status.leader);
+  number_field(reply, "term", status.term);
+  number_field(reply, "index", facts.index);
+  text_field(reply, "phase", membership_phase_text(facts));
+  reply.bulk("members");
+  reply.array(host.members().size());
+  for (const Member& member : host.members()) write_member(host, status, member, reply);
+}
+
+void events(LocalContext& context) {
+  uint64_t since_us = 0;
+  if (context.args.size() > 1) {
+    if (context.args.size() != 3 || !same_word(context.args[1], "since")) {
+      return context.reply.error(kSyntaxError);
+    }
+    const auto number = parse_integer(context.args[2]);
+    if (!number || *number < 0) return context.reply.error(kNotAnInteger);
+    since_us = static_cast<uint64_t>(*number);
+  }
+  static const EventLog kNone;
+  const auto* source = dynamic_cast<const EventSource*>(&context.host);
+  const EventLog& log = source == nullptr ? kNone : source->events();
+  const auto first = log.after(since_us);
+  context.reply.array(static_cast<size_t>(log.all().end() - first));
+  for (auto event = first; event != log.all().end(); ++event) {
+    context.reply.map(4);
+    number_field(context.reply, "time_us", event->time_us);
+    text_field(context.reply, "severity", severity_name(event->severity));
+    text_field(context.reply, "kind", event->kind);
+    text_field(context.reply, "text", event->text);
+  }
+}
+
+void findings(LocalContext& context) {
+  const auto* source = dynamic_cast<const FindingSource*>(&context.host);
+  const std::vector<Finding> all =
+      source == nullptr ? std::vector<Finding>() : source->cluster_findings();
+  context.reply.array(all.size());
+  for (const Finding& finding : all) {
+    context.reply.map(5);
+    text_field(context.reply, "severity", severity_name(finding.severity));
+    text_field(context.reply, "rule", finding.rule);
+    number_field(context.reply, "node", finding.node);
+    text_field(context.reply, "what", finding.what);
+    text_field(context.reply, "advice", finding.advice);
+  }
+}
+
+constexpr ArgDoc kSettingArguments[] = {{.name = "setting", .type = "string"},
+                                        {.name = "setting-value", .type = "string"}};
+constexpr ArgDoc kEvictionScopes[] = {
+    {.name = "allkeys", .type = "pure-token", .token = "ALLKEYS"},
+    {.name = "volatile", .type = "pure-token", .token = "VOLATILE"}};
+constexpr ArgDoc kEvictArguments[] = {
+    {.name = "scope", .type = "oneof", .children = kEvictionScopes},
+    {.name = "key", .type = "key"}};
+constexpr ArgDoc kEventsArguments[] = {
+    {.name = "time-us", .type = "integer", .token = "SINCE", .flags = ArgDoc::kOptional}};
+constexpr ArgDoc kAddArguments[] = {
+    {.name = "id", .type = "integer"},
+    {.name = "client-address", .type = "string"},
+    {.name = "peer-address", .type = "string"},
+    {.name = "nopromote", .type = "pure-token", .token = "NOPROMOTE", .flags = ArgDoc::kOptional}};
+constexpr ArgDoc kUpdateArguments[] = {
+    {.name = "id", .type = "integer"},
+    {.name = "client-address", .type = "string"},
+    {.name = "peer-address", .type = "string"},
+    {.name = "force", .type = "pure-token", .token = "FORCE", .flags = ArgDoc::kOptional}};
+constexpr ArgDoc kVoterArguments[] = {
+    {.name = "id", .type = "integer"},
+    {.name = "force", .type = "pure-token", .token = "FORCE", .flags = ArgDoc::kOptional}};
+constexpr ArgDoc kTransferArguments[] = {
+    {.name = "id", .type = "integer", .flags = ArgDoc::kOptional}};
+
+constexpr uint32_t kChange = kAdmin | kNoScript | kNoMulti | kBlocking | kLeaderOnly;
+
+std::span<const CommandSpec> members_subcommands() {
+  static constexpr CommandSpec kSubcommands[] = {
+      {.name = "list",
+       .arity = 2,
+       .flags = kAdmin | kStale | kLoading,
+       .keys = {},
+       .local = members_list,
+       .group = "raft",
+       .summary = "Tells the members with roles, addresses and how far each is.",
+       .since = "7.0.0",
+       .complexity = "O(N) where N is the number of members",
+       .remark = "Any node answers, by its own log. `active`, `match` and `lag` are known to the "
+                 "leader only, and -1 elsewhere. `phase`: `stable`, `changing` or `joint`.",
+       .tips = "nondeterministic_output"},
+      {.name = "add",
+       .arity = -5,
+       .flags = kChange,
+       .keys = {},
+       .session = &SessionCommands::add_member,
+       .group = "raft",
+       .summary = "Adds a node, which gets the log, and votes once it has caught up.",
+       .since = "7.0.0",
+       .complexity = "O(N) where N is the number of members",
+       .arguments = kAddArguments,
+       .remark = "`OK` when the change is committed; with `NOPROMOTE` it stays a learner until "
+                 "`RAFT.MEMBERS PROMOTE`. `MOVED` on a follower. One change at a time: "
+                 "`TRYAGAIN`."},
+      {.name = "remove",
+       .arity = -3,
+       .flags = kChange,
+       .keys = {},
+       .session = &SessionCommands::remove_member,
+       .group = "raft",
+       .summary = "Removes a node.",
+       .since = "7.0.0",
+       .complexity = "O(N) where N is the number of members",
+       .arguments = kVoterArguments,
+       .remark = "Refused if a majority of the remaining voters does not answer, unless `FORCE`. A "
+                 "leader that removes itself hands over first."},
+      {.name = "promote",
+       .arity = -3,
+       .flags = kChange,
+       .keys = {},
+       .session = &SessionCommands::promote_member,
+       .group = "raft",
+       .summary = "Lets a learner vote.",
+       .since = "7.0.0",
+       .complexity = "O(N) where N is the number of members",
+       .arguments = kVoterArguments,
+       .remark = "Needed only after `NOPROMOTE`. Refused if a majority of the voters with it does "
+                 "not answer, unless `FORCE`."},
+      {.name = "update",
+       .arity = -5,
+       .flags = kChange,
+       .keys = {},
+       .session = &SessionCommands::update_member,
+       .group = "raft",
+       .summary = "Changes the addresses of a member.",
+       .since = "7.0.0",
+       .complexity = "O(N) where N is the number of members",
+       .arguments = kUpdateArguments,
+       .remark = "Before the node is started there. Refused if the others are no majority without "
+                 "it, unless `FORCE`. A leader that moves hands over first."},
+      {.name = "help",
+       .arity = 2,
+       .flags = kStale | kLoading,
+       .keys = {},
+       .local = reply_help,
+       .group = "raft",
+       .summary = "Prints this help.",
+       .since = "7.0.0",
+       .complexity = "O(1)"},
+  };
+  return kSubcommands;
+}
+
+}  // namespace
+
+std::span<const CommandSpec> raft_commands() {
+  static const CommandSpec kCommands[] = {
+      {.name = "raft.members",
+       .arity = -2,
+       .flags = 0,
+       .keys = {},
+       .group = "raft",
+       .summary = "A container for commands about the members of the group.",
+       .since = "7.0.0",
+       .complexity = "Depends on subcommand.",
+       .subcommands = members_subcommands(),
+       .remark = "RaftKV's own."},
+      {.name = "raft.events",
+       .arity = -1,
+       .flags = kAdmin | kNoScript | kStale | kLoading,
+       .keys = {},
+       .local = events,
+       .group = "raft",
+       .summary = "Tells what has happened to the node lately.",
+       .since = "7.0.0",
+       .complexity = "O(N) where N is the number of events, 1000 at most",
+       .arguments = kEventsArguments,
+       .remark = "RaftKV's own. Elections, members, snapshots, slow disks and the like, the oldest "
+                 "first; with `SINCE` only those after that `time_us`.",
+       .tips = "nondeterministic_output"},
+      {.name = "raft.findings",
+       .arity = 1,
+       .flags = kAdmin | kNoScript | kStale | kLoading,
+       .keys = {},
+       .local = findings,
+       .group = "raft",
+       .summary = "Tells whether all is well with the cluster, and if not, what to do.",
+       .since = "7.0.0",
+       .complexity = "O(N) where N is the number of members",
+       .remark =
+           "RaftKV's own. As this node sees it, the gravest first. `rule` is a word that stays "
+           "the same, `node` the member that it is about, or 0. `raftkv-cli doctor` asks all "
+           "nodes.",
+       .tips = "nondeterministic_output"},
+      {.name = "raft.setting",
+       .arity = 3,
+       .flags = kAdmin | kNoScript | kFast | kStateMachine | kUnshownWrite,
+       .keys = {},
+       .group = "raft",
+       .summary = "Changes a setting that the nodes have in common.",
+       .since = "7.0.0",
+       .complexity = "O(1)",
+       .arguments = kSettingArguments,
+       .remark = "RaftKV's own. What `CONFIG SET` of such a setting becomes in the log.",
+       .refusal = refuse_setting},
+      {.name = kEvictCommand,
+       .arity = 3,
+       .flags = kAdmin | kNoScript | kUnshownWrite,
+       .keys = key_at(2, kKeyRm | kKeyDelete),
+       .data = evict,
+       .group = "raft",
+       .summary = "Deletes a key because memory is short.",
+       .since = "7.0.0",
+       .complexity = "O(1)",
+       .arguments = kEvictArguments,
+       .remark = "RaftKV's own. What a leader writes into the log by `maxmemory-policy`. "
+                 "`VOLATILE` spares a key without a time to live.",
+       .refusal = refuse_eviction},
+      {.name = "raft.transfer",
+       .arity = -1,
+       .flags = kChange,
+       .keys = {},
+       .session = &SessionCommands::transfer_leadership,
+       .group = "raft",
+       .summary = "Hands leadership to a node, or to the most caught-up voter.",
+       .since = "7.0.0",
+       .complexity = "O(1)",
+       .arguments = kTransferArguments,
+       .remark = "RaftKV's own. `OK` once another node leads; commands that come meanwhile wait, "
+                 "and are answered `MOVED`. `MOVED` on a follower."},
+  };
+  return kCommands;
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,427 @@
+#include "server/command/connection/client_command.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "server/command/connection/tracking.h"
+#include "server/command/local_text.h"
+#include "server/command/pubsub/subscriptions.h"
+
+namespace raftkv::server {
+namespace {
+
+// Whether CLIENT LIST can show the text: a space or a line's end would break its format.
+bool is_plain_word(std::string_view text) {
+  return std::ranges::all_of(text, [](char c) { return c >= '!' && c <= '~'; });
+}
+
+uint64_t seconds_between(uint64_t from_us, uint64_t to_us) {
+  return to_us > from_us ? (to_us - from_us) / 1'000'000 : 0;
+}
+
+// The letters of CLIENT LIST, in Redis's order.
+std::string flags_text(const ClientState& client) {
+  const Listener* session = client.listener;
+  std::string flags;
+  if (client.monitors) flags += 'O';
+  if (session != nullptr && session->subscribed_to_any()) flags += 'P';
+  if (client.multi_queued >= 0) flags += 'x';
+  if (session != nullptr && session->blocked()) flags += 'b';
+  if (session != nullptr && session->watch_broken()) flags += 'd';
+  if (client.close_after_reply) flags += 'c';
+  if (client.tracker != nullptr) {
+    flags += 't';
+    if (client.tracker->redirect_broken) flags += 'R';
+    if (client.tracker->options.broadcast) flags += 'B';
+  }
+  if (client.readonly) flags += 'r';
+  if (client.no_evict) flags += 'e';
+  if (client.no_touch) flags += 'T';
+  return flags.empty() ? "N" : flags;
+}
+
+void client_id(LocalContext& context) {
+  context.reply.integer(static_cast<int64_t>(context.client.id));
+}
+
+void client_setname(LocalContext& context) {
+  if (!set_client_name(context.client, context.args[2])) return context.reply.error(kBadClientName);
+  context.reply.ok();
+}
+
+void client_getname(LocalContext& context) {
+  if (context.client.name.empty()) return context.reply.null();
+  context.reply.bulk(context.client.name);
+}
+
+void client_setinfo(LocalContext& context) {
+  const std::string_view attribute = context.args[2];
+  const std::string_view value = context.args[3];
+  std::string ClientState::*field = nullptr;
+  if (same_word(attribute, "lib-name")) field = &ClientState::library_name;
+  if (same_word(attribute, "lib-ver")) field = &ClientState::library_version;
+  if (!field) return context.reply.error(fmt::format("ERR Unrecognized option '{}'", attribute));
+  if (!is_plain_word(value)) {
+    return context.reply.error(
+        fmt::format("ERR {} cannot contain spaces, newlines or special characters.", attribute));
+  }
+  context.client.*field = value;
+  context.reply.ok();
+}
+
+// Tells what a client understands besides Redis's protocol. The only capability, "redirect", is for
+// servers without a cluster, so it is ignored.
+void client_capa(LocalContext& context) {
+  context.reply.ok();
+}
+
+void client_info(LocalContext& context) {
+  context.reply.verbatim("txt", client_line(context.client, context.host.monotonic_us()) + "\n");
+}
+
+// Sets `flag` by the argument "on" or "off".
+void set_switch(LocalContext& context, bool& flag) {
+  const bool on = same_word(context.args[2], "on");
+  if (!on && !same_word(context.args[2], "off")) return context.reply.error(kSyntaxError);
+  flag = on;
+  context.reply.ok();
+}
+
+void client_no_evict(LocalContext& context) {
+  set_switch(context, context.client.no_evict);
+}
+void client_no_touch(LocalContext& context) {
+  set_switch(context, context.client.no_touch);
+}
+
+// OFF and SKIP themselves get no reply, as in Redis.
+void client_reply(LocalContext& context) {
+  ClientState& client = context.client;
+  const std::string_view mode = context.args[2];
+  if (same_word(mode, "on")) {
+    client.reply_mode = ReplyMode::kOn;
+    context.reply.ok();
+  } else if (same_word(mode, "off")) {
+    client.reply_mode = ReplyMode::kOff;
+  } else if (same_word(mode, "skip")) {
+    if (client.reply_mode != ReplyMode::kOff) client.reply_mode = ReplyMode::kSkipNext;
+  } else {
+    context.reply.error(kSyntaxError);
+  }
+}
+
+constexpr ArgDoc kSwitch[] = {{.name = "on", .type = "pure-token", .token = "ON"},
+                              {.name = "off", .type = "pure-token", .token = "OFF"}};
+constexpr ArgDoc kSwitchArguments[] = {{.name = "enabled", .type = "oneof", .children = kSwitch}};
+constexpr ArgDoc kReplyModes[] = {{.name = "on", .type = "pure-token", .token = "ON"},
+                                  {.name = "off", .type = "pure-token", .token = "OFF"},
+                                  {.name = "skip", .type = "pure-token", .token = "SKIP"}};
+constexpr ArgDoc kReplyArguments[] = {
+    {.name = "on_off_skip", .type = "oneof", .children = kReplyModes}};
+constexpr ArgDoc kSetnameArguments[] = {{.name = "connection-name", .type = "string"}};
+constexpr ArgDoc kInfoAttributes[] = {{.name = "libname", .type = "string", .token = "LIB-NAME"},
+                                      {.name = "libver", .type = "string", .token = "LIB-VER"}};
+constexpr ArgDoc kSetinfoArguments[] = {
+    {.name = "attr", .type = "oneof", .children = kInfoAttributes}};
+constexpr ArgDoc kCapaArguments[] = {
+    {.name = "capability", .type = "string", .flags = ArgDoc::kMultiple}};
+constexpr ArgDoc kTypes[] = {{.name = "normal", .type = "pure-token", .token = "NORMAL"},
+                             {.name = "master", .type = "pure-token", .token = "MASTER"},
+                             {.name = "replica", .type = "pure-token", .token = "REPLICA"},
+                             {.name = "pubsub", .type = "pure-token", .token = "PUBSUB"}};
+constexpr ArgDoc kListIds[] = {
+    {.name = "client-id", .type = "integer", .flags = ArgDoc::kMultiple}};
+constexpr ArgDoc kClientListArguments[] = {{.name = "client-type",
+                                            .type = "oneof",
+                                            .token = "TYPE",
+                                            .flags = ArgDoc::kOptional,
+                                            .children = kTypes},
+                                           {.name = "id",
+                                            .type = "block",
+                                            .token = "ID",
+                                            .flags = ArgDoc::kOptional,
+                                            .children = kListIds}};
+constexpr ArgDoc kSkipMe[] = {{.name = "yes", .type = "pure-token", .token = "YES"},
+                              {.name = "no", .type = "pure-token", .token = "NO"}};
+constexpr ArgDoc kKillFilters[] = {
+    {.name = "client-id", .type = "integer", .token = "ID", .flags = ArgDoc::kOptional},
+    {.name = "client-type",
+     .type = "oneof",
+     .token = "TYPE",
+     .flags = ArgDoc::kOptional,
+     .children = kTypes},
+    {.name = "username", .type = "string", .token = "USER", .flags = ArgDoc::kOptional},
+    {.name = "addr", .type = "string", .token = "ADDR", .flags = ArgDoc::kOptional},
+    {.name = "laddr", .type = "string", .token = "LADDR", .flags = ArgDoc::kOptional},
+    {.name = "skipme",
+     .type = "oneof",
+     .token = "SKIPME",
+     .flags = ArgDoc::kOptional,
+     .children = kSkipMe}};
+constexpr ArgDoc kKillForms[] = {
+    {.name = "ip:port", .type = "string"},
+    {.name = "filter", .type = "oneof", .flags = ArgDoc::kMultiple, .children = kKillFilters}};
+constexpr ArgDoc kKillArguments[] = {{.name = "filter", .type = "oneof", .children = kKillForms}};
+
+constexpr ArgDoc kTrackingArguments[] = {
+    {.name = "status", .type = "oneof", .children = kSwitch},
+    {.name = "client-id", .type = "integer", .token = "REDIRECT", .flags = ArgDoc::kOptional},
+    {.name = "prefix",
+     .type = "string",
+     .token = "PREFIX",
+     .flags = ArgDoc::kOptional | ArgDoc::kMultiple | ArgDoc::kMultipleToken},
+    {.name = "BCAST", .type = "pure-token", .token = "BCAST", .flags = ArgDoc::kOptional},
+    {.name = "OPTIN", .type = "pure-token", .token = "OPTIN", .flags = ArgDoc::kOptional},
+    {.name = "OPTOUT", .type = "pure-token", .token = "OPTOUT", .flags = ArgDoc::kOptional},
+    {.name = "NOLOOP", .type = "pure-token", .token = "NOLOOP", .flags = ArgDoc::kOptional}};
+constexpr ArgDoc kYesOrNo[] = {{.name = "yes", .type = "pure-token", .token = "YES"},
+                               {.name = "no", .type = "pure-token", .token = "NO"}};
+constexpr ArgDoc kCachingArguments[] = {{.name = "mode", .type = "oneof", .children = kYesOrNo}};
+constexpr ArgDoc kPauseModes[] = {{.name = "write", .type = "pure-token", .token = "WRITE"},
+                                  {.name = "all", .type = "pure-token", .token = "ALL"}};
+constexpr ArgDoc kPauseArguments[] = {
+    {.name = "timeout", .type = "integer"},
+    {.name = "mode", .type = "oneof", .flags = ArgDoc::kOptional, .children = kPauseModes}};
+constexpr ArgDoc kUnblockReasons[] = {{.name = "timeout", .type = "pure-token", .token = "TIMEOUT"},
+                                      {.name = "error", .type = "pure-token", .token = "ERROR"}};
+constexpr ArgDoc kUnblockArguments[] = {{.name = "client-id", .type = "integer"},
+                                        {.name = "timeout_error",
+                                         .type = "oneof",
+                                         .flags = ArgDoc::kOptional,
+                                         .children = kUnblockReasons}};
+
+constexpr uint32_t kOwn = kNoScript | kLoading | kStale;
+constexpr uint32_t kOthers = kOwn | kAdmin;
+
+}  // namespace
+
+bool set_client_name(ClientState& client, std::string_view name) {
+  if (!is_plain_word(name)) return false;
+  client.name = name;
+  return true;
+}
+
+std::string client_line(const ClientState& client, uint64_t now_us) {
+  const std::string flags = flags_text(client);
+  const std::string_view command = client.last_command == nullptr
+                                       ? std::string_view("NULL")
+                                       : CommandTable::instance().full_name(*client.last_command);
+  const auto names = [&client](ChannelKind kind) {
+    return client.listener == nullptr ? 0 : client.listener->names(kind).size();
+  };
+  const size_t memory =
+      sizeof(ClientState) + client.multi_bytes + client.input_bytes + client.output_bytes;
+  return fmt::format(
+      "id={} addr={} laddr={} fd={} name={} age={} idle={} flags={} db={} sub={} psub={} ssub={} "
+      "multi={} watch={} qbuf={} qbuf-free=0 argv-mem=0 multi-mem={} rbs=0 rbp=0 obl={} oll=0 "
+      "omem={} tot-mem={} events={} cmd={} user=default redir={} resp={} lib-name={} lib-ver={} "
+      "tot-net-in={} tot-net-out={} tot-cmds={}",
+      client.id, client.address, client.local_address, client.fd, client.name,
+      seconds_between(client.created_us, now_us), seconds_between(client.last_command_us, now_us),
+      flags, client.database, names(ChannelKind::kChannel), names(ChannelKind::kPattern),
+      names(ChannelKind::kShard), client.multi_queued, client.watched, client.input_bytes,
+      client.multi_bytes, client.output_bytes, client.output_bytes, memory,
+      client.output_bytes > 0 ? "rw" : "r", command, redirect_of(client),
+      static_cast<int>(client.protocol), client.library_name, client.library_version,
+      client.total_input_bytes, client.total_output_bytes, client.commands);
+}
+
+std::span<const CommandSpec> client_subcommands() {
+  static const CommandSpec kSubcommands[] = {
+      {.name = "id",
+       .arity = 2,
+       .flags = kOwn,
+       .keys = {},
+       .local = client_id,
+       .group = "connection",
+       .summary = "Tells the number of the connection.",
+       .since = "5.0.0",
+       .complexity = "O(1)"},
+      {.name = "setname",
+       .arity = 3,
+       .flags = kOwn,
+       .keys = {},
+       .local = client_setname,
+       .group = "connection",
+       .summary = "Gives the connection a name.",
+       .since = "2.6.9",
+       .complexity = "O(1)",
+       .arguments = kSetnameArguments},
+      {.name = "getname",
+       .arity = 2,
+       .flags = kOwn,
+       .keys = {},
+       .local = client_getname,
+       .group = "connection",
+       .summary = "Tells the name of the connection.",
+       .since = "2.6.9",
+       .complexity = "O(1)"},
+      {.name = "setinfo",
+       .arity = 4,
+       .flags = kOwn,
+       .keys = {},
+       .local = client_setinfo,
+       .group = "connection",
+       .summary = "Tells the server which library the client uses.",
+       .since = "7.2.0",
+       .complexity = "O(1)",
+       .arguments = kSetinfoArguments},
+      {.name = "capa",
+       .arity = -3,
+       .flags = kOwn,
+       .keys = {},
+       .local = client_capa,
+       .group = "connection",
+       .summary = "Tells the server what the client understands.",
+       .since = "8.0.0",
+       .complexity = "O(1)",
+       .arguments = kCapaArguments,
+       .remark = "A command of Valkey. Nothing that it can name changes a reply here."},
+      {.name = "info",
+       .arity = 2,
+       .flags = kOwn,
+       .keys = {},
+       .local = client_info,
+       .group = "connection",
+       .summary = "Describes the connection.",
+       .since = "6.2.0",
+       .complexity = "O(1)",
+       .tips = "nondeterministic_output"},
+      {.name = "list",
+       .arity = -2,
+       .flags = kOthers,
+       .keys = {},
+       .local = client_list,
+       .group = "connection",
+       .summary = "Describes the connections of this node.",
+       .since = "2.4.0",
+       .complexity = "O(N) where N is the number of client connections",
+       .arguments = kClientListArguments,
+       .tips = "nondeterministic_output"},
+      {.name = "kill",
+       .arity = -3,
+       .flags = kOthers,
+       .keys = {},
+       .local = client_kill,
+       .group = "connection",
+       .summary = "Closes connections of this node.",
+       .since = "2.4.0",
+       .complexity = "O(N) where N is the number of client connections",
+       .arguments = kKillArguments},
+      {.name = "unblock",
+       .arity = -3,
+       .flags = kOthers,
+       .keys = {},
+       .local = client_unblock,
+       .group = "connection",
+       .summary = "Ends the waiting of a connection's blocking command.",
+       .since = "5.0.0",
+       .complexity = "O(log N) where N is the number of client connections",
+       .arguments = kUnblockArguments},
+      {.name = "pause",
+       .arity = -3,
+       .flags = kOthers,
+       .keys = {},
+       .local = client_pause,
+       .group = "connection",
+       .summary = "Keeps the commands of this node's clients waiting, or their writes alone.",
+       .since = "2.9.50",
+       .complexity = "O(1)",
+       .arguments = kPauseArguments,
+       .remark = "Keys go on expiring. `ALL` holds back `CLIENT UNPAUSE`, too, as in Redis."},
+      {.name = "unpause",
+       .arity = 2,
+       .flags = kOthers,
+       .keys = {},
+       .local = client_unpause,
+       .group = "connection",
+       .summary = "Ends a pause of this node's clients.",
+       .since = "6.2.0",
+       .complexity = "O(N) Where N is the number of paused clients"},
+      {.name = "no-evict",
+       .arity = 3,
+       .flags = kOthers,
+       .keys = {},
+       .local = client_no_evict,
+       .group = "connection",
+       .summary = "Marks the connection as one not to be evicted.",
+       .since = "7.0.0",
+       .complexity = "O(1)",
+       .arguments = kSwitchArguments,
+       .remark = "Clients are never evicted: each has limits of its own."},
+      {.name = "no-touch",
+       .arity = 3,
+       .flags = kOwn,
+       .keys = {},
+       .local = client_no_touch,
+       .group = "connection",
+       .summary = "Keeps reads of the connection from counting as uses of their keys.",
+       .since = "7.2.0",
+       .complexity = "O(1)",
+       .arguments = kSwitchArguments,
+       .remark = "Writes count."},
+      {.name = "reply",
+       .arity = 3,
+       .flags = kOwn | kBarrier,
+       .keys = {},
+       .local = client_reply,
+       .group = "connection",
+       .summary = "Turns the replies on and off, or skips the next one.",
+       .since = "3.2.0",
+       .complexity = "O(1)",
+       .arguments = kReplyArguments},
+      {.name = "tracking",
+       .arity = -3,
+       .flags = kOwn,
+       .keys = {},
+       .local = client_tracking,
+       .group = "connection",
+       .summary = "Lets the client keep what it reads, and tells it what changes.",
+       .since = "6.0.0",
+       .complexity = "O(N) with N prefixes",
+       .arguments = kTrackingArguments,
+       .remark = "Each node tells of what was read from it. A client is told to forget all when "
+                 "the node hears no leader, or gets a snapshot."},
+      {.name = "caching",
+       .arity = 3,
+       .flags = kOwn,
+       .keys = {},
+       .local = client_caching,
+       .group = "connection",
+       .summary = "Says whether the keys of the next command are kept by the client.",
+       .since = "6.0.0",
+       .complexity = "O(1)",
+       .arguments = kCachingArguments},
+      {.name = "getredir",
+       .arity = 2,
+       .flags = kOwn,
+       .keys = {},
+       .local = client_getredir,
+       .group = "connection",
+       .summary = "Tells which client is told of changes instead of this one.",
+       .since = "6.0.0",
+       .complexity = "O(1)"},
+      {.name = "trackinginfo",
+       .arity = 2,
+       .flags = kOwn,
+       .keys = {},
+       .local = client_trackinginfo,
+       .group = "connection",
+       .summary = "Tells how the client is told of changes.",
+       .since = "6.2.0",
+       .complexity = "O(1)"},
+      {.name = "help",
+       .arity = 2,
+       .flags = kLoading | kStale,
+       .keys = {},
+       .local = reply_help,
+       .group = "connection",
+       .summary = "Prints this help.",
+       .since = "5.0.0",
+       .complexity = "O(1)"},
+  };
+  return kSubcommands;
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,199 @@
+// CLIENT TRACKING, CACHING, GETREDIR and TRACKINGINFO. The order of the checks is Redis's.
+
+#include <fmt/format.h>
+
+#include <optional>
+#include <vector>
+
+#include "server/command/connection/client_command.h"
+#include "server/command/connection/tracking.h"
+#include "server/command/local_text.h"
+
+namespace raftkv::server {
+namespace {
+
+struct TrackingCall {
+  TrackingOptions options;
+  Listener* redirect = nullptr;
+  std::vector<std::string_view> prefixes;
+};
+
+Listener* find_client(const Host& host, uint64_t id) {
+  Listener* found = nullptr;
+  host.for_each_client([&](const ClientState& client) {
+    if (client.id == id) found = client.listener;
+  });
+  return found;
+}
+
+// False after an error reply.
+bool take_redirect(LocalContext& context, std::string_view text, TrackingCall& call) {
+  if (call.options.redirect != 0) {
+    context.reply.error("ERR A client can only redirect to a single other client");
+    return false;
+  }
+  const std::optional<int64_t> id = parse_integer(text);
+  if (!id) {
+    context.reply.error(kNotAnInteger);
+    return false;
+  }
+  call.options.redirect = static_cast<uint64_t>(*id);
+  call.redirect = find_client(context.host, call.options.redirect);
+  if (call.redirect != nullptr) return true;
+  context.reply.error("ERR The client ID you want redirect to does not exist");
+  return false;
+}
+
+// Empty after an error reply.
+std::optional<TrackingCall> call_or_reply(LocalContext& context) {
+  const Args args = context.args;
+  TrackingCall call;
+  for (size_t i = 3; i < args.size(); ++i) {
+    const bool more = i + 1 < args.size();
+    if (same_word(args[i], "redirect") && more) {
+      if (!take_redirect(context, args[++i], call)) return std::nullopt;
+    } else if (same_word(args[i], "bcast")) {
+      call.options.broadcast = true;
+    } else if (same_word(args[i], "optin")) {
+      call.options.opt_in = true;
+    } else if (same_word(args[i], "optout")) {
+      call.options.opt_out = true;
+    } else if (same_word(args[i], "noloop")) {
+      call.options.no_loop = true;
+    } else if (same_word(args[i], "prefix") && more) {
+      call.prefixes.push_back(args[++i]);
+    } else {
+      context.reply.error(kSyntaxError);
+      return std::nullopt;
+    }
+  }
+  return call;
+}
+
+bool overlap(std::string_view one, std::string_view other) {
+  return one.starts_with(other) || other.starts_with(one);
+}
+
+// The error if two prefixes overlap: the client would get two messages about the same key. Else
+// empty.
+std::string overlap_problem(const std::vector<std::string_view>& prefixes, const Tracker* before) {
+  constexpr char kEnd[] = "Prefixes for a single client must not overlap.";
+  for (size_t i = 0; i < prefixes.size(); ++i) {
+    if (before != nullptr) {
+      for (const std::string& other : before->prefixes) {
+        if (!overlap(prefixes[i], other)) continue;
+        return fmt::format("ERR Prefix '{}' overlaps with an existing prefix '{}'. {}", prefixes[i],
+                           other, kEnd);
+      }
+    }
+    for (size_t j = i + 1; j < prefixes.size(); ++j) {
+      if (!overlap(prefixes[i], prefixes[j])) continue;
+      return fmt::format("ERR Prefix '{}' overlaps with another provided prefix '{}'. {}",
+                         prefixes[i], prefixes[j], kEnd);
+    }
+  }
+  return {};
+}
+
+// The error if the options contradict each other, or the present ones of `before`. Else empty.
+std::string problem_of(const TrackingCall& call, const Tracker* before) {
+  const TrackingOptions& options = call.options;
+  if (!options.broadcast && !call.prefixes.empty()) {
+    return "ERR PREFIX option requires BCAST mode to be enabled";
+  }
+  if (before != nullptr && before->options.broadcast != options.broadcast) {
+    return "ERR You can't switch BCAST mode on/off before disabling tracking for this client, and "
+           "then re-enabling it with a different mode.";
+  }
+  if (options.broadcast && (options.opt_in || options.opt_out)) {
+    return "ERR OPTIN and OPTOUT are not compatible with BCAST";
+  }
+  if (options.opt_in && options.opt_out) {
+    return "ERR You can't specify both OPTIN mode and OPTOUT mode";
+  }
+  if (before != nullptr && ((options.opt_in && before->options.opt_out) ||
+                            (options.opt_out && before->options.opt_in))) {
+    return "ERR You can't switch OPTIN/OPTOUT mode before disabling tracking for this client, and "
+           "then re-enabling it with a different mode.";
+  }
+  return options.broadcast ? overlap_problem(call.prefixes, before) : std::string();
+}
+
+}  // namespace
+
+void client_tracking(LocalContext& context) {
+  ClientState& client = context.client;
+  const auto call = call_or_reply(context);
+  if (!call) return;
+  if (same_word(context.args[2], "off")) {
+    stop_tracking(context.host.tracking(), client);
+    return context.reply.ok();
+  }
+  if (!same_word(context.args[2], "on")) return context.reply.error(kSyntaxError);
+  const std::string problem = problem_of(*call, client.tracker);
+  if (!problem.empty()) return context.reply.error(problem);
+  client.tracker = context.host.tracking().start(client.id, *client.listener, call->options,
+                                                 call->redirect, call->prefixes);
+  context.reply.ok();
+}
+
+void stop_tracking(Tracking& tracking, ClientState& client) {
+  if (client.tracker == nullptr) return;
+  tracking.stop(client.id);
+  client.tracker = nullptr;
+  client.caching_said = false;
+}
+
+void client_caching(LocalContext& context) {
+  ClientState& client = context.client;
+  if (client.tracker == nullptr) {
+    return context.reply.error(
+        "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or "
+        "OPTOUT mode enabled");
+  }
+  const bool yes = same_word(context.args[2], "yes");
+  if (!yes && !same_word(context.args[2], "no")) return context.reply.error(kSyntaxError);
+  if (yes && !client.tracker->options.opt_in) {
+    return context.reply.error(
+        "ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode.");
+  }
+  if (!yes && !client.tracker->options.opt_out) {
+    return context.reply.error(
+        "ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.");
+  }
+  client.caching_said = true;
+  context.reply.ok();
+}
+
+int64_t redirect_of(const ClientState& client) {
+  return client.tracker == nullptr ? -1 : static_cast<int64_t>(client.tracker->options.redirect);
+}
+
+void client_getredir(LocalContext& context) {
+  context.reply.integer(redirect_of(context.client));
+}
+
+void client_trackinginfo(LocalContext& context) {
+  const ClientState& client = context.client;
+  const Tracker none{};
+  const Tracker& tracker = client.tracker != nullptr ? *client.tracker : none;
+  std::vector<std::string_view> flags = {client.tracker != nullptr ? "on" : "off"};
+  if (tracker.options.broadcast) flags.emplace_back("bcast");
+  if (tracker.options.opt_in) flags.emplace_back("optin");
+  if (tracker.options.opt_in && client.caching_said) flags.emplace_back("caching-yes");
+  if (tracker.options.opt_out) flags.emplace_back("optout");
+  if (tracker.options.opt_out && client.caching_said) flags.emplace_back("caching-no");
+  if (tracker.options.no_loop) flags.emplace_back("noloop");
+  if (tracker.redirect_broken) flags.emplace_back("broken_redirect");
+  context.reply.map(3);
+  context.reply.bulk("flags");
+  context.reply.set(flags.size());
+  for (const std::string_view flag : flags) context.reply.bulk(flag);
+  context.reply.bulk("redirect");
+  context.reply.integer(redirect_of(client));
+  context.reply.bulk("prefixes");
+  context.reply.array(tracker.prefixes.size());
+  for (const std::string& prefix : tracker.prefixes) context.reply.bulk(prefix);
+}
+
+}  // namespace raftkv::server

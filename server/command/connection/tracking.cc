@@ -1,0 +1,198 @@
+#include "server/command/connection/tracking.h"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+namespace raftkv::server {
+namespace {
+
+// The average memory that the limit of keys allows for each key. Otherwise long names, and keys
+// that many clients keep, could take any amount of memory.
+constexpr size_t kBytesPerKey = 256;
+
+size_t bytes_of(std::string_view key, size_t clients) {
+  return key.size() + clients * sizeof(uint64_t);
+}
+
+}  // namespace
+
+const Tracker* Tracking::start(uint64_t id, Listener& client, const TrackingOptions& options,
+                               Listener* redirect, const std::vector<std::string_view>& prefixes) {
+  Tracker& tracker = trackers_[id];
+  tracker.id = id;
+  tracker.client = &client;
+  tracker.options = options;
+  tracker.redirect_broken = false;
+  if (redirect != nullptr) redirects_[options.redirect] = redirect;
+  if (!options.broadcast) return &tracker;
+  const auto add = [&](std::string_view prefix) {
+    if (!tracker.prefixes.emplace(prefix).second) return;
+    const auto [at, fresh] = prefixes_.try_emplace(std::string(prefix));
+    at->second.clients.insert(id);
+    if (fresh) ++prefix_lengths_[prefix.size()];
+  };
+  if (prefixes.empty()) add("");
+  for (const std::string_view prefix : prefixes) add(prefix);
+  return &tracker;
+}
+
+void Tracking::remove_prefixes(const Tracker& tracker) {
+  for (const std::string& prefix : tracker.prefixes) {
+    const auto at = prefixes_.find(prefix);
+    at->second.clients.erase(tracker.id);
+    if (!at->second.clients.empty()) continue;
+    prefixes_.erase(at);
+    const auto length = prefix_lengths_.find(prefix.size());
+    if (--length->second == 0) prefix_lengths_.erase(length);
+  }
+}
+
+// The client's id stays in keys_ until its keys change or are the oldest: searching for them would
+// take long.
+void Tracking::stop(uint64_t id) {
+  const auto at = trackers_.find(id);
+  if (at == trackers_.end()) return;
+  remove_prefixes(at->second);
+  trackers_.erase(at);
+  if (!trackers_.empty()) return;
+  keys_.clear();
+  order_.clear();
+  items_ = bytes_ = 0;
+}
+
+void Tracking::leave(uint64_t id) {
+  stop(id);
+  redirects_.erase(id);
+}
+
+void Tracking::remember(const Tracker& tracker, std::string_view key) {
+  auto at = keys_.find(key);
+  if (at == keys_.end()) {
+    order_.push_back({std::string(key), {}});
+    at = keys_.emplace(order_.back().key, std::prev(order_.end())).first;
+    bytes_ += bytes_of(key, 0);
+  }
+  std::vector<uint64_t>& clients = at->second->clients;
+  const auto place = std::ranges::lower_bound(clients, tracker.id);
+  if (place != clients.end() && *place == tracker.id) return;
+  clients.insert(place, tracker.id);
+  ++items_;
+  bytes_ += sizeof(uint64_t);
+  keep_limit();
+}
+
+void Tracking::set_keys_max(uint64_t keys) {
+  keys_max_ = keys;
+  keep_limit();
+}
+
+void Tracking::keep_limit() {
+  if (keys_max_ == 0) return;
+  while (!order_.empty() && (keys_.size() > keys_max_ || bytes_ / kBytesPerKey > keys_max_)) {
+    forget(order_.begin(), 0);
+  }
+}
+
+void Tracking::forget(Keys::iterator at, uint64_t by) {
+  keys_.erase(at->key);
+  Keys kept;
+  kept.splice(kept.begin(), order_, at);
+  items_ -= at->clients.size();
+  bytes_ -= bytes_of(at->key, at->clients.size());
+  for (const uint64_t id : at->clients) {
+    const auto tracker = trackers_.find(id);
+    if (tracker == trackers_.end() || tracker->second.options.broadcast) continue;
+    if (tracker->second.options.no_loop && id == by) continue;
+    send(tracker->second, [&](resp::ReplyWriter& message) {
+      message.array(1);
+      message.bulk(at->key);
+    });
+  }
+}
+
+void Tracking::changed(std::string_view key, uint64_t by) {
+  if (!prefixes_.empty()) note_for_prefixes(key, by);
+  const auto at = keys_.find(key);
+  if (at != keys_.end()) forget(at->second, by);
+}
+
+void Tracking::note_for_prefixes(std::string_view key, uint64_t by) {
+  for (const auto& [length, number] : prefix_lengths_) {
+    if (length > key.size()) break;
+    const auto at = prefixes_.find(key.substr(0, length));
+    if (at == prefixes_.end()) continue;
+    at->second.changed.insert_or_assign(std::string(key), by);
+    changed_prefixes_.insert(at->first);
+  }
+}
+
+void Tracking::broadcast() {
+  for (const std::string& name : std::exchange(changed_prefixes_, {})) {
+    const auto at = prefixes_.find(name);
+    if (at == prefixes_.end()) continue;
+    broadcast(at->second);
+    at->second.changed.clear();
+  }
+}
+
+void Tracking::broadcast(const Prefix& prefix) {
+  for (const uint64_t id : prefix.clients) {
+    Tracker& tracker = trackers_.at(id);
+    const auto is_told = [&](const auto& change) {
+      return !tracker.options.no_loop || change.second != id;
+    };
+    const auto told = static_cast<size_t>(std::ranges::count_if(prefix.changed, is_told));
+    if (told == 0) continue;
+    send(tracker, [&](resp::ReplyWriter& message) {
+      message.array(told);
+      for (const auto& change : prefix.changed) {
+        if (is_told(change)) message.bulk(change.first);
+      }
+    });
+  }
+}
+
+void Tracking::all_changed() {
+  keys_.clear();
+  order_.clear();
+  items_ = bytes_ = 0;
+  for (auto& [id, tracker] : trackers_) {
+    send(tracker, [](resp::ReplyWriter& message) { message.null(); });
+  }
+}
+
+void Tracking::send(Tracker& tracker, const Write& write) {
+  Listener* to = tracker.client;
+  const uint64_t redirect = tracker.options.redirect;
+  if (redirect != 0) {
+    const auto at = redirects_.find(redirect);
+    if (at == redirects_.end()) {
+      tracker.redirect_broken = true;
+      if (to->listens_in() != resp::Protocol::kResp3) return;
+      resp::ReplyBuffer buffer;
+      resp::ReplyWriter message(buffer, resp::Protocol::kResp3);
+      message.push(2);
+      message.bulk("tracking-redir-broken");
+      message.integer(static_cast<int64_t>(redirect));
+      return to->push(buffer.text());
+    }
+    to = at->second;
+  }
+  resp::ReplyBuffer buffer;
+  resp::ReplyWriter message(buffer, to->listens_in());
+  if (to->listens_in() == resp::Protocol::kResp3) {
+    message.push(2);
+    message.bulk("invalidate");
+  } else if (redirect != 0 && to->subscribed_to_any()) {
+    message.push(3);
+    message.bulk("message");
+    message.bulk("__redis__:invalidate");
+  } else {
+    return;  // a RESP2 client without subscriptions would take the message for a reply
+  }
+  write(message);
+  to->push(buffer.text());
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,124 @@
+// Commands that change other databases than the client's, or empty whole databases.
+
+#include <limits>
+
+#include "server/command/args.h"
+#include "server/command/generic/handlers.h"
+
+namespace raftkv::server::generic {
+namespace {
+
+constexpr char kSameObject[] = "ERR source and destination objects are the same";
+
+// The database that `text` names, or `database` if it names none. The check uses the highest number
+// that any node can have, not this node's setting.
+uint32_t named_or(uint32_t database, std::string_view text) {
+  return parse_database(text, data::Databases::kMax).value_or(database);
+}
+
+// An argument of SWAPDB as a number. Whether there is such a database is checked later, once both
+// are known to be numbers, as in Redis.
+std::optional<int64_t> swapped_or_reply(DataContext& context, size_t place, const char* error) {
+  const std::optional<int64_t> number = parse_integer(context.args[place]);
+  const bool fits = number && *number >= std::numeric_limits<int32_t>::min() &&
+                    *number <= std::numeric_limits<int32_t>::max();
+  if (fits) return number;
+  context.reply.error(error);
+  return std::nullopt;
+}
+
+// FLUSHALL and FLUSHDB. With ASYNC and with SYNC, the memory is freed in slices between turns, so
+// that no client has to wait for it.
+template <typename Contents>
+void flush(DataContext& context, Contents& contents) {
+  const Args args = context.args;
+  const bool known =
+      args.size() == 1 ||
+      (args.size() == 2 && (same_word(args[1], "SYNC") || same_word(args[1], "ASYNC")));
+  if (!known) return context.reply.error(kSyntaxError);
+  contents.clear();
+  if (context.listener != nullptr) context.listener->all_changed();
+  context.reply.ok();
+}
+
+}  // namespace
+
+void copy(DataContext& context) {
+  const Args args = context.args;
+  bool replace = false;
+  uint32_t to = context.database;
+  for (size_t i = 3; i < args.size(); ++i) {
+    if (same_word(args[i], "REPLACE")) {
+      replace = true;
+    } else if (same_word(args[i], "DB") && i + 1 < args.size()) {
+      const std::optional<uint32_t> named = database_or_reply(context, args[++i]);
+      if (!named) return;
+      to = *named;
+    } else {
+      return context.reply.error(kSyntaxError);
+    }
+  }
+  if (to == context.database && args[1] == args[2]) return context.reply.error(kSameObject);
+  if (!lookup_read(context, args[1])) return context.reply.integer(0);
+  if (lookup_write_in(context, to, args[2]) && !replace) return context.reply.integer(0);
+  context.keyspace.copy(args[1], context.databases.at(to), args[2]);
+  context.tell_in(to, EventClass::kNew, "new", args[2]);
+  context.tell_in(to, EventClass::kGeneric, "copy_to", args[2]);
+  context.reply.integer(1);
+}
+
+Reach reach_of_copy(uint32_t database, Args args) {
+  Reach reach{.first = database, .second = database};
+  for (size_t i = 3; i + 1 < args.size(); ++i) {
+    if (same_word(args[i], "DB")) reach.second = named_or(database, args[++i]);
+  }
+  return reach;
+}
+
+void move(DataContext& context) {
+  const std::string_view key = context.args[1];
+  const std::optional<uint32_t> to = database_or_reply(context, context.args[2]);
+  if (!to) return;
+  if (*to == context.database) return context.reply.error(kSameObject);
+  if (!lookup_write(context, key)) return context.reply.integer(0);
+  if (lookup_write_in(context, *to, key)) return context.reply.integer(0);
+  context.keyspace.rename(key, context.databases.at(*to), key);
+  context.tell_in(*to, EventClass::kNew, "new", key);
+  context.tell(EventClass::kGeneric, "move_from", key);
+  context.tell_in(*to, EventClass::kGeneric, "move_to", key);
+  context.reply.integer(1);
+}
+
+Reach reach_of_move(uint32_t database, Args args) {
+  return {.first = database, .second = named_or(database, args[2])};
+}
+
+void swapdb(DataContext& context) {
+  const auto one = swapped_or_reply(context, 1, "ERR invalid first DB index");
+  if (!one) return;
+  const auto other = swapped_or_reply(context, 2, "ERR invalid second DB index");
+  if (!other) return;
+  const int64_t count = context.databases.count();
+  if (*one < 0 || *one >= count || *other < 0 || *other >= count) {
+    return context.reply.error(kNoSuchDatabase);
+  }
+  context.databases.swap(static_cast<uint32_t>(*one), static_cast<uint32_t>(*other));
+  if (context.listener != nullptr) context.listener->all_changed();
+  context.reply.ok();
+}
+
+Reach reach_of_swapdb(uint32_t database, Args args) {
+  return {.first = named_or(database, args[1]), .second = named_or(database, args[2])};
+}
+
+void flushdb(DataContext& context) {
+  flush(context, context.keyspace);
+}
+void flushall(DataContext& context) {
+  flush(context, context.databases);
+}
+Reach reach_of_flushall(uint32_t, Args) {
+  return {.all = true};
+}
+
+}  // namespace raftkv::server::generic

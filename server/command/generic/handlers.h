@@ -1,0 +1,52 @@
+// Handlers of the commands that work on keys of any type; their declarations are in generic.cc.
+#pragma once
+
+#include "server/command/command.h"
+
+namespace raftkv::server::generic {
+
+// keys.cc
+void del(DataContext& context);
+void exists(DataContext& context);
+void touch(DataContext& context);
+void type(DataContext& context);
+void rename(DataContext& context);
+void renamenx(DataContext& context);
+void object_encoding(DataContext& context);
+void object_freq(DataContext& context);
+void object_idletime(DataContext& context);
+void object_refcount(DataContext& context);
+
+// databases.cc
+void copy(DataContext& context);
+void move(DataContext& context);
+void swapdb(DataContext& context);
+void flushdb(DataContext& context);
+void flushall(DataContext& context);
+Reach reach_of_copy(uint32_t database, Args args);
+Reach reach_of_move(uint32_t database, Args args);
+Reach reach_of_swapdb(uint32_t database, Args args);
+Reach reach_of_flushall(uint32_t database, Args args);
+
+// expiry.cc
+void expire(DataContext& context);
+void pexpire(DataContext& context);
+void expireat(DataContext& context);
+void pexpireat(DataContext& context);
+void ttl(DataContext& context);
+void pttl(DataContext& context);
+void expiretime(DataContext& context);
+void pexpiretime(DataContext& context);
+void persist(DataContext& context);
+
+// dump.cc
+void dump(DataContext& context);
+void restore(DataContext& context);
+
+// walk.cc
+void keys(DataContext& context);
+void scan(DataContext& context);
+void randomkey(DataContext& context);
+void dbsize(DataContext& context);
+
+}  // namespace raftkv::server::generic

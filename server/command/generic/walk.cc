@@ -1,0 +1,86 @@
+// Reads over the whole keyspace. The order of the keys, and the result of RANDOMKEY, differ between
+// nodes. That is allowed for reads only.
+
+#include <algorithm>
+#include <vector>
+
+#include "server/command/args.h"
+#include "server/command/generic/handlers.h"
+#include "server/command/scan_args.h"
+
+namespace raftkv::server::generic {
+namespace {
+
+using data::Keyspace;
+
+bool accepts(const ScanOptions& options, const data::Entry& entry, data::Clock& clock) {
+  if (!options.matches(Keyspace::key_of(entry))) return false;
+  const char* const type = data::type_name(Keyspace::type_of(entry));
+  if (options.type && !same_word(*options.type, type)) return false;
+  return is_live(entry, clock);
+}
+
+// A live entry, drawn with nearly equal probabilities; null if there is none.
+const data::Entry* draw_live(DataContext& context) {
+  constexpr int kDraws = 32;
+  const data::Entry* entry = nullptr;
+  for (int i = 0; i < kDraws; ++i) {
+    entry = context.keyspace.random_entry(context.random());
+    if (!entry || is_live(*entry, context.clock)) return entry;
+  }
+  // Nearly all keys have expired and will be deleted soon. There may be millions of them, so the
+  // search for a live key must be limited.
+  if (const data::Entry* later = context.keyspace.expiring_after(context.clock.now)) return later;
+  if (context.keyspace.size() == context.keyspace.size_with_expiry()) return nullptr;
+  constexpr int kSteps = 200;
+  constexpr size_t kStep = 100;
+  const data::Entry* found = nullptr;
+  uint64_t cursor = context.random();
+  for (int i = 0; i < kSteps && !found; ++i) {
+    cursor = context.keyspace.scan(cursor, kStep, [&](const data::Entry& visited) {
+      if (data::Keyspace::expiry_of(visited) == data::kNoExpiry) found = &visited;
+    });
+  }
+  // There is a live key, but the search has not found it. Redis's replicas return an expired key in
+  // this case, too.
+  return found ? found : entry;
+}
+
+}  // namespace
+
+void keys(DataContext& context) {
+  ScanOptions options;
+  set_pattern(options, context.args[1]);
+  std::vector<std::string_view> found;
+  context.keyspace.for_each([&](const data::Entry& entry) {
+    if (accepts(options, entry, context.clock)) found.push_back(Keyspace::key_of(entry));
+  });
+  context.reply.array(found.size());
+  for (const std::string_view key : found) context.reply.bulk(key);
+}
+
+void scan(DataContext& context) {
+  const std::optional<uint64_t> cursor = cursor_or_reply(context, context.args[1]);
+  if (!cursor) return;
+  const auto options = scan_options_or_reply(context, context.args.subspan(2), true);
+  if (!options) return;
+  const size_t count = std::min<uint64_t>(options->count, context.keyspace.size() + 1);
+  std::vector<std::string_view> found;
+  const uint64_t next = context.keyspace.scan(*cursor, count, [&](const data::Entry& entry) {
+    if (accepts(*options, entry, context.clock)) found.push_back(Keyspace::key_of(entry));
+  });
+  reply_scanned(context, next, found);
+}
+
+void randomkey(DataContext& context) {
+  const data::Entry* entry = draw_live(context);
+  if (!entry) return context.reply.null();
+  context.reply.bulk(Keyspace::key_of(*entry));
+}
+
+// As in Redis, expired keys count until they are deleted. The leader does that soon.
+void dbsize(DataContext& context) {
+  context.reply.integer(static_cast<int64_t>(context.keyspace.size()));
+}
+
+}  // namespace raftkv::server::generic

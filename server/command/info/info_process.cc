@@ -1,0 +1,120 @@
+// INFO's sections about the process: Server, Memory, CPU.
+
+#include <sys/resource.h>
+#include <sys/utsname.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <filesystem>
+
+#include "server/command/config_command.h"
+#include "server/command/info/dataset_facts.h"
+#include "server/command/info/info.h"
+#include "server/command/info/process_memory.h"
+#include "server/command/script_facts.h"
+#include "server/command/version.h"
+
+namespace raftkv::server {
+namespace {
+
+std::string operating_system() {
+  utsname name{};
+  if (uname(&name) != 0) return "unknown";
+  return fmt::format("{} {} {}", name.sysname, name.release, name.machine);
+}
+
+std::string executable_path() {
+  std::error_code error;
+  return std::filesystem::read_symlink("/proc/self/exe", error).string();
+}
+
+double percent(uint64_t part, uint64_t whole) {
+  return whole == 0 ? 0 : 100.0 * static_cast<double>(part) / static_cast<double>(whole);
+}
+
+void write_cpu(InfoText& text, std::string_view suffix, int who) {
+  rusage usage{};
+  getrusage(who, &usage);
+  const auto seconds = [](const timeval& time) {
+    return static_cast<double>(time.tv_sec) + static_cast<double>(time.tv_usec) / 1e6;
+  };
+  text.decimal(fmt::format("used_cpu_sys{}", suffix), seconds(usage.ru_stime), 6);
+  text.decimal(fmt::format("used_cpu_user{}", suffix), seconds(usage.ru_utime), 6);
+}
+
+}  // namespace
+
+void write_info_server(const InfoSource& source, InfoText& text) {
+  const Host& host = source.host;
+  const uint64_t uptime_s = (host.monotonic_us() - host.started_monotonic_us()) / 1'000'000;
+  text.field("redis_version", kRedisVersion);
+  text.field("redis_git_sha1", "00000000");
+  text.field("redis_git_dirty", 0);
+  text.field("redis_mode", source.client.standalone ? kStandaloneMode : kClusterMode);
+  text.field("raftkv_version", kRaftkvVersion);
+  text.field("os", operating_system());
+  text.field("arch_bits", 8 * sizeof(void*));
+  text.field("multiplexing_api", "epoll");
+  text.field("gcc_version", fmt::format("{}.{}.{}", __GNUC__, __GNUC_MINOR__, __GNUC_PATCHLEVEL__));
+  text.field("process_id", getpid());
+  text.field("process_supervised", "no");
+  text.field("run_id", host.run_id());
+  text.field("tcp_port", number_setting(host, "port"));
+  text.field("server_time_usec", host.wall_us());
+  text.field("uptime_in_seconds", uptime_s);
+  text.field("uptime_in_days", uptime_s / 86'400);
+  text.field("executable", executable_path());
+  text.field("config_file", "");
+  text.field("io_threads_active", 0);
+}
+
+void write_info_memory(const InfoSource& source, InfoText& text) {
+  const Host& host = source.host;
+  const uint64_t dataset = facts_of(host).memory_used;
+  const ProcessMemory memory = process_memory();
+  const uint64_t used = std::max<uint64_t>(memory.allocated, dataset);
+  const uint64_t resident = memory.resident;
+  const uint64_t peak = std::max(used, memory.resident_peak);
+  uint64_t client_bytes = 0;
+  host.for_each_client(
+      [&](const ClientState& client) { client_bytes += client.input_bytes + client.output_bytes; });
+
+  text.bytes("used_memory", used);
+  text.bytes("used_memory_rss", resident);
+  text.bytes("used_memory_peak", peak);  // the peak of the resident memory
+  text.field("used_memory_peak_perc", fmt::format("{:.2f}%", percent(used, peak)));
+  text.field("used_memory_overhead", used - dataset);
+  text.field("used_memory_dataset", dataset);
+  text.field("used_memory_dataset_perc", fmt::format("{:.2f}%", percent(dataset, used)));
+  text.bytes("total_system_memory", static_cast<uint64_t>(sysconf(_SC_PHYS_PAGES)) *
+                                        static_cast<uint64_t>(sysconf(_SC_PAGESIZE)));
+  const auto* source_of_scripts = dynamic_cast<const ScriptSource*>(&host);
+  const ScriptFacts scripts = source_of_scripts ? source_of_scripts->script_facts() : ScriptFacts();
+  text.bytes("used_memory_lua", 0);
+  text.bytes("used_memory_scripts", scripts.bytes);
+  text.field("number_of_cached_scripts", scripts.scripts);
+  text.field("number_of_functions", scripts.functions);
+  text.field("number_of_libraries", scripts.libraries);
+  text.bytes("maxmemory", number_setting(host, "maxmemory"));
+  text.field("maxmemory_policy", setting_value(host, "maxmemory-policy"));
+  const MemoryFacts facts = host.memory();
+  text.bytes("maxmemory_of_members", facts.smallest_limit);
+  text.ratio("mem_fragmentation_ratio",
+             used == 0 ? 0 : static_cast<double>(resident) / static_cast<double>(used));
+  text.field("mem_fragmentation_bytes",
+             static_cast<int64_t>(resident) - static_cast<int64_t>(used));
+  text.field("mem_not_counted_for_evict", used - std::min(used, facts.counted));
+  text.field("mem_clients_normal", client_bytes);
+  text.field("mem_clients_slaves", 0);
+  text.field("mem_allocator", allocator_name());
+  text.field("active_defrag_running", 0);
+  text.field("lazyfree_pending_objects", 0);
+}
+
+void write_info_cpu(const InfoSource&, InfoText& text) {
+  write_cpu(text, "", RUSAGE_SELF);
+  write_cpu(text, "_children", RUSAGE_CHILDREN);
+  write_cpu(text, "_main_thread", RUSAGE_THREAD);
+}
+
+}  // namespace raftkv::server

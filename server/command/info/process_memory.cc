@@ -1,0 +1,95 @@
+#include "server/command/info/process_memory.h"
+
+#include <malloc.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <fstream>
+
+// Null unless the program is linked with jemalloc (the server is, tests are not).
+extern "C" __attribute__((weak)) int mallctl(const char* name, void* old_value, size_t* old_size,
+                                             void* new_value, size_t new_size);
+extern "C" __attribute__((weak)) void malloc_stats_print(void (*write)(void*, const char*),
+                                                         void* context, const char* options);
+
+namespace raftkv::server {
+namespace {
+
+uint64_t resident_bytes() {
+  uint64_t total_pages = 0;
+  uint64_t resident_pages = 0;
+  std::ifstream("/proc/self/statm") >> total_pages >> resident_pages;
+  return resident_pages * static_cast<uint64_t>(sysconf(_SC_PAGESIZE));
+}
+
+// getrusage() can't be used: a process inherits its peak from the process that started it.
+uint64_t resident_bytes_peak() {
+  std::ifstream status("/proc/self/status");
+  for (std::string word; status >> word;) {
+    uint64_t kilobytes = 0;
+    if (word == "VmHWM:" && status >> kilobytes) return kilobytes * 1024;
+  }
+  return 0;
+}
+
+uint64_t jemalloc_figure(const char* name) {
+  size_t figure = 0;
+  size_t size = sizeof figure;
+  return mallctl(name, &figure, &size, nullptr, 0) == 0 ? figure : 0;
+}
+
+void ask_allocator(ProcessMemory& memory) {
+  if (!mallctl) {
+    const struct mallinfo2 facts = mallinfo2();
+    memory.allocated = facts.uordblks + facts.hblkhd;
+    memory.active = memory.mapped = facts.arena + facts.hblkhd;
+    return;
+  }
+  uint64_t epoch = 1;  // writing "epoch" refreshes jemalloc's figures
+  size_t size = sizeof epoch;
+  mallctl("epoch", &epoch, &size, &epoch, size);
+  memory.allocated = jemalloc_figure("stats.allocated");
+  memory.active = jemalloc_figure("stats.active");
+  memory.mapped = jemalloc_figure("stats.resident");
+}
+
+uint64_t allocated_now() {
+  ProcessMemory memory;
+  ask_allocator(memory);
+  return memory.allocated;
+}
+
+const uint64_t allocated_at_start = allocated_now();
+
+}  // namespace
+
+ProcessMemory process_memory() {
+  ProcessMemory memory{.at_start = allocated_at_start};
+  ask_allocator(memory);
+  memory.resident = resident_bytes();
+  memory.resident_peak = std::max(memory.resident, resident_bytes_peak());
+  return memory;
+}
+
+const char* allocator_name() {
+  return mallctl ? "jemalloc" : "libc";
+}
+
+std::string allocator_report() {
+  std::string report;
+  if (!malloc_stats_print) return report;
+  malloc_stats_print(
+      [](void* to, const char* text) { static_cast<std::string*>(to)->append(text); }, &report,
+      nullptr);
+  return report;
+}
+
+void release_free_memory() {
+  if (mallctl) {
+    mallctl("arena.4096.purge", nullptr, nullptr, nullptr, 0);  // MALLCTL_ARENAS_ALL
+  } else {
+    malloc_trim(0);
+  }
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,197 @@
+#include "server/command/inspection/debug_command.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "server/command/args.h"
+#include "server/command/config_command.h"
+#include "server/command/families.h"
+#include "server/command/session_commands.h"
+#include "server/command/subcommand_text.h"
+#include "storage/snapshot/rdb_payload.h"
+
+namespace raftkv::server {
+namespace {
+
+// DEBUG OBJECT. It describes the value on this node, leader or not.
+void describe_object(LocalContext& context) {
+  const data::Keyspace& keyspace = context.host.databases().at(context.client.database);
+  data::Clock clock = data::Clock::at(static_cast<data::TimeMs>(context.host.log_time_us() / 1000));
+  const data::Entry* entry = keyspace.find(context.args[2], clock);
+  if (entry == nullptr) return context.reply.error(kNoSuchKey);
+  const storage::ValueDump dump = storage::dump_value(data::Keyspace::hold(*entry));
+  // The type (1 byte) is before the value, version (2) and checksum (8) are after it.
+  constexpr size_t kAround = 1 + 2 + 8;
+  const size_t length = dump.head.size() + dump.held.string().size() + dump.tail.size() - kAround;
+  context.reply.simple(fmt::format("Value at:{} refcount:1 encoding:{} serializedlength:{}",
+                                   static_cast<const void*>(entry),
+                                   data::Keyspace::encoding_of(*entry), length));
+}
+
+// Replies of each type, with the same values as in Redis, for tests of client libraries.
+struct ProtocolReply {
+  std::string_view type;
+  void (*write)(resp::ReplyWriter&);
+};
+void three_numbers(resp::ReplyWriter& reply) {
+  for (int i = 0; i < 3; ++i) reply.integer(i);
+}
+constexpr ProtocolReply kProtocolReplies[] = {
+    {"string", [](resp::ReplyWriter& reply) { reply.bulk("Hello World"); }},
+    {"integer", [](resp::ReplyWriter& reply) { reply.integer(12345); }},
+    {"double", [](resp::ReplyWriter& reply) { reply.double_value(3.141); }},
+    {"bignum",
+     [](resp::ReplyWriter& reply) { reply.big_number("1234567999999999999999999999999999999"); }},
+    {"null", [](resp::ReplyWriter& reply) { reply.null(); }},
+    {"array",
+     [](resp::ReplyWriter& reply) {
+       reply.array(3);
+       three_numbers(reply);
+     }},
+    {"set",
+     [](resp::ReplyWriter& reply) {
+       reply.set(3);
+       three_numbers(reply);
+     }},
+    {"map",
+     [](resp::ReplyWriter& reply) {
+       reply.map(3);
+       for (int i = 0; i < 3; ++i) {
+         reply.integer(i);
+         reply.boolean(i == 1);
+       }
+     }},
+    {"attrib",
+     [](resp::ReplyWriter& reply) {
+       if (reply.protocol() == resp::Protocol::kResp3) {
+         reply.buffer().text().append("|1\r\n");
+         reply.bulk("key-popularity");
+         reply.array(2);
+         reply.bulk("key:123");
+         reply.integer(90);
+       }
+       reply.bulk("Some real reply following the attribute");
+     }},
+    {"push",
+     [](resp::ReplyWriter& reply) {
+       if (reply.protocol() != resp::Protocol::kResp3) {
+         return reply.error("ERR RESP2 is not supported by this command");
+       }
+       reply.push(2);
+       reply.bulk("server-cpu-usage");
+       reply.integer(42);
+       reply.bulk("Some real reply following the push reply");
+     }},
+    {"true", [](resp::ReplyWriter& reply) { reply.boolean(true); }},
+    {"false", [](resp::ReplyWriter& reply) { reply.boolean(false); }},
+    {"verbatim",
+     [](resp::ReplyWriter& reply) { reply.verbatim("txt", "This is a verbatim\nstring"); }},
+};
+
+void show_protocol(LocalContext& context) {
+  const auto* const found = std::ranges::find_if(kProtocolReplies, [&](const ProtocolReply& one) {
+    return same_word(one.type, context.args[2]);
+  });
+  if (found != std::end(kProtocolReplies)) return found->write(context.reply);
+  context.reply.error(
+      "ERR Wrong protocol type name. Please use one of the following: "
+      "string|integer|double|bignum|null|array|set|map|attrib|push|verbatim|true|false");
+}
+
+void repeat_error(LocalContext& context) {
+  context.reply.error(context.args[2]);
+}
+
+void set_active_expiry(LocalContext& context) {
+  context.host.set_active_expiry(parse_integer(context.args[2]).value_or(0) != 0);
+  context.reply.ok();
+}
+
+void help(LocalContext& context);
+
+struct DebugCommand {
+  std::string_view name;
+  std::string_view argument;  // empty if the subcommand has none
+  std::string_view summary;
+  void (*run)(LocalContext&);
+};
+constexpr std::string_view kSleep = "SLEEP";
+constexpr DebugCommand kDebugCommands[] = {
+    {"ERROR", "<string>", "Answers with this error.", repeat_error},
+    {"OBJECT", "<key>", "Tells how this node holds the value of a key.", describe_object},
+    {"PROTOCOL", "<type>", "Answers with a reply of this type.", show_protocol},
+    {"SET-ACTIVE-EXPIRE", "<0|1>",
+     "Sets whether this node, while it leads, deletes expired keys without waiting for a write.",
+     set_active_expiry},
+    {kSleep, "<seconds>",
+     "Delays all clients of this node. The node still leads or follows meanwhile.", nullptr},
+    {"HELP", "", "Prints this help.", help},
+};
+
+void help(LocalContext& context) {
+  context.reply.array(1 + 2 * std::size(kDebugCommands));
+  context.reply.simple("DEBUG <subcommand> [<arg> [value] [opt] ...]. Subcommands are:");
+  for (const DebugCommand& command : kDebugCommands) {
+    std::string line(command.name);
+    if (!command.argument.empty()) line.append(" ").append(command.argument);
+    context.reply.simple(line);
+    context.reply.simple("    " + std::string(command.summary));
+  }
+}
+
+constexpr ArgDoc kArguments[] = {
+    {.name = "subcommand", .type = "string"},
+    {.name = "argument", .type = "string", .flags = ArgDoc::kOptional}};
+
+}  // namespace
+
+std::optional<uint64_t> debug_sleep_us(Args args) {
+  if (args.size() != 3 || !same_word(args[1], kSleep)) return std::nullopt;
+  constexpr long double kLongestS = 1e9L;
+  const long double seconds = parse_long_double(args[2]).value_or(0);
+  return static_cast<uint64_t>(std::clamp(seconds, 0.0L, kLongestS) * 1e6L);
+}
+
+bool debug_allowed(LocalContext& context) {
+  const std::string allowed = setting_value(context.host, "enable-debug-command");
+  if (allowed == "yes" || (allowed == "local" && context.client.from_loopback)) return true;
+  context.reply.error(
+      "ERR DEBUG command not allowed. If the enable-debug-command option is set to \"local\", you "
+      "can run it from a local connection, otherwise you need to set this option in the "
+      "configuration file, and then restart the server.");
+  return false;
+}
+
+void debug(LocalContext& context) {
+  const Args args = context.args;
+  const auto* const found = std::ranges::find_if(kDebugCommands, [&](const DebugCommand& one) {
+    return same_word(one.name, args[1]) && args.size() == (one.argument.empty() ? 2 : 3);
+  });
+  if (found == std::end(kDebugCommands) || found->run == nullptr) {
+    return context.reply.error(unknown_arguments(args));
+  }
+  found->run(context);
+}
+
+std::span<const CommandSpec> debug_commands() {
+  static const CommandSpec kCommands[] = {
+      {.name = "debug",
+       .arity = -2,
+       .flags = kAdmin | kNoScript | kLoading | kStale,
+       .keys = {},
+       .session = &SessionCommands::debug,
+       .session_in_exec = &SessionCommands::debug_in_exec,
+       .group = "server",
+       .summary = "A container for debugging commands.",
+       .since = "1.0.0",
+       .complexity = "Depends on subcommand.",
+       .arguments = kArguments,
+       .remark = "Only with `--enable_debug_command`. `SLEEP` stops the node's clients, not the "
+                 "node. Of the others there are `ERROR`, `OBJECT`, `PROTOCOL` and "
+                 "`SET-ACTIVE-EXPIRE`."},
+  };
+  return kCommands;
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,82 @@
+#include "server/command/inspection/introspection_command.h"
+
+#include "server/command/local_text.h"
+
+namespace raftkv::server {
+namespace {
+
+void empty_array(LocalContext& context) {
+  context.reply.array(0);
+}
+
+void load_module(LocalContext& context) {
+  context.reply.error("ERR this server has no modules, and can't load any");
+}
+
+constexpr ArgDoc kLoadArguments[] = {
+    {.name = "path", .type = "string"},
+    {.name = "arg", .type = "string", .flags = ArgDoc::kOptional | ArgDoc::kMultiple}};
+constexpr ArgDoc kConfigPair[] = {{.name = "name", .type = "string"},
+                                  {.name = "value", .type = "string"}};
+constexpr ArgDoc kOneArgument[] = {{.name = "arg", .type = "string"}};
+constexpr ArgDoc kLoadexArguments[] = {
+    {.name = "path", .type = "string"},
+    {.name = "configs",
+     .type = "block",
+     .token = "CONFIG",
+     .flags = ArgDoc::kOptional | ArgDoc::kMultiple | ArgDoc::kMultipleToken,
+     .children = kConfigPair},
+    {.name = "args",
+     .type = "block",
+     .token = "ARGS",
+     .flags = ArgDoc::kOptional | ArgDoc::kMultiple,
+     .children = kOneArgument}};
+constexpr ArgDoc kUnloadArguments[] = {{.name = "name", .type = "string"}};
+
+CommandSpec without_modules(const char* name, int arity, const char* since,
+                            std::span<const ArgDoc> arguments) {
+  return {.name = name,
+          .arity = arity,
+          .flags = kAdmin | kNoScript | kNoAsyncLoading,
+          .keys = {},
+          .local = load_module,
+          .group = "server",
+          .summary = "Would change which modules are loaded.",
+          .since = since,
+          .complexity = "O(1)",
+          .arguments = arguments,
+          .remark = "Always an error: there are none."};
+}
+
+}  // namespace
+
+std::span<const CommandSpec> module_subcommands() {
+  static const CommandSpec kSubcommands[] = {
+      {.name = "list",
+       .arity = 2,
+       .flags = kAdmin | kNoScript,
+       .keys = {},
+       .local = empty_array,
+       .group = "server",
+       .summary = "Lists the modules that are loaded.",
+       .since = "4.0.0",
+       .complexity = "O(1)",
+       .remark = "There are none.",
+       .tips = "nondeterministic_output_order"},
+      without_modules("load", -3, "4.0.0", kLoadArguments),
+      without_modules("loadex", -3, "7.0.0", kLoadexArguments),
+      without_modules("unload", 3, "4.0.0", kUnloadArguments),
+      {.name = "help",
+       .arity = 2,
+       .flags = kLoading | kStale,
+       .keys = {},
+       .local = reply_help,
+       .group = "server",
+       .summary = "Prints this help.",
+       .since = "5.0.0",
+       .complexity = "O(1)"},
+  };
+  return kSubcommands;
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,214 @@
+// LATENCY: events that took long, and the distribution of each command's times.
+
+#include <fmt/format.h>
+
+#include <vector>
+
+#include "server/command/host.h"
+#include "server/command/inspection/introspection_command.h"
+#include "server/command/inspection/latency_text.h"
+#include "server/command/local_text.h"
+
+namespace raftkv::server {
+namespace {
+
+LatencyMonitor& monitor_of(LocalContext& context) {
+  return context.host.command_timing().latency();
+}
+
+uint64_t now_s(const LocalContext& context) {
+  return context.host.wall_us() / 1'000'000;
+}
+
+void reply_sample(resp::ReplyWriter& reply, const LatencyMonitor::Sample& sample) {
+  reply.integer(static_cast<int64_t>(sample.time_s));
+  reply.integer(static_cast<int64_t>(sample.ms));
+}
+
+void latest(LocalContext& context) {
+  const LatencyMonitor::Events& events = monitor_of(context).events();
+  context.reply.array(events.size());
+  for (const auto& [kind, event] : events) {
+    context.reply.array(4);
+    context.reply.bulk(kind);
+    reply_sample(context.reply, event.samples.back());
+    context.reply.integer(static_cast<int64_t>(event.worst_ms));
+  }
+}
+
+void history(LocalContext& context) {
+  const LatencyMonitor::Events& events = monitor_of(context).events();
+  const auto found = events.find(context.args[2]);
+  if (found == events.end()) return context.reply.array(0);
+  context.reply.array(found->second.samples.size());
+  for (const LatencyMonitor::Sample& sample : found->second.samples) {
+    context.reply.array(2);
+    reply_sample(context.reply, sample);
+  }
+}
+
+void graph(LocalContext& context) {
+  const LatencyMonitor::Events& events = monitor_of(context).events();
+  const auto found = events.find(context.args[2]);
+  if (found == events.end()) {
+    return context.reply.error(
+        fmt::format("ERR No samples available for event '{}'", context.args[2]));
+  }
+  context.reply.verbatim("txt", latency_graph(found->first, found->second, now_s(context)));
+}
+
+void latency_doctor(LocalContext& context) {
+  context.reply.verbatim("txt", latency_report(context.host.command_timing(), now_s(context)));
+}
+
+void latency_reset(LocalContext& context) {
+  LatencyMonitor& monitor = monitor_of(context);
+  size_t forgotten = 0;
+  if (context.args.size() == 2) forgotten = monitor.forget_all();
+  for (const std::string_view kind : context.args.subspan(2)) forgotten += monitor.forget(kind);
+  context.reply.integer(static_cast<int64_t>(forgotten));
+}
+
+// Replies with pairs of a time and the number of calls that took less, for 1024 ns and its doubles.
+// A time is left out if no further calls took less than it. The times are rounded up to the ends of
+// Redis's buckets.
+void reply_histogram(resp::ReplyWriter& reply, const DurationHistogram& times) {
+  std::vector<std::pair<uint64_t, uint64_t>> steps;
+  uint64_t before = 0;
+  for (uint64_t ns = 1024; before < times.count(); ns *= 2) {
+    const uint64_t calls = ns >= DurationHistogram::kEnd ? times.count() : times.below(ns);
+    if (calls > before) steps.emplace_back((ns + ns / 128 - 1) / 1000, calls);
+    before = calls;
+  }
+  reply.map(2);
+  reply.bulk("calls");
+  reply.integer(static_cast<int64_t>(times.count()));
+  reply.bulk("histogram_usec");
+  reply.map(steps.size());
+  for (const auto& [us, calls] : steps) {
+    reply.integer(static_cast<int64_t>(us));
+    reply.integer(static_cast<int64_t>(calls));
+  }
+}
+
+// The name of a container also names all its subcommands.
+bool names_command(std::string_view named, std::string_view full_name) {
+  return same_word(named, full_name) ||
+         (full_name.size() > named.size() && full_name[named.size()] == '|' &&
+          same_word(named, full_name.substr(0, named.size())));
+}
+
+void histogram(LocalContext& context) {
+  const Args names = context.args.subspan(2);
+  std::vector<std::pair<std::string_view, const DurationHistogram*>> found;
+  const auto add = [&](std::string_view named) {
+    for (const auto& [name, stats] : context.host.stats().commands) {
+      if (stats.times.count() == 0 || (!named.empty() && !names_command(named, name))) continue;
+      found.emplace_back(name, &stats.times);
+    }
+  };
+  if (names.empty()) add({});
+  for (const std::string_view name : names) add(name);
+  context.reply.map(found.size());
+  for (const auto& [name, times] : found) {
+    context.reply.bulk(name);
+    reply_histogram(context.reply, *times);
+  }
+}
+
+constexpr ArgDoc kEventArguments[] = {{.name = "event", .type = "string"}};
+constexpr ArgDoc kLatencyResetArguments[] = {
+    {.name = "event", .type = "string", .flags = ArgDoc::kOptional | ArgDoc::kMultiple}};
+constexpr ArgDoc kCommandsArguments[] = {
+    {.name = "COMMAND", .type = "string", .flags = ArgDoc::kOptional | ArgDoc::kMultiple}};
+
+constexpr uint32_t kLatencyFlags = kAdmin | kNoScript | kLoading | kStale;
+constexpr char kSpecialTips[] =
+    "nondeterministic_output request_policy:all_nodes response_policy:special";
+
+}  // namespace
+
+std::span<const CommandSpec> latency_subcommands() {
+  static const CommandSpec kSubcommands[] = {
+      {.name = "latest",
+       .arity = 2,
+       .flags = kLatencyFlags,
+       .keys = {},
+       .local = latest,
+       .group = "server",
+       .summary = "Tells the latest latency of each event.",
+       .since = "2.8.13",
+       .complexity = "O(1)",
+       .remark = "Events are `command`, `fast-command`, `aof-fsync-always` (a sync of the log) and "
+                 "`event-loop` (all clients waited).",
+       .tips = kSpecialTips},
+      {.name = "history",
+       .arity = 3,
+       .flags = kLatencyFlags,
+       .keys = {},
+       .local = history,
+       .group = "server",
+       .summary = "Tells the latencies of an event.",
+       .since = "2.8.13",
+       .complexity = "O(1)",
+       .arguments = kEventArguments,
+       .tips = kSpecialTips},
+      {.name = "graph",
+       .arity = 3,
+       .flags = kLatencyFlags,
+       .keys = {},
+       .local = graph,
+       .group = "server",
+       .summary = "Draws the latencies of an event.",
+       .since = "2.8.13",
+       .complexity = "O(1)",
+       .arguments = kEventArguments,
+       .tips = kSpecialTips},
+      {.name = "doctor",
+       .arity = 2,
+       .flags = kLatencyFlags,
+       .keys = {},
+       .local = latency_doctor,
+       .group = "server",
+       .summary = "Tells people what took long, and what to do about it.",
+       .since = "2.8.13",
+       .complexity = "O(1)",
+       .tips = kSpecialTips},
+      {.name = "histogram",
+       .arity = -2,
+       .flags = kLatencyFlags,
+       .keys = {},
+       .local = histogram,
+       .group = "server",
+       .summary = "Tells how the latencies of commands are distributed.",
+       .since = "7.0.0",
+       .complexity = "O(N) where N is the number of commands with latency information being "
+                     "retrieved.",
+       .arguments = kCommandsArguments,
+       .remark = "Of the commands themselves, without their way through the log.",
+       .tips = kSpecialTips},
+      {.name = "reset",
+       .arity = -2,
+       .flags = kLatencyFlags,
+       .keys = {},
+       .local = latency_reset,
+       .group = "server",
+       .summary = "Forgets the latencies of events, and tells of how many.",
+       .since = "2.8.13",
+       .complexity = "O(1)",
+       .arguments = kLatencyResetArguments,
+       .tips = "request_policy:all_nodes response_policy:all_succeeded"},
+      {.name = "help",
+       .arity = 2,
+       .flags = kLoading | kStale,
+       .keys = {},
+       .local = reply_help,
+       .group = "server",
+       .summary = "Prints this help.",
+       .since = "2.8.13",
+       .complexity = "O(1)"},
+  };
+  return kSubcommands;
+}
+
+}  // namespace raftkv::server

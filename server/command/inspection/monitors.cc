@@ -1,0 +1,69 @@
+#include "server/command/inspection/monitors.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <iterator>
+#include <string>
+
+#include "server/command/host.h"
+#include "server/command/pubsub/subscriptions.h"
+#include "server/command/secrets.h"
+
+namespace raftkv::server {
+namespace {
+
+void append_escaped(std::string& out, char c) {
+  constexpr std::string_view kEscaped = "\\\"\n\r\t\a\b";
+  constexpr std::string_view kLetters = "\\\"nrtab";
+  if (const size_t at = kEscaped.find(c); at != std::string_view::npos) {
+    out += '\\';
+    out += kLetters[at];
+  } else if (c >= ' ' && c <= '~') {
+    out += c;
+  } else {
+    fmt::format_to(std::back_inserter(out), "\\x{:02x}", static_cast<unsigned char>(c));
+  }
+}
+
+bool is_shown(const CommandSpec& spec) {
+  if (spec.flags & kAdmin) return false;
+  // Redis shows calls of scripts, although they have the flag skip_monitor.
+  return !(spec.flags & kSkipMonitor) || spec.runs_script();
+}
+
+}  // namespace
+
+void Monitors::add(Listener& listener) {
+  if (std::ranges::find(monitors_, &listener) == monitors_.end()) monitors_.push_back(&listener);
+}
+
+void Monitors::show(const CommandSpec& spec, Args args, uint32_t database,
+                    std::string_view source) const {
+  if (!is_shown(spec)) return;
+  using std::chrono::microseconds;
+  const auto now = std::chrono::system_clock::now().time_since_epoch();
+  const int64_t now_us = std::chrono::duration_cast<microseconds>(now).count();
+  std::string line =
+      fmt::format("+{}.{:06} [{} {}]", now_us / 1'000'000, now_us % 1'000'000, database, source);
+  for (size_t i = 0; i < args.size(); ++i) {
+    line += " \"";
+    for (const char c : is_secret(spec, args, i) ? kRedacted : args[i]) append_escaped(line, c);
+    line += '"';
+  }
+  line += "\r\n";
+  for (Listener* listener : monitors_) listener->push(line);
+}
+
+void monitor(LocalContext& context) {
+  ClientState& client = context.client;
+  if (client.multi_queued >= 0) {
+    return context.reply.error("ERR MONITOR isn't allowed for DENY BLOCKING client");
+  }
+  client.monitors = true;
+  context.host.monitors().add(*client.listener);
+  context.reply.ok();
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,130 @@
+#include "server/command/inspection/slow_log.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <ranges>
+
+#include "server/command/host.h"
+#include "server/command/inspection/introspection_command.h"
+#include "server/command/local_text.h"
+#include "server/command/secrets.h"
+
+namespace raftkv::server {
+namespace {
+
+std::string shortened(std::string_view word) {
+  if (word.size() <= SlowLog::kWordBytesMax) return std::string(word);
+  return fmt::format("{}... ({} more bytes)", word.substr(0, SlowLog::kWordBytesMax),
+                     word.size() - SlowLog::kWordBytesMax);
+}
+
+void slowlog_get(LocalContext& context) {
+  if (context.args.size() > 3) return reply_too_many_arguments(context);
+  const std::deque<SlowCommand>& all = context.host.command_timing().slow_log().all();
+  size_t count = 10;
+  if (context.args.size() == 3) {
+    const std::optional<int64_t> wanted = parse_integer(context.args[2]);
+    if (!wanted || *wanted < -1) {
+      return context.reply.error("ERR count should be greater than or equal to -1");
+    }
+    count = static_cast<size_t>(*wanted);  // -1: all
+  }
+  count = std::min(count, all.size());
+  resp::ReplyWriter& reply = context.reply;
+  reply.array(count);
+  for (const SlowCommand& command : std::views::take(all, count)) {
+    reply.array(6);
+    reply.integer(static_cast<int64_t>(command.id));
+    reply.integer(static_cast<int64_t>(command.time_s));
+    reply.integer(static_cast<int64_t>(command.took_us));
+    reply.array(command.words.size());
+    for (const std::string& word : command.words) reply.bulk(word);
+    reply.bulk(command.address);
+    reply.bulk(command.name);
+  }
+}
+
+void slowlog_len(LocalContext& context) {
+  context.reply.integer(
+      static_cast<int64_t>(context.host.command_timing().slow_log().all().size()));
+}
+
+void slowlog_reset(LocalContext& context) {
+  context.host.command_timing().slow_log().clear();
+  context.reply.ok();
+}
+
+constexpr ArgDoc kCountArguments[] = {
+    {.name = "count", .type = "integer", .flags = ArgDoc::kOptional}};
+
+constexpr uint32_t kSlowlogFlags = kAdmin | kLoading | kStale;
+constexpr char kRemark[] =
+    "Of this node. The time is that of the command itself, without the way through the log.";
+
+}  // namespace
+
+void SlowLog::add(const CommandSpec& spec, Args args, uint64_t took_us, const ClientState* client,
+                  uint64_t time_s) {
+  SlowCommand& command =
+      commands_.emplace_front(SlowCommand{.id = next_id_++, .time_s = time_s, .took_us = took_us});
+  const size_t shown = args.size() > kWordsMax ? kWordsMax - 1 : args.size();
+  for (size_t i = 0; i < shown; ++i) {
+    command.words.push_back(shortened(is_secret(spec, args, i) ? kRedacted : args[i]));
+  }
+  if (shown < args.size()) {
+    command.words.push_back(fmt::format("... ({} more arguments)", args.size() - shown));
+  }
+  command.address = client == nullptr ? "?:0" : client->address;
+  if (client != nullptr) command.name = client->name;
+  while (commands_.size() > length_max_) commands_.pop_back();
+}
+
+std::span<const CommandSpec> slowlog_subcommands() {
+  static const CommandSpec kSubcommands[] = {
+      {.name = "get",
+       .arity = -2,
+       .flags = kSlowlogFlags,
+       .keys = {},
+       .local = slowlog_get,
+       .group = "server",
+       .summary = "Tells the latest slow commands.",
+       .since = "2.2.12",
+       .complexity = "O(N) where N is the number of entries returned",
+       .arguments = kCountArguments,
+       .remark = kRemark,
+       .tips = "request_policy:all_nodes nondeterministic_output"},
+      {.name = "len",
+       .arity = 2,
+       .flags = kSlowlogFlags,
+       .keys = {},
+       .local = slowlog_len,
+       .group = "server",
+       .summary = "Counts the slow commands that are kept.",
+       .since = "2.2.12",
+       .complexity = "O(1)",
+       .tips = "request_policy:all_nodes response_policy:agg_sum nondeterministic_output"},
+      {.name = "reset",
+       .arity = 2,
+       .flags = kSlowlogFlags,
+       .keys = {},
+       .local = slowlog_reset,
+       .group = "server",
+       .summary = "Forgets the slow commands.",
+       .since = "2.2.12",
+       .complexity = "O(N) where N is the number of entries in the slowlog",
+       .tips = "request_policy:all_nodes response_policy:all_succeeded"},
+      {.name = "help",
+       .arity = 2,
+       .flags = kLoading | kStale,
+       .keys = {},
+       .local = reply_help,
+       .group = "server",
+       .summary = "Prints this help.",
+       .since = "6.2.0",
+       .complexity = "O(1)"},
+  };
+  return kSubcommands;
+}
+
+}  // namespace raftkv::server

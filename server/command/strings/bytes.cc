@@ -1,0 +1,152 @@
+// Commands that read and write strings as bytes, whole or in part.
+
+#include <algorithm>
+#include <memory>
+
+#include "server/command/args.h"
+#include "server/command/repeated_values.h"
+#include "server/command/strings/handlers.h"
+#include "server/command/work_parts.h"
+
+namespace raftkv::server::strings {
+namespace {
+
+using data::Keyspace;
+
+// True if a string of `length` bytes at `offset` stays within the limit. Else replies with the
+// error.
+bool room_or_reply(DataContext& context, int64_t offset, size_t length) {
+  // Neither side can overflow: an argument is no longer than the limit itself.
+  if (static_cast<int64_t>(length) <= kStringBytesMax &&
+      offset <= kStringBytesMax - static_cast<int64_t>(length)) {
+    return true;
+  }
+  context.reply.error(kStringTooLong);
+  return false;
+}
+
+// The part of a string of `size` bytes that GETRANGE start end selects. Negative places count from
+// the end. Places outside of the string are moved to its ends.
+struct Slice {
+  size_t first = 0;
+  size_t count = 0;
+};
+
+Slice slice_of(int64_t size, int64_t start, int64_t end) {
+  if (start < 0 && end < 0 && start > end) return {};
+  if (start < 0) start = std::max<int64_t>(start + size, 0);
+  if (end < 0) end = std::max<int64_t>(end + size, 0);
+  end = std::min(end, size - 1);
+  if (start > end) return {};
+  return {static_cast<size_t>(start), static_cast<size_t>(end - start + 1)};
+}
+
+void reply_part(DataContext& context, const data::Entry& entry, size_t first, size_t count) {
+  data::IntBuffer buffer;
+  const std::string_view part = Keyspace::string_of(entry, buffer).substr(first, count);
+  if (part.size() < Keyspace::kLargeBytes) [[likely]]
+    return context.reply.bulk(part);
+  const auto value = std::make_shared<const data::Version>(Keyspace::hold(entry));
+  context.reply.bulk(value, value->string().substr(first, count));
+}
+
+}  // namespace
+
+void reply_value(DataContext& context, const data::Entry* entry) {
+  if (!entry) return context.reply.null();
+  reply_part(context, *entry, 0, std::string_view::npos);
+}
+
+void get(DataContext& context) {
+  const data::Entry* entry = lookup_read(context, context.args[1]);
+  if (string_or_reply(context, entry)) reply_value(context, entry);
+}
+
+void getdel(DataContext& context) {
+  const data::Entry* entry = lookup_read(context, context.args[1]);
+  if (!string_or_reply(context, entry)) return;
+  reply_value(context, entry);
+  if (entry) erase_live(context, context.args[1]);
+}
+
+// Unlike GET, this treats a key of another type as absent.
+void mget(DataContext& context) {
+  context.keyspace.prefetch(context.args.subspan(1));
+  RepeatedValues values(context, context.args.subspan(1));
+  context.reply.array(context.args.size() - 1);
+  for (const std::string_view key : context.args.subspan(1)) {
+    const data::Entry* entry = lookup_read(context, key);
+    const bool string = entry && Keyspace::type_of(*entry) == data::Type::kString;
+    reply_value(context, string ? entry : nullptr);
+    if (!values.go_on()) return;
+  }
+}
+
+void strlen(DataContext& context) {
+  const data::Entry* entry = lookup_read(context, context.args[1]);
+  if (!string_or_reply(context, entry)) return;
+  context.reply.integer(entry ? static_cast<int64_t>(Keyspace::string_length(*entry)) : 0);
+}
+
+void getrange(DataContext& context) {
+  const auto start = integer_or_reply(context, context.args[2]);
+  if (!start) return;
+  const auto end = integer_or_reply(context, context.args[3]);
+  if (!end) return;
+  const data::Entry* entry = lookup_read(context, context.args[1]);
+  if (!entry) return context.reply.bulk("");
+  if (!string_or_reply(context, entry)) return;
+  const auto size = static_cast<int64_t>(Keyspace::string_length(*entry));
+  const Slice slice = slice_of(size, *start, *end);
+  reply_part(context, *entry, slice.first, slice.count);
+}
+
+void setrange(DataContext& context) {
+  const std::string_view key = context.args[1];
+  const std::string_view bytes = context.args[3];
+  const auto offset = integer_or_reply(context, context.args[2]);
+  if (!offset) return;
+  if (*offset < 0) return context.reply.error("ERR offset is out of range");
+  const data::Entry* entry = lookup_write(context, key);
+  if (!string_or_reply(context, entry)) return;
+  if (bytes.empty()) {
+    // Nothing is written, so nothing is created or padded either.
+    return context.reply.integer(entry ? static_cast<int64_t>(Keyspace::string_length(*entry)) : 0);
+  }
+  if (!room_or_reply(context, *offset, bytes.size())) return;
+  tell_value(context, EventClass::kString, "setrange", key, entry);
+  const size_t length = context.keyspace.write_range(key, static_cast<size_t>(*offset), bytes);
+  context.reply.integer(static_cast<int64_t>(length));
+}
+
+uint64_t work_of_setrange(DataContext& context) {
+  const std::optional<int64_t> offset = parse_integer(context.args[2]);
+  if (!offset || *offset < 0 || *offset > kStringBytesMax) return 0;
+  return work_of_writing(context, static_cast<size_t>(*offset) + context.args[3].size());
+}
+
+void append(DataContext& context) {
+  const std::string_view key = context.args[1];
+  const std::string_view bytes = context.args[2];
+  const data::Entry* entry = lookup_write(context, key);
+  if (!string_or_reply(context, entry)) return;
+  if (!entry) {
+    tell_value(context, EventClass::kString, "append", key, entry);
+    context.keyspace.set_string(key, bytes);
+    return context.reply.integer(static_cast<int64_t>(bytes.size()));
+  }
+  const size_t old_length = Keyspace::string_length(*entry);
+  if (!room_or_reply(context, static_cast<int64_t>(old_length), bytes.size())) return;
+  tell_value(context, EventClass::kString, "append", key, entry);
+  const size_t length = context.keyspace.write_range(key, old_length, bytes);
+  context.reply.integer(static_cast<int64_t>(length));
+}
+
+uint64_t work_of_append(DataContext& context) {
+  const data::Entry* entry = context.keyspace.find(context.args[1], context.clock);
+  const bool string = entry != nullptr && Keyspace::type_of(*entry) == data::Type::kString;
+  const size_t length = string ? Keyspace::string_length(*entry) : 0;
+  return work_of_writing(context, length + context.args[2].size());
+}
+
+}  // namespace raftkv::server::strings

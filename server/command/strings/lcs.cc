@@ -1,0 +1,273 @@
+// LCS: the longest common subsequence of two strings.
+
+#include <algorithm>
+#include <bit>
+#include <vector>
+
+#include "server/command/args.h"
+#include "server/command/strings/handlers.h"
+#include "server/command/work_parts.h"
+
+namespace raftkv::server::strings {
+namespace {
+
+struct LcsOptions {
+  bool length_only = false;
+  bool ranges = false;
+  bool with_length = false;
+  int64_t length_min = 0;  // shorter ranges are left out
+};
+
+// Empty after an error reply.
+std::optional<LcsOptions> parse_or_reply(DataContext& context) {
+  LcsOptions options;
+  const Args words = context.args.subspan(3);
+  for (size_t i = 0; i < words.size(); ++i) {
+    if (same_word(words[i], "IDX")) {
+      options.ranges = true;
+    } else if (same_word(words[i], "LEN")) {
+      options.length_only = true;
+    } else if (same_word(words[i], "WITHMATCHLEN")) {
+      options.with_length = true;
+    } else if (same_word(words[i], "MINMATCHLEN") && i + 1 < words.size()) {
+      const std::optional<int64_t> length = integer_or_reply(context, words[++i]);
+      if (!length) return std::nullopt;
+      options.length_min = std::max<int64_t>(*length, 0);
+    } else {
+      context.reply.error(kSyntaxError);
+      return std::nullopt;
+    }
+  }
+  if (!options.ranges || !options.length_only) return options;
+  context.reply.error("ERR If you want both the length and indexes, please just use IDX.");
+  return std::nullopt;
+}
+
+// For each pair of prefixes of two strings, the length of their longest common subsequence. One
+// more byte of the second string (one column) increases it by one or not at all. So each cell is a
+// bit, and 64 cells are computed at a time (Hyyro, "Bit-parallel LCS-length computation revisited",
+// 2004). For two strings of 11 KB this takes some milliseconds; cell by cell it would take half a
+// second.
+class Table {
+ public:
+  // Without `whole`, the table has only the last row.
+  Table(std::string_view rows, std::string_view columns, bool whole)
+      : words_((columns.size() + kBits - 1) / kBits) {
+    const std::vector<std::vector<uint64_t>> places = places_of(rows, columns);
+    grows_.resize((whole ? rows.size() + 1 : 1) * words_);
+    std::vector<uint64_t> stays(words_, ~uint64_t{0});
+    for (size_t row = 1; row <= rows.size(); ++row) {
+      add_row(stays, places[static_cast<unsigned char>(rows[row - 1])]);
+      if (whole) store(stays, row);
+    }
+    if (!whole) store(stays, 0);
+  }
+
+  // Whether the length at (row, column) is greater than at (row, column - 1).
+  bool grows(size_t row, size_t column) const {
+    return (grows_[row * words_ + (column - 1) / kBits] >> ((column - 1) % kBits) & 1) != 0;
+  }
+  size_t length(size_t row, size_t column) const {
+    const uint64_t* const words = &grows_[row * words_];
+    size_t length = 0;
+    for (size_t i = 0; i < column / kBits; ++i) length += std::popcount(words[i]);
+    const size_t rest = column % kBits;
+    if (rest != 0) length += std::popcount(words[column / kBits] << (kBits - rest));
+    return length;
+  }
+  size_t length() const {
+    size_t length = 0;
+    for (size_t i = grows_.size() - words_; i < grows_.size(); ++i) {
+      length += std::popcount(grows_[i]);
+    }
+    return length;
+  }
+
+ private:
+  static constexpr size_t kBits = 64;
+
+  // For each byte in `rows`, its places in `columns`, as bits.
+  std::vector<std::vector<uint64_t>> places_of(std::string_view rows,
+                                               std::string_view columns) const {
+    std::vector<std::vector<uint64_t>> places(256);
+    for (const char c : rows) places[static_cast<unsigned char>(c)].resize(words_);
+    for (size_t i = 0; i < columns.size(); ++i) {
+      std::vector<uint64_t>& of_byte = places[static_cast<unsigned char>(columns[i])];
+      if (!of_byte.empty()) of_byte[i / kBits] |= uint64_t{1} << (i % kBits);
+    }
+    return places;
+  }
+
+  static void add_row(std::vector<uint64_t>& stays, const std::vector<uint64_t>& places) {
+    uint64_t carry = 0;
+    for (size_t i = 0; i < stays.size(); ++i) {
+      const uint64_t before = stays[i];
+      uint64_t sum = 0;
+      const bool first = __builtin_add_overflow(before, before & places[i], &sum);
+      const bool second = __builtin_add_overflow(sum, carry, &sum);
+      carry = first || second ? 1 : 0;
+      stays[i] = sum | (before & ~places[i]);
+    }
+  }
+  void store(const std::vector<uint64_t>& stays, size_t row) {
+    for (size_t i = 0; i < words_; ++i) grows_[row * words_ + i] = ~stays[i];
+  }
+
+  size_t words_;
+  std::vector<uint64_t> grows_;
+};
+
+// A cell of the table on the way from the last to the first one.
+class Place {
+ public:
+  Place(const Table& table, size_t row, size_t column)
+      : table_(table), row_(row), column_(column), here_(table.length(row, column)) {
+    look_above();
+  }
+
+  size_t above() const { return above_; }
+  size_t left() const { return here_ - (table_.grows(row_, column_) ? 1 : 0); }
+  void go_up() {
+    here_ = above_;
+    --row_;
+    look_above();
+  }
+  void go_left() {
+    here_ = left();
+    above_ -= table_.grows(row_ - 1, column_) ? 1 : 0;
+    --column_;
+  }
+  // For a place where both strings have the same byte, which belongs to the subsequence.
+  void take_both() {
+    --here_;
+    --row_;
+    --column_;
+    look_above();
+  }
+
+ private:
+  void look_above() { above_ = row_ == 0 ? 0 : table_.length(row_ - 1, column_); }
+
+  const Table& table_;
+  size_t row_;
+  size_t column_;
+  size_t here_;       // the length at this place
+  size_t above_ = 0;  // the length one row above
+};
+
+// A run of equal bytes: a[a_first .. a_first + length) and b[b_first .. b_first + length).
+struct Run {
+  size_t a_first = 0;
+  size_t b_first = 0;
+  size_t length = 0;
+};
+
+// The runs that make up the subsequence, from the last to the first. If dropping the last byte of a
+// or that of b gives the same length, b's is dropped, as in Redis. The rows of `table` are a's
+// bytes, or b's if `turned`.
+std::vector<Run> find_runs(const Table& table, std::string_view a, std::string_view b,
+                           bool turned) {
+  std::vector<Run> runs;
+  bool open = false;  // the next equal bytes belong to the last run
+  size_t i = a.size();
+  size_t j = b.size();
+  Place place = turned ? Place(table, j, i) : Place(table, i, j);
+  while (i > 0 && j > 0) {
+    if (a[i - 1] == b[j - 1]) {
+      if (!open) runs.push_back({i, j, 0});
+      open = true;
+      --i;
+      --j;
+      place.take_both();
+      runs.back() = {i, j, runs.back().length + 1};
+      continue;
+    }
+    open = false;
+    const bool shorten_a = turned ? place.left() > place.above() : place.above() > place.left();
+    --(shorten_a ? i : j);
+    if (shorten_a == turned) {
+      place.go_left();
+    } else {
+      place.go_up();
+    }
+  }
+  return runs;
+}
+
+void reply_range(resp::ReplyWriter& reply, size_t first, size_t length) {
+  reply.array(2);
+  reply.integer(static_cast<int64_t>(first));
+  reply.integer(static_cast<int64_t>(first + length - 1));
+}
+
+void reply_runs(DataContext& context, std::vector<Run> runs, size_t total,
+                const LcsOptions& options) {
+  std::erase_if(
+      runs, [&](const Run& run) { return static_cast<int64_t>(run.length) < options.length_min; });
+  resp::ReplyWriter& reply = context.reply;
+  reply.map(2);
+  reply.bulk("matches");
+  reply.array(runs.size());
+  for (const Run& run : runs) {
+    reply.array(options.with_length ? 3 : 2);
+    reply_range(reply, run.a_first, run.length);
+    reply_range(reply, run.b_first, run.length);
+    if (options.with_length) reply.integer(static_cast<int64_t>(run.length));
+  }
+  reply.bulk("len");
+  reply.integer(static_cast<int64_t>(total));
+}
+
+// The size of the table in Redis. It is compared with Redis's limit, so that the same strings are
+// refused.
+uint64_t bytes_in_redis(std::string_view a, std::string_view b) {
+  return (a.size() + 1) * (b.size() + 1) * sizeof(uint32_t);
+}
+
+}  // namespace
+
+// A step is the time for about 32 words of the table, each with 64 cells.
+uint64_t work_of_lcs(DataContext& context) {
+  constexpr uint64_t kCellsInStep = 64 * 32;
+  uint64_t cells = 1;
+  for (const std::string_view key : context.args.subspan(1, 2)) {
+    const data::Entry* entry = context.keyspace.find(key, context.clock);
+    if (entry == nullptr || data::Keyspace::type_of(*entry) != data::Type::kString) return 0;
+    cells *= data::Keyspace::string_length(*entry);
+  }
+  return cells / kCellsInStep;
+}
+
+void lcs(DataContext& context) {
+  const data::Entry* entries[] = {lookup_read(context, context.args[1]),
+                                  lookup_read(context, context.args[2])};
+  std::string_view values[2];
+  data::IntBuffer buffers[2];
+  for (int i = 0; i < 2; ++i) {
+    if (!entries[i]) continue;
+    if (data::Keyspace::type_of(*entries[i]) != data::Type::kString) {
+      return context.reply.error("ERR The specified keys must contain string values");
+    }
+    values[i] = data::Keyspace::string_of(*entries[i], buffers[i]);
+  }
+  const std::optional<LcsOptions> options = parse_or_reply(context);
+  if (!options) return;
+  const auto [a, b] = values;
+  if (bytes_in_redis(a, b) > static_cast<uint64_t>(kStringBytesMax)) {
+    return context.reply.error(
+        "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len");
+  }
+  // The shorter string makes the rows: with short rows, most bits of their words would be unused.
+  const bool turned = b.size() < a.size();
+  const Table table(turned ? b : a, turned ? a : b, !options->length_only);
+  const size_t total = table.length();
+  if (options->length_only) return context.reply.integer(static_cast<int64_t>(total));
+  const std::vector<Run> runs = find_runs(table, a, b, turned);
+  if (options->ranges) return reply_runs(context, runs, total, *options);
+  std::string result;
+  result.reserve(total);
+  for (size_t i = runs.size(); i-- > 0;) result.append(a.substr(runs[i].a_first, runs[i].length));
+  context.reply.bulk(result);
+}
+
+}  // namespace raftkv::server::strings

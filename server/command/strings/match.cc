@@ -1,0 +1,75 @@
+#include "server/command/strings/match.h"
+
+#include <fmt/format.h>
+#include <xxhash.h>
+
+#include "server/command/args.h"
+#include "server/command/strings/handlers.h"
+
+namespace raftkv::server::strings {
+
+using data::Keyspace;
+
+std::optional<Match> match_named(std::string_view word) {
+  if (same_word(word, "IFEQ")) return Match::kEqual;
+  if (same_word(word, "IFNE")) return Match::kDifferent;
+  if (same_word(word, "IFDEQ")) return Match::kDigestEqual;
+  if (same_word(word, "IFDNE")) return Match::kDigestDifferent;
+  return std::nullopt;
+}
+
+const char* operand_problem(Match match, std::string_view operand) {
+  constexpr size_t kDigits = 16;
+  const bool is_digest = match == Match::kDigestEqual || match == Match::kDigestDifferent;
+  if (!is_digest || operand.size() == kDigits) return nullptr;
+  return "ERR must be exactly 16 hexadecimal characters";
+}
+
+std::string digest_of(const data::Entry& entry) {
+  data::IntBuffer buffer;
+  const std::string_view text = Keyspace::string_of(entry, buffer);
+  return fmt::format("{:016x}", XXH3_64bits(text.data(), text.size()));
+}
+
+bool matches(const data::Entry& entry, Match match, std::string_view operand) {
+  if (match == Match::kDigestEqual) return same_word(digest_of(entry), operand);
+  if (match == Match::kDigestDifferent) return !same_word(digest_of(entry), operand);
+  data::IntBuffer buffer;
+  return (Keyspace::string_of(entry, buffer) == operand) == (match == Match::kEqual);
+}
+
+void digest(DataContext& context) {
+  const data::Entry* entry = lookup_read(context, context.args[1]);
+  if (!string_or_reply(context, entry)) return;
+  if (entry == nullptr) return context.reply.null();
+  context.reply.bulk(digest_of(*entry));
+}
+
+void delex(DataContext& context) {
+  const Args args = context.args;
+  if (args.size() == 2) return context.reply.integer(erase_live(context, args[1]) ? 1 : 0);
+  if (args.size() != 4) return context.reply.error(wrong_number_of_arguments("delex"));
+  const data::Entry* entry = lookup_read(context, args[1]);
+  if (entry == nullptr) return context.reply.integer(0);
+  if (Keyspace::type_of(*entry) != data::Type::kString) {
+    return context.reply.error("ERR Key should be of string type if conditions are specified");
+  }
+  const std::optional<Match> match = match_named(args[2]);
+  if (!match) {
+    return context.reply.error("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE");
+  }
+  if (const char* problem = operand_problem(*match, args[3])) return context.reply.error(problem);
+  const bool deleted = matches(*entry, *match, args[3]);
+  if (deleted) erase_live(context, args[1]);
+  context.reply.integer(deleted ? 1 : 0);
+}
+
+void delifeq(DataContext& context) {
+  const data::Entry* entry = lookup_read(context, context.args[1]);
+  if (!string_or_reply(context, entry)) return;
+  const bool deleted = entry != nullptr && matches(*entry, Match::kEqual, context.args[2]);
+  if (deleted) erase_live(context, context.args[1]);
+  context.reply.integer(deleted ? 1 : 0);
+}
+
+}  // namespace raftkv::server::strings

@@ -1,0 +1,272 @@
+// SET and other commands that replace whole values, and GETEX, which changes a deadline.
+
+#include <limits>
+
+#include "server/command/args.h"
+#include "server/command/strings/handlers.h"
+#include "server/command/strings/match.h"
+
+namespace raftkv::server::strings {
+namespace {
+
+using data::Keyspace;
+using data::kNoExpiry;
+using data::TimeMs;
+
+// How the deadline is given. A command may have only one kind, but may repeat it: the last one
+// counts.
+enum class Deadline : uint8_t {
+  kNone,
+  kSeconds,
+  kMilliseconds,
+  kUnixSeconds,
+  kUnixMilliseconds,
+  kKeep,     // SET ... KEEPTTL
+  kPersist,  // GETEX ... PERSIST
+};
+
+bool takes_time(Deadline kind) {
+  return kind != Deadline::kNone && kind != Deadline::kKeep && kind != Deadline::kPersist;
+}
+
+enum class Family : uint8_t { kSet, kGet, kSetMany };
+
+struct Options {
+  bool nx = false;
+  bool xx = false;
+  bool get = false;
+  std::optional<Match> match;  // IFEQ and its relatives
+  std::string_view operand;
+  Deadline deadline = Deadline::kNone;
+  std::string_view time;
+};
+
+Deadline deadline_word(std::string_view word, Family family) {
+  if (same_word(word, "EX")) return Deadline::kSeconds;
+  if (same_word(word, "PX")) return Deadline::kMilliseconds;
+  if (same_word(word, "EXAT")) return Deadline::kUnixSeconds;
+  if (same_word(word, "PXAT")) return Deadline::kUnixMilliseconds;
+  if (family != Family::kGet && same_word(word, "KEEPTTL")) return Deadline::kKeep;
+  if (family == Family::kGet && same_word(word, "PERSIST")) return Deadline::kPersist;
+  return Deadline::kNone;
+}
+
+// Reads a word that restricts when the key may be set. A call can have only one such condition.
+bool take_condition(std::string_view word, Family family, Options& options) {
+  if (family == Family::kGet || options.match) return false;
+  if (same_word(word, "NX") && !options.xx) return options.nx = true;
+  if (same_word(word, "XX") && !options.nx) return options.xx = true;
+  if (family == Family::kSet && !options.nx && !options.xx) options.match = match_named(word);
+  return options.match.has_value();
+}
+
+// Empty if the words are not options, or contradict each other.
+std::optional<Options> parse_options(Args words, Family family) {
+  Options options;
+  for (size_t i = 0; i < words.size(); ++i) {
+    const std::string_view word = words[i];
+    if (take_condition(word, family, options)) {
+      if (!options.match) continue;
+      if (++i == words.size()) return std::nullopt;
+      options.operand = words[i];
+    } else if (family == Family::kSet && same_word(word, "GET")) {
+      options.get = true;
+    } else {
+      const Deadline kind = deadline_word(word, family);
+      if (kind == Deadline::kNone) return std::nullopt;
+      if (options.deadline != Deadline::kNone && options.deadline != kind) return std::nullopt;
+      options.deadline = kind;
+      if (!takes_time(kind)) continue;
+      if (++i == words.size()) return std::nullopt;
+      options.time = words[i];
+    }
+  }
+  return options;
+}
+
+// The deadline in milliseconds since 1970. Empty after an error reply.
+std::optional<TimeMs> deadline_or_reply(DataContext& context, Deadline kind, std::string_view text,
+                                        std::string_view command) {
+  constexpr TimeMs kMax = std::numeric_limits<TimeMs>::max();
+  const std::optional<int64_t> given = integer_or_reply(context, text);
+  if (!given) return std::nullopt;
+  TimeMs time = *given;
+  bool fits = time > 0;
+  if (fits && (kind == Deadline::kSeconds || kind == Deadline::kUnixSeconds)) {
+    fits = time <= kMax / 1000;
+    if (fits) time *= 1000;
+  }
+  if (fits && (kind == Deadline::kSeconds || kind == Deadline::kMilliseconds)) {
+    fits = time <= kMax - context.clock.now;
+    if (fits) time += context.clock.now;
+  }
+  if (fits) return time;
+  context.reply.error(invalid_expire_time(command));
+  return std::nullopt;
+}
+
+bool may_set(const Options& options, const data::Entry* old) {
+  if (options.match && old) return matches(*old, *options.match, options.operand);
+  const bool must_exist =
+      options.xx || options.match == Match::kEqual || options.match == Match::kDigestEqual;
+  return old ? !options.nx : !must_exist;
+}
+
+// SET key value with options. The order of the checks is Redis's: a wrong time is reported before a
+// wrong type.
+void set_with(DataContext& context, std::string_view key, std::string_view value,
+              const Options& options) {
+  TimeMs expiry = kNoExpiry;
+  if (takes_time(options.deadline)) {
+    const auto time = deadline_or_reply(context, options.deadline, options.time, "set");
+    if (!time) return;
+    expiry = *time;
+  }
+  if (options.match) {
+    const char* problem = operand_problem(*options.match, options.operand);
+    if (problem != nullptr) return context.reply.error(problem);
+  }
+  const data::Entry* old =
+      options.get ? lookup_read(context, key) : context.keyspace.find(key, context.clock);
+  if ((options.get || options.match) && !string_or_reply(context, old)) return;
+  if (options.get) reply_value(context, old);
+  if (!may_set(options, old)) {
+    if (!options.get) context.reply.null();
+    return;
+  }
+  if (options.deadline == Deadline::kKeep && old) expiry = Keyspace::expiry_of(*old);
+  store_string(context, key, value, expiry, takes_time(options.deadline));
+  if (!options.get) context.reply.ok();
+}
+
+void set_until(DataContext& context, Deadline kind, std::string_view command) {
+  const auto expiry = deadline_or_reply(context, kind, context.args[2], command);
+  if (!expiry) return;
+  store_string(context, context.args[1], context.args[3], *expiry, true);
+  context.reply.ok();
+}
+
+// Whether keys and values come in pairs. As in Redis, the arity does not express this.
+bool pairs_or_reply(DataContext& context, const char* command) {
+  if (context.args.size() % 2 == 1) return true;
+  context.reply.error(wrong_number_of_arguments(command));
+  return false;
+}
+
+void set_pairs(DataContext& context) {
+  for (size_t i = 1; i < context.args.size(); i += 2) {
+    tell_value(context, EventClass::kString, "set", context.args[i]);
+    context.keyspace.set_string(context.args[i], context.args[i + 1]);
+  }
+}
+
+}  // namespace
+
+void set(DataContext& context) {
+  const Args args = context.args;
+  if (args.size() == 3) [[likely]] {
+    tell_value(context, EventClass::kString, "set", args[1]);
+    context.keyspace.set_string(args[1], args[2]);
+    return context.reply.ok();
+  }
+  const std::optional<Options> options = parse_options(args.subspan(3), Family::kSet);
+  if (!options) return context.reply.error(kSyntaxError);
+  set_with(context, args[1], args[2], *options);
+}
+
+void setnx(DataContext& context) {
+  if (lookup_write(context, context.args[1])) return context.reply.integer(0);
+  tell_value(context, EventClass::kString, "set", context.args[1], nullptr);
+  context.keyspace.set_string(context.args[1], context.args[2]);
+  context.reply.integer(1);
+}
+
+void setex(DataContext& context) {
+  set_until(context, Deadline::kSeconds, "setex");
+}
+void psetex(DataContext& context) {
+  set_until(context, Deadline::kMilliseconds, "psetex");
+}
+
+void getex(DataContext& context) {
+  const std::string_view key = context.args[1];
+  const std::optional<Options> options = parse_options(context.args.subspan(2), Family::kGet);
+  if (!options) return context.reply.error(kSyntaxError);
+  const data::Entry* entry = lookup_read(context, key);
+  if (!entry) return context.reply.null();
+  if (!string_or_reply(context, entry)) return;
+  std::optional<TimeMs> expiry;
+  if (takes_time(options->deadline)) {
+    expiry = deadline_or_reply(context, options->deadline, options->time, "getex");
+    if (!expiry) return;
+  }
+  reply_value(context, entry);
+  if (options->deadline == Deadline::kPersist) {
+    if (Keyspace::expiry_of(*entry) == kNoExpiry) return;
+    context.keyspace.set_expiry(key, kNoExpiry);
+    context.tell(EventClass::kGeneric, "persist", key);
+  } else if (expiry && *expiry <= context.clock.now) {
+    erase_live(context, key);
+  } else if (expiry) {
+    context.keyspace.set_expiry(key, *expiry);
+    context.tell(EventClass::kGeneric, "expire", key);
+  }
+}
+
+void getset(DataContext& context) {
+  const data::Entry* old = lookup_read(context, context.args[1]);
+  if (!string_or_reply(context, old)) return;
+  reply_value(context, old);
+  tell_value(context, EventClass::kString, "set", context.args[1]);
+  context.keyspace.set_string(context.args[1], context.args[2]);
+}
+
+void mset(DataContext& context) {
+  if (!pairs_or_reply(context, "mset")) return;
+  set_pairs(context);
+  context.reply.ok();
+}
+
+void msetnx(DataContext& context) {
+  if (!pairs_or_reply(context, "msetnx")) return;
+  for (size_t i = 1; i < context.args.size(); i += 2) {
+    if (context.keyspace.find(context.args[i], context.clock)) return context.reply.integer(0);
+  }
+  set_pairs(context);
+  context.reply.integer(1);
+}
+
+// MSETEX numkeys key value [key value ...] [options]
+void msetex(DataContext& context) {
+  const Args args = context.args;
+  constexpr int64_t kKeysMax = std::numeric_limits<int32_t>::max();
+  const std::optional<int64_t> keys = parse_integer(args[1]);
+  if (!keys || *keys < 1 || *keys > kKeysMax) {
+    return context.reply.error("ERR invalid numkeys value");
+  }
+  const size_t words = 2 * static_cast<size_t>(*keys);
+  if (words > args.size() - 2) return context.reply.error("ERR wrong number of key-value pairs");
+  const Args pairs = args.subspan(2, words);
+  const auto options = parse_options(args.subspan(2 + words), Family::kSetMany);
+  if (!options) return context.reply.error(kSyntaxError);
+  TimeMs expiry = kNoExpiry;
+  if (takes_time(options->deadline)) {
+    const auto time = deadline_or_reply(context, options->deadline, options->time, "msetex");
+    if (!time) return;
+    expiry = *time;
+  }
+  for (size_t i = 0; i < words; i += 2) {
+    if (!may_set(*options, context.keyspace.find(pairs[i], context.clock))) {
+      return context.reply.integer(0);
+    }
+  }
+  for (size_t i = 0; i < words; i += 2) {
+    const data::Entry* old = context.keyspace.find(pairs[i], context.clock);
+    const bool keeps = options->deadline == Deadline::kKeep && old;
+    store_string(context, pairs[i], pairs[i + 1], keeps ? Keyspace::expiry_of(*old) : expiry,
+                 takes_time(options->deadline));
+  }
+  context.reply.integer(1);
+}
+
+}  // namespace raftkv::server::strings

@@ -1,0 +1,74 @@
+#include "server/replica/apply/skipping.h"
+
+#include <fmt/format.h>
+#include <algorithm>
+
+namespace raftkv::server {
+
+void Skipping::advance() {
+  if (!dataset_.waits_to_skip() || dataset_.diverged()) return;
+  const raft::Status status = consensus_.node().status();
+  const CommandPlace command = skip_.command();
+  if (skip_.look_ahead(log_reader_, std::min(status.commit, status.durable))) {
+    skip_proposed_in_ = 0;
+    consensus_.ports().tell_skipping(
+        fmt::format("all members skip command {} of entry {}; this node goes on without it",
+                    command.place, command.index));
+    return;
+  }
+  if (const auto note = skip_.take_note(consensus_.monotonic_us()))
+    members_.tell_all(SkipCommand::encode(*note));
+  const bool on_its_way = skip_proposed_in_ == consensus_.leading_term();
+  if (!consensus_.leading() || on_its_way || consensus_.ports().disk_full()) return;
+  if (!skip_.agreed(members_.in_force(), status, consensus_.monotonic_us())) return;
+  if (consensus_.propose(SkipDecision{command}) != 0) skip_proposed_in_ = consensus_.leading_term();
+}
+
+void Skipping::on_note(raft::NodeId from, const SkipCommand::Note& note) {
+  using Kind = SkipCommand::Note::Kind;
+  const CommandPlace& command = note.command;
+  if (note.kind == Kind::kWaits) {
+    if (dataset_.waits_to_skip())
+      return skip_.heard_waiting(from, command, consensus_.monotonic_us());
+    if (skip_.skips(command)) return;  // that node will find the decision in its log, too
+    if (state_.applied_index() >= command.index && !dataset_.loading())
+      offer_own_data(from, command);
+    return;
+  }
+  if (!dataset_.waits_to_skip() || dataset_.diverged() || !(command == skip_.command())) return;
+  if (note.kind == Kind::kApplied) {
+    if (consensus_.leading()) leadership_.transfer(from);
+    if (!skip_.heard_applied(from)) return;
+    consensus_.ports().tell_skipping(fmt::format(
+        "node {} has applied command {} of entry {}: it is not skipped, and this node will get "
+        "the data of that one",
+        from, command.place, command.index));
+    return;
+  }
+  dataset_.mark_diverged({.index = command.index,
+                          .own = {},
+                          .majority = {},
+                          .why = fmt::format("node {} has applied command {} of entry {}, which "
+                                             "this node was told to skip",
+                                             from, command.place, command.index)});
+}
+
+// This node has applied the command before which `to` waits. Only one node at a time may discard
+// its data, because it can't vote before it has them again.
+void Skipping::offer_own_data(raft::NodeId to, const CommandPlace& command) {
+  SkipCommand::Note answer{.kind = SkipCommand::Note::Kind::kApplied, .command = command};
+  if (consensus_.leading()) {
+    dataset_.snapshots().cut_log_through(command.index);
+    if (consensus_.node().first_index() <= command.index) {
+      dataset_.snapshots().request(state_);
+    } else if (std::ranges::all_of(consensus_.node().status().peers,
+                                   [&](const raft::PeerStatus& peer) {
+                                     return peer.match + 1 >= consensus_.node().first_index();
+                                   })) {
+      answer.kind = SkipCommand::Note::Kind::kTakeMine;
+    }
+  }
+  consensus_.send_note(to, SkipCommand::encode(answer));
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,42 @@
+// What a replica does about --skip_command (skip_command.h), its own or that of another member.
+#pragma once
+
+#include "server/replica/apply/skip_command.h"
+#include "server/replica/consensus.h"
+#include "server/replica/dataset/dataset.h"
+#include "server/replica/group/leadership.h"
+#include "server/replica/group/members.h"
+
+namespace raftkv::server {
+
+class Skipping {
+ public:
+  Skipping(Consensus& consensus, StateMachine& state, Dataset& dataset, Members& members,
+           Leadership& leadership, SkipCommand& skip, const raft::LogReader& log_reader)
+      : consensus_(consensus),
+        state_(state),
+        dataset_(dataset),
+        members_(members),
+        leadership_(leadership),
+        skip_(skip),
+        log_reader_(log_reader) {}
+
+  // While this node waits before the command: tells the others, and looks for the decision in the
+  // log. The leader proposes the decision when all wait.
+  void advance();
+  void on_note(raft::NodeId from, const SkipCommand::Note& note);
+
+ private:
+  void offer_own_data(raft::NodeId to, const CommandPlace& command);
+
+  Consensus& consensus_;
+  StateMachine& state_;
+  Dataset& dataset_;
+  Members& members_;
+  Leadership& leadership_;
+  SkipCommand& skip_;
+  const raft::LogReader& log_reader_;
+  raft::Term skip_proposed_in_ = 0;
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,89 @@
+#include "server/replica/dataset/dataset.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/check.h"
+
+namespace raftkv::server {
+
+Dataset::Dataset(Consensus& consensus, StateMachine& state, Lender& lender, const SkipCommand& skip,
+                 storage::SnapshotStore& store, const raft::RecoveredState& recovered)
+    : consensus_(consensus),
+      state_(state),
+      lender_(lender),
+      skip_(skip),
+      snapshots_(consensus.options().snapshots, store, recovered.snapshot, recovered.lost_snapshot,
+                 [&consensus] { return consensus.ports().now_monotonic_us(); }),
+      load_until_(std::min(recovered.hard_state.commit, recovered.last_index)),
+      awaited_index_(recovered.snapshot.index) {}
+
+void Dataset::mark_diverged(const DigestDifference& difference) {
+  diverged_ = true;
+  raft::Node& node = consensus_.node();
+  node.set_electable(false);
+  lender_.when_returned([this] { snapshots_.abandon(); });
+  if (node.is_leader()) node.transfer(0);
+  consensus_.ports().dataset_differs(difference);
+}
+
+bool Dataset::may_be_discarded() const {
+  return diverged_ &&
+         (!consensus_.node().is_leader() || consensus_.node().status().transfer_target == 0);
+}
+
+void Dataset::load(LoadedState state) {
+  RAFTKV_CHECK(state.meta.index == awaited_index_, "another snapshot was loaded than was due");
+  state_.restore(std::move(state));
+  awaited_index_ = 0;
+  consensus_.node().set_electable(true);
+}
+
+bool Dataset::wants_snapshot(const raft::SnapshotMeta& meta) const {
+  return !diverged_ && !consensus_.node().is_leader() && consensus_.node().wants_snapshot(meta);
+}
+
+void Dataset::install(LoadedState state) {
+  const raft::SnapshotMeta meta = state.meta;
+  state_.restore(std::move(state));
+  snapshots_.restored(consensus_.node(), meta, consensus_.ports().now_wall_us());
+  // A snapshot that is still being loaded is older than this one.
+  if (std::exchange(awaited_index_, 0) != 0) consensus_.node().set_electable(true);
+}
+
+bool Dataset::request_snapshot() {
+  consensus_.begin_turn();
+  return !awaits_snapshot() && !diverged_ && snapshots_.request(state_);
+}
+
+bool Dataset::advance_snapshot() {
+  if (awaits_snapshot() || diverged_) return false;
+  return snapshots_.advance(consensus_.node(), state_, consensus_.ports().now_wall_us());
+}
+
+// An idle group of one node makes no turns, so the next attempt needs a deadline.
+raft::MonotonicUs Dataset::next_deadline() const {
+  const SnapshotStatus& status = snapshots_.status();
+  if (status.error.empty() || status.in_progress) return UINT64_MAX;
+  return consensus_.monotonic_us() + consensus_.options().snapshots.limits.retry_us;
+}
+
+// The newest snapshot may not be in the log's metadata yet, but its file is complete.
+void Dataset::send_snapshots(const std::vector<raft::SnapshotRequest>& requests) {
+  if (diverged_) return;  // its data are wrong, and the next leader has a snapshot, too
+  for (const raft::SnapshotRequest& request : requests) {
+    const raft::SnapshotMeta& newest = snapshots_.newest();
+    RAFTKV_CHECK(newest.index + 1 >= consensus_.node().first_index(),
+                 "the log was cut without a snapshot");
+    snapshots_.transfer_began(request.to, newest.index);
+    consensus_.ports().send_snapshot(request.to, newest);
+  }
+}
+
+void Dataset::snapshot_sent(raft::NodeId to, raft::Index index) {
+  consensus_.begin_turn();
+  snapshots_.transfer_ended(to, index);
+  consensus_.node().snapshot_sent(to, index);
+}
+
+}  // namespace raftkv::server

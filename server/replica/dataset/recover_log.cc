@@ -1,0 +1,67 @@
+#include "server/replica/dataset/recover_log.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "raft/membership_history.h"
+
+namespace raftkv::server {
+namespace {
+
+constexpr char kNobodyElse[] =
+    "; this node is the only voter of its cluster, so no other can give that back, and nothing was "
+    "changed: put back what is missing, or see what --force_new_cluster can save (with this node's "
+    "--node_id and --data_dir; by itself it changes nothing)";
+
+// Whether the membership has another voter. An empty membership counts as if it had: this node
+// waits to be added to a group.
+bool has_others(const raft::Membership& membership, raft::NodeId self) {
+  const auto is_other = [self](raft::NodeId id) { return id != self; };
+  return membership == raft::Membership{} || std::ranges::any_of(membership.voters, is_other) ||
+         std::ranges::any_of(membership.outgoing_voters, is_other);
+}
+
+std::expected<raft::RecoveredState, std::string> give_up(storage::LogStore& log,
+                                                         storage::Discard what,
+                                                         const raft::Membership& membership,
+                                                         raft::NodeId self,
+                                                         const std::string& lost) {
+  if (!has_others(membership, self)) return std::unexpected(lost + kNobodyElse);
+  if (auto discarded = log.discard_log(what); !discarded) {
+    return std::unexpected(discarded.error());
+  }
+  return log.recover();
+}
+
+}  // namespace
+
+std::expected<RecoveredLog, std::string> recover_log(storage::LogStore& log,
+                                                     const raft::Options& options) {
+  auto recovered = log.recover();
+  if (recovered) return RecoveredLog{.restored = *std::move(recovered), .notice = ""};
+  if (!log.damage()) return std::unexpected(recovered.error());
+  const storage::LogDamage damage = *log.damage();
+  const std::vector<raft::SnapshotMeta> snapshots = log.snapshots();
+  const raft::Membership& older =
+      snapshots.empty() ? options.bootstrap : snapshots.front().membership;
+  recovered = give_up(log, storage::Discard::kEntries, damage.membership.value_or(older),
+                      options.id, damage.text);
+  if (!recovered) return std::unexpected(recovered.error());
+  return RecoveredLog{
+      .restored = *std::move(recovered),
+      .notice = damage.text + "; this node can't lead until the others have repaired it"};
+}
+
+std::expected<void, std::string> leave_to_others(storage::LogStore& log,
+                                                 const raft::Options& options,
+                                                 const std::string& lost,
+                                                 raft::RecoveredState& restored) {
+  const auto history = raft::MembershipHistory::restored(restored, options.bootstrap);
+  auto recovered =
+      give_up(log, storage::Discard::kAll, history.current().membership, options.id, lost);
+  if (!recovered) return std::unexpected(recovered.error());
+  restored = *std::move(recovered);
+  return {};
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,128 @@
+// Takes a replica's own snapshots. When one is due, the dataset is cut at the applied index, and
+// the cut is walked in slices between turns. When the file is durable, the core may drop the log
+// before it.
+//
+// The newest file and the one before it are kept. If the newest one turns out to be damaged at a
+// start, the older one and the log after it may still be complete. Single-threaded: the replica's
+// thread.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "raft/node.h"
+#include "server/command/host.h"
+#include "server/replica/background_budget.h"
+#include "server/replica/dataset/snapshot_trigger.h"
+#include "server/replica/state/state_machine.h"
+#include "storage/snapshot/snapshot_cut_job.h"
+#include "storage/snapshot/snapshot_store.h"
+
+namespace raftkv::server {
+
+struct SnapshotKeeperOptions {
+  SnapshotLimits limits;
+  storage::SnapshotCutOptions cut;
+  std::string cluster_id;
+  // The most time that a turn may spend on walking the dataset.
+  uint64_t slice_us = 500;
+};
+
+class SnapshotKeeper {
+ public:
+  using Clock = std::function<uint64_t()>;  // monotonic, microseconds
+
+  // `store` must outlive the keeper. `newest`: the newest snapshot in the log's metadata, index 0
+  // if there is none. `lost`: the index of a later one that is in the metadata, but whose file is
+  // lost, or 0. No snapshot is taken before that index, because the log's metadata never go back.
+  SnapshotKeeper(SnapshotKeeperOptions options, storage::SnapshotStore& store,
+                 const raft::SnapshotMeta& newest, raft::Index lost, Clock clock);
+
+  void entry_applied(const raft::Entry& entry) { pace_.applied(entry); }
+  // Whether to call begin() now. True only between two entries.
+  bool wants_to_begin(const StateMachine& state) const;
+  // Begins a snapshot. False if none can be taken yet.
+  bool begin(const raft::Node& node, StateMachine& state, uint64_t wall_us);
+  // How fast the file of a dataset of this size is written, in bytes per second. At most `most`, or
+  // without a limit if that is 0.
+  static uint64_t write_rate(uint64_t dataset_bytes, uint64_t most);
+  // Call this once a turn. Walks on, and tells the core of a finished snapshot. True if there is
+  // more to do at once. After a wait for the disk, SnapshotWriterOptions::on_progress says when to
+  // go on.
+  bool advance(raft::Node& node, StateMachine& state, uint64_t wall_us);
+  // True: so much waits for the disk that nothing more may be applied before it is written.
+  bool stalled() const;
+
+  // Asks for a snapshot of the present state, or of a later one if a snapshot is under way. False
+  // if there is nothing new to save.
+  bool request(const StateMachine& state);
+  // Gives up the snapshot that is under way, if any, because the dataset is about to be replaced.
+  void abandon();
+  // Gives it up, and waits until its writer has ended.
+  void end() { job_.reset(); }
+  // The dataset was replaced by a snapshot from another node, whose file is in the store. Cuts the
+  // log as after a snapshot of this node.
+  void restored(raft::Node& node, const raft::SnapshotMeta& meta, uint64_t wall_us);
+  // The log's metadata now name the snapshot at `index` as the newest one. Cuts the log again:
+  // entries that were not durable at the first cut can be cut now.
+  void recorded(raft::Node& node, raft::Index index);
+
+  // The newest snapshot, whose file can be sent to others. Index 0: there is none.
+  const raft::SnapshotMeta& newest() const { return newest_; }
+  // The snapshot at `index` is being sent to `to`, which will need the log after it.
+  void transfer_began(raft::NodeId to, raft::Index index) { transfers_[to].on_its_way = index; }
+  // `to` has installed the snapshot at `index`. 0: the transfer has failed.
+  void transfer_ended(raft::NodeId to, raft::Index index);
+  // Call this once a turn. Cuts off the part of the log that was kept for followers and is not
+  // needed any more. If the disk is full, cuts off all of that part.
+  void tend_log(raft::Node& node, bool disk_full);
+  // As soon as a snapshot holds the entries up to `index`, the log does not keep them for any
+  // follower.
+  void cut_log_through(raft::Index index) { cut_through_ = std::max(cut_through_, index); }
+
+  const SnapshotStatus& status() const { return status_; }
+
+ private:
+  // The indexes of the snapshots that were sent to a follower; 0: none.
+  struct Transfer {
+    raft::Index on_its_way = 0;
+    raft::Index installed = 0;  // the last one; it still counts if a later transfer fails
+  };
+
+  void finished(raft::Node& node, uint64_t wall_us);
+  void failed(const std::string& why);
+  void delete_abandoned_job();
+  void replace_newest(const raft::SnapshotMeta& meta, uint64_t wall_us);
+  void remove_old_files();
+  uint64_t bytes_of(const raft::SnapshotMeta& meta) const;
+  // Cuts off the log before the newest snapshot, except its tail and what followers need.
+  void cut_log(raft::Node& node, bool for_followers = true);
+  raft::Index first_needed(const raft::Node& node) const;
+
+  SnapshotKeeperOptions options_;
+  storage::SnapshotStore& store_;
+  Clock clock_;
+  SnapshotTrigger pace_;
+  BackgroundBudget slices_;
+  std::unique_ptr<storage::SnapshotCutJob> job_;
+  raft::SnapshotMeta meta_;  // of the snapshot that job_ writes
+  raft::SnapshotMeta newest_;
+  const raft::Index lost_;
+  storage::SnapshotId previous_;
+  bool recorded_ = true;    // newest_ is in the log's metadata; until then these name previous_
+  bool abandoned_ = false;  // job_ was given up, and only its writer has to end
+  uint64_t began_us_ = 0;
+  uint64_t retry_at_us_ = 0;
+  uint64_t newest_bytes_;
+  std::map<raft::NodeId, Transfer> transfers_;
+  bool held_back_ = true;  // the last cut left entries because a follower needs them
+  raft::Index cut_through_ = 0;
+  SnapshotStatus status_;
+};
+
+}  // namespace raftkv::server

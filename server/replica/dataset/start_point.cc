@@ -1,0 +1,55 @@
+#include "server/replica/dataset/start_point.h"
+
+#include <algorithm>
+
+#include "server/replica/dataset/recover_log.h"
+
+namespace raftkv::server {
+namespace {
+
+bool is_there(const storage::SnapshotStore& snapshots, storage::SnapshotId id) {
+  const auto files = snapshots.list();
+  return files && std::ranges::find(*files, id, &storage::SnapshotInfo::id) != files->end();
+}
+
+}  // namespace
+
+std::expected<StartPoint, std::string> find_start_point(storage::LogStore& log,
+                                                        const storage::SnapshotStore& snapshots,
+                                                        const raft::Options& options,
+                                                        raft::RecoveredState& restored) {
+  StartPoint start;
+  if (restored.snapshot.index == 0) return start;
+  for (const raft::SnapshotMeta& meta : log.snapshots()) {
+    const storage::SnapshotId id{.term = meta.term, .index = meta.index};
+    const bool log_goes_on = restored.first_index <= meta.index + 1;
+    if (!log_goes_on) continue;
+    if (auto file = snapshots.open(id); !file) {
+      if (!is_there(snapshots, id)) continue;
+      // The file exists, but can't be opened. It must not count as lost, or others would have to
+      // send its data again.
+      return std::unexpected(file.error() +
+                             "; give its rights to the user that runs this server, or mend the "
+                             "disk, and start again");
+    }
+    if (meta.index != restored.snapshot.index) {
+      start.notice = "the file of the newest snapshot, at index " +
+                     std::to_string(restored.snapshot.index) +
+                     ", is missing or damaged; this node starts from the one at index " +
+                     std::to_string(meta.index) + " and the log after it";
+      restored.lost_snapshot = restored.snapshot.index;
+    }
+    start.snapshot = id;
+    restored.snapshot = meta;
+    return start;
+  }
+  const std::string lost =
+      "the log begins after a snapshot, but no recorded snapshot has a whole file";
+  if (auto left = leave_to_others(log, options, lost, restored); !left) {
+    return std::unexpected(left.error());
+  }
+  start.notice = lost + "; this node can't lead until the others have repaired it";
+  return start;
+}
+
+}  // namespace raftkv::server

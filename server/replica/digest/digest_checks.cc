@@ -1,0 +1,105 @@
+#include "server/replica/digest/digest_checks.h"
+
+#include <algorithm>
+#include <cstddef>
+
+namespace raftkv::server {
+namespace {
+
+// The digest of the sessions is computed at once, and everything else waits. So larger tables of
+// sessions are left out of the check.
+constexpr size_t kSessionBytesMax = size_t{16} << 20;
+// A report may be lost, or the leader may change. So the report is repeated, at growing intervals.
+constexpr uint64_t kReportAgainUs = 1'000'000;
+constexpr uint64_t kReportAgainUsMax = 32'000'000;
+
+}  // namespace
+
+DigestChecks::DigestChecks(Consensus& consensus, StateMachine& state, Dataset& dataset,
+                           const Members& members, const Leadership& leadership)
+    : consensus_(consensus),
+      state_(state),
+      dataset_(dataset),
+      members_(members),
+      leadership_(leadership),
+      taker_(consensus.options().digest_slice_us,
+             [&consensus] { return consensus.ports().now_monotonic_us(); }),
+      poll_(consensus.options().digest_interval_us, consensus.ports().now_monotonic_us()) {}
+
+void DigestChecks::apply(raft::Index index, const DigestCheck& check) {
+  taker_.begin(index, check, state_);
+  poll_.begin(index, consensus_.monotonic_us());
+}
+
+void DigestChecks::apply(const DigestVerdict& verdict) {
+  taker_.decided(verdict, consensus_.ports().now_wall_us());
+  poll_.end(verdict.index);
+  if (!verdict.digest) consensus_.ports().digests_undecided(verdict.index);
+  leave_if_different();
+}
+
+bool DigestChecks::advance() {
+  const bool more =
+      taker_.status().in_progress && taker_.advance(state_, consensus_.ports().now_wall_us());
+  leave_if_different();
+  if (dataset_.diverged()) return false;
+  if (consensus_.leading()) {
+    lead_digests();
+  } else {
+    report_digest();
+  }
+  return more;
+}
+
+void DigestChecks::lead_digests() {
+  if (const auto own = taker_.unjudged(); own && !poll_.knows(consensus_.id(), own->index)) {
+    poll_.report(consensus_.id(), *own);
+  }
+  if (!poll_.has_news() && !poll_.check_due(consensus_.monotonic_us())) return;
+  // Only one entry at a time. None while the disk is full, and none that a handover would have to
+  // wait for.
+  const bool on_its_way =
+      proposed_term_ == consensus_.leading_term() && proposed_index_ > state_.applied_index();
+  if (on_its_way || leadership_.transferring() || consensus_.ports().disk_full()) return;
+  if (const auto verdict = poll_.verdict(members_.in_force())) {
+    propose(*verdict);
+    return;
+  }
+  // A single node has nothing to compare with.
+  if (members_.all().size() < 2 || taker_.status().in_progress) return;
+  if (!poll_.check_due(consensus_.monotonic_us())) return;
+  propose(DigestCheck{.with_sessions = state_.once().bytes() <= kSessionBytesMax});
+}
+
+void DigestChecks::propose(const InternalEntry& entry) {
+  proposed_term_ = consensus_.leading_term();
+  proposed_index_ = consensus_.propose(entry);
+}
+
+void DigestChecks::report_digest() {
+  const auto report = taker_.unjudged();
+  const raft::NodeId leader = consensus_.node().leader();
+  if (!report || leader == 0 || leader == consensus_.id()) return;
+  const bool same = report_.leader == leader && report_.term == consensus_.node().term() &&
+                    report_.index == report->index;
+  if (same && consensus_.monotonic_us() < report_.again_us) return;
+  const uint64_t wait = same ? std::min(2 * report_.wait_us, kReportAgainUsMax) : kReportAgainUs;
+  report_ = {.leader = leader,
+             .term = consensus_.node().term(),
+             .index = report->index,
+             .wait_us = wait,
+             .again_us = consensus_.monotonic_us() + wait};
+  consensus_.send_note(leader, encode_digest_report(*report));
+}
+
+bool DigestChecks::on_side_message(raft::NodeId from, std::string_view note) {
+  const auto report = decode_digest_report(note);
+  if (report) poll_.report(from, *report);
+  return report.has_value();
+}
+
+void DigestChecks::leave_if_different() {
+  if (const auto difference = taker_.take_difference()) dataset_.mark_diverged(*difference);
+}
+
+}  // namespace raftkv::server

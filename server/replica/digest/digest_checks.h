@@ -1,0 +1,69 @@
+// The background check that all replicas have equal data. From time to time the leader proposes a
+// check. Each replica computes the digest of its dataset at that entry, and reports it. The digest
+// that a majority of the voters has enters the log as the verdict. A replica with another digest
+// takes itself out.
+#pragma once
+
+#include <cstdint>
+#include <string_view>
+
+#include "server/replica/consensus.h"
+#include "server/replica/dataset/dataset.h"
+#include "server/replica/digest/digest_codec.h"
+#include "server/replica/digest/digest_poll.h"
+#include "server/replica/digest/digest_taker.h"
+#include "server/replica/group/leadership.h"
+#include "server/replica/group/members.h"
+
+namespace raftkv::server {
+
+class DigestChecks {
+ public:
+  DigestChecks(Consensus& consensus, StateMachine& state, Dataset& dataset, const Members& members,
+               const Leadership& leadership);
+
+  // Call one of these for each entry that is applied.
+  void apply(raft::Index index, const DigestCheck& check);
+  void apply(const DigestVerdict& verdict);
+  void other_entry_applied() { poll_.entry_applied(); }
+
+  // Computes a slice of the digest, reports it, and on the leader proposes checks and verdicts. The
+  // dataset must not be lent. True if there is more to do at once.
+  bool advance();
+  // Takes another member's report. False if the note is of another kind.
+  bool on_side_message(raft::NodeId from, std::string_view note);
+  // The next check comes soon, whatever the interval is.
+  void hurry() { poll_.hurry(); }
+  // Gives up the digest that is being computed. Call this before the dataset is replaced.
+  void forget() { taker_.forget(state_); }
+  const DigestStatus& status() const { return taker_.status(); }
+
+ private:
+  // The last report that was sent, and when to repeat it.
+  struct SentReport {
+    raft::NodeId leader = 0;
+    raft::Term term = 0;
+    raft::Index index = 0;
+    uint64_t wait_us = 0;
+    raft::MonotonicUs again_us = 0;
+  };
+
+  void lead_digests();
+  void propose(const InternalEntry& entry);
+  void report_digest();
+  void leave_if_different();
+
+  Consensus& consensus_;
+  StateMachine& state_;
+  Dataset& dataset_;
+  const Members& members_;
+  const Leadership& leadership_;
+  DigestTaker taker_;
+  DigestPoll poll_;
+  SentReport report_;
+  // The last check or verdict that this node proposed.
+  raft::Term proposed_term_ = 0;
+  raft::Index proposed_index_ = 0;
+};
+
+}  // namespace raftkv::server

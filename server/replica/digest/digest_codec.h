@@ -1,0 +1,71 @@
+// The byte formats of what replicas tell each other about the digests of their datasets. There are
+// entries of kind kInternal, and notes (raft::SideMessage). Numbers are as in raft/codec.h. A
+// digest is 16 bytes, its low half first, little-endian.
+//
+//   entry   1 check     flags (1 with sessions)
+//           2 verdict   index, flags (1 has a digest), digest if it has one
+//           3 skip      index, place: skip_command.h
+//   note    1 report    index, digest
+//           (other notes: 2 memory_limits.h, 3 to 5 skip_command.h, 6 publishing.cc, 7 monitor)
+//
+// An entry that can't be parsed, or is of an unknown kind, ends the process: otherwise this node
+// would miss a decision that the others follow. A note like that is an error that the receiver may
+// ignore.
+#pragma once
+
+#include <expected>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <variant>
+
+#include "raft/types.h"
+#include "server/replica/apply/command_place.h"
+#include "storage/data/keyspace.h"
+
+namespace raftkv::server {
+
+using Digest = data::Keyspace::Digest;
+
+// Asks every replica for the digest of its dataset as it is after this entry.
+struct DigestCheck {
+  // Whether the digest includes the state beside the keys, such as the sessions of RAFT.ONCE. The
+  // entry says so, because all replicas must compute the same digest.
+  bool with_sessions = true;
+
+  friend bool operator==(const DigestCheck&, const DigestCheck&) = default;
+};
+
+// The result of the check at `index`.
+struct DigestVerdict {
+  raft::Index index = 0;
+  // The digest that a majority of the voters has; nothing if there is no such majority.
+  std::optional<Digest> digest;
+
+  friend bool operator==(const DigestVerdict&, const DigestVerdict&) = default;
+};
+
+// Tells every replica to skip this command (skip_command.h).
+struct SkipDecision {
+  CommandPlace command;
+
+  friend bool operator==(const SkipDecision&, const SkipDecision&) = default;
+};
+
+using InternalEntry = std::variant<DigestCheck, DigestVerdict, SkipDecision>;
+
+// The digest that a replica has computed for the check at `index`.
+struct DigestReport {
+  raft::Index index = 0;
+  Digest digest;
+
+  friend bool operator==(const DigestReport&, const DigestReport&) = default;
+};
+
+std::string encode_internal_entry(const InternalEntry& entry);
+InternalEntry decode_internal_entry(std::string_view bytes);
+
+std::string encode_digest_report(const DigestReport& report);
+std::expected<DigestReport, std::string> decode_digest_report(std::string_view bytes);
+
+}  // namespace raftkv::server

@@ -1,0 +1,53 @@
+// Says when the next check of the digests is due, and collects the replicas' reports for the newest
+// check. Every replica keeps this, so that a new leader can go on with a check that another leader
+// began. Only the leader acts on it.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+
+#include "raft/node.h"
+#include "server/replica/digest/digest_codec.h"
+
+namespace raftkv::server {
+
+class DigestPoll {
+ public:
+  // `interval_us`: the time between two checks; 0: no check is ever due.
+  DigestPoll(uint64_t interval_us, raft::MonotonicUs now)
+      : interval_us_(interval_us), next_check_us_(now + interval_us) {}
+
+  // An entry was applied that does not belong to a check, so there is something new to compare.
+  void entry_applied() { changed_ = true; }
+  // The next check does not wait until its time has come.
+  void hurry() { next_check_us_ = 0; }
+  // The entry of a check was applied. The check before it is over, even if it has no verdict.
+  void begin(raft::Index index, raft::MonotonicUs now);
+  // The verdict for the check at `index` was applied.
+  void end(raft::Index index);
+
+  bool check_due(raft::MonotonicUs now) const {
+    return interval_us_ != 0 && changed_ && now >= next_check_us_;
+  }
+  // A report counts only for the newest check. Another one is late, or it is early and will be
+  // repeated. If a replica reports twice, the last report counts.
+  void report(raft::NodeId from, const DigestReport& report);
+  // False if the check at `index` is the newest one, and this replica has not reported yet.
+  bool knows(raft::NodeId from, raft::Index index) const;
+  // Whether verdict() may have a new answer.
+  bool has_news() const { return news_; }
+  // Nothing while the voters that have not reported could still decide the check. Once there is a
+  // verdict, it stays the same until end().
+  std::optional<DigestVerdict> verdict(const raft::Membership& membership);
+
+ private:
+  const uint64_t interval_us_;
+  raft::MonotonicUs next_check_us_;
+  bool changed_ = false;
+  raft::Index index_ = 0;  // of the newest check; 0 if there is none, or it is decided
+  std::map<raft::NodeId, Digest> reports_;
+  bool news_ = false;
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,92 @@
+// What a command means for other clients than its own. A write is reported here twice:
+//
+// * when the leader accepts it: its keys count as changed for WATCH;
+// * when it is applied: clients that wait for its keys wake up, and the notifier tells subscribers
+//   and clients that cache the keys.
+//
+// Published messages leave here, too. Only the loop's thread uses this class.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/command/connection/tracking.h"
+#include "server/command/pubsub/subscriptions.h"
+#include "server/replica/apply/run_beside.h"
+#include "server/replica/batch.h"
+#include "server/replica/consensus.h"
+#include "server/replica/effects/key_notifier.h"
+#include "server/replica/effects/key_waits.h"
+#include "server/replica/effects/watch_table.h"
+#include "server/replica/group/members.h"
+#include "server/replica/state/state_machine.h"
+
+namespace raftkv::server {
+
+class Effects {
+ public:
+  Effects(Consensus& consensus, Members& members, StateMachine& state)
+      : consensus_(consensus),
+        members_(members),
+        state_(state),
+        notifier_(state.settings(), subscriptions_, tracking_) {}
+
+  // The clients that want to know.
+  WatchTable& watches() { return watches_; }
+  KeyWaits& key_waits() { return key_waits_; }
+  const KeyWaits& key_waits() const { return key_waits_; }
+  Subscriptions& subscriptions() { return subscriptions_; }
+  Tracking& tracking() { return tracking_; }
+  const Tracking& tracking() const { return tracking_; }
+  KeyNotifier& notifier() { return notifier_; }
+
+  void write_accepted(const CommandSpec& spec, Args args, uint32_t database);
+  // `commands`: whole items of an entry's payload.
+  void writes_applied(std::string_view commands) {
+    if (!key_waits_.empty()) [[unlikely]]
+      wake_waiting(commands);
+  }
+  void key_expired(const PlacedKeyView& key);
+  // Delivers the effects of `commands`, which ran in another thread. Call this while their reply is
+  // being written.
+  void ran_beside(const RunBeside& run, const ReplyTo& origin, std::string_view commands);
+  // The same for a read that did not involve the leader.
+  void stale_read_ran_beside(const Session& session, const RunBeside& run, Args args);
+
+  // For CLIENT TRACKING: the client may cache the keys that this command read. Call this before the
+  // reply is complete.
+  void remember_read(const Session& session, const CommandSpec& spec, Args args);
+  void remember_keys(const Session& session, const std::vector<std::string>& keys);
+  // Call this at the end of each turn.
+  void send_invalidations();
+
+  // Sends the message to the subscribers of all members; returns how many of this node get it.
+  size_t publish(const Publication& publication);
+  // Delivers a message that was published on another node. False if the note is of another kind.
+  bool on_side_message(std::string_view note);
+  // Completes the reply, then sends the messages that the transaction has published.
+  void end_reply(const ReplyTo& origin, const TransactionPlan* plan);
+
+ private:
+  void wake_waiting(std::string_view commands);
+  void wake_waiting(const CommandSpec& spec, Args args, uint32_t database);
+  void wake_waiting_for(const CommandSpec& spec, const PlacedKeyView& key);
+  void wake_readers(const CommandSpec& spec, const PlacedKeyView& key, const data::Entry* entry);
+  // Wakes the clients that wait for consumer groups of a stream that was deleted.
+  void wake_consumers(const PlacedKeyView& key);
+
+  Consensus& consensus_;
+  Members& members_;
+  StateMachine& state_;
+  WatchTable watches_;
+  KeyWaits key_waits_;
+  Subscriptions subscriptions_;
+  Tracking tracking_;
+  KeyNotifier notifier_;
+  bool knows_leader_ = false;
+};
+
+}  // namespace raftkv::server

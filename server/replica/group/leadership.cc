@@ -1,0 +1,77 @@
+#include "server/replica/group/leadership.h"
+
+#include <fmt/format.h>
+
+#include "server/replica/session/session.h"
+
+namespace raftkv::server {
+
+void Leadership::begin(raft::Term term) {
+  consensus_.set_leading_term(term);
+  next_disk_transfer_us_ = consensus_.monotonic_us() + consensus_.options().full_disk_handover_us;
+}
+
+void Leadership::end() {
+  consensus_.set_leading_term(0);
+  handover_.end(consensus_.monotonic_us());
+  members_.stop_leading();
+}
+
+bool Leadership::transfer(raft::NodeId target) {
+  consensus_.begin_turn();
+  return consensus_.leading() && consensus_.node().is_leader() &&
+         handover_.begin(consensus_.node(), target, consensus_.monotonic_us(),
+                         consensus_.options().raft.election_timeout_us);
+}
+
+// A leader without disk space refuses every write, while another member may have space. The voter
+// with the most recent log is the best guess, because a follower without space falls behind.
+void Leadership::transfer_if_disk_full() {
+  if (consensus_.monotonic_us() < next_disk_transfer_us_ || !consensus_.ports().disk_full()) return;
+  next_disk_transfer_us_ = consensus_.monotonic_us() + consensus_.options().full_disk_handover_us;
+  transfer(0);
+}
+
+std::expected<raft::Index, raft::ChangeError> Leadership::change_members(
+    const raft::MemberChange& change) {
+  consensus_.begin_turn();
+  if (transferring()) return std::unexpected(raft::ChangeError::kTransferring);
+  return members_.change(change);
+}
+
+std::string Leadership::redirect(uint16_t slot) {
+  switch (members_.self()) {
+    case MembershipState::kWaiting:
+      return fmt::format(
+          "CLUSTERDOWN node {} waits to be added to a cluster: raftkv-cli members add --id {} ...",
+          consensus_.id(), consensus_.id());
+    case MembershipState::kRemoved:
+      return fmt::format("CLUSTERDOWN node {} is not a member of the cluster any more",
+                         consensus_.id());
+    default:
+      break;
+  }
+  raft::NodeId id = consensus_.node().leader();
+  if (id == 0) id = handover_.successor(consensus_.monotonic_us());
+  const Member* leader = id == consensus_.id() ? nullptr : members_.find(id);
+  if (leader == nullptr) {
+    const std::string refusal = consensus_.ports().refusal_by_members();
+    if (!refusal.empty()) return "CLUSTERDOWN no leader is known, and " + refusal;
+    return "CLUSTERDOWN no leader is known at the moment; try again";
+  }
+  ++stats_.moved_replies;
+  return fmt::format("MOVED {} {}:{}", slot, leader->client_host, leader->client_port);
+}
+
+void Leadership::redirect(const ReplyTo& origin, uint16_t slot) {
+  origin.session->fail(origin, redirect(slot));
+}
+
+void Leadership::answer_unknown(const ReplyTo& origin) {
+  ++stats_.unknown_outcomes;
+  origin.session->fail(origin,
+                       "UNKNOWN leadership was lost while this command was being replicated; it "
+                       "may or may not take effect");
+}
+
+}  // namespace raftkv::server

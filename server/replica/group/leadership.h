@@ -1,0 +1,55 @@
+// How this node begins, hands over and ends its leadership, and where it sends clients while it
+// does not lead.
+#pragma once
+
+#include <cstdint>
+#include <expected>
+#include <string>
+
+#include "server/replica/batch.h"
+#include "server/replica/consensus.h"
+#include "server/replica/group/handover.h"
+#include "server/replica/group/members.h"
+
+namespace raftkv::server {
+
+class Leadership {
+ public:
+  Leadership(Consensus& consensus, Members& members, Stats& stats)
+      : consensus_(consensus), members_(members), stats_(stats) {}
+
+  void begin(raft::Term term);
+  void end();
+
+  // Begins to hand leadership to `target`, or to the voter with the most recent log if that is 0.
+  // False if that is not possible now.
+  bool transfer(raft::NodeId target);
+  // While this is true, the node proposes nothing.
+  bool transferring() const { return handover_.active(); }
+  // `drained`: all entries of this leader are applied.
+  void advance_transfer(bool drained) {
+    handover_.advance(consensus_.node(), drained, consensus_.monotonic_us());
+  }
+  raft::MonotonicUs next_deadline(bool drained) const { return handover_.deadline(drained); }
+  void transfer_if_disk_full();
+
+  // Proposes one change. Returns the index of its first entry.
+  std::expected<raft::Index, raft::ChangeError> change_members(const raft::MemberChange& change);
+
+  // The error that says where a client should send its command: "MOVED 16287 127.0.0.1:7002", or
+  // "CLUSTERDOWN ..." if no leader is known.
+  std::string redirect(uint16_t slot);
+  // Answers an accepted command that has had no effect with that error.
+  void redirect(const ReplyTo& origin, uint16_t slot);
+  // Answers a write that is in the log, and that the next leader may commit or drop.
+  void answer_unknown(const ReplyTo& origin);
+
+ private:
+  Consensus& consensus_;
+  Members& members_;
+  Stats& stats_;
+  Handover handover_;
+  raft::MonotonicUs next_disk_transfer_us_ = 0;  // when a full disk may next cause a transfer
+};
+
+}  // namespace raftkv::server

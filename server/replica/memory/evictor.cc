@@ -1,0 +1,184 @@
+#include "server/replica/memory/evictor.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace raftkv::server {
+namespace {
+
+using data::Keyspace;
+using Keys = EvictionPolicy::Keys;
+using Order = EvictionPolicy::Order;
+
+constexpr size_t kPoolMax = 16;
+// The most samples for one choice. More would delay the loop, and not improve the choice.
+constexpr size_t kSamplesMax = 64;
+// If few keys have a deadline, at most so many keys are looked at to find one sample.
+constexpr size_t kLookedAtPerSample = 16;
+// A key that is drawn may be leaving already. When a large value needs room, most keys are.
+constexpr int kDrawsMax = 16;
+
+size_t weight_of(const Keyspace& keyspace, const EvictionPolicy& policy) {
+  return policy.keys == Keys::kAll ? keyspace.size() : keyspace.size_with_expiry();
+}
+
+}  // namespace
+
+bool Evictor::has_candidates() const {
+  const EvictionPolicy& policy = state_.settings().eviction.policy;
+  if (policy.keys == Keys::kNone) return false;
+  if (state_.lent()) return true;
+  bool any = false;
+  state_.databases().for_each(
+      [&](uint32_t, const Keyspace& keyspace) { any = any || weight_of(keyspace, policy) != 0; });
+  return any;
+}
+
+// Xorshift.
+uint64_t Evictor::random() {
+  random_ ^= random_ << 13;
+  random_ ^= random_ >> 7;
+  random_ ^= random_ << 17;
+  return random_;
+}
+
+bool Evictor::may_go(const data::Entry& entry) const {
+  return state_.settings().eviction.policy.keys == Keys::kAll ||
+         Keyspace::expiry_of(entry) != data::kNoExpiry;
+}
+
+Evictor::Score Evictor::score_of(const data::Entry& entry, data::TimeMs now) const {
+  const data::AccessMeter& meter = state_.access_meter();
+  switch (state_.settings().eviction.policy.order) {
+    case Order::kUsedLongestAgo:
+      return meter.idle_seconds(data::access_of(entry), now);
+    case Order::kUsedLeastOften:
+      return -Score{meter.frequency(data::access_of(entry), now)};
+    case Order::kEarliestDeadline:
+      return -Keyspace::expiry_of(entry);
+    case Order::kRandom:
+      break;
+  }
+  return 0;
+}
+
+// Gives each key the same chance, whichever database it is in.
+std::optional<uint32_t> Evictor::draw_database() {
+  const EvictionPolicy& policy = state_.settings().eviction.policy;
+  size_t total = 0;
+  state_.databases().for_each(
+      [&](uint32_t, const Keyspace& keyspace) { total += weight_of(keyspace, policy); });
+  if (total == 0) return std::nullopt;
+  size_t place = random() % total;
+  std::optional<uint32_t> drawn;
+  state_.databases().for_each([&](uint32_t number, const Keyspace& keyspace) {
+    const size_t weight = weight_of(keyspace, policy);
+    if (!drawn && place < weight) drawn = number;
+    if (!drawn) place -= weight;
+  });
+  return drawn;
+}
+
+// False if there is nothing to draw from.
+bool Evictor::draw(data::TimeMs now) {
+  const std::optional<uint32_t> database = draw_database();
+  if (!database) return false;
+  const Keyspace& keyspace = state_.databases().at(*database);
+  const size_t wanted = std::min<size_t>(state_.settings().eviction.samples, kSamplesMax);
+  const size_t looked_at_max = std::min(keyspace.size(), kLookedAtPerSample * wanted);
+  size_t found = 0;
+  size_t looked_at = 0;
+  uint64_t cursor = random();
+  // Neighbours in the hash table are as good as random keys.
+  while (found < wanted && looked_at < looked_at_max) {
+    cursor = keyspace.scan(cursor, wanted - found, [&](const data::Entry& entry) {
+      ++looked_at;
+      if (!may_go(entry)) return;
+      ++found;
+      consider(*database, entry, now);
+    });
+  }
+  if (found == 0) consider_earliest(*database, now);
+  return true;
+}
+
+// If hardly any key has a deadline, the keys with the earliest deadlines are considered.
+void Evictor::consider_earliest(uint32_t database, data::TimeMs now) {
+  constexpr int kSteps = 16;
+  const Keyspace& keyspace = state_.databases().at(database);
+  const data::Entry* entry = keyspace.expiring_after(data::kNoExpiry);
+  for (int step = 0; step < kSteps && entry != nullptr; ++step) {
+    consider(database, *entry, now);
+    entry = keyspace.expiring_after(Keyspace::expiry_of(*entry));
+  }
+}
+
+void Evictor::consider(uint32_t database, const data::Entry& entry, data::TimeMs now) {
+  const Score score = score_of(entry, now);
+  if (pool_.size() == kPoolMax && score <= pool_.front().score) return;
+  const PlacedKeyView key{database, Keyspace::key_of(entry)};
+  if (leaving_.find(key) != leaving_.end()) return;
+  const auto same = [&](const Candidate& one) { return PlacedKeyView(one.key) == key; };
+  if (std::ranges::any_of(pool_, same)) return;
+  if (pool_.size() == kPoolMax) pool_.erase(pool_.begin());
+  pool_.insert(std::ranges::lower_bound(pool_, score, {}, &Candidate::score),
+               {PlacedKey(key), score});
+}
+
+// A key that was used since it was drawn has a lower score now. It is dropped, and may be drawn
+// again.
+std::optional<Evictor::Choice> Evictor::take_best(data::TimeMs now,
+                                                  std::span<const PlacedKeyView> spared) {
+  while (!pool_.empty()) {
+    Candidate best = std::move(pool_.back());
+    pool_.pop_back();
+    if (std::ranges::binary_search(spared, PlacedKeyView(best.key))) continue;
+    data::Clock clock = data::Clock::at(state_.log_time_ms());
+    const data::Entry* entry = state_.databases().at(best.key.database).find(best.key.key, clock);
+    if (entry == nullptr || !may_go(*entry) || score_of(*entry, now) < best.score) continue;
+    const size_t bytes = Keyspace::memory_of(*entry);
+    const auto [at, fresh] = leaving_.emplace(std::move(best.key), bytes);
+    if (!fresh) continue;
+    leaving_bytes_ += bytes;
+    return Choice{at->first.database, at->first.key, bytes};
+  }
+  return std::nullopt;
+}
+
+std::optional<Evictor::Choice> Evictor::choose(data::TimeMs now,
+                                               std::span<const PlacedKeyView> spared) {
+  constexpr uint64_t kEstimatedNs = 1'000;
+  if (share_.over()) return std::nullopt;
+  const uint64_t began_ns = clock_ns_ != nullptr ? clock_ns_() : 0;
+  const auto choice = find_choice(now, spared);
+  share_.add_step(clock_ns_ != nullptr ? clock_ns_() - began_ns : kEstimatedNs);
+  return choice;
+}
+
+std::optional<Evictor::Choice> Evictor::find_choice(data::TimeMs now,
+                                                    std::span<const PlacedKeyView> spared) {
+  if (const EvictionPolicy& policy = state_.settings().eviction.policy; policy != pool_policy_) {
+    pool_.clear();
+    pool_policy_ = policy;
+  }
+  for (int draws = 0; draws < kDrawsMax; ++draws) {
+    if (!draw(now)) break;
+    if (const auto choice = take_best(now, spared)) return choice;
+  }
+  return std::nullopt;
+}
+
+void Evictor::applied(const PlacedKeyView& key) {
+  const auto at = leaving_.find(key);
+  if (at == leaving_.end()) return;
+  leaving_bytes_ -= at->second;
+  leaving_.erase(at);
+}
+
+void Evictor::forget() {
+  pool_.clear();
+  leaving_.clear();
+  leaving_bytes_ = 0;
+}
+
+}  // namespace raftkv::server

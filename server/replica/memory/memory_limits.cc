@@ -1,0 +1,62 @@
+#include "server/replica/memory/memory_limits.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/wire.h"
+
+namespace raftkv::server {
+
+namespace {
+
+// See digest_codec.h for the other kinds of notes.
+constexpr uint8_t kLimitNote = 2;
+constexpr raft::MonotonicUs kLimitAgainUs = 10'000'000;
+
+}  // namespace
+
+void MemoryLimits::set_own(uint64_t bytes) {
+  if (std::exchange(own_, bytes) == bytes) return;
+  news_ = true;
+  find_smallest();
+}
+
+void MemoryLimits::learn(raft::NodeId member, uint64_t bytes) {
+  others_[member] = bytes;
+  find_smallest();
+}
+
+void MemoryLimits::follow(const raft::Membership& membership) {
+  std::erase_if(others_,
+                [&](const auto& other) { return !membership.contexts.contains(other.first); });
+  news_ = true;
+  find_smallest();
+}
+
+void MemoryLimits::find_smallest() {
+  smallest_ = own_;
+  for (const auto& [member, bytes] : others_) {
+    if (bytes != 0 && (smallest_ == 0 || bytes < smallest_)) smallest_ = bytes;
+  }
+}
+
+std::optional<std::string> MemoryLimits::take_note(raft::MonotonicUs now, raft::NodeId leader) {
+  const bool new_leader = std::exchange(leader_, leader) != leader && leader != 0;
+  if (!news_ && !new_leader && now < again_us_) return std::nullopt;
+  news_ = false;
+  again_us_ = now + kLimitAgainUs;
+  std::string note;
+  put_byte(note, kLimitNote);
+  put_varint(note, own_);
+  return note;
+}
+
+std::optional<uint64_t> MemoryLimits::decode(std::string_view note) {
+  WireReader in(note);
+  if (in.byte("the note's type") != kLimitNote) return std::nullopt;
+  const uint64_t bytes = in.varint("the limit");
+  if (in.failed() || !in.rest().empty()) return std::nullopt;
+  return bytes;
+}
+
+}  // namespace raftkv::server

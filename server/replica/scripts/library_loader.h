@@ -1,0 +1,36 @@
+// Prepares FUNCTION LOAD and RESTORE for the log. The leader runs the libraries, and writes their
+// functions into the log. So no code runs when the entry is applied.
+#pragma once
+
+#include <expected>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/command/command.h"
+#include "server/replica/state/library_set.h"
+#include "server/script/interpreter.h"
+
+namespace raftkv::server {
+
+class LibraryLoader {
+ public:
+  LibraryLoader(script::Interpreter& interpreter, script::Caller& caller)
+      : interpreter_(interpreter), caller_(caller) {}
+
+  // Return the commands for the log that change the libraries `now` as the client wants it. The
+  // error is the one that the client gets.
+  using Command = std::vector<std::string>;
+  std::expected<std::vector<Command>, std::string> load(const LibrarySet& now, Args args);
+  std::expected<std::vector<Command>, std::string> restore(const LibrarySet& now, Args args);
+
+ private:
+  std::expected<LibraryRef, std::string> run(const LibrarySet& now, std::string_view code,
+                                             bool replace);
+  std::expected<LibrarySet, std::string> run_all(const std::vector<std::string>& codes);
+
+  script::Interpreter& interpreter_;
+  script::Caller& caller_;
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,181 @@
+// BLPOP and its relatives: they pop an element, and wait if there is none.
+//
+// The log has the command in a form that does not wait: it pops what is there when its entry is
+// applied. If there is nothing, the client waits on the leader, without an entry, until a command
+// writes to one of its keys. Then the command is tried again.
+//
+// Before the client waits, it must be certain that there is nothing, as for a read. This node may
+// have lost leadership without knowing it yet, or still have to apply entries of an earlier leader.
+
+#include <algorithm>
+
+#include "server/command/args.h"
+#include "server/command/number_args.h"
+#include "server/replica/replica.h"
+#include "server/replica/session/session.h"
+
+namespace raftkv::server {
+namespace {
+
+// Calls visit(key) for the keys that elements are taken from.
+template <typename Visit>
+void for_each_source(const CommandSpec& spec, Args args, Visit visit) {
+  for_each_key_place(spec, args, [&](size_t place, uint32_t access) {
+    if (access & kKeyDelete) visit(args[place]);
+  });
+}
+
+data::Type type_of_source(const CommandSpec& spec) {
+  if (std::string_view(spec.group) == "stream") return data::Type::kStream;
+  return std::string_view(spec.group) == "list" ? data::Type::kList : data::Type::kZset;
+}
+
+std::string_view timeout_of(const CommandSpec& spec, Args args) {
+  return spec.keys.rows().front().counted ? args[1] : args.back();
+}
+
+// Finds the errors in the arguments. The real keys may have elements that belong to earlier
+// clients.
+void pop_from_nothing(const CommandSpec& spec, Args args, resp::ReplyWriter& reply) {
+  static data::Databases empty(0);
+  data::Clock clock = data::Clock::at(0);
+  uint64_t random_state = 0;
+  DataContext context{empty, 0, clock, args, reply, random_state};
+  spec.data(context);
+}
+
+}  // namespace
+
+// Whether the reply says that there was no element.
+bool Session::found_nothing() const {
+  const std::string& text = popped_.text();
+  return text == "*-1\r\n" || text == "$-1\r\n" || text == "_\r\n";
+}
+
+// Whether to propose an entry that tries to pop. A key of another type is an error for a new
+// client, but a client that waits already ignores it.
+bool Session::may_pop(const CommandSpec& spec, Args args) const {
+  const data::Keyspace& keyspace = replica_.state().keyspace(state_.database);
+  bool found = false;
+  for_each_source(spec, args, [&](std::string_view key) {
+    data::Clock clock = data::Clock::at(replica_.state().log_time_ms());
+    const data::Entry* entry = keyspace.find(key, clock);
+    if (found || entry == nullptr) return;
+    const data::Type type = data::Keyspace::type_of(*entry);
+    if (type != type_of_source(spec)) {
+      found = !pop_wait_;
+      return;
+    }
+    found = replica_.effects().key_waits().has_turn(
+        pop_wait_ ? pop_wait_->order : UINT64_MAX, {state_.database, key}, type,
+        data::Keyspace::trees_of(entry, type).front().size());
+  });
+  return found;
+}
+
+Execution Session::pop(const CommandSpec& spec, Args args) {
+  if (issued_ != completed_) return wait_for(Wait::kDrained);
+  if (replica_.state().lent()) return wait_for(Wait::kDataset);
+  const PopStep done = std::exchange(pop_step_, PopStep::kNone);
+  if (done != PopStep::kNone) begun_ = nullptr;
+  if (done == PopStep::kPopped) {
+    // If another client was faster, execute() checks again whether this one may wait here.
+    if (!found_nothing()) return answer_pop(spec);
+    replica_.counter().take_back_call(spec);
+    return execute(args);
+  }
+  const bool looked = done == PopStep::kRead;
+  if (looked && !is_sure()) return execute(args);
+  popped_.clear();
+  if (may_pop(spec, args)) {
+    if (!replica_.accepts_commands()) return wait_for(Wait::kReplica);
+    const Growth growth =
+        replica_.memory().growth_of(spec, args, state_.database, encoded_size(args));
+    replica_.batches().add_write(begin_pop_step(spec, PopStep::kPopped), spec, args, growth);
+    return wait_for(Wait::kDrained);
+  }
+  if (!pop_wait_ && !looked) return make_sure(spec, args);
+  if (!pop_wait_) {
+    resp::ReplyWriter reply(popped_, state_.protocol);
+    pop_from_nothing(spec, args, reply);
+    if (!found_nothing()) return fail_pop(spec);
+    begin_element_wait(*parse_timeout(timeout_of(spec, args)));
+  }
+  std::vector<PlacedKey> keys;
+  for_each_source(spec, args,
+                  [&](std::string_view key) { keys.emplace_back(state_.database, key); });
+  return wait_for_element(spec, std::move(keys));
+}
+
+// Sends an empty read-only transaction. Its reply proves that this node leads, and has applied all
+// that was committed before.
+Execution Session::make_sure(const CommandSpec& spec, Args args) {
+  replica_.add_transaction(begin_pop_step(spec, PopStep::kRead),
+                           std::make_unique<TransactionPlan>(), {}, /*read_only=*/true,
+                           /*watched=*/false, command_slot(spec, args), {});
+  return wait_for(Wait::kDrained);
+}
+
+// False if leadership was lost meanwhile. Then the command must be judged again.
+bool Session::is_sure() const {
+  return replica_.is_leader() && popped_.text() == "*0\r\n";
+}
+
+void Session::begin_element_wait(uint64_t timeout_us) {
+  const uint64_t now = replica_.monotonic_us();
+  pop_wait_ = PopWait{.order = replica_.effects().key_waits().next_order(),
+                      .deadline_us = timeout_us == 0 ? UINT64_MAX : now + timeout_us,
+                      .sure = false,
+                      .words = {}};
+}
+
+// Waits until a command writes to one of these keys, or to one of these groups of a stream
+// (KeyWaits).
+Execution Session::wait_for_element(const CommandSpec& spec, std::vector<PlacedKey> names) {
+  if (replica_.monotonic_us() >= pop_wait_->deadline_us) {
+    if (ends_with_error_) return answer_unblocked(spec);
+    popped_.clear();
+    resp::ReplyWriter(popped_, state_.protocol).null_array();
+    ++replica_.counter().of(spec).calls;
+    return answer_pop(spec);
+  }
+  replica_.effects().key_waits().add(this, pop_wait_->order, pop_wait_->deadline_us,
+                                     type_of_source(spec), std::move(names));
+  wait_ = Wait::kElement;
+  return Execution::kWait;
+}
+
+// The reply to this step is for the session, which continues when the reply is complete.
+ReplyTo Session::begin_pop_step(const CommandSpec& spec, PopStep step) {
+  begun_ = &spec;
+  pop_step_ = step;
+  ReplyTo origin = take_origin();
+  origin.kept = true;
+  origin.tracked = false;  // its reply leaves later, perhaps after a change
+  return origin;
+}
+
+Execution Session::answer_pop(const CommandSpec& spec) {
+  begin_command(&spec);
+  answer_with([&](resp::ReplyBuffer& out) { out.append(popped_); });
+  popped_.clear();
+  return Execution::kDone;
+}
+
+// Replies with the error in popped_, which no run of the command has counted.
+Execution Session::fail_pop(const CommandSpec& spec) {
+  CommandStats& stats = replica_.counter().of(spec);
+  ++stats.calls;
+  ++stats.failed;
+  replica_.counter().count_error(popped_.text());
+  return answer_pop(spec);
+}
+
+// If this client was woken for an element that it does not take, another client may take it.
+void Session::pass_on_element() {
+  if (pop_wait_ && wait_ != Wait::kElement) {
+    replica_.effects().key_waits().wake_all({.first = state_.database, .second = state_.database});
+  }
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,547 @@
+// The commands that the session executes itself: MULTI, EXEC, DISCARD, WATCH, UNWATCH, WAIT, SAVE,
+// PUBLISH, and changes of members.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <expected>
+#include <limits>
+#include <optional>
+#include <unordered_map>
+#include <utility>
+
+#include "base/check.h"
+#include "server/command/args.h"
+#include "server/command/number_args.h"
+#include "server/replica/replica.h"
+#include "server/replica/session/session.h"
+
+namespace raftkv::server {
+
+namespace {
+
+constexpr std::string_view kOk = "+OK\r\n";
+// An EXEC with watched keys waits for scripts, and each time other commands may come first. After
+// so many waits it fails as if a watched key had changed.
+constexpr int kWaitsForScriptsMax = 20;
+
+// The arguments of WAIT. WAITAOF has one more, in front of them.
+struct WaitCall {
+  std::optional<bool> here;  // WAITAOF: whether to wait for this node's own sync
+  int64_t replicas = 0;
+  int64_t timeout_ms = 0;
+};
+std::expected<WaitCall, std::string> read_wait(Args args) {
+  std::optional<bool> here;
+  if (args.size() == 4) {
+    const std::optional<int64_t> local = parse_integer(args[1]);
+    if (!local) return std::unexpected(kNotAnInteger);
+    if (*local != 0 && *local != 1) return std::unexpected(out_of_range(0, 1));
+    here = *local == 1;
+    args = args.subspan(1);
+  }
+  const std::optional<int64_t> replicas = parse_integer(args[1]);
+  if (!replicas) return std::unexpected(kNotAnInteger);
+  if (here && *replicas < 0) return std::unexpected(kNotPositive);
+  const std::optional<int64_t> timeout_ms = parse_integer(args[2]);
+  if (!timeout_ms) return std::unexpected("ERR timeout is not an integer or out of range");
+  if (*timeout_ms < 0) return std::unexpected("ERR timeout is negative");
+  return WaitCall{here, *replicas, *timeout_ms};
+}
+
+// Whether this node has synced the entry at `index`.
+bool is_durable(const Replica& replica, raft::Index index) {
+  return replica.node().status().durable >= index;
+}
+
+void reply_wait(resp::ReplyWriter& reply, const WaitCall& call, bool durable_here,
+                size_t replicas) {
+  if (call.here) {
+    reply.array(2);
+    reply.integer(durable_here ? 1 : 0);
+  }
+  reply.integer(static_cast<int64_t>(replicas));
+}
+
+// How large the values may be that the writes of a transaction have left so far. A transaction
+// can't wait until its own writes are applied, so an estimate that is too high would refuse it.
+class ValuesLeft {
+ public:
+  // The sizes of the values that the call uses, together.
+  size_t used_by(const WrappedCommand& call) const {
+    size_t bytes = in_any_key_;
+    for_each_key_place(*call.spec, call.args, [&](size_t place, uint32_t access) {
+      const auto found = by_key_.find(call.args[place]);
+      if (found != by_key_.end() && (access & kKeyOw) == 0) bytes += found->second;
+    });
+    return bytes;
+  }
+
+  void add(const WrappedCommand& call, size_t bytes) {
+    if (call.spec->keys.empty()) in_any_key_ = std::max(in_any_key_, bytes);  // SWAPDB
+    for_each_key_place(*call.spec, call.args, [&](size_t place, uint32_t access) {
+      if (access & kKeyRo) return;
+      size_t& known = by_key_[call.args[place]];
+      known = std::max(known, bytes);
+    });
+  }
+
+ private:
+  std::unordered_map<std::string_view, size_t> by_key_;  // in any database
+  size_t in_any_key_ = 0;
+};
+
+}  // namespace
+
+Execution Session::run_own(const CommandSpec& spec, Args args) {
+  SessionCommands& own = *this;
+  const auto clock_ns = replica_.options().precise_clock_ns;
+  // Commands with a data handler are timed when that runs, and DEBUG measures its sleep itself.
+  const bool timed =
+      clock_ns != nullptr && spec.data == nullptr && spec.session != &SessionCommands::debug;
+  const uint64_t began_ns = timed ? clock_ns() : 0;
+  const Execution execution = (own.*spec.session)(spec, args);
+  if (timed && execution == Execution::kDone) note_time(spec, args, clock_ns() - began_ns);
+  return execution;
+}
+
+void Session::begin_own(const CommandSpec& spec) {
+  begin_command(&spec);
+  ++replica_.counter().of(spec).calls;
+}
+
+// --- MULTI ---------------------------------------------------------------------------------------
+
+Execution Session::multi(const CommandSpec& spec, Args) {
+  begin_own(spec);
+  if (in_multi_) return fail(spec, "ERR MULTI calls can not be nested");
+  in_multi_ = true;
+  state_.multi_queued = 0;
+  answer(kOk);
+  return Execution::kDone;
+}
+
+Execution Session::discard(const CommandSpec& spec, Args) {
+  begin_own(spec);
+  if (!in_multi_) return fail(spec, "ERR DISCARD without MULTI");
+  end_multi();
+  unwatch();
+  answer(kOk);
+  return Execution::kDone;
+}
+
+Execution Session::queue(const Verdict& verdict, Args args) {
+  begin_command(verdict.spec);
+  if ((verdict.needs & kNeedsData) != 0 && (queued_needs_ & kNeedsData) == 0) {
+    queued_slot_ = command_slot(*verdict.spec, args);
+  }
+  queued_needs_ |= verdict.needs;
+  queued_.push_back({verdict.spec, queued_bytes_.size()});
+  append_command(queued_bytes_, args, 0);  // its database is known only when EXEC comes
+  state_.multi_queued = static_cast<int>(queued_.size());
+  state_.multi_bytes = queued_bytes_.size();
+  answer("+QUEUED\r\n");
+  return Execution::kDone;
+}
+
+void Session::end_multi() {
+  in_multi_ = multi_failed_ = false;
+  state_.caching_said = false;
+  queued_.clear();
+  queued_bytes_.clear();
+  queued_bytes_.shrink_to_fit();
+  queued_needs_ = 0;
+  waits_for_scripts_ = 0;
+  state_.multi_queued = -1;
+  state_.multi_bytes = 0;
+}
+
+// Refuses EXEC itself, which ends the transaction.
+Execution Session::refuse_exec(std::string_view error, const CommandSpec& spec, Args args) {
+  if (replica_.monitors().any()) [[unlikely]]
+    show_transaction(spec, args, false);
+  refuse(exec_abort(error), &spec);
+  end_multi();
+  unwatch();
+  return Execution::kDone;
+}
+
+Execution Session::exec(const CommandSpec& spec, Args args) {
+  if (!in_multi_) {
+    begin_own(spec);
+    return fail(spec, "ERR EXEC without MULTI");
+  }
+  Verdict verdict;
+  if (multi_failed_) {
+    verdict.error = "EXECABORT Transaction discarded because of previous errors.";
+  } else {
+    // The dataset is needed to say how much memory the commands take, and whether watched keys have
+    // expired.
+    const bool needs_dataset = (queued_needs_ & kNeedsData) != 0 || !watched_.empty();
+    if (needs_dataset && replica_.state().lent()) return wait_for(Wait::kDataset);
+    // Only the leader knows whether watched keys have changed, even if no command needs the leader.
+    const Needs watching = watched_.empty() ? 0 : kNeedsLeader;
+    verdict =
+        admission_.judge_queued(state_, queued_needs_ | watching, queued_slot_, queued_growth());
+    if (must_wait_for_memory(verdict)) return wait_for(Wait::kMemory);
+  }
+  const bool no_data = (queued_needs_ & kNeedsData) == 0 && watched_.empty();
+  const bool here = no_data || verdict.route == Route::kStale;
+  if (verdict.error.empty() && !here) {
+    const bool writes = (queued_needs_ & kNeedsDisk) != 0;
+    if (!replica_.accepts_commands() || (writes && replica_.memory().awaited())) {
+      return wait_for(Wait::kReplica);
+    }
+    // The time of a batch that was proposed before WATCH may still end a watched key. So wait until
+    // that batch is applied.
+    if (!watched_.empty() && replica_.batches().applied() < watch_after_ && !watches_touched()) {
+      return wait_for(Wait::kApplied);
+    }
+    // An earlier script may still write to a watched key. That is known once the script has run.
+    if (!watched_.empty() && replica_.batches().scripts_wait() && !watches_touched()) {
+      if (++waits_for_scripts_ <= kWaitsForScriptsMax) return wait_for(Wait::kScripts);
+      watch_dirty_ = true;
+    }
+  }
+  if (here && tracks_next() && issued_ != completed_) return wait_for(Wait::kDrained);
+  begin_own(spec);
+  const bool changed = verdict.error.empty() && !watched_.empty() && watches_changed();
+  if (replica_.monitors().any()) [[unlikely]]
+    show_transaction(spec, args, verdict.error.empty() && !changed);
+  if (!verdict.error.empty()) {
+    fail(spec, verdict.error);
+  } else if (changed) {
+    answer_with(
+        [&](resp::ReplyBuffer& out) { resp::ReplyWriter(out, state_.protocol).null_array(); });
+  } else if (here) {
+    exec_here();
+  } else {
+    exec_replicated(verdict.growth);
+  }
+  end_multi();
+  unwatch();
+  return Execution::kDone;
+}
+
+// Shows clients in MONITOR the queued commands, if they run, and then EXEC.
+void Session::show_transaction(const CommandSpec& exec, Args exec_args, bool runs) {
+  const uint32_t database = state_.database;
+  PayloadReader reader(queued_bytes_);
+  for (const Queued& queued : queued_) {
+    if (!runs) break;
+    reader.next_item();
+    const Args args = reader.next_command();
+    show_to_monitors(*queued.spec, args);
+    if (queued.spec->flags & kSelectsDatabase) {
+      state_.database =
+          parse_database(args[1], host_.databases().count()).value_or(state_.database);
+    }
+  }
+  replica_.monitors().show(exec, exec_args, state_.database, state_.address);
+  state_.database = database;
+}
+
+// A transaction that needs no log entry: it has only local commands, or reads that may be stale.
+void Session::exec_here() {
+  // A message that is pushed meanwhile may be about keys in the reply, so it is sent after the
+  // reply.
+  replying_ = true;
+  resp::ReplyBuffer out;
+  resp::ReplyWriter(out, state_.protocol).array(queued_.size());
+  PayloadReader reader(queued_bytes_);
+  for (const Queued& queued : queued_) {
+    reader.next_item();
+    const Args args = reader.next_command();
+    if (!queued.spec->is_data()) {
+      run_local_step(*queued.spec, args, out);
+      continue;
+    }
+    resp::ReplyWriter reply(out, state_.protocol);
+    const bool settled = replica_.state().run_read(*queued.spec, args, state_.database,
+                                                   replica_.reads().local_clock(), reply, &state_);
+    RAFTKV_CHECK(settled, "a read that settles its own time met an unsettled deadline");
+    if (tracks_next()) replica_.effects().remember_read(*this, *queued.spec, args);
+  }
+  answer_with([&](resp::ReplyBuffer& to) { to.append(out); });
+  send_pushed();
+  for (const Publication& one : std::exchange(queued_publications_, {}))
+    replica_.effects().publish(one);
+}
+
+// The growth of all writes of the transaction together.
+Growth Session::queued_growth() const {
+  Growth growth;
+  if ((queued_needs_ & kNeedsDisk) == 0) return growth;
+  // Most transactions have no command whose growth depends on values.
+  const bool uses_values = std::ranges::any_of(queued_, [](const Queued& queued) {
+    const CommandSpec& spec = *queued.spec;
+    return spec.wrapped_at != 0 || (spec.growth != nullptr && spec.growth != growth::of_arguments);
+  });
+  ValuesLeft values;
+  PayloadReader reader(queued_bytes_);
+  uint32_t database = state_.database;
+  for (const Queued& queued : queued_) {
+    reader.next_item();
+    const Args args = reader.next_command();
+    if (queued.spec->flags & kSelectsDatabase) {
+      database = parse_database(args[1], host_.databases().count()).value_or(database);
+    }
+    if (!queued.spec->is_write()) continue;
+    const WrappedCommand call = unwrap(*queued.spec, args);
+    const size_t used = uses_values ? std::min(values.used_by(call), growth.value) : 0;
+    const Growth next = replica_.memory().growth_of(*queued.spec, args, database,
+                                                    encoded_size(args), {.arguments = used});
+    if (uses_values) values.add(call, std::max(used + next.arguments, next.value));
+    growth += next;
+  }
+  return growth;
+}
+
+void Session::exec_replicated(const Growth& growth) {
+  const uint32_t database_before = state_.database;
+  auto plan = std::make_unique<TransactionPlan>();
+  plan->steps.reserve(queued_.size());
+  std::string commands;
+  size_t data_commands = 0;
+  PayloadReader reader(queued_bytes_);
+  for (const Queued& queued : queued_) {
+    reader.next_item();
+    const Args args = reader.next_command();
+    TransactionPlan::Step& step = plan->steps.emplace_back();
+    if (queued.spec->is_data()) {
+      step.spec = queued.spec;
+      step.protocol = state_.protocol;
+      append_command(commands, args, state_.database);
+      ++data_commands;
+    } else {
+      resp::ReplyBuffer ready;
+      run_local_step(*queued.spec, args, ready);
+      step.ready = std::move(ready.text());
+    }
+  }
+  if (state_.database != database_before) {
+    const bool by_script = std::ranges::any_of(
+        queued_, [](const Queued& queued) { return queued.spec->runs_script(); });
+    chosen_ = {issued_ + 1, database_before, state_.database, by_script};
+  }
+  plan->publications = std::exchange(queued_publications_, {});
+  std::string arguments;
+  if (data_commands > 0) append_transaction(arguments, data_commands);
+  arguments += commands;
+  const bool watched = !watched_.empty();
+  unwatch();  // before its own writes touch the watched keys
+  const bool read_only = (queued_needs_ & kNeedsDisk) == 0;
+  replica_.add_transaction(take_origin(), std::move(plan), arguments, read_only, watched,
+                           queued_slot_, growth);
+}
+
+void Session::give_up_oldest() {
+  if (completed_ + 1 != chosen_.command || state_.database != chosen_.database) return;
+  state_.database = chosen_.before;
+}
+
+void Session::run_local_step(const CommandSpec& spec, Args args, resp::ReplyBuffer& reply) {
+  if (spec.session_in_exec == nullptr) return run_local_into(spec, args, reply);
+  resp::ReplyWriter writer(reply, state_.protocol);
+  SessionCommands& own = *this;
+  (own.*spec.session_in_exec)(args, writer);
+}
+
+// --- WATCH ---------------------------------------------------------------------------------------
+
+Execution Session::watch(const CommandSpec& spec, Args args) {
+  begin_own(spec);
+  if (in_multi_) return fail(spec, "ERR WATCH inside MULTI is not allowed");
+  const bool first = watched_.empty();
+  // If the term has changed since the first WATCH, another leader may have written meanwhile.
+  if (!first && watch_term_ != replica_.consensus().leading_term()) watch_dirty_ = true;
+  watch_term_ = replica_.consensus().leading_term();
+  for (std::string_view key : args.subspan(1)) {
+    if (const auto* watched = replica_.effects().watches().add({state_.database, key}, this))
+      watched_.push_back(watched);
+  }
+  state_.watched = watched_.size();
+  // Writes that were proposed before this moment don't count as changes. So this connection's later
+  // reads must see them.
+  watch_after_ = replica_.batches().newest();
+  reads_after_ = std::max(reads_after_, watch_after_);
+  answer(kOk);
+  return Execution::kDone;
+}
+
+// True also if leadership has changed since WATCH: then this node can't know what was written.
+bool Session::watches_touched() const {
+  return watch_dirty_ || watch_term_ != replica_.consensus().leading_term();
+}
+
+bool Session::watches_changed() const {
+  if (watches_touched()) return true;
+  // A key whose deadline has passed is gone, even if the log has not settled that yet.
+  for (const WatchTable::Watched* watched : watched_) {
+    data::Clock clock{std::numeric_limits<data::TimeMs>::min(), replica_.consensus().log_now_ms()};
+    const PlacedKey& key = watched->first;
+    replica_.state().keyspace(key.database).find(key.key, clock);
+    if (clock.unsettled) return true;
+  }
+  return false;
+}
+
+Execution Session::unwatch(const CommandSpec& spec, Args) {
+  begin_own(spec);
+  unwatch();
+  answer(kOk);
+  return Execution::kDone;
+}
+
+// UNWATCH has nothing to do here: EXEC has checked the watched keys already.
+void Session::unwatch_in_exec(Args, resp::ReplyWriter& reply) {
+  reply.ok();
+}
+
+void Session::unwatch() {
+  for (const WatchTable::Watched* watched : watched_)
+    replica_.effects().watches().remove(*watched, this);
+  watched_.clear();
+  watch_dirty_ = false;
+  state_.watched = 0;
+}
+
+// --- RAFT.MEMBERS, RAFT.TRANSFER -----------------------------------------------------------------
+
+Execution Session::add_member(const CommandSpec& spec, Args args) {
+  return administer(spec, args, begin_add);
+}
+Execution Session::remove_member(const CommandSpec& spec, Args args) {
+  return administer(spec, args, begin_remove);
+}
+Execution Session::promote_member(const CommandSpec& spec, Args args) {
+  return administer(spec, args, begin_promote);
+}
+Execution Session::update_member(const CommandSpec& spec, Args args) {
+  return administer(spec, args, begin_update);
+}
+Execution Session::transfer_leadership(const CommandSpec& spec, Args args) {
+  return administer(spec, args, begin_transfer);
+}
+
+// The first call begins the change. When the change is over, the command is executed again and
+// answered.
+Execution Session::administer(const CommandSpec& spec, Args args, BeginAdmin begin) {
+  if (issued_ != completed_) return wait_for(Wait::kDrained);
+  std::string error;
+  if (admin_ == nullptr) {
+    auto begun = begin(replica_, args);
+    if (!begun) return refuse(begun.error(), &spec);
+    admin_ = std::move(*begun);
+  }
+  if (admin_ != nullptr) {
+    begun_ = &spec;
+    if (!admin_->over(replica_)) return wait_for(Wait::kAdmin);
+    error = admin_->outcome();
+  }
+  admin_.reset();
+  begun_ = nullptr;
+  if (!error.empty()) return refuse(error, &spec);
+  begin_own(spec);
+  answer(kOk);
+  return Execution::kDone;
+}
+
+// The snapshot must contain the connection's earlier writes, so these are answered first.
+Execution Session::save(const CommandSpec& spec, Args) {
+  if (issued_ != completed_) return wait_for(Wait::kDrained);
+  if (!save_) {
+    auto begun = SaveWait::begin(replica_);
+    if (!begun) return refuse(begun.error(), &spec);
+    save_ = std::move(*begun);
+  }
+  begun_ = &spec;
+  if (!save_->over(replica_)) return wait_for(Wait::kSaved);
+  const std::string error = save_->outcome();
+  save_.reset();
+  begun_ = nullptr;
+  if (!error.empty()) return refuse(error, &spec);
+  begin_own(spec);
+  answer(kOk);
+  return Execution::kDone;
+}
+
+// --- WAIT ----------------------------------------------------------------------------------------
+
+// Every acknowledged write is on a majority already. WAIT says how many followers have synced this
+// connection's last write, and waits for more of them if the client wants that.
+Execution Session::wait(const CommandSpec& spec, Args args) {
+  const auto call = read_wait(args);
+  if (!call) return refuse(call.error(), &spec);
+  if (issued_ != completed_) return wait_for(Wait::kDrained);
+  // Leadership may have been lost since the command was admitted.
+  if (!replica_.is_leader()) {
+    wait_deadline_us_ = 0;
+    begun_ = nullptr;
+    return refuse(replica_.leadership().redirect(0), &spec);
+  }
+  wait_replicas_ = call->replicas > 0 ? static_cast<size_t>(call->replicas) : 0;
+  const size_t reached = replica_.consensus().replicas_with(last_write_index_);
+  if (wait_deadline_us_ == 0) {
+    constexpr int64_t kLongestMs = std::numeric_limits<int64_t>::max() / 1'000'000;
+    wait_deadline_us_ =
+        call->timeout_ms == 0
+            ? std::numeric_limits<uint64_t>::max()
+            : replica_.monotonic_us() + std::min(static_cast<uint64_t>(call->timeout_ms),
+                                                 static_cast<uint64_t>(kLongestMs)) *
+                                            1000;
+  }
+  const bool durable_here = is_durable(replica_, last_write_index_);
+  const bool wants_sync = call->here.value_or(false) && !durable_here;
+  if ((wants_sync || reached < wait_replicas_) && replica_.monotonic_us() < wait_deadline_us_) {
+    begun_ = &spec;
+    return wait_for(wants_sync ? Wait::kSynced : Wait::kReplicated);
+  }
+  end_wait();
+  wait_deadline_us_ = 0;
+  begun_ = nullptr;
+  if (ends_with_error_) return answer_unblocked(spec);
+  begin_own(spec);
+  answer_with([&](resp::ReplyBuffer& out) {
+    resp::ReplyWriter reply(out, state_.protocol);
+    reply_wait(reply, *call, durable_here, reached);
+  });
+  return Execution::kDone;
+}
+
+// Within a transaction WAIT does not wait. It replies with the present number.
+void Session::wait_in_exec(Args args, resp::ReplyWriter& reply) {
+  const auto call = read_wait(args);
+  if (!call) return reply.error(call.error());
+  reply_wait(reply, *call, is_durable(replica_, last_write_index_),
+             replica_.consensus().replicas_with(last_write_index_));
+}
+
+// --- PUBLISH, SPUBLISH --------------------------------------------------------------------------
+
+Execution Session::publish(const CommandSpec& spec, Args args) {
+  // The connection's earlier writes must be visible when the message arrives.
+  if (issued_ != completed_) return wait_for(Wait::kDrained);
+  begin_own(spec);
+  const bool to_shard = !spec.keys.empty();
+  const size_t sent =
+      replica_.effects().publish({to_shard, std::string(args[1]), std::string(args[2])});
+  answer_with([&](resp::ReplyBuffer& out) {
+    resp::ReplyWriter(out, state_.protocol).integer(static_cast<int64_t>(sent));
+  });
+  return Execution::kDone;
+}
+
+// The message is sent when the transaction has taken effect. The reply counts the listeners of now.
+void Session::publish_in_exec(Args args, resp::ReplyWriter& reply) {
+  const Publication& one =
+      queued_publications_.emplace_back(false, std::string(args[1]), std::string(args[2]));
+  reply.integer(static_cast<int64_t>(replica_.effects().subscriptions().listeners_of(one)));
+}
+
+void Session::shard_publish_in_exec(Args args, resp::ReplyWriter& reply) {
+  const Publication& one =
+      queued_publications_.emplace_back(true, std::string(args[1]), std::string(args[2]));
+  reply.integer(static_cast<int64_t>(replica_.effects().subscriptions().listeners_of(one)));
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,87 @@
+#include "server/replica/state/command_counter.h"
+
+#include <string>
+
+namespace raftkv::server {
+namespace {
+
+constexpr size_t kSlots = 1024;  // a power of two, several times the number of commands
+
+std::string printable(std::string_view code) {
+  std::string text(code);
+  for (char& c : text) {
+    if (c <= ' ' || c > '~' || c == ':' || c == '#') c = '_';
+  }
+  return text;
+}
+
+}  // namespace
+
+CommandCounter::CommandCounter(Stats& stats) : stats_(stats), places_(kSlots) {}
+
+CommandStats& CommandCounter::of(const CommandSpec& spec) {
+  // CONFIG RESETSTAT empties the map, so the pointers in places_ are invalid.
+  if (resets_ != stats_.resets) {
+    places_.assign(kSlots, {nullptr, nullptr});
+    resets_ = stats_.resets;
+  }
+  size_t slot = (reinterpret_cast<uintptr_t>(&spec) / alignof(CommandSpec)) % kSlots;
+  while (places_[slot].first != nullptr) {
+    if (places_[slot].first == &spec) return *places_[slot].second;
+    slot = (slot + 1) % kSlots;
+  }
+  CommandStats& fresh = stats_.commands[std::string(CommandTable::instance().full_name(spec))];
+  places_[slot] = {&spec, &fresh};
+  return fresh;
+}
+
+// Counts an error by its code, the first word. A script may use any bytes as a code, and
+// count_errors() replaces some: INFO has a colon after a code, and Prometheus rejects all metrics
+// of a node if one label is not valid UTF-8.
+void CommandCounter::count_error(std::string_view reply) {
+  count_errors(reply.substr(1, reply.find_first_of(" \r") - 1), 1);
+}
+
+void CommandCounter::count_call(const CommandSpec& spec, std::string_view reply) {
+  CommandStats& stats = of(spec);
+  ++stats.calls;
+  if (reply.front() == '-') ++stats.failed;
+}
+
+void CommandCounter::take_back_call(const CommandSpec& spec) {
+  CommandStats& stats = of(spec);
+  if (stats.calls > 0) --stats.calls;  // CONFIG RESETSTAT may have come meanwhile
+}
+
+// Scripts can invent codes of any length, and each is kept until CONFIG RESETSTAT. So codes that
+// are too many or too long are counted together.
+void CommandCounter::count_errors(std::string_view code, uint64_t count) {
+  constexpr size_t kCodesMax = 128;
+  constexpr size_t kCodeBytesMax = 64;
+  auto it = stats_.errors.find(code);
+  if (it == stats_.errors.end()) {
+    const bool fits = stats_.errors.size() < kCodesMax && code.size() <= kCodeBytesMax;
+    it = stats_.errors.emplace(fits ? printable(code) : "OTHER", 0).first;
+  }
+  it->second += count;
+}
+
+void CommandCounter::take(CommandCounter& other) {
+  Stats& from = other.stats_;
+  for (const auto& [name, counted] : from.commands) {
+    if (counted.calls == 0) continue;
+    CommandStats& into = stats_.commands[name];
+    into.calls += counted.calls;
+    into.times.add_all(counted.times);
+    into.us = into.times.sum() / 1000;
+    into.failed += counted.failed;
+  }
+  for (const auto& [code, count] : from.errors) count_errors(code, count);
+  stats_.keyspace_hits += from.keyspace_hits;
+  stats_.keyspace_misses += from.keyspace_misses;
+  stats_.commands_applied += from.commands_applied;
+  stats_.once_duplicates += from.once_duplicates;
+  from.reset();
+}
+
+}  // namespace raftkv::server

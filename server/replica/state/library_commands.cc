@@ -1,0 +1,138 @@
+#include "server/replica/state/library_commands.h"
+
+#include <bit>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "base/check.h"
+#include "server/command/glob.h"
+#include "server/command/local_text.h"
+#include "server/command/scripting/function_commands.h"
+#include "server/command/subcommand_text.h"
+#include "server/replica/state/library_codec.h"
+#include "storage/snapshot/rdb_libraries.h"
+#include "storage/snapshot/rdb_payload.h"
+
+namespace raftkv::server {
+
+namespace {
+
+void load(LibrarySet& libraries, Args args, resp::ReplyWriter& reply) {
+  auto head = script::read_library_head(args[3]);
+  std::optional<script::Functions> functions;
+  if (args.size() == 5) {
+    std::string_view bytes = args[4];
+    functions = take_functions(bytes);
+  }
+  RAFTKV_CHECK(head && functions,
+               "the log holds a library in a form that this version does not know; upgrade this "
+               "node");
+  const LibraryRef library = make_library(std::move(*head), args[3], std::move(*functions));
+  libraries.put(library);
+  reply.bulk(library->name);
+}
+
+void flush(LibrarySet& libraries, Args args, resp::ReplyWriter& reply) {
+  if (args.size() > 3) return reply.error(unknown_arguments(args));
+  if (args.size() == 3 && !same_word(args[2], "sync") && !same_word(args[2], "async")) {
+    return reply.error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
+  }
+  libraries.clear();
+  reply.ok();
+}
+
+struct ListOptions {
+  std::optional<std::string_view> pattern;
+  bool with_code = false;
+};
+
+// Nothing after an error reply.
+std::optional<ListOptions> read_list_options(Args args, resp::ReplyWriter& reply) {
+  ListOptions options;
+  for (size_t i = 2; i < args.size(); ++i) {
+    if (!options.with_code && same_word(args[i], "withcode")) {
+      options.with_code = true;
+    } else if (!options.pattern && same_word(args[i], "libraryname")) {
+      if (++i == args.size()) {
+        reply.error("ERR library name argument was not given");
+        return std::nullopt;
+      }
+      options.pattern = args[i];
+    } else {
+      reply.error("ERR Unknown argument " + std::string(args[i]));
+      return std::nullopt;
+    }
+  }
+  return options;
+}
+
+void tell_of_function(const script::Function& function, resp::ReplyWriter& reply) {
+  reply.map(3);
+  reply.bulk("name");
+  reply.bulk(function.name);
+  reply.bulk("description");
+  function.description ? reply.bulk(*function.description) : reply.null();
+  reply.bulk("flags");
+  reply.set(static_cast<size_t>(std::popcount(function.flags)));
+  for (size_t i = 0; i < script::kFunctionFlags.size(); ++i) {
+    if (function.flags >> i & 1) reply.simple(script::kFunctionFlags[i]);
+  }
+}
+
+void list(const LibrarySet& libraries, Args args, resp::ReplyWriter& reply) {
+  const auto options = read_list_options(args, reply);
+  if (!options) return;
+  std::vector<LibraryRef> told;
+  for (const auto& [name, library] : libraries.all()) {
+    if (!options->pattern || glob_match(*options->pattern, name, Case::kIgnored)) {
+      told.push_back(library);
+    }
+  }
+  reply.array(told.size());
+  for (const LibraryRef& library : told) {
+    reply.map(options->with_code ? 4 : 3);
+    reply.bulk("library_name");
+    reply.bulk(library->name);
+    reply.bulk("engine");
+    reply.bulk("LUA");
+    reply.bulk("functions");
+    reply.array(library->functions.size());
+    for (const auto& [key, function] : library->functions) tell_of_function(function, reply);
+    if (!options->with_code) continue;
+    reply.bulk("library_code");
+    reply.bulk(library->code);
+  }
+}
+
+void dump(const LibrarySet& libraries, resp::ReplyWriter& reply) {
+  std::string payload;
+  for (const auto& [name, library] : libraries.all()) {
+    storage::append_library(payload, library->code);
+  }
+  storage::append_footer(payload);
+  reply.bulk(payload);
+}
+
+}  // namespace
+
+std::vector<std::string> loading(const Library& library) {
+  return {"FUNCTION", "LOAD", "REPLACE", library.code, encode_functions(library.functions)};
+}
+
+void change_libraries(LibrarySet& libraries, Scripting what, Args args, resp::ReplyWriter& reply) {
+  if (what == Scripting::kLoadLibrary) return load(libraries, args, reply);
+  if (what == Scripting::kFlushLibraries) return flush(libraries, args, reply);
+  if (!libraries.remove(args[2])) return reply.error("ERR Library not found");
+  reply.ok();
+}
+
+void tell_of_libraries(const LibrarySet& libraries, Scripting what, Args args,
+                       resp::ReplyWriter& reply) {
+  if (what == Scripting::kListLibraries) return list(libraries, args, reply);
+  if (what == Scripting::kDumpLibraries) return dump(libraries, reply);
+  tell_numbers({.libraries = libraries.all().size(), .functions = libraries.functions_count()},
+               nullptr, 0, reply);
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,25 @@
+// FUNCTION and its subcommands, on a set of libraries. That is the set of a replica, or the one
+// with which the leader tries out a batch before it enters the log.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "resp/reply_writer.h"
+#include "server/command/command.h"
+#include "server/replica/state/library_set.h"
+
+namespace raftkv::server {
+
+// The FUNCTION LOAD that the log gets after the library has run on the leader. It has the functions
+// of the library, so no other node runs the code. It always says REPLACE, because the leader has
+// checked already whether the library may replace another one.
+std::vector<std::string> loading(const Library& library);
+
+// Executes LOAD in that form, DELETE or FLUSH.
+void change_libraries(LibrarySet& libraries, Scripting what, Args args, resp::ReplyWriter& reply);
+// Executes LIST, DUMP or STATS.
+void tell_of_libraries(const LibrarySet& libraries, Scripting what, Args args,
+                       resp::ReplyWriter& reply);
+
+}  // namespace raftkv::server

@@ -1,0 +1,87 @@
+#include "server/replica/state/library_table.h"
+
+#include <xxhash.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "base/check.h"
+#include "server/replica/state/library_codec.h"
+#include "server/script/interpreter.h"
+
+namespace raftkv::server {
+
+namespace {
+
+// The bytes: a version, then for each library the SHA-1 of its code, and its functions.
+constexpr char kLibrariesVersion = 1;
+constexpr size_t kShaBytes = 40;
+
+}  // namespace
+
+void LibraryTable::begin_cut(Take take) {
+  RAFTKV_CHECK(take_ == nullptr, "a cut of the libraries begins when the one before it is over");
+  take_ = std::move(take);
+  take_(std::string_view(&kLibrariesVersion, 1));
+  for (const auto& [name, library] : libraries_.all()) cut_.push_back(library);
+}
+
+bool LibraryTable::advance_cut(size_t steps) {
+  RAFTKV_CHECK(take_ != nullptr, "only a cut that runs goes on");
+  for (; steps > 0 && !cut_.empty(); --steps) {
+    take_(cut_.back()->sha);
+    take_(encode_functions(cut_.back()->functions));
+    cut_.pop_back();
+  }
+  if (!cut_.empty()) return true;
+  abandon_cut();
+  return false;
+}
+
+void LibraryTable::abandon_cut() {
+  take_ = nullptr;
+  cut_.clear();
+}
+
+std::vector<storage::SnapshotPart::Code> LibraryTable::library_codes() const {
+  std::vector<Code> codes;
+  for (const auto& [name, library] : libraries_.all()) codes.emplace_back(library, &library->code);
+  return codes;
+}
+
+std::expected<LibraryTable, std::string> LibraryTable::decode(
+    std::string_view bytes, const std::vector<std::string>& codes) {
+  if (bytes.empty() || bytes.front() != kLibrariesVersion) {
+    return std::unexpected(std::string("their version is not known here; upgrade this node"));
+  }
+  bytes.remove_prefix(1);
+  std::map<std::string, const std::string*, std::less<>> by_sha;
+  for (const std::string& code : codes) by_sha.emplace(script::sha1_hex(code), &code);
+  LibraryTable table;
+  while (!bytes.empty()) {
+    const auto code = by_sha.find(bytes.substr(0, kShaBytes));
+    if (code == by_sha.end()) return std::unexpected(std::string("the code of one is missing"));
+    bytes.remove_prefix(kShaBytes);
+    auto functions = take_functions(bytes);
+    auto head = script::read_library_head(*code->second);
+    if (!functions || !head) return std::unexpected(std::string("one of them can't be read"));
+    table.libraries_.put(make_library(std::move(*head), *code->second, std::move(*functions)));
+  }
+  if (table.libraries_.all().size() != codes.size()) {
+    return std::unexpected(std::string("there is code that belongs to none"));
+  }
+  return table;
+}
+
+data::Keyspace::Digest LibraryTable::digest() const {
+  data::Keyspace::Digest sum;
+  for (const auto& [name, library] : libraries_.all()) {
+    const std::string facts = library->sha + encode_functions(library->functions);
+    const XXH128_hash_t hash = XXH3_128bits(facts.data(), facts.size());
+    sum.low += hash.low64;
+    sum.high += hash.high64;
+  }
+  return sum;
+}
+
+}  // namespace raftkv::server

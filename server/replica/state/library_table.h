@@ -1,0 +1,47 @@
+// The libraries of functions: replicated state beside the keys.
+//
+// A snapshot has their code where Redis's own files have it, so a stock Redis loads them as well.
+// The snapshot's part has what else is known of them.
+#pragma once
+
+#include <cstddef>
+#include <expected>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/replica/state/library_set.h"
+#include "storage/data/keyspace.h"
+#include "storage/snapshot/snapshot_part.h"
+
+namespace raftkv::server {
+
+class LibraryTable final : public storage::SnapshotPart {
+ public:
+  LibraryTable() = default;
+  explicit LibraryTable(LibrarySet libraries) : libraries_(std::move(libraries)) {}
+
+  LibrarySet& libraries() { return libraries_; }
+  const LibrarySet& libraries() const { return libraries_; }
+
+  static constexpr std::string_view kName = "functions";
+  std::string_view name() const override { return kName; }
+  void begin_cut(Take take) override;
+  bool advance_cut(size_t steps) override;
+  void abandon_cut() override;
+  std::vector<Code> library_codes() const override;
+
+  // `codes`: in any order. The error says what is wrong with the bytes.
+  static std::expected<LibraryTable, std::string> decode(std::string_view bytes,
+                                                         const std::vector<std::string>& codes);
+  // Equal on two replicas if their libraries are.
+  data::Keyspace::Digest digest() const;
+
+ private:
+  LibrarySet libraries_;
+  // What a cut still has to write.
+  Take take_;
+  std::vector<LibraryRef> cut_;
+};
+
+}  // namespace raftkv::server

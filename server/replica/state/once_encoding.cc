@@ -1,0 +1,227 @@
+// The byte format of the table of sessions, for snapshots and digests.
+//
+//   table   := version (1 byte), last id, bytes_max (not in version 1), number of sessions,
+//              session*
+//   session := id, ttl_us, used_us, protocol, replies_max, reply_bytes_max, executed, acked, next,
+//              number of gaps, (first, last)*                  in order
+//              number of replies, (sequence, length, bytes)*   in the order of execution
+//
+// All numbers are varints. A table without a limit is written as version 1, so that its digest is
+// the same as in older releases. Snapshots have a checksum, so decode() does not look for damage.
+// It checks that the code could have made such a table, because the code relies on that.
+#include <xxhash.h>
+
+#include <fmt/format.h>
+
+#include "base/check.h"
+#include "base/wire.h"
+#include "server/replica/state/once_table.h"
+
+namespace raftkv::server {
+
+namespace {
+
+constexpr char kVersion = 2;
+constexpr char kVersionWithoutLimit = 1;
+constexpr uint64_t kSequenceMax = INT64_MAX;  // the largest that admission accepts
+
+std::unexpected<std::string> damaged(std::string_view what) {
+  return std::unexpected(fmt::format("the table of sessions is damaged: {}", what));
+}
+
+}  // namespace
+
+// Reads numbers. After an error it returns only zeros.
+class OnceTable::Reader {
+ public:
+  explicit Reader(std::string_view bytes) : rest_(bytes) {}
+
+  uint64_t number() {
+    uint64_t value = 0;
+    for (unsigned shift = 0; shift < 64 && !rest_.empty(); shift += 7) {
+      const auto byte = static_cast<unsigned char>(rest_.front());
+      rest_.remove_prefix(1);
+      value |= uint64_t{byte & 0x7fu} << shift;
+      if (byte < 0x80) return value;
+    }
+    fail();
+    return 0;
+  }
+
+  std::string_view bytes(uint64_t size) {
+    if (size > rest_.size()) {
+      fail();
+      return {};
+    }
+    const std::string_view bytes = rest_.substr(0, size);
+    rest_.remove_prefix(size);
+    return bytes;
+  }
+
+  bool failed() const { return failed_; }
+  bool done() const { return rest_.empty(); }
+
+ private:
+  void fail() {
+    failed_ = true;
+    rest_ = {};
+  }
+
+  std::string_view rest_;
+  bool failed_ = false;
+};
+
+std::string OnceTable::encode_head() const {
+  std::string out(1, bytes_max_ == 0 ? kVersionWithoutLimit : kVersion);
+  put_varint(out, last_id_);
+  if (bytes_max_ != 0) put_varint(out, bytes_max_);
+  put_varint(out, sessions_.size());
+  return out;
+}
+
+void OnceTable::encode_session(const Numbered& numbered, std::string& out) {
+  const OnceSession& session = numbered.second;
+  for (const uint64_t number :
+       {numbered.first, session.ttl_us, session.used_us, static_cast<uint64_t>(session.protocol),
+        session.replies_max, session.reply_bytes_max, session.executed, session.acked,
+        session.next}) {
+    put_varint(out, number);
+  }
+  put_varint(out, session.gaps.size());
+  for (const auto& [first, last] : session.gaps) {
+    put_varint(out, first);
+    put_varint(out, last);
+  }
+  put_varint(out, session.replies.size());
+  for (const Kept& kept : session.replies) {
+    put_varint(out, kept.sequence);
+    put_varint(out, kept.reply.size());
+    out.append(kept.reply);
+  }
+}
+
+std::string OnceTable::encode() const {
+  std::string out = encode_head();
+  for (const Numbered& session : sessions_) encode_session(session, out);
+  return out;
+}
+
+// --- in slices ------------------------------------------------------------------------------
+
+void OnceTable::begin_cut(Take take) {
+  RAFTKV_CHECK(take_ == nullptr, "a cut of the sessions begins when the one before it is over");
+  take_ = std::move(take);
+  ++cuts_;
+  cut_last_ = last_id_;
+  cut_passed_ = 0;
+  take_(encode_head());
+}
+
+// Writes the session into the present cut, if that has not passed it yet. Sessions that were opened
+// after the cut began have higher numbers than cut_last_.
+void OnceTable::before_change(Numbered& session) {
+  if (take_ == nullptr || session.first > cut_last_ || session.first <= cut_passed_) return;
+  if (std::exchange(session.second.in_cut, cuts_) == cuts_) return;
+  std::string bytes;
+  encode_session(session, bytes);
+  take_(bytes);
+}
+
+bool OnceTable::advance_cut(size_t steps) {
+  RAFTKV_CHECK(take_ != nullptr, "only a cut that runs goes on");
+  size_t done = 0;
+  for (auto at = sessions_.upper_bound(cut_passed_);
+       at != sessions_.end() && at->first <= cut_last_; ++at) {
+    if (done >= steps) return true;
+    done += 1 + at->second.replies.size();
+    before_change(*at);
+    cut_passed_ = at->first;
+  }
+  abandon_cut();
+  return false;
+}
+
+// --- reading --------------------------------------------------------------------------------
+
+std::expected<OnceTable::OnceSession, std::string> OnceTable::decode_session(Reader& reader) {
+  OnceSession session;
+  session.ttl_us = reader.number();
+  session.used_us = reader.number();
+  session.protocol = static_cast<resp::Protocol>(reader.number());
+  session.replies_max = reader.number();
+  session.reply_bytes_max = reader.number();
+  session.executed = reader.number();
+  session.acked = reader.number();
+  session.next = reader.number();
+  if (session.protocol != resp::Protocol::kResp2 && session.protocol != resp::Protocol::kResp3) {
+    return damaged("an unknown protocol");
+  }
+  if (session.acked == 0 || session.acked > session.next || session.next > kSequenceMax + 1) {
+    return damaged("its bounds are mixed up");
+  }
+  uint64_t free_from = session.acked;
+  for (uint64_t gaps = reader.number(); gaps > 0 && !reader.failed(); --gaps) {
+    const uint64_t first = reader.number();
+    const uint64_t last = reader.number();
+    if (first < free_from || last < first || last >= session.next)
+      return damaged("a gap lies wrong");
+    session.gaps.emplace_hint(session.gaps.end(), first, last);
+    free_from = last + 2;
+  }
+  for (uint64_t replies = reader.number(); replies > 0 && !reader.failed(); --replies) {
+    const uint64_t sequence = reader.number();
+    const std::string_view reply = reader.bytes(reader.number());
+    if (sequence < session.acked || !was_executed(session, sequence)) {
+      return damaged("a reply to what was not executed");
+    }
+    session.replies.push_back({sequence, std::string(reply)});
+    session.reply_bytes += reply.size();
+    if (!session.by_sequence.emplace(sequence, std::prev(session.replies.end())).second) {
+      return damaged("two replies to one command");
+    }
+  }
+  if (session.gaps.size() > kGapsMax || session.replies.size() > session.replies_max ||
+      session.reply_bytes > session.reply_bytes_max) {
+    return damaged("more than the limits allow");
+  }
+  return session;
+}
+
+std::expected<OnceTable, std::string> OnceTable::decode(std::string_view bytes) {
+  if (bytes.empty()) return damaged("there is none");
+  if (bytes.front() != kVersion && bytes.front() != kVersionWithoutLimit) {
+    return std::unexpected(fmt::format(
+        "the table of sessions has version {}, this program knows up to {}; upgrade this node",
+        static_cast<int>(bytes.front()), static_cast<int>(kVersion)));
+  }
+  OnceTable table;
+  Reader reader(bytes.substr(1));
+  table.last_id_ = reader.number();
+  if (bytes.front() == kVersion) {
+    table.bytes_max_ = reader.number();
+    if (table.bytes_max_ == 0 && !reader.failed()) return damaged("a limit of no bytes");
+  }
+  for (uint64_t count = reader.number(); count > 0 && !reader.failed(); --count) {
+    const uint64_t id = reader.number();
+    auto session = decode_session(reader);
+    if (reader.failed()) break;
+    if (!session) return std::unexpected(std::move(session.error()));
+    if (id == 0 || id > table.last_id_) return damaged("the number of a session");
+    const auto [at, added] = table.sessions_.try_emplace(id, *std::move(session));
+    if (!added) return damaged("a session comes twice");
+    table.deadlines_.insert(place_of(*at));
+    if (!at->second.replies.empty()) table.keeping_.insert(place_of(*at));
+    table.bytes_ += memory_of(at->second);
+  }
+  if (reader.failed()) return damaged("it is cut off");
+  if (!reader.done()) return damaged("bytes after its end");
+  return table;
+}
+
+data::Keyspace::Digest OnceTable::digest() const {
+  const std::string bytes = encode();
+  const XXH128_hash_t hash = XXH3_128bits(bytes.data(), bytes.size());
+  return {hash.low64, hash.high64};
+}
+
+}  // namespace raftkv::server

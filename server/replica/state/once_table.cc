@@ -1,0 +1,240 @@
+#include "server/replica/state/once_table.h"
+
+#include <algorithm>
+#include <iterator>
+
+#include "base/check.h"
+
+namespace raftkv::server {
+
+namespace {
+
+// About what the nodes of maps and lists cost, with the overhead of the allocator. Don't change
+// these numbers. The limit of the table is checked with them, so they decide which replies are
+// kept, and replicas of two releases would differ.
+constexpr size_t kSessionBytes = 320;
+constexpr size_t kReplyBytes = 128;
+constexpr size_t kGapBytes = 64;
+
+// How many replies one command or entry may drop. All replicas wait for that, so it must be quick.
+constexpr size_t kDroppedAtOnce = 1000;
+
+}  // namespace
+
+// --- sessions ------------------------------------------------------------------------------------
+
+std::optional<uint64_t> OnceTable::open(const SessionOpening& opening, uint64_t now_us) {
+  bytes_max_ = opening.table_bytes_max;
+  // An expired session must not take the place of a new one.
+  if (sessions_.size() >= opening.sessions_max) expire(now_us, 1);
+  if (sessions_.size() >= opening.sessions_max || !make_room(kSessionBytes)) return std::nullopt;
+  const uint64_t id = last_id_ = std::max(last_id_ + 1, now_us);
+  Numbered& added = *sessions_.try_emplace(id).first;
+  OnceSession& session = added.second;
+  session.ttl_us = opening.ttl_s * 1'000'000;
+  session.used_us = now_us;
+  session.protocol = opening.protocol;
+  session.replies_max = opening.replies_max;
+  session.reply_bytes_max = opening.reply_bytes_max;
+  deadlines_.insert(place_of(added));
+  bytes_ += memory_of(session);
+  return id;
+}
+
+bool OnceTable::close(uint64_t id, uint64_t now_us) {
+  const auto at = find_open(id, now_us);
+  if (at == sessions_.end()) return false;
+  remove(at);
+  return true;
+}
+
+void OnceTable::expire(uint64_t now_us, size_t limit) {
+  for (; limit > 0 && !deadlines_.empty() && deadlines_.begin()->first <= now_us; --limit) {
+    remove(sessions_.find(deadlines_.begin()->second));
+  }
+  make_room(0);
+}
+
+void OnceTable::remove(Sessions::iterator at) {
+  before_change(*at);
+  deadlines_.erase(place_of(*at));
+  keeping_.erase(place_of(*at));
+  bytes_ -= memory_of(at->second);
+  sessions_.erase(at);
+}
+
+// An expired session counts as closed, whether or not it has been removed yet.
+OnceTable::Sessions::iterator OnceTable::find_open(uint64_t id, uint64_t now_us) {
+  const auto at = sessions_.find(id);
+  return at != sessions_.end() && at->second.deadline_us() <= now_us ? sessions_.end() : at;
+}
+
+void OnceTable::use(Numbered& session, uint64_t now_us) {
+  if (session.second.used_us == now_us) return;
+  const Place before = place_of(session);
+  session.second.used_us = now_us;
+  for (std::set<Place>* places : {&deadlines_, &keeping_}) {
+    auto node = places->extract(before);
+    if (node.empty()) continue;
+    node.value() = place_of(session);
+    places->insert(std::move(node));
+  }
+}
+
+size_t OnceTable::memory_of(const OnceSession& session) {
+  return kSessionBytes + session.gaps.size() * kGapBytes + session.replies.size() * kReplyBytes +
+         session.reply_bytes;
+}
+
+// Whether the table may grow by `more` bytes. To make room, this drops replies: first those of the
+// sessions that expire first, and of each session the oldest ones first.
+bool OnceTable::make_room(size_t more) {
+  if (bytes_max_ == 0 || bytes_ + more <= bytes_max_) return true;
+  if (more > bytes_max_) return false;
+  const size_t before = bytes_;
+  for (size_t dropped = 0; dropped < kDroppedAtOnce && !keeping_.empty(); ++dropped) {
+    Numbered& session = *sessions_.find(keeping_.begin()->second);
+    before_change(session);
+    drop(session, session.second.replies.begin());
+    if (bytes_ + more <= bytes_max_) return true;
+  }
+  // The limit was lowered, and the table shrinks step by step. It may grow only by what was dropped
+  // now.
+  return before - bytes_ >= more;
+}
+
+// --- commands ------------------------------------------------------------------------------------
+
+OnceTable::Answer OnceTable::arrived(uint64_t id, uint64_t sequence, uint64_t lowest_needed,
+                                     uint64_t now_us) {
+  const auto at = find_open(id, now_us);
+  if (at == sessions_.end()) return {};
+  const OnceSession& session = at->second;
+  before_change(*at);
+  use(*at, now_us);
+  acknowledge(*at, lowest_needed);
+  Answer answer{.protocol = session.protocol,
+                .acked = session.acked,
+                .reply_bytes_max = session.reply_bytes_max};
+  if (sequence < session.acked) {
+    answer.verdict = Verdict::kAcked;
+  } else if (!was_executed(session, sequence)) {
+    const bool fits =
+        !leaves_gap(session, sequence) || (session.gaps.size() < kGapsMax && make_room(kGapBytes));
+    answer.verdict = fits ? Verdict::kFresh : Verdict::kTooManyGaps;
+  } else if (const auto kept = session.by_sequence.find(sequence);
+             kept != session.by_sequence.end()) {
+    answer.verdict = Verdict::kKept;
+    answer.reply = kept->second->reply;
+  } else {
+    answer.verdict = Verdict::kReplyGone;
+  }
+  return answer;
+}
+
+void OnceTable::executed(uint64_t id, uint64_t sequence, std::optional<std::string> reply) {
+  const auto at = sessions_.find(id);
+  RAFTKV_CHECK(at != sessions_.end(), "a command was executed in a session that is not there");
+  OnceSession& session = at->second;
+  RAFTKV_CHECK(sequence >= session.acked && !was_executed(session, sequence),
+               "a command of a session was executed twice");
+  before_change(*at);
+  mark(session, sequence);
+  ++session.executed;
+  if (reply) keep(*at, sequence, *std::move(reply));
+}
+
+bool OnceTable::was_executed(const OnceSession& session, uint64_t sequence) {
+  if (sequence >= session.next) return false;
+  const auto above = session.gaps.upper_bound(sequence);
+  return above == session.gaps.begin() || std::prev(above)->second < sequence;
+}
+
+// Whether one more gap is left when `sequence` is executed now: before it, or because it splits the
+// gap in which it lies.
+bool OnceTable::leaves_gap(const OnceSession& session, uint64_t sequence) {
+  if (sequence >= session.next) return sequence > session.next;
+  const auto gap = std::prev(session.gaps.upper_bound(sequence));
+  return gap->first != sequence && gap->second != sequence;
+}
+
+void OnceTable::mark(OnceSession& session, uint64_t sequence) {
+  bytes_ -= memory_of(session);
+  if (sequence >= session.next) {
+    if (sequence > session.next) session.gaps.emplace(session.next, sequence - 1);
+    session.next = sequence + 1;
+  } else {
+    const auto gap = std::prev(session.gaps.upper_bound(sequence));
+    const auto [first, last] = *gap;
+    session.gaps.erase(gap);
+    if (first < sequence) session.gaps.emplace(first, sequence - 1);
+    if (sequence < last) session.gaps.emplace(sequence + 1, last);
+  }
+  bytes_ += memory_of(session);
+}
+
+// The client needs nothing below `lowest_needed` any more, so replies and gaps below that are
+// forgotten.
+void OnceTable::acknowledge(Numbered& numbered, uint64_t lowest_needed) {
+  OnceSession& session = numbered.second;
+  if (lowest_needed <= session.acked) return;
+  session.acked = lowest_needed;
+  session.next = std::max(session.next, lowest_needed);
+  while (!session.by_sequence.empty() && session.by_sequence.begin()->first < lowest_needed) {
+    drop(numbered, session.by_sequence.begin()->second);
+  }
+  bytes_ -= memory_of(session);
+  while (!session.gaps.empty() && session.gaps.begin()->first < lowest_needed) {
+    const uint64_t last = session.gaps.begin()->second;
+    session.gaps.erase(session.gaps.begin());
+    if (last >= lowest_needed) session.gaps.emplace(lowest_needed, last);
+  }
+  bytes_ += memory_of(session);
+}
+
+void OnceTable::keep(Numbered& numbered, uint64_t sequence, std::string reply) {
+  OnceSession& session = numbered.second;
+  // A reply that can't be kept must not push out others.
+  if (session.replies_max == 0 || reply.size() > session.reply_bytes_max) return;
+  while (session.replies.size() >= session.replies_max ||
+         session.reply_bytes + reply.size() > session.reply_bytes_max) {
+    drop(numbered, session.replies.begin());
+  }
+  if (!make_room(kReplyBytes + reply.size())) return;
+  if (session.replies.empty()) keeping_.insert(place_of(numbered));
+  bytes_ += kReplyBytes + reply.size();
+  session.reply_bytes += reply.size();
+  session.replies.push_back({sequence, std::move(reply)});
+  session.by_sequence.emplace(sequence, std::prev(session.replies.end()));
+}
+
+void OnceTable::drop(Numbered& numbered, std::list<Kept>::iterator reply) {
+  OnceSession& session = numbered.second;
+  bytes_ -= kReplyBytes + reply->reply.size();
+  session.reply_bytes -= reply->reply.size();
+  session.by_sequence.erase(reply->sequence);
+  session.replies.erase(reply);
+  if (session.replies.empty()) keeping_.erase(place_of(numbered));
+}
+
+std::vector<OnceTable::Facts> OnceTable::list(uint64_t first_id, size_t limit,
+                                              uint64_t now_us) const {
+  std::vector<Facts> all;
+  for (auto at = sessions_.lower_bound(first_id); at != sessions_.end() && all.size() < limit;
+       ++at) {
+    const OnceSession& session = at->second;
+    if (session.deadline_us() <= now_us) continue;
+    all.push_back({.id = at->first,
+                   .ttl_us = session.ttl_us,
+                   .used_us = session.used_us,
+                   .executed = session.executed,
+                   .acked = session.acked,
+                   .next = session.next,
+                   .replies = session.replies.size(),
+                   .reply_bytes = session.reply_bytes,
+                   .protocol = session.protocol});
+  }
+  return all;
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,38 @@
+// Executes SCRIPT and FUNCTION with their subcommands, on every replica.
+
+#include "server/command/local_text.h"
+#include "server/command/scripting/eval_command.h"
+#include "server/replica/state/library_commands.h"
+#include "server/replica/state/state_machine.h"
+
+namespace raftkv::server {
+
+ScriptFacts StateMachine::script_facts() const {
+  const LibrarySet& libraries = own().libraries_.libraries();
+  return {.scripts = scripts_.count(),
+          .libraries = libraries.all().size(),
+          .functions = libraries.functions_count(),
+          .bytes = scripts_.bytes() + libraries.bytes()};
+}
+
+void StateMachine::run_on_scripts(const CommandSpec& spec, DataContext& context) {
+  const Args args = context.args;
+  if (spec.concerns_libraries()) {
+    LibrarySet& libraries = libraries_.libraries();
+    if (spec.is_write()) return change_libraries(libraries, spec.scripting, args, context.reply);
+    return tell_of_libraries(libraries, spec.scripting, args, context.reply);
+  }
+  if (!spec.is_write()) {
+    context.reply.array(args.size() - 2);
+    for (const std::string_view sha : args.subspan(2)) {
+      context.reply.integer(scripts_.find(lower_word(sha)) != nullptr ? 1 : 0);
+    }
+  } else if (spec.runs_script()) {
+    context.reply.bulk(scripts_.add(args[2], /*kept=*/!came_by_eval(args)));
+  } else {
+    scripts_.clear();
+    context.reply.ok();
+  }
+}
+
+}  // namespace raftkv::server

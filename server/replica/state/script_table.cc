@@ -1,0 +1,141 @@
+#include "server/replica/state/script_table.h"
+
+#include <xxhash.h>
+
+#include <utility>
+
+#include "base/check.h"
+#include "server/script/interpreter.h"
+
+namespace raftkv::server {
+
+namespace {
+
+// The bytes: a version, the last order, the number of scripts, then for each one its order, length
+// and source. All numbers but the version have 8 bytes.
+constexpr char kScriptsVersion = 1;
+constexpr size_t kBytesBesideSource = 256;
+
+void append_number(std::string& out, uint64_t value) {
+  out.append(reinterpret_cast<const char*>(&value), sizeof value);
+}
+
+std::string_view take(std::string_view& bytes, uint64_t size) {
+  const std::string_view taken = bytes.substr(0, size);
+  bytes.remove_prefix(taken.size());
+  return taken;
+}
+
+uint64_t take_number(std::string_view& bytes) {
+  uint64_t value = 0;
+  const std::string_view taken = take(bytes, sizeof value);
+  std::memcpy(&value, taken.data(), taken.size());
+  return value;
+}
+
+}  // namespace
+
+ScriptTable::Source ScriptTable::find(std::string_view sha) const {
+  const auto at = scripts_.find(sha);
+  return at == scripts_.end() ? nullptr : at->second.source;
+}
+
+std::string ScriptTable::add(std::string_view source, bool kept) {
+  std::string sha = script::sha1_hex(source);
+  const auto known = scripts_.find(sha);
+  if (known != scripts_.end()) {
+    if (kept && known->second.order != 0) {
+      evaluated_.erase(std::exchange(known->second.order, 0));
+    }
+    return sha;
+  }
+  put(sha, {std::make_shared<const std::string>(source), kept ? 0 : ++last_order_});
+  if (evaluated_.size() > kEvaluatedMax) remove(scripts_.find(evaluated_.begin()->second));
+  return sha;
+}
+
+void ScriptTable::put(std::string sha, Script script) {
+  bytes_ += script.source->size() + kBytesBesideSource;
+  if (script.order != 0) evaluated_.emplace(script.order, sha);
+  scripts_.emplace(std::move(sha), std::move(script));
+}
+
+void ScriptTable::remove(Scripts::iterator at) {
+  bytes_ -= at->second.source->size() + kBytesBesideSource;
+  evaluated_.erase(at->second.order);
+  scripts_.erase(at);
+}
+
+void ScriptTable::clear() {
+  scripts_.clear();
+  evaluated_.clear();
+  bytes_ = 0;
+}
+
+// --- snapshots and digests ----------------------------------------------------------------------
+
+// A cut shares the sources, because they never change.
+void ScriptTable::begin_cut(Take take) {
+  RAFTKV_CHECK(take_ == nullptr, "a cut of the scripts begins when the one before it is over");
+  take_ = std::move(take);
+  std::string head(1, kScriptsVersion);
+  append_number(head, last_order_);
+  append_number(head, scripts_.size());
+  take_(head);
+  for (const auto& [sha, script] : scripts_) cut_.push_back(script);
+}
+
+bool ScriptTable::advance_cut(size_t steps) {
+  RAFTKV_CHECK(take_ != nullptr, "only a cut that runs goes on");
+  for (; steps > 0 && !cut_.empty(); --steps) {
+    std::string head;
+    append_number(head, cut_.back().order);
+    append_number(head, cut_.back().source->size());
+    take_(head);
+    take_(*cut_.back().source);
+    cut_.pop_back();
+  }
+  if (!cut_.empty()) return true;
+  abandon_cut();
+  return false;
+}
+
+void ScriptTable::abandon_cut() {
+  take_ = nullptr;
+  cut_.clear();
+}
+
+std::expected<ScriptTable, std::string> ScriptTable::decode(std::string_view bytes) {
+  if (bytes.empty() || bytes.front() != kScriptsVersion) {
+    return std::unexpected(std::string("its version is not known here; upgrade this node"));
+  }
+  bytes.remove_prefix(1);
+  ScriptTable table;
+  table.last_order_ = take_number(bytes);
+  for (uint64_t count = take_number(bytes); count > 0; --count) {
+    const uint64_t order = take_number(bytes);
+    const uint64_t size = take_number(bytes);
+    if (size > bytes.size()) return std::unexpected(std::string("it is cut off"));
+    if (order > table.last_order_ || (order != 0 && table.evaluated_.contains(order))) {
+      return std::unexpected(std::string("the order of its scripts is mixed up"));
+    }
+    const std::string_view source = take(bytes, size);
+    std::string sha = script::sha1_hex(source);
+    if (table.scripts_.contains(sha)) return std::unexpected(std::string("a script comes twice"));
+    table.put(std::move(sha), {std::make_shared<const std::string>(source), order});
+  }
+  if (!bytes.empty()) return std::unexpected(std::string("bytes after its end"));
+  return table;
+}
+
+data::Keyspace::Digest ScriptTable::digest() const {
+  data::Keyspace::Digest sum;
+  for (const auto& [sha, script] : scripts_) {
+    const XXH128_hash_t hash = XXH3_128bits_withSeed(sha.data(), sha.size(), script.order);
+    sum.low += hash.low64;
+    sum.high += hash.high64;
+  }
+  return sum;
+}
+
+}  // namespace raftkv::server

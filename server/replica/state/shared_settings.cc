@@ -1,0 +1,48 @@
+#include "server/replica/state/shared_settings.h"
+
+#include <xxhash.h>
+
+#include <algorithm>
+
+namespace raftkv::server {
+// One line for each setting that does not have its default: name, space, value.
+std::string SharedSettings::encode() const {
+  const SharedValues usual;
+  std::string lines;
+  for (const std::string_view name : names()) {
+    std::string value = text(name);
+    if (value == usual.text(name)) continue;
+    // The text for CONFIG GET leaves out "n" after "A".
+    if (name == kNotifyEvents && events.has(EventClass::kNew)) value += 'n';
+    lines.append(name).append(" ").append(value).append("\n");
+  }
+  return lines;
+}
+
+std::expected<SharedSettings, std::string> SharedSettings::decode(std::string_view bytes) {
+  SharedSettings settings;
+  while (!bytes.empty()) {
+    const size_t end = bytes.find('\n');
+    if (end == std::string_view::npos) return std::unexpected(std::string("they are cut off"));
+    const std::string_view line = bytes.substr(0, end);
+    bytes.remove_prefix(end + 1);
+    const size_t blank = line.find(' ');
+    const std::string_view name = line.substr(0, blank);
+    const bool known =
+        blank != std::string_view::npos && std::ranges::find(names(), name) != names().end();
+    if (!known || !settings.set(name, line.substr(blank + 1))) {
+      return std::unexpected("this version does not know '" + std::string(line) +
+                             "'; upgrade this node");
+    }
+  }
+  return settings;
+}
+
+data::Keyspace::Digest SharedSettings::digest() const {
+  const std::string bytes = encode();
+  if (bytes.empty()) return {};
+  const XXH128_hash_t hash = XXH3_128bits(bytes.data(), bytes.size());
+  return {hash.low64, hash.high64};
+}
+
+}  // namespace raftkv::server
