@@ -208,9 +208,8 @@ raft::Index SnapshotKeeper::first_needed(const raft::Node& node) const {
 }
 
 void SnapshotKeeper::transfer_ended(raft::NodeId to, raft::Index index) {
-  Transfer& transfer = transfers_[to];
-  transfer.on_its_way = 0;
-  if (index != 0) transfer.installed = index;
+  // `on_its_way` stays: this may be the end of an earlier term's transfer, while a newer one runs.
+  if (index != 0) transfers_[to].installed = index;
 }
 
 // A file that can't be removed now is tried again after the next snapshot. Newer files than newest_

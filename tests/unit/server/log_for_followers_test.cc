@@ -107,6 +107,16 @@ TEST(LogForFollowers, IsKeptWhenATransferThatNobodyNeededFails) {
   EXPECT_TRUE(is_cut_to_its_tail(leader));
 }
 
+// A failure does not say which transfer has failed. It may be one from an earlier term.
+TEST(LogForFollowers, IsKeptWhenAnEarlierTransferFailsLate) {
+  OneNode leader(options(), 3);
+  const raft::Index sent = begin_transfer(leader);
+  leader.silence_follower(kLagging);
+  leader.replica().dataset().snapshot_sent(kLagging, 0);
+  write_some(leader, 100);
+  EXPECT_EQ(first_index(leader), sent + 1);
+}
+
 TEST(LogForFollowers, IsKeptForOneThatWasAwayForAMoment) {
   OneNode leader(options(), 3);
   write_some(leader, 10);
