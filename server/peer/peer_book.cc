@@ -21,6 +21,10 @@ bool can_be_dialled(const Hello& hello) {
          std::ranges::all_of(hello.peer_host, [](char c) { return c > ' ' && c <= '~'; });
 }
 
+bool same_address(const Member& one, const Member& other) {
+  return one.peer_host == other.peer_host && one.peer_port == other.peer_port;
+}
+
 std::string replaced_directory(uint64_t id) {
   return fmt::format(
       "node {0} is not the one that it was: its data directory was replaced, so it has forgotten "
@@ -49,9 +53,16 @@ bool PeerBook::waits_to_be_told() const {
          std::ranges::all_of(members_, [&](const auto& each) { return each.first == self_id(); });
 }
 
-void PeerBook::set_members(const std::vector<Member>& members, const MembershipFacts& facts) {
+bool PeerBook::set_members(const std::vector<Member>& members, const MembershipFacts& facts) {
+  const Member* const before = member(self_id());
+  const auto now = std::ranges::find(members, self_id(), &Member::id);
+  const bool moved = before != nullptr && now != members.end() && !same_address(*before, *now);
   follow(members, facts);
-  if (!facts.committed || members.empty()) return;
+  if (facts.committed && !members.empty()) forget_former_members();
+  return moved;
+}
+
+void PeerBook::forget_former_members() {
   std::erase_if(options_.known, [&](const auto& known) {
     if (members_.contains(known.first)) return false;
     if (options_.on_known) options_.on_known(known.first, std::nullopt);
@@ -220,7 +231,8 @@ void PeerBook::arrived(const Hello& hello) {
   Peer& peer = peers_[hello.node_id];
   peer.connected = true;
   peer.told.reset();
-  if (knows_better(hello) && can_be_dialled(hello)) {
+  peer.tries_told.reset();
+  if ((hello.seat || waits_to_be_told()) && can_be_dialled(hello)) {
     peer.told = {.index = hello.seat ? hello.seat->index : 0,
                  .where = {.id = hello.node_id,
                            .client_host = hello.client_host,
@@ -238,7 +250,20 @@ void PeerBook::left(uint64_t id) {
   peer->second.connected = false;
   const bool stays = peer->second.standing == PeerState::kLeaving ||
                      (peer->second.standing == PeerState::kMember && belongs());
-  if (!stays) peers_.erase(peer);
+  if (!stays) {
+    peers_.erase(peer);
+  } else if (std::exchange(peer->second.tries_told, std::nullopt).has_value()) {
+    settle(id, peer->second);
+  }
+}
+
+void PeerBook::try_other_address(uint64_t id) {
+  Peer& peer = peers_.at(id);
+  const Member* const known = member(id);
+  if (!peer.connected || !peer.told || known == nullptr) return;
+  if (same_address(*known, peer.told->where)) return;
+  peer.tries_told = same_address(*known, peer.where);
+  settle(id, peer);
 }
 
 const Member* PeerBook::reachable_member(uint64_t id) const {
@@ -259,7 +284,7 @@ void PeerBook::settle(uint64_t id, Peer& peer) const {
   const bool told = peer.told && counts(*peer.told, known);
   if (known != nullptr) {
     peer.standing = PeerState::kMember;
-    peer.where = told ? peer.told->where : *known;
+    peer.where = peer.tries_told.value_or(told) ? peer.told->where : *known;
   } else if (told) {
     peer.standing = PeerState::kGuest;
     peer.where = peer.told->where;

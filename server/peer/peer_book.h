@@ -45,8 +45,10 @@ class PeerBook {
   void set_incarnation(uint64_t incarnation) { options_.incarnation = incarnation; }
   void remember(std::map<uint64_t, KnownPeer> known) { options_.known.merge(known); }
 
-  // Another membership is in force, or it is known now to be committed.
-  void set_members(const std::vector<Member>& members, const MembershipFacts& facts);
+  // Another membership is in force, or it is known now to be committed. Returns whether this
+  // node's own address has changed. Then the node must dial its peers again: a peer whose log is
+  // behind learns the address only from a hello.
+  bool set_members(const std::vector<Member>& members, const MembershipFacts& facts);
 
   uint64_t self_id() const { return options_.self.id; }
   Hello hello(uint64_t target_id, Purpose purpose) const;
@@ -73,12 +75,13 @@ class PeerBook {
     Member where{};
     bool connected = false;  // has a connection to us
 
-    // What it said of its own address, when it knew a newer membership than this node.
+    // What it said of its own address.
     struct Told {
-      uint64_t index = 0;  // of that membership
+      uint64_t index = 0;  // of the membership in force there
       Member where{};      // with the mark that it has there
     };
     std::optional<Told> told{};
+    std::optional<bool> tries_told{};  // set by try_other_address()
   };
   const std::map<uint64_t, Peer>& peers() const { return peers_; }
   // Where a member is reached; null if it is none.
@@ -87,11 +90,16 @@ class PeerBook {
   // An accepted node has connected, or its last connection has ended.
   void arrived(const Hello& hello);
   void left(uint64_t id);
+  // Nobody answers at the peer's address. If a connected member and the log name different
+  // addresses, either may be wrong: the member may not know its move yet, or the move in the log
+  // may never be committed. So the two addresses take turns.
+  void try_other_address(uint64_t id);
   // Enough was said to one who leaves.
   void part(uint64_t id) { peers_.erase(id); }
 
  private:
   void follow(const std::vector<Member>& members, const MembershipFacts& facts);
+  void forget_former_members();
   const Member* member(uint64_t id) const;
   bool belongs() const { return member(self_id()) != nullptr; }
   bool waits_to_be_told() const;

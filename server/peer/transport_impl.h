@@ -59,6 +59,7 @@ class PeerTransport::Impl final : public InboundOwner {
     std::unique_ptr<Link> earlier;            // to where the peer was, until `link` is connected
     Inbound* inbound = nullptr;               // theirs, once it is established
     uint64_t leaving_since_ms = 0;
+    uint64_t dialling_since_ms = 0;      // without an answer, at the address of `link`
     uint64_t closed_received_bytes = 0;  // on earlier connections
     LogThrottle arrivals;
 
@@ -90,6 +91,7 @@ class PeerTransport::Impl final : public InboundOwner {
   void drop_removed_peers();
   void redirect(Contact& contact, const Member& where);
   void leave_old_addresses();
+  void try_other_addresses();
   void retire(std::unique_ptr<Link> link);
 
   uv_loop_t* loop_;

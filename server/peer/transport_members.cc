@@ -12,7 +12,7 @@ namespace raftkv::server {
 void PeerTransport::Impl::set_members(const std::vector<Member>& members,
                                       const MembershipFacts& facts) {
   CHECK(open_ != 0 && !stopping_) << "the members change before start() or after stop()";
-  book_.set_members(members, facts);
+  const bool moved = book_.set_members(members, facts);
   // An id may belong to another node now than the one that was let in.
   for (auto& [id, contact] : contacts_) {
     if (book_.reachable_member(id) == nullptr) continue;
@@ -21,6 +21,10 @@ void PeerTransport::Impl::set_members(const std::vector<Member>& members,
     if (contact.inbound == nullptr) continue;
     const auto verdict = book_.judge(contact.inbound->hello());
     if (!verdict) contact.inbound->close(verdict.error());
+  }
+  for (auto& [id, contact] : contacts_) {
+    // follow_book() dials again, with a hello that names the new address.
+    if (moved && book_.peers().contains(id)) retire(std::move(contact.link));
   }
   follow_book();
   snapshots_.members_changed();
@@ -54,6 +58,7 @@ void PeerTransport::Impl::redirect(Contact& contact, const Member& where) {
     contact.link = std::move(contact.earlier);
   } else {
     contact.link = std::make_unique<Link>(loop_, options_, book_, where, random_);
+    contact.dialling_since_ms = uv_now(loop_);
     ++open_;
     contact.link->start();
   }
@@ -68,6 +73,17 @@ void PeerTransport::Impl::leave_old_addresses() {
       retire(std::move(contact.earlier));
     }
   }
+}
+
+// Each address gets the time that one handshake may take.
+void PeerTransport::Impl::try_other_addresses() {
+  const uint64_t now_ms = uv_now(loop_);
+  for (auto& [id, contact] : contacts_) {
+    if (contact.in_use().connected()) contact.dialling_since_ms = now_ms;
+    if (now_ms - contact.dialling_since_ms > options_.handshake_timeout_ms)
+      book_.try_other_address(id);
+  }
+  follow_book();
 }
 
 // Ends the connections with a removed member after a moment, and those with nodes that the book
@@ -106,6 +122,7 @@ void PeerTransport::Impl::check() {
   for (auto& [connection, owned] : inbound_) connection->check_silence();
   leave_old_addresses();
   drop_removed_peers();
+  try_other_addresses();
   snapshots_.check();
 }
 

@@ -49,7 +49,9 @@ void SimPeers::close(Ends ends) {
 void SimPeers::set_members(uint64_t id, const std::vector<server::Member>& members,
                            const server::MembershipFacts& facts) {
   server::PeerBook& book = processes_.at(id).book;
-  book.set_members(members, facts);
+  if (book.set_members(members, facts)) {
+    for (const auto& [other, process] : processes_) close({id, other});
+  }
   for (const server::Member& member : members) {
     const auto out = connections_.find({id, member.id});
     if (out != connections_.end() && !book.judge_answer(out->second.welcome, member.id)) {
@@ -85,8 +87,11 @@ void SimPeers::dial_all(const std::set<Ends>& cut) {
     for (const auto& [to, peer] : process.book.peers()) {
       if (connected(from, to) || cut.contains({from, to}) || cut.contains({to, from})) continue;
       const auto listener = processes_.find(to);
-      if (listener == processes_.end() || listener->second.port != peer.where.peer_port) continue;
-      dial(from, to);
+      if (listener == processes_.end() || listener->second.port != peer.where.peer_port) {
+        process.book.try_other_address(to);
+      } else {
+        dial(from, to);
+      }
     }
   }
 }

@@ -310,6 +310,29 @@ TEST(PeerBook, AMemberThatHasMovedIsAnsweredAtItsNewAddress) {
   EXPECT_EQ(three.port_of(2), 77);
 }
 
+TEST(PeerBook, ANodeDialsAgainWhenItLearnsOfItsOwnMove) {
+  BookKeeper two(2);
+  EXPECT_FALSE(two.book.set_members({member(1, "", 55), member(2)}, at(7)));
+  EXPECT_TRUE(two.book.set_members({member(1), member(2, "", 99)}, at(8, false)));
+  EXPECT_FALSE(two.book.set_members({member(1), member(2, "", 99)}, at(8)));
+}
+
+// Only node 3 has the entry that moves node 2. If node 2 leads, it must get an answer before it can
+// replace the entry.
+TEST(PeerBook, TheAddressesOfTheLogAndOfTheHelloTakeTurns) {
+  BookKeeper three(3);
+  three.book.set_members({member(1), member(2, "", 99), member(3)}, at(8, false));
+  three.hears(BookKeeper(2));
+  EXPECT_EQ(three.port_of(2), 99);
+  for (const int port : {17002, 99, 17002}) {
+    three.book.try_other_address(2);
+    EXPECT_EQ(three.port_of(2), port);
+  }
+  three.book.left(2);
+  three.book.try_other_address(2);
+  EXPECT_EQ(three.port_of(2), 99);
+}
+
 TEST(PeerBook, AMemberWithoutAUsableAddressIsReachedWhereTheLogHasIt) {
   BookKeeper three(3);
   BookKeeper two(2);

@@ -324,6 +324,29 @@ TEST_F(PeerMembersTest, WhoMissedAMoveAnswersAtTheNewAddress) {
   ASSERT_TRUE(until([&] { return two->received.size() == 1; }));
 }
 
+TEST_F(PeerMembersTest, ANodeThatLearnsOfItsOwnMoveLateTellsItsPeers) {
+  const auto three = start(3);
+  std::vector<Member> moved = members({1, 2, 3});
+  moved[1].peer_port = free_port();
+  PeerOptions at_new_place = options(2);
+  at_new_place.listen_port = moved[1].peer_port;
+  const auto two = start(std::move(at_new_place));
+  ASSERT_TRUE(until([&] { return linked(*two, 3); }));
+  two->transport.set_members(moved, {.index = 8});
+  EXPECT_TRUE(until([&] { return linked(*three, 2); }));
+}
+
+TEST_F(PeerMembersTest, AMoveThatWasNeverCommittedDoesNotHideAMember) {
+  PeerOptions impatient = options(3);
+  impatient.handshake_timeout_ms = 200;
+  const auto three = start(std::move(impatient));
+  std::vector<Member> moved = members({1, 2, 3});
+  moved[1].peer_port = free_port();
+  three->transport.set_members(moved, {.index = 8, .committed = false});
+  const auto two = start(2);
+  EXPECT_TRUE(until([&] { return linked(*three, 2); }));
+}
+
 TEST_F(PeerMembersTest, TrafficBetweenTwoMembersFlowsWhileOthersComeAndGo) {
   std::mt19937_64 random(3);
   const auto one = start(1);
