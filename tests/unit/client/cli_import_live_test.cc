@@ -56,8 +56,9 @@ TEST_F(CliLiveImport, AnOlderRedisGivesDeadlinesByItsOwnClock) {
   EXPECT_EQ(run.exit_code, kExitOk) << run.err;
   EXPECT_THAT(run.err, HasSubstr("\r2 of 2 keys"));
   EXPECT_THAT(asked_, ::testing::Contains(Args{"PTTL", "a"}));
-  EXPECT_THAT(node_.requests(), ElementsAre(Args{"SET", "a", "v", "PXAT", "4102444800507", "NX"},
-                                            Args{"SET", "b", "v", "PXAT", "4102444800507", "NX"}));
+  EXPECT_THAT(node_.requests_but_info(),
+              ElementsAre(Args{"SET", "a", "v", "PXAT", "4102444800507", "NX"},
+                          Args{"SET", "b", "v", "PXAT", "4102444800507", "NX"}));
 }
 
 TEST_F(CliLiveImport, ADeadlineOfAnOlderRedisMayDifferALittleFromThatOfAnEarlierImport) {
@@ -71,7 +72,7 @@ TEST_F(CliLiveImport, ADeadlineOfAnOlderRedisMayDifferALittleFromThatOfAnEarlier
 TEST_F(CliLiveImport, AKeyThatIsDeletedAfterTheScanIsLeftOut) {
   answers_["EXEC"] = executed(text("$-1"), -2);
   EXPECT_THAT(import().out, HasSubstr("keys=2 imported=0 expired=2"));
-  EXPECT_THAT(node_.requests(), IsEmpty());
+  EXPECT_THAT(node_.requests_but_info(), IsEmpty());
 }
 
 TEST_F(CliLiveImport, ALargeKeyIsHandledBeforeTheNextOneIsDumped) {
@@ -92,7 +93,7 @@ TEST_F(CliLiveImport, OnlyKeysOfModulesCanBeSkipped) {
   payload[payload.size() - storage::kFooterBytes] = 12;
   answers_["EXEC"] = executed(bulk(payload), -1);
   EXPECT_THAT(import({"--skip-unsupported"}).err, HasSubstr("version 12 is not known"));
-  EXPECT_THAT(node_.requests(), IsEmpty());
+  EXPECT_THAT(node_.requests_but_info(), IsEmpty());
 }
 
 TEST_F(CliLiveImport, TheSourceDoesNotGetThePasswordOfTheCluster) {
@@ -100,7 +101,7 @@ TEST_F(CliLiveImport, TheSourceDoesNotGetThePasswordOfTheCluster) {
   import();
   unsetenv("RAFTKV_PASSWORD");
   Connection::use_password("");
-  EXPECT_EQ(node_.requests().at(0), (Args{"AUTH", "of the cluster"}));
+  EXPECT_EQ(node_.requests_but_info().at(0), (Args{"AUTH", "of the cluster"}));
   EXPECT_EQ(asked_.at(0), Args{"INFO"});
 }
 

@@ -58,8 +58,9 @@ TEST_F(CliImport, SendsEachKeyWithItsDeadlineAndSumsUp) {
   const CliRun run = import(node);
   EXPECT_EQ(run.exit_code, kExitOk) << run.err;
   EXPECT_THAT(run.out, HasSubstr("keys=3 imported=2 expired=1 existing=0"));
-  EXPECT_THAT(node.requests(), ElementsAre(Args{"SET", "a", "1", "NX"},
-                                           Args{"SET", "b", "two", "PXAT", "4102444800000", "NX"}));
+  EXPECT_THAT(node.requests_but_info(),
+              ElementsAre(Args{"SET", "a", "1", "NX"},
+                          Args{"SET", "b", "two", "PXAT", "4102444800000", "NX"}));
 }
 
 // RESTORE gets the hash in the format of DUMP.
@@ -76,7 +77,7 @@ TEST_F(CliImport, ContainersAreRestored) {
   const CliRun run = import(node);
   EXPECT_EQ(run.exit_code, kExitOk) << run.err;
   EXPECT_THAT(run.out, HasSubstr("keys=2 imported=2 expired=0 existing=0"));
-  const std::vector<Args> requests = node.requests();
+  const std::vector<Args> requests = node.requests_but_info();
   ASSERT_GE(requests.size(), 2u);
   EXPECT_THAT(requests[0], ElementsAre("RESTORE", "h", "0", stored, "ABSTTL"));
   EXPECT_EQ(requests[1][2], "4102444800000");
@@ -88,7 +89,7 @@ TEST_F(CliImport, ReplaceSendsNoCondition) {
   const Json json = Json::parse(import(node, {"--replace", "--json"}).out);
   EXPECT_EQ(json["imported"], 1);
   EXPECT_EQ(json["ok"], true);
-  EXPECT_THAT(node.requests(), ElementsAre(Args{"SET", "a", "1"}));
+  EXPECT_THAT(node.requests_but_info(), ElementsAre(Args{"SET", "a", "1"}));
 }
 
 TEST_F(CliImport, AFileThatIsNotWhollyRightSendsNothing) {
@@ -104,7 +105,7 @@ TEST_F(CliImport, AFileThatIsNotWhollyRightSendsNothing) {
   EXPECT_EQ(run.exit_code, kExitFailed);
   EXPECT_THAT(run.err, HasSubstr("cannot read /no/such/file: No such file"));
   EXPECT_THAT(cli({"import", "/tmp"}).err, HasSubstr("it is no file"));
-  EXPECT_THAT(node.requests(), IsEmpty());
+  EXPECT_THAT(node.requests_but_info(), IsEmpty());
   EXPECT_EQ(cli({"import"}).exit_code, kExitUsage);
   EXPECT_EQ(cli({"import", "a", "b"}).exit_code, kExitUsage);
 }
@@ -116,9 +117,10 @@ TEST_F(CliImport, KeysGoToTheDatabasesThatTheyWereIn) {
   EXPECT_EQ(run.exit_code, kExitOk) << run.err;
   EXPECT_THAT(run.out, HasSubstr("keys=3 imported=3"));
   // The first SELECT only checks that there is such a database.
-  EXPECT_THAT(node.requests(), ElementsAre(Args{"SELECT", "2"}, Args{"SET", "a", "1", "NX"},
-                                           Args{"SET", "c", "3", "NX"}, Args{"SELECT", "2"},
-                                           Args{"SET", "b", "2", "NX"}));
+  EXPECT_THAT(
+      node.requests_but_info(),
+      ElementsAre(Args{"SELECT", "2"}, Args{"SET", "a", "1", "NX"}, Args{"SET", "c", "3", "NX"},
+                  Args{"SELECT", "2"}, Args{"SET", "b", "2", "NX"}));
 }
 
 TEST_F(CliImport, ADatabaseThatTheClusterDoesNotHaveEndsIt) {
@@ -129,7 +131,7 @@ TEST_F(CliImport, ADatabaseThatTheClusterDoesNotHaveEndsIt) {
   const CliRun run = import(node);
   EXPECT_EQ(run.exit_code, kExitFailed);
   EXPECT_THAT(run.err, HasSubstr("database 20: ERR DB index is out of range"));
-  EXPECT_THAT(node.requests(), ElementsAre(Args{"SELECT", "20"}));
+  EXPECT_THAT(node.requests_but_info(), ElementsAre(Args{"SELECT", "20"}));
 }
 
 TEST_F(CliImport, AllThatHasNoPlaceHereIsCountedAndCanBeLeftOut) {
@@ -146,11 +148,11 @@ TEST_F(CliImport, AllThatHasNoPlaceHereIsCountedAndCanBeLeftOut) {
   EXPECT_THAT(refused.err,
               HasSubstr("1 data of the module AAAAAAAAA, 2 keys of the module AAAAAAAAA. "
                         "--skip-unsupported"));
-  EXPECT_THAT(node.requests(), IsEmpty());
+  EXPECT_THAT(node.requests_but_info(), IsEmpty());
   const CliRun run = import(node, {"--skip-unsupported"});
   EXPECT_EQ(run.exit_code, kExitOk) << run.err;
   EXPECT_THAT(run.err, HasSubstr("left out: "));
-  EXPECT_THAT(node.requests(),
+  EXPECT_THAT(node.requests_but_info(),
               ElementsAre(Args{"SET", "a", "1", "NX"}, Args{"SET", "b", "2", "NX"}));
 }
 
@@ -171,8 +173,9 @@ TEST_F(CliImport, LibrariesOfFunctionsAreLoaded) {
   EXPECT_EQ(run.exit_code, kExitFailed);
   EXPECT_THAT(run.out, HasSubstr("keys=1 imported=1 expired=0 existing=1 libraries=2"));
   EXPECT_THAT(run.err, HasSubstr("(the library 'xother')"));
-  EXPECT_EQ(node.requests()[0], (Args{"FUNCTION", "LOAD", "same"}));
-  EXPECT_EQ(node.requests()[1], (Args{"FUNCTION", "LIST", "LIBRARYNAME", "xsame", "WITHCODE"}));
+  EXPECT_EQ(node.requests_but_info()[0], (Args{"FUNCTION", "LOAD", "same"}));
+  EXPECT_EQ(node.requests_but_info()[1],
+            (Args{"FUNCTION", "LIST", "LIBRARYNAME", "xsame", "WITHCODE"}));
 }
 
 TEST_F(CliImport, KeysThatAreThereWithAnotherValueAreNamed) {

@@ -73,6 +73,12 @@ class FakeNode {
 
   const Address& address() const { return address_; }
   std::vector<Args> requests() const;
+  // Without those that only ask for statistics.
+  std::vector<Args> requests_but_info() const {
+    std::vector<Args> all = requests();
+    std::erase_if(all, [](const Args& args) { return args[0] == "INFO"; });
+    return all;
+  }
   size_t connections() const { return accepted_; }
   // How many of these connections are closed.
   size_t closed() const { return closed_; }
