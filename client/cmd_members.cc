@@ -174,7 +174,7 @@ class AddCommand : public ChangeCommand {
 
 std::string after_removal(int64_t id) {
   return fmt::format(
-      "Next: stop node {} if it runs, and delete its data directory before its id is used again.\n",
+      "Next: stop node {} if it runs, and delete its data directory. A new node needs a new id.\n",
       id);
 }
 

@@ -15,6 +15,7 @@
 #include "server/command/cluster/member_context.h"
 #include "server/difference_record.h"
 #include "server/peer/known_peers.h"
+#include "server/replica/group/used_ids.h"
 #include "server/salvage_directory.h"
 #include "storage/log/identity.h"
 #include "storage/snapshot/snapshot_directory.h"
@@ -144,6 +145,12 @@ std::expected<std::string, std::string> begin_anew(const NewClusterOptions& opti
   self->id = options.node_id;
   self->role = MemberRole::kVoter;
   self->promote = false;
+  // The log still names the members of the old cluster.
+  UsedIds used(history.current().membership);
+  for (const auto& [id, context] : history.current().membership.contexts) {
+    if (id != self->id) used.add(id);
+  }
+  self->other_parts = used.written_into(self->other_parts);
 
   const std::string new_id = random_hex40();
   if (options.write) {

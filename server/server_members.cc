@@ -106,8 +106,8 @@ void Server::tell_belonging(MembershipState now) {
       tell(
           Severity::kWarning, "members",
           fmt::format("node {} is not a member of the cluster any more: it answers CLUSTERDOWN and "
-                      "takes part in nothing. Stop it, and delete its data directory {} before its "
-                      "id is used again",
+                      "takes part in nothing. Stop it, and delete its data directory {}. A new "
+                      "node needs a new id",
                       config_.node_id, config_.data_dir));
       break;
     case MembershipState::kLearner:

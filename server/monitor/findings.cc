@@ -193,7 +193,7 @@ std::optional<Finding> stranger(const ClusterFacts& facts) {
     return Finding{
         Severity::kError, "removed", facts.self,
         fmt::format("{} is not a member of the cluster any more.", node_name(facts.self)),
-        "Stop it, and delete its data directory before its id is used again."};
+        "Stop it, and delete its data directory. A new node needs a new id."};
   }
   return std::nullopt;
 }

@@ -160,7 +160,7 @@ std::expected<void, std::string> PeerBook::judge(const Hello& hello) {
   if (removed_.contains(hello.node_id)) {
     return refusal(fmt::format(
         "node {} is not a member of this cluster any more; stop it, or give it an empty "
-        "data directory and let it in again: raftkv-cli members add",
+        "data directory and a new id, and let it in again: raftkv-cli members add",
         hello.node_id));
   }
   return refusal(fmt::format(
@@ -181,8 +181,9 @@ std::expected<void, std::string> PeerBook::judge_answer(const Hello& welcome, ui
   return known == nullptr ? std::expected<void, std::string>() : judge_member(welcome, *known);
 }
 
-// An id may be used again. Then the mark tells the nodes apart: that of the membership in force
-// here, and that of the membership in which the other one has its seat.
+// An id is added again if its first addition was not committed, or if no entry records its removal
+// (server/replica/group/used_ids.h). Then the mark tells the nodes apart: that of the membership in
+// force here, and that of the membership in which the other one has its seat.
 std::expected<void, std::string> PeerBook::judge_member(const Hello& hello, const Member& member) {
   if (hello.seat && hello.seat->mark != member.mark) {
     if (hello.seat->index > committed_index_) return judge_guest(hello);

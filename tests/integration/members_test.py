@@ -174,7 +174,7 @@ class Members(unittest.TestCase):
         until(node.answers, 20, f"{node} answers")
 
     def test_who_was_down_finds_the_others_whatever_became_of_them(self):
-        """While a node is down, one node is replaced by another one with the same id, and one moves. Each of them
+        """While a node is down, one node is replaced by another one at its address, and one moves. Each of them
         leads for a while."""
         with Cluster(5, spare=1) as cluster:
             cluster.cluster_id()
@@ -183,7 +183,7 @@ class Members(unittest.TestCase):
             lost.kill()
             shutil.rmtree(lost.data_dir)
             self.cli(cluster, "members", "remove", "--id", str(lost.id))
-            anew = cluster.new_node(lost.id, port=lost.port)
+            anew = cluster.new_node(6, port=lost.port)
             until(anew.answers, 20, f"{anew} answers")
             self.add(cluster, anew)
             self.move(cluster, moved)

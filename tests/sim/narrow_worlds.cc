@@ -247,17 +247,17 @@ void draw_applications(Random& random, Profile& profile) {
 void draw_connections(Random& random, Profile& profile) {
   draw_changing_members(random, profile);
   profile.connections = true;
-  profile.spares = random.between(1, 2);
+  profile.spares = random.between(3, 6);
   profile.reuses = 0.7;
   profile.crashes = 0.02;
   profile.clients = random.between(1, 3);
   profile.musing_readers = profile.musing_writers = 1;
   profile.musing_us_max = 300'000;
   profile.duration_us = 16'000'000;
-  // An id is used again when the logs have been cut after its removal.
+  // Some nodes learn several changes at once from a snapshot. Others read them all in the log.
   profile.node.disk.snapshot_us_max = 5'000;
   profile.node.options.snapshots.limits.log_entries = random.between(3, 10);
-  profile.node.options.snapshots.limits.tail_entries = 0;
+  profile.node.options.snapshots.limits.tail_entries = random.chance(0.5) ? 0 : 100;
   // A voter may move only if the other voters are a majority.
   if (random.chance(0.3)) {
     profile.voters_min = 1;

@@ -128,7 +128,6 @@ class SimCluster {
   void announce_move();
   void finish_moves();
   void restart_sole_voter(SimNode& node);
-  bool is_in_a_log(raft::Index removal) const;
   void check_refusal(const server::Hello& hello, const std::string& why);
   std::string missing_connection() const;
 
@@ -191,10 +190,10 @@ class SimCluster {
   std::set<uint64_t> side_;    // the leader that was cut off last, and the nodes cut off with it
   std::map<std::pair<uint64_t, uint64_t>, uint64_t> link_delay_us_;
   bool faults_on_ = true;
-  raft::MembershipAt members_;               // the newest committed one that any node knows
-  std::set<uint64_t> were_added_;            // nodes that are or were members
-  std::map<uint64_t, raft::Index> retired_;  // removed nodes, with the index of the removal
-  std::set<uint64_t> lost_;                  // nodes whose disk is gone
+  raft::MembershipAt members_;     // the newest committed one that any node knows
+  std::set<uint64_t> were_added_;  // nodes that are or were members
+  std::set<uint64_t> retired_;     // removed nodes
+  std::set<uint64_t> lost_;        // nodes whose disk is gone
   std::string failure_;
   Totals totals_;
 };

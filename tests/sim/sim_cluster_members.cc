@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "server/command/cluster/member_context.h"
+#include "server/replica/group/used_ids.h"
 #include "tests/sim/sim_cluster.h"
 
 namespace raftkv::sim {
@@ -76,8 +77,7 @@ void SimCluster::follow_membership() {
   }
   if (members_.membership.joint()) return;
   for (uint64_t id : were_added_) {
-    if (members_.membership.contexts.contains(id) || !retired_.emplace(id, members_.index).second)
-      continue;
+    if (members_.membership.contexts.contains(id) || !retired_.insert(id).second) continue;
     SimNode& node = *nodes_[id - 1];
     world_.after(world_.random().below(3'000'000), [&node, incarnation = node.incarnation()] {
       if (node.up() && node.incarnation() == incarnation) node.crash();
@@ -88,9 +88,10 @@ void SimCluster::follow_membership() {
 // Starts another node with the id of a removed one.
 void SimCluster::reuse_id() {
   if (retired_.empty() || members_.membership.joint()) return;
-  const auto [id, removal] = *std::next(
+  const uint64_t id = *std::next(
       retired_.begin(), static_cast<std::ptrdiff_t>(world_.random().below(retired_.size())));
-  if (peers_ && is_in_a_log(removal)) return;
+  // RAFT.MEMBERS ADD refuses such an id. Worlds without connections go on, to test the core.
+  if (peers_ && server::UsedIds(members_.membership).contains(id)) return;
   SimNode& node = *nodes_[id - 1];
   ++totals_.reused_ids;
   trace_.say("another node takes the id {}", id);

@@ -69,16 +69,6 @@ void SimCluster::restart_sole_voter(SimNode& node) {
   });
 }
 
-// Whether a leader could still send entries from before this removal. A new node with the same id
-// would take the memberships in them for its own: see "Open" in docs/testing.md.
-bool SimCluster::is_in_a_log(raft::Index removal) const {
-  return std::ranges::any_of(members_.membership.contexts, [&](const auto& member) {
-    const storage::LogExtent& log = nodes_[member.first - 1]->log_store().synced_log().extent();
-    const storage::LogExtent& staged = nodes_[member.first - 1]->log_store().staged_log().extent();
-    return log.first_index <= removal && removal <= staged.last_index;
-  });
-}
-
 // A node that is behind must let in the members of the newest committed membership: one of them
 // may be the leader from which it has to learn that membership.
 void SimCluster::check_refusal(const server::Hello& hello, const std::string& why) {

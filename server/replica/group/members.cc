@@ -1,5 +1,7 @@
 #include "server/replica/group/members.h"
 
+#include "server/replica/group/used_ids.h"
+
 namespace raftkv::server {
 
 MembershipFacts Members::facts() const {
@@ -32,7 +34,10 @@ void Members::tell_memory_limit() {
 }
 
 std::expected<raft::Index, raft::ChangeError> Members::change(const raft::MemberChange& change) {
-  const auto index = consensus_.node().change_members({change});
+  raft::Node& node = consensus_.node();
+  const auto index = node.change_members(change.kind == raft::MemberChange::Kind::kRemove
+                                             ? removal_of(change.id, node.membership().membership)
+                                             : std::vector{change});
   // Commands that follow in this turn see the new members.
   follow_log();
   return index;

@@ -9,6 +9,7 @@
 #include "base/parse_number.h"
 #include "server/command/cluster/member_context.h"
 #include "server/command/local_text.h"
+#include "server/replica/group/used_ids.h"
 #include "server/replica/replica.h"
 
 namespace raftkv::server {
@@ -152,6 +153,13 @@ BegunAdmin begin_add(Replica& replica, Args args) {
   if (const Member* known = replica.members().find(member->id)) {
     return wrong(fmt::format("ERR {} is a member already; a new node needs an id of its own",
                              describe(*known)));
+  }
+  const raft::Membership& membership = replica.node().membership().membership;
+  if (const UsedIds used(membership); used.contains(member->id)) {
+    return wrong(
+        fmt::format("ERR the id {} can't be used again; start the new node with an empty data "
+                    "directory and a new id, such as {}",
+                    member->id, used.first_free(membership)));
   }
   if (const std::string conflict = address_conflict(replica.members().all(), *member);
       !conflict.empty()) {

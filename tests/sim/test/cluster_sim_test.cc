@@ -2,7 +2,7 @@
 //
 //   RAFTKV_SIM_START, RAFTKV_SIM_SEEDS   the first seed, and how many run (1, 500)
 //   RAFTKV_SIM_DAY, RAFTKV_SIM_DAILY     the day that gives the daily seeds, counted from 1970, and
-//                                        how many run (today, 460)
+//                                        how many run (today, 500)
 //
 // With a sanitizer a seed takes many times as long: then only each fifth seed runs, of 500 and 100.
 #include <fmt/format.h>
@@ -25,7 +25,7 @@ constexpr uint64_t kStride = 5;
 constexpr uint64_t kDailySeeds = 100;
 #else
 constexpr uint64_t kStride = 1;
-constexpr uint64_t kDailySeeds = 460;
+constexpr uint64_t kDailySeeds = 500;
 #endif
 constexpr uint64_t kFixedSeeds = 500;
 
@@ -129,8 +129,7 @@ TEST(ClusterSim, NothingIsLostAndNothingIsStaleUnderFaults) {
   }
 }
 
-// New seeds each day, far from the fixed ones and from those of other days. They end before the
-// worlds with connections, in which some seeds meet the open defects of docs/testing.md.
+// New seeds each day, far from the fixed ones and from those of other days.
 TEST(ClusterSim, TodaysSeedsHoldAsWell) {
   const uint64_t day = from_environment("RAFTKV_SIM_DAY", today());
   const uint64_t seeds = from_environment("RAFTKV_SIM_DAILY", kDailySeeds);

@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "server/replica/group/used_ids.h"
 #include "tests/support/one_node.h"
 
 namespace raftkv {
@@ -59,9 +60,32 @@ TEST(Members, EachAdditionIsMarkedAndTheMarkStaysWhenTheNodeMoves) {
   EXPECT_EQ(node.replica().members().find(4)->peer_port, 17009);
   EXPECT_EQ(mark(), first);
   node.settle();
-  EXPECT_EQ(client.call("RAFT.MEMBERS REMOVE 4"), "+OK\r\n");
+  EXPECT_EQ(client.call("RAFT.MEMBERS ADD 5 127.0.0.1:7005 127.0.0.1:17005"), "+OK\r\n");
+  EXPECT_NE(node.replica().members().find(5)->mark, first);
+}
+
+TEST(Members, TheIdOfARemovedNodeIsRefusedAndAFreeOneIsNamed) {
+  test::OneNode node({}, 3);
+  test::Client client(node);
   EXPECT_EQ(client.call(kAddFour), "+OK\r\n");
-  EXPECT_NE(mark(), first);
+  node.settle();
+  EXPECT_EQ(client.call("RAFT.MEMBERS REMOVE 4"), "+OK\r\n");
+  EXPECT_EQ(client.call("RAFT.MEMBERS REMOVE 3"), "+OK\r\n");
+  const std::string refusal = client.call(kAddFour);
+  EXPECT_THAT(refusal, StartsWith("-ERR the id 4 can't be used again"));
+  EXPECT_THAT(refusal, HasSubstr("such as 5"));
+}
+
+TEST(Members, TheListOfUsedIdsIsBoundedAndForgetsNoId) {
+  raft::Membership membership;
+  std::string& context = membership.contexts[1] = "a:1@a:2;used=0;later";
+  for (raft::NodeId id = 100; id < 900; id += 2) {
+    context = server::removal_of(id, membership).back().context;
+  }
+  EXPECT_THAT(context, StartsWith("a:1@a:2;later;used=770,772,"));
+  const server::UsedIds used(membership);
+  for (raft::NodeId id = 100; id < 900; id += 2) EXPECT_TRUE(used.contains(id)) << id;
+  EXPECT_EQ(used.first_free(membership), 771U);
 }
 
 TEST(Members, AChangeIsAnsweredWhenItIsCommittedAndOthersGoOnMeanwhile) {
