@@ -179,6 +179,8 @@ void SnapshotKeeper::cut_log(raft::Node& node, bool for_followers) {
 
 void SnapshotKeeper::tend_log(raft::Node& node, bool disk_full) {
   if (!held_back_ || newest_.index == 0) return;
+  // A cut records its snapshot, and the log must not record an older one than the lost one.
+  if (newest_.index < lost_) return;
   if (disk_full || first_needed(node) >= pace_.first_kept(newest_.index)) {
     cut_log(node, /*for_followers=*/false);
   }

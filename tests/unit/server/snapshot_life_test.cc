@@ -148,6 +148,20 @@ TEST(SnapshotLife, NoneIsTakenBeforeOneThatIsRecordedAndLost) {
   EXPECT_EQ(again.notice, "");
 }
 
+TEST(SnapshotLife, TheLogIsNotCutAtAnOlderOneThanTheLostOne) {
+  OneNode node(every(30, 1000));
+  write_range(node, 0, 70);
+  const raft::Term term = node.replica().node().term();
+  ASSERT_TRUE(node.snapshot_files().remove({.term = term, .index = 60}).has_value());
+  node.options().snapshots.limits.tail_entries = 3;  // as if the log was kept for a follower
+  const server::StartPoint start = node.restart();
+  node.settle();
+  EXPECT_EQ(node.replica().node().first_index(), 1u);
+  node.replica().loaded(std::move(*node.read_snapshot(start.snapshot)));
+  node.become_leader();
+  expect_there(node, 0, 70);
+}
+
 TEST(SnapshotLife, WithoutAnyFileANodeNeitherVotesNorGuesses) {
   OneNode node(every(30), 3);
   write_range(node, 0, 40);
