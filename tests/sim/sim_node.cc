@@ -304,8 +304,9 @@ void SimNode::finish_turn() {
 
 // Work takes no simulated time. So this counts what would keep a real loop from its clients.
 void SimNode::check_turn(bool idle, raft::Index applied_before) {
-  const bool sleepless = idle && replica_->next_deadline() <= now_monotonic_us();
-  sleepless_turns_ = sleepless ? sleepless_turns_ + 1 : 0;
+  // A turn with work does not end the count, or busy clients would hide a timer that stays due.
+  if (idle) ++sleepless_turns_;
+  if (replica_->next_deadline() > now_monotonic_us()) sleepless_turns_ = 0;
   if (sleepless_turns_ > kSleeplessTurnsMax) {
     throw std::runtime_error(fmt::format("node {} has no work, but its timer is always due", id_));
   }
