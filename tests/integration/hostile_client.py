@@ -118,21 +118,24 @@ class Client:
         )
         even = patient and not any(name in UNEVEN or (name, inner) == ("client", "reply") for name, inner in names)
         token = os.urandom(8).hex()
-        ending = encode("RESET") + encode("ECHO", token)
+        # Beside a long script ECHO gets BUSY. The error for an unknown command comes in any case, so it marks the end.
+        ending = encode("RESET") + encode("ECHO", token) + encode(token)
         connection.socket.settimeout(ANSWER_S if patient else 1)
         sender = threading.Thread(target=self.send, args=(connection, data + ending), daemon=True)
         sender.start()
         time.sleep(wait)
-        count = 0
+        count, echo = 0, None
         try:
-            while connection.skim() != token.encode():
-                count += 1
+            while not (isinstance(reply := connection.skim(), ErrorReply) and token in reply):
+                count, echo = count + 1, reply
         except TimeoutError as error:
             if patient:
                 raise Finding(f"{count} replies to {len(calls)} commands, and then none for {ANSWER_S} s") from error
         else:
-            if even and count != len(calls) + 1:
-                raise Finding(f"{count - 1} replies to {len(calls)} commands")
+            if even and count != len(calls) + 2:
+                raise Finding(f"{count - 2} replies to {len(calls)} commands")
+            if echo != token.encode() and not (isinstance(echo, ErrorReply) and echo.code == "BUSY"):
+                raise Finding(f"after RESET, ECHO got {echo!r}")
         finally:
             connection.socket.shutdown(socket.SHUT_RDWR)
             sender.join()

@@ -175,7 +175,7 @@ class Connection:
         raise AssertionError(f"not a reply: {line[:100]!r}")
 
     def skim(self):
-        """Like read(), for replies of any length and depth. Returns only a string that is the whole reply."""
+        """Like read(), for replies of any length and depth. Returns only a string or an error that ends the reply."""
         missing, value = 1, None
         while missing > 0:
             line = self._line()
@@ -186,7 +186,9 @@ class Connection:
             elif kind in b"*~>%":
                 missing += max(0, int(rest)) * (2 if kind == b"%" else 1)
                 value = None
-            elif kind not in b"+-:_#,($=":
+            elif kind == b"-":
+                value = ErrorReply(rest.decode(errors="replace"))
+            elif kind not in b"+:_#,($=":
                 raise AssertionError(f"not a reply: {line[:100]!r}")
         return value
 
