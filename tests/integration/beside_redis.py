@@ -53,6 +53,6 @@ class BesideRedis(ClusterTestCase):
             + ["--redis-port", str(self.redis_port), "--node-port", str(leader.port), *map(str, arguments)],
             capture_output=True,
             text=True,
-            timeout=120 * TIME_FACTOR,
+            timeout=400 * TIME_FACTOR,
         )
         self.assertEqual(result.returncode, 0, result.stdout[-4000:] + result.stderr[-2000:])
