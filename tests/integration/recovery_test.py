@@ -178,7 +178,7 @@ class Recovery(unittest.TestCase):
             wiped.start()
             until(lambda: "its data directory was replaced" in log_of(wiped), 15, "the refusal")
             self.assertIn("raftkv-cli members replace --id", log_of(wiped))
-            self.assertTrue(any("its data directory was replaced" in log_of(node) for node in others))
+            until(lambda: any("its data directory was replaced" in log_of(node) for node in others), 10, "a peer logs it")
             self.assertEqual(int(wiped.raft()["raft_applied_index"]), 0)
             self.assertEqual(cluster.call("SET", "goes", "on"), "OK")
 
