@@ -177,6 +177,8 @@ void draw_mortals(Random& random, Profile& profile) {
   profile.bankers = 0;
   profile.mortals = 1;
   profile.clients = random.between(2, 4);
+  // A read in another thread has its own way to report an unsettled deadline.
+  if (profile.clients > 2) profile.node.options.lent_steps_min = 1;
 }
 
 // Applying an entry takes several turns, and snapshots follow one another without a pause, so that

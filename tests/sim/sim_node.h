@@ -289,6 +289,7 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
   std::unique_ptr<Install> install_;
   // By receiver: the last snapshot that was installed there, and the term in which it was sent.
   std::map<raft::NodeId, std::pair<raft::Term, raft::Index>> transferred_;
+  std::map<raft::NodeId, uint64_t> transfers_begun_;
   bool writing_snapshots_ = false;  // the next step of the writers is scheduled
   bool damaged_ = false;
   bool differences_expected_ = false;

@@ -141,12 +141,14 @@ void SimNode::write_snapshots() {
 // --- to and from other nodes -------------------------------------------------------------------
 
 void SimNode::send_snapshot(raft::NodeId to, const raft::SnapshotMeta& meta) {
-  // The result counts only in the term in which the transfer began.
+  // The result counts only in the term in which the transfer began, and only if no later one has
+  // begun: a leader keeps its log for the last transfer.
   const raft::Term term = replica_->node().term();
-  const auto done = [this, to, term, life = life_](raft::Index index) {
+  const auto done = [this, to, term, number = ++transfers_begun_[to],
+                     life = life_](raft::Index index) {
     if (life != life_) return;
-    enqueue([this, to, term, index] {
-      if (index != 0) transferred_[to] = {term, index};
+    enqueue([this, to, term, number, index] {
+      if (index != 0 && number == transfers_begun_[to]) transferred_[to] = {term, index};
       replica_->dataset().snapshot_sent(to, index);
     });
   };

@@ -15,6 +15,13 @@ void KeyWaits::add(Session* session, uint64_t order, uint64_t deadline_us, data:
   waits_.insert_or_assign(order, Wait{session, deadline_us, type, std::move(keys)});
 }
 
+uint64_t KeyWaits::claim(data::Type type, std::vector<PlacedKey> keys) {
+  const uint64_t order = next_order();
+  for (const PlacedKey& key : keys) lines_[type][key].awake.insert(order);
+  waits_.emplace(order, Wait{nullptr, UINT64_MAX, type, std::move(keys)});
+  return order;
+}
+
 const KeyWaits::Line* KeyWaits::find(const PlacedKeyView& key, data::Type type) const {
   const auto lines = lines_.find(type);
   if (lines == lines_.end()) return nullptr;

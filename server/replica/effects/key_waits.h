@@ -33,6 +33,9 @@ class KeyWaits {
   // monotonic clock; UINT64_MAX: none.
   void add(Session* session, uint64_t order, uint64_t deadline_us, data::Type type,
            std::vector<PlacedKey> keys);
+  // A new client pops at once. Until that is applied, others must not count on its element. Returns
+  // its order, for remove().
+  uint64_t claim(data::Type type, std::vector<PlacedKey> keys);
   // Removes a session, even if it was woken already. Wakes the next client, which may take its
   // element.
   void remove(uint64_t order);

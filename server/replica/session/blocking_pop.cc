@@ -25,6 +25,12 @@ void for_each_source(const CommandSpec& spec, Args args, Visit visit) {
   });
 }
 
+std::vector<PlacedKey> sources_of(const CommandSpec& spec, Args args, uint32_t database) {
+  std::vector<PlacedKey> keys;
+  for_each_source(spec, args, [&](std::string_view key) { keys.emplace_back(database, key); });
+  return keys;
+}
+
 data::Type type_of_source(const CommandSpec& spec) {
   if (std::string_view(spec.group) == "stream") return data::Type::kStream;
   return std::string_view(spec.group) == "list" ? data::Type::kList : data::Type::kZset;
@@ -91,6 +97,10 @@ Execution Session::pop(const CommandSpec& spec, Args args) {
     if (!replica_.accepts_commands()) return wait_for(Wait::kReplica);
     const Growth growth =
         replica_.memory().growth_of(spec, args, state_.database, encoded_size(args));
+    if (!pop_wait_) {
+      claim_ = replica_.effects().key_waits().claim(type_of_source(spec),
+                                                    sources_of(spec, args, state_.database));
+    }
     replica_.batches().add_write(begin_pop_step(spec, PopStep::kPopped), spec, args, growth);
     return wait_for(Wait::kDrained);
   }
@@ -101,10 +111,7 @@ Execution Session::pop(const CommandSpec& spec, Args args) {
     if (!found_nothing()) return fail_pop(spec);
     begin_element_wait(*parse_timeout(timeout_of(spec, args)));
   }
-  std::vector<PlacedKey> keys;
-  for_each_source(spec, args,
-                  [&](std::string_view key) { keys.emplace_back(state_.database, key); });
-  return wait_for_element(spec, std::move(keys));
+  return wait_for_element(spec, sources_of(spec, args, state_.database));
 }
 
 // Sends an empty read-only transaction. Its reply proves that this node leads, and has applied all

@@ -573,6 +573,7 @@ bool Session::passes_over(const ReplyTo& origin, std::string_view error) {
 }
 
 void Session::end_reply(const ReplyTo& origin) {
+  if (claim_ != 0) replica_.effects().key_waits().remove(std::exchange(claim_, 0));
   ++completed_;
   --state_.outstanding;
   send_pushed();

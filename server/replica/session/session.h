@@ -290,6 +290,7 @@ class Session final : public RequestSink, public Listener, private SessionComman
     std::vector<std::string> words;  // of XREAD: its arguments with IDs in place of "$"
   };
   std::optional<PopWait> pop_wait_;
+  uint64_t claim_ = 0;  // KeyWaits::claim(), while the first try of a pop is under way
   PopStep pop_step_ = PopStep::kNone;
   resp::ReplyBuffer popped_;
 

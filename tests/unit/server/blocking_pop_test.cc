@@ -50,6 +50,17 @@ void lead_with_an_open_entry(OneNode& node, std::initializer_list<std::string_vi
   node.become_leader();
 }
 
+TEST(BlockingPop, DoesNotCountOnAnElementThatANewClientIsTaking) {
+  OneNode node({}, 3);
+  Client first(node);
+  Client second(node);
+  first.call("RPUSH q job");
+  node.stop_followers_disks();
+  EXPECT_EQ(reply_to(node, first, "BLPOP q 0", 20), "");
+  EXPECT_EQ(reply_to(node, second, "BLPOP q 0", 20), "");
+  EXPECT_TRUE(second.session().awaits_element());
+}
+
 TEST(BlockingPop, FindsWhatAnEarlierLeaderHadAcknowledged) {
   OneNode node({}, 3);
   lead_with_an_open_entry(node, {"RPUSH", "q", "job"});
