@@ -82,6 +82,8 @@ function(raftkv_test name)
   if(NOT RAFTKV_SANITIZE)
     target_compile_options(${name} PRIVATE -O0)
   endif()
+  # Without these checks, a test that reads past the end of a vector fails only in some runs.
+  target_compile_definitions(${name} PRIVATE _GLIBCXX_ASSERTIONS)
   add_test(NAME ${name} COMMAND ${name})
   set(timeout 600)
   if(RAFTKV_SANITIZE)

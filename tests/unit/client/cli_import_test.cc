@@ -197,6 +197,7 @@ TEST_F(CliImport, ALostReplyIsNoKeyOfSomebodyElse) {
   std::map<std::string, std::string> stored;
   bool lost = false;
   FakeNode node([&](const Args& args) {
+    if (args[0] == "INFO") return bulk("");
     if (args[0] == "PEXPIRETIME") return text(":-1");
     if (args[0] == "GET") return bulk(stored[args[1]]);
     if (!stored.emplace(args[1], args[2]).second) return text("$-1");
