@@ -135,15 +135,20 @@ void Effects::ran_beside(const RunBeside& run, const ReplyTo& origin, std::strin
   state_.tell_lent_events();
 }
 
-// Entries may have been applied after the read. If they changed its keys, the reply has old values,
-// so the client must get an invalidation message after it.
 void Effects::stale_read_ran_beside(const Session& session, const RunBeside& run, Args args) {
   notifier_.set_author(session.state().id);
   state_.tell_lent_events();
+  remember_earlier_read(session, *run.spec, args, run.applied);
+}
+
+// Entries may have been applied after the read. If they changed its keys, the reply has old values,
+// so the client must get an invalidation message after it.
+void Effects::remember_earlier_read(const Session& session, const CommandSpec& spec, Args args,
+                                    raft::Index applied) {
   if (session.state().tracker == nullptr) return;
-  remember_read(session, *run.spec, args);
-  if (state_.applied_index() == run.applied) return;
-  for_each_key(*run.spec, args, [&](std::string_view key) { tracking_.changed(key, 0); });
+  remember_read(session, spec, args);
+  if (state_.applied_index() == applied && !state_.in_entry()) return;
+  for_each_key(spec, args, [&](std::string_view key) { tracking_.changed(key, 0); });
 }
 
 void Effects::remember_read(const Session& session, const CommandSpec& spec, Args args) {

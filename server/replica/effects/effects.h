@@ -59,6 +59,9 @@ class Effects {
   // For CLIENT TRACKING: the client may cache the keys that this command read. Call this before the
   // reply is complete.
   void remember_read(const Session& session, const CommandSpec& spec, Args args);
+  // The same for a read that ran when at least `applied` was applied, and is answered only now.
+  void remember_earlier_read(const Session& session, const CommandSpec& spec, Args args,
+                             raft::Index applied);
   void remember_keys(const Session& session, const std::vector<std::string>& keys);
   // Call this at the end of each turn.
   void send_invalidations();

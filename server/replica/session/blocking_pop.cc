@@ -17,6 +17,8 @@
 namespace raftkv::server {
 namespace {
 
+constexpr uint64_t kLookAgainUs = 5000;
+
 // Calls visit(key) for the keys that elements are taken from.
 template <typename Visit>
 void for_each_source(const CommandSpec& spec, Args args, Visit visit) {
@@ -58,25 +60,58 @@ bool Session::found_nothing() const {
   return text == "*-1\r\n" || text == "$-1\r\n" || text == "_\r\n";
 }
 
-// Whether to propose an entry that tries to pop. A key of another type is an error for a new
-// client, but a client that waits already ignores it.
-bool Session::may_pop(const CommandSpec& spec, Args args) const {
-  const data::Keyspace& keyspace = replica_.state().keyspace(state_.database);
+// A key of another type is an error for a new client, but a client that waits already ignores it.
+Session::Source Session::look_at_source(const CommandSpec& spec, std::string_view key) const {
+  data::Clock clock = data::Clock::at(replica_.state().log_time_ms());
+  const data::Entry* entry = replica_.state().keyspace(state_.database).find(key, clock);
+  const data::Type type = type_of_source(spec);
+  if (entry != nullptr && data::Keyspace::type_of(*entry) != type) {
+    return pop_wait_ ? Source::kIgnored : Source::kReady;
+  }
+  const uint64_t elements = data::Keyspace::trees_of(entry, type).front().size();
+  // An empty key may get an element before this client's entry is applied.
+  const bool has_turn = replica_.effects().key_waits().has_turn(
+      pop_wait_ ? pop_wait_->order : UINT64_MAX, {state_.database, key}, type,
+      std::max<uint64_t>(elements, 1));
+  if (elements == 0) return has_turn ? Source::kEmpty : Source::kIgnored;
+  return has_turn ? Source::kReady : Source::kReserved;
+}
+
+bool Session::has_source(const CommandSpec& spec, Args args, Source wanted) const {
   bool found = false;
   for_each_source(spec, args, [&](std::string_view key) {
-    data::Clock clock = data::Clock::at(replica_.state().log_time_ms());
-    const data::Entry* entry = keyspace.find(key, clock);
-    if (found || entry == nullptr) return;
-    const data::Type type = data::Keyspace::type_of(*entry);
-    if (type != type_of_source(spec)) {
-      found = !pop_wait_;
-      return;
-    }
-    found = replica_.effects().key_waits().has_turn(
-        pop_wait_ ? pop_wait_->order : UINT64_MAX, {state_.database, key}, type,
-        data::Keyspace::trees_of(entry, type).front().size());
+    found = found || look_at_source(spec, key) == wanted;
   });
   return found;
+}
+
+// The command enters the log without the keys from which this client may not take an element.
+Execution Session::propose_pop(const CommandSpec& spec, Args args) {
+  if (!replica_.accepts_commands()) return wait_for(Wait::kReplica);
+  std::vector<bool> left_out(args.size());
+  size_t kept = 0;
+  for_each_key_place(spec, args, [&](size_t place, uint32_t access) {
+    if (!(access & kKeyDelete)) return;
+    const Source source = look_at_source(spec, args[place]);
+    left_out[place] = source == Source::kReserved || source == Source::kIgnored;
+    if (!left_out[place]) ++kept;
+  });
+  std::vector<std::string_view> words;
+  for (size_t place = 0; place < args.size(); ++place) {
+    if (!left_out[place]) words.push_back(args[place]);
+  }
+  const std::string count = std::to_string(kept);
+  if (words.size() != args.size() && spec.keys.rows().front().counted) {
+    words[2] = count;  // BLMPOP timeout count key ...
+  }
+  const Growth growth =
+      replica_.memory().growth_of(spec, words, state_.database, encoded_size(words));
+  if (!pop_wait_) {
+    claim_ = replica_.effects().key_waits().claim(type_of_source(spec),
+                                                  sources_of(spec, words, state_.database));
+  }
+  replica_.batches().add_write(begin_pop_step(spec, PopStep::kPopped), spec, words, growth);
+  return wait_for(Wait::kDrained);
 }
 
 Execution Session::pop(const CommandSpec& spec, Args args) {
@@ -93,23 +128,20 @@ Execution Session::pop(const CommandSpec& spec, Args args) {
   const bool looked = done == PopStep::kRead;
   if (looked && !is_sure()) return execute(args);
   popped_.clear();
-  if (may_pop(spec, args)) {
-    if (!replica_.accepts_commands()) return wait_for(Wait::kReplica);
-    const Growth growth =
-        replica_.memory().growth_of(spec, args, state_.database, encoded_size(args));
-    if (!pop_wait_) {
-      claim_ = replica_.effects().key_waits().claim(type_of_source(spec),
-                                                    sources_of(spec, args, state_.database));
-    }
-    replica_.batches().add_write(begin_pop_step(spec, PopStep::kPopped), spec, args, growth);
-    return wait_for(Wait::kDrained);
-  }
+  if (has_source(spec, args, Source::kReady)) return propose_pop(spec, args);
   if (!pop_wait_ && !looked) return make_sure(spec, args);
   if (!pop_wait_) {
     resp::ReplyWriter reply(popped_, state_.protocol);
     pop_from_nothing(spec, args, reply);
     if (!found_nothing()) return fail_pop(spec);
     begin_element_wait(*parse_timeout(timeout_of(spec, args)));
+  }
+  // The earlier client may not take the element that is reserved for it. Until that is known, a
+  // timeout could say that a list is empty which never was. CLIENT UNBLOCK sets the deadline to 0.
+  const uint64_t now_us = replica_.monotonic_us();
+  if (pop_wait_->deadline_us != 0 && now_us >= pop_wait_->deadline_us &&
+      has_source(spec, args, Source::kReserved)) {
+    pop_wait_->deadline_us = now_us + kLookAgainUs;
   }
   return wait_for_element(spec, sources_of(spec, args, state_.database));
 }
@@ -133,7 +165,8 @@ void Session::begin_element_wait(uint64_t timeout_us) {
   pop_wait_ = PopWait{.order = replica_.effects().key_waits().next_order(),
                       .deadline_us = timeout_us == 0 ? UINT64_MAX : now + timeout_us,
                       .sure = false,
-                      .words = {}};
+                      .words = {},
+                      .applied = 0};
 }
 
 // Waits until a command writes to one of these keys, or to one of these groups of a stream

@@ -19,7 +19,7 @@ Execution Session::read_stream(const CommandSpec& spec, Args args) {
   const PopStep done = std::exchange(pop_step_, PopStep::kNone);
   if (done != PopStep::kNone) begun_ = nullptr;
   if (done == PopStep::kPopped) {
-    if (!found_nothing()) return answer_pop(spec);
+    if (!found_nothing()) return answer_stream(spec, args);
     replica_.counter().take_back_call(spec);
     if (pop_wait_->words.empty()) pop_wait_->words = stream::with_last_ids(keyspace, now, args);
     // execute() checks again whether the client may wait here.
@@ -60,9 +60,19 @@ Execution Session::try_stream(const CommandSpec& spec, Args args) {
         replica_.memory().growth_of(spec, args, state_.database, encoded_size(args));
     replica_.batches().add_write(origin, spec, args, growth);
   } else {
+    pop_wait_->applied = replica_.state().applied_index();
     replica_.reads().add(origin, spec, args);
   }
   return wait_for(Wait::kDrained);
+}
+
+Execution Session::answer_stream(const CommandSpec& spec, Args args) {
+  const raft::Index applied = pop_wait_->applied;
+  const Execution done = answer_pop(spec);
+  if (tracked_ && !spec.is_write()) {
+    replica_.effects().remember_earlier_read(*this, spec, args, applied);
+  }
+  return done;
 }
 
 }  // namespace raftkv::server

@@ -170,7 +170,11 @@ class Session final : public RequestSink, public Listener, private SessionComman
   void debug_in_exec(Args args, resp::ReplyWriter& reply) override;
   // blocking_pop.cc
   Execution pop(const CommandSpec& spec, Args args) override;
-  bool may_pop(const CommandSpec& spec, Args args) const;
+  // A key of a pop, for this client. kReserved: all elements are for clients that came earlier.
+  enum class Source : uint8_t { kReady, kEmpty, kReserved, kIgnored };
+  Source look_at_source(const CommandSpec& spec, std::string_view key) const;
+  bool has_source(const CommandSpec& spec, Args args, Source wanted) const;
+  Execution propose_pop(const CommandSpec& spec, Args args);
   Execution make_sure(const CommandSpec& spec, Args args);
   bool is_sure() const;
   ReplyTo begin_pop_step(const CommandSpec& spec, PopStep step);
@@ -183,6 +187,7 @@ class Session final : public RequestSink, public Listener, private SessionComman
   // blocking_read.cc
   Execution read_stream(const CommandSpec& spec, Args args) override;
   Execution try_stream(const CommandSpec& spec, Args args);
+  Execution answer_stream(const CommandSpec& spec, Args args);
   void publish_in_exec(Args args, resp::ReplyWriter& reply) override;
   void shard_publish_in_exec(Args args, resp::ReplyWriter& reply) override;
   Execution add_member(const CommandSpec& spec, Args args) override;
@@ -288,6 +293,7 @@ class Session final : public RequestSink, public Listener, private SessionComman
     uint64_t deadline_us = 0;
     bool sure = false;               // it is confirmed that there was nothing when it began
     std::vector<std::string> words;  // of XREAD: its arguments with IDs in place of "$"
+    raft::Index applied = 0;         // of XREAD: the applied index when its last try began
   };
   std::optional<PopWait> pop_wait_;
   uint64_t claim_ = 0;  // KeyWaits::claim(), while the first try of a pop is under way

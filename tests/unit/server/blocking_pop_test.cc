@@ -124,8 +124,44 @@ TEST(BlockingPop, ALaterClientDoesNotTakeTheElementOfAWokenOne) {
   EXPECT_EQ(reply_to(node, first, "BLPOP q 0", 50), "");
   EXPECT_EQ(later.call("RPUSH q job"), ":1\r\n");
   EXPECT_THAT(reply_to(node, later, "BLPOP q never"), StartsWith("-ERR timeout"));
-  EXPECT_EQ(reply_to(node, later, "BLPOP q 0.01"), "*-1\r\n");
+  EXPECT_EQ(reply_to(node, later, "BLPOP q 0.01", 50), "");
   EXPECT_THAT(reply_to(node, first, "BLPOP q 0"), HasSubstr("job"));
+  EXPECT_EQ(reply_to(node, later, "BLPOP q 0.01"), "*-1\r\n");
+}
+
+TEST(BlockingPop, NoTimeoutHidesAnElementThatAnEarlierClientLeaves) {
+  OneNode node;
+  Client first(node);
+  Client later(node);
+  EXPECT_EQ(reply_to(node, first, "BLPOP a b 0", 50), "");
+  later.call("RPUSH b left");
+  later.call("RPUSH a taken");
+  EXPECT_EQ(reply_to(node, later, "BLPOP b 0.01", 50), "");
+  EXPECT_THAT(reply_to(node, first, "BLPOP a b 0"), HasSubstr("taken"));
+  EXPECT_THAT(reply_to(node, later, "BLPOP b 0.01"), HasSubstr("left"));
+}
+
+TEST(BlockingPop, AClientOfSeveralKeysTakesNoElementOfAnEarlierClient) {
+  OneNode node;
+  Client first(node);
+  Client later(node);
+  Client other(node);
+  EXPECT_EQ(reply_to(node, first, "BLPOP a 0", 50), "");
+  EXPECT_EQ(reply_to(node, later, "BLPOP a b 0", 50), "");
+  other.call("RPUSH a early");
+  other.call("RPUSH b late");
+  EXPECT_THAT(reply_to(node, later, "BLPOP a b 0"), HasSubstr("late"));
+  EXPECT_THAT(reply_to(node, first, "BLPOP a 0"), HasSubstr("early"));
+}
+
+TEST(BlockingPop, AWaitingClientIgnoresAKeyOfAnotherType) {
+  OneNode node;
+  Client client(node);
+  Client other(node);
+  EXPECT_EQ(reply_to(node, client, "BLMPOP 0 2 a b LEFT", 50), "");
+  other.call("SET a text");
+  other.call("RPUSH b job");
+  EXPECT_THAT(reply_to(node, client, "BLMPOP 0 2 a b LEFT"), HasSubstr("job"));
 }
 
 TEST(BlockingPop, AClientOfAnotherTypeDoesNotHoldUpTheLine) {

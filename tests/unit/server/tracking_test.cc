@@ -81,6 +81,15 @@ TEST_P(ClientTracking, TellsOnceOfAKeyThatWasRead) {
   EXPECT_EQ(reader.take(), "");
 }
 
+TEST_P(ClientTracking, TellsOfAStreamThatWasReadWithBlock) {
+  track(reader, 2);
+  writer.call("XADD s 1 f v");
+  while (!reader.send("XREAD BLOCK 0 STREAMS s 0")) node.settle();
+  EXPECT_TRUE(settled(reader).starts_with("%1\r\n" + bulk("s")));
+  writer.call("XADD s 2 f v");
+  EXPECT_EQ(reader.take(), changed({"s"}));
+}
+
 TEST_P(ClientTracking, TellsOfEachWayInWhichAKeyChanges) {
   track(reader, 2);
   writer.call("SET k 1 PX 50");
