@@ -23,18 +23,24 @@ PROBE_REQUESTS = 3000
 
 
 def process_facts(pid):
-    """The CPU seconds, the bytes written to disk and the resident bytes of a process."""
+    """The CPU seconds and the resident bytes of a process."""
     with open(f"/proc/{pid}/stat") as file:
         fields = file.read().rsplit(")", 1)[1].split()
-    facts = {"cpu_s": (int(fields[11]) + int(fields[12])) / TICKS, "written": 0, "rss": 0}
-    try:
-        with open(f"/proc/{pid}/io") as file:
-            facts["written"] = int(re.search(r"^write_bytes: (\d+)", file.read(), re.MULTILINE).group(1))
-    except PermissionError:
-        pass
+    facts = {"cpu_s": (int(fields[11]) + int(fields[12])) / TICKS}
     with open(f"/proc/{pid}/status") as file:
         facts["rss"] = int(re.search(r"^VmRSS:\s+(\d+) kB", file.read(), re.MULTILINE).group(1)) * 1024
     return facts
+
+
+def written_bytes(folder):
+    """What the disk of this folder has got from all programs; 0 if the folder is on no block device. The counter of
+    a process would be wrong: it counts a whole large page for each small write into that page."""
+    device = os.stat(folder).st_dev
+    try:
+        with open(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat") as file:
+            return int(file.read().split()[6]) * 512
+    except FileNotFoundError:
+        return 0
 
 
 class RedisSystem:
@@ -83,7 +89,7 @@ class RedisSystem:
 class RaftkvSystem:
     def __init__(self, folder, nodes, flags):
         self.name = f"RaftKV, {nodes} node" + ("s" if nodes > 1 else "")
-        os.environ["RAFTKV_TEST_DIR"] = folder
+        self.folder = os.environ["RAFTKV_TEST_DIR"] = folder
         self.cluster = Cluster(nodes, flags)
         self.cluster.__enter__()
         self.leader = self.cluster.wait_leader(agreed=True)
@@ -129,7 +135,9 @@ def measure(system, test, point, requests):
     pids = system.pids()
     before = {role: process_facts(pid) for role, pid in pids.items()}
     counted = system.counters()
+    written = written_bytes(system.folder)
     row, seconds = run_benchmark(port, test, point, requests)
+    written = written_bytes(system.folder) - written
     after = {role: process_facts(pid) for role, pid in pids.items()}
     counted = {name: value - counted[name] for name, value in system.counters().items()}
     system.target()  # fails if the leader has changed
@@ -145,7 +153,7 @@ def measure(system, test, point, requests):
         "p50_ms": float(row["p50_latency_ms"]),
         "p99_ms": float(row["p99_latency_ms"]),
         "leader_cpu_us": per_command("leader", "cpu_s", 1e6),
-        "leader_written_bytes": per_command("leader", "written", 1),
+        "written_bytes": written / len(pids) / requests,
         "leader_rss_mb": after["leader"]["rss"] / 1e6,
     }
     if followers:
@@ -228,9 +236,9 @@ def tables(nodes, arguments, results, ratios):
                 latency.append(latency_cell(yard, label))
             yield row_of(cells + latency)
     yield ""
-    names = ["leader_cpu_us", "follower_cpu_us", "leader_written_bytes", "syncs_per_s", "commands_per_entry"]
+    names = ["leader_cpu_us", "follower_cpu_us", "written_bytes", "syncs_per_s", "commands_per_entry"]
     names += ["leader_rss_mb", "follower_rss_mb"]
-    titles = ["CPU us a command, leader", "a follower", "bytes written a command", "syncs/s", "commands an entry"]
+    titles = ["CPU us a command, leader", "a follower", "bytes to disk a command and node", "syncs/s", "commands an entry"]
     titles += ["RSS MB, leader", "a follower"]
     if with_redis:
         titles.append("Redis: CPU us, bytes, RSS MB")
@@ -242,7 +250,7 @@ def tables(nodes, arguments, results, ratios):
             cells = [f"{test.upper()} {label}"] + [median_of(runs, name) for name in names]
             if with_redis:
                 yard = results[("Redis", test, label, nodes)]
-                cells.append(", ".join(median_of(yard, n) for n in ("leader_cpu_us", "leader_written_bytes", "leader_rss_mb")))
+                cells.append(", ".join(median_of(yard, n) for n in ("leader_cpu_us", "written_bytes", "leader_rss_mb")))
             yield row_of(cells)
     yield ""
 
