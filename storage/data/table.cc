@@ -119,7 +119,10 @@ void Table::prefetch_bucket(uint64_t hash) const {
 void Table::prefetch_entry(uint64_t hash) const {
   const Bucket& b = bucket(index_of(hash));
   const uint64_t matches = b.matches(Bucket::tag_of(hash));
-  if (matches == 0) return;
+  if (matches == 0) {
+    if (b.chained()) prefetch(b.next());
+    return;
+  }
   const auto* entry = reinterpret_cast<const char*>(b.slots[std::countr_zero(matches) / 8]);
   prefetch(entry);
   prefetch(entry + sizeof(Bucket));  // values of some size lie on a second line
@@ -142,13 +145,16 @@ void Table::split_one() {
     ++level_;
   }
 
-  // The keys are needed to distribute the entries, so all entries are fetched in parallel.
-  Bucket::visit_chain(low, [](Entry* entry, uint8_t) { prefetch(entry); });
   const Bucket before = std::exchange(low, Bucket{});
   Bucket::visit_chain(before, [&](Entry* entry, uint8_t tag) {
     add((hash(entry->key()) & new_bit) != 0 ? high : low, entry, tag);
   });
   free_chain(before.chained() ? before.next() : nullptr);
+
+  // The next split comes after a few insertions, and needs the keys of its entries.
+  Bucket::visit_chain(bucket(split_), [](Entry* entry, uint8_t) { prefetch(entry); });
+  const Bucket& after_next = bucket(split_ + 1 < (size_t{1} << level_) ? split_ + 1 : 0);
+  if (after_next.chained()) prefetch(after_next.next());
 }
 
 void Table::merge_one() {

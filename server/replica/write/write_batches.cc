@@ -14,6 +14,8 @@
 namespace raftkv::server {
 namespace {
 
+constexpr size_t kReservedBytesMax = size_t{64} << 10;
+
 // Called only when a write is redirected, which is rare after it was accepted.
 uint16_t slot_of_write(const BatchItem& item, PayloadReader& writes) {
   const PayloadReader::Item shape = writes.next_item();
@@ -159,8 +161,13 @@ void WriteBatches::close_open() {
   open_.time_us = consensus_.log_now_us();
   open_.sealed = std::make_shared<const std::string>(std::move(open_.payload));
   queued_bytes_ += open_.bytes();
+  const size_t items = open_.items.size();
+  const size_t bytes = open_.sealed->size();
   queued_.push_back(std::move(open_));
   open_next();
+  // The next batch is probably of a similar size. To grow step by step would copy it twice.
+  open_.items.reserve(std::min(items, kReservedBytesMax / sizeof(BatchItem)));
+  open_.payload.reserve(std::min(bytes, kReservedBytesMax));
 }
 
 void WriteBatches::open_next() {
