@@ -14,7 +14,7 @@
 #include "server/command/info/process_memory.h"
 #include "server/net/fd_limit.h"
 #include "server/net/loopback_name.h"
-#include "server/peer/on_pool.h"
+#include "server/net/on_pool.h"
 #include "server/server.h"
 #include "server/settings/machine_memory.h"
 

@@ -6,8 +6,8 @@
 #include <utility>
 
 #include "server/command/cluster/member_context.h"
+#include "server/net/on_pool.h"
 #include "server/net/sockets.h"
-#include "server/peer/on_pool.h"
 #include "server/server.h"
 
 namespace raftkv::server {

@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "raft/codec.h"
-#include "server/peer/on_pool.h"
+#include "server/net/on_pool.h"
 #include "server/peer/snapshot_files.h"
 #include "server/replica/dataset/start_point.h"
 #include "storage/disk/sync_directory.h"

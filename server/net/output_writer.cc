@@ -2,9 +2,13 @@
 
 #include <algorithm>
 #include <array>
+#include <memory>
 #include <span>
+#include <string>
 #include <string_view>
 #include <utility>
+
+#include "server/net/on_pool.h"
 
 namespace raftkv::server {
 namespace {
@@ -14,6 +18,8 @@ constexpr size_t kPieces = 256;
 // Replies that the socket has no room for are passed to the stream in steps of this size. The
 // stream reports only when a whole step is sent, and their memory is freed after each step.
 constexpr size_t kStepBytes = size_t{4} << 20;
+// The allocator returns so large a text to the system at once, which takes 0.1 ms for each MiB.
+constexpr size_t kSlowToFreeBytes = size_t{16} << 20;
 
 struct Pieces {
   std::array<ByteStream::Piece, kPieces> all;
@@ -65,6 +71,11 @@ int OutputWriter::written(int status) {
   if (status == 0 && !rest_.empty()) status = write_step();
   if (status == 0 && !rest_.empty()) return 0;
   busy_ = false;
+  if (rest_.text().capacity() >= kSlowToFreeBytes) {
+    const auto text = std::make_shared<std::string>(std::move(rest_.text()));
+    on_pool(
+        stream_.loop(), [text] { std::string().swap(*text); }, [] {});
+  }
   rest_.clear();
   return status;
 }

@@ -14,8 +14,8 @@
 #include <utility>
 
 #include "base/descriptor.h"
+#include "server/net/on_pool.h"
 #include "server/peer/fault.h"
-#include "server/peer/on_pool.h"
 
 namespace raftkv::server {
 namespace {

@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "server/peer/on_pool.h"
+#include "server/net/on_pool.h"
 #include "server/peer/snapshot_frames.h"
 #include "server/peer/snapshot_io.h"
 #include "tests/unit/server/peer_kit.h"
