@@ -63,7 +63,7 @@ class Prometheus(ClusterTestCase):
         """Uses the document's lines with this cluster's addresses, and the alerts with times divided by ten."""
         targets = json.dumps([f"{HOST}:{node.http_port}" for node in self.cluster.nodes])
         scrape = re.sub(r"targets: \[.*?\]", f"targets: {targets}", documented_scrape())
-        scrape = scrape.replace("/etc/raftkv.password", self.cluster.password_file)
+        scrape = scrape.replace("/etc/prometheus/raftkv.password", self.cluster.password_file)
         self.assertIn(self.cluster.password_file, scrape)
         pace = "global: {scrape_interval: 500ms, evaluation_interval: 500ms}\nrule_files: [rules.yml]\n"
         write(os.path.join(self.home, "prometheus.yml"), pace + scrape)
