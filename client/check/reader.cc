@@ -332,10 +332,10 @@ class HistoryReader {
   absl::flat_hash_map<uint32_t, bool> initialised_;
 };
 
-enum class LineRead { kLine, kTooLong, kEnd };
+enum class LineRead { kLine, kTooLong, kEnd, kFailed };
 
 // Reads the next line, without the newline. Skips the rest of a line that is too long.
-LineRead next_line(std::istream& in, std::string& line) {
+LineRead next_line(std::istream& in, std::string& line) try {
   line.clear();
   std::streambuf& bytes = *in.rdbuf();
   bool too_long = false;
@@ -352,6 +352,8 @@ LineRead next_line(std::istream& in, std::string& line) {
     }
   }
   return too_long ? LineRead::kTooLong : LineRead::kLine;
+} catch (const std::ios_base::failure&) {  // a file's buffer throws if read() fails
+  return LineRead::kFailed;
 }
 
 }  // namespace
@@ -364,6 +366,11 @@ ReadHistory read_history(std::istream& in) {
   uint32_t number = 0;
   for (LineRead got = next_line(in, line); got != LineRead::kEnd; got = next_line(in, line)) {
     ++number;
+    if (got == LineRead::kFailed) {
+      ++result.error_count;
+      result.errors.push_back({number, "the file can't be read from here on"});
+      break;
+    }
     std::string what;
     if (got == LineRead::kTooLong) {
       what = fmt::format("longer than {} MiB", kLineBytesMax >> 20);

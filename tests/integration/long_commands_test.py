@@ -18,7 +18,7 @@ PAUSE = 1.0 * TIME_FACTOR
 
 
 class Asker(threading.Thread):
-    """Sends the command every 10 ms until it is stopped, and remembers the longest wait."""
+    """Sends the command every 10 ms until it is stopped, at least once, and remembers the longest wait."""
 
     def __init__(self, node, *command):
         super().__init__()
@@ -29,7 +29,7 @@ class Asker(threading.Thread):
         self.replies = []
 
     def run(self):
-        while not self.stopped.wait(0.01):
+        while not self.stopped.wait(0.01) or not self.replies:
             began = time.monotonic()
             self.replies.append(self.connection.call(*self.command))
             self.longest = max(self.longest, time.monotonic() - began)
@@ -90,6 +90,13 @@ class LongCommands(ClusterTestCase):
         transaction = [("MULTI",), *[("SINTERCARD", "2", "numbers", "numbers")] * 20, ("EXEC",)]
         self.assertEqual(self.run_beside_others(*transaction), [ELEMENTS] * 20)
         self.run_beside_others(*[("SSCAN", "numbers", "0", "COUNT", "1000000")] * 20)
+
+    def test_short_requests_that_once_held_the_loop(self):
+        self.assertEqual(self.leader.call("MSET", "a", "ab" * 5_780, "b", "ba" * 5_780), "OK")
+        self.assertEqual(self.run_beside_others(("LCS", "a", "b", "LEN")), 11_559)
+        self.assertEqual(self.run_beside_others(("WATCH", *(f"key:{i}" for i in range(50_000)))), "OK")
+        self.assertEqual(self.leader.call("SETRANGE", "big", 50_000_000, "x"), 50_000_001)
+        self.assertEqual(self.run_beside_others(*[("COPY", "big", "copy", "REPLACE")] * 500), 1)
 
 
 if __name__ == "__main__":

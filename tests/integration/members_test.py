@@ -6,6 +6,7 @@ To measure more transfers of leadership by hand:  members_test.py --transfers 30
 """
 
 import json
+import re
 import shutil
 import statistics
 import subprocess
@@ -13,7 +14,7 @@ import sys
 import time
 import unittest
 
-from cluster import CLI, HOST, PEER_OFFSET, TIME_FACTOR, Cluster, main, until
+from cluster import CLI, HOST, ONE_LEADER, PEER_OFFSET, TIME_FACTOR, Cluster, main, until
 from load import Load, check_writes
 from wire import ErrorReply, encode
 
@@ -197,6 +198,37 @@ class Members(unittest.TestCase):
                 self.assertEqual(cluster.call("SET", "leader", node.id), "OK")
                 cluster.wait_caught_up(away, seconds=10)
 
+    def test_a_change_that_was_never_committed_does_not_shut_out_a_new_leader(self):
+        """The old leader's last membership has a higher index than the one that adds the new leader."""
+        with Cluster(3, ONE_LEADER, spare=2) as cluster:
+            cluster.cluster_id()
+            self.assertEqual(cluster.call("SET", "a", "1"), "OK")
+            old, others = cluster.wait_leader(), cluster.followers()
+            port = cluster.spare_ports.pop()
+            add = ("RAFT.MEMBERS", "ADD", 9, f"{HOST}:{port}", f"{HOST}:{port + PEER_OFFSET}", "NOPROMOTE")
+            for node in others:
+                node.kill()
+            last = int(old.raft()["raft_last_index"])
+            for command in [("SET", "lost", "x")] * 4 + [add]:
+                with old.connect() as connection:
+                    connection.send_raw(encode(*command))
+                    last += 1
+                    until(lambda: int(old.raft()["raft_durable_index"]) >= last, 10, f"{old} has written entry {last}")
+            old.kill()
+            for node in others:
+                node.start()
+            cluster.wait_leader(30)
+            new = cluster.new_node(4)
+            until(new.answers, 20, f"{new} answers")
+            self.add(cluster, new)
+            until(lambda: cluster.run_cli("transfer", "--to", "4").returncode == 0, 10, f"{new} leads")
+            listed = json.loads(self.cli(cluster, "members", "list", "--json").stdout)
+            self.assertLess(listed["index"], last, "the lost change must look newer")
+            old.start()
+            self.assertEqual(cluster.call("SET", "a", "2"), "OK")
+            cluster.wait_caught_up(old, seconds=10)
+            self.assertIs(cluster.wait_leader(), new)
+
     def test_a_node_that_was_removed_while_it_was_down_says_so(self):
         with Cluster(3) as cluster:
             node = cluster.followers()[0]
@@ -301,6 +333,17 @@ class Members(unittest.TestCase):
 
 
 class Handover(unittest.TestCase):
+    def test_each_node_logs_who_leads_after_a_transfer(self):
+        with Cluster(3, ONE_LEADER) as cluster:
+            successor = cluster.followers()[0]
+            until(
+                lambda: cluster.run_cli("transfer", "--to", str(successor.id)).returncode == 0, 10, f"{successor} leads"
+            )
+            term = successor.raft()["raft_term"]
+            line = re.compile(rf"n{successor.id}(, this node,)? leads in term {term}\b")
+            for node in cluster.nodes:
+                until(lambda node=node: line.search(node.log_tail(200)), 10, f"{node} logs who leads")
+
     def test_a_transfer_costs_clients_some_milliseconds_and_no_command(self):
         outcomes = []
         with Cluster(5) as cluster:

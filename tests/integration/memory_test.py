@@ -1,9 +1,10 @@
 #!/usr/bin/python3
 """Memory is short. The leader must only let commands into the log whose results fit into every node's memory."""
 
+import resource
 import unittest
 
-from cluster import ONE_LEADER, Cluster, main, until
+from cluster import ONE_LEADER, TIME_FACTOR, Cluster, die_with_parent, main, until
 
 MIB = 1 << 20
 OUT_OF_MEMORY = "OOM command not allowed when used memory > 'maxmemory'."
@@ -27,6 +28,23 @@ class Memory(unittest.TestCase):
             for node in cluster.nodes:
                 cluster.wait_caught_up(node)
                 self.assertLess(node.resident_bytes(), 400 * MIB)
+
+    @unittest.skipIf(TIME_FACTOR > 1, "sanitizers need more address space")
+    def test_without_a_flag_the_limit_follows_what_the_process_may_use(self):
+        allowed = 1024 * MIB
+
+        def at_birth():
+            die_with_parent()
+            resource.setrlimit(resource.RLIMIT_AS, (allowed, allowed))
+
+        with Cluster(nodes=1) as cluster:
+            node = cluster.nodes[0]
+            node.terminate()
+            node.at_birth = at_birth
+            node.start()
+            cluster.wait_all()
+            self.assertAlmostEqual(int(node.info("memory")["maxmemory"]), 0.4 * allowed, delta=MIB)
+            self.assertEqual(str(node.call("SETRANGE", "k", 500 * MIB, "x")), OUT_OF_MEMORY)
 
     def test_the_leader_keeps_to_the_node_that_has_least(self):
         with Cluster(nodes=3, flags=[*ONE_LEADER, "--maxmemory=1gb"]) as cluster:

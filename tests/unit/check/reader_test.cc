@@ -75,6 +75,18 @@ TEST(Reader, ErrorsAreCountedButOnlyTheFirstAreKept) {
   EXPECT_EQ(read(text).errors.size(), kInputErrorsShown);
 }
 
+TEST(Reader, AReadErrorIsNotTheEndOfTheFile) {
+  struct FailingBuffer : std::stringbuf {
+    using std::stringbuf::stringbuf;
+    int_type underflow() override { throw std::ios_base::failure("read error"); }
+  };
+  FailingBuffer bytes("{\"op\":\"init\",\"key\":\"k\",\"value\":[\"a\"]}\n");
+  std::istream in(&bytes);
+  const ReadHistory result = read_history(in);
+  ASSERT_EQ(result.error_count, 1);
+  EXPECT_THAT(result.errors[0].what, HasSubstr("can't be read"));
+}
+
 TEST(Reader, ASortedSetNeedsMembersWithScores) {
   const auto error_for = [](const std::string& value) {
     return read(R"({"op":"init","key":"k","type":"zset","value":)" + value + "}").errors.at(0).what;
