@@ -2,12 +2,11 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
 #include <cstring>
-#include <iterator>
 #include <utility>
 
 #include "storage/snapshot/crc64.h"
+#include "storage/snapshot/payload_walk.h"
 #include "storage/snapshot/rdb_encoder.h"
 #include "storage/snapshot/rdb_format.h"
 #include "storage/snapshot/rdb_input.h"
@@ -49,33 +48,6 @@ bool read_value(uint8_t type, RdbInput& input, data::Version& value) {
   return input.fail(0, name == nullptr
                            ? fmt::format("{:#04x} is no type", type)
                            : fmt::format("a {} is of a type that does not exist here", name));
-}
-
-// Whether a value of this type is a single string, perhaps with a whole container packed in it.
-bool is_one_string(uint8_t type) {
-  // Besides strings: a zipmap, ziplists, integers of a set, listpacks.
-  constexpr uint8_t kTypes[] = {rdb::kTypeString, 9, 10, 12, 13, 11, 16, 17, 20};
-  return std::ranges::find(kTypes, type) != std::end(kTypes);
-}
-
-// Takes a length from the front of `rest`. 0 if there is none.
-uint64_t take_length(std::string_view& rest) {
-  if (rest.empty()) return 0;
-  const auto first = static_cast<uint8_t>(rest[0]);
-  uint64_t value = first & static_cast<uint8_t>(~rdb::kLengthForm);
-  size_t more = 0;  // bytes, the highest first
-  if ((first & rdb::kLengthForm) == rdb::kLength14) {
-    more = 1;
-  } else if (first == rdb::kLength32 || first == rdb::kLength64) {
-    value = 0;
-    more = first == rdb::kLength32 ? 4 : 8;
-  } else if ((first & rdb::kLengthForm) != rdb::kLength6) {
-    return 0;
-  }
-  if (rest.size() <= more) return 0;
-  for (size_t i = 1; i <= more; ++i) value = value << 8 | static_cast<uint8_t>(rest[i]);
-  rest.remove_prefix(1 + more);
-  return value;
 }
 
 }  // namespace
@@ -133,34 +105,55 @@ std::expected<data::Version, PayloadError> restore_value(std::string_view payloa
 
 namespace {
 
-size_t bytes_on_top(std::string_view payload) {
-  if (payload.size() < kFooterBytes) return 0;
-  ViewSource source(payload.substr(0, payload.size() - kFooterBytes));
-  RdbInput input(source);
-  uint8_t type = 0;
-  const bool stream = input.byte(type, "the type") && codec_for(type) == &kStreamCodec;
-  return stream ? stream_bytes_on_top(type, input) : 0;
+// Goes through the strings of a value that is not a stream.
+void walk_strings(uint8_t type, PayloadWalk& value) {
+  const auto each_element = [&value](auto walk) {
+    for (uint64_t left = value.length(); left != 0 && !value.failed(); --left) walk();
+  };
+  switch (type) {
+    case 1:   // list
+    case 2:   // set
+    case 14:  // list of ziplists
+      return each_element([&] { value.string(); });
+    case 3:  // sorted set with scores as text
+      return each_element([&] {
+        constexpr uint8_t kDigitsMax = 252;  // higher lengths stand for a score without digits
+        value.string();
+        if (const uint8_t digits = value.byte(); digits <= kDigitsMax) value.take(digits);
+      });
+    case 4:  // hash
+      return each_element([&] {
+        value.string();
+        value.string();
+      });
+    case 5:  // sorted set
+      return each_element([&] {
+        value.string();
+        value.take(sizeof(double));
+      });
+    case 18:  // list of listpacks, each after its form
+      return each_element([&] {
+        value.length();
+        value.string();
+      });
+    default:  // one string, perhaps with a whole container packed in it
+      value.string();
+  }
 }
 
 }  // namespace
 
-// If there are several strings, this counts every place where a compressed one may begin. Other
-// bytes look the same now and then. So the sum may be too large, but never too small.
 size_t unpacked_bytes_max(std::string_view payload) {
-  constexpr char kCompressed = static_cast<char>(rdb::kSpecialForm | rdb::kLzf);
-  const bool one_string = !payload.empty() && is_one_string(static_cast<uint8_t>(payload[0]));
-  size_t bytes = bytes_on_top(payload);
-  for (size_t at = payload.find(kCompressed, 1); at != std::string_view::npos;
-       at = payload.find(kCompressed, at + 1)) {
-    if (one_string && at != 1) break;
-    std::string_view rest = payload.substr(at + 1);
-    const uint64_t packed = take_length(rest);
-    const uint64_t length = take_length(rest);
-    const bool possible = packed <= rest.size() && length <= rdb::kStringBytesMax &&
-                          length <= rdb::kLzfFactorMax * packed;
-    if (possible) bytes += length;
+  if (payload.size() < kFooterBytes) return 0;
+  PayloadWalk value(payload.substr(0, payload.size() - kFooterBytes));
+  const uint8_t type = value.byte();
+  size_t on_top = 0;
+  if (codec_for(type) == &kStreamCodec) {
+    on_top = stream_bytes_on_top(type, value);
+  } else {
+    walk_strings(type, value);
   }
-  return bytes;
+  return value.unpacked_bytes() + on_top;
 }
 
 size_t memory_factor_max(std::string_view payload) {

@@ -30,7 +30,7 @@ file(GLOB value_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/storage/data/*.cc
   ${CMAKE_SOURCE_DIR}/storage/snapshot/type/*.cc)
 raftkv_fuzz_target(fuzz_rdb ${value_sources} ${CMAKE_SOURCE_DIR}/storage/snapshot/rdb_reader.cc
   ${CMAKE_SOURCE_DIR}/storage/snapshot/rdb_input.cc ${CMAKE_SOURCE_DIR}/storage/snapshot/crc64.cc
-  ${CMAKE_SOURCE_DIR}/storage/snapshot/rdb_encoder.cc
+  ${CMAKE_SOURCE_DIR}/storage/snapshot/rdb_encoder.cc ${CMAKE_SOURCE_DIR}/storage/snapshot/payload_walk.cc
   ${CMAKE_SOURCE_DIR}/storage/snapshot/rdb_packer.cc)
 target_link_libraries(fuzz_rdb PRIVATE PkgConfig::isal PkgConfig::lzf PkgConfig::xxhash absl::btree
   fmt::fmt)

@@ -26,7 +26,9 @@ class Stream {
   static constexpr size_t kEntryBytesMax = size_t{500} << 20;
   static constexpr size_t kFieldBytes = 12;
   // The largest size of the names that are stored once. Entries store further names themselves.
-  static constexpr size_t kNamesBytesMax = size_t{64} << 10;
+  // Replies, DUMP and snapshots repeat these names, so a high limit would let a small stream
+  // produce gigabytes.
+  static constexpr size_t kNamesBytesMax = 256;
   class Editor;
 
   struct Head {

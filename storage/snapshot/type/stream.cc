@@ -126,9 +126,7 @@ bool read_lengths(RdbInput& in, StreamId& id) {
   return in.length(id.ms, "an ID") && in.length(id.seq, "an ID");
 }
 
-// Calls visit(node) for each node, until it returns false.
-template <typename Visit>
-bool read_nodes(RdbInput& in, Visit visit) {
+bool read_nodes(RdbInput& in, Stream::Editor& stream) {
   uint64_t nodes = 0;
   std::string memory;
   std::string_view listpack;
@@ -140,7 +138,8 @@ bool read_nodes(RdbInput& in, Visit visit) {
     if (size != sizeof(id)) return in.fail(in.offset(), "an ID has another size");
     if (!read_bytes(in, id) || !in.string(listpack, memory, "entries of a stream")) return false;
     StreamNodeReader node(id, listpack);
-    if (!node.read_head() || !visit(node)) return in.fail(in.offset(), "entries are damaged");
+    if (!node.read_head() || !node.read_entries(stream))
+      return in.fail(in.offset(), "entries are damaged");
   }
   return true;
 }
@@ -268,43 +267,58 @@ bool decode_stream(ValueInput& input, data::Version& value) {
   data::Trees trees;
   data::Trash trash;
   Stream::Editor stream(trees, trash);
-  const auto visit = [&](StreamNodeReader& node) { return node.read_entries(stream); };
-  if (!read_nodes(input.bytes, visit) || !read_head(input, stream) || !read_groups(input, stream)) {
+  if (!read_nodes(input.bytes, stream) || !read_head(input, stream) ||
+      !read_groups(input, stream)) {
     return false;
   }
   value = data::Version(Stream::kType, std::move(trees));
   return true;
 }
 
-}  // namespace
+// --- estimating --------------------------------------------------------------------------------
 
-namespace {
+// How much the entries take on top of their nodes: mostly their copies of the names of fields.
+size_t entry_bytes_on_top(PayloadWalk& in) {
+  constexpr size_t kEntryBytes = 32;
+  constexpr size_t kTextFactorMax = 3;           // of a packed number that becomes text
+  constexpr size_t kBytesMax = size_t{1} << 50;  // so that no sum or product overflows
+  std::optional<std::string> kept;               // the names that the stream stores once
+  size_t bytes = 0;
+  for (uint64_t left = in.length(); left != 0 && !in.failed(); --left) {
+    in.take(in.length());  // the ID
+    const PayloadWalk::String node = in.string();
+    const auto [entries, names] = head_of_node(node);
+    if (entries == 0) continue;
+    if (!kept) kept = names && names->size() <= Stream::kNamesBytesMax ? *names : "";
+    size_t copies = 0;
+    if (!names) {
+      copies = (entries - 1) * node.size * kTextFactorMax;  // the node itself counts for one
+    } else if (*names != *kept) {
+      copies = entries * names->size();
+    }
+    bytes = std::min(bytes + copies + entries * kEntryBytes, kBytesMax);
+  }
+  return bytes;
+}
 
 // How many records the groups of a stream will have. `in` is after the nodes.
-size_t group_records(uint8_t code, RdbInput& in) {
-  std::string memory;
-  std::string_view text;
-  const auto number = [&in] {
-    uint64_t value = 0;
-    return in.length(value, "a number") ? value : 0;
-  };
+size_t group_records(uint8_t code, PayloadWalk& in) {
   const auto skip = [&](int numbers) {
-    for (; numbers != 0; --numbers) number();
+    for (; numbers != 0; --numbers) in.length();
   };
   size_t records = 0;
   skip(code == kFirst ? 3 : 8);
-  for (uint64_t groups = number(); groups != 0 && !in.failed(); --groups, ++records) {
-    if (!in.string(text, memory, "a group")) break;
+  for (uint64_t groups = in.length(); groups != 0 && !in.failed(); --groups, ++records) {
+    in.string();
     skip(code == kFirst ? 2 : 3);
-    for (uint64_t left = number(); left != 0 && !in.failed(); --left, records += 2) {
-      if (in.take(text, sizeof(StreamId) + 8, "a pending entry")) number();
+    for (uint64_t left = in.length(); left != 0 && !in.failed(); --left, records += 2) {
+      in.take(sizeof(StreamId) + 8);  // of a pending entry, and the time of its delivery
+      in.length();
     }
-    for (uint64_t left = number(); left != 0 && !in.failed(); --left, ++records) {
-      const size_t times = code == kWithActiveTimes ? 16 : 8;
-      if (!in.string(text, memory, "a consumer") || !in.take(text, times, "its times")) break;
-      for (uint64_t owned = number(); owned != 0 && !in.failed(); --owned) {
-        (void)in.take(text, sizeof(StreamId), "an ID");
-      }
+    for (uint64_t left = in.length(); left != 0 && !in.failed(); --left, ++records) {
+      in.string();  // a consumer, then its times and the IDs of its entries
+      in.take(code == kWithActiveTimes ? 16 : 8);
+      in.take(in.length() * sizeof(StreamId));
     }
   }
   return records;
@@ -312,20 +326,10 @@ size_t group_records(uint8_t code, RdbInput& in) {
 
 }  // namespace
 
-size_t stream_bytes_on_top(uint8_t code, RdbInput& value) {
+size_t stream_bytes_on_top(uint8_t code, PayloadWalk& value) {
   constexpr size_t kRecordBytes = 48;
-  constexpr size_t kEntryBytes = 32;
-  std::optional<std::string> kept;
-  size_t bytes = 0;
-  // Damage ends the reading here, as it does in decode_stream().
-  const bool whole = read_nodes(value, [&](const StreamNodeReader& node) {
-    if (node.entries() == 0) return true;
-    if (!kept) kept = node.names();
-    const size_t names = node.names() == *kept ? 0 : node.names().size();
-    bytes += node.entries() * (names + kEntryBytes);
-    return true;
-  });
-  return whole ? bytes + group_records(code, value) * kRecordBytes : bytes;
+  const size_t of_entries = entry_bytes_on_top(value);
+  return of_entries + group_records(code, value) * kRecordBytes;
 }
 
 const TypeCodec kStreamCodec = {.type = Stream::kType,

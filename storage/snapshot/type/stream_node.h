@@ -8,11 +8,12 @@
 #pragma once
 
 #include <cstddef>
+#include <optional>
 #include <string>
 #include <string_view>
 
 #include "storage/data/type/stream.h"
-#include "storage/snapshot/rdb_input.h"
+#include "storage/snapshot/payload_walk.h"
 #include "storage/snapshot/type/listpack.h"
 
 namespace raftkv::storage {
@@ -43,9 +44,6 @@ class StreamNodeReader {
 
   // Reads what is before the entries. False if it is damaged; then no other method may be called.
   [[nodiscard]] bool read_head();
-  // The number of entries that are not deleted, never more than the listpack can have.
-  uint64_t entries() const { return entries_; }
-  const std::string& names() const { return names_; }
   // Adds the entries to the stream. False if they are damaged, or not in the order of their IDs.
   [[nodiscard]] bool read_entries(data::Stream::Editor& stream);
 
@@ -58,15 +56,23 @@ class StreamNodeReader {
   data::StreamId id_;
   size_t bytes_;
   ListpackReader elements_;
-  uint64_t entries_ = 0;
+  uint64_t entries_ = 0;  // that are not deleted
   uint64_t name_count_ = 0;
   std::string names_;
   uint64_t names_kept_ = 0;  // how many of the first names the stream has stored once, too
 };
 
+// What the first bytes of a node tell. The rest of it is not unpacked: a short payload may unpack
+// to gigabytes.
+struct StreamNodeHead {
+  uint64_t entries_max = 0;          // that are not deleted
+  std::optional<std::string> names;  // nothing if they are not among the first bytes
+};
+StreamNodeHead head_of_node(const PayloadWalk::String& node);
+
 // How much more than their bytes in `value`, its form in an RDB file, the entries of a stream take.
 // The file has the names of a node once for many entries, and shorter records of groups. Computed
 // without making the stream.
-size_t stream_bytes_on_top(uint8_t code, RdbInput& value);
+size_t stream_bytes_on_top(uint8_t code, PayloadWalk& value);
 
 }  // namespace raftkv::storage

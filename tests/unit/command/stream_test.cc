@@ -1,4 +1,5 @@
-// Short calls of stream commands that could keep all replicas busy for very long.
+// Short calls of stream commands that could keep all replicas busy for very long, or use up their
+// memory.
 #include "server/command/growth.h"
 #include "tests/unit/command/data_world.h"
 
@@ -50,6 +51,13 @@ TEST(StreamCommands, WriteALongNameOfAConsumerOnce) {
   world.call({"XAUTOCLAIM", "s", "g", std::string(20'000'000, 'd'), "0", "0", "COUNT",
               std::to_string(kEntries), "JUSTID"});
   EXPECT_EQ(world.run("XPENDING s g - + 1 c"), "[]");
+}
+
+TEST(StreamCommands, LongNamesOfFieldsDoNotMakeRepliesLargerThanTheStream) {
+  DataWorld world;
+  for (int i = 0; i < 100; ++i) world.call({"XADD", "s", "*", std::string(60'000, 'n'), "v"});
+  EXPECT_LT(world.run("XRANGE s - +").size(), 2 * world.keyspace.live_memory());
+  EXPECT_LT(world.run("DUMP s").size(), 2 * world.keyspace.live_memory());
 }
 
 }  // namespace
