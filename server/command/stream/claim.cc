@@ -7,6 +7,7 @@
 #include "server/command/number_args.h"
 #include "server/command/stream/group_args.h"
 #include "server/command/stream/handlers.h"
+#include "server/command/stream/repeats.h"
 
 namespace raftkv::server::stream {
 namespace {
@@ -102,6 +103,15 @@ std::optional<Claim> claim_or_reply(DataContext& context) {
   return claim;
 }
 
+bool repeats_too_much(const Stream& stream, std::vector<StreamId> ids) {
+  std::ranges::sort(ids);
+  Repeats repeats;
+  for (size_t i = 1; i < ids.size() && !repeats.too_many(); ++i) {
+    if (ids[i] == ids[i - 1]) repeats.add_entry(stream.find(ids[i]));
+  }
+  return repeats.too_many();
+}
+
 bool is_idle(const StreamGroups::Delivery& delivery, data::TimeMs now, uint64_t min_idle_ms) {
   return min_idle_ms == 0 ||
          (now >= delivery.time_ms && static_cast<uint64_t>(now - delivery.time_ms) >= min_idle_ms);
@@ -149,6 +159,9 @@ void xclaim(DataContext& context) {
   if (!found) return;
   const auto claim = claim_or_reply(context);
   if (!claim || !consumer_may_be_told_apart_or_reply(context, *found, args[3])) return;
+  if (!claim->terms.only_ids && repeats_too_much(found->stream, claim->ids)) {
+    return context.reply.error(Repeats::kError);
+  }
   StreamGroups::Group group = found->group;
   auto stream = context.keyspace.edit<Stream>(args[1]);
   if (claim->last_id > group.last_id) {

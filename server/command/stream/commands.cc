@@ -182,7 +182,7 @@ constexpr CommandSpec kXinfoCommands[] = {
      .complexity = "O(log N) with N entries; O(M) with FULL and M elements returned",
      .arguments = kXinfoStreamArguments,
      .remark = "`radix-tree-keys` and `radix-tree-nodes` tell of a tree whose nodes are full: "
-               "there is none here."},
+               "there is none here. `FULL` has the limit of `XPENDING` for long names."},
     {.name = "help",
      .arity = 2,
      .flags = kLoading | kStale,
@@ -316,7 +316,8 @@ std::span<const CommandSpec> commands() {
        .since = "5.0.0",
        .complexity = "O(log N + M) with M entries returned, for each stream",
        .arguments = kXreadArguments,
-       .remark = "A call may name the same stream 16 times at most."},
+       .remark = "A call may name the same stream 16 times at most, and repeat 32 MB of entries at "
+                 "most."},
       {.name = "xdel",
        .arity = -3,
        .flags = kWrite | kFast,
@@ -382,7 +383,8 @@ std::span<const CommandSpec> commands() {
        .since = "5.0.0",
        .complexity = "O(log N) for each entry returned",
        .arguments = kXreadgroupArguments,
-       .remark = "A call may name the same stream 16 times at most.",
+       .remark =
+           "A call may name the same stream 16 times at most, and repeat 32 MB of entries at most.",
        .growth = stream::growth_of_xreadgroup},
       {.name = "xack",
        .arity = -4,
@@ -404,6 +406,8 @@ std::span<const CommandSpec> commands() {
        .since = "5.0.0",
        .complexity = "O(log N + M) with M entries looked at",
        .arguments = kXpendingArguments,
+       .remark =
+           "Names of consumers that are longer than 256 bytes may have 32 MB together in a reply.",
        .tips = "nondeterministic_output"},
       {.name = "xclaim",
        .arity = -6,
@@ -415,7 +419,8 @@ std::span<const CommandSpec> commands() {
        .since = "5.0.0",
        .complexity = "O(log N) for each entry",
        .arguments = kXclaimArguments,
-       .remark = "A call may name the same entry 16 times at most.",
+       .remark =
+           "A call may name the same entry 16 times at most, and repeat 32 MB of entries at most.",
        .tips = "nondeterministic_output",
        .growth = stream::growth_of_xclaim},
       {.name = "xautoclaim",

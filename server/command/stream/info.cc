@@ -5,6 +5,7 @@
 #include "server/command/number_args.h"
 #include "server/command/stream/group_args.h"
 #include "server/command/stream/handlers.h"
+#include "server/command/stream/repeats.h"
 #include "server/command/subcommand_text.h"
 
 namespace raftkv::server::stream {
@@ -96,8 +97,9 @@ void reply_consumer_in_full(DataContext& context, const StreamGroups& groups, ui
   }
 }
 
+// Leaves the reply unfinished if there are too many repeats.
 void reply_group_in_full(DataContext& context, const Stream& stream, std::string_view name,
-                         const StreamGroups::Group& group, uint64_t count) {
+                         const StreamGroups::Group& group, uint64_t count, Repeats& repeats) {
   const StreamGroups groups = stream.groups();
   const uint64_t pending = groups.pending_count(group.number);
   context.reply.map(7);
@@ -112,9 +114,12 @@ void reply_group_in_full(DataContext& context, const Stream& stream, std::string
   context.reply.array(left);
   for (auto entry = groups.pending(group.number, {}); left != 0; entry.next(), --left) {
     const StreamGroups::Delivery delivery = entry.delivery();
+    const std::string_view consumer = groups.consumer_name(group.number, delivery.consumer);
+    repeats.add_consumer(consumer);
+    if (repeats.too_many()) return;
     context.reply.array(4);
     stream::reply_id(context, entry.id());
-    context.reply.bulk(groups.consumer_name(group.number, delivery.consumer));
+    context.reply.bulk(consumer);
     context.reply.integer(delivery.time_ms);
     context.reply.integer(static_cast<int64_t>(delivery.count));
   }
@@ -127,6 +132,7 @@ void reply_group_in_full(DataContext& context, const Stream& stream, std::string
 }
 
 void reply_in_full(DataContext& context, const Stream& stream, uint64_t count) {
+  const resp::ReplyBuffer::Place before = context.reply.buffer().end();
   context.reply.map(9);
   reply_head(context, stream);
   context.reply.bulk("entries");
@@ -134,8 +140,13 @@ void reply_in_full(DataContext& context, const Stream& stream, uint64_t count) {
   const auto groups = stream.groups().all();
   context.reply.bulk("groups");
   context.reply.array(groups.size());
+  Repeats repeats;
   for (const auto& [name, group] : groups) {
-    reply_group_in_full(context, stream, name, group, count);
+    reply_group_in_full(context, stream, name, group, count, repeats);
+    if (repeats.too_many()) {
+      context.reply.buffer().cut_back(before);
+      return context.reply.error(Repeats::kError);
+    }
   }
 }
 

@@ -5,6 +5,7 @@
 #include "server/command/number_args.h"
 #include "server/command/stream/group_args.h"
 #include "server/command/stream/handlers.h"
+#include "server/command/stream/repeats.h"
 
 namespace raftkv::server::stream {
 namespace {
@@ -83,11 +84,19 @@ void reply_pending_range(DataContext& context, const StreamGroups& groups, uint6
     if (range.min_idle_ms != 0 && idle < static_cast<int64_t>(range.min_idle_ms)) continue;
     found.emplace_back(entry.id(), delivery);
   }
+  const resp::ReplyBuffer::Place before = context.reply.buffer().end();
+  Repeats repeats;
   context.reply.array(found.size());
   for (const auto& [id, delivery] : found) {
+    const std::string_view consumer = groups.consumer_name(group, delivery.consumer);
+    repeats.add_consumer(consumer);
+    if (repeats.too_many()) {
+      context.reply.buffer().cut_back(before);
+      return context.reply.error(Repeats::kError);
+    }
     context.reply.array(4);
     reply_id(context, id);
-    context.reply.bulk(groups.consumer_name(group, delivery.consumer));
+    context.reply.bulk(consumer);
     context.reply.integer(idle_ms(context, delivery.time_ms));
     context.reply.integer(static_cast<int64_t>(delivery.count));
   }

@@ -1,11 +1,13 @@
 // Commands that read entries without a group.
 
 #include <algorithm>
+#include <set>
 
 #include "server/command/container_args.h"
 #include "server/command/stream/handlers.h"
 #include "server/command/stream/ids.h"
 #include "server/command/stream/read_call.h"
+#include "server/command/stream/repeats.h"
 #include "server/command/work_parts.h"
 
 namespace raftkv::server::stream {
@@ -125,24 +127,31 @@ void xread(DataContext& context) {
   struct Found {
     std::string_view key;
     Stream stream;
-    uint64_t entries;
+    uint64_t rank;
+    uint64_t count;
   };
   std::vector<Found> found;
+  std::set<std::string_view> keys;
+  Repeats repeats;
   for (size_t i = 0; i < call->keys.size(); ++i) {
     const data::Entry* entry = lookup_read(context, call->keys[i]);
     if (!type_or_reply(context, entry, Stream::kType)) return;
     const auto start = start_or_reply(context, entry, call->ids[i]);
     if (!start) return;
     const auto stream = data::view_of<Stream>(entry);
-    const uint64_t entries = stream.count_after(*start);
-    if (entries != 0) found.push_back({call->keys[i], stream, entries});
+    const uint64_t newer = stream.count_after(*start);
+    if (newer == 0) continue;
+    const uint64_t rank = stream.size() - newer;
+    const uint64_t count = call->count == 0 ? newer : std::min(call->count, newer);
+    found.push_back({call->keys[i], stream, rank, count});
+    if (!keys.insert(call->keys[i]).second) repeats.add_entries(stream, rank, count);
   }
+  if (repeats.too_many()) return context.reply.error(Repeats::kError);
   if (found.empty()) return context.reply.null_array();
   begin_streams(context, found.size());
   for (const Found& part : found) {
     begin_stream(context, part.key);
-    const uint64_t count = call->count == 0 ? part.entries : std::min(call->count, part.entries);
-    reply_entries(context, part.stream, part.stream.size() - part.entries, count);
+    reply_entries(context, part.stream, part.rank, part.count);
   }
 }
 

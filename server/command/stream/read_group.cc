@@ -3,10 +3,12 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <map>
 
 #include "server/command/stream/group_args.h"
 #include "server/command/stream/handlers.h"
 #include "server/command/stream/read_call.h"
+#include "server/command/stream/repeats.h"
 
 namespace raftkv::server::stream {
 namespace {
@@ -31,10 +33,40 @@ std::optional<FoundGroup> read_group_or_reply(DataContext& context, std::string_
   return found;
 }
 
+// The entries that are pending for the consumer after this ID, as many as the call asks for.
+std::vector<StreamId> pending_ids(const ReadCall& call, const StreamGroups& groups, uint64_t group,
+                                  uint64_t consumer, StreamId after) {
+  std::vector<StreamId> ids;
+  const auto first = data::id_after(after);
+  if (!first) return ids;
+  for (auto entry = groups.pending(group, consumer, *first); entry; entry.next()) {
+    if (call.count != 0 && ids.size() == call.count) break;
+    ids.push_back(entry.id());
+  }
+  return ids;
+}
+
+// Counts what a part may return that reads pending entries of a stream that the call has named
+// before. The earlier parts add `taken` new entries to those that are pending now.
+void count_repeats(const ReadCall& call, const FoundGroup& found, StreamId after, uint64_t taken,
+                   Repeats& repeats) {
+  const Stream& stream = found.stream;
+  repeats.add_entries(stream, stream.size() - stream.count_after(found.group.last_id), taken);
+  const StreamGroups groups = stream.groups();
+  const auto consumer = groups.find_consumer(found.group.number, call.consumer);
+  if (!consumer) return;
+  for (const StreamId id : pending_ids(call, groups, found.group.number, consumer->number, after)) {
+    if (repeats.too_many()) return;
+    repeats.add_entry(stream.find(id));
+  }
+}
+
 // The parts for the reply. A part for new entries is left out if there are none. Nothing after an
 // error reply.
 std::optional<std::vector<Part>> parts_or_reply(DataContext& context, const ReadCall& call) {
   std::vector<Part> parts;
+  std::map<std::string_view, uint64_t> taken_of;  // new entries, by the parts so far
+  Repeats repeats;
   for (size_t i = 0; i < call.keys.size(); ++i) {
     const auto found = read_group_or_reply(context, call.keys[i], call.group);
     if (!found) return std::nullopt;
@@ -46,12 +78,21 @@ std::optional<std::vector<Part>> parts_or_reply(DataContext& context, const Read
           "ID would just return an empty result set.");
       return std::nullopt;
     }
-    if (call.ids[i] != ">") {
+    const bool named_before = taken_of.contains(part.key);
+    uint64_t& taken = taken_of[part.key];
+    if (call.ids[i] == ">") {
+      const uint64_t left = found->stream.count_after(found->group.last_id) - taken;
+      if (left == 0) continue;
+      taken += call.count == 0 ? left : std::min(call.count, left);
+    } else {
       part.pending_after = id_or_reply(context, call.ids[i]);
       if (!part.pending_after) return std::nullopt;
+      if (named_before) count_repeats(call, *found, *part.pending_after, taken, repeats);
     }
-    const bool gives = part.pending_after || found->stream.count_after(found->group.last_id) != 0;
-    if (!gives) continue;
+    if (repeats.too_many()) {
+      context.reply.error(Repeats::kError);
+      return std::nullopt;
+    }
     if (!consumer_may_be_told_apart_or_reply(context, *found, call.consumer)) return std::nullopt;
     parts.push_back(part);
   }
@@ -96,13 +137,7 @@ void read_pending(DataContext& context, const ReadCall& call, const Part& part) 
   StreamGroups::Editor groups = stream->groups();
   const uint64_t group = groups.find(call.group)->number;
   const uint64_t consumer = see_consumer(context, groups, group, part.key, call.consumer);
-  std::vector<StreamId> ids;
-  if (const auto first = data::id_after(*part.pending_after)) {
-    for (auto entry = groups.pending(group, consumer, *first); entry; entry.next()) {
-      if (call.count != 0 && ids.size() == call.count) break;
-      ids.push_back(entry.id());
-    }
-  }
+  const std::vector<StreamId> ids = pending_ids(call, groups, group, consumer, *part.pending_after);
   context.reply.array(ids.size());
   for (const StreamId id : ids) {
     if (const Stream::Place entry = stream->find(id)) {

@@ -60,5 +60,43 @@ TEST(StreamCommands, LongNamesOfFieldsDoNotMakeRepliesLargerThanTheStream) {
   EXPECT_LT(world.run("DUMP s").size(), 2 * world.keyspace.live_memory());
 }
 
+constexpr char kRepeated[] = "-ERR the reply would have more than 32 MB of repeated values";
+
+TEST(StreamCommands, ThatRepeatLargeEntriesAreRefusedAndChangeNothing) {
+  DataWorld world;
+  world.call({"XADD", "s", "1-1", "a", std::string(12'000'000, 'v')});
+  world.run("XGROUP CREATE s g 0");
+  const auto is_refused = [&](const char* call) { return world.run(call) == kRepeated; };
+  EXPECT_TRUE(is_refused("XREADGROUP GROUP g c STREAMS s s s s > 0 0 0"));
+  EXPECT_EQ(world.run("XINFO CONSUMERS s g"), "[]");
+  EXPECT_FALSE(is_refused("XREADGROUP GROUP g c STREAMS s s s > 0 0"));
+  const auto before = world.keyspace.digest(1);
+  EXPECT_TRUE(is_refused("XREADGROUP GROUP g c STREAMS s s s s 0 0 0 0"));
+  EXPECT_TRUE(is_refused("XREAD STREAMS s s s s 0 0 0 0"));
+  EXPECT_TRUE(is_refused("XCLAIM s g d 0 1-1 1-1 1-1 1-1"));
+  EXPECT_EQ(world.keyspace.digest(1), before);
+  EXPECT_FALSE(is_refused("XREAD STREAMS s s s s 0 1-1 1-1 1-1"));
+  EXPECT_FALSE(is_refused("XCLAIM s g d 0 1-1 1-1 1-1 1-1 JUSTID"));
+}
+
+TEST(StreamCommands, DoNotRepeatALongNameOfAConsumerWithoutEnd) {
+  DataWorld world;
+  for (int i = 0; i < 40; ++i) world.run("XADD s * a 1");
+  world.run("XGROUP CREATE s g 0");
+  world.call({"XREADGROUP", "GROUP", "g", std::string(1'000'000, 'c'), "STREAMS", "s", ">"});
+  EXPECT_TRUE(world.run("XPENDING s g - + 40") == kRepeated);
+  EXPECT_TRUE(world.run("XINFO STREAM s FULL COUNT 0") == kRepeated);
+  EXPECT_TRUE(world.run("XPENDING s g - + 2").starts_with("[["));
+}
+
+TEST(StreamCommands, LeaveOutAPartWhoseNewEntriesAnEarlierPartHasTaken) {
+  DataWorld world;
+  world.run("XADD s 1-1 a 1");
+  world.run("XADD s 2-1 a 2");
+  world.run("XGROUP CREATE s g 0");
+  EXPECT_EQ(world.run("XREADGROUP GROUP g c COUNT 1 STREAMS s s s > > >"),
+            "[['s', [['1-1', ['a', '1']]]], ['s', [['2-1', ['a', '2']]]]]");
+}
+
 }  // namespace
 }  // namespace raftkv::test
