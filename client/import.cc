@@ -2,6 +2,9 @@
 
 #include <fmt/format.h>
 
+#include <string>
+#include <vector>
+
 #include "client/import_writer.h"
 #include "storage/snapshot/rdb_file.h"
 #include "storage/snapshot/rdb_reader.h"
@@ -64,11 +67,18 @@ std::expected<ImportCheck, std::string> check_import(const std::string& file) {
 ImportOutcome import_file(const std::string& file, const ImportPlan& plan,
                           const ImportProgress& progress) {
   ImportWriter writer(plan, progress);
-  const auto read = read_keys(file, [&writer](const RdbReader& reader, Item item) {
-    if (item == Item::kLibrary) return writer.take_library(std::string(reader.value()));
-    return item == Item::kEnd || writer.take(key_at(reader));
+  // A file has its libraries first. They are loaded last, so that a refused one costs no keys.
+  std::vector<std::string> libraries;
+  bool whole = false;
+  const auto read = read_keys(file, [&](const RdbReader& reader, Item item) {
+    if (item == Item::kLibrary) libraries.emplace_back(reader.value());
+    whole = item == Item::kEnd;
+    return item != Item::kKey || writer.take(key_at(reader));
   });
   if (!read) writer.fail(read.error(), false);
+  for (const std::string& code : libraries) {
+    if (!whole || !writer.take_library(code)) break;
+  }
   return writer.finish();
 }
 

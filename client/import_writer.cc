@@ -238,9 +238,11 @@ bool ImportWriter::send_all() {
 
 ImportOutcome ImportWriter::finish() {
   if (outcome_.error.empty() && send_all() && too_large_ != 0) {
-    fail(fmt::format("{} keys are too large and were left out, the first is {}", too_large_,
-                     first_too_large_),
-         false);
+    fail(
+        fmt::format("{} keys are too large and were left out. Raise --max_entry_bytes of the nodes "
+                    "and import again, or start a new cluster with --import_rdb. The first is {}",
+                    too_large_, first_too_large_),
+        false);
   }
   outcome_.elapsed = Clock::now() - begun_;
   return std::move(outcome_);

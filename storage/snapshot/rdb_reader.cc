@@ -162,7 +162,12 @@ bool RdbReader::record(uint8_t opcode, std::optional<Item>& found) {
     default:
       found = Item::kKey;
       if (options_.pass_over && opcode == kTypeModule2) return module_value(found);
-      return key_of_type(opcode);
+      if (!key_of_type(opcode)) return false;
+      if (opcode != rdb::kTypeString && type() == data::Type::kString) {  // an empty container
+        found.reset();
+        expiry_ms_ = kNoExpiry;
+      }
+      return true;
   }
 }
 
@@ -210,7 +215,8 @@ bool RdbReader::key_of_type(uint8_t type) {
     return input_.fail(at, fmt::format("key {} is a {}, a type that does not exist here",
                                        printable_key(key_), type_name));
   }
-  ValueInput value{.code = type, .bytes = input_, .exact = options_.own};
+  ValueInput value{
+      .code = type, .bytes = input_, .exact = options_.own, .may_be_empty = !options_.own};
   return codec->decode(value, container_);
 }
 

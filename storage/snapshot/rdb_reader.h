@@ -3,7 +3,7 @@
 //
 // Data that RaftKV can't hold (a key of an unknown type, the data of a module) are an error that
 // names them, and are never skipped silently. Only the access times and counts of keys (LRU, LFU)
-// are skipped.
+// are skipped, and containers without elements in the files of others.
 #pragma once
 
 #include <cstdint>

@@ -21,9 +21,13 @@ struct ValueInput {
   // For our own files: a container that was written as a large one stays large. Otherwise it is
   // small if it can be, as when Redis loads it.
   bool exact;
+  // Some releases of Redis wrote containers without elements, and Redis skips them in a file.
+  bool may_be_empty = false;
 
   // Reports what is wrong, which ends the reading. Always returns false.
   bool refuse(const char* problem) { return bytes.fail(bytes.offset(), problem); }
+  // The result of decode() for a container without elements.
+  bool accept_empty(const char* problem) { return may_be_empty || refuse(problem); }
 };
 
 struct TypeCodec {
@@ -33,7 +37,8 @@ struct TypeCodec {
   uint8_t (*code)(const data::Version& value);
   // Calls RdbEncoder::pause() now and then.
   void (*encode)(const data::Version& value, RdbEncoder& out);
-  // Reads the value. False if the input has failed.
+  // Reads the value. False if the input has failed. An accepted empty container does not set
+  // `value`.
   bool (*decode)(ValueInput& input, data::Version& value);
 };
 

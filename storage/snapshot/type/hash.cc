@@ -79,7 +79,7 @@ bool decode_hash(ValueInput& input, data::Version& value) {
   Hash::Editor hash(trees, trash);
   if (!(input.code == kFields ? decode_fields(input, hash) : decode_packed(input, hash)))
     return false;
-  if (hash.size() == 0) return input.refuse("a hash has no fields");
+  if (hash.size() == 0) return input.accept_empty("a hash has no fields");
   value = data::Version(data::Type::kHash, std::move(trees));
   return true;
 }

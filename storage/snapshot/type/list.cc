@@ -89,7 +89,7 @@ bool decode_list(ValueInput& input, data::Version& value) {
   for (; parts != 0; --parts) {
     if (!decode_part(input, list)) return false;
   }
-  if (list.size() == 0) return input.refuse("a list has no elements");
+  if (list.size() == 0) return input.accept_empty("a list has no elements");
   value = data::Version(data::Type::kList, std::move(trees));
   return true;
 }

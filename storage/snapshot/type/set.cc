@@ -104,7 +104,7 @@ bool decode_set(ValueInput& input, data::Version& value) {
   if (!(input.code == kMembers ? decode_members(input, set) : decode_packed(input, set))) {
     return false;
   }
-  if (set.size() == 0) return input.refuse("a set has no members");
+  if (set.size() == 0) return input.accept_empty("a set has no members");
   value = data::Version(data::Type::kSet, std::move(trees));
   return true;
 }

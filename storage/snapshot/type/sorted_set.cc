@@ -125,7 +125,7 @@ bool decode_sorted_set(ValueInput& input, data::Version& value) {
   SortedSet::Editor set(trees, trash);
   const bool packed = input.code == kSortedSetZiplist || input.code == kSortedSetListpack;
   if (!(packed ? decode_packed(input, set) : decode_members(input, set))) return false;
-  if (set.size() == 0) return input.refuse("a sorted set has no members");
+  if (set.size() == 0) return input.accept_empty("a sorted set has no members");
   value = data::Version(SortedSet::kType, std::move(trees));
   return true;
 }

@@ -173,9 +173,19 @@ TEST_F(CliImport, LibrariesOfFunctionsAreLoaded) {
   EXPECT_EQ(run.exit_code, kExitFailed);
   EXPECT_THAT(run.out, HasSubstr("keys=1 imported=1 expired=0 existing=1 libraries=2"));
   EXPECT_THAT(run.err, HasSubstr("(the library 'xother')"));
-  EXPECT_EQ(node.requests_but_info()[0], (Args{"FUNCTION", "LOAD", "same"}));
-  EXPECT_EQ(node.requests_but_info()[1],
+  EXPECT_EQ(node.requests_but_info()[1], (Args{"FUNCTION", "LOAD", "same"}));
+  EXPECT_EQ(node.requests_but_info()[2],
             (Args{"FUNCTION", "LIST", "LIBRARYNAME", "xsame", "WITHCODE"}));
+}
+
+TEST_F(CliImport, ARefusedLibraryCostsNoKeys) {
+  write("\xf5\x03new"s + key("a", "1"));
+  FakeNode node(
+      [](const Args& args) { return args[0] == "SET" ? ok() : text("-ERR no such engine"); });
+  const CliRun run = import(node);
+  EXPECT_EQ(run.exit_code, kExitFailed);
+  EXPECT_THAT(run.err, HasSubstr("a library of functions is refused"));
+  EXPECT_EQ(node.requests_but_info()[0], (Args{"SET", "a", "1", "NX"}));
 }
 
 TEST_F(CliImport, KeysThatAreThereWithAnotherValueAreNamed) {

@@ -99,6 +99,19 @@ TEST(RdbReader, DeadlinesAndHowKeysWereUsedStandBeforeAKeyAndForNoOther) {
   EXPECT_EQ(contents.keys.at("lru").second, -1);
 }
 
+TEST(RdbReader, SkipsEmptyContainersOfOthersAsRedisDoes) {
+  for (const char type : {'\x01', '\x02', '\x04', '\x05', '\x12'}) {
+    const std::string deadline = "\xfc" + std::string(8, '\x01');
+    const std::string file =
+        rdb_file(deadline + type + text("empty") + '\0' + string_key("k", text("v")));
+    const RdbContents contents = read_rdb(file);
+    EXPECT_EQ(contents.error, "");
+    ASSERT_EQ(contents.keys.size(), 1u);
+    EXPECT_EQ(contents.keys.at("k").second, storage::RdbReader::kNoExpiry);
+    EXPECT_NE(read_rdb(file, {.own = true}).error, "");
+  }
+}
+
 TEST(RdbReader, ReadsEveryVersionUpToRedis72) {
   for (int version = 1; version <= 11; ++version) {
     char digits[5];
