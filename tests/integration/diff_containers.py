@@ -216,6 +216,13 @@ ZCOUNT absent x 1
 ZCOUNT z (1 +inf
 ZCOUNT z 1 (2
 ZCOUNT z ( 2
+ZCOUNT z -1e400 1e400
+ZCOUNT z 1e-400 5
+ZCOUNT z ' 1' 5
+ZCOUNT z '1 ' 5
+ZCOUNT z nan 5
+ZADD whole 1e17 a -1e18 b 4611686018427387904 c 5e18 d
+DUMP whole
 ZRANGE z 0 -1 limit 0 1
 ZRANGE z 0 -1 limit 0 -1
 ZRANGE z 0 -1 bylex withscores
@@ -287,6 +294,12 @@ ZDIFF 2 x y WEIGHTS 1 1
 ZINTER 2 x i WITHSCORES
 ZUNION 2 x i WITHSCORES
 ZUNION 1 r
+ZRANGE y 0 -1 LIMIT 1 -1
+ZADD three 0.1 m 0 p 0 q
+ZADD two 0.2 m 0 p
+ZADD one 0.3 m
+ZUNION 3 three two one WITHSCORES
+ZINTER 3 three two one WITHSCORES
 ZUNIONSTORE d 0 x
 ZUNIONSTORE d 2 x y
 ZRANGE d 0 -1 WITHSCORES

@@ -64,6 +64,11 @@ RPUSH odd '1 '
 SORT odd
 RPUSH nan nan
 SORT nan
+SADD numbers 3 10 2 -1
+SORT numbers BY nosort
+SORT numbers BY nosort DESC LIMIT 0 2
+SORT numbers BY nosort STORE d
+LRANGE d 0 -1
 SADD s 3 1 2
 SORT s
 SORT s BY nosort STORE d

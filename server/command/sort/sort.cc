@@ -1,7 +1,7 @@
 // SORT: the elements of a list, set or sorted set, or values that belong to them, in order.
 //
 // Replicas may keep the members of a large set in different orders, but must store the same result.
-// So the result never depends on the order in a set.
+// So the result never depends on the order in a large set.
 
 #include <algorithm>
 #include <cerrno>
@@ -93,7 +93,8 @@ class Sorter {
   std::expected<Elements, const char*> sorted(const data::Entry* entry) {
     Elements elements = elements_of(entry);
     const bool is_set = entry != nullptr && data::Keyspace::type_of(*entry) == Type::kSet;
-    if (is_set) std::ranges::sort(elements);
+    // A small set is in the order of its numbers, on all replicas and in Redis.
+    if (is_set && !data::view_of<data::Set>(entry).is_small()) std::ranges::sort(elements);
     const uint64_t start = std::min<uint64_t>(options_.start, elements.size());
     const uint64_t count = std::min<uint64_t>(options_.count, elements.size() - start);
     if (options_.ordered && options_.by && !names_are_short({&*options_.by, 1}, elements)) {
@@ -103,7 +104,7 @@ class Sorter {
       const bool done = options_.alpha ? order_texts(elements, start, count)
                                        : order_numbers(elements, start, count);
       if (!done) return std::unexpected(kNotNumbers);
-    } else if (options_.descending) {
+    } else if (options_.descending && !is_set) {
       std::ranges::reverse(elements);
     }
     if (options_.get.size() > 1 && count > kValuesMax / options_.get.size()) {

@@ -1,5 +1,7 @@
 #include "server/command/sorted_set/bounds.h"
 
+#include <cmath>
+#include <cstdlib>
 #include <string>
 
 namespace raftkv::server::sorted_set {
@@ -7,12 +9,21 @@ namespace {
 
 using data::SortedSet;
 
+// Redis accepts more as a bound than as a score: an empty text, spaces in front, and numbers
+// outside of the range of a double.
+std::optional<double> parse_bound(std::string_view text) {
+  if (const auto score = data::parse_score(text)) return score;
+  const std::string terminated(text);
+  char* end = nullptr;
+  const double value = std::strtod(terminated.c_str(), &end);
+  return *end == '\0' && !std::isnan(value) ? std::optional(value) : std::nullopt;
+}
+
 // Reads "1.5", or "(1.5", which excludes the score itself.
 std::optional<Bound> score_bound(std::string_view text) {
   const bool excluded = text.starts_with('(');
   text.remove_prefix(excluded ? 1 : 0);
-  // An empty text is 0, as in Redis.
-  const auto score = text.empty() ? std::optional(0.0) : data::parse_score(text);
+  const auto score = parse_bound(text);
   if (!score) return std::nullopt;
   return Bound{.score = *score, .excluded = excluded};
 }

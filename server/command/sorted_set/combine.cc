@@ -123,6 +123,16 @@ bool read_options(DataContext& context, Args words, Purpose purpose, Call& call)
   return true;
 }
 
+// Sources can't be assigned, so they are not sorted in place.
+std::vector<Source> smallest_first(const std::vector<Source>& sources) {
+  std::vector<const Source*> order;
+  for (const Source& source : sources) order.push_back(&source);
+  std::ranges::stable_sort(order, {}, &Source::size);
+  std::vector<Source> sorted;
+  for (const Source* source : order) sorted.push_back(*source);
+  return sorted;
+}
+
 // `words` begins with the number of keys.
 std::optional<Call> call_or_reply(DataContext& context, Args words, Operation operation,
                                   Purpose purpose) {
@@ -151,6 +161,8 @@ std::optional<Call> call_or_reply(DataContext& context, Args words, Operation op
   }
   const Args options = words.subspan(1 + call.sources.size());
   if (!read_options(context, options, purpose, call)) return std::nullopt;
+  // A sum of scores depends on their order. Redis begins with the smallest set.
+  if (operation != Operation::kDifference) call.sources = smallest_first(call.sources);
   return call;
 }
 
@@ -166,10 +178,9 @@ void unite(const Call& call, SortedSet::Editor& result) {
 
 // Calls visit(member, score) for the members that all sources have, until it returns false.
 void intersect(const Call& call, const std::function<bool(std::string_view, double)>& visit) {
-  const Source& smallest = *std::ranges::min_element(call.sources, {}, &Source::size);
+  const Source& smallest = call.sources.front();
   smallest.for_each([&](std::string_view member, double score) {
-    for (const Source& source : call.sources) {
-      if (&source == &smallest) continue;
+    for (const Source& source : std::span(call.sources).subspan(1)) {
       const auto other = source.score(member);
       if (!other) return true;
       score = joined(call.aggregate, score, *other);

@@ -64,6 +64,8 @@ std::optional<QueryOptions> options_or_reply(DataContext& context, Args words, P
       return std::nullopt;
     }
   }
+  // A range of ranks accepts LIMIT with a count of -1, and ignores the offset, as in Redis.
+  if (options.by == RangeBy::kRank) options.offset = 0;
   const char* problem = nullptr;
   if (options.limited && options.by == RangeBy::kRank) {
     problem =

@@ -84,6 +84,7 @@ void xgroup_setid(DataContext& context) {
   const auto found = present_group_or_reply(context);
   if (!found) return;
   std::optional<StreamId> id = found->stream.head().last_id;
+  if (args[4].starts_with('(')) return context.reply.error(kInvalidId);  // this is not a range
   if (args[4] != "$") id = bound_or_reply(context, args[4], RangeEnd::kFirst);
   if (!id) return;
   context.keyspace.edit<Stream>(args[2])->groups().set(

@@ -26,14 +26,24 @@ uint8_t sorted_set_code(const data::Version& value) {
   return data::view_of<SortedSet>(value).is_small() ? kSortedSetListpack : kBinaryScores;
 }
 
+// Redis packs a whole number up to 2^62 as an integer, also if a reply has it with an exponent.
+void append_score(double score, ListpackWriter& packed) {
+  constexpr double kExponentFrom = 1e17;
+  constexpr double kIntegerMax = 0x1p62;
+  if (std::abs(score) >= kExponentFrom && std::abs(score) <= kIntegerMax) {
+    return packed.append(std::to_string(static_cast<int64_t>(score)));
+  }
+  data::ScoreBuffer text;
+  packed.append(data::score_text(score, text));
+}
+
 void encode_sorted_set(const data::Version& value, RdbEncoder& out) {
   const auto set = data::view_of<SortedSet>(value);
   if (set.is_small()) {
     ListpackWriter packed;
-    data::ScoreBuffer text;
     for (SortedSet::Place at = set.at(0); at; at.next()) {
       packed.append(at.member());
-      packed.append(data::score_text(at.score(), text));
+      append_score(at.score(), packed);
     }
     return out.string(packed.finish());
   }
