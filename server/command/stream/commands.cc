@@ -383,8 +383,8 @@ std::span<const CommandSpec> commands() {
        .since = "5.0.0",
        .complexity = "O(log N) for each entry returned",
        .arguments = kXreadgroupArguments,
-       .remark =
-           "A call may name the same stream 16 times at most, and repeat 32 MB of entries at most.",
+       .remark = "A call may name the same stream 16 times at most, and repeat 32 MB of entries at "
+                 "most. It takes no more new entries once their field names have 128 MiB.",
        .growth = stream::growth_of_xreadgroup},
       {.name = "xack",
        .arity = -4,

@@ -17,7 +17,23 @@ namespace {
 struct Part {
   std::string_view key;
   std::optional<StreamId> pending_after;  // reads pending entries after this ID; nothing: new ones
+  uint64_t new_entries = 0;
 };
+
+// A stream stores the names of fields once, but a reply has them for each entry, and every replica
+// builds this reply. So a call takes no more new entries once their names have this size. The
+// consumer gets the others with its next call.
+constexpr uint64_t kNameBytesMax = uint64_t{128} << 20;
+
+// How many of `left` new entries a part takes, at least one. Adds their names to `name_bytes`.
+uint64_t take_new(const ReadCall& call, const Stream& stream, uint64_t left, uint64_t& name_bytes) {
+  const uint64_t of_entry = std::max<uint64_t>(stream.names().size(), 1);
+  const uint64_t fitting = (kNameBytesMax - std::min(name_bytes, kNameBytesMax)) / of_entry;
+  const uint64_t wanted = call.count == 0 ? left : std::min(call.count, left);
+  const uint64_t count = std::clamp<uint64_t>(fitting, 1, wanted);
+  name_bytes += count * of_entry;
+  return count;
+}
 
 // Empty after an error reply.
 std::optional<FoundGroup> read_group_or_reply(DataContext& context, std::string_view key,
@@ -66,6 +82,7 @@ void count_repeats(const ReadCall& call, const FoundGroup& found, StreamId after
 std::optional<std::vector<Part>> parts_or_reply(DataContext& context, const ReadCall& call) {
   std::vector<Part> parts;
   std::map<std::string_view, uint64_t> taken_of;  // new entries, by the parts so far
+  uint64_t name_bytes = 0;
   Repeats repeats;
   for (size_t i = 0; i < call.keys.size(); ++i) {
     const auto found = read_group_or_reply(context, call.keys[i], call.group);
@@ -83,7 +100,8 @@ std::optional<std::vector<Part>> parts_or_reply(DataContext& context, const Read
     if (call.ids[i] == ">") {
       const uint64_t left = found->stream.count_after(found->group.last_id) - taken;
       if (left == 0) continue;
-      taken += call.count == 0 ? left : std::min(call.count, left);
+      part.new_entries = take_new(call, found->stream, left, name_bytes);
+      taken += part.new_entries;
     } else {
       part.pending_after = id_or_reply(context, call.ids[i]);
       if (!part.pending_after) return std::nullopt;
@@ -113,9 +131,8 @@ void read_new(DataContext& context, const ReadCall& call, const Part& part) {
   auto stream = context.keyspace.edit<Stream>(part.key);
   // The group is looked up again: an earlier part of the call may have read from the same stream.
   StreamGroups::Group group = *stream->groups().find(call.group);
-  const uint64_t all = stream->count_after(group.last_id);
-  const uint64_t count = call.count == 0 ? all : std::min(call.count, all);
-  const uint64_t rank = stream->size() - all;
+  const uint64_t count = part.new_entries;
+  const uint64_t rank = stream->size() - stream->count_after(group.last_id);
   reply_entries(context, *stream, rank, count);
   std::vector<StreamId> ids;
   ids.reserve(count);

@@ -98,5 +98,17 @@ TEST(StreamCommands, LeaveOutAPartWhoseNewEntriesAnEarlierPartHasTaken) {
             "[['s', [['1-1', ['a', '1']]]], ['s', [['2-1', ['a', '2']]]]]");
 }
 
+TEST(StreamCommands, LeaveNewEntriesForTheNextCallIfTheirNamesAreTooMany) {
+  constexpr int kEntries = 530'000;
+  DataWorld world;
+  const std::string name(254, 'n');  // 256 bytes with its length
+  for (int i = 0; i < kEntries; ++i) world.call({"XADD", "s", "*", name, ""});
+  world.run("XGROUP CREATE s g 0");
+  for (const char* lag : {"'lag', 5712]", "'lag', 0]"}) {
+    world.run("XREADGROUP GROUP g c NOACK STREAMS s >");
+    EXPECT_TRUE(world.run("XINFO GROUPS s").contains(lag)) << world.run("XINFO GROUPS s");
+  }
+}
+
 }  // namespace
 }  // namespace raftkv::test
