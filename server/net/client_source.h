@@ -7,9 +7,10 @@
 namespace raftkv::server {
 
 struct ClientSource {
-  std::string address{};        // of the client: "10.0.0.7:51234"
-  std::string local_address{};  // of the node: where the client has connected
-  bool from_loopback = false;   // the client runs on the same machine as that node
+  std::string address{};           // of the client: "10.0.0.7:51234"
+  std::string local_address{};     // of the node: where the client has connected
+  bool from_loopback = false;      // the client runs on the same machine as that node
+  bool password_required = false;  // by that node, if it passes the client on
 };
 
 }  // namespace raftkv::server

@@ -30,6 +30,9 @@ constexpr std::string_view kProtectedMode =
     "need to do one of the above things in order for the server to start accepting connections "
     "from "
     "the outside.\r\n";
+constexpr std::string_view kLeaderLacksPassword =
+    "-DENIED this node requires a password, but the leader has none and can't check it. Give all "
+    "nodes the same --requirepass_file.\r\n";
 
 }  // namespace
 
@@ -55,6 +58,7 @@ class ClientListener::Impl {
   std::string_view lend(bool from_loopback);
   void prepare_to_lend() { has_room(kLentDescriptors); }
   void take_back() { --lent_; }
+  bool password_required() const { return host_.password_required(); }
   void resume();
   void flush();
   bool kill(uint64_t client_id);
@@ -67,7 +71,7 @@ class ClientListener::Impl {
  private:
   void accept(int status);
   bool has_room(size_t descriptors);
-  std::string_view refusal(bool from_loopback, size_t descriptors);
+  std::string_view refusal(bool from_loopback, size_t descriptors, bool relay_has_password);
   void welcome(std::unique_ptr<ClientConnection> made, int error, const ClientSource* source);
   void closing(ClientConnection& connection);
   void closed(ClientConnection& connection);
@@ -130,10 +134,13 @@ bool ClientListener::Impl::has_room(size_t descriptors) {
 }
 
 // The error reply if the client may not be served, else an empty string. Counts refused clients.
-std::string_view ClientListener::Impl::refusal(bool from_loopback, size_t descriptors) {
+std::string_view ClientListener::Impl::refusal(bool from_loopback, size_t descriptors,
+                                               bool relay_has_password) {
   std::string_view why;
   if (!has_room(descriptors)) {
     why = "-ERR max number of clients reached\r\n";
+  } else if (relay_has_password && !host_.password_required()) {
+    why = kLeaderLacksPassword;
   } else if (!from_loopback && !host_.password_required() && context_.options.protected_mode) {
     why = kProtectedMode;
   }
@@ -142,7 +149,8 @@ std::string_view ClientListener::Impl::refusal(bool from_loopback, size_t descri
 }
 
 std::string_view ClientListener::Impl::lend(bool from_loopback) {
-  const std::string_view why = refusal(from_loopback, kLentDescriptors);
+  const std::string_view why =
+      refusal(from_loopback, kLentDescriptors, /*relay_has_password=*/false);
   if (why.empty()) ++lent_;
   return why;
 }
@@ -172,7 +180,7 @@ void ClientListener::Impl::welcome(std::unique_ptr<ClientConnection> made, int e
   bool from_loopback = false;
   if (error == 0) {
     from_loopback = source == nullptr ? connection.from_loopback() : source->from_loopback;
-    why = refusal(from_loopback, 1);
+    why = refusal(from_loopback, 1, source != nullptr && source->password_required);
   }
   if (error != 0 || !why.empty()) {
     if (error == 0) connection.refuse(why);
@@ -306,6 +314,9 @@ void ClientListener::prepare_to_lend() {
 }
 std::string_view ClientListener::lend(bool from_loopback) {
   return impl_->lend(from_loopback);
+}
+bool ClientListener::password_required() const {
+  return impl_->password_required();
 }
 void ClientListener::take_back() {
   impl_->take_back();

@@ -54,6 +54,7 @@ class ClientListener {
   std::string_view lend(bool from_loopback);
   // Frees a place that lend() has reserved.
   void take_back();
+  bool password_required() const;
 
   // Executes the commands that had to wait and can run now, because may_resume() was called or
   // because the client is below a limit again. flush() calls this too. If the host calls it before

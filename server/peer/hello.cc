@@ -12,7 +12,7 @@ namespace {
 
 constexpr std::string_view kMagic = "RAFTKVP\n";
 // The texts, and less than 64 bytes for each of the others.
-static_assert(kMagic.size() + kClusterIdBytesMax + 2 * kHostBytesMax + kMarkBytesMax + 19 * 64 <
+static_assert(kMagic.size() + kClusterIdBytesMax + 2 * kHostBytesMax + kMarkBytesMax + 20 * 64 <
               kHandshakeBytesMax);
 
 // Never given a new meaning. The node's id comes first: who only carries the bytes of others (as
@@ -37,6 +37,7 @@ enum Tag : uint8_t {
   kRelayedAddress = 17,
   kRelayedLocalAddress = 18,
   kRelayedFromLoopback = 19,
+  kRelayedPasswordRequired = 20,
 };
 
 // False if what is said of it can't be read.
@@ -58,6 +59,9 @@ bool get_client(const TaggedFields& fields, std::optional<ClientSource>& client)
                      fields.get(kRelayedLocalAddress, kAddressBytesMax, said.local_address) &&
                      fields.get(kRelayedFromLoopback, from_loopback);
   said.from_loopback = from_loopback != 0;
+  uint8_t password_required = 0;  // an older node does not send this field
+  said.password_required =
+      fields.get(kRelayedPasswordRequired, password_required) && password_required != 0;
   return whole;
 }
 
@@ -90,6 +94,7 @@ void encode_hello(const Hello& hello, std::string& out) {
     put_field(out, kRelayedAddress, hello.client->address);
     put_field(out, kRelayedLocalAddress, hello.client->local_address);
     put_field(out, kRelayedFromLoopback, static_cast<uint8_t>(hello.client->from_loopback));
+    put_field(out, kRelayedPasswordRequired, static_cast<uint8_t>(hello.client->password_required));
   }
 }
 

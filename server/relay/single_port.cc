@@ -112,7 +112,9 @@ void SinglePort::serve_here() {
 void SinglePort::call_leader() {
   while (!waiting_.empty() && calls_ < kCallsMax && uv_now(loop_) >= call_again_ms_) {
     Relay& relay = *waiting_.front();
-    auto leader = peers_.introduction(leader_.id, relay.source());
+    ClientSource source = relay.source();
+    source.password_required = clients_.password_required();
+    auto leader = peers_.introduction(leader_.id, std::move(source));
     if (!leader) return;  // the next tick asks again
     waiting_.pop_front();
     ++calls_;

@@ -8,7 +8,7 @@
 //
 // Whether clients may come from other machines (protected mode) is judged twice, by the node that
 // accepts the connection and by the leader, each by its own settings. Passwords are the leader's
-// business, as it reads them.
+// business, as it reads them. A leader without a password refuses the clients of a node with one.
 //
 // Each node serves clients that others pass on, also one without such a port. Loop thread only.
 #pragma once

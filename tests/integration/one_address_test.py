@@ -241,6 +241,29 @@ class WithPassword(ClusterTestCase):
                 self.assertIsNone(client.call("GET", "x"))
 
 
+class PasswordOfOneNode(unittest.TestCase):
+    def test_a_leader_without_a_password_refuses_the_clients_of_that_node(self):
+        with Cluster(3, single=True) as cluster:
+            cluster.wait_leader(agreed=True)
+            guarded, unguarded = cluster.followers()
+            guarded.kill()
+            cluster.write_passwords("open sesame")
+            # It must not become the leader.
+            cluster.flags += [f"--requirepass_file={cluster.password_file}", "--election_timeout_ms=60000"]
+            guarded.start()
+
+            def first_words():
+                try:
+                    with single(guarded) as client:
+                        return client.read()
+                except (OSError, ConnectionLost):
+                    return None
+
+            self.assertIn("but the leader has none", until(first_words, 30, "the client is refused"))
+            with single(unguarded) as client:
+                self.assertEqual(client.call("PING"), "PONG")
+
+
 class ProtectedMode(unittest.TestCase):
     def test_both_nodes_judge_a_client_from_outside(self):
         outside = address_from_outside()
