@@ -47,12 +47,23 @@ bool is_asked_for(const std::vector<std::string>& arguments, const char* name) {
   });
 }
 
+// The flags by which the node finds its secret and its password.
+std::string access_flags(const raftkv::server::Config& config) {
+  std::string flags;
+  if (!config.cluster_secret_file.empty())
+    flags += " --cluster_secret_file=" + config.cluster_secret_file;
+  if (!config.requirepass_file.empty()) flags += " --requirepass_file=" + config.requirepass_file;
+  if (!config.requirepass.empty()) flags += " --config=" + config.given.file();
+  return flags;
+}
+
 // Uses the addresses that the flags give, if any.
 int make_new_cluster(const raftkv::server::Config& config) {
   raftkv::server::NewClusterOptions options{.data_dir = config.data_dir,
                                             .node_id = config.node_id,
                                             .addresses = {},
-                                            .write = FLAGS_yes_i_accept_data_loss};
+                                            .write = FLAGS_yes_i_accept_data_loss,
+                                            .access_flags = access_flags(config)};
   if (!config.texts.listen.empty() || !config.texts.cluster.empty()) {
     options.addresses = raftkv::server::Member{
         config.node_id, config.listen_host, config.listen_port, config.peer_host, config.peer_port};

@@ -19,6 +19,8 @@ struct NewClusterOptions {
   std::optional<Member> addresses;
   // If false, nothing is changed, and the report says what would be done.
   bool write = false;
+  // For the command line in the report: flags that name secrets, each with a space in front.
+  std::string access_flags{};
 };
 
 // The directory must not be in use. It is refused if its log is empty, or if its data were found to

@@ -15,6 +15,7 @@
 #include "server/command/local_text.h"
 #include "server/command/version.h"
 #include "server/import_rdb.h"
+#include "server/net/loopback_name.h"
 #include "server/net/sockets.h"
 #include "server/replica/dataset/recover_log.h"
 #include "server/replica/session/session.h"
@@ -343,6 +344,10 @@ void Server::run() {
     LOG(WARNING) << "protected mode is off and no password is required: everybody who reaches "
                  << config_.listen_host << ":" << config_.listen_port
                  << " can read and change all data. --requirepass_file sets a password";
+  } else if (!passwords_.required() && !listens_on_loopback(config_.listen_host)) {
+    LOG(WARNING) << "without a password only clients of the loopback interface are served, but "
+                 << "this node listens on " << config_.listen_host
+                 << ". All other clients get DENIED. --requirepass_file sets a password";
   }
   if (const std::string why = why_restarted(); !why.empty()) {
     tell(Severity::kError, "data", fmt::format("This node has restarted itself, because {}.", why));

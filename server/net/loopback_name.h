@@ -15,4 +15,9 @@ inline bool names_loopback(const std::string& host) {
   return strcasecmp(host.c_str(), "localhost") == 0 || (address && is_loopback(*address));
 }
 
+// True if a listener on this host is known to take connections over the loopback interface.
+inline bool listens_on_loopback(const std::string& host) {
+  return host.empty() || host == "*" || host == "0.0.0.0" || host == "::" || names_loopback(host);
+}
+
 }  // namespace raftkv::server

@@ -186,6 +186,14 @@ class ProtectedMode(unittest.TestCase):
             self.assertEqual(node.call("CONFIG", "SET", "protected-mode", "yes"), "OK")
             self.assertTrue(self.from_outside(node).startswith("DENIED "))
 
+    def test_a_node_that_can_serve_nobody_says_so(self):
+        cluster = Cluster(1)
+        self.addCleanup(cluster.close)
+        node = cluster.nodes[0]
+        cluster.flags.append(f"--listen={self.outside}:{node.port}")
+        node.start()
+        until(lambda: "All other clients get DENIED" in node.log_tail(100), 20, "the warning")
+
     def test_a_password_ends_it(self):
         with self.open_to_the_network(password="x") as cluster:
             self.assertEqual(self.from_outside(cluster.nodes[0], "PING"), NOAUTH)

@@ -117,8 +117,10 @@ class Recovery(unittest.TestCase):
             self.assertEqual(reported.returncode, 0, reported)
             self.assertIn("Nothing was changed", reported.stdout)
             self.assertIn(old_id, reported.stdout)
-            done = force(last, *listen, "--yes_i_accept_data_loss")
+            secret = f"--cluster_secret_file={cluster.secret_file}"
+            done = force(last, *listen, secret, "--yes_i_accept_data_loss")
             self.assertEqual(done.returncode, 0, done)
+            self.assertRegex(done.stdout, f"Start it: .* {re.escape(secret)}")
             new_id = re.search(r"new cluster id +([0-9a-f]{40})", done.stdout).group(1)
             self.assertNotEqual(new_id, old_id)
             cluster.known_cluster_id = new_id
