@@ -261,7 +261,7 @@ class ReplaceCommand : public ChangeCommand {
   }
   std::string conclusion(const MembersView&, double seconds) const override {
     return fmt::format("node {} votes in place of node {} ({:.1f} s).\n{}", new_id_, old_id_,
-                       seconds, after_removal(old_id_));
+                       seconds, old_is_elsewhere_ ? after_removal(old_id_) : "");
   }
 
  private:
@@ -280,6 +280,7 @@ class ReplaceCommand : public ChangeCommand {
                       new_id)});
     }
     const bool same_place = old != nullptr && (old->client == client || old->peer == peer);
+    old_is_elsewhere_ = old != nullptr && !same_place;
     if (same_place) {
       if (auto removed = change.remove(old_id, force_); !removed) return removed;
       removed_here_ = true;
@@ -295,6 +296,8 @@ class ReplaceCommand : public ChangeCommand {
   AddressFlags addresses_;
   bool force_ = false;
   bool removed_here_ = false;
+  // If not, the process and the directory at the old node's place may be those of the new node.
+  bool old_is_elsewhere_ = false;
 };
 
 class TransferCommand : public ChangeCommand {

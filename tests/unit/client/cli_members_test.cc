@@ -227,6 +227,17 @@ TEST(CliMembers, ReplaceAddsFirstAndRemovesThen) {
   EXPECT_EQ(cluster.changes(),
             (std::vector<std::string>{"RAFT.MEMBERS ADD 6 10.0.0.6:7001 10.0.0.6:17001",
                                       "RAFT.MEMBERS REMOVE 2"}));
+  EXPECT_THAT(run.out, HasSubstr("Next: stop node 2"));
+}
+
+TEST(CliMembers, ReplaceAtTheSameAddressDoesNotAdviseToDeleteTheNewNode) {
+  FakeCluster cluster(3);
+  for (int attempt = 0; attempt < 2; ++attempt) {
+    const CliRun run = cluster.run({"members", "replace", "--id", "2", "--new-id", "6", "--client",
+                                    cluster.address(2), "--peer", "10.0.0.2:17001"});
+    EXPECT_EQ(run.exit_code, kExitOk) << run.err;
+    EXPECT_THAT(run.out, ::testing::Not(HasSubstr("delete")));
+  }
 }
 
 TEST(CliMembers, ReplaceAtTheSameAddressRemovesFirst) {
