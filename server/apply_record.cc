@@ -139,11 +139,16 @@ std::optional<CommandPlace> command_to_skip(const CommandPlace& wanted, ApplyRec
                                             const raft::RecoveredState& restored,
                                             std::string& notice) {
   const std::string flag = fmt::format("--skip_command={}:{}", wanted.index, wanted.place);
+  if (wanted.index <= restored.snapshot.index) {
+    notice = fmt::format(
+        "{}: this node's snapshot includes that entry; leave the flag out from now on", flag);
+    return std::nullopt;
+  }
   if (!in_log(wanted, restored)) {
     notice = fmt::format(
-        "{}: this node does not have to apply that entry, its log goes from {} to {}; leave the "
-        "flag out from now on",
-        flag, std::max(restored.first_index, restored.snapshot.index + 1), restored.last_index);
+        "{}: this node does not have that entry yet, its log ends at {}; keep the flag: the node "
+        "may end when it gets the entry, and then needs the flag to start",
+        flag, restored.last_index);
     return std::nullopt;
   }
   const std::string name = command_name(log, wanted);

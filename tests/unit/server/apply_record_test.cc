@@ -96,6 +96,7 @@ TEST_F(ApplyRecords, OnlyACommandThatEndedTheNodeIsSkipped) {
   EXPECT_EQ(skipped({12, 2}), std::nullopt);
   EXPECT_THAT(notice, HasSubstr("never ended within that command (SET)"));
   EXPECT_EQ(skipped({21, 1}), std::nullopt);
+  EXPECT_THAT(notice, HasSubstr("keep the flag"));
   // Once the flag was accepted, each start skips the command, until a snapshot holds the result.
   die_within({.index = 13, .place = 1});
   record = ApplyRecord::open(dir.path());
