@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "client/node_status.h"
+#include "client/refusal.h"
 
 namespace raftkv::client {
 namespace {
@@ -85,7 +86,10 @@ std::expected<MembersView, ChangeFailure> ClusterChange::view() {
   auto view = query_members(nodes_, patient_until, [this](const std::string& troubles) {
     tell_(fmt::format("waiting for a leader ({})", troubles));
   });
-  if (!view) return failure(Kind::kDeadline, view.error());
+  if (!view) {
+    return failure(password_advice(view.error()).empty() ? Kind::kDeadline : Kind::kServer,
+                   view.error());
+  }
   // The node that answered now may be gone at the next request, so remember all members.
   for (const MemberView& member : view->members) {
     const auto address = parse_address(member.client);

@@ -4,6 +4,8 @@
 
 #include <nlohmann/json.hpp>
 
+#include "client/refusal.h"
+
 namespace raftkv::client {
 namespace {
 
@@ -41,10 +43,9 @@ int report_failure(const Console& console, bool json, std::string_view command,
     console.out(object.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n");
     return telling.exit_code;
   }
-  const bool no_password = error.text.starts_with("NOAUTH ");
-  const std::string_view advice =
-      no_password ? "; give the password with --password_file, or in RAFTKV_PASSWORD"
-                  : telling.advice;
+  const std::string_view about_password = password_advice(error.text);
+  const std::string advice =
+      about_password.empty() ? std::string(telling.advice) : fmt::format("; {}", about_password);
   std::string text =
       fmt::format("raftkv-cli {}: {}{}{}", command, telling.prefix, error.text, advice);
   if (telling.exit_code == kExitUnknown) text += fmt::format("; {}", doubt);

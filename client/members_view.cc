@@ -9,6 +9,8 @@
 #include <map>
 #include <thread>
 
+#include "client/refusal.h"
+
 namespace raftkv::client {
 namespace {
 
@@ -103,6 +105,8 @@ std::expected<MembersView, std::string> query_members(
     // A leader that a node names is asked next. No node is asked twice in a round.
     std::deque<Address> todo(nodes.begin(), nodes.end());
     std::vector<Address> asked;
+    bool answered = false;
+    std::string password_refusal;
     while (!todo.empty() && Clock::now() < deadline) {
       const Address node = todo.front();
       todo.pop_front();
@@ -112,14 +116,18 @@ std::expected<MembersView, std::string> query_members(
       if (view && view->from_leader()) return view;
       if (!view) {
         troubles[node.to_string()] = view.error();
+        if (!password_advice(view.error()).empty()) password_refusal = view.error();
         continue;
       }
+      answered = true;
       troubles[node.to_string()] =
           view->leader == 0 ? "knows no leader" : fmt::format("follows node {}", view->leader);
       const MemberView* leader = view->find(view->leader);
       if (leader == nullptr) continue;
       if (const auto address = parse_address(leader->client)) todo.push_front(*address);
     }
+    // Waiting does not help if each node that runs refuses the password.
+    if (!answered && !password_refusal.empty()) return std::unexpected(password_refusal);
     if (Clock::now() >= deadline) break;
     if (!told && Clock::now() >= patient_until) {
       tell(text_of_troubles());

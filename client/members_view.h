@@ -48,7 +48,8 @@ std::expected<MembersView, std::string> parse_members(const Reply& reply);
 
 // Asks `nodes`, and the leaders that they name, until a leader itself answers or the deadline
 // passes. The error says for each node why it did not help. `tell`, unless it is empty, is called
-// with the same text once, after a second without a leader.
+// with the same text once, after a second without a leader. If all nodes that reply refuse the
+// password, the error is such a reply, and comes at once.
 std::expected<MembersView, std::string> query_members(
     const std::vector<Address>& nodes, Deadline deadline,
     const std::function<void(const std::string&)>& tell = {});

@@ -51,4 +51,12 @@ const Refusal* refusal_in(std::string_view trouble) {
   return found == kKnown.end() ? nullptr : &found->refusal;
 }
 
+std::string_view password_advice(std::string_view error) {
+  if (error.starts_with("NOAUTH "))
+    return "give the password with --password_file, or in RAFTKV_PASSWORD";
+  if (error.starts_with("WRONGPASS "))
+    return "check the password in --password_file, or in RAFTKV_PASSWORD";
+  return {};
+}
+
 }  // namespace raftkv::client

@@ -14,4 +14,8 @@ struct Refusal {
 // if the network fails or the process has ended.
 const Refusal* refusal_in(std::string_view trouble);
 
+// What to do if `error` is a node's reply to a missing or wrong password: "give the password ...".
+// Empty for any other error.
+std::string_view password_advice(std::string_view error);
+
 }  // namespace raftkv::client

@@ -14,6 +14,7 @@
 #include "client/answer.h"
 #include "client/info_text.h"
 #include "client/node_status.h"
+#include "client/refusal.h"
 
 namespace raftkv::client {
 namespace {
@@ -66,6 +67,11 @@ std::expected<Address, std::string> find_node(const SnapshotPlan& plan, Deadline
     const NodeStatus* leader = id ? nullptr : status.leader();
     if (leader != nullptr) return leader->address;
     if (std::ranges::none_of(status.nodes, &NodeStatus::up)) {
+      for (const NodeStatus& node : status.nodes) {
+        const std::string_view advice = password_advice(node.trouble);
+        if (advice.empty()) continue;
+        return Failure(fmt::format("{}: {}; {}", node.address.to_string(), node.trouble, advice));
+      }
       return Failure(fmt::format("no node answers ({}: {}); check --nodes, and that the nodes run",
                                  status.nodes.front().address.to_string(),
                                  status.nodes.front().trouble));

@@ -250,6 +250,19 @@ TEST(CliMembers, ReplaceAtTheSameAddressRemovesFirst) {
   EXPECT_EQ(cluster.changes()[1], "RAFT.MEMBERS ADD 6 " + cluster.address(2) + " 10.0.0.2:17001");
 }
 
+TEST(CliMembers, ARefusedPasswordIsNotTakenForAMissingMajority) {
+  for (const std::string refusal : {"-NOAUTH Authentication required.", "-WRONGPASS invalid"}) {
+    const FakeNode node([&refusal](const Args&) { return text(refusal); });
+    for (Args args : {Args{"members", "list"}, Args{"transfer"}, Args{"snapshot"}}) {
+      args.push_back("--nodes=" + node.address().to_string());
+      const CliRun run = cli(args);
+      EXPECT_EQ(run.exit_code, kExitFailed);
+      EXPECT_THAT(run.err, HasSubstr("--password_file"));
+      EXPECT_THAT(run.err, ::testing::Not(HasSubstr("waiting for a leader")));
+    }
+  }
+}
+
 TEST(CliMembers, UpdateGivesNewAddresses) {
   FakeCluster cluster(3);
   const CliRun run = cluster.run(
