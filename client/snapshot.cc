@@ -102,6 +102,8 @@ class Taking {
     for (const char* command : {"READONLY", "DBSIZE"}) {
       const auto reply = call({command});
       if (!reply) return Failure(reply.error());
+      // The single port refuses READONLY. It is not needed there, because the leader answers.
+      if (reply->text.contains("cluster support disabled")) continue;
       if (reply->is_error() && plan_.node.empty()) {
         if (judge(reply->text) == Verdict::kFinal) return failed(command, reply->text);
         return std::nullopt;

@@ -11,7 +11,7 @@ import unittest
 
 import redis
 
-from cluster import HOST, ONE_LEADER, TIME_FACTOR, Cluster, ClusterTestCase, address_from_outside, main, until
+from cluster import CLI, HOST, ONE_LEADER, TIME_FACTOR, Cluster, ClusterTestCase, address_from_outside, main, until
 from node_clients import install_node_clients
 from wire import Connection, ConnectionLost
 
@@ -36,6 +36,14 @@ class OneRedis(ClusterTestCase):
         connection = single(node or self.follower)
         self.addCleanup(connection.close)
         return connection
+
+    def test_a_backup_can_be_made_there(self):
+        self.assertEqual(self.connect().call("SET", "saved", "1"), "OK")
+        out = os.path.join(self.cluster.home, "single.rdb")
+        command = [CLI, "export", "--out", out, "--nodes", f"{HOST}:{self.follower.single_port}"]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=60 * TIME_FACTOR)
+        self.assertEqual(done.returncode, 0, done)
+        self.assertTrue(os.path.exists(out))
 
     def test_each_node_says_that_it_is_one_master(self):
         for node in self.cluster.nodes:
