@@ -182,7 +182,7 @@ ClusterChange::Outcome ClusterChange::remove(uint64_t id, bool force) {
   if (!now) return std::unexpected(now.error());
   if (now->find(id) == nullptr) {
     return failure(Kind::kServer,
-                   fmt::format("node {} is no member; the members are {}", id, names_of(*now)));
+                   fmt::format("node {} is not a member; the members are {}", id, names_of(*now)));
   }
   tell_(fmt::format("removing node {}{}", id, now->leader == id ? ", which hands over first" : ""));
   std::vector<std::string> args = {"RAFT.MEMBERS", "REMOVE", std::to_string(id)};
@@ -196,7 +196,7 @@ ClusterChange::Outcome ClusterChange::promote(uint64_t id, bool force) {
   if (!now) return std::unexpected(now.error());
   if (now->find(id) == nullptr) {
     return failure(Kind::kServer,
-                   fmt::format("node {} is no member; the members are {}", id, names_of(*now)));
+                   fmt::format("node {} is not a member; the members are {}", id, names_of(*now)));
   }
   std::vector<std::string> args = {"RAFT.MEMBERS", "PROMOTE", std::to_string(id)};
   if (force) args.emplace_back("FORCE");

@@ -276,7 +276,7 @@ class ReplaceCommand : public ChangeCommand {
     if (old == nullptr && before->find(new_id) == nullptr && !removed_here_) {
       return std::unexpected(ClusterChange::Failure{
           ClientError::Kind::kServer,
-          fmt::format("node {} is no member; to add node {}: raftkv-cli members add", old_id,
+          fmt::format("node {} is not a member; to add node {}: raftkv-cli members add", old_id,
                       new_id)});
     }
     const bool same_place = old != nullptr && (old->client == client || old->peer == peer);

@@ -77,7 +77,7 @@ std::expected<Address, std::string> find_node(const SnapshotPlan& plan, Deadline
                                  status.nodes.front().trouble));
     }
     if (Clock::now() >= until) {
-      return Failure(id ? fmt::format("node {} does not answer, or is no member", *id)
+      return Failure(id ? fmt::format("node {} does not answer, or is not a member", *id)
                         : std::string("no leader is known; --node names a node to ask instead"));
     }
     std::this_thread::sleep_for(kLeaderPause);

@@ -21,6 +21,8 @@ namespace {
 // How often the screen looks for new answers.
 constexpr std::chrono::milliseconds kLook{100};
 constexpr size_t kAnyWidth = SIZE_MAX;
+// No column is left out for more than this of a long error.
+constexpr size_t kStateWidthMax = 30;
 
 std::string or_dash(std::string_view text) {
   return text.empty() ? "-" : std::string(text);
@@ -59,10 +61,19 @@ std::vector<std::string> lines_of(std::string_view text) {
   return lines;
 }
 
-std::string nodes_table(const ClusterStatus& status) {
+// Leaves out less important columns until the state, which is the last column, can be read.
+std::string nodes_table(const ClusterStatus& status, size_t columns) {
   std::vector<std::vector<std::string>> rows = {{"node", "address", "role", "term", "applied",
                                                  "lag", "ops/s", "memory", "last sync", "state"}};
   for (const NodeStatus& node : status.nodes) rows.push_back(row_of(status, node));
+  size_t state_width = 0;
+  for (const auto& row : rows) state_width = std::max(state_width, row.back().size());
+  state_width = std::min(state_width, kStateWidthMax);
+  for (const char* dispensable : {"last sync", "memory", "term", "ops/s", "applied", "address"}) {
+    if (format_table(rows).find("state") + state_width <= columns) break;
+    const auto place = std::ranges::find(rows.front(), dispensable) - rows.front().begin();
+    for (auto& row : rows) row.erase(row.begin() + place);
+  }
   return format_table(rows);
 }
 
@@ -144,7 +155,8 @@ std::vector<ScreenLine> WatchView::head(size_t columns) const {
     }
   }
   lines.push_back({""});
-  for (std::string& line : lines_of(nodes_table(status_))) lines.push_back({std::move(line)});
+  for (std::string& line : lines_of(nodes_table(status_, columns)))
+    lines.push_back({std::move(line)});
   return lines;
 }
 

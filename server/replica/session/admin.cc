@@ -44,7 +44,7 @@ std::string describe(const Member& member) {
 }
 
 std::string not_a_member(uint64_t id) {
-  return fmt::format("ERR node {} is no member; RAFT.MEMBERS LIST shows the members", id);
+  return fmt::format("ERR node {} is not a member; RAFT.MEMBERS LIST shows the members", id);
 }
 
 std::string change_error(Replica& replica, const raft::MemberChange& change,

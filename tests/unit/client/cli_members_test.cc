@@ -216,7 +216,7 @@ TEST(CliMembers, RemoveTellsWhatIsLeftToDo) {
   EXPECT_THAT(run.out, HasSubstr("delete its data directory"));
   const CliRun again = cluster.run({"members", "remove", "--id", "1"});
   EXPECT_EQ(again.exit_code, kExitFailed);
-  EXPECT_THAT(again.err, HasSubstr("node 1 is no member; the members are 2, 3"));
+  EXPECT_THAT(again.err, HasSubstr("node 1 is not a member; the members are 2, 3"));
 }
 
 TEST(CliMembers, ReplaceAddsFirstAndRemovesThen) {

@@ -167,7 +167,7 @@ TEST_F(CliSnapshot, ANodeIsChosenByItsIdOrItsAddress) {
   EXPECT_THAT(first_.commands(), Not(Contains("SAVE")));
   CliRun wrong = run({"snapshot", "--node", "7"});
   EXPECT_EQ(wrong.exit_code, kExitFailed);
-  EXPECT_THAT(wrong.err, HasSubstr("node 7 does not answer, or is no member"));
+  EXPECT_THAT(wrong.err, HasSubstr("node 7 does not answer, or is not a member"));
   wrong = run({"snapshot", "--node", "nonsense"});
   EXPECT_EQ(wrong.exit_code, kExitFailed);
   EXPECT_THAT(wrong.err, HasSubstr("--node: "));

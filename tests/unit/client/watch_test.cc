@@ -47,6 +47,15 @@ TEST(WatchView, BeginsWithTheSentenceAndHasARowForEachMember) {
   EXPECT_THAT(lines[5].text, HasSubstr("Connection refused"));
 }
 
+TEST(WatchView, ANarrowScreenLosesOtherColumnsThanTheState) {
+  WatchView view;
+  view.update(cluster());
+  const std::vector<ScreenLine> lines = view.picture(80, 24);
+  EXPECT_THAT(lines[3].text, Not(HasSubstr("last sync")));
+  EXPECT_THAT(lines[3].text, HasSubstr("applied"));
+  EXPECT_THAT(fitting(lines[5].text, 80), HasSubstr("Connection refused"));
+}
+
 TEST(WatchView, ShowsAsManyEventsAsThereIsRoomForTheNewestFirst) {
   WatchView view;
   view.update(cluster({event(1, "one"), event(2, "two")}));

@@ -187,10 +187,10 @@ TEST(Members, RefusesWhatMakesNoSense) {
   EXPECT_THAT(refused("RAFT.MEMBERS ADD 0 127.0.0.1:7009 127.0.0.1:17009"), StartsWith("-ERR "));
   EXPECT_THAT(refused("RAFT.MEMBERS ADD x 127.0.0.1:7009 127.0.0.1:17009"), StartsWith("-ERR "));
   EXPECT_THAT(refused(std::string(kAddFour) + " PERHAPS"), StartsWith("-ERR syntax error"));
-  EXPECT_THAT(refused("RAFT.MEMBERS REMOVE 9"), StartsWith("-ERR node 9 is no member"));
-  EXPECT_THAT(refused("RAFT.MEMBERS PROMOTE 9"), StartsWith("-ERR node 9 is no member"));
+  EXPECT_THAT(refused("RAFT.MEMBERS REMOVE 9"), StartsWith("-ERR node 9 is not a member"));
+  EXPECT_THAT(refused("RAFT.MEMBERS PROMOTE 9"), StartsWith("-ERR node 9 is not a member"));
   EXPECT_THAT(refused("RAFT.MEMBERS PROMOTE 2"), StartsWith("-ERR node 2 (voter"));
-  EXPECT_THAT(refused("RAFT.TRANSFER 9"), StartsWith("-ERR node 9 is no member"));
+  EXPECT_THAT(refused("RAFT.TRANSFER 9"), StartsWith("-ERR node 9 is not a member"));
   EXPECT_THAT(refused("RAFT.TRANSFER 2 3"), StartsWith("-ERR syntax error"));
   EXPECT_EQ(node.replica().members().facts().index, 0U);
 }
