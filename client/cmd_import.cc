@@ -58,7 +58,7 @@ class ImportCommand : public CliCommand {
                  "that Redis is one master of a Redis Cluster: import the keys that it has");
     flags.toggle("replace", &plan_.replace, "overwrite keys that the cluster has already");
     flags.toggle("skip-unsupported", &plan_.skip_unsupported,
-                 "leave out the data of modules, and functions that the source does not show");
+                 "leave out the data of modules, and functions that can't be read or loaded");
     flags.number("pipeline", &plan_.pipeline, 1, 100'000, "keys sent without waiting in between");
     flags.number("patience_s", &patience_s_, 1, 3600,
                  "stop when nothing has succeeded for so many seconds");
@@ -81,6 +81,10 @@ class ImportCommand : public CliCommand {
   // Returns what is wrong with the flags, or an empty text.
   std::string read_source_flags() {
     if (file_.empty() == from_.empty()) return "give either an RDB file or --from HOST:PORT";
+    if (file_.contains("://") || from_.contains("://")) {
+      return "a URL is not accepted: give --from HOST:PORT, with --from_user and "
+             "--from_password_file if that Redis needs them";
+    }
     if (from_.empty()) return "";
     const auto address = parse_address(from_);
     if (!address) return "--from: " + address.error();
@@ -138,8 +142,12 @@ class ImportCommand : public CliCommand {
 
   int conclude(const Console& console, bool json, const ImportOutcome& outcome,
                std::string_view advice) const {
+    for (const std::string& refused : outcome.libraries_refused) {
+      console.err(fmt::format("raftkv-cli import: left out: {}\n", refused));
+    }
+    const bool conflicts = outcome.existing != 0 || !outcome.libraries_existing.empty();
     if (json) {
-      const nlohmann::json object = {{"ok", outcome.error.empty() && outcome.existing == 0},
+      const nlohmann::json object = {{"ok", outcome.error.empty() && !conflicts},
                                      {"keys", outcome.keys},
                                      {"imported", outcome.imported},
                                      {"expired", outcome.expired},
@@ -162,12 +170,19 @@ class ImportCommand : public CliCommand {
           outcome.doubt ? "the last keys sent may or may not be there; " : "", advice));
       return outcome.doubt ? kExitUnknown : kExitFailed;
     }
-    if (outcome.existing == 0) return kExitOk;
-    console.err(fmt::format(
-        "raftkv-cli import: {} keys are there with another value and were left alone ({}); "
-        "--replace overwrites them\n",
-        outcome.existing, join(outcome.some_existing, outcome.existing)));
-    return kExitFailed;
+    if (outcome.existing != 0) {
+      console.err(fmt::format(
+          "raftkv-cli import: {} keys are there with another value and were left alone ({}); "
+          "--replace overwrites them\n",
+          outcome.existing, join(outcome.some_existing, outcome.existing)));
+    }
+    if (const auto& names = outcome.libraries_existing; !names.empty()) {
+      console.err(fmt::format(
+          "raftkv-cli import: {} libraries are there with other code and were left alone ({}); "
+          "--replace overwrites them\n",
+          names.size(), join(names, names.size())));
+    }
+    return conflicts ? kExitFailed : kExitOk;
   }
 
   std::string file_;

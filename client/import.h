@@ -32,7 +32,11 @@ struct ImportOutcome {
   std::string libraries_unread;            // why the source's functions were left out, if they were
   uint64_t libraries = 0;                  // function libraries that are there now
   uint64_t bytes = 0;                      // of keys and values sent
-  std::vector<std::string> some_existing;  // a few of their names
+  std::vector<std::string> some_existing;  // a few names of `existing` keys
+  // Names of libraries that were not changed, because they have other code there.
+  std::vector<std::string> libraries_existing;
+  // For each library that skip_unsupported has left out: its name and the reason.
+  std::vector<std::string> libraries_refused;
   std::chrono::duration<double> elapsed{0};
   std::string error;   // why the import ended early; empty if it did not
   bool doubt = false;  // with an error: the last keys sent may or may not be there

@@ -56,6 +56,16 @@ bool same_expiry(int64_t a, int64_t b, int64_t slack_ms) {
   return a < 0 || b < 0 ? a == b : std::abs(a - b) <= slack_ms;
 }
 
+// The name in the first line, "#!lua name=mine", fit for a message.
+std::string library_name(std::string_view code) {
+  constexpr std::string_view kName = "name=";
+  const std::string_view head = code.substr(0, code.find('\n'));
+  const size_t at = head.find(kName);
+  if (at == std::string_view::npos) return storage::printable_key(head);
+  const std::string_view rest = head.substr(at + kName.size());
+  return storage::printable_key(rest.substr(0, rest.find_first_of(" \t\r")));
+}
+
 }  // namespace
 
 // Null if the cluster has no database with this number.
@@ -128,7 +138,7 @@ bool ImportWriter::look_at_library(ClusterClient& client, const std::string& cod
   const size_t begin = refusal.find('\'') + 1;
   const size_t end = refusal.find('\'', begin);
   if (!refusal.ends_with("already exists") || begin == 0 || end == std::string::npos) {
-    return fail("a library of functions is refused: " + refusal, false);
+    return leave_out_library(code, refusal);
   }
   const std::string name = refusal.substr(begin, end - begin);
   const Result there =
@@ -137,15 +147,29 @@ bool ImportWriter::look_at_library(ClusterClient& client, const std::string& cod
   const bool same = std::ranges::any_of(there->elements, [&code](const Reply& library) {
     return !library.elements.empty() && library.elements.back().text == code;
   });
-  same ? void(++outcome_.libraries) : note_existing(fmt::format("the library '{}'", name));
+  if (same) {
+    ++outcome_.libraries;
+  } else {
+    outcome_.libraries_existing.push_back(storage::printable_key(name));
+  }
   return true;
 }
 
-void ImportWriter::note_existing(std::string name) {
+bool ImportWriter::leave_out_library(const std::string& code, const std::string& refusal) {
+  std::string what = fmt::format("the library {} is refused: {}", library_name(code), refusal);
+  // Other errors, such as OOM and NOAUTH, are not about this library.
+  if (!refusal.starts_with("ERR ")) return fail(std::move(what), false);
+  if (!plan_.skip_unsupported) return fail(what + " (--skip-unsupported leaves it out)", false);
+  outcome_.libraries_refused.push_back(std::move(what));
+  return true;
+}
+
+void ImportWriter::note_existing(const Database& in, std::string_view key) {
   constexpr size_t kNamedMax = 5;
   ++outcome_.existing;
   if (outcome_.some_existing.size() < kNamedMax) {
-    outcome_.some_existing.push_back(std::move(name));
+    const std::string place = in.number == 0 ? "" : fmt::format(" in database {}", in.number);
+    outcome_.some_existing.push_back(storage::printable_key(key) + place);
   }
 }
 
@@ -220,7 +244,7 @@ bool ImportWriter::look_at(Database& in, const std::vector<Command>& refused) {
         same_expiry(expiry->integer, expiry_in(refused[i]), expiry_slack_ms_)) {
       count(refused[i]);
     } else {
-      note_existing(storage::printable_key(refused[i].args[1]));
+      note_existing(in, refused[i].args[1]);
     }
   }
   return true;

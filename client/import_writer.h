@@ -46,8 +46,10 @@ class ImportWriter {
  private:
   // Each database has its own batch, because a file may change the database with every key.
   struct Database {
-    Database(const ImportPlan& plan, ClientOptions options) : client(plan.nodes, options) {}
+    Database(const ImportPlan& plan, ClientOptions options)
+        : number(options.database), client(plan.nodes, options) {}
 
+    uint32_t number;
     ClusterClient client;
     std::vector<Command> batch;
     size_t batch_bytes = 0;
@@ -55,7 +57,8 @@ class ImportWriter {
 
   Database* database(uint32_t number);
   bool look_at_library(ClusterClient& client, const std::string& code, const std::string& refusal);
-  void note_existing(std::string name);
+  bool leave_out_library(const std::string& code, const std::string& refusal);
+  void note_existing(const Database& in, std::string_view key);
   bool send_all();
   bool send(Database& to);
   void count(const Command& done);

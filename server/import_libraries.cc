@@ -1,18 +1,25 @@
 #include "server/import_libraries.h"
 
+#include <fmt/format.h>
 #include <glog/logging.h>
 
 #include <vector>
 
 #include "server/replica/scripts/library_loader.h"
 #include "server/replica/state/library_commands.h"
+#include "server/script/library.h"
 
 namespace raftkv::server {
 
 std::string ImportedLibraries::add(std::string_view code) {
   const std::string_view call[] = {"FUNCTION", "LOAD", code};
   const auto commands = LibraryLoader(interpreter_, *this).load(libraries_, call);
-  if (!commands) return commands.error();
+  if (!commands) {
+    const auto head = script::read_library_head(code);
+    return fmt::format("{} is refused: {} (raftkv-cli import --skip-unsupported leaves it out)",
+                       head ? fmt::format("the library '{}'", head->name) : "a library",
+                       commands.error());
+  }
   for (const auto& command : *commands) {
     const std::vector<std::string_view> words(command.begin(), command.end());
     resp::ReplyBuffer unread;

@@ -189,7 +189,8 @@ class Interpreter::Machine {
     lua_sethook(lua_, nullptr, 0, 0);
     std::string why;
     if (context_.late()) {
-      why = "ERR FUNCTION LOAD timeout";
+      why = "ERR FUNCTION LOAD timeout: a library may take " +
+            std::to_string(context_.limits().load_us / 1000) + " ms to load";
     } else if (status == LUA_ERRMEM) {
       why = "ERR the library needs too much memory";
     } else if (status != 0) {

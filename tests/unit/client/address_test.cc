@@ -31,6 +31,14 @@ TEST(Address, RefusesWhatIsNone) {
   EXPECT_THAT(parse_address("localhost").error(), HasSubstr("host:port"));
 }
 
+TEST(Address, AUrlIsRefusedAndNotShown) {
+  for (const char* url : {"redis://:sesame@a:1", "redis://:sesame@a:1/0", "me:sesame@a:1"}) {
+    const auto address = parse_address(url);
+    ASSERT_FALSE(address) << url;
+    EXPECT_THAT(address.error(), ::testing::Not(HasSubstr("sesame")));
+  }
+}
+
 TEST(Address, AListIsSeparatedByCommas) {
   EXPECT_THAT(*parse_addresses("a:1,b:2,"), ElementsAre(Address{"a", 1}, Address{"b", 2}));
   EXPECT_THAT(parse_addresses("").error(), HasSubstr("no address"));

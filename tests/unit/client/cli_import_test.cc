@@ -171,21 +171,36 @@ TEST_F(CliImport, LibrariesOfFunctionsAreLoaded) {
   });
   const CliRun run = import(node);
   EXPECT_EQ(run.exit_code, kExitFailed);
-  EXPECT_THAT(run.out, HasSubstr("keys=1 imported=1 expired=0 existing=1 libraries=2"));
-  EXPECT_THAT(run.err, HasSubstr("(the library 'xother')"));
+  EXPECT_THAT(run.out, HasSubstr("keys=1 imported=1 expired=0 existing=0 libraries=2"));
+  EXPECT_THAT(run.err, HasSubstr("with other code and were left alone ('xother')"));
   EXPECT_EQ(node.requests_but_info()[1], (Args{"FUNCTION", "LOAD", "same"}));
   EXPECT_EQ(node.requests_but_info()[2],
             (Args{"FUNCTION", "LIST", "LIBRARYNAME", "xsame", "WITHCODE"}));
 }
 
-TEST_F(CliImport, ARefusedLibraryCostsNoKeys) {
-  write("\xf5\x03new"s + key("a", "1"));
-  FakeNode node(
-      [](const Args& args) { return args[0] == "SET" ? ok() : text("-ERR no such engine"); });
-  const CliRun run = import(node);
-  EXPECT_EQ(run.exit_code, kExitFailed);
-  EXPECT_THAT(run.err, HasSubstr("a library of functions is refused"));
-  EXPECT_EQ(node.requests_but_info()[0], (Args{"SET", "a", "1", "NX"}));
+TEST_F(CliImport, ARefusedLibraryIsNamedAndCanBeLeftOut) {
+  write("\xf5\x11#!lua name=slow\nx"s + key("a", "1"));
+  FakeNode node([](const Args& args) {
+    return args[0] == "FUNCTION" ? text("-ERR FUNCTION LOAD timeout") : ok();
+  });
+  const CliRun refused = import(node);
+  EXPECT_EQ(refused.exit_code, kExitFailed);
+  EXPECT_THAT(refused.err, HasSubstr("the library 'slow' is refused"));
+  EXPECT_EQ(node.requests_but_info().at(0), (Args{"SET", "a", "1", "NX"}));
+  const CliRun skipped = import(node, {"--skip-unsupported"});
+  EXPECT_EQ(skipped.exit_code, kExitOk) << skipped.err;
+  EXPECT_THAT(skipped.err, HasSubstr("left out: the library 'slow'"));
+  EXPECT_THAT(skipped.out, HasSubstr("imported=1"));
+}
+
+TEST_F(CliImport, AConflictIsNamedWithItsDatabase) {
+  write(key("s", "1") + "\xfe\x03"s + key("s", "1"));
+  FakeNode node([](const Args& args) {
+    if (args[0] == "SET") return text("$-1");
+    if (args[0] == "GET") return bulk("2");
+    return args[0] == "PEXPIRETIME" ? text(":-1") : ok();
+  });
+  EXPECT_THAT(import(node).err, HasSubstr("('s', 's' in database 3)"));
 }
 
 TEST_F(CliImport, KeysThatAreThereWithAnotherValueAreNamed) {

@@ -94,7 +94,9 @@ TEST_F(Libraries, AreStoppedWhenTheyTakeTooLongToLoad) {
            "local s = ('x'):rep(1000000) while true do local t = s .. 'y' end",
            "return ('a'):rep(100000):find((('.-'):rep(20)) .. 'b')",
        }) {
-    EXPECT_EQ(load(endless), "ERR Error registering functions: ERR FUNCTION LOAD timeout")
+    EXPECT_THAT(load(endless),
+                ::testing::MatchesRegex("ERR Error registering functions: ERR FUNCTION LOAD "
+                                        "timeout: a library may take [0-9]+ ms to load"))
         << endless;
     EXPECT_EQ(load(kCounter), "count ");
   }

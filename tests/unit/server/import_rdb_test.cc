@@ -92,7 +92,8 @@ TEST_F(ImportRdb, LibrariesOfFunctionsAreLoaded) {
     encoder.end_mark();
     write_file(test::with_checksum(test::packed(block)));
     if (code == kBroken) {
-      EXPECT_THAT(refusal(), HasSubstr("must be a function"));
+      EXPECT_THAT(refusal(), ::testing::AllOf(HasSubstr("the library 'lib'"),
+                                              HasSubstr("must be a function")));
     }
   }
   ASSERT_EQ(refusal(), "");
