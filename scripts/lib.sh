@@ -72,21 +72,21 @@ port_holder() {
   [[ -z "$pid" ]] || printf ' by %s (pid %s)\n' "$(<"/proc/$pid/comm")" "$pid"
 }
 
+# setting_in FILE NAME: prints the value of a setting in a file of settings; nothing if there is none.
+setting_in() {
+  [[ -r "$1" ]] || return 0
+  sed -nE "s/(^|[[:blank:]])#.*//; s/[[:space:]]+\$//; s/^[[:space:]]*$2[[:space:]]*=[[:space:]]*//p" "$1"
+}
+
 # use_password FLAG...: reads the password of a server with these flags. Later requests of this script and of
 # raftkv-cli use it.
 use_password() {
-  local arg file="" next=false
-  for arg in "$@"; do
-    if $next; then
-      file="$arg"
-      next=false
-      continue
-    fi
-    case "$arg" in
-      --requirepass_file=*) file="${arg#*=}" ;;
-      --requirepass_file) next=true ;;
-    esac
-  done
+  local file config password
+  config="$(printf '%s\n' "$@" | flag_in config)"
+  file="$(printf '%s\n' "$@" | flag_in requirepass_file)"
+  [[ -n "$file" ]] || file="$(setting_in "$config" requirepass_file)"
+  password="$(setting_in "$config" requirepass)"
+  [[ -z "$password" ]] || export RAFTKV_PASSWORD="$password"
   # If the file can't be read, the server reports it.
   [[ -r "$file" ]] || return 0
   IFS= read -r RAFTKV_PASSWORD <"$file" || true
@@ -171,10 +171,13 @@ server_of() {
   printf '%s\n' "$pid"
 }
 
-# flag_of PID NAME: prints the value of a server's flag, given as --NAME=value or --NAME value. If the flag is
-# there several times, the last value counts.
-flag_of() {
-  tr '\0' '\n' 2>/dev/null <"/proc/$1/cmdline" | awk -v name="$2" '
+# flag_of PID NAME: prints the value of a server's flag.
+flag_of() { tr '\0' '\n' 2>/dev/null <"/proc/$1/cmdline" | flag_in "$2"; }
+
+# flag_in NAME: reads arguments, one in each line, and prints the value of --NAME=value or --NAME value. If the
+# flag is there several times, the last value counts.
+flag_in() {
+  awk -v name="$1" '
     next_is_value { value = $0; next_is_value = 0; next }
     { sub(/^--?/, "") }
     $0 == name { next_is_value = 1 }

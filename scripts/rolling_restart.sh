@@ -94,6 +94,14 @@ caught_up() {
   [[ -n "$applied" ]] && ((applied >= goal)) && node_knows_leader "$1"
 }
 
+# For scripts/start_cluster.sh. Called when a node has come back, so that a wrong flag is not kept.
+remembered=false
+remember_flags() {
+  if $remembered || ((${#more_flags[@]} == 0)); then return 0; fi
+  printf '%s\0' "${more_flags[@]}" >>"$dir/flags"
+  remembered=true
+}
+
 restart() {
   local home="$1" name pid port goal=""
   local -a command
@@ -114,6 +122,7 @@ restart() {
     tail -n 5 "$home/server.log" >&2
     die "$name did not come back and catch up within $timeout_s s; its log: $home/server.log"
   fi
+  remember_flags
   say "$name is back (port $port, index $goal)"
 }
 

@@ -127,9 +127,15 @@ printf '%s\n' "$founders" >"$dir/cluster"
 # By this secret the nodes recognize each other. A node that is added by hand needs it, too.
 secret="$dir/cluster.secret"
 [[ -s "$secret" ]] || (umask 077 && head -c 32 /dev/urandom | base64 >"$secret")
-if cluster_runs "$dir" && ((${#server_flags[@]} == 0)) && [[ -s "$dir/flags" ]]; then
-  mapfile -d '' -t server_flags <"$dir/flags"
-fi
+earlier_flags=()
+if [[ -s "$dir/flags" ]] && has_data "$dir"; then mapfile -d '' -t earlier_flags <"$dir/flags"; fi
+if cluster_runs "$dir" && ((${#server_flags[@]} == 0)); then server_flags=("${earlier_flags[@]}"); fi
+dropped=()
+for flag in "${earlier_flags[@]}"; do
+  [[ " ${server_flags[*]} " == *" $flag "* ]] || dropped+=("$flag")
+done
+((${#dropped[@]} == 0)) ||
+  say "Warning: these flags of the last start are left out now: ${dropped[*]} (to keep them, give them after --)"
 : >"$dir/flags"
 ((${#server_flags[@]} == 0)) || printf '%s\0' "${server_flags[@]}" >"$dir/flags"
 use_password "${server_flags[@]}"

@@ -129,6 +129,30 @@ class Scripts(unittest.TestCase):
         self.assertEqual((code, err), (0, ""), out)
         self.assertEqual(self.stop()[0], 0)
 
+    def test_they_find_the_password_in_a_file_of_settings(self):
+        password, config = (os.path.join(self.folder.name, name) for name in ("password", "conf"))
+        with open(password, "w") as out:
+            out.write("sesame\n")
+        for line in ("requirepass = open#sesame  # a comment", f" requirepass_file={password}"):
+            with open(config, "w") as out:
+                out.write(f"# requirepass = old\n{line}\n")
+            code, out, err = self.start("--nodes", 1, "--", f"--config={config}")
+            self.assertEqual((code, err), (0, ""), out)
+            self.assertEqual(self.stop()[0], 0)
+
+    def test_the_flags_of_a_rolling_restart_are_not_lost_in_silence(self):
+        self.assertEqual(self.start("--nodes", 3)[0], 0)
+        code, out, err = self.script("rolling_restart.sh", "--dir", self.dir, "--", "--maxclients=123")
+        self.assertEqual((code, err), (0, ""), out)
+        first = self.pids()[0]
+        os.kill(first, signal.SIGKILL)
+        until(lambda: not self.runs(first), 10, "the node has ended")
+        until(lambda: self.start()[0] == 0, 30, "the node is started again")
+        with Connection((HOST, self.port)) as connection:
+            self.assertEqual(connection.call("CONFIG", "GET", "maxclients"), [b"maxclients", b"123"])
+        self.assertEqual(self.stop()[0], 0)
+        self.assertIn("left out now: --maxclients=123", self.start()[1])
+
     def test_a_node_that_ends_at_start_shows_its_last_words(self):
         code, out, err = self.start("--nodes", 3, "--", "--no_such_flag")
         self.assertEqual(code, 1)
