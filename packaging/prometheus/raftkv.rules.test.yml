@@ -99,3 +99,16 @@ tests:
         eval_time: 2h
         exp_samples:
           - {labels: 'ALERTS{alertname="RaftkvNoLeader", alertstate="firing", job="raftkv", severity="critical"}', value: 1}
+
+  - name: a follower reaches neither node 3, which answers the leader, nor node 4, which is down
+    interval: 1m
+    input_series:
+      - {series: 'raftkv_raft_peer_active{job="raftkv", instance="n1", peer="3"}', values: "1x10"}
+      - {series: 'raftkv_raft_peer_active{job="raftkv", instance="n1", peer="4"}', values: "0x10"}
+      - {series: 'raftkv_raft_peer_connected{job="raftkv", instance="n2", peer="3"}', values: "0x10"}
+      - {series: 'raftkv_raft_peer_connected{job="raftkv", instance="n2", peer="4"}', values: "0x10"}
+      - {series: 'raftkv_raft_peer_connected{job="raftkv", instance="n4", peer="3"}', values: "1x10"}
+    promql_expr_test:
+      - expr: count by (instance, peer) (ALERTS{alertname="RaftkvLinkDown", alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{instance="n2", peer="3"}', value: 1}]

@@ -27,6 +27,15 @@ groups:
           summary: "node {{ $labels.peer }} does not answer its leader {{ $labels.instance }}"
           description: "Start it again, and take no other node down meanwhile. If it is lost for ever: raftkv-cli members replace."
 
+      - alert: RaftkvLinkDown
+        # For a node that the leader misses, too, there is RaftkvNodeDown.
+        expr: raftkv_raft_peer_connected == 0 and on (job, peer) raftkv_raft_peer_active == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has no connection to node {{ $labels.peer }}, which answers the leader"
+          description: "The next election may fail. Take no node down, and look at the firewall and at --cluster_secret_file."
+
       - alert: RaftkvLeaderChanges
         expr: increase(raftkv_raft_leader_changes_total[10m]) > 3
         labels: {severity: warning}

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <array>
 #include <cstdlib>
+#include <functional>
 #include <map>
 
 #include "server/command/info/info.h"
@@ -63,6 +64,27 @@ void judge_voters(const ClusterFacts& facts, std::vector<Finding>& all) {
                                everyone ? "read or written" : "written"),
                    "That is fine for a trial. Otherwise give each node a machine of its own."});
   }
+}
+
+// Writes need only the connections to the leader. An election needs the others, too.
+void judge_links(const ClusterFacts& facts, const Members& members, std::vector<Finding>& all) {
+  const auto matters = [&facts](uint64_t id) {
+    const auto member = std::ranges::find(facts.members, id, &MemberFacts::id);
+    return member != facts.members.end() && member->answers && member->role != MemberRole::kLearner;
+  };
+  std::string text;
+  for (const MemberFacts* member : members) {
+    std::vector<uint64_t> unheard = member->told->unheard;
+    std::erase_if(unheard, std::not_fn(matters));
+    if (unheard.empty() || !matters(member->id)) continue;
+    text += fmt::format("{}{} does not hear {}", text.empty() ? "" : "; ", node_name(member->id),
+                        node_names(unheard));
+  }
+  if (text.empty()) return;
+  all.push_back({Severity::kWarning, "link", 0,
+                 text + ". If the leader fails, the others may be unable to elect a new one.",
+                 "Look whether these nodes reach each other's peer ports and have the same "
+                 "--cluster_secret_file. Their logs say why they have no connection."});
 }
 
 void compare_releases(const Members& members, std::vector<Finding>& all) {
@@ -180,6 +202,7 @@ void compare_members(const ClusterFacts& facts, std::vector<Finding>& all) {
     all.push_back({Severity::kError, "data", 0, "No majority of the nodes has the same data.",
                    "See *When data differ* in docs/operations.md."});
   }
+  judge_links(facts, members, all);
   judge_memory(facts, members, all);
   judge_access(members, all);
   compare_clocks(members, all);

@@ -17,6 +17,9 @@ namespace {
 constexpr uint64_t kSilentUs = 1'600'000;
 // One that has no connection either is not waited for so long.
 constexpr uint64_t kLostUs = 1'200'000;
+// The leader notices within this time that a member has failed, and a member that is back connects
+// to all others within it.
+constexpr uint64_t kUnheardUs = 3'000'000;
 
 // A client that was refused memory tries again within this time, or gives up.
 constexpr uint64_t kLacksMemoryUs = 10'000'000;
@@ -94,6 +97,7 @@ void Monitor::tick(uint64_t now_us) {
   const bool again = std::exchange(second_, second) == second;
   if (!again) own_ = measure();
   note_followers();
+  note_unheard();
   tell_others();
   if (again) return;
   // A clock that was set back would have the page draw lines to the left.
@@ -175,6 +179,20 @@ void Monitor::note_followers() {
     if (!peer.active) continue;
     own_.followers.push_back(
         {.id = peer.id, .behind = status.last - std::min(status.last, peer.match)});
+  }
+}
+
+void Monitor::note_unheard() {
+  own_.unheard.clear();
+  const auto before = std::exchange(missed_since_us_, {});
+  const NodeFacts* leader = facts_of(own_.leader);
+  if (leader == nullptr || own_.leader == host_.self_id()) return;
+  for (const NodeFacts::Follower& follower : leader->followers) {
+    if (facts_of(follower.id) != nullptr || !is_member(follower.id)) continue;
+    const auto known = before.find(follower.id);
+    const uint64_t since_us = known == before.end() ? now_us_ : known->second;
+    missed_since_us_[follower.id] = since_us;
+    if (now_us_ - since_us >= kUnheardUs) own_.unheard.push_back(follower.id);
   }
 }
 
@@ -311,6 +329,12 @@ MemberFacts Monitor::member_facts(const Member& member, const raft::Status& stat
   facts.answers = facts.silent_us < (connected ? kSilentUs : kLostUs);
   // What counts is whether the leader hears the member: without that it stores nothing.
   facts.answers &= heard_by_leader;
+  if (facts.behind && std::ranges::find(own_.unheard, member.id) != own_.unheard.end()) {
+    // Only this node misses the member. What the member said last is out of date.
+    facts.answers = true;
+    facts.told.reset();
+    facts.behind_s = 0;
+  }
   const auto peer = std::ranges::find(status.peers, member.id, &raft::PeerStatus::id);
   if (peer != status.peers.end()) facts.answers = peer->active;
   if (member.id == status.leader) facts.answers = true;

@@ -47,6 +47,7 @@ class Monitor {
 
   NodeFacts measure();
   void note_followers();
+  void note_unheard();
   uint64_t write_wait_us(const raft::Status& status);
   bool lacks_memory();
   void tell_others();
@@ -67,6 +68,8 @@ class Monitor {
   History history_;
   NodeFacts own_;
   std::map<uint64_t, Heard> heard_;
+  // By member: since when the leader hears the member, and this node does not.
+  std::map<uint64_t, uint64_t> missed_since_us_;
   uint64_t second_ = 0;  // the last one that was measured
   bool caught_up_ = false;
   uint64_t target_ = 0;  // the index at which it has caught up, 0: not known

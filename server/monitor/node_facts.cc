@@ -48,6 +48,7 @@ enum FactTag : uint8_t {
   kPausesWrites,
   kLacksMemory,
   kLongScript,
+  kUnheard,
 };
 
 struct NumberField {
@@ -97,6 +98,18 @@ std::vector<NodeFacts::Follower> decode_followers(std::string_view bytes) {
     std::memcpy(&follower.behind, bytes.data() + sizeof follower.id, sizeof follower.behind);
   }
   return followers;
+}
+
+std::string_view encode_ids(const std::vector<uint64_t>& ids) {
+  return {reinterpret_cast<const char*>(ids.data()), ids.size() * sizeof(uint64_t)};
+}
+
+std::vector<uint64_t> decode_ids(std::string_view bytes) {
+  std::vector<uint64_t> ids;
+  for (; bytes.size() >= sizeof(uint64_t); bytes.remove_prefix(sizeof(uint64_t))) {
+    std::memcpy(&ids.emplace_back(), bytes.data(), sizeof(uint64_t));
+  }
+  return ids;
 }
 
 // "name=value" lines. Values are words and numbers.
@@ -150,6 +163,7 @@ std::string encode_node_facts(const NodeFacts& facts) {
   put_field(note, kPausesWrites, static_cast<uint8_t>(facts.pauses_writes));
   put_field(note, kLacksMemory, static_cast<uint8_t>(facts.lacks_memory));
   put_field(note, kLongScript, static_cast<uint8_t>(facts.long_script));
+  if (!facts.unheard.empty()) put_field(note, kUnheard, encode_ids(facts.unheard));
   return note;
 }
 
@@ -175,6 +189,9 @@ std::optional<NodeFacts> decode_node_facts(std::string_view note) {
   std::string followers;
   fields->get(kFollowers, kFollowersBytesMax, followers);
   facts.followers = decode_followers(followers);
+  std::string unheard;
+  fields->get(kUnheard, kFollowersBytesMax, unheard);
+  facts.unheard = decode_ids(unheard);
   fields->get(kMachine, kTextMax, facts.machine);
   fields->get(kSnapshotError, kTextMax, facts.snapshot_error);
   std::string settings;

@@ -57,6 +57,7 @@ struct NodeFacts {
   bool pauses_writes = false;       // CLIENT PAUSE
   bool lacks_memory = false;        // it has just refused commands with the error OOM
   bool long_script = false;         // a script has run for seconds
+  std::vector<uint64_t> unheard{};  // members that answer its leader, and that it does not hear
 
   friend bool operator==(const NodeFacts&, const NodeFacts&) = default;
 };

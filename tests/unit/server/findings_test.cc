@@ -126,6 +126,19 @@ TEST(Findings, AllIsNotWellWhileWritesWait) {
   EXPECT_EQ(first(facts).severity, Severity::kGood);
 }
 
+TEST(Findings, AllIsNotWellIfVotersDoNotHearEachOther) {
+  ClusterFacts facts = cluster_of(3);
+  facts.members[1].told->unheard = {3};
+  facts.members[2].told->unheard = {2};
+  EXPECT_EQ(first(facts).severity, Severity::kWarning);
+  EXPECT_THAT(first(facts).what, HasSubstr("n2 does not hear n3; n3 does not hear n2."));
+  facts.members[2].role = MemberRole::kLearner;
+  EXPECT_EQ(first(facts).severity, Severity::kGood) << "no election needs a learner";
+  facts.members[2].role = MemberRole::kVoter;
+  silence(facts, {3});
+  EXPECT_THAT(findings(facts), ElementsAre(Field(&Finding::what, HasSubstr("has not answered"))));
+}
+
 TEST(Findings, LearnersDoNotCount) {
   ClusterFacts facts = cluster_of(4);
   facts.members[3].role = MemberRole::kLearner;
@@ -353,7 +366,8 @@ TEST(NodeFacts, SurviveTheirJourney) {
                         .write_wait_us = 23,
                         .pauses_writes = true,
                         .lacks_memory = true,
-                        .long_script = true};
+                        .long_script = true,
+                        .unheard = {24, 25}};
   const std::string note = encode_node_facts(facts);
   EXPECT_EQ(decode_node_facts(note), facts);
   // Another kind of message, and one that is cut off.

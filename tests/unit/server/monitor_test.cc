@@ -167,6 +167,26 @@ TEST_F(MonitorTest, AFollowerAsksTheLeadersBookWhoAnswers) {
       << "this node hears n2, but n2 does not hear it";
 }
 
+TEST_F(MonitorTest, AMemberThatOnlyThisNodeMissesAnswersAndIsNamedToTheOthers) {
+  host.lead(2);
+  const auto unheard_after = [this](int seconds) {
+    for (int i = 0; i < seconds; ++i) {
+      hear(2, {.followers = {{1, 0}, {3, 0}}, .leader = 2});
+      pass(kSecond);
+    }
+    return decode_node_facts(sent.back().second)->unheard;
+  };
+  // n3 was down for long, and has reached the leader first.
+  pass(60 * kSecond);
+  EXPECT_THAT(unheard_after(3), IsEmpty());
+  EXPECT_THAT(unheard_after(1), ElementsAre(3));
+  EXPECT_TRUE(monitor.cluster().members[2].answers);
+  hear(2, {.followers = {{1, 0}}, .leader = 2});
+  EXPECT_FALSE(monitor.cluster().members[2].answers) << "the leader misses it, too";
+  hear(3, {});
+  EXPECT_THAT(unheard_after(1), IsEmpty());
+}
+
 TEST_F(MonitorTest, ALeaderTellsForHowLongItsOldestWriteHasWaited) {
   // Under load there always is an entry that is not applied yet.
   for (uint64_t index = 1; index <= 10; ++index) {
