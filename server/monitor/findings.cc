@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <array>
+#include <string_view>
 
 #include "server/monitor/rules.h"
 
@@ -38,17 +39,31 @@ struct Quorum {
       if (!member.answers) silent.push_back(&member);
       if (member.role == MemberRole::kLearner) continue;
       ++voters;
-      if (member.answers) ++answering;
+      if (!member.answers) continue;
+      ++answering;
+      if (!member.told || !member.told->disk_full) ++storing;
     }
   }
   size_t majority() const { return voters / 2 + 1; }
   bool there() const { return answering >= majority(); }
-  size_t spare() const { return answering - std::min(answering, majority()); }
 
   size_t voters = 0;
   size_t answering = 0;
+  size_t storing = 0;                      // of those that answer: they have room for writes
   std::vector<const MemberFacts*> silent;  // learners, too
 };
+
+// How many nodes may be taken down, whichever they are. `found`: the findings about the members.
+size_t spare_nodes(const ClusterFacts& facts, const Quorum& quorum,
+                   const std::vector<Finding>& found) {
+  constexpr std::array<std::string_view, 4> kWaitFor = {"loading", "repairing", "behind", "link"};
+  for (const Finding& finding : found) {
+    const auto member = std::ranges::find(facts.members, finding.node, &MemberFacts::id);
+    if (member != facts.members.end() && member->role == MemberRole::kLearner) continue;
+    if (std::ranges::find(kWaitFor, finding.rule) != kWaitFor.end()) return 0;
+  }
+  return quorum.storing - std::min(quorum.storing, quorum.majority());
+}
 
 uint64_t shortest_silence_us(const std::vector<const MemberFacts*>& silent) {
   uint64_t shortest_us = UINT64_MAX;
@@ -151,18 +166,18 @@ Finding no_leader(const ClusterFacts& facts) {
           "they send."};
 }
 
-std::string may_fail(const Quorum& quorum) {
-  if (quorum.spare() == 0) return "No other node may be taken down.";
-  return fmt::format("{} more may be taken down.", count(quorum.spare(), true));
+std::string may_fail(size_t spare) {
+  if (spare == 0) return "No other node may be taken down.";
+  return fmt::format("{} more may be taken down.", count(spare, true));
 }
 
-Finding silent_members(const ClusterFacts& facts, const Quorum& quorum) {
+Finding silent_members(const ClusterFacts& facts, const Quorum& quorum, size_t spare) {
   const bool heard = only_leader_misses(facts, quorum.silent);
   const std::string start = quorum.silent.size() == 1 ? node_name(quorum.silent[0]->id) : "them";
   return {Severity::kWarning, "silent", quorum.silent.size() == 1 ? quorum.silent[0]->id : 0,
           fmt::format("{}. {} leads, {} of {} nodes answer. {}", silence(facts, quorum.silent),
                       node_name(facts.leader), facts.members.size() - quorum.silent.size(),
-                      facts.members.size(), may_fail(quorum)),
+                      facts.members.size(), may_fail(spare)),
           heard ? fmt::format("Mend the network between {} and {}.", names(quorum.silent),
                               node_name(facts.leader))
                 : fmt::format(
@@ -170,16 +185,23 @@ Finding silent_members(const ClusterFacts& facts, const Quorum& quorum) {
                       start)};
 }
 
-Finding all_well(const ClusterFacts& facts, const Quorum& quorum) {
+// Of a cluster that has a leader, and whose members all answer.
+std::string standing(const ClusterFacts& facts, size_t spare) {
   if (facts.members.size() == 1) {
-    return {Severity::kGood, "well", 0,
-            fmt::format("All is well: {} serves alone, and may not be taken down.",
-                        node_name(facts.self))};
+    return fmt::format("{} serves alone, and may not be taken down.", node_name(facts.self));
   }
-  return {Severity::kGood, "well", 0,
-          fmt::format("All is well: {} leads, {} of {} nodes answer. {} may be taken down.",
-                      node_name(facts.leader), facts.members.size(), facts.members.size(),
-                      count(quorum.spare(), true))};
+  return fmt::format("{} leads, {} of {} nodes answer. {} may be taken down.",
+                     node_name(facts.leader), facts.members.size(), facts.members.size(),
+                     count(spare, true));
+}
+
+// Nothing if there is a leader, and all members answer.
+std::optional<Finding> missing(const ClusterFacts& facts, const Quorum& quorum, size_t spare) {
+  if (auto self = cut_off(facts)) return self;
+  if (!quorum.there()) return no_majority(facts, quorum);
+  if (facts.leader == 0) return no_leader(facts);
+  if (!quorum.silent.empty()) return silent_members(facts, quorum, spare);
+  return std::nullopt;
 }
 
 // Nothing if it belongs to the cluster.
@@ -202,23 +224,20 @@ std::optional<Finding> stranger(const ClusterFacts& facts) {
 
 std::vector<Finding> findings(const ClusterFacts& facts) {
   if (auto alone = stranger(facts)) return {std::move(*alone)};
-  const Quorum quorum(facts);
   std::vector<Finding> all;
-  if (auto self = cut_off(facts)) {
-    all.push_back(std::move(*self));
-  } else if (!quorum.there()) {
-    all.push_back(no_majority(facts, quorum));
-  } else if (facts.leader == 0) {
-    all.push_back(no_leader(facts));
-  } else if (!quorum.silent.empty()) {
-    all.push_back(silent_members(facts, quorum));
-  }
   if (auto writes = waiting_writes(facts)) all.push_back(std::move(*writes));
   for (const MemberFacts& member : facts.members) judge_member(facts, member, all);
   compare_members(facts, all);
+  const Quorum quorum(facts);
+  const size_t spare = spare_nodes(facts, quorum, all);
+  const std::optional<Finding> lack = missing(facts, quorum, spare);
+  if (lack) all.insert(all.begin(), *lack);
   std::ranges::stable_sort(all, std::ranges::greater(), &Finding::severity);
   if (all.empty() || all.front().severity < Severity::kWarning) {
-    all.insert(all.begin(), all_well(facts, quorum));
+    all.insert(all.begin(), {Severity::kGood, "well", 0, "All is well: " + standing(facts, spare)});
+  } else if (!lack && all.front().severity == Severity::kWarning) {
+    // A warning may stay for months. After an error nobody is to be invited to take a node down.
+    all.front().what += " " + standing(facts, spare);
   }
   return all;
 }

@@ -39,8 +39,8 @@ struct ClusterFacts {
   std::vector<MemberFacts> members{};  // by id, this node included
 };
 
-// The gravest first. The first one answers whether all is well, who leads, who is missing and
-// whether a node may be taken down; there always is one.
+// The gravest first. The first one answers whether all is well and, unless it is an error, who
+// leads, who is missing and whether a node may be taken down; there always is one.
 std::vector<Finding> findings(const ClusterFacts& facts);
 
 }  // namespace raftkv::server

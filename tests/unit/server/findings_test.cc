@@ -139,6 +139,28 @@ TEST(Findings, AllIsNotWellIfVotersDoNotHearEachOther) {
   EXPECT_THAT(findings(facts), ElementsAre(Field(&Finding::what, HasSubstr("has not answered"))));
 }
 
+TEST(Findings, ANodeWithAFullDiskDoesNotMakeUpForAnother) {
+  ClusterFacts facts = cluster_of(5);
+  facts.members[2].told->disk_full = true;
+  EXPECT_THAT(first(facts).what, HasSubstr("One may be taken down."));
+  silence(facts, {2});
+  EXPECT_THAT(first(facts).what, HasSubstr("No other node may be taken down."));
+}
+
+TEST(Findings, AWarningAlsoSaysWhoLeadsAndWhetherANodeMayBeTakenDown) {
+  ClusterFacts facts = cluster_of(3);
+  facts.members[1].told->open = true;
+  EXPECT_THAT(first(facts).what,
+              HasSubstr("mode is off. n1 leads, 3 of 3 nodes answer. One may be taken down."));
+  facts.members[1].told->unheard = {3};
+  EXPECT_THAT(first(facts).what, HasSubstr("None may be taken down."));
+  facts = cluster_of(4);
+  facts.members[3].told->loading = true;
+  EXPECT_THAT(first(facts).what, HasSubstr("None may be taken down."));
+  facts.members[3].role = MemberRole::kLearner;
+  EXPECT_THAT(first(facts).what, HasSubstr("One may be taken down."));
+}
+
 TEST(Findings, LearnersDoNotCount) {
   ClusterFacts facts = cluster_of(4);
   facts.members[3].role = MemberRole::kLearner;
@@ -182,12 +204,14 @@ TEST(Findings, NotesDoNotDisturbThePeace) {
 struct FindingsOfThree : testing::Test {
   FindingsOfThree() { facts.now_s = 1'700'000'000; }
   NodeFacts& told(uint64_t id) { return *facts.members[id - 1].told; }
-  // The only finding.
+  // The only finding, without the words on who leads.
   Finding only() {
     std::vector<Finding> all = findings(facts);
     std::erase_if(all, [](const Finding& one) { return one.severity == Severity::kGood; });
     EXPECT_THAT(all, SizeIs(1));
-    return all.empty() ? Finding{} : all[0];
+    if (all.empty()) return {};
+    all[0].what = all[0].what.substr(0, all[0].what.find(" n1 leads, "));
+    return all[0];
   }
 
   ClusterFacts facts = cluster_of(3);
