@@ -2,9 +2,11 @@
 
 #include <fcntl.h>
 #include <glog/logging.h>
+#include <linux/sockios.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
+#include <sys/ioctl.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -160,6 +162,11 @@ void ByteStream::written(int status) {
   if (is_closing()) return;
   if (output_over_) ::shutdown(descriptor(), SHUT_WR);
   owner_.on_written(status);
+}
+
+bool ByteStream::delivered() const {
+  int bytes = 0;
+  return !writing_ && ioctl(descriptor(), SIOCOUTQ, &bytes) == 0 && bytes == 0;
 }
 
 void ByteStream::end_output() {

@@ -106,6 +106,8 @@ class ByteStream {
   int write(std::span<const Piece> pieces);
   // How many bytes of write() the socket has not taken yet.
   size_t unsent() const { return uv_stream_get_write_queue_size(stream()); }
+  // Whether the kernel of the other side has acknowledged all bytes.
+  bool delivered() const;
   // Tells the other side that no more bytes come, once write() is done. An error is not reported
   // here: the connection is lost then, and reading will show that.
   void end_output();

@@ -70,6 +70,11 @@ int ClientConnection::accept(ListeningSocket& listener) {
   return error;
 }
 
+int ClientConnection::open(OpenSocket& socket, ClientRoute route) {
+  route_ = route;
+  return stream_.attach(socket);
+}
+
 void ClientConnection::refuse(std::string_view reply) {
   const ByteStream::Piece piece = ByteStream::piece(reply);
   stream_.try_write({&piece, 1});
@@ -367,7 +372,11 @@ void ClientConnection::close() {
   phase_ = Phase::kClosed;
   if (attention_slot_ != DirtyConnections::kNone) context_.attention.remove(attention_slot_);
   if (sink_ != nullptr) std::exchange(sink_, nullptr)->close();
-  if (writer_.busy()) {
+  // The side that ends a connection first keeps its port for a minute (TIME_WAIT), unless it gets a
+  // reset. A node that passes on many short connections would have no port left. Linux lets that
+  // node still read the bytes that it has acknowledged.
+  const bool frees_port = route_ == ClientRoute::kRelayed && input_over_ && stream_.delivered();
+  if (writer_.busy() || frees_port) {
     stream_.reset();
   } else {
     stream_.close();

@@ -28,6 +28,7 @@
 #include "server/net/byte_buffer.h"
 #include "server/net/byte_stream.h"
 #include "server/net/client_options.h"
+#include "server/net/client_source.h"
 #include "server/net/output_writer.h"
 #include "server/replica/session/request_sink.h"
 
@@ -90,7 +91,7 @@ class ClientConnection final : public SessionOwner, private ByteStream::Owner {
   // caller must call close().
   int accept(ListeningSocket& listener);
   // The same for a connection that was accepted elsewhere and has its TCP options already.
-  int open(OpenSocket& socket) { return stream_.attach(socket); }
+  int open(OpenSocket& socket, ClientRoute route);
   // Tries once to send `reply` to a client that gets no session. The caller must call close() next.
   void refuse(std::string_view reply);
   bool from_loopback() const { return is_loopback(stream_.remote_end()); }
@@ -176,6 +177,7 @@ class ClientConnection final : public SessionOwner, private ByteStream::Owner {
   uint64_t asked_ns_ = 0;   // when the client began to wait for replies; 0: it waits for none
 
   Phase phase_ = Phase::kOpen;
+  ClientRoute route_ = ClientRoute::kDirect;
   bool blocked_ = false;  // the request at the front of input_ said kWait
   bool resume_ = false;   // may_resume() was called after that
   bool held_ = false;     // execution stopped at a limit, with input left

@@ -2,6 +2,7 @@
 // client's bytes on to the leader.
 #pragma once
 
+#include <cstdint>
 #include <string>
 
 namespace raftkv::server {
@@ -12,5 +13,8 @@ struct ClientSource {
   bool from_loopback = false;      // the client runs on the same machine as that node
   bool password_required = false;  // by that node, if it passes the client on
 };
+
+// Whether the other end of a connection is the client, or a node that passes its bytes on.
+enum class ClientRoute : uint8_t { kDirect, kRelayed };
 
 }  // namespace raftkv::server

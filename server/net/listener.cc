@@ -53,7 +53,7 @@ class ClientListener::Impl {
 
   std::expected<void, std::string> start();
   void stop(uint64_t grace_ms, std::function<void()> done);
-  void serve_standalone(OpenSocket socket, const ClientSource& source);
+  void serve_standalone(OpenSocket socket, const ClientSource& source, ClientRoute route);
   void send_off_standalone();
   std::string_view lend(bool from_loopback);
   void prepare_to_lend() { has_room(kLentDescriptors); }
@@ -165,9 +165,10 @@ void ClientListener::Impl::accept(int status) {
   welcome(std::move(made), error, nullptr);
 }
 
-void ClientListener::Impl::serve_standalone(OpenSocket socket, const ClientSource& source) {
+void ClientListener::Impl::serve_standalone(OpenSocket socket, const ClientSource& source,
+                                            ClientRoute route) {
   auto made = std::make_unique<ClientConnection>(context_, ++last_id_);
-  const int error = stopping_ ? UV_ECANCELED : made->open(socket);
+  const int error = stopping_ ? UV_ECANCELED : made->open(socket, route);
   welcome(std::move(made), error, &source);
 }
 
@@ -303,8 +304,9 @@ std::expected<void, std::string> ClientListener::start() {
 void ClientListener::stop(uint64_t grace_ms, std::function<void()> done) {
   impl_->stop(grace_ms, std::move(done));
 }
-void ClientListener::serve_standalone(OpenSocket socket, const ClientSource& source) {
-  impl_->serve_standalone(std::move(socket), source);
+void ClientListener::serve_standalone(OpenSocket socket, const ClientSource& source,
+                                      ClientRoute route) {
+  impl_->serve_standalone(std::move(socket), source, route);
 }
 void ClientListener::send_off_standalone() {
   impl_->send_off_standalone();

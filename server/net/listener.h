@@ -42,7 +42,7 @@ class ClientListener {
 
   // Serves a client of the single port (ClientState::standalone), or refuses it with an error
   // reply.
-  void serve_standalone(OpenSocket socket, const ClientSource& source);
+  void serve_standalone(OpenSocket socket, const ClientSource& source, ClientRoute route);
   // Closes the connections of these clients because this node does not lead any more: they have to
   // connect again. Each one first gets the replies that it waits for.
   void send_off_standalone();

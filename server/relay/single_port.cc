@@ -64,7 +64,8 @@ void SinglePort::accept(int status) {
   if (relay.accept(listener_) != 0) return relay.close();
   watch();
   // Here it needs one descriptor, and not the two of a client that is passed on.
-  if (leader_.here) return clients_.serve_standalone(relay.take_client(), relay.source());
+  if (leader_.here)
+    return clients_.serve_standalone(relay.take_client(), relay.source(), ClientRoute::kDirect);
   const std::string_view why = clients_.lend(relay.source().from_loopback);
   if (!why.empty()) return relay.refuse(why);
   held.has_place = true;
@@ -105,7 +106,7 @@ void SinglePort::serve_here() {
     Relay& relay = *waiting_.front();
     waiting_.pop_front();
     give_back_place(relays_.at(&relay));
-    clients_.serve_standalone(relay.take_client(), relay.source());
+    clients_.serve_standalone(relay.take_client(), relay.source(), ClientRoute::kDirect);
   }
 }
 
@@ -149,7 +150,7 @@ std::expected<void, std::string> SinglePort::serves_clients() const {
 }
 
 void SinglePort::serve(OpenSocket socket, const ClientSource& source) {
-  clients_.serve_standalone(std::move(socket), source);
+  clients_.serve_standalone(std::move(socket), source, ClientRoute::kRelayed);
 }
 
 // --- time -------------------------------------------------------------------------------------

@@ -1,8 +1,10 @@
 // The single port. Each node has scripted sessions, and the tests say which node leads.
 #include "server/relay/single_port.h"
 
+#include <fmt/format.h>
 #include <gtest/gtest.h>
 
+#include <fstream>
 #include <map>
 #include <memory>
 
@@ -218,6 +220,53 @@ TEST_F(RelayTest, AClientThatIsPassedOnCountsOnceForMaxclients) {
   EXPECT_TRUE(until([&] { return fourth.ended; }));
   EXPECT_EQ(fourth.incoming, "-ERR max number of clients reached\r\n");
   EXPECT_EQ(places_[2].stats.connections_rejected, 1u);
+}
+
+// The connections of this machine to that port, in any state.
+size_t connections_to(uint16_t port) {
+  std::ifstream table("/proc/net/tcp");
+  const std::string end = fmt::format(":{:04X}", port);
+  size_t count = 0;
+  for (std::string slot, local, remote, rest; table >> slot >> local >> remote;) {
+    if (remote.ends_with(end)) ++count;
+    std::getline(table, rest);
+  }
+  return count;
+}
+
+TEST_F(RelayTest, AClientThatHasLeftKeepsNoPortOfTheNode) {
+  constexpr size_t kClients = 40;
+  lead(1, 5);
+  const size_t before = connections_to(port(1));
+  for (size_t i = 0; i < kClients; ++i) {
+    Socket& client = connect(2);
+    client.send(request({"ECHO", "hello"}));
+    ASSERT_TRUE(answers(client, bulk("hello")));
+    client.close();
+  }
+  ASSERT_TRUE(until([&] { return places_[2].single->relayed() == 0; }));
+  EXPECT_LT(connections_to(port(1)), before + kClients / 2);
+}
+
+// The leader closes its connection while the end of the reply waits in the socket of the node, or
+// in its own. Which one depends on the size.
+TEST_F(RelayTest, WhoSendsNoMoreAndReadsLateGetsAllReplies) {
+  lead(1, 5);
+  for (size_t bytes = 1'000'000; bytes < 16'000'000; bytes += bytes / 5) {
+    sockets_.clear();
+    Socket& client = connect(2);
+    client.reading = false;
+    client.send(request({"BIG", std::to_string(bytes)}));
+    const size_t executed = places_[1].world.executed.size();
+    ASSERT_TRUE(until([&] { return places_[1].world.executed.size() > executed; }));
+    loop_.turns(30);  // fills the sockets
+    client.shutdown_sending();
+    loop_.turns(10);
+    client.reading = true;
+    ASSERT_TRUE(until([&] { return client.ended; }));
+    EXPECT_EQ(client.incoming.size(), bulk(std::string(bytes, 'b')).size());
+    EXPECT_FALSE(client.was_reset);
+  }
 }
 
 TEST_F(RelayTest, WhoSendsNoMoreGetsAllReplies) {
