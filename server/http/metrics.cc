@@ -125,9 +125,10 @@ std::string metrics_text(Host& host, const ProcessFacts& process) {
            static_cast<double>(process.disk_free_bytes));
   write_links(process.links, text);
   write_syncs(host.disk(), process.sync_us, text);
-  text.histogram("request_duration_seconds",
-                 "Time from a client's request, or the first one of a pipeline, to the last reply.",
-                 process.replies);
+  text.histogram(
+      "request_duration_seconds",
+      "Time from a request to its reply. Of each connection one request is timed at a time.",
+      process.replies);
   text.histogram("loop_turn_seconds", "Time of a turn of the loop, in which all clients wait.",
                  process.turns);
   const ClientState nobody;

@@ -20,7 +20,7 @@ struct PeerLink {
 
 struct ProcessFacts {
   bool stopping = false;
-  // Of a client's request, or of a pipeline: until its last reply leaves.
+  // From a client's request until its reply leaves; of each connection one request at a time.
   DurationHistogram replies;
   DurationHistogram turns;       // of the loop: while one lasts, everybody waits
   uint64_t disk_free_bytes = 0;  // where the data directory is, for all who write there

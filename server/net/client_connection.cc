@@ -189,14 +189,19 @@ bool ClientConnection::execute_next(std::string_view& input) {
     case resp::ParseStatus::kRequest:
       break;
   }
+  const size_t outstanding = sink_->state().outstanding;
   const Execution execution = sink_->execute(parser_.args());
+  asked_later_ += std::max(sink_->state().outstanding, outstanding) - outstanding;
   if (execution == Execution::kWait) {
     // The request stays in the input, and is parsed again after may_resume().
     blocked_ = true;
     return false;
   }
   if (execution == Execution::kHangUp) hang_up();
-  if (asked_ns_ == 0 && sink_->state().outstanding != 0) asked_ns_ = uv_hrtime();
+  if (asked_ns_ == 0 && sink_->state().outstanding != 0) {
+    asked_ns_ = uv_hrtime();
+    asked_later_ = 0;
+  }
   input.remove_prefix(parser_.consumed());
   if (sink_->state().close_after_reply) no_more_requests();
   return phase_ == Phase::kOpen && !killed_;
@@ -300,8 +305,8 @@ void ClientConnection::write_replies() {
     taken_ms_ = active_ms_ = uv_now(context_.loop);
     if (writer_.write(output) != 0) return close();
     account_sent();
-    time_replies();
   }
+  if (output.empty()) time_reply();
   sink_->state().output_bytes = output.size() + writer_.unsent();
   if (killed_) return close();
   if (over() && output.empty() && !writer_.busy()) return finish();
@@ -309,10 +314,10 @@ void ClientConnection::write_replies() {
   if (phase_ == Phase::kOpen && stopped() && reads_ahead()) stream_.set_reading(true);
 }
 
-// Measures the time until no reply is outstanding: once for each command, or once for a whole
-// pipeline.
-void ClientConnection::time_replies() {
-  if (asked_ns_ == 0 || sink_->state().outstanding != 0) return;
+// One command of a connection is timed at a time, so a pipeline does not read the clock for each
+// command. Replies come in order: that command is answered when only later ones are outstanding.
+void ClientConnection::time_reply() {
+  if (asked_ns_ == 0 || sink_->state().outstanding > asked_later_) return;
   context_.reply_times.add((uv_hrtime() - std::exchange(asked_ns_, 0)) / 1000);
 }
 

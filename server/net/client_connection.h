@@ -159,7 +159,7 @@ class ClientConnection final : public SessionOwner, private ByteStream::Owner {
   void on_written(int status) override;
   void on_closed() override { context_.on_closed(*this); }
   void account_sent();
-  void time_replies();
+  void time_reply();
   bool takes_nothing() const;
   bool over() const;
   void finish();
@@ -174,7 +174,8 @@ class ClientConnection final : public SessionOwner, private ByteStream::Owner {
   ByteStream stream_;
   OutputWriter writer_;
   uint64_t accounted_ = 0;  // sent bytes that the statistics include
-  uint64_t asked_ns_ = 0;   // when the client began to wait for replies; 0: it waits for none
+  uint64_t asked_ns_ = 0;   // when the command that is being timed came; 0: none is timed
+  size_t asked_later_ = 0;  // outstanding commands that came after that one
 
   Phase phase_ = Phase::kOpen;
   ClientRoute route_ = ClientRoute::kDirect;

@@ -75,6 +75,10 @@ class ScriptedSink final : public RequestSink {
     for (Slot& slot : slots_) slot.held = false;
     emit();
   }
+  void release_first() {
+    slots_.front().held = false;
+    emit();
+  }
   void resume() { owner_.may_resume(); }
   void produce(size_t bytes) {
     output_.text().append(bytes, 'p');

@@ -173,6 +173,26 @@ TEST_F(ListenerTest, WhatIsResumedInTheFlushIsAnsweredByIt) {
   EXPECT_EQ(client.incoming, bulk("WAIT"));
 }
 
+TEST_F(ListenerTest, ARequestIsTimedUntilItsOwnReplyThoughLaterOnesAreOutstanding) {
+  start();
+  Socket& client = connect();
+  client.send(request({"HOLD", "a"}) + request({"HOLD", "b"}));
+  ASSERT_TRUE(until([&] { return world_.executed.size() == 2; }));
+  some_turns();
+  EXPECT_EQ(listener_->reply_times().count(), 0u);
+  world_.sinks.at(0)->release_first();
+  ASSERT_TRUE(answers(client, bulk("a")));
+  EXPECT_EQ(listener_->reply_times().count(), 1u);
+
+  client.send(request({"HOLD", "c"}));
+  ASSERT_TRUE(until([&] { return world_.executed.size() == 3; }));
+  world_.sinks.at(0)->release_first();
+  ASSERT_TRUE(answers(client, bulk("a") + bulk("b")));
+  EXPECT_EQ(listener_->reply_times().count(), 1u) << "c is timed, and still waits";
+  world_.sinks.at(0)->release_first();
+  EXPECT_TRUE(until([&] { return listener_->reply_times().count() == 2; }));
+}
+
 TEST_F(ListenerTest, TooManyOutstandingCommandsHoldTheConnectionBack) {
   options_.outstanding_commands_max = 3;
   start();
