@@ -42,6 +42,7 @@ std::string state_text(const ClusterStatus& status, const NodeStatus& node) {
 }
 
 std::string summary(const ClusterStatus& status) {
+  if (const auto mixed = status.mixed()) return fmt::format("{}\n{}\n", mixed->what, mixed->advice);
   std::string text = fmt::format("leader: {}, {} of {} members up", leader_name(status.leader_id),
                                  status.up, status.members);
   if (status.healthy()) return text + "\n";

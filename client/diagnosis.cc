@@ -86,6 +86,7 @@ std::optional<Diagnosis> diagnose(const ClusterStatus& status) {
     });
     if (!known) all.push_back(std::move(finding));
   };
+  if (auto mixed = status.mixed()) all.insert(all.begin(), *std::move(mixed));
   for (const NodeStatus& node : status.nodes) {
     // A node knows more about itself than the others do, above all if they can't hear it.
     for (const Finding& finding : node.findings) {

@@ -69,6 +69,16 @@ std::string_view peer_of(const NodeStatus& leader, const NodeStatus& node) {
   return found;
 }
 
+bool in_different_clusters(const NodeStatus& one, const NodeStatus& other) {
+  const auto differ = [&](std::string_view field) {
+    const std::string_view first = one.info.text(field);
+    const std::string_view second = other.info.text(field);
+    return !first.empty() && !second.empty() && first != second;
+  };
+  // Nodes that are started alone with the same settings derive the same id for their clusters.
+  return differ("raft_cluster_id") || (one.id == other.id && differ("run_id"));
+}
+
 }  // namespace
 
 std::string name_of(const NodeStatus& node) {
@@ -126,6 +136,19 @@ void summarize(ClusterStatus& status) {
     if (!node.up() || !votes(node) || status.is_cut_off(node)) continue;
     if (counted.insert(node.id).second) ++status.up;
   }
+}
+
+std::optional<Finding> ClusterStatus::mixed() const {
+  for (const NodeStatus& one : nodes) {
+    for (const NodeStatus& other : nodes) {
+      if (!one.up() || !other.up() || !in_different_clusters(one, other)) continue;
+      return Finding{"error", "other-cluster", 0,
+                     fmt::format("{} and {} belong to different clusters, and share no data.",
+                                 one.address.to_string(), other.address.to_string()),
+                     "Check --nodes, and that all nodes were started with the same --cluster."};
+    }
+  }
+  return std::nullopt;
 }
 
 const NodeStatus* ClusterStatus::leader() const {

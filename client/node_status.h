@@ -52,7 +52,10 @@ struct ClusterStatus {
   uint64_t members = 0;  // the number of voters as the nodes tell it, else the number of `nodes`
   uint64_t up = 0;       // voters that answer, without those that the leader does not hear
 
-  bool healthy() const { return leader_id != 0 && up > members / 2; }
+  bool healthy() const { return leader_id != 0 && up > members / 2 && !mixed(); }
+  // Nothing if all nodes that answer belong to one cluster. Else a finding that names two that do
+  // not. The nodes can't know that, and each says that all is well.
+  std::optional<Finding> mixed() const;
   const NodeStatus* leader() const;  // null if it is not up, or was not asked
   // The newest membership that a node has told; null if none has.
   const MembersView* membership() const;

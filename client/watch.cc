@@ -146,6 +146,8 @@ std::vector<ScreenLine> WatchView::head(size_t columns) const {
   const NodeStatus* witness = best_witness(status_);
   if (witness == nullptr) {
     say("No node answers.", "error");
+  } else if (const auto mixed = status_.mixed()) {
+    say(fmt::format("{} {}", mixed->what, mixed->advice), "error");
   } else {
     // The first finding says whether all is well. Only this one has a colour.
     for (const Finding& finding : witness->findings) {

@@ -191,6 +191,21 @@ TEST(CliStatusHealth, NodesThatHangCostOneSecondTogether) {
   EXPECT_THAT(result.out, HasSubstr("unreachable (no answer in time)"));
 }
 
+TEST(CliStatusHealth, NodesThatEachServeAloneAreNoCluster) {
+  const auto status_of = [](const std::string& first, const std::string& second) {
+    const auto one = node({.id = 1, .role = "leader", .members = 1, .peers = first});
+    const auto other = node({.id = 1, .role = "leader", .members = 1, .peers = second});
+    return cli(
+        {"status", "--nodes", one->address().to_string() + "," + other->address().to_string()});
+  };
+  const CliRun result = status_of("raft_cluster_id:a\r\n", "raft_cluster_id:b\r\n");
+  EXPECT_EQ(result.exit_code, kExitFailed);
+  EXPECT_THAT(result.out, HasSubstr("belong to different clusters"));
+  EXPECT_EQ(status_of("run_id:a\r\n", "run_id:b\r\n").exit_code, kExitFailed);
+  EXPECT_EQ(status_of("run_id:a\r\n", "run_id:a\r\n").exit_code, kExitOk)
+      << "one node, two addresses";
+}
+
 TEST(CliStatusHealth, AnotherKindOfServerIsNotTakenForANode) {
   FakeNode redis([](const Args&) { return bulk("# Server\r\nredis_version:7.0.0\r\n"); });
   FakeNode locked([](const Args&) { return text("-NOAUTH Authentication required."); });

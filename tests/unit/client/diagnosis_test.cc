@@ -117,6 +117,14 @@ TEST_F(DiagnosisTest, TheAdviceFollowsTheReasonOfARefusal) {
   EXPECT_THAT(advice("timed out"), HasSubstr("firewall"));
 }
 
+TEST_F(DiagnosisTest, ANodeOfAnotherClusterIsNamed) {
+  node(1).info.add("raft_cluster_id:aaaa\r\n");
+  node(2).info.add("raft_cluster_id:aaaa\r\n");
+  node(3).info.add("raft_cluster_id:bbbb\r\n");
+  EXPECT_THAT(rules(), ElementsAre("other-cluster"));
+  EXPECT_EQ(diagnose(status)->summary, "");
+}
+
 TEST_F(DiagnosisTest, NeedsANodeThatJudges) {
   for (size_t id = 1; id <= 3; ++id) node(id).findings.clear();
   EXPECT_FALSE(diagnose(status));
