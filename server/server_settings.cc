@@ -97,7 +97,9 @@ std::expected<void, std::string> Server::change_setting(std::string_view name,
   if (const auto conflict = conflict_in(wanted)) return std::unexpected(*conflict);
   config_ = std::move(wanted);
   apply_settings();
-  tell(Severity::kNote, "settings", fmt::format("{} is {} from now on", name, text));
+  // The client's own text may have any length.
+  tell(Severity::kNote, "settings",
+       fmt::format("{} is {} from now on", name, setting_text(*spec, *value)));
   return {};
 }
 

@@ -39,8 +39,11 @@ struct Event {
 class EventLog {
  public:
   static constexpr size_t kEventsMax = 1000;
+  // A text may quote what a client has sent.
+  static constexpr size_t kTextBytesMax = 2048;
 
   void add(uint64_t time_us, Severity severity, std::string_view kind, std::string text) {
+    if (text.size() > kTextBytesMax) text = text.substr(0, kTextBytesMax - 3) + "...";
     if (!events_.empty()) time_us = std::max(time_us, events_.back().time_us + 1);
     events_.push_back({time_us, severity, std::string(kind), std::move(text)});
     if (events_.size() > kEventsMax) events_.pop_front();

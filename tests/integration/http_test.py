@@ -162,7 +162,7 @@ class Http(ClusterTestCase):
             events = json.loads(get(self.leader, "/api/events")[1])["events"]
             return [event["text"] for event in events if "slowlog-max-len" in event["text"]]
 
-        for value in (77, 77, 78):
+        for value in (77, 77, "0" * 1000 + "78"):
             self.assertEqual(self.leader.call("CONFIG", "SET", "slowlog-max-len", value), "OK")
         self.assertEqual(changes(), [f"slowlog-max-len is {value} from now on" for value in (77, 78)])
 

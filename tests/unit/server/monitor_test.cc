@@ -332,6 +332,13 @@ TEST_F(EventWatchTest, TellsWhoHasDeletedAllKeys) {
                                 "of 3."));
 }
 
+TEST(EventLog, CutsALongText) {
+  EventLog log;
+  log.add(7, Severity::kNote, "x", std::string(1 << 20, 'y'));
+  EXPECT_THAT(log.all().back().text, SizeIs(EventLog::kTextBytesMax));
+  EXPECT_LT(log.all().back().text.capacity(), 4 * EventLog::kTextBytesMax);
+}
+
 TEST(EventLog, GivesEachEventATimeOfItsOwnAndForgetsTheOldest) {
   EventLog log;
   for (size_t i = 0; i < EventLog::kEventsMax + 5; ++i) log.add(7, Severity::kNote, "x", "y");
