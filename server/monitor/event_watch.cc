@@ -95,7 +95,8 @@ void EventWatch::see_syncs(const DiskFacts& disk, uint64_t now_us) {
 }
 
 void EventWatch::see_emptied(std::string_view command, std::string_view client, uint64_t now_us) {
-  emptied_by_ = fmt::format("{} by the client {}", command, client);
+  emptied_how_ = fmt::format("All keys{} were deleted: {} by the client {}",
+                             command == "FLUSHDB" ? " of one database" : "", command, client);
   ++emptied_;
   tell_emptied(now_us);
 }
@@ -105,7 +106,7 @@ void EventWatch::tell_emptied(uint64_t now_us) {
   if (emptied_ == 0 || (emptied_told_us_ != 0 && now_us < emptied_told_us_ + kAgainUs)) return;
   emptied_told_us_ = now_us;
   tell_(Severity::kWarning, "data",
-        fmt::format("All keys were deleted: {}{}.", emptied_by_,
+        fmt::format("{}{}.", emptied_how_,
                     emptied_ == 1 ? "" : fmt::format(", the last of {}", emptied_)));
   emptied_ = 0;
 }

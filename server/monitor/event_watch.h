@@ -57,8 +57,8 @@ class EventWatch {
   uint64_t slow_syncs_ = 0;
   uint64_t sync_told_us_ = 0;
   uint64_t turn_told_us_ = 0;
-  std::string emptied_by_;  // the last command, and its client
-  uint64_t emptied_ = 0;    // how often, since that was told
+  std::string emptied_how_;  // the last time, in words
+  uint64_t emptied_ = 0;     // how often, since that was told
   uint64_t emptied_told_us_ = 0;
   std::map<uint64_t, uint64_t> differed_s_;  // by member: NodeFacts::differed_s
 };

@@ -39,6 +39,13 @@ std::string killed_error(const CommandSpec& spec) {
                      calls_function(spec) ? "FUNCTION" : "SCRIPT");
 }
 
+// The page and the alarms take the count of the code OOM for a lack of memory. So an error that a
+// script has made up must not count there.
+bool imitates_oom(std::string_view error) {
+  return (error.starts_with("-OOM ") || error.starts_with("-OOM\r")) &&
+         !error.substr(1).starts_with(kOutOfMemoryError);
+}
+
 }  // namespace
 
 Rehearsed RehearsalRun::run() {
@@ -251,7 +258,10 @@ ScriptOutcome RehearsalRun::run_script(const CommandSpec& spec, Args args,
                               origin_->session->state());
   // The error of a command is counted already.
   const bool passed_on = !last_error_.empty() && out.text().starts_with(last_error_);
-  if (out.text().starts_with('-') && !passed_on) context_.state.counter().count_error(out.text());
+  if (out.text().starts_with('-') && !passed_on) {
+    context_.state.counter().count_error(imitates_oom(out.text()) ? "-OTHER"
+                                                                  : std::string_view(out.text()));
+  }
   reply_bytes_ += out.size();
   ScriptOutcome outcome{.reply = std::move(out.text()),
                         .commands = stopped_ ? 0 : commands_.count() - before,

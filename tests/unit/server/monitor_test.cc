@@ -328,8 +328,10 @@ TEST_F(EventWatchTest, TellsWhoHasDeletedAllKeys) {
   watch.see(host, now_us);
   EXPECT_THAT(told, IsEmpty());
   watch.see(host, now_us += 10 * kSecond);
-  EXPECT_THAT(told, ElementsAre("All keys were deleted: FLUSHDB by the client 10.0.0.8:1, the last "
-                                "of 3."));
+  EXPECT_THAT(
+      told, ElementsAre(
+                "All keys of one database were deleted: FLUSHDB by the client 10.0.0.8:1, the last "
+                "of 3."));
 }
 
 TEST(EventLog, CutsALongText) {
