@@ -254,6 +254,7 @@ std::expected<void, std::string> Server::start_peers() {
         ++messages_received_;
         const auto* note = std::get_if<raft::SideMessage>(&message.body);
         if (note != nullptr && monitor_->hear(message.from, note->bytes)) return;
+        watch_.see_message(message);
         replica_->step(std::move(message));
       });
   return peers_->start();

@@ -22,10 +22,20 @@ std::string why_it_stopped(const raft::Status& status, raft::Term led_in) {
 
 }  // namespace
 
+void EventWatch::see_message(const raft::Message& message) {
+  if (std::holds_alternative<raft::TimeoutNow>(message.body)) handover_term_ = message.term + 1;
+  const auto* request = std::get_if<raft::VoteRequest>(&message.body);
+  if (request != nullptr && !request->pre) handover_term_ = request->transfer ? message.term : 0;
+}
+
 void EventWatch::see_leadership(const raft::Status& status, uint64_t now_us) {
   const raft::NodeId before = std::exchange(leader_, status.leader);
   const raft::Term led_in = std::exchange(term_, status.term);
-  if (before == status.id) {
+  if (before != 0 && status.term > led_in && status.term == handover_term_) {
+    tell_(Severity::kNote, "leadership",
+          fmt::format("n{}{} hands over its leadership: it has asked for the election in term {}.",
+                      before, before == status.id ? ", this node," : "", status.term));
+  } else if (before == status.id) {
     tell_(Severity::kWarning, "leadership",
           fmt::format("This node does not lead any more: {}.", why_it_stopped(status, led_in)));
   } else if (before != 0 && status.leader == 0) {

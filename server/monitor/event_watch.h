@@ -28,6 +28,8 @@ class EventWatch {
     return leader != leader_ || (leader != 0 && term != term_);
   }
   void see_leadership(const raft::Status& status, uint64_t now_us);
+  // Each message of another node, for the reason of an election.
+  void see_message(const raft::Message& message);
   // A turn of the loop has lasted so long.
   void see_turn(uint64_t us, uint64_t now_us) {
     if (us >= kSlowUs) tell_slow_turn(us, now_us);
@@ -52,7 +54,8 @@ class EventWatch {
 
   raft::Term term_ = 0;
   raft::NodeId leader_ = 0;
-  uint64_t leaderless_us_ = 0;  // since when
+  raft::Term handover_term_ = 0;  // the leader has asked for the election in this term
+  uint64_t leaderless_us_ = 0;    // since when
   SnapshotStatus snapshots_;
   uint64_t slow_syncs_ = 0;
   uint64_t sync_told_us_ = 0;

@@ -278,6 +278,24 @@ TEST_F(EventWatchTest, TellsWhoLeadsAndWhyNot) {
                                 "n3 leads in term 9."));
 }
 
+TEST_F(EventWatchTest, TellsThatAnElectionIsAHandover) {
+  const auto told_in = [this](uint64_t term, uint64_t next_leader) {
+    told.clear();
+    lead(0, term);
+    lead(next_leader, term);
+    return told.at(0);
+  };
+  lead(1, 5);
+  watch.see_message({.from = 2, .to = 1, .term = 6, .body = raft::VoteRequest{.transfer = true}});
+  EXPECT_THAT(told_in(6, 2), HasSubstr("n1, this node, hands over its leadership"));
+  watch.see_message({.from = 2, .to = 1, .term = 6, .body = raft::TimeoutNow{}});
+  EXPECT_THAT(told_in(7, 3), HasSubstr("n2 hands over its leadership"));
+  // This node declines, and later the leader fails.
+  watch.see_message({.from = 3, .to = 1, .term = 7, .body = raft::TimeoutNow{}});
+  watch.see_message({.from = 2, .to = 1, .term = 8, .body = raft::VoteRequest{}});
+  EXPECT_THAT(told_in(8, 2), HasSubstr("A node stands for election in term 8"));
+}
+
 TEST_F(EventWatchTest, ComplainsOfSlownessNowAndThen) {
   host.disk_field.sync_histogram = std::vector<uint64_t>(18);
   watch.see(host, now_us);
