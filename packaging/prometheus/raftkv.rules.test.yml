@@ -112,3 +112,12 @@ tests:
       - expr: count by (instance, peer) (ALERTS{alertname="RaftkvLinkDown", alertstate="firing"})
         eval_time: 10m
         exp_samples: [{labels: '{instance="n2", peer="3"}', value: 1}]
+
+  - name: the first refusals come between two scrapes
+    interval: 1m
+    input_series:
+      - {series: 'raftkv_up{job="raftkv", instance="n1"}', values: "1x30"}
+      - {series: 'raftkv_errors_total{job="raftkv", instance="n1", err="OOM"}', values: "_x10 500x20"}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="RaftkvWritesRefused"})', eval_time: 12m, exp_samples: [{labels: "{}", value: 1}]}
+      - {expr: 'count(ALERTS{alertname="RaftkvWritesRefused"})', eval_time: 20m, exp_samples: []}

@@ -83,7 +83,8 @@ groups:
           description: "Above it writes get OOM. Delete some, or raise --maxmemory on all nodes."
 
       - alert: RaftkvWritesRefused
-        expr: increase(raftkv_errors_total{err="OOM"}[5m]) > 0
+        # The series begins with the first errors, which increase() does not count.
+        expr: increase(raftkv_errors_total{err="OOM"}[5m]) > 0 or ((raftkv_errors_total{err="OOM"} unless raftkv_errors_total{err="OOM"} offset 5m) and on (job, instance) raftkv_up offset 5m)
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} refuses writes for want of memory"
