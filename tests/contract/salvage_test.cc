@@ -184,6 +184,47 @@ TEST_F(Salvage, DamagedPropertiesEndNoProcessAndCostNothing) {
   }
 }
 
+TEST_F(Salvage, ATableFileThatCannotBeOpenedStillSaysWhoVotes) {
+  live([](LogStore& store) {
+    write(store, Write().append(membership_entry(1, 1, 70)).append(2, 1, text_of(2)));
+  });
+  live([](LogStore&) {});
+  damage(2, [](std::string& bytes, size_t) { bytes[bytes.size() - 300] ^= 1; });
+  const auto expect_membership = [this](uint64_t generation) {
+    const auto opened = RocksLogStore::open(dir_ / "log", options());
+    ASSERT_TRUE(opened) << opened.error();
+    ASSERT_FALSE((*opened)->recover());
+    ASSERT_TRUE((*opened)->damage());
+    EXPECT_EQ((*opened)->damage()->membership, membership(generation));
+  };
+  expect_membership(70);
+  // A later membership is only in the write-ahead log.
+  damage(2, [](std::string& bytes, size_t) { bytes[bytes.size() - 300] ^= 1; });
+  live([](LogStore& store) { write(store, Write().append(membership_entry(3, 1, 71))); });
+  damage(2, [](std::string& bytes, size_t) { bytes[bytes.size() - 300] ^= 1; });
+  expect_membership(71);
+  EXPECT_EQ(std::distance(fs::directory_iterator(dir_.path()), {}), 1) << "something was left";
+}
+
+TEST_F(Salvage, APageOfZerosThatEndsInTheFooterEndsNoProcess) {
+  constexpr size_t kPageBytes = 4096;
+  constexpr size_t kFooterBytes = 53;
+  const fs::path file = make_table({"<1>", std::string(2 * kPageBytes, '.')}, "intact");
+  const std::string bytes = slurp(file);
+  for (size_t end = bytes.size() - kFooterBytes; end <= bytes.size(); ++end) {
+    SCOPED_TRACE(bytes.size() - end);
+    fs::remove_all(dir_ / "log");
+    fs::copy(dir_ / "intact", dir_ / "log");
+    put(dir_ / "log" / file.filename(),
+        std::string(bytes).replace(end - kPageBytes, kPageBytes, kPageBytes, '\0'));
+    const auto opened = RocksLogStore::open(dir_ / "log", options());
+    ASSERT_TRUE(opened) << opened.error();
+    ASSERT_FALSE((*opened)->recover());
+    ASSERT_TRUE((*opened)->damage());
+    EXPECT_THAT((*opened)->damage()->text, testing::EndsWith("lost are entry 2"));
+  }
+}
+
 // The entries fill two blocks. One of them holds a table file of another log with the same indices.
 TEST_F(Salvage, AScanLosesOneRecordToAnyFlippedByteAndTakesNoClientDataForARecord) {
   const std::string filler(32 << 10, '.');

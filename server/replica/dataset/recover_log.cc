@@ -13,6 +13,11 @@ constexpr char kNobodyElse[] =
     "changed: put back what is missing, or see what --force_new_cluster can save (with this node's "
     "--node_id and --data_dir; by itself it changes nothing)";
 
+constexpr char kUnlessAdded[] =
+    "; if other voters were added, the entries that say so are lost: then replace this node "
+    "instead "
+    "(raftkv-cli members replace)";
+
 // Whether the membership has another voter. An empty membership counts as if it had: this node
 // waits to be added to a group.
 bool has_others(const raft::Membership& membership, raft::NodeId self) {
@@ -26,7 +31,10 @@ std::expected<raft::RecoveredState, std::string> give_up(storage::LogStore& log,
                                                          const raft::Membership& membership,
                                                          raft::NodeId self,
                                                          const std::string& lost) {
-  if (!has_others(membership, self)) return std::unexpected(lost + kNobodyElse);
+  if (!has_others(membership, self)) {
+    const bool log_is_damaged = what == storage::Discard::kEntries;
+    return std::unexpected(lost + kNobodyElse + (log_is_damaged ? kUnlessAdded : ""));
+  }
   if (auto discarded = log.discard_log(what); !discarded) {
     return std::unexpected(discarded.error());
   }

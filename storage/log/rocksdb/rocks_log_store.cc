@@ -31,6 +31,7 @@
 #include "storage/log/rocksdb/slow_unlink.h"
 #include "storage/log/rocksdb/wal_audit.h"
 #include "storage/log/rocksdb/wal_preallocator.h"
+#include "storage/log/rocksdb/wreck.h"
 
 namespace raftkv::storage {
 namespace {
@@ -193,6 +194,9 @@ std::expected<void, std::string> RocksLogStore::Impl::open() {
   if (!only_the_log_is_damaged()) return fail(status.ToString() + kWhatToDo);
   unreadable_ =
       fmt::format("the log's table files in {} can't be opened: {}", path_, status.ToString());
+  // No file may come or go while recover() looks at the damage.
+  wal_preallocator_.reset();
+  env_.reset();
   return {};
 }
 
@@ -304,7 +308,9 @@ std::expected<raft::RecoveredState, std::string> RocksLogStore::Impl::recover() 
   }
   RestoredLog log(extent);
   if (!database_) {
-    damage_ = LogDamage{.text = unreadable_, .membership = std::nullopt};
+    auto assessed = assess_wreck(path_, extent, unreadable_);
+    if (!assessed) return std::unexpected(assessed.error() + kWhatToDo);
+    damage_ = *std::move(assessed);
   } else if (auto walked = walk_log(*database_, extent, options_.progress, log); !walked) {
     const std::string what = fmt::format("{} in {}", walked.error().text, path_);
     if (!walked.error().is_damage) return std::unexpected(what);

@@ -48,9 +48,9 @@ std::optional<std::string_view> take_block(WireReader& place, std::string_view e
 bool is_safe_to_open(std::string_view end, uint64_t from) {
   if (end.size() < kFooterBytes) return false;
   const std::string_view footer = end.substr(end.size() - kFooterBytes);
-  // RocksDB judges other formats itself.
+  // No other format is written. RocksDB would take zeros here for a format without checksums.
   if (footer[0] != rocksdb::kXXH3 || u32_at(footer, kFooterVersionAt) != kTableFormatVersion)
-    return true;
+    return false;
   WireReader places(footer.substr(1));
   const auto directory = take_block(places, end, from);
   places.varint("the offset of the index");

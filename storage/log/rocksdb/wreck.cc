@@ -9,6 +9,7 @@
 #include <system_error>
 #include <utility>
 
+#include "storage/log/rocksdb/log_survey.h"
 #include "storage/log/rocksdb/rocks_options.h"
 #include "storage/log/rocksdb/table_guard.h"
 #include "storage/log/rocksdb/wal_audit.h"
@@ -105,6 +106,16 @@ std::expected<void, std::string> Wreck::replay(const fs::path& log) {
     const rocksdb::Status written = database_->db().Write(options, &batch);
     if (!written.ok()) return std::unexpected(written.ToString());
   }
+}
+
+std::expected<LogDamage, std::string> assess_wreck(const std::string& path, const LogExtent& extent,
+                                                   const std::string& what) {
+  Wreck wreck(path + ".wreck");
+  auto opened = wreck.open(path, Wreck::By::kManifest);
+  if (!opened) opened = wreck.open(path, Wreck::By::kAllFiles);
+  if (opened) return assess_damage(wreck.database(), extent, what);
+  return std::unexpected(
+      fmt::format("{}; who votes can't be read from them either: {}", what, opened.error()));
 }
 
 }  // namespace raftkv::storage

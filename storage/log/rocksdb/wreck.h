@@ -9,6 +9,8 @@
 #include <string>
 #include <vector>
 
+#include "storage/log/log_extent.h"
+#include "storage/log/log_store.h"
 #include "storage/log/record.h"
 #include "storage/log/rocksdb/rocks_database.h"
 
@@ -44,5 +46,10 @@ class Wreck {
   std::unique_ptr<RocksDatabase> database_;
   std::optional<Position> last_;  // of the last write that was read
 };
+
+// assess_damage() (log_survey.h) for the database at `path`, which can't be opened as it is. The
+// error is one line.
+std::expected<LogDamage, std::string> assess_wreck(const std::string& path, const LogExtent& extent,
+                                                   const std::string& what);
 
 }  // namespace raftkv::storage

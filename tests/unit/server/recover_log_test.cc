@@ -111,6 +111,12 @@ TEST_F(RecoverLog, WhoVotesIsSaidByTheNewestMembershipThatCanBeRead) {
   expect_left_to_others(start_with_damaged(4, voters({1})));
 }
 
+TEST_F(RecoverLog, ANodeThatMayHaveLostItsNewestMembershipNamesBothWaysOut) {
+  append(voters({1, 2, 3}));
+  EXPECT_THAT(start_with_damaged(1, voters({1})).error(),
+              AllOf(HasSubstr("--force_new_cluster"), HasSubstr("members replace")));
+}
+
 TEST_F(RecoverLog, WhoVotesIsSaidByTheSnapshotIfNotByTheLog) {
   append();
   append();
