@@ -26,6 +26,10 @@ constexpr std::string_view kUnknownChange =
 constexpr std::string_view kUnknownTransfer =
     "UNKNOWN this node has handed over leadership, but knows no leader yet";
 
+// In time, all ids below those of former members count as used (used_ids.h). Above this id, a new
+// member must take the lowest free one, so that ids never run out.
+constexpr raft::NodeId kChosenIdMax = 1'000'000'000'000'000'000;
+
 std::unexpected<std::string> wrong(std::string text) {
   return std::unexpected(std::move(text));
 }
@@ -106,8 +110,8 @@ std::string needed_meanwhile(const Replica& replica, raft::NodeId id) {
   std::erase(silent, id);
   if (voters.size() - silent.size() - 1 > voters.size() / 2) return "";
   return fmt::format(
-      "nothing can be written until node {} has been started at its new address, because {}; add "
-      "FORCE if that is what you want",
+      "nothing can be written until node {} answers at that address, because {}; add "
+      "FORCE if it runs there already, or if that is what you want",
       id,
       silent.empty() ? "the others are no majority"
                      : fmt::format("nothing is heard from {}", fmt::join(silent, ", ")));
@@ -155,11 +159,19 @@ BegunAdmin begin_add(Replica& replica, Args args) {
                              describe(*known)));
   }
   const raft::Membership& membership = replica.node().membership().membership;
-  if (const UsedIds used(membership); used.contains(member->id)) {
+  const UsedIds used(membership);
+  const raft::NodeId free_id = used.first_free(membership);
+  if (used.contains(member->id)) {
     return wrong(
         fmt::format("ERR the id {} can't be used again; start the new node with an empty data "
                     "directory and a new id, such as {}",
-                    member->id, used.first_free(membership)));
+                    member->id, free_id));
+  }
+  if (member->id > std::max(kChosenIdMax, free_id)) {
+    return wrong(
+        fmt::format("ERR the id {} is too high; start the new node with an empty data "
+                    "directory and a lower id, such as {}",
+                    member->id, free_id));
   }
   if (const std::string conflict = address_conflict(replica.members().all(), *member);
       !conflict.empty()) {

@@ -88,6 +88,23 @@ TEST(Members, TheListOfUsedIdsIsBoundedAndForgetsNoId) {
   EXPECT_EQ(used.first_free(membership), 771U);
 }
 
+TEST(Members, IdsDoNotRunOutAfterTheHighestOnesWereUsed) {
+  test::OneNode node({}, 3);
+  test::Client client(node);
+  const auto add = [&](raft::NodeId id) {
+    return client.call("RAFT.MEMBERS ADD " + std::to_string(id) +
+                       " 127.0.0.1:7004 127.0.0.1:17004 NOPROMOTE");
+  };
+  constexpr raft::NodeId kHighest = 1'000'000'000'000'000'000;
+  EXPECT_THAT(add(UINT64_MAX), StartsWith("-ERR the id 18446744073709551615 is too high"));
+  for (raft::NodeId id = kHighest - server::UsedIds::kListedMax; id <= kHighest; ++id) {
+    ASSERT_EQ(add(id), "+OK\r\n");
+    ASSERT_EQ(client.call("RAFT.MEMBERS REMOVE " + std::to_string(id)), "+OK\r\n");
+  }
+  EXPECT_THAT(add(4), HasSubstr("such as 1000000000000000001"));
+  EXPECT_EQ(add(kHighest + 1), "+OK\r\n");
+}
+
 TEST(Members, AChangeIsAnsweredWhenItIsCommittedAndOthersGoOnMeanwhile) {
   test::OneNode node({}, 3);
   test::Client client(node);
@@ -240,7 +257,7 @@ TEST(Members, AMoveThatTakesTheMajorityAwayNeedsForce) {
     node.settle();
   }
   const std::string move = "RAFT.MEMBERS UPDATE 2 127.0.0.1:8002 127.0.0.1:18002";
-  EXPECT_THAT(client.call(move), HasSubstr("until node 2 has been started at its new address, "
+  EXPECT_THAT(client.call(move), HasSubstr("until node 2 answers at that address, "
                                            "because nothing is heard from 3"));
   EXPECT_EQ(node.replica().members().facts().index, 0U);
   EXPECT_THAT(client.call(move + " PERHAPS"), StartsWith("-ERR syntax error"));
