@@ -78,8 +78,11 @@ ApplyProgress* ApplyRecord::progress() const {
   return &page_->progress;
 }
 
-bool ApplyRecord::may_skip(const CommandPlace& command) const {
-  return command == page_->death || std::ranges::count(page_->accepted, command) != 0;
+bool ApplyRecord::may_skip_in(raft::Index entry, const std::vector<CommandPlace>& named) const {
+  return std::ranges::any_of(named, [&](const CommandPlace& command) {
+    return command.index == entry &&
+           (command == page_->death || std::ranges::count(page_->accepted, command) != 0);
+  });
 }
 
 void ApplyRecord::accept_skipping(const CommandPlace& command) {
@@ -134,8 +137,9 @@ std::string describe(const ApplyRecord::Death& death, const raft::LogReader& log
       death.times, which, earlier, command.index, command.place);
 }
 
-std::optional<CommandPlace> command_to_skip(const CommandPlace& wanted, ApplyRecord& record,
-                                            const raft::LogReader& log,
+std::optional<CommandPlace> command_to_skip(const CommandPlace& wanted,
+                                            const std::vector<CommandPlace>& named,
+                                            ApplyRecord& record, const raft::LogReader& log,
                                             const raft::RecoveredState& restored,
                                             std::string& notice) {
   const std::string flag = fmt::format("--skip_command={}:{}", wanted.index, wanted.place);
@@ -156,7 +160,7 @@ std::optional<CommandPlace> command_to_skip(const CommandPlace& wanted, ApplyRec
     notice = fmt::format("{}: that entry has no such command; nothing is skipped", flag);
     return std::nullopt;
   }
-  if (!record.may_skip(wanted)) {
+  if (!record.may_skip_in(wanted.index, named)) {
     notice = fmt::format("{}: this node has never ended within that command ({}); it is applied",
                          flag, name);
     return std::nullopt;

@@ -34,10 +34,10 @@ class ApplyRecord {
     std::vector<CommandPlace> skipped{};  // what earlier starts were told to skip, oldest first
   };
   const std::optional<Death>& death() const { return death_; }
-  // Whether the last process that ended within a command ended within this one, or
-  // accept_skipping() was called for it. So a command that never did any harm is not skipped,
-  // whatever the flags say.
-  bool may_skip(const CommandPlace& command) const;
+  // Whether `named` has a command of this entry within which a process ended last, or for which
+  // accept_skipping() was called. So a mistyped number skips nothing. The other commands of the
+  // entry count, too: other nodes may have ended there, and an entry is applied only as a whole.
+  bool may_skip_in(raft::Index entry, const std::vector<CommandPlace>& named) const;
   void accept_skipping(const CommandPlace& command);
   // Valid as long as the record exists.
   ApplyProgress* progress() const;
@@ -55,9 +55,11 @@ std::string describe(const ApplyRecord::Death& death, const raft::LogReader& log
                      const raft::RecoveredState& restored);
 
 // Returns `wanted` if the log has such a command after the snapshot from which the node starts, and
-// if this command has ended the node. Else returns nothing. `notice` says what the flag does.
-std::optional<CommandPlace> command_to_skip(const CommandPlace& wanted, ApplyRecord& record,
-                                            const raft::LogReader& log,
+// if the record allows it. Else returns nothing. `named`: all commands of the flag. `notice` says
+// what the flag does.
+std::optional<CommandPlace> command_to_skip(const CommandPlace& wanted,
+                                            const std::vector<CommandPlace>& named,
+                                            ApplyRecord& record, const raft::LogReader& log,
                                             const raft::RecoveredState& restored,
                                             std::string& notice);
 

@@ -139,9 +139,10 @@ std::expected<void, std::string> Server::watch_applying(const raft::RecoveredSta
   if (const auto& death = apply_record_->death()) {
     tell(Severity::kWarning, "process", describe(*death, *store_, restored));
   }
+  const std::vector<CommandPlace> named = config_.replica.skip_commands;
   std::erase_if(config_.replica.skip_commands, [&](const CommandPlace& wanted) {
     std::string notice;
-    const auto skipped = command_to_skip(wanted, *apply_record_, *store_, restored, notice);
+    const auto skipped = command_to_skip(wanted, named, *apply_record_, *store_, restored, notice);
     tell(Severity::kWarning, "data", notice);
     return !skipped;
   });

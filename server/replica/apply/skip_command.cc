@@ -1,6 +1,7 @@
 #include "server/replica/apply/skip_command.h"
 
 #include <algorithm>
+#include <utility>
 #include <vector>
 
 #include "base/wire.h"
@@ -41,6 +42,7 @@ bool SkipCommand::look_ahead(const raft::LogReader& log, raft::Index committed) 
     since_us_ = 0;
     applied_.clear();
     waiting_.clear();
+    waiting_elsewhere_.clear();
     return true;
   }
   return false;
@@ -74,8 +76,10 @@ std::optional<SkipCommand::Note> SkipCommand::take_note(raft::MonotonicUs now) {
   return Note{.kind = Note::Kind::kWaits, .command = command()};
 }
 
-void SkipCommand::heard_waiting(raft::NodeId member, CommandPlace place, raft::MonotonicUs now) {
-  if (place == command()) waiting_[member] = now;
+bool SkipCommand::heard_waiting(raft::NodeId member, CommandPlace place, raft::MonotonicUs now) {
+  if (place != command()) return std::exchange(waiting_elsewhere_[member], place) != place;
+  waiting_[member] = now;
+  return false;
 }
 
 bool SkipCommand::waits(raft::NodeId member, raft::MonotonicUs now) const {
@@ -89,7 +93,7 @@ bool SkipCommand::agreed(const raft::Membership& membership, const raft::Status&
   return now >= since_us_ && majority(membership.voters, agrees) &&
          (!membership.joint() || majority(membership.outgoing_voters, agrees)) &&
          std::ranges::all_of(leader.peers, [&](const raft::PeerStatus& peer) {
-           return !peer.active || agrees(peer.id);
+           return peer.learner || !peer.active || agrees(peer.id);
          });
 }
 

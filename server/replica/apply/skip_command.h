@@ -2,14 +2,15 @@
 // start ends there again. With --skip_command a node waits before the entry of that command:
 //
 //   1. The node tells all members, once a second, that it waits there.
-//   2. The leader waits as well. When all members that it hears from wait, and a majority of the
-//      voters is among them, it writes into the log that the command is skipped.
+//   2. The leader waits as well. When all voters that it hears from wait, and they are a
+//      majority, it writes into the log that the command is skipped.
 //   3. A node that waits reads its log ahead. When that decision is committed, the node goes on
 //      without the command. So either all nodes skip it or none does, whatever flags they have.
 //
-// A member that has already applied the command says so, and then nothing is skipped. This member
+// A voter that has already applied the command says so, and then nothing is skipped. This voter
 // takes over leadership, and cuts its log after the command. The others discard their data, and get
-// that of this member.
+// that of this voter. A learner can't lead, so it does not count: the check of digests that follows
+// the decision repairs it.
 //
 // Several commands are decided one after the other, in the order of the log.
 #pragma once
@@ -61,11 +62,12 @@ class SkipCommand {
 
   // What this node, which waits, should tell all others now, if anything.
   std::optional<Note> take_note(raft::MonotonicUs now);
-  void heard_waiting(raft::NodeId member, CommandPlace place, raft::MonotonicUs now);
+  // True if this member waits for another command than this node, and that is news.
+  bool heard_waiting(raft::NodeId member, CommandPlace place, raft::MonotonicUs now);
   // This member says that it has applied the command. True if that is news.
   bool heard_applied(raft::NodeId member) { return applied_.insert(member).second; }
-  // For a leader that waits: whether all members that it hears from wait as well, and a majority of
-  // the voters is among them.
+  // For a leader that waits: whether all voters that it hears from wait as well, and they are a
+  // majority.
   bool agreed(const raft::Membership& membership, const raft::Status& leader,
               raft::MonotonicUs now) const;
 
@@ -81,6 +83,7 @@ class SkipCommand {
   std::set<raft::NodeId> applied_;
   std::map<raft::NodeId, raft::MonotonicUs>
       waiting_;  // for the same command, and when they last said so
+  std::map<raft::NodeId, CommandPlace> waiting_elsewhere_;
 };
 
 }  // namespace raftkv::server

@@ -27,16 +27,10 @@ void Skipping::advance() {
 void Skipping::on_note(raft::NodeId from, const SkipCommand::Note& note) {
   using Kind = SkipCommand::Note::Kind;
   const CommandPlace& command = note.command;
-  if (note.kind == Kind::kWaits) {
-    if (dataset_.waits_to_skip())
-      return skip_.heard_waiting(from, command, consensus_.monotonic_us());
-    if (skip_.skips(command)) return;  // that node will find the decision in its log, too
-    if (state_.applied_index() >= command.index && !dataset_.loading())
-      offer_own_data(from, command);
-    return;
-  }
+  if (note.kind == Kind::kWaits) return on_waiting(from, command);
   if (!dataset_.waits_to_skip() || dataset_.diverged() || !(command == skip_.command())) return;
   if (note.kind == Kind::kApplied) {
+    if (std::ranges::binary_search(members_.in_force().learners, from)) return;
     if (consensus_.leading()) leadership_.transfer(from);
     if (!skip_.heard_applied(from)) return;
     consensus_.ports().tell_skipping(fmt::format(
@@ -53,7 +47,21 @@ void Skipping::on_note(raft::NodeId from, const SkipCommand::Note& note) {
                                              from, command.place, command.index)});
 }
 
-// This node has applied the command before which `to` waits. Only one node at a time may discard
+void Skipping::on_waiting(raft::NodeId from, const CommandPlace& command) {
+  if (skip_.skips(command)) return;  // that node will find the decision in its log, too
+  const bool waits = dataset_.waits_to_skip();
+  if (state_.applied_index() >= command.index) {
+    // A node that waits before a later entry has complete data up to there.
+    if (!dataset_.loading() || (waits && !dataset_.diverged())) offer_own_data(from, command);
+  } else if (waits && skip_.heard_waiting(from, command, consensus_.monotonic_us())) {
+    consensus_.ports().tell_skipping(fmt::format(
+        "node {} waits to skip {}:{}, and this node waits to skip {}:{}; if that lasts, start all "
+        "nodes with both commands in --skip_command",
+        from, command.index, command.place, skip_.command().index, skip_.command().place));
+  }
+}
+
+// This node has applied the command before which `to` waits. Only one voter at a time may discard
 // its data, because it can't vote before it has them again.
 void Skipping::offer_own_data(raft::NodeId to, const CommandPlace& command) {
   SkipCommand::Note answer{.kind = SkipCommand::Note::Kind::kApplied, .command = command};
@@ -61,10 +69,10 @@ void Skipping::offer_own_data(raft::NodeId to, const CommandPlace& command) {
     dataset_.snapshots().cut_log_through(command.index);
     if (consensus_.node().first_index() <= command.index) {
       dataset_.snapshots().request(state_);
-    } else if (std::ranges::all_of(consensus_.node().status().peers,
-                                   [&](const raft::PeerStatus& peer) {
-                                     return peer.match + 1 >= consensus_.node().first_index();
-                                   })) {
+    } else if (std::ranges::all_of(
+                   consensus_.node().status().peers, [&](const raft::PeerStatus& peer) {
+                     return peer.learner || peer.match + 1 >= consensus_.node().first_index();
+                   })) {
       answer.kind = SkipCommand::Note::Kind::kTakeMine;
     }
   }

@@ -27,6 +27,7 @@ class Skipping {
   void on_note(raft::NodeId from, const SkipCommand::Note& note);
 
  private:
+  void on_waiting(raft::NodeId from, const CommandPlace& command);
   void offer_own_data(raft::NodeId to, const CommandPlace& command);
 
   Consensus& consensus_;

@@ -87,7 +87,7 @@ TEST_F(ApplyRecords, OnlyACommandThatEndedTheNodeIsSkipped) {
   auto record = ApplyRecord::open(dir.path());
   std::string notice;
   const auto skipped = [&](CommandPlace wanted) {
-    return command_to_skip(wanted, *record, log, restored, notice);
+    return command_to_skip(wanted, {wanted}, *record, log, restored, notice);
   };
   EXPECT_EQ(skipped({12, 3}), (CommandPlace{12, 3}));
   EXPECT_THAT(notice, HasSubstr("waits in front of that command (append)"));
@@ -104,6 +104,22 @@ TEST_F(ApplyRecords, OnlyACommandThatEndedTheNodeIsSkipped) {
   restored.snapshot.index = 12;
   EXPECT_EQ(skipped({12, 3}), std::nullopt);
   EXPECT_THAT(notice, HasSubstr("leave the flag out"));
+}
+
+TEST_F(ApplyRecords, TheOtherNamedCommandsOfTheEntryAreSkippedWithTheOneThatEndedTheNode) {
+  die_within({.index = 12, .place = 2});
+  auto record = ApplyRecord::open(dir.path());
+  std::string notice;
+  const auto accepted = [&](const std::vector<CommandPlace>& named) {
+    std::vector<CommandPlace> result;
+    for (const CommandPlace& wanted : named) {
+      if (command_to_skip(wanted, named, *record, log, restored, notice)) result.push_back(wanted);
+    }
+    return result;
+  };
+  EXPECT_THAT(accepted({{12, 1}, {12, 3}}), testing::IsEmpty());
+  EXPECT_EQ(accepted({{11, 1}, {12, 1}, {12, 2}, {12, 3}, {13, 1}}),
+            (std::vector<CommandPlace>{{12, 1}, {12, 2}, {12, 3}}));
 }
 
 }  // namespace

@@ -200,5 +200,57 @@ TEST_F(SkippingOfThree, AMemberThatHasAppliedItOffersItsDataOnceItsLogBeginsBehi
   EXPECT_EQ(get("a"), "$4\r\n1xyz\r\n") << "and serves meanwhile";
 }
 
+TEST_F(SkippingOfThree, ANodeSaysOnceThatAnotherWaitsForAnotherCommand) {
+  restart();
+  command.place = 3;
+  for (int i = 0; i < 3; ++i) hear(2, Kind::kWaits);
+  ASSERT_EQ(node.skipping.size(), 1u);
+  EXPECT_THAT(node.skipping[0],
+              testing::ContainsRegex(
+                  "node 2 waits to skip [0-9]+:3, and this node waits to skip [0-9]+:2"));
+}
+
+TEST_F(SkippingOfThree, ANodeThatWaitsBeforeALaterEntryOffersItsData) {
+  node.options().skip_commands = {{command.index + 1, 1}};
+  node.restart();
+  node.become_leader();
+  ASSERT_TRUE(node.replica().dataset().waits_to_skip());
+  for (int i = 0; i < 2; ++i) {
+    hear(2, Kind::kWaits);
+    node.settle();
+  }
+  EXPECT_THAT(notes_to(2), testing::Contains(Kind::kTakeMine));
+}
+
+class SkippingWithALearner : public SkippingOfThree {
+ protected:
+  SkippingWithALearner() {
+    EXPECT_EQ(Client(node).call("RAFT.MEMBERS ADD 4 127.0.0.1:7004 127.0.0.1:17004 NOPROMOTE"),
+              "+OK\r\n");
+  }
+};
+
+TEST_F(SkippingWithALearner, TheVotersSkipWhatOnlyTheLearnerHasApplied) {
+  restart();
+  pass_s(4);
+  hear(4, Kind::kApplied);
+  EXPECT_THAT(node.skipping, IsEmpty());
+  hear(2, Kind::kWaits);
+  hear(3, Kind::kWaits);
+  node.settle();
+  EXPECT_EQ(get("a"), "$1\r\n1\r\n");
+}
+
+TEST_F(SkippingWithALearner, DataAreOfferedWhileTheLearnerIsDown) {
+  node.silence_follower(4);
+  node.restart();
+  node.become_leader();
+  for (int i = 0; i < 2; ++i) {
+    hear(2, Kind::kWaits);
+    node.settle();
+  }
+  EXPECT_EQ(notes_to(2).back(), Kind::kTakeMine);
+}
+
 }  // namespace
 }  // namespace raftkv
