@@ -158,6 +158,7 @@ void Applier::apply_item(const raft::Entry& entry, Batch& batch, BatchItem& item
   const std::string_view payload = progress_.reader().rest();
   if (item_beside_ != nullptr) {
     const std::shared_ptr<RunBeside> run = std::exchange(item_beside_, nullptr);
+    lender_.let_others_in(Lender::Borrower::kEntry);
     if (!run->outcomes.empty() && run->outcomes.front().whole) session.give_up_oldest();
     session.begin_reply(item.origin).append(run->reply);
     effects_.ran_beside(*run, item.origin, item.read ? run->arguments : run_since(run->payload));
@@ -238,6 +239,7 @@ bool Applier::apply_foreign() {
   // The item ran in another thread. If a client of this node waited for its reply, it got an error
   // when leadership was lost.
   if (const auto run = std::exchange(item_beside_, nullptr)) {
+    lender_.let_others_in(Lender::Borrower::kEntry);
     state_.tell_lent_events();
     effects_.writes_applied(run_since(run->payload));
   }

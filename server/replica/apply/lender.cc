@@ -95,6 +95,12 @@ void Lender::end_loan() {
   for (const auto& then : std::exchange(wait_for_dataset_, {})) then();
 }
 
+void Lender::let_others_in(Borrower last) {
+  shares_.entries.end();
+  if (last >= Borrower::kRead) shares_.reads.end();
+  if (last >= Borrower::kScript) shares_.scripts.end();
+}
+
 void Lender::when_returned(std::function<void()> then) {
   if (!state_.lent()) return then();
   wait_for_dataset_.push_back(std::move(then));

@@ -56,6 +56,12 @@ class Lender {
   // StateMachine::take_back().
   void begin_loan();
   void end_loan();
+  // A turn applies entries, then runs reads, then scripts. Call this when the result of a loan is
+  // delivered: work of that kind, and of the kinds before it, then waits for the next turn. So
+  // after three loans at most, a turn ends with the dataset in the loop, and all that waits for it
+  // runs.
+  enum class Borrower : uint8_t { kEntry, kRead, kScript };
+  void let_others_in(Borrower last);
 
   // Calls `then` as soon as the dataset is not lent: now, or in a later turn.
   void when_returned(std::function<void()> then);

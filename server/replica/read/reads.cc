@@ -207,11 +207,10 @@ void Reads::answer_lent() {
   settle_deadlines(queue_.finish_lent(share_, run_).unsettled_before);
 }
 
-// Ends the reads of this turn, so that other clients come before the next long read.
 ReadResult Reads::answer_lent_read(ReadItem& item) {
   const std::shared_ptr<RunBeside> run = std::exchange(item.beside, nullptr);
   item.plan = std::move(run->plan);
-  share_.end();
+  lender_.let_others_in(Lender::Borrower::kRead);
   if (!run->settled) return ReadResult::kUnsettled;
   item.origin.session->begin_reply(item.origin).append(run->reply);
   effects_.ran_beside(*run, item.origin, run->arguments);

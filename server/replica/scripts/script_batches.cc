@@ -126,6 +126,7 @@ void ScriptBatches::advance_long_script() {
   const bool holds = long_script_->last_index() == consensus_.node().last_index();
   long_script_.reset();
   if (holds && !leadership_.transferring()) propose_rehearsed(std::move(done));
+  lender_.let_others_in(Lender::Borrower::kScript);
   lender_.end_loan();
 }
 

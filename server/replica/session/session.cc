@@ -352,6 +352,7 @@ bool Session::can_resume() {
     case Wait::kDrained:
       return issued_ == completed_;
     case Wait::kDataset:
+    case Wait::kOwnLoan:
       return !replica_.state().lent();
     case Wait::kReplica:
       return replica_.accepts_commands() && !replica_.memory().awaited();
@@ -482,7 +483,7 @@ Execution Session::run_here(const CommandSpec& spec, Args args) {
     return Execution::kDone;
   }
   run_beside_ = replica_.reads().lend_stale_read(spec, args, state_);
-  if (run_beside_ != nullptr) return wait_for(Wait::kDataset);
+  if (run_beside_ != nullptr) return wait_for(Wait::kOwnLoan);
   begin_command(&spec);
   answer_with([&](resp::ReplyBuffer& out) {
     resp::ReplyWriter reply(out, state_.protocol);

@@ -10,6 +10,7 @@ namespace {
 bool is_same_for_all(WaitReason reason) {
   switch (reason) {
     case WaitReason::kDataset:
+    case WaitReason::kOwnLoan:
     case WaitReason::kReplica:
     case WaitReason::kMemory:
     case WaitReason::kPause:

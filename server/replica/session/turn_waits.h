@@ -17,6 +17,7 @@ enum class WaitReason : uint8_t {
   kNone,
   kDrained,     // the replies to the commands before it
   kDataset,     // the end of a long command that uses the dataset
+  kOwnLoan,     // the end of its own long read; after kDataset, so that the others come first
   kReplica,     // room in the replica's queues, and the end of all waits for kMemory
   kMemory,      // the writes that are under way: then it is known how much memory is free
   kApplied,     // the batches that were proposed before WATCH

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <string>
+#include <vector>
 
 #include "tests/support/one_node.h"
 
@@ -31,6 +32,30 @@ class Lending : public ::testing::Test {
   }
 
   OneNode node{lending_from(3), 3};
+  Client client{node};
+  Client other{node};
+};
+
+// The node follows and answers stale reads. Its other thread runs only when the test says so.
+class LendingOnAFollower : public ::testing::Test {
+ protected:
+  LendingOnAFollower() {
+    other.call("INCR a");
+    node.depose();
+    node.settle();
+    node.stop_worker();
+  }
+  static server::ReplicaOptions options() {
+    server::ReplicaOptions options = lending_from(3);
+    options.read_mode = server::ReadMode::kStale;
+    options.precise_clock_ns = [] {
+      static uint64_t clock_ns = 0;
+      return clock_ns += 100'000;
+    };
+    return options;
+  }
+
+  OneNode node{options(), 3};
   Client client{node};
   Client other{node};
 };
@@ -180,6 +205,51 @@ TEST_F(Lending, AClientThatKeepsAStaleReadHearsWhatChangedBeforeItsReply) {
   stale.settle();
   ASSERT_TRUE(reader.may_resume_called());
   EXPECT_EQ(reader.call("EXISTS k k"), ":2\r\n>2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nk\r\n");
+}
+
+TEST_F(Lending, ACommandThatWaitsForTheDatasetRunsBetweenTwoLongWrites) {
+  begin(client, "SET a 1");
+  ASSERT_TRUE(client.send("SET a 2"));
+  node.settle();
+  ASSERT_FALSE(other.send("APPEND b 1"));
+  ASSERT_TRUE(node.finish_work());
+  node.turn();
+  EXPECT_TRUE(other.may_resume_called());
+  EXPECT_TRUE(other.send("APPEND b 1"));
+  finish();
+}
+
+TEST_F(Lending, ACommandThatWaitsForTheDatasetRunsAmongLongWritesAndReads) {
+  Client reader(node);
+  begin(client, "SET a 1");
+  for (int i = 0; i < 5; ++i) {
+    ASSERT_TRUE(client.send("SET a 2"));
+    ASSERT_TRUE(reader.send("EXISTS a a"));
+    node.settle();
+  }
+  ASSERT_FALSE(other.send("APPEND b 1"));
+  for (int loans = 0; loans < 2 && node.finish_work(); ++loans) node.turn();
+  EXPECT_TRUE(other.may_resume_called());
+  finish();
+}
+
+TEST_F(Lending, AScriptRunsBetweenTwoLongReads) {
+  node.stop_worker();
+  for (int i = 0; i < 3; ++i) ASSERT_TRUE(client.send("EXISTS a a"));
+  node.settle();
+  ASSERT_TRUE(other.send("EVAL return(1) 0"));
+  ASSERT_TRUE(node.finish_work());
+  node.turn();
+  EXPECT_FALSE(node.replica().batches().scripts_wait());
+  finish();
+}
+
+TEST_F(LendingOnAFollower, OthersComeBeforeTheNextLongReadOfAClient) {
+  ASSERT_FALSE(client.send("EXISTS a a"));
+  ASSERT_FALSE(other.send("GET a"));
+  ASSERT_TRUE(node.finish_work());
+  EXPECT_EQ(node.replica().turn_waits().take_ready(),
+            (std::vector{&other.session(), &client.session()}));
 }
 
 TEST_F(Lending, TheSlowLogHasWhatRanBesideTheLoop) {

@@ -136,6 +136,16 @@ TEST_F(LongScripts, AreNotWaitedForWithoutEnd) {
   node.settle();
 }
 
+TEST_F(LongScripts, LetOthersHaveTheDatasetBetweenThem) {
+  constexpr std::string_view kReadsOnly = "for i = 1, 20000000 do end";
+  begin(kReadsOnly);
+  ASSERT_EQ(send(client, {"EVAL", kReadsOnly, "0"}), Execution::kDone);
+  ASSERT_FALSE(other.send("APPEND a 1"));
+  while (!other.may_resume_called()) run_turns(1);
+  EXPECT_TRUE(node.replica().batches().scripts_wait()) << "both scripts have run first";
+  node.settle();
+}
+
 TEST_F(LongScripts, EndWithTheLeadership) {
   begin(kEndless);
   ASSERT_EQ(send(other, {"GET", "k"}), Execution::kDone);
