@@ -38,7 +38,7 @@ struct KeySpec {
   int limit = 0;  // with a `last` from the end: only the first 1/limit of what is left are keys
   bool counted = false;  // the argument at `first` is the number of keys, which follow it
   // For a key that no rule describes: returns its place, 0 if there is none. COMMAND INFO shows
-  // such a row as "unknown".
+  // such a row as "unknown". With a keyword it shows Redis's rule instead, which fits most calls.
   size_t (*find)(Args) = nullptr;
 };
 

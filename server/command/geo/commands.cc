@@ -4,6 +4,7 @@
 #include "server/command/families.h"
 #include "server/command/geo/handlers.h"
 #include "server/command/growth_parts.h"
+#include "server/command/local_text.h"
 
 namespace raftkv::server::geo {
 namespace {
@@ -97,6 +98,25 @@ constexpr ArgDoc kByMemberArguments[] = {kKey,      kMember, kRadius, kUnit,  kW
 constexpr ArgDoc kByMemberRoArguments[] = {kKey,      kMember,   kRadius, kUnit, kWithCoord,
                                            kWithDist, kWithHash, kCount,  kOrder};
 
+// The place of the key after the last STORE, or after the last STOREDIST; 0 if there is none.
+template <size_t kFirstOption, bool kDistance>
+size_t destination_place(Args args) {
+  size_t place = 0;
+  for (size_t i = kFirstOption; i + 1 < args.size(); ++i) {
+    const bool distance = same_word(args[i], "STOREDIST");
+    if (!distance && !same_word(args[i], "STORE")) continue;
+    ++i;
+    if (distance == kDistance) place = i;
+  }
+  return place;
+}
+template <size_t kFirstOption, bool kDistance>
+constexpr KeySpec destination() {
+  KeySpec row = key_behind(kDistance ? "STOREDIST" : "STORE", kFirstOption, kKeyOw | kKeyUpdate);
+  row.find = destination_place<kFirstOption, kDistance>;
+  return row;
+}
+
 constexpr char kSearchComplexity[] =
     "O(N+log(M)) with N members in the cells that cover the area, and M in the set";
 
@@ -168,8 +188,7 @@ std::span<const CommandSpec> commands() {
       {.name = "georadius",
        .arity = -6,
        .flags = kWrite | kDenyOom | kMovableKeys,
-       .keys = {key_at(1, kKeyRo | kKeyAccess), key_behind("STORE", 6, kKeyOw | kKeyUpdate),
-                key_behind("STOREDIST", 6, kKeyOw | kKeyUpdate)},
+       .keys = {key_at(1, kKeyRo | kKeyAccess), destination<6, false>(), destination<6, true>()},
        .data = geo::georadius,
        .group = "geo",
        .summary = "Returns or stores the members within a circle around a place.",
@@ -194,8 +213,7 @@ std::span<const CommandSpec> commands() {
       {.name = "georadiusbymember",
        .arity = -5,
        .flags = kWrite | kDenyOom | kMovableKeys,
-       .keys = {key_at(1, kKeyRo | kKeyAccess), key_behind("STORE", 5, kKeyOw | kKeyUpdate),
-                key_behind("STOREDIST", 5, kKeyOw | kKeyUpdate)},
+       .keys = {key_at(1, kKeyRo | kKeyAccess), destination<5, false>(), destination<5, true>()},
        .data = geo::georadiusbymember,
        .group = "geo",
        .summary = "Returns or stores the members within a circle around a member.",

@@ -9,6 +9,15 @@
 namespace raftkv::server::stream {
 namespace {
 
+// The place of XREADGROUP's first key. A group or a consumer may be named "streams", too.
+size_t first_stream_place(Args args) {
+  for (size_t i = 1; i + 1 < args.size(); ++i) {
+    if (same_word(args[i], "STREAMS")) return i + 1;
+    if (same_word(args[i], "GROUP")) i += 2;
+  }
+  return 0;
+}
+
 constexpr ArgDoc kTrimStrategyArguments[] = {
     {.name = "maxlen", .type = "pure-token", .token = "MAXLEN"},
     {.name = "minid", .type = "pure-token", .token = "MINID"}};
@@ -375,7 +384,8 @@ std::span<const CommandSpec> commands() {
                        .first = 4,
                        .keyword = "STREAMS",
                        .last = -1,
-                       .limit = 2},
+                       .limit = 2,
+                       .find = first_stream_place},
        .data = stream::xreadgroup,
        .session = &SessionCommands::read_stream,
        .group = "stream",

@@ -1,23 +1,13 @@
 // The commands that a script calls by redis.call().
 #include <algorithm>
+
 #include "server/command/local_text.h"
+#include "server/command/stream/waiting.h"
 #include "server/replica/scripts/rehearsal_run.h"
 #include "server/replica/session/admission.h"
 #include "server/replica/session/session.h"
 
 namespace raftkv::server {
-
-namespace {
-
-// Whether XREAD or XREADGROUP is called with BLOCK.
-bool asks_to_wait(Args args) {
-  const auto is = [](const char* word) {
-    return [word](std::string_view argument) { return same_word(argument, word); };
-  };
-  return std::any_of(args.begin(), std::ranges::find_if(args, is("STREAMS")), is("BLOCK"));
-}
-
-}  // namespace
 
 void RehearsalRun::call(Args args, resp::ReplyWriter& reply) {
   run_called(args, reply);
@@ -53,7 +43,7 @@ void RehearsalRun::run_called(Args args, resp::ReplyWriter& reply) {
   if ((spec->flags & (kNoScript | kStateMachine)) != 0 || !spec->subcommands.empty()) {
     return reject(spec, "ERR This Redis command is not allowed from script", reply);
   }
-  if (spec->flags & kBlocking && asks_to_wait(args)) {
+  if (spec->session == &SessionCommands::read_stream && stream::waits(args)) {
     return reject(
         spec,
         "ERR " + lower_word(args[0]) + " command is not allowed with BLOCK option from scripts",

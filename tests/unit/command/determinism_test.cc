@@ -285,5 +285,61 @@ TEST(EveryWrite, TellsOfEachKeyThatItChanges) {
   }
 }
 
+// Runs the command, and returns the keys of its events that its key specification does not find.
+std::set<std::string, std::less<>> unnamed_keys(DataWorld& world,
+                                                const std::vector<std::string>& words) {
+  ToldKeys told;
+  world.listener = &told;
+  world.call(words);
+  world.listener = nullptr;
+  if (told.keys.empty()) return {};
+  const std::vector<std::string_view> args(words.begin(), words.end());
+  server::for_each_key(*server::CommandTable::instance().resolve(args), args,
+                       [&](std::string_view key) { told.keys.erase(std::string(key)); });
+  return told.keys;
+}
+
+// WATCH, and clients that wait for a key, depend on this.
+TEST(EveryDataCommand, NamesEachKeyThatItTellsOf) {
+  const std::vector<Callable> commands = data_commands();
+  Generator generator(8);
+  DataWorld world;
+  for (int i = 0; i < 60'000; ++i) {
+    const std::vector<std::string> words = generator.call(generator.command(commands));
+    ASSERT_THAT(unnamed_keys(world, words), testing::IsEmpty()) << testing::PrintToString(words);
+  }
+}
+
+// Random words seldom make a valid call of the commands whose keys come after a keyword.
+TEST(EveryDataCommand, NamesItsKeysIfOptionsRepeatOrNamesLookLikeOptions) {
+  struct Form {
+    std::string begin;
+    std::vector<std::string> options;
+    std::string end;
+  };
+  const std::vector<std::string> stores = {"STORE a",     "STORE b",         "STOREDIST c",
+                                           "STOREDIST d", "STORE storedist", "STOREDIST store"};
+  const Form forms[] = {
+      {"GEORADIUS g 13 38 1 km", stores, ""},
+      {"GEORADIUSBYMEMBER g store 1 km", stores, ""},
+      {"SORT g ALPHA", {"STORE a", "STORE b", "STORE by", "BY store", "GET store"}, ""},
+      {"XREADGROUP",
+       {"COUNT 1", "NOACK", "GROUP streams group", "GROUP streams streams"},
+       " STREAMS s >"}};
+  Generator generator(9);
+  for (const Form& form : forms) {
+    for (int i = 0; i < 100; ++i) {
+      DataWorld world;
+      for (const char* line : {"GEOADD g 13 38 store", "XADD s 1 f v", "XGROUP CREATE s streams 0"})
+        world.run(line);
+      std::string line = form.begin;
+      for (uint64_t left = 1 + generator.below(3); left > 0; --left)
+        line += " " + form.options[generator.below(form.options.size())];
+      line += form.end;
+      ASSERT_THAT(unnamed_keys(world, split_words(line)), testing::IsEmpty()) << line;
+    }
+  }
+}
+
 }  // namespace
 }  // namespace raftkv::test

@@ -331,5 +331,15 @@ TEST_F(ScriptsInTheLog, ThatOnlyReadSeeDeadlinesPass) {
   EXPECT_EQ(eval("return redis.call('EXISTS', 'k')"), ":0\r\n");
 }
 
+TEST(ScriptCalls, AreRefusedForTheOptionBlockAndNotForSuchAName) {
+  test::OneNode node;
+  test::Client client(node);
+  client.call("XGROUP CREATE s block 0 MKSTREAM");
+  const std::string script = "EVAL return(redis.call(unpack(ARGV))) 0 ";
+  EXPECT_EQ(client.call(script + "XREADGROUP GROUP block c STREAMS s >"), "$-1\r\n");
+  EXPECT_THAT(client.call(script + "XREADGROUP GROUP streams c BLOCK 0 STREAMS s >"),
+              testing::HasSubstr("not allowed with BLOCK"));
+}
+
 }  // namespace
 }  // namespace raftkv
