@@ -68,9 +68,8 @@ class Server final : public LendingHost,
   MembershipFacts membership() const override { return replica_->members().facts(); }
   const std::string& cluster_id() const override { return config_.cluster_id; }
   const std::string& run_id() const override { return run_id_; }
-  const data::Databases& databases() const override {
-    return replica_->state().databases_to_count();
-  }
+  const data::Databases& databases() const override { return replica_->state().databases(); }
+  uint32_t database_count() const override { return replica_->state().database_count(); }
   DatasetFacts dataset_facts() const override { return replica_->lender().state_facts().dataset; }
   Tracking& tracking() override { return replica_->effects().tracking(); }
   TrackingFacts tracking_facts() const override { return replica_->effects().tracking().facts(); }

@@ -142,7 +142,7 @@ std::vector<Setting> all_settings(const Host& host) {
   for (const Fact& fact : kFacts) merged[fact.name] = Setting{fact.name, fact.value, false};
   merged[std::string(kNotifyEvents)] =
       Setting{std::string(kNotifyEvents), host.notified_events().letters(), true};
-  merged["databases"] = Setting{"databases", std::to_string(host.databases().count()), false};
+  merged["databases"] = Setting{"databases", std::to_string(host.database_count()), false};
   for (const Member& member : host.members()) {
     if (member.id != host.self_id()) continue;
     merged["port"] = Setting{"port", std::to_string(member.client_port), false};

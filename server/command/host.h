@@ -222,7 +222,9 @@ class Host {
   virtual const std::string& cluster_id() const = 0;  // 40 hexadecimal characters
   virtual const std::string& run_id() const = 0;      // new at each start, 40 hexadecimal digits
 
+  // The process ends if this is called while a long command has the dataset.
   virtual const data::Databases& databases() const = 0;
+  virtual uint32_t database_count() const = 0;  // may be called at any time
   virtual uint64_t applied_index() const = 0;   // of the last entry that the dataset includes
   virtual uint64_t log_time_us() const = 0;     // of the last applied entry
   virtual uint64_t snapshot_index() const = 0;  // 0: none yet

@@ -218,9 +218,8 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
   server::MembershipFacts membership() const override { return replica_->members().facts(); }
   const std::string& cluster_id() const override { return cluster_id_; }
   const std::string& run_id() const override { return cluster_id_; }
-  const data::Databases& databases() const override {
-    return replica_->state().databases_to_count();
-  }
+  const data::Databases& databases() const override { return replica_->state().databases(); }
+  uint32_t database_count() const override { return replica_->state().database_count(); }
   uint64_t applied_index() const override { return replica_->state().applied_index(); }
   uint64_t log_time_us() const override { return replica_->state().log_time_us(); }
   server::Subscriptions& subscriptions() override { return replica_->effects().subscriptions(); }

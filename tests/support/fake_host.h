@@ -57,6 +57,7 @@ class FakeHost : public server::Host {
   const std::string& run_id() const override { return run_id_field; }
 
   const data::Databases& databases() const override { return databases_field; }
+  uint32_t database_count() const override { return databases_field.count(); }
   uint64_t applied_index() const override { return applied_field; }
   uint64_t log_time_us() const override { return log_time_us_field; }
   uint64_t snapshot_index() const override { return snapshot_field; }

@@ -110,7 +110,7 @@ void hello(LocalContext& context) {
 }
 
 void select(LocalContext& context) {
-  const auto number = parse_database(context.args[1], context.host.databases().count());
+  const auto number = parse_database(context.args[1], context.host.database_count());
   if (!number) return context.reply.error(number.error());
   context.client.database = *number;
   context.reply.ok();

@@ -25,8 +25,8 @@ struct DatasetFacts {
 
 DatasetFacts facts_of(const data::Databases& databases, data::TimeMs now);
 
-// A host that lends its dataset to another thread at times. Meanwhile, only Databases::count() of
-// Host::databases() may be called.
+// A host that lends its dataset to another thread at times. Meanwhile, Host::databases() must not
+// be called.
 class LendingHost : public Host {
  public:
   virtual DatasetFacts dataset_facts() const = 0;

@@ -17,6 +17,7 @@ Execution Session::debug(const CommandSpec& spec, Args args) {
     answer("+OK\r\n");
     return Execution::kDone;
   }
+  if (replica_.state().lent()) return wait_for(Wait::kDataset);  // DEBUG OBJECT reads it
   resp::ReplyBuffer out;
   resp::ReplyWriter reply(out, state_.protocol);
   LocalContext context{host_, state_, args, reply};

@@ -333,7 +333,7 @@ void Session::show_to_monitors(const CommandSpec& spec, Args args) {
   if (spec.flags & kEndsMulti) return;
   const uint32_t database =
       spec.flags & kSelectsDatabase
-          ? parse_database(args[1], host_.databases().count()).value_or(state_.database)
+          ? parse_database(args[1], host_.database_count()).value_or(state_.database)
           : state_.database;
   replica_.monitors().show(spec, args, database, state_.address);
 }

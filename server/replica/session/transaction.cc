@@ -175,8 +175,12 @@ Execution Session::exec(const CommandSpec& spec, Args args) {
     verdict.error = "EXECABORT Transaction discarded because of previous errors.";
   } else {
     // The dataset is needed to say how much memory the commands take, and whether watched keys have
-    // expired.
-    const bool needs_dataset = (queued_needs_ & kNeedsData) != 0 || !watched_.empty();
+    // expired. DEBUG OBJECT reads it, too.
+    const auto debugs = [](const Queued& one) {
+      return one.spec->session == &SessionCommands::debug;
+    };
+    const bool needs_dataset = (queued_needs_ & kNeedsData) != 0 || !watched_.empty() ||
+                               std::ranges::any_of(queued_, debugs);
     if (needs_dataset && replica_.state().lent()) return wait_for(Wait::kDataset);
     // Only the leader knows whether watched keys have changed, even if no command needs the leader.
     const Needs watching = watched_.empty() ? 0 : kNeedsLeader;
@@ -232,8 +236,7 @@ void Session::show_transaction(const CommandSpec& exec, Args exec_args, bool run
     const Args args = reader.next_command();
     show_to_monitors(*queued.spec, args);
     if (queued.spec->flags & kSelectsDatabase) {
-      state_.database =
-          parse_database(args[1], host_.databases().count()).value_or(state_.database);
+      state_.database = parse_database(args[1], host_.database_count()).value_or(state_.database);
     }
   }
   replica_.monitors().show(exec, exec_args, state_.database, state_.address);
@@ -283,7 +286,7 @@ Growth Session::queued_growth() const {
     reader.next_item();
     const Args args = reader.next_command();
     if (queued.spec->flags & kSelectsDatabase) {
-      database = parse_database(args[1], host_.databases().count()).value_or(database);
+      database = parse_database(args[1], host_.database_count()).value_or(database);
     }
     if (!queued.spec->is_write()) continue;
     const WrappedCommand call = unwrap(*queued.spec, args);

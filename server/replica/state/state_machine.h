@@ -77,8 +77,8 @@ class StateMachine {
   // Time of the last applied entry.
   uint64_t log_time_us() const { return log_time_us_; }
   data::TimeMs log_time_ms() const { return static_cast<data::TimeMs>(log_time_us_ / 1000); }
-  // Use these only to ask for the number of databases, which no command changes.
-  const data::Databases& databases_to_count() const { return databases_; }
+  // No command changes this number.
+  uint32_t database_count() const { return databases_.count(); }
   // These do not change while the dataset is lent.
   const SharedSettings& settings() const { return settings_; }
   // How recently and how often this node has used its keys.

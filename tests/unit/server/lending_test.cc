@@ -252,6 +252,16 @@ TEST_F(LendingOnAFollower, OthersComeBeforeTheNextLongReadOfAClient) {
             (std::vector{&other.session(), &client.session()}));
 }
 
+TEST_F(Lending, DebugWaitsForTheDataset) {
+  Client in_multi(node);
+  in_multi.call("MULTI");
+  in_multi.call("DEBUG OBJECT a");
+  begin(client, "SET a 1");
+  EXPECT_FALSE(other.send("DEBUG OBJECT a"));
+  EXPECT_FALSE(in_multi.send("EXEC"));
+  finish();
+}
+
 TEST_F(Lending, TheSlowLogHasWhatRanBesideTheLoop) {
   server::ReplicaOptions options = lending_from(3);
   static uint64_t clock_ns = 0;
