@@ -24,6 +24,8 @@ struct ApplyRecord::Page {
   CommandPlace death;
   uint64_t deaths;
   std::array<CommandPlace, kSkippedCommandsMax> accepted;  // newest first; index 0: none
+  // Not a part of `progress`, which another thread may write until the process is gone.
+  uint64_t ended_cleanly;
 };
 
 std::expected<ApplyRecord, std::string> ApplyRecord::open(const std::string& data_dir) {
@@ -50,7 +52,8 @@ std::expected<ApplyRecord, std::string> ApplyRecord::open(const std::string& dat
   auto* page = static_cast<Page*>(memory);
   const CommandPlace last{page->progress.index, page->progress.place};
   page->progress.tell({});
-  if (last.index == 0) return ApplyRecord(page, std::nullopt);
+  const bool clean = std::exchange(page->ended_cleanly, 0) != 0;
+  if (clean || last.index == 0) return ApplyRecord(page, std::nullopt);
   page->deaths = last == page->death ? page->deaths + 1 : 1;
   page->death = last;
   Death death{.command = last,
@@ -76,6 +79,10 @@ ApplyRecord& ApplyRecord::operator=(ApplyRecord&& other) noexcept {
 
 ApplyProgress* ApplyRecord::progress() const {
   return &page_->progress;
+}
+
+void ApplyRecord::note_clean_end() {
+  page_->ended_cleanly = 1;
 }
 
 bool ApplyRecord::may_skip_in(raft::Index entry, const std::vector<CommandPlace>& named) const {

@@ -599,6 +599,7 @@ void Server::close_handles() {
     writer_.reset();
     LOG(INFO) << "node " << config_.node_id << " ends in the middle of a long command";
     google::FlushLogFiles(google::INFO);
+    apply_record_->note_clean_end();
     _exit(0);
   }
   turns_->close();

@@ -8,7 +8,7 @@ import os
 import threading
 import time
 
-from cluster import TIME_FACTOR, ClusterTestCase, main
+from cluster import TIME_FACTOR, ClusterTestCase, main, until
 from wire import encode
 
 ELEMENTS = int(os.environ.get("RAFTKV_LONG_ELEMENTS", "600000"))
@@ -97,6 +97,34 @@ class LongCommands(ClusterTestCase):
         self.assertEqual(self.run_beside_others(("WATCH", *(f"key:{i}" for i in range(50_000)))), "OK")
         self.assertEqual(self.leader.call("SETRANGE", "big", 50_000_000, "x"), 50_000_001)
         self.assertEqual(self.run_beside_others(*[("COPY", "big", "copy", "REPLACE")] * 500), 1)
+
+
+class Ending(ClusterTestCase):
+    NODES = 1
+
+    def test_sigterm_does_not_blame_the_write_that_runs(self):
+        node = self.cluster.wait_leader()
+
+        def applies_after_a_start():
+            with open(os.path.join(node.data_dir, "applying"), "rb") as record:
+                return any(record.read(8))
+
+        node.call("RPUSH", "list", *["element"] * 200_000)
+        committed = node.raft()["raft_commit_index"]
+        # This would take minutes. Nobody waits for its end.
+        transaction = [("MULTI",), *[("LREM", "list", "0", "absent")] * 50_000, ("EXEC",)]
+        with node.connect() as connection:
+            connection.send_raw(b"".join(encode(*command) for command in transaction))
+            until(lambda: node.raft()["raft_commit_index"] != committed, 20, "the commit")
+            node.kill()
+        for _ in range(2):
+            node.start()
+            until(node.answers, 20, "the start")
+            until(applies_after_a_start, 20, "the transaction")
+            self.assertEqual(node.terminate(), 0)
+        log = node.log_tail(1000)
+        self.assertIn("ends in the middle of a long command", log)
+        self.assertNotIn("ended while it applied", log)
 
 
 if __name__ == "__main__":

@@ -71,6 +71,17 @@ TEST_F(ApplyRecords, NameTheCommandWithinWhichAProcessEndedWhateverEndedIt) {
   EXPECT_FALSE(start()) << "the start before this one ended well";
 }
 
+TEST_F(ApplyRecords, BlameNoCommandForACleanEnd) {
+  {
+    auto record = ApplyRecord::open(dir.path());
+    record->note_clean_end();
+    record->progress()->tell({.index = 12, .place = 3});  // a long transaction goes on
+  }
+  EXPECT_FALSE(start());
+  die_within({.index = 12, .place = 3});
+  EXPECT_TRUE(start());
+}
+
 TEST_F(ApplyRecords, CountHowManyEndedThereInARow) {
   for (int i = 0; i < 3; ++i) die_within({.index = 12, .place = 2});
   const auto death = start();
