@@ -141,8 +141,8 @@ void Effects::stale_read_ran_beside(const Session& session, const RunBeside& run
   remember_earlier_read(session, *run.spec, args, run.applied);
 }
 
-// Entries may have been applied after the read. If they changed its keys, the reply has old values,
-// so the client must get an invalidation message after it.
+// Entries, or a part of one, may have been applied after the read. If they changed its keys, the
+// reply has old values, so the client must get an invalidation message after it.
 void Effects::remember_earlier_read(const Session& session, const CommandSpec& spec, Args args,
                                     raft::Index applied) {
   if (session.state().tracker == nullptr) return;

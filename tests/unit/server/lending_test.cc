@@ -262,6 +262,27 @@ TEST_F(Lending, DebugWaitsForTheDataset) {
   finish();
 }
 
+TEST_F(LendingOnAFollower, AClientThatKeepsAStaleReadHearsWhatAPartOfAnEntryChanged) {
+  server::ClientState state;
+  state.id = 7;
+  state.protocol = resp::Protocol::kResp3;
+  Client reader(node, state);
+  reader.session().state().tracker =
+      node.replica().effects().tracking().start(7, reader.session(), {}, nullptr, {});
+  ASSERT_FALSE(reader.send("EXISTS a a"));
+  std::string payload;
+  server::append_command(payload, std::vector<std::string_view>{"DEL", "a"}, 0);
+  for (int i = 0; i < 1000; ++i)
+    server::append_command(payload, std::vector<std::string_view>{"INCR", "b"}, 0);
+  node.follow_entry(node.now_ms() * 1000, payload);
+  node.settle();
+  ASSERT_TRUE(node.finish_work());
+  node.turn();
+  ASSERT_TRUE(node.replica().state().in_entry());
+  ASSERT_TRUE(reader.send("EXISTS a a"));
+  EXPECT_EQ(reader.take(), ":2\r\n>2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\na\r\n");
+}
+
 TEST_F(Lending, TheSlowLogHasWhatRanBesideTheLoop) {
   server::ReplicaOptions options = lending_from(3);
   static uint64_t clock_ns = 0;
