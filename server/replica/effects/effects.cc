@@ -135,10 +135,13 @@ void Effects::ran_beside(const RunBeside& run, const ReplyTo& origin, std::strin
   state_.tell_lent_events();
 }
 
-void Effects::stale_read_ran_beside(const Session& session, const RunBeside& run, Args args) {
+void Effects::stale_read_ran_beside(const Session& session, const RunBeside& run) {
   notifier_.set_author(session.state().id);
   state_.tell_lent_events();
-  remember_earlier_read(session, *run.spec, args, run.applied);
+  if (session.state().tracker == nullptr) return;
+  for_each_command(run.arguments, [&](const CommandSpec& spec, Args args, uint32_t) {
+    remember_earlier_read(session, spec, args, run.applied);
+  });
 }
 
 // Entries, or a part of one, may have been applied after the read. If they changed its keys, the

@@ -133,6 +133,13 @@ void Reads::run_attached(const Batch& batch, const BatchItem& item) {
   effects_.end_reply(item.origin, item.plan.get());
 }
 
+void Reads::run_stale_transaction(const Asker& asker, const TransactionPlan& plan,
+                                  std::string_view arguments, resp::ReplyWriter& reply) {
+  read_reader_.reset(arguments);
+  const bool settled = run_read_steps(asker, read_reader_, nullptr, &plan, local_clock(), reply);
+  RAFTKV_CHECK(settled, "a read that settles its own time met an unsettled deadline");
+}
+
 // May run in another thread.
 bool Reads::run_read_steps(const Asker& asker, PayloadReader& reader, const CommandSpec* spec,
                            const TransactionPlan* plan, data::Clock clock,
@@ -193,13 +200,30 @@ std::shared_ptr<RunBeside> Reads::lend_stale_read(const CommandSpec& spec, Args 
   if (!lender_.takes_long(spec, args, client.database)) return nullptr;
   auto run = std::make_shared<RunBeside>();
   run->spec = &spec;
-  run->protocol = client.protocol;
   append_command(run->arguments, args, client.database);
+  lend_stale(run, client);
+  return run;
+}
+
+std::shared_ptr<RunBeside> Reads::lend_stale_transaction(std::unique_ptr<TransactionPlan>& plan,
+                                                         std::string_view arguments,
+                                                         const ClientState& client) {
+  if (!lender_.may_take_long(nullptr, plan.get(), arguments) || !lender_.takes_long(arguments)) {
+    return nullptr;
+  }
+  auto run = std::make_shared<RunBeside>();
+  run->plan = std::move(plan);
+  run->arguments = arguments;
+  lend_stale(run, client);
+  return run;
+}
+
+void Reads::lend_stale(const std::shared_ptr<RunBeside>& run, const ClientState& client) {
+  run->protocol = client.protocol;
   run->clock = local_clock();
   run->applied = state_.applied_index();
   run->client = copy_for_other_thread(client);
   lend(run);
-  return run;
 }
 
 void Reads::answer_lent() {

@@ -76,6 +76,13 @@ class Reads {
   // If such a read takes long, begins to run it in another thread. Else returns null.
   std::shared_ptr<RunBeside> lend_stale_read(const CommandSpec& spec, Args args,
                                              const ClientState& client);
+  // The same for a transaction of such reads. Takes `plan` only if the transaction is long.
+  std::shared_ptr<RunBeside> lend_stale_transaction(std::unique_ptr<TransactionPlan>& plan,
+                                                    std::string_view arguments,
+                                                    const ClientState& client);
+  // Runs such a transaction in the loop.
+  void run_stale_transaction(const Asker& asker, const TransactionPlan& plan,
+                             std::string_view arguments, resp::ReplyWriter& reply);
 
   bool empty() const { return queue_.empty(); }
   size_t bytes() const { return queue_.bytes(); }
@@ -89,6 +96,7 @@ class Reads {
   bool run_read_steps(const Asker& asker, PayloadReader& reader, const CommandSpec* spec,
                       const TransactionPlan* plan, data::Clock clock, resp::ReplyWriter& reply);
   void lend_read(ReadItem& item, std::string_view bytes, data::Clock clock);
+  void lend_stale(const std::shared_ptr<RunBeside>& run, const ClientState& client);
   ReadResult answer_lent_read(ReadItem& item);
 
   Consensus& consensus_;

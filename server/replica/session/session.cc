@@ -476,11 +476,7 @@ Execution Session::run_here(const CommandSpec& spec, Args args) {
   if (replica_.state().lent()) return wait_for(Wait::kDataset);
   if (const auto run = std::exchange(run_beside_, nullptr)) {
     begin_command(&spec);
-    answer_with([&](resp::ReplyBuffer& out) {
-      out.append(run->reply);
-      replica_.effects().stale_read_ran_beside(*this, *run, args);
-    });
-    return Execution::kDone;
+    return answer_lent(*run);
   }
   run_beside_ = replica_.reads().lend_stale_read(spec, args, state_);
   if (run_beside_ != nullptr) return wait_for(Wait::kOwnLoan);

@@ -201,7 +201,9 @@ class Session final : public RequestSink, public Listener, private SessionComman
   Execution queue(const Verdict& verdict, Args args);
   void end_multi();
   Execution refuse_exec(std::string_view error, const CommandSpec& spec, Args args);
+  std::unique_ptr<TransactionPlan> plan_queued(std::string& arguments);
   void exec_here();
+  Execution answer_lent(RunBeside& run);
   Growth queued_growth() const;
   void exec_replicated(const Growth& growth);
   void run_local_step(const CommandSpec& spec, Args args, resp::ReplyBuffer& reply);
@@ -279,8 +281,8 @@ class Session final : public RequestSink, public Listener, private SessionComman
   BatchNumber watch_after_ = 0;
   int waits_for_scripts_ = 0;  // how often the next EXEC has waited
 
-  // The next command, if it is a long read that does not involve the leader, and runs in another
-  // thread.
+  // The next command, if it is a long read or transaction that does not involve the leader, and
+  // runs in another thread.
   std::shared_ptr<RunBeside> run_beside_;
 
   std::unique_ptr<AdminWait> admin_;  // the change or transfer that this client waits for

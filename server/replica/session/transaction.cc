@@ -9,7 +9,6 @@
 #include <unordered_map>
 #include <utility>
 
-#include "base/check.h"
 #include "server/command/args.h"
 #include "server/command/number_args.h"
 #include "server/replica/replica.h"
@@ -166,6 +165,11 @@ Execution Session::refuse_exec(std::string_view error, const CommandSpec& spec, 
 }
 
 Execution Session::exec(const CommandSpec& spec, Args args) {
+  if (begun_ != nullptr) {
+    if (replica_.state().lent()) return wait_for(Wait::kDataset);
+    begun_ = nullptr;
+    return answer_lent(*std::exchange(run_beside_, nullptr));
+  }
   if (!in_multi_) {
     begin_own(spec);
     return fail(spec, "ERR EXEC without MULTI");
@@ -223,7 +227,9 @@ Execution Session::exec(const CommandSpec& spec, Args args) {
   }
   end_multi();
   unwatch();
-  return Execution::kDone;
+  if (run_beside_ == nullptr) return Execution::kDone;
+  begun_ = &spec;
+  return wait_for(Wait::kOwnLoan);
 }
 
 // Shows clients in MONITOR the queued commands, if they run, and then EXEC.
@@ -243,31 +249,59 @@ void Session::show_transaction(const CommandSpec& exec, Args exec_args, bool run
   state_.database = database;
 }
 
-// A transaction that needs no log entry: it has only local commands, or reads that may be stale.
-void Session::exec_here() {
-  // A message that is pushed meanwhile may be about keys in the reply, so it is sent after the
-  // reply.
-  replying_ = true;
-  resp::ReplyBuffer out;
-  resp::ReplyWriter(out, state_.protocol).array(queued_.size());
+// Runs the queued commands that need no data. `arguments` gets the others, as one payload item.
+std::unique_ptr<TransactionPlan> Session::plan_queued(std::string& arguments) {
+  auto plan = std::make_unique<TransactionPlan>();
+  plan->steps.reserve(queued_.size());
+  std::string commands;
+  size_t data_commands = 0;
   PayloadReader reader(queued_bytes_);
   for (const Queued& queued : queued_) {
     reader.next_item();
     const Args args = reader.next_command();
-    if (!queued.spec->is_data()) {
-      run_local_step(*queued.spec, args, out);
-      continue;
+    TransactionPlan::Step& step = plan->steps.emplace_back();
+    if (queued.spec->is_data()) {
+      step.spec = queued.spec;
+      step.protocol = state_.protocol;
+      append_command(commands, args, state_.database);
+      ++data_commands;
+    } else {
+      resp::ReplyBuffer ready;
+      run_local_step(*queued.spec, args, ready);
+      step.ready = std::move(ready.text());
     }
-    resp::ReplyWriter reply(out, state_.protocol);
-    const bool settled = replica_.state().run_read(*queued.spec, args, state_.database,
-                                                   replica_.reads().local_clock(), reply, &state_);
-    RAFTKV_CHECK(settled, "a read that settles its own time met an unsettled deadline");
-    if (tracks_next()) replica_.effects().remember_read(*this, *queued.spec, args);
   }
-  answer_with([&](resp::ReplyBuffer& to) { to.append(out); });
-  send_pushed();
-  for (const Publication& one : std::exchange(queued_publications_, {}))
-    replica_.effects().publish(one);
+  plan->publications = std::exchange(queued_publications_, {});
+  if (data_commands > 0) append_transaction(arguments, data_commands);
+  arguments += commands;
+  return plan;
+}
+
+// A transaction that needs no log entry: it has only local commands, or reads that may be stale. If
+// these take long, it only begins, and run_beside_ is set.
+void Session::exec_here() {
+  std::string arguments;
+  auto plan = plan_queued(arguments);
+  run_beside_ = replica_.reads().lend_stale_transaction(plan, arguments, state_);
+  if (run_beside_ != nullptr) return;
+  const ReplyTo origin{.session = this, .tracked = tracks_next()};
+  answer_with([&](resp::ReplyBuffer& out) {
+    resp::ReplyWriter reply(out, state_.protocol);
+    replica_.reads().run_stale_transaction(asker_of(origin), *plan, arguments, reply);
+  });
+  for (const Publication& one : plan->publications) replica_.effects().publish(one);
+}
+
+// Answers a stale read, or a transaction of such reads, that has run in another thread.
+Execution Session::answer_lent(RunBeside& run) {
+  answer_with([&](resp::ReplyBuffer& out) {
+    out.append(run.reply);
+    replica_.effects().stale_read_ran_beside(*this, run);
+  });
+  if (run.plan != nullptr) {
+    for (const Publication& one : run.plan->publications) replica_.effects().publish(one);
+  }
+  return Execution::kDone;
 }
 
 // The growth of all writes of the transaction together.
@@ -301,35 +335,13 @@ Growth Session::queued_growth() const {
 
 void Session::exec_replicated(const Growth& growth) {
   const uint32_t database_before = state_.database;
-  auto plan = std::make_unique<TransactionPlan>();
-  plan->steps.reserve(queued_.size());
-  std::string commands;
-  size_t data_commands = 0;
-  PayloadReader reader(queued_bytes_);
-  for (const Queued& queued : queued_) {
-    reader.next_item();
-    const Args args = reader.next_command();
-    TransactionPlan::Step& step = plan->steps.emplace_back();
-    if (queued.spec->is_data()) {
-      step.spec = queued.spec;
-      step.protocol = state_.protocol;
-      append_command(commands, args, state_.database);
-      ++data_commands;
-    } else {
-      resp::ReplyBuffer ready;
-      run_local_step(*queued.spec, args, ready);
-      step.ready = std::move(ready.text());
-    }
-  }
+  std::string arguments;
+  auto plan = plan_queued(arguments);
   if (state_.database != database_before) {
     const bool by_script = std::ranges::any_of(
         queued_, [](const Queued& queued) { return queued.spec->runs_script(); });
     chosen_ = {issued_ + 1, database_before, state_.database, by_script};
   }
-  plan->publications = std::exchange(queued_publications_, {});
-  std::string arguments;
-  if (data_commands > 0) append_transaction(arguments, data_commands);
-  arguments += commands;
   const bool watched = !watched_.empty();
   unwatch();  // before its own writes touch the watched keys
   const bool read_only = (queued_needs_ & kNeedsDisk) == 0;

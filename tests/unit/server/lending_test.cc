@@ -283,6 +283,34 @@ TEST_F(LendingOnAFollower, AClientThatKeepsAStaleReadHearsWhatAPartOfAnEntryChan
   EXPECT_EQ(reader.take(), ":2\r\n>2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\na\r\n");
 }
 
+TEST_F(LendingOnAFollower, ALongTransactionIsLentAndItsLocalCommandsRunOnce) {
+  node.replica().effects().subscriptions().add(other.session(), server::ChannelKind::kPattern, "c");
+  for (const char* command : {"MULTI", "EXISTS a a", "SELECT 1", "GET a", "PUBLISH c m"})
+    client.call(command);
+  ASSERT_FALSE(client.send("EXEC"));
+  EXPECT_TRUE(node.replica().state().lent());
+  ASSERT_FALSE(client.send("EXEC"));
+  EXPECT_EQ(other.take(), "");
+  ASSERT_TRUE(node.finish_work());
+  node.turn();
+  ASSERT_TRUE(client.may_resume_called());
+  EXPECT_EQ(client.call("EXEC"), "*4\r\n:2\r\n+OK\r\n$-1\r\n:1\r\n");
+  EXPECT_EQ(other.take(), "*4\r\n$8\r\npmessage\r\n$1\r\nc\r\n$1\r\nc\r\n$1\r\nm\r\n");
+  const auto& commands = node.replica().counter().stats().commands;
+  EXPECT_EQ(commands.at("select").calls, 1u);
+  EXPECT_EQ(commands.at("exec").calls, 1u);
+  EXPECT_EQ(client.call("EXEC"), "-ERR EXEC without MULTI\r\n");
+}
+
+TEST_F(LendingOnAFollower, AClientMayLeaveDuringItsLongTransaction) {
+  client.call("MULTI");
+  client.call("EXISTS a a");
+  ASSERT_FALSE(client.send("EXEC"));
+  client.close();
+  ASSERT_TRUE(node.finish_work());
+  EXPECT_EQ(other.call("GET a"), "$1\r\n1\r\n");
+}
+
 TEST_F(Lending, TheSlowLogHasWhatRanBesideTheLoop) {
   server::ReplicaOptions options = lending_from(3);
   static uint64_t clock_ns = 0;
