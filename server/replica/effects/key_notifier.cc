@@ -4,12 +4,12 @@
 
 namespace raftkv::server {
 
-void KeyNotifier::happened(uint32_t database, EventClass event_class, std::string_view event,
-                           std::string_view key) {
+void KeyNotifier::happened_under(const EventClasses& wanted, uint32_t database,
+                                 EventClass event_class, std::string_view event,
+                                 std::string_view key) {
   if (tracking_.active() && event_class != EventClass::kMiss && event_class != EventClass::kNew) {
     tracking_.changed(key, author_);
   }
-  const EventClasses& wanted = settings_.events;
   if (!wanted.has(event_class) || subscriptions_.empty()) return;
   const auto send = [&](const char* kind, std::string_view about, std::string_view message) {
     subscriptions_.deliver({.to_shard = false,

@@ -8,11 +8,12 @@
 #include "server/command/connection/tracking.h"
 #include "server/command/key_events.h"
 #include "server/command/pubsub/subscriptions.h"
+#include "server/replica/state/lent_notes.h"
 #include "server/replica/state/shared_settings.h"
 
 namespace raftkv::server {
 
-class KeyNotifier final : public KeyListener {
+class KeyNotifier final : public LateKeyListener {
  public:
   // The references must outlive the notifier.
   KeyNotifier(const SharedSettings& settings, const Subscriptions& subscriptions,
@@ -23,7 +24,11 @@ class KeyNotifier final : public KeyListener {
   void set_author(uint64_t client_id) { author_ = client_id; }
 
   void happened(uint32_t database, EventClass event_class, std::string_view event,
-                std::string_view key) override;
+                std::string_view key) override {
+    happened_under(settings_.events, database, event_class, event, key);
+  }
+  void happened_under(const EventClasses& wanted, uint32_t database, EventClass event_class,
+                      std::string_view event, std::string_view key) override;
   void all_changed() override { tracking_.all_changed(); }
 
  private:

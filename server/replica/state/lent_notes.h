@@ -15,18 +15,33 @@
 
 namespace raftkv::server {
 
+// A listener that can be told of an event later, when the settings may have changed.
+class LateKeyListener : public KeyListener {
+ public:
+  // `wanted`: the events that subscribers were to get at the time of this one.
+  virtual void happened_under(const EventClasses& wanted, uint32_t database, EventClass event_class,
+                              std::string_view event, std::string_view key) = 0;
+
+ protected:
+  ~LateKeyListener() = default;
+};
+
 class LentNotes final : public KeyListener {
  public:
-  // `events`: whether anybody wants key events.
-  void begin(bool events, uint64_t slow_from_ns) {
-    wants_events_ = events;
+  // `wanted`: the setting as the other thread sees it. It must outlive this object.
+  explicit LentNotes(const EventClasses& wanted) : wanted_(wanted) {}
+
+  // `listens`: there is a listener. `tracked`: it wants events whatever the setting says.
+  void begin(bool listens, bool tracked, uint64_t slow_from_ns) {
+    listens_ = listens;
+    tracked_ = tracked;
     slow_from_ns_ = slow_from_ns;
   }
 
-  bool wants_events() const { return wants_events_; }
+  bool wants_events() const { return listens_ && (tracked_ || wanted_.any()); }
   void happened(uint32_t database, EventClass event_class, std::string_view event,
                 std::string_view key) override {
-    events_.push_back({database, event_class, std::string(event), std::string(key)});
+    events_.push_back({wanted_, database, event_class, std::string(event), std::string(key)});
   }
   void all_changed() override { all_changed_ = true; }
 
@@ -38,10 +53,10 @@ class LentNotes final : public KeyListener {
   }
 
   // Passes on the events in the order in which they happened, and forgets them.
-  void tell_events(KeyListener& listener) {
+  void tell_events(LateKeyListener& listener) {
     if (std::exchange(all_changed_, false)) listener.all_changed();
     for (const Event& one : std::exchange(events_, {})) {
-      listener.happened(one.database, one.event_class, one.event, one.key);
+      listener.happened_under(one.wanted, one.database, one.event_class, one.event, one.key);
     }
   }
   void tell_slow(CommandTiming& timing) {
@@ -55,6 +70,7 @@ class LentNotes final : public KeyListener {
   static constexpr size_t kSlowMax = 1000;
 
   struct Event {
+    EventClasses wanted;
     uint32_t database;
     EventClass event_class;
     std::string event;
@@ -67,7 +83,9 @@ class LentNotes final : public KeyListener {
     const ClientState* client;
   };
 
-  bool wants_events_ = false;
+  const EventClasses& wanted_;
+  bool listens_ = false;
+  bool tracked_ = false;
   uint64_t slow_from_ns_ = UINT64_MAX;
   std::vector<Event> events_;
   bool all_changed_ = false;

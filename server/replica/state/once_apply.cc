@@ -96,9 +96,10 @@ bool StateMachine::run_own(const CommandSpec& spec, DataContext& context,
     return false;
   }
   if (is_shared_setting(spec)) {
-    RAFTKV_CHECK(settings_.set(context.args[1], context.args[2]),
+    SharedValues& settings = lent_ ? lent_settings_ : settings_;
+    RAFTKV_CHECK(settings.set(context.args[1], context.args[2]),
                  "the log holds a setting that this version does not know; upgrade this node");
-    access_meter_.follow(settings_.eviction.access);
+    access_meter_.follow(settings.eviction.access);
     context.reply.ok();
   } else if (is_session_open(spec)) {
     open_session(once_, context.args, log_time_us_, context.reply);

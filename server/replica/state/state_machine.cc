@@ -236,7 +236,8 @@ void StateMachine::tell_lent_events() {
 
 void StateMachine::lend() {
   RAFTKV_CHECK(!lent_, "the dataset was lent twice");
-  lent_notes_.begin(listener() != nullptr, timing_.from_ns());
+  lent_settings_ = settings_;
+  lent_notes_.begin(listener_ != nullptr, tracked_, timing_.from_ns());
   lent_ = true;
   running_ = &counter_beside_;
 }
@@ -244,6 +245,7 @@ void StateMachine::lend() {
 void StateMachine::take_back() {
   RAFTKV_CHECK(lent_, "the dataset was not lent");
   lent_ = false;
+  static_cast<SharedValues&>(settings_) = lent_settings_;
   running_ = &counter_;
   counter_.take(counter_beside_);
   lent_notes_.tell_slow(timing_);

@@ -79,12 +79,12 @@ class StateMachine {
   data::TimeMs log_time_ms() const { return static_cast<data::TimeMs>(log_time_us_ / 1000); }
   // No command changes this number.
   uint32_t database_count() const { return databases_.count(); }
-  // These do not change while the dataset is lent.
+  // While the dataset is lent, these are the settings from before.
   const SharedSettings& settings() const { return settings_; }
   // How recently and how often this node has used its keys.
   const data::AccessMeter& access_meter() const { return access_meter_; }
   // From now on `listener` gets the key events that the settings ask for. Null: nobody does.
-  void tell_events_to(KeyListener* listener) { listener_ = listener; }
+  void tell_events_to(LateKeyListener* listener) { listener_ = listener; }
   // `tracked`: clients use CLIENT TRACKING, so the listener gets events whatever the settings say.
   void set_tracked(bool tracked) { tracked_ = tracked; }
 
@@ -171,7 +171,7 @@ class StateMachine {
   LibraryTable libraries_;
   SharedSettings settings_;
   data::AccessMeter access_meter_;
-  KeyListener* listener_ = nullptr;
+  LateKeyListener* listener_ = nullptr;
   bool tracked_ = false;
   resp::ReplyBuffer once_reply_;  // for the command that RAFT.ONCE carries, while it runs
   CommandCounter counter_;
@@ -179,7 +179,8 @@ class StateMachine {
   CommandCounter counter_beside_{stats_beside_};
   CommandCounter* running_ = &counter_;  // the one for the thread that has the dataset
   bool lent_ = false;
-  LentNotes lent_notes_;
+  SharedValues lent_settings_;  // the other thread's copy, which RAFT.SETTING may change
+  LentNotes lent_notes_{lent_settings_.events};
   CommandTiming timing_;
   uint64_t (*precise_clock_ns_)();
   raft::Index applied_index_ = 0;

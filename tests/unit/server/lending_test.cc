@@ -311,6 +311,19 @@ TEST_F(LendingOnAFollower, AClientMayLeaveDuringItsLongTransaction) {
   EXPECT_EQ(other.call("GET a"), "$1\r\n1\r\n");
 }
 
+TEST_F(Lending, EachEventOfATransactionFollowsTheSettingOfItsMoment) {
+  node.replica().effects().subscriptions().add(other.session(), server::ChannelKind::kPattern, "*");
+  for (const char* command : {"MULTI", "SET a 1", "CONFIG SET notify-keyspace-events EA", "SET b 1",
+                              "CONFIG SET notify-keyspace-events Kg", "SET c 1"}) {
+    client.call(command);
+  }
+  begin(client, "EXEC");
+  finish();
+  EXPECT_EQ(other.take(),
+            "*4\r\n$8\r\npmessage\r\n$1\r\n*\r\n$18\r\n__keyevent@0__:set\r\n$1\r\nb\r\n");
+  EXPECT_EQ(node.replica().state().settings().events.letters(), "gK");
+}
+
 TEST_F(Lending, TheSlowLogHasWhatRanBesideTheLoop) {
   server::ReplicaOptions options = lending_from(3);
   static uint64_t clock_ns = 0;
