@@ -41,7 +41,6 @@ LongScript::~LongScript() {
 }
 
 void LongScript::run_beside(const std::function<void()>& command) {
-  if (killed_) return command();
   command_ = &command;
   work_.pause();
 }

@@ -86,7 +86,7 @@ bool RehearsalRun::goes_on() {
 // Asked between the commands of a transaction. Each of them may be short, but there can be a
 // million. False after goes_on() has said so.
 bool RehearsalRun::has_time_for(const CommandSpec& spec) {
-  if (now_ns() < item_pause_ns_ || goes_on()) return true;
+  if (!killed_ && (now_ns() < item_pause_ns_ || goes_on())) return true;
   stop(killed_error(spec));
   return false;
 }

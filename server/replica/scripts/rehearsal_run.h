@@ -145,13 +145,13 @@ class RehearsalRun final : public script::Caller {
 };
 
 // A command can't pause, so a long one must not run in the loop. Without a pace the item is given
-// up, and runs again with one.
+// up, and runs again with one. A killed script begins no long command: the interpreter notices the
+// kill only after many instructions.
 void RehearsalRun::run_command(const CommandSpec& spec, Args args, resp::ReplyWriter& reply,
                                const auto& run) {
   if (!takes_long(spec, args)) return run();
-  if (pace_ != nullptr) return pace_->run_beside(run);
-  too_long_ = true;
-  reply.error("ERR the script will run again");
+  if (goes_on()) return pace_->run_beside(run);
+  reply.error("ERR the script was stopped");
 }
 
 }  // namespace raftkv::server

@@ -175,7 +175,7 @@ TEST_F(LongScripts, RunALongCommandBesideTheLoop) {
   const std::string pattern(200, '*');
   send(client,
        {"EVAL", "redis.call('INCR', 'key') return redis.call('KEYS', ARGV[1])", "0", pattern});
-  run_turns(2);
+  run_turns(3);
   EXPECT_TRUE(node.replica().state().lent());
   node.settle();
   EXPECT_EQ(client.take(), "*1\r\n$3\r\nkey\r\n");
@@ -184,11 +184,20 @@ TEST_F(LongScripts, RunALongCommandBesideTheLoop) {
 
 TEST_F(LongScripts, LeaveNoTraceIfLeadershipEndsInALongCommand) {
   send(client, {"EVAL", "return redis.call('SETRANGE', 'k', 60000000, 'x')", "0"});
-  run_turns(2);
+  run_turns(3);
   node.depose();
   node.settle();
   EXPECT_THAT(client.take(), StartsWith("-MOVED"));
   EXPECT_EQ(node.replica().state().keyspace().size(), 0U);
+}
+
+TEST_F(LongScripts, BeginNoLongCommandAfterTheyAreKilled) {
+  call(client, {"SETRANGE", "k", "60000000", "x"});
+  begin("for i = 1, 20 do redis.call('BITCOUNT', 'k') end");
+  node.replica().scripts().kill_script();
+  node.settle();
+  EXPECT_THAT(client.take(), StartsWith("-ERR Script killed"));
+  EXPECT_LE(node.replica().counter().stats().commands.at("bitcount").calls, 3U);
 }
 
 TEST_F(LongScripts, SeeALongWriteOfTheirBatch) {
