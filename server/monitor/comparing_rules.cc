@@ -181,16 +181,23 @@ void judge_memory(const ClusterFacts& facts, const Members& members, std::vector
   // A large command is refused long before the last byte is taken.
   const bool refused = std::ranges::any_of(
       members, [](const MemberFacts* member) { return member->told->lacks_memory; });
-  if (!refused && used <= limit / 10 * 9) return;
-  // Where keys are evicted it is meant to be full.
-  const auto policy = smallest->told->settings.find(kPolicy);
-  const bool evicts = policy != smallest->told->settings.end() && policy->second != "noeviction";
-  if (!refused && evicts) return;
+  const auto setting = smallest->told->settings.find(kPolicy);
+  const std::string policy =
+      setting == smallest->told->settings.end() ? "noeviction" : setting->second;
+  // A cache is meant to be full. But with a policy volatile-..., no key may be left to evict.
+  const bool has_room = used <= limit / 10 * 9 || policy.starts_with("allkeys-");
+  if (!refused && (has_room || policy != "noeviction")) return;
+  const std::string taken =
+      fmt::format("The data take {} of the {} that {} allows", human_bytes(used),
+                  human_bytes(limit), node_name(smallest->id));
+  if (has_room) {
+    return all.push_back({Severity::kWarning, "memory", 0,
+                          taken + ". A write was just refused, because it needs too much memory.",
+                          "Send smaller values or scripts, or raise maxmemory on all nodes."});
+  }
   const bool full = refused || used >= limit;
   all.push_back({full ? Severity::kError : Severity::kWarning, "memory", 0,
-                 fmt::format("The data take {} of the {} that {} allows{}.", human_bytes(used),
-                             human_bytes(limit), node_name(smallest->id),
-                             full ? ": writes that need memory are refused" : ""),
+                 taken + (full ? ": writes that need memory are refused." : "."),
                  "Delete data, or raise maxmemory, on all nodes that have less than you need."});
 }
 

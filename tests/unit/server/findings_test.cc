@@ -277,9 +277,19 @@ TEST_F(FindingsOfThree, MemoryIsJudgedByTheMemberThatHasLeast) {
   EXPECT_EQ(only().severity, Severity::kError);
   told(3).settings["maxmemory-policy"] = "allkeys-lru";
   EXPECT_THAT(findings(facts), SizeIs(1)) << "a cache is meant to be full";
+}
+
+TEST_F(FindingsOfThree, ARefusedWriteIsAnErrorOnlyIfSmallWritesAreRefusedToo) {
   told(1).memory_bytes = 500;
+  told(1).memory_max_bytes = 1000;
   told(1).lacks_memory = true;
-  EXPECT_THAT(only().what, HasSubstr("500B of the 1000B that n3 allows: writes that need memory"));
+  EXPECT_THAT(only().what, HasSubstr("500B of the 1000B that n1 allows. A write was just refused"));
+  EXPECT_EQ(only().severity, Severity::kWarning);
+  told(1).memory_bytes = 990;
+  EXPECT_EQ(only().severity, Severity::kError);
+  told(1).settings["maxmemory-policy"] = "allkeys-lru";
+  EXPECT_EQ(only().severity, Severity::kWarning);
+  told(1).settings["maxmemory-policy"] = "volatile-lru";
   EXPECT_EQ(only().severity, Severity::kError);
 }
 
