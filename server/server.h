@@ -44,7 +44,7 @@ namespace raftkv::server {
 class Server final : public LendingHost,
                      public EventSource,
                      public FindingSource,
-                     public ScriptSource,
+                     public ScriptFactsSource,
                      public ReplicaPorts {
  public:
   explicit Server(Config config);

@@ -163,8 +163,9 @@ struct CommandSpec {
   // EXEC calls this instead of `session` for a command that was queued.
   SessionStepHandler session_in_exec = nullptr;
   Scripting scripting = Scripting::kNone;
-  const char* group =
-      "";  // "string", "generic", "connection", "cluster", "server", "transactions", "raft"
+  // As COMMAND DOCS names it: "string", "sorted-set", "server" ... It also decides the ACL category
+  // and the chapter of docs/commands.md.
+  const char* group = "";
   const char* summary = "";  // our own words
   const char* since = "";    // the first version of Redis that has the command
   const char* complexity = "";

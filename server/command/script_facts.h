@@ -13,9 +13,9 @@ struct ScriptFacts {
 };
 
 // A host that runs scripts implements this, too.
-class ScriptSource {
+class ScriptFactsSource {
  public:
-  virtual ~ScriptSource() = default;
+  virtual ~ScriptFactsSource() = default;
   virtual ScriptFacts script_facts() const = 0;
 };
 

@@ -90,7 +90,8 @@ void HttpRequestParser::read_target(std::string_view target) {
     target.remove_prefix(scheme_end + kBeforeHost.size());
     const std::string_view authority = target.substr(0, target.find_first_of("/?"));
     target.remove_prefix(authority.size());
-    request_.host = authority.substr(authority.find('@') + 1);  // 0 if there is no user
+    // The host follows "user@". Without a user, npos + 1 is 0.
+    request_.host = authority.substr(authority.find('@') + 1);
   }
   const size_t question = target.find('?');
   request_.path = target.substr(0, question);

@@ -54,7 +54,7 @@ void SnapshotChannel::schedule() {
     if (active >= options_.snapshots.transfers_max) return;
     if (!may_start(each)) continue;
     const Member* const member = book_.reachable_member(each.to);
-    if (member == nullptr) continue;  // check() says so
+    if (member == nullptr) continue;  // check() ends this transfer with an error
     ++active;
     each.sender = std::make_unique<SnapshotSender>(
         shared_, *member, each.source, [this](SnapshotSender& sender) { finished(sender); });

@@ -26,9 +26,9 @@ using BatchNumber = uint64_t;
 struct ReplyTo {
   Session* session = nullptr;
   resp::Protocol protocol = resp::Protocol::kResp2;
-  bool silent = false;   // CLIENT REPLY OFF or SKIP: run it, but don't answer
-  bool kept = false;     // the reply is for the session, not yet for the client
-  bool tracked = false;  // CLIENT TRACKING: the client may cache what this reads
+  bool silent = false;       // CLIENT REPLY OFF or SKIP: run it, but don't answer
+  bool for_session = false;  // a try of a blocking command: the session decides what is answered
+  bool tracked = false;      // CLIENT TRACKING: the client may cache what this reads
   uint32_t database = 0;
 };
 

@@ -73,7 +73,7 @@ class LogClock {
     ahead_us_ = UINT64_MAX;
   }
 
-  bool known_ = false;
+  bool known_ = false;  // now_us_ is a leader's time, and not just this node's wall clock
   uint64_t monotonic_us_ = 0;
   uint64_t now_us_ = 0;
   uint64_t listened_since_us_ = 0;

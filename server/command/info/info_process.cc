@@ -88,7 +88,7 @@ void write_info_memory(const InfoSource& source, InfoText& text) {
   text.field("used_memory_dataset_perc", fmt::format("{:.2f}%", percent(dataset, used)));
   text.bytes("total_system_memory", static_cast<uint64_t>(sysconf(_SC_PHYS_PAGES)) *
                                         static_cast<uint64_t>(sysconf(_SC_PAGESIZE)));
-  const auto* source_of_scripts = dynamic_cast<const ScriptSource*>(&host);
+  const auto* source_of_scripts = dynamic_cast<const ScriptFactsSource*>(&host);
   const ScriptFacts scripts = source_of_scripts ? source_of_scripts->script_facts() : ScriptFacts();
   text.bytes("used_memory_lua", 0);
   text.bytes("used_memory_scripts", scripts.bytes);

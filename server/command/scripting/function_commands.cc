@@ -43,7 +43,7 @@ void tell_running(const RunningScript& running, uint64_t now_us, resp::ReplyWrit
 
 // FUNCTION STATS while a script has the dataset, so that the state machine can't answer.
 void tell_numbers_beside(LocalContext& context) {
-  const auto* source = dynamic_cast<const ScriptSource*>(&context.host);
+  const auto* source = dynamic_cast<const ScriptFactsSource*>(&context.host);
   tell_numbers(source != nullptr ? source->script_facts() : ScriptFacts(),
                context.host.running_script(), context.host.monotonic_us(), context.reply);
 }

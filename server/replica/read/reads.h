@@ -102,7 +102,7 @@ class Reads {
   Consensus& consensus_;
   StateMachine& state_;
   Lender& lender_;
-  const Dataset& dataset_;
+  const Dataset& dataset_;  // says whether the keys may be read; state_ has them
   Leadership& leadership_;
   Effects& effects_;
   WriteBatches& batches_;

@@ -190,7 +190,7 @@ ReplyTo Session::begin_pop_step(const CommandSpec& spec, PopStep step) {
   begun_ = &spec;
   pop_step_ = step;
   ReplyTo origin = take_origin();
-  origin.kept = true;
+  origin.for_session = true;
   origin.tracked = false;  // its reply leaves later, perhaps after a change
   return origin;
 }

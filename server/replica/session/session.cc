@@ -538,7 +538,7 @@ Execution Session::fail(const CommandSpec& spec, std::string_view error) {
 
 resp::ReplyBuffer& Session::begin_reply(const ReplyTo& origin) {
   if (closed()) return discarded_;
-  if (origin.kept) return popped_;
+  if (origin.for_session) return popped_;
   if (origin.silent) return discarded_;
   notify_output();
   if (!unanswered_.empty()) [[unlikely]]
@@ -559,7 +559,7 @@ void Session::fail(const ReplyTo& origin, std::string_view error) {
 
 bool Session::passes_over(const ReplyTo& origin, std::string_view error) {
   if (!state_.standalone || closed() || !names_others(error)) return false;
-  if (origin.kept) {
+  if (origin.for_session) {
     // Nothing was popped. The session judges again whether the client may go on waiting.
     resp::ReplyWriter(popped_, origin.protocol).null_array();
   } else if (!origin.silent) {
