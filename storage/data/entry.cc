@@ -304,4 +304,11 @@ void Entry::write_range(size_t offset, std::string_view bytes) {
   grown_ = 1;
 }
 
+void Entry::restore_range(size_t offset, std::string_view bytes, size_t length) {
+  RAFTKV_CHECK(store() == Store::kBuffer && length > kEmbeddedMax, "the string was and is long");
+  if (bytes.empty() && length == string_length()) return;
+  write_range(offset, bytes);  // also if there are no bytes: the buffer must have no other holder
+  buffer()->set_length(length);
+}
+
 }  // namespace raftkv::data

@@ -115,6 +115,8 @@ class Entry {
   // Writes into the string (not an integer), zero-filling a gap. The room must be enough for the
   // new length.
   void write_range(size_t offset, std::string_view bytes);
+  // Undoes a write_range() into a long string, which had these `bytes` and this `length` before.
+  void restore_range(size_t offset, std::string_view bytes, size_t length);
 
   Entry(const Entry&) = delete;
   Entry& operator=(const Entry&) = delete;

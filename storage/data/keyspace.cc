@@ -67,10 +67,10 @@ class Keyspace::Impl {
     live->entry_bytes -= entry->memory();
     return entry;
   }
-  // Must be called before an entry is changed in place or replaced.
-  void before_change(Entry& entry, uint64_t hash) {
+  // Must be called before an entry is changed in place or replaced. `kept`: by Trial::keep_part().
+  void before_change(Entry& entry, uint64_t hash, bool kept = false) {
     if (watched) [[unlikely]]
-      tell_change(entry, hash);
+      tell_change(entry, hash, kept);
     const PresentAccess& scope = AccessScope::present();
     if (scope.meter != nullptr) mark_used(entry, scope);
   }
@@ -194,8 +194,8 @@ class Keyspace::Impl {
 
   // --- cuts
   Cut& cut(CutKind kind) { return cuts[static_cast<size_t>(kind)]; }
-  void tell_change(Entry& entry, uint64_t hash) {
-    if (trial.runs()) trial.before_change(entry);
+  void tell_change(Entry& entry, uint64_t hash, bool kept) {
+    if (trial.runs() && !kept) trial.before_change(entry);
     for (Cut& c : cuts) {
       if (c.watches(live->table)) c.before_change(entry, hash);
     }
@@ -236,9 +236,19 @@ class Keyspace::Impl {
       Entry* entry = kept.back().entry;
       const std::string_view key = entry != nullptr ? entry->key() : kept.back().key;
       const uint64_t hash = live->table.hash(key);
+      if (kept.back().part != nullptr) {
+        restore(live->table.find(key, hash), hash, *kept.back().part);
+        continue;
+      }
       destroy(key, hash);
       if (entry != nullptr) add(entry, hash);
     }
+  }
+  void restore(Entry** slot, uint64_t hash, const Trial::Part& part) {
+    Entry* entry = with_room(slot, hash, 0, part.expiry != kNoExpiry);
+    change(entry, [&](Entry& it) { it.restore_range(part.offset, part.bytes, part.length); });
+    change_expiry(entry, hash, part.expiry);
+    entry->set_access(part.access);
   }
 
   uint64_t seed;
@@ -361,7 +371,7 @@ size_t Keyspace::write_range(std::string_view key, size_t offset, std::string_vi
     return end;
   }
 
-  impl_->before_change(**slot, hash);
+  impl_->before_change(**slot, hash, impl_->trial.keep_part(**slot, offset, bytes.size()));
   const size_t old_length = (*slot)->string_length();
   const size_t length = std::max(end, old_length);
   size_t room = Entry::room_for_string(key.size(), length);
@@ -468,7 +478,7 @@ bool Keyspace::set_expiry(std::string_view key, TimeMs expiry) {
   const uint64_t hash = impl_->live->table.hash(key);
   Entry** slot = impl_->live->table.find(key, hash);
   if (slot == nullptr) return false;
-  impl_->before_change(**slot, hash);
+  impl_->before_change(**slot, hash, impl_->trial.keep_part(**slot, 0, 0));
   impl_->change_expiry(impl_->with_room(slot, hash, 0, expiry != kNoExpiry), hash, expiry);
   return true;
 }

@@ -1,9 +1,14 @@
 // Changes that are tried and undone: keeps the state of each entry before its first change.
 //
 // The kept state shares long values with the entry, so large values take no longer than small ones.
+// But a write into a shared string copies all of it. So of a long string only the bytes are kept
+// that a write replaces, as long as nothing else happens to its key.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
+#include <cstdint>
+#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
@@ -18,10 +23,19 @@ class Trial {
   // other marks belong to cuts.)
   static constexpr unsigned kMark = 1u << 2;
 
-  // An entry as it was; null if there was none with this key.
+  // A part of a long string as it was, and the other facts of its entry.
+  struct Part {
+    size_t offset = 0;
+    std::string bytes;
+    size_t length = 0;  // of the whole string
+    TimeMs expiry = kNoExpiry;
+    uint32_t access = 0;
+  };
+  // An entry as it was, or a part of the entry of `key`. Neither: there was no entry with this key.
   struct Before {
     Entry* entry = nullptr;
     std::string key;
+    std::unique_ptr<Part> part{};
   };
 
   Trial() = default;
@@ -51,6 +65,22 @@ class Trial {
     if (cleared_ || (entry.marks() & kMark) != 0) return;
     kept_.push_back({Entry::create_copy(entry, entry.key()), {}});
     entry.set_marks(entry.marks() | kMark);
+  }
+  // Before a write of these bytes of a string, or (with no bytes) a change of the deadline. False
+  // if before_change() is needed instead.
+  bool keep_part(const Entry& entry, size_t offset, size_t size) {
+    if (!runs_ || cleared_ || (entry.marks() & kMark) != 0 || entry.type() != Type::kString ||
+        entry.string_length() < Keyspace::kLargeBytes || entry.copies_string(offset + size)) {
+      return false;
+    }
+    ++changes_;
+    IntBuffer unused;
+    const std::string_view all = entry.string(unused);
+    offset = std::min(offset, all.size());
+    kept_.push_back({nullptr, std::string(entry.key()),
+                     std::make_unique<Part>(offset, std::string(all.substr(offset, size)),
+                                            all.size(), entry.expiry(), entry.access())});
+    return true;
   }
   void created(Entry& entry) {
     ++changes_;

@@ -3,6 +3,8 @@
 
 #include <random>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "storage/data/container.h"
 #include "storage/data/keyspace.h"
@@ -13,7 +15,7 @@ namespace {
 
 class TrialTest : public testing::Test {
  protected:
-  std::string key() { return "key:" + std::to_string(random_() % 40); }
+  std::string key() { return "key:" + std::to_string(random_() % keys_); }
 
   void change() {
     const std::string name = key();
@@ -50,6 +52,7 @@ class TrialTest : public testing::Test {
     }
   }
 
+  size_t keys_ = 40;
   std::mt19937 random_{7};
   Keyspace keyspace{1};
 };
@@ -68,6 +71,54 @@ TEST_F(TrialTest, LeavesNothingBehind) {
     ASSERT_EQ(keyspace.size_with_expiry(), deadlines);
     while (keyspace.work_slice(100)) {
     }
+  }
+}
+
+TEST_F(TrialTest, CopiesNoLongStringForAFewBytes) {
+  keyspace.set_string("k", std::string(100'000, 'v'));
+  const auto address = [this] {
+    Clock clock = Clock::at(0);
+    IntBuffer unused;
+    return static_cast<const void*>(Keyspace::string_of(*keyspace.find("k", clock), unused).data());
+  };
+  const void* before = address();
+  const Keyspace::Digest digest = keyspace.digest(0);
+  keyspace.begin_trial();
+  for (const size_t offset : {7, 8, 99'999, 100'010}) {
+    keyspace.write_range("k", offset, "new");
+    keyspace.set_expiry("k", static_cast<TimeMs>(offset));
+    EXPECT_EQ(address(), before);
+  }
+  EXPECT_GT(keyspace.trial_changes(), 0u);
+  keyspace.undo_trial();
+  EXPECT_EQ(address(), before);
+  EXPECT_EQ(keyspace.digest(0), digest);
+}
+
+// Few keys, so that writes into a long string meet all other changes of its key, and its holders.
+TEST_F(TrialTest, RestoresLongStringsAndLeavesHeldOnesAlone) {
+  keys_ = 3;
+  for (int round = 0; round < 2000; ++round) {
+    keyspace.set_string(key(), std::string(2048 + random_() % 2000, 'v'),
+                        round % 2 == 0 ? kNoExpiry : 9000);
+    const Keyspace::Digest before = keyspace.digest(0);
+    std::vector<std::pair<Version, std::string>> held;
+    keyspace.begin_trial();
+    for (int i = 0; i < 10; ++i) {
+      if (random_() % 3 == 0) change();
+      const std::string name = key();
+      Clock clock = Clock::at(0);
+      const Entry* entry = keyspace.find(name, clock);
+      if (entry == nullptr || Keyspace::type_of(*entry) != Type::kString) continue;
+      if (random_() % 8 == 0) {
+        held.emplace_back(Keyspace::hold(*entry), Keyspace::hold(*entry).string());
+      } else {
+        keyspace.write_range(name, random_() % 4200, std::string(random_() % 300, 'w'));
+      }
+    }
+    keyspace.undo_trial();
+    ASSERT_EQ(keyspace.digest(0), before);
+    for (const auto& [version, bytes] : held) ASSERT_EQ(version.string(), bytes);
   }
 }
 
