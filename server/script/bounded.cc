@@ -16,6 +16,10 @@ void spend(lua_State* lua, uint64_t ns) {
   if (!context_of(lua).spend_ns(ns)) luaL_error(lua, "the time is over");
 }
 
+void spend_on_string(lua_State* lua) {
+  if (!context_of(lua).count_string()) luaL_error(lua, "the time is over");
+}
+
 // --- string -------------------------------------------------------------------------------------
 
 // The offset at which a search begins that has `place` as its argument. A negative place counts
@@ -100,6 +104,7 @@ void add_text(lua_State* lua, luaL_Buffer& out, Matcher& matcher, const char* fr
               const char* to) {
   size_t size = 0;
   const char* text = lua_tolstring(lua, 3, &size);
+  spend(lua, size);  // the text may be long and still add nothing
   for (size_t i = 0; i < size; ++i) {
     if (text[i] != '%') {
       luaL_addchar(&out, text[i]);
@@ -112,6 +117,7 @@ void add_text(lua_State* lua, luaL_Buffer& out, Matcher& matcher, const char* fr
     } else if (c == '0') {
       luaL_addlstring(&out, from, static_cast<size_t>(to - from));
     } else {
+      spend_on_string(lua);
       matcher.push_capture(c - '1', from, to);
       luaL_addvalue(&out);
     }
@@ -126,6 +132,7 @@ void add_replacement(lua_State* lua, luaL_Buffer& out, Matcher& matcher, const c
       lua_call(lua, matcher.push_captures(from, to), 1);
       break;
     case LUA_TTABLE:
+      spend_on_string(lua);
       matcher.push_capture(0, from, to);
       lua_gettable(lua, 3);
       break;
@@ -207,7 +214,7 @@ int rep(lua_State* lua) {
 // --- functions of Lua that are called after their time was counted ------------------------------
 
 struct Originals {
-  lua_CFunction upper, lower, reverse, insert, remove, concat, maxn, sort, to_hex;
+  lua_CFunction upper, lower, reverse, insert, concat, maxn, sort, to_hex;
 };
 
 const Originals& originals() {
@@ -225,7 +232,6 @@ const Originals& originals() {
                         .lower = get("string", "lower"),
                         .reverse = get("string", "reverse"),
                         .insert = get("table", "insert"),
-                        .remove = get("table", "remove"),
                         .concat = get("table", "concat"),
                         .maxn = get("table", "maxn"),
                         .sort = get("table", "sort"),
@@ -236,19 +242,19 @@ const Originals& originals() {
   return kAll;
 }
 
-// Counts the time that the original function takes for an argument of this length. With `kFree`
-// arguments or fewer, the length does not matter (table.remove() at the end).
-template <lua_CFunction Originals::*kOriginal, unsigned kNsPerElement, int kFree = 0>
+// Counts the time that the original function takes for an argument of this length.
+template <lua_CFunction Originals::*kOriginal, unsigned kNsPerElement>
 int priced(lua_State* lua) {
-  if (lua_gettop(lua) > kFree) spend(lua, lua_objlen(lua, 1) * kNsPerElement);
+  if (lua_gettop(lua) > 0) spend(lua, lua_objlen(lua, 1) * kNsPerElement);
   return (originals().*kOriginal)(lua);
 }
+
+constexpr int kMovesPerLook = 1000;
+constexpr uint64_t kNsPerMove = 30;
 
 // Inserting moves all values from `place` on. If `place` is negative, these can be two billion
 // values, most of them nil. So the time is counted while they move.
 int insert(lua_State* lua) {
-  constexpr int kMovesPerLook = 1000;
-  constexpr uint64_t kNsPerMove = 30;
   if (lua_gettop(lua) != 3) return originals().insert(lua);
   luaL_checktype(lua, 1, LUA_TTABLE);
   const int place = luaL_checkint(lua, 2);
@@ -261,16 +267,48 @@ int insert(lua_State* lua) {
   return 0;
 }
 
+// A table of thirty values can have a length of a billion.
+int remove_value(lua_State* lua) {
+  luaL_checktype(lua, 1, LUA_TTABLE);
+  const int last = static_cast<int>(lua_objlen(lua, 1));
+  const int place = luaL_optint(lua, 2, last);
+  if (place < 1 || place > last) return 0;
+  lua_rawgeti(lua, 1, place);
+  for (int at = place; at < last; ++at) {
+    if (at % kMovesPerLook == 0) spend(lua, kMovesPerLook * kNsPerMove);
+    lua_rawgeti(lua, 1, at + 1);
+    lua_rawseti(lua, 1, at);
+  }
+  lua_pushnil(lua);
+  lua_rawseti(lua, 1, last);
+  return 1;
+}
+
 int is_less(lua_State* lua) {
   spend(lua, 100);
   lua_pushboolean(lua, lua_lessthan(lua, 1, 2));
   return 1;
 }
 
-// Lua's default comparison can't be stopped. For a long table it is replaced by one that can.
+// Whether the table in the first argument has many values, or long strings. In the worst case
+// each value is compared with each other one.
+bool is_slow_to_sort(lua_State* lua) {
+  constexpr size_t kMany = 1'000;
+  constexpr size_t kManyBytes = size_t{64} << 10;
+  const size_t count = lua_objlen(lua, 1);
+  if (count > kMany) return true;
+  size_t bytes = 0;
+  for (size_t i = 1; i <= count; ++i) {
+    lua_rawgeti(lua, 1, static_cast<int>(i));
+    if (lua_type(lua, -1) == LUA_TSTRING) bytes += lua_objlen(lua, -1);
+    lua_pop(lua, 1);
+  }
+  return bytes > kManyBytes;
+}
+
+// Lua's default comparison can't be stopped. For a large table it is replaced by one that can.
 int sort(lua_State* lua) {
-  constexpr size_t kMany = 10'000;
-  if (lua_istable(lua, 1) && lua_isnoneornil(lua, 2) && lua_objlen(lua, 1) > kMany) {
+  if (lua_istable(lua, 1) && lua_isnoneornil(lua, 2) && is_slow_to_sort(lua)) {
     lua_settop(lua, 1);
     lua_pushcfunction(lua, is_less);
   }
@@ -331,7 +369,7 @@ void bound_string_library(lua_State* lua) {
 
 void bound_table_library(lua_State* lua) {
   constexpr luaL_Reg kFunctions[] = {{"insert", insert},
-                                     {"remove", priced<&Originals::remove, 10, 1>},
+                                     {"remove", remove_value},
                                      {"concat", priced<&Originals::concat, 30>},
                                      {"maxn", priced<&Originals::maxn, 10>},
                                      {"sort", sort},

@@ -1,10 +1,12 @@
-// The library cjson, with limits on what it may encode and decode. They are necessary because its
-// buffers are not part of Lua's memory, and because it does not stop when the time is over.
+// The library cjson, with limits on what it may encode. They are necessary because its buffers are
+// not part of Lua's memory, and because it does not stop when the time is over. Its decoder is
+// replaced by json_decode.h.
 
 #include <algorithm>
 #include <cmath>
 
 #include "server/script/context.h"
+#include "server/script/json_decode.h"
 
 extern "C" int luaopen_cjson(lua_State* lua);
 
@@ -13,8 +15,6 @@ namespace {
 
 // An encoded text may have 1/4 of the script's memory limit.
 constexpr size_t kShareOfText = 4;
-// A byte of text becomes at most so many bytes of memory. The worst case is an empty table.
-constexpr size_t kBytesOfByte = 32;
 constexpr uint64_t kNsPerByte = 5;
 
 size_t length_of(lua_State* lua, int index) {
@@ -98,25 +98,24 @@ int encode(lua_State* lua) {
   return Context::call_as_guest(lua, 1);
 }
 
-int decode(lua_State* lua) {
-  Context& context = context_of(lua);
-  size_t size = 0;
-  luaL_checklstring(lua, 1, &size);
-  if (context.bytes() + size * kBytesOfByte > context.limits().memory_bytes) {
-    return luaL_error(lua, "%d bytes are too many to be decoded", static_cast<int>(size));
-  }
-  context.spend_ns(size * kNsPerByte);
-  lua_settop(lua, 1);
-  lua_pushvalue(lua, lua_upvalueindex(1));
-  lua_insert(lua, 1);
-  return Context::call_as_guest(lua, 1);
-}
-
 int change_setting(lua_State* lua) {
   context_of(lua).cjson_is_set = true;
   lua_pushvalue(lua, lua_upvalueindex(1));
   lua_insert(lua, 1);
   return Context::call_as_guest(lua, lua_gettop(lua) - 1);
+}
+
+// The upvalues are the library's decode_max_depth() and decode_invalid_numbers(). Without arguments
+// they return the settings.
+int decode(lua_State* lua) {
+  luaL_checkstring(lua, 1);
+  for (const int setting : {1, 2}) {
+    lua_pushvalue(lua, lua_upvalueindex(setting));
+    lua_call(lua, 0, 1);
+  }
+  push_json(lua, {.depth_max = static_cast<int>(lua_tointeger(lua, -2)),
+                  .invalid_numbers = lua_toboolean(lua, -1) != 0});
+  return 1;
 }
 
 void wrap(lua_State* lua, const char* name, lua_CFunction function) {
@@ -134,7 +133,10 @@ int open_cjson(lua_State* lua) {
   lua_getfield(lua, -2, "encode_sparse_array");
   lua_pushcclosure(lua, encode, 2);
   lua_setfield(lua, -2, "encode");
-  wrap(lua, "decode", decode);
+  lua_getfield(lua, -1, "decode_max_depth");
+  lua_getfield(lua, -2, "decode_invalid_numbers");
+  lua_pushcclosure(lua, decode, 2);
+  lua_setfield(lua, -2, "decode");
   for (const char* setting :
        {"encode_sparse_array", "encode_max_depth", "decode_max_depth", "encode_number_precision",
         "encode_keep_buffer", "encode_invalid_numbers", "decode_invalid_numbers"}) {

@@ -241,7 +241,13 @@ class Unpacker {
     return value;
   }
 
+  // Strings, and keys of any type, can be chosen so that they have the same hash.
+  void count_hashed() {
+    if (!context_of(lua_).count_string()) luaL_error(lua_, "the time is over");
+  }
+
   void push_string(uint64_t size) {
+    count_hashed();
     const char* bytes = take(size);
     lua_pushlstring(lua_, bytes, size);
   }
@@ -270,6 +276,7 @@ class Unpacker {
       push(level + 1);
       push(level + 1);
       if (lua_isnil(lua_, -2) || lua_rawequal(lua_, -2, -2) == 0) luaL_error(lua_, kDamaged);
+      count_hashed();
       lua_rawset(lua_, -3);
     }
   }

@@ -38,9 +38,10 @@ void wrap(lua_State* lua, const char* name) {
   lua_setfield(lua, -2, name);
 }
 
+// If the time of the run ends meanwhile, this and the next function leave the table incomplete.
 void push_array(lua_State* lua, std::string_view& bytes, int64_t count) {
   lua_createtable(lua, static_cast<int>(count), 0);
-  for (int i = 1; i <= count; ++i) {
+  for (int i = 1; i <= count && context_of(lua).count_string(); ++i) {
     push_reply(lua, bytes);
     lua_rawseti(lua, -2, i);
   }
@@ -49,7 +50,7 @@ void push_array(lua_State* lua, std::string_view& bytes, int64_t count) {
 // Pushes {map = {key = value}} or {set = {member = true}}.
 void push_pairs(lua_State* lua, std::string_view& bytes, int64_t count, bool is_map) {
   lua_createtable(lua, 0, static_cast<int>(count));
-  for (int64_t i = 0; i < count; ++i) {
+  for (int64_t i = 0; i < count && context_of(lua).count_string(); ++i) {
     push_reply(lua, bytes);
     if (is_map) {
       push_reply(lua, bytes);

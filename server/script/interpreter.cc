@@ -25,8 +25,21 @@ constexpr size_t kSourceBytesMax = size_t{1} << 20;
 // was called before may have taken long.
 constexpr int kWhenToLook = LUA_MASKCALL | LUA_MASKCOUNT;
 
+// The memory limit does not hold for values that a Guest makes, such as the reply of a command. A
+// script that keeps such values, and makes none itself, is stopped here.
+void keep_memory_limit(lua_State* lua, Context& context) {
+  if (context.bytes() <= context.limits().memory_bytes) return;
+  {
+    const Context::Guest guest(context);
+    lua_gc(lua, LUA_GCCOLLECT, 0);
+  }
+  lua_newuserdata(lua, 0);  // raises Lua's error if there is still too much
+  lua_pop(lua, 1);
+}
+
 void look_at_clock(lua_State* lua, lua_Debug* event) {
   Context& context = context_of(lua);
+  keep_memory_limit(lua, context);
   const int count = context.instructions_per_look();
   if (event->event == LUA_HOOKCOUNT) {
     context.spend_ns(static_cast<uint64_t>(lua_gethookcount(lua)) * kNsPerInstruction);

@@ -120,6 +120,51 @@ int xpcall(lua_State* lua) {
   return lua_gettop(lua);
 }
 
+// --- coroutines ---------------------------------------------------------------------------------
+// Lua ends the process if it gets no memory for a coroutine that does not run, because nothing can
+// catch the error there. That memory is needed for the arguments, and for the text of one error.
+
+constexpr char kNestedTooDeeply[] = "C stack overflow";
+
+// Upvalue 2 is Lua's own function, which resumes the coroutine at `index`.
+int resume_with_room(lua_State* lua, int index) {
+  if (lua_State* coroutine = lua_tothread(lua, index)) {
+    const Context::Guest guest(context_of(lua));
+    lua_checkstack(coroutine, lua_gettop(lua) + 1);
+  }
+  return lua_tocfunction(lua, lua_upvalueindex(2))(lua);
+}
+
+// Upvalue 1 is kNestedTooDeeply, so that this string always exists.
+int resume(lua_State* lua) {
+  return resume_with_room(lua, 1);
+}
+
+// Upvalue 1 is the coroutine, where Lua's own function expects it.
+int resume_wrapped(lua_State* lua) {
+  return resume_with_room(lua, lua_upvalueindex(1));
+}
+
+// Upvalue 1 is Lua's own function.
+int wrap_coroutine(lua_State* lua) {
+  lua_tocfunction(lua, lua_upvalueindex(1))(lua);
+  lua_getupvalue(lua, -1, 1);
+  lua_insert(lua, -2);
+  lua_pushcclosure(lua, resume_wrapped, 2);
+  return 1;
+}
+
+// Replaces functions in the library at the top of the stack.
+void guard_coroutines(lua_State* lua) {
+  lua_pushstring(lua, kNestedTooDeeply);
+  lua_getfield(lua, -2, "resume");
+  lua_pushcclosure(lua, resume, 2);
+  lua_setfield(lua, -2, "resume");
+  lua_getfield(lua, -1, "wrap");
+  lua_pushcclosure(lua, wrap_coroutine, 1);
+  lua_setfield(lua, -2, "wrap");
+}
+
 // --- compiling: only text, because byte code can do anything to the process ---------------------
 
 int refuse_byte_code(lua_State* lua) {
@@ -299,6 +344,9 @@ void push_globals(lua_State* lua) {
   lua_pushcclosure(lua, setmetatable, 1);
   lua_setfield(lua, -2, "setmetatable");
 
+  lua_getfield(lua, -1, "coroutine");
+  guard_coroutines(lua);
+  lua_pop(lua, 1);
   lua_getfield(lua, -1, "math");
   set_function(lua, "random", random);
   set_function(lua, "randomseed", randomseed);

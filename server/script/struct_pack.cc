@@ -225,6 +225,7 @@ int struct_unpack(lua_State* lua) {
     at += padding(format, item, at);
     luaL_argcheck(lua, at <= length && item.size <= length - at, 2, "data string too short");
     luaL_checkstack(lua, 2, "too many results");
+    if (!context_of(lua).count_string()) return luaL_error(lua, "the time is over");
     if (item.letter == 'c') {
       if (item.size == 0) {  // the number before it is the length, and no result itself
         if (lua_gettop(lua) == 2 || !lua_isnumber(lua, -1)) {

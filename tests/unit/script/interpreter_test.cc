@@ -23,6 +23,11 @@ class Answers final : public Caller {
     calls.emplace_back(args[0]);
     if (args[0] == "FAIL") return reply.error("ERR it failed");
     if (args[0] == "LARGE") return reply.bulk(std::string(33 << 20, 'x'));
+    if (args[0] == "ALIKE") {
+      reply.array(alike.size());
+      for (const std::string& one : alike) reply.bulk(one);
+      return;
+    }
     reply.bulk(args.back());
   }
   bool knows(std::span<const std::string_view>) override { return true; }
@@ -30,6 +35,7 @@ class Answers final : public Caller {
 
   std::vector<std::string> calls;
   std::string logged;
+  std::vector<std::string> alike;
 };
 
 class Scripts : public testing::Test {
@@ -161,6 +167,10 @@ TEST_F(Scripts, AreStoppedSoonWhateverTakesTheirTime) {
            "local s = '\\221\\0\\61\\9\\0' .. ('\\192'):rep(4000000) "
            "while true do cmsgpack.unpack(s) end",
            "table.insert({}, -2147483648, 1)",
+           "local s = 'return {1, 2, 3, 4' for i = 0, 27 do s = s .. ', [' .. 5 * 2 ^ i .. '] = 1' "
+           "end table.remove(loadstring(s .. '}')(), 1)",
+           "local s, t = ('x'):rep(2000000), {} for i = 1, 10000 do t[i] = s end table.sort(t)",
+           "return ('a'):rep(100000):gsub('', ('%0'):rep(1000000))",
        }) {
     const auto before_ms = used_ms();
     EXPECT_THAT(run(endless), StartsWith("-ERR the script was stopped after 20 ms, ")) << endless;
@@ -182,8 +192,8 @@ TEST_F(Scripts, AreStoppedWhileTheyAreCompiled) {
   }
 }
 
-// Lua's hash function leaves out the bytes in which these arguments differ.
-TEST_F(Scripts, AreStoppedWhileTheyGetTheirArguments) {
+// Lua's hash function leaves out the bytes in which these strings differ.
+std::vector<std::string> strings_of_one_hash() {
   std::vector<std::string> alike(30'000, std::string(64, 'x'));
   for (size_t i = 0; i < alike.size(); ++i) {
     size_t rest = i;
@@ -192,12 +202,79 @@ TEST_F(Scripts, AreStoppedWhileTheyGetTheirArguments) {
       rest /= 16;
     }
   }
+  return alike;
+}
+
+TEST_F(Scripts, AreStoppedWhileTheyGetTheirArguments) {
+  const std::vector<std::string> alike = strings_of_one_hash();
   const double ms = test::cpu_ms([&] {
     EXPECT_THAT(run("return 1", {alike.begin(), alike.end()}),
                 StartsWith("-ERR the script was stopped after 20 ms, "));
   });
   EXPECT_LT(ms, 500);
   EXPECT_EQ(run("return #ARGV", {"a", "b"}), ":2\r\n");
+}
+
+TEST_F(Scripts, AreStoppedWhileTheyGetRepliesOrDecode) {
+  answers.alike = strings_of_one_hash();
+  std::string json = "[";
+  for (const std::string& one : answers.alike) json += '"' + one + "\",";
+  json += "0]";
+  for (const char* slow : {"return #redis.call('ALIKE')", "return #cjson.decode(ARGV[1])"}) {
+    const double ms = test::cpu_ms([&] {
+      EXPECT_THAT(run(slow, {json}), StartsWith("-ERR the script was stopped after 20 ms, "));
+    });
+    EXPECT_LT(ms, 500) << slow;
+  }
+}
+
+TEST_F(Scripts, DecodeJsonAsCjsonDoes) {
+  const auto decoded = [this](std::string_view json, const std::string& settings = "") {
+    return run_by(patient,
+                  settings +
+                      " local ok, value = pcall(cjson.decode, ARGV[1]) "
+                      "return {ok = ok and cjson.encode(value) or value}",
+                  {json});
+  };
+  const std::pair<const char*, std::string> kCases[] = {
+      {R"( [1, -2.5e1, true, false, null, {"a": {}}] )", R"([1,-25,true,false,null,{"a":{}}])"},
+      {R"("a\n\/\u0041\u00e9\u20ac\ud83d\ude00")", "\"a\\n\\/A\u00e9\u20ac\U0001F600\""},
+      {"[0x10, +1]", "[16,1]"},
+      {"", "Expected value but found T_END at character 1"},
+      {"[1,]", "Expected value but found T_ARR_END at character 4"},
+      {"[1 2]", "Expected comma or array end but found T_NUMBER at character 4"},
+      {"{1:2}", "Expected object key string but found T_NUMBER at character 2"},
+      {"1 x", "Expected the end but found invalid token at character 3"},
+      {"-", "Expected value but found invalid number at character 1"},
+      {R"("ab)", "Expected value but found unexpected end of string at character 4"},
+      {R"("\x")", "Expected value but found invalid escape code at character 2"},
+      {R"("\ud83d")", "Expected value but found invalid unicode escape code at character 2"}};
+  for (const auto& [json, result] : kCases) EXPECT_EQ(decoded(json), "+" + result + "\r\n");
+  EXPECT_THAT(decoded("0x10", "cjson.decode_invalid_numbers(false)"), HasSubstr("invalid number"));
+  EXPECT_THAT(decoded("[[[]]]", "cjson.decode_max_depth(2)"), HasSubstr("structures (3) at"));
+  EXPECT_THAT(decoded(std::string(100'000, '['), "cjson.decode_max_depth(1e9)"),
+              HasSubstr("too many nested"));
+}
+
+TEST_F(Scripts, ResumeCoroutinesWithoutFreeMemory) {
+  const std::string prepare =
+      "local t, u = {}, {} for i = 1, 3000 do t[i] = 0 end for i = 1, 1000 do u[i] = 0 end "
+      "local function fill() "
+      "  pcall(function() for i = 1, 3000 do t[i] = ('x'):rep(200000) .. i end end) "
+      "  pcall(function() while true do t = {t} end end) "
+      "end "
+      "local made, wrapped = coroutine.create(function() end), coroutine.wrap(function() end) ";
+  for (const std::string call : {"coroutine.resume(made, ...)", "wrapped(...)"}) {
+    // The arguments of deep() make room on the stack of the script itself.
+    const std::string source =
+        prepare + "local function go(...) fill() return " + call +
+        " end local function deep(...) go(unpack(u)) end pcall(deep, unpack(t)) return 1";
+    EXPECT_THAT(run_by(patient, source), testing::AnyOf(":1\r\n", HasSubstr("more than 32 MB")));
+  }
+  EXPECT_EQ(
+      run("local f = coroutine.wrap(function(a) return a + coroutine.yield(a) end) "
+          "return {f(1), f(2), coroutine.resume(coroutine.create(function(a) return a end), 4)}"),
+      "*4\r\n:1\r\n:3\r\n:1\r\n:4\r\n");
 }
 
 TEST_F(Scripts, HandleErrorsByTheirOwnFunctions) {
@@ -232,6 +309,8 @@ TEST_F(Scripts, AreStoppedWhenTheyNeedTooMuchMemory) {
   for (const char* greedy : {
            "return string.rep('x', 100000000)",
            "local t = {} for i = 1, 1e9 do t[i] = string.rep('x', 100000) .. i end",
+           "local s, t = ('x'):rep(3000000), {} for i = 1, 30 do t[i] = 0 end "
+           "for i = 1, 30 do t[i] = cmsgpack.pack(i, s) end",
        }) {
     EXPECT_THAT(run_by(patient, greedy), HasSubstr("more than 32 MB")) << greedy;
     EXPECT_FALSE(done);
