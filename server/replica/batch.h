@@ -45,6 +45,7 @@ struct TransactionPlan {
     const CommandSpec* spec = nullptr;  // null: `ready` is the reply
     std::string ready;
     resp::Protocol protocol = resp::Protocol::kResp2;  // there may be a HELLO between two steps
+    size_t published_before = 0;  // how many of `publications` come from earlier steps
   };
   std::vector<Step> steps;
   std::vector<Publication> publications;  // sent once the transaction has taken effect
@@ -129,6 +130,8 @@ struct Batch {
   // Whether it is rehearsed, as for scripts, and whether it holds commands of RAFT.ONCE.
   bool scripts = false;
   bool once = false;
+  // It ends with a transaction whose watched keys were unchanged when it was accepted.
+  bool watched = false;
   // The outcomes of its scripts, in order. Set when it is proposed.
   std::vector<ScriptOutcome> outcomes;
   size_t outcomes_taken = 0;

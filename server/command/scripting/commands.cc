@@ -27,6 +27,11 @@ constexpr ArgDoc kFcallArguments[] = {
 constexpr ArgDoc kSha1Arguments[] = {
     {.name = "sha1", .type = "string", .flags = ArgDoc::kMultiple}};
 constexpr ArgDoc kScriptArguments[] = {{.name = "script", .type = "string"}};
+constexpr ArgDoc kDebuggerModes[] = {{.name = "yes", .type = "pure-token", .token = "YES"},
+                                     {.name = "sync", .type = "pure-token", .token = "SYNC"},
+                                     {.name = "no", .type = "pure-token", .token = "NO"}};
+constexpr ArgDoc kDebuggerArguments[] = {
+    {.name = "mode", .type = "oneof", .children = kDebuggerModes}};
 
 constexpr uint32_t kRun = kNoScript | kStale | kSkipMonitor | kNoMandatoryKeys | kMovableKeys |
                           kStateMachine | kRunsScript;
@@ -61,7 +66,27 @@ std::string refuse_flush_mode(Args args) {
   return "ERR SCRIPT FLUSH only support SYNC|ASYNC option";
 }
 
+void choose_debugger(LocalContext& context) {
+  const std::string_view mode = context.args[2];
+  if (same_word(mode, "no")) return context.reply.ok();
+  if (!same_word(mode, "yes") && !same_word(mode, "sync")) {
+    return context.reply.error("ERR Use SCRIPT DEBUG YES/SYNC/NO");
+  }
+  context.reply.error("ERR RaftKV has no debugger for scripts; use redis.log() or MONITOR");
+}
+
 constexpr CommandSpec kScriptSubcommands[] = {
+    {.name = "debug",
+     .arity = 3,
+     .flags = kNoScript,
+     .keys = {},
+     .local = choose_debugger,
+     .group = "scripting",
+     .summary = "Turns the debugger for scripts off.",
+     .since = "3.2.0",
+     .complexity = "O(1)",
+     .arguments = kDebuggerArguments,
+     .remark = "There is no debugger: `YES` and `SYNC` are refused."},
     {.name = "exists",
      .arity = -3,
      .flags = kNoScript | kStateMachine,

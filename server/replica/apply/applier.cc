@@ -187,10 +187,7 @@ void Applier::deliver(const raft::Entry& entry, const ReplyTo& origin, const Tra
   }
   if (const CommandSpec* by = state_.take_emptying()) [[unlikely]]
     consensus_.ports().keys_deleted(*by, origin.session->state());
-  effects_.end_reply(origin, plan);
-  for (const ScriptOutcome& outcome : outcomes) {
-    for (const Publication& one : outcome.publications) effects_.publish(one);
-  }
+  effects_.end_reply(origin, plan, outcomes);
 }
 
 void Applier::apply_eviction() {

@@ -190,10 +190,26 @@ bool Effects::on_side_message(std::string_view note) {
   return publication.has_value();
 }
 
-void Effects::end_reply(const ReplyTo& origin, const TransactionPlan* plan) {
+void Effects::end_reply(const ReplyTo& origin, const TransactionPlan* plan,
+                        std::span<const ScriptOutcome> outcomes) {
   origin.session->end_reply(origin);
-  if (plan == nullptr) return;
-  for (const Publication& publication : plan->publications) publish(publication);
+  if (!outcomes.empty() && outcomes.front().whole) return;  // the transaction was discarded
+  auto outcome = outcomes.begin();
+  const auto publish_of_script = [&] {
+    for (const Publication& one : (outcome++)->publications) publish(one);
+  };
+  if (plan == nullptr) {
+    if (!outcomes.empty()) publish_of_script();
+    return;
+  }
+  size_t sent = 0;
+  for (const TransactionPlan::Step& step : plan->steps) {
+    if (outcome == outcomes.end()) break;
+    if (step.spec == nullptr || !step.spec->runs_script()) continue;
+    while (sent < step.published_before) publish(plan->publications[sent++]);
+    publish_of_script();
+  }
+  while (sent < plan->publications.size()) publish(plan->publications[sent++]);
 }
 
 }  // namespace raftkv::server

@@ -9,6 +9,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -70,8 +71,10 @@ class Effects {
   size_t publish(const Publication& publication);
   // Delivers a message that was published on another node. False if the note is of another kind.
   bool on_side_message(std::string_view note);
-  // Completes the reply, then sends the messages that the transaction has published.
-  void end_reply(const ReplyTo& origin, const TransactionPlan* plan);
+  // Completes the reply, then sends the messages that the transaction and its scripts have
+  // published, in their order.
+  void end_reply(const ReplyTo& origin, const TransactionPlan* plan,
+                 std::span<const ScriptOutcome> outcomes = {});
 
  private:
   void wake_waiting(std::string_view commands);

@@ -260,6 +260,7 @@ std::unique_ptr<TransactionPlan> Session::plan_queued(std::string& arguments) {
     reader.next_item();
     const Args args = reader.next_command();
     TransactionPlan::Step& step = plan->steps.emplace_back();
+    step.published_before = queued_publications_.size();
     if (queued.spec->is_data()) {
       step.spec = queued.spec;
       step.protocol = state_.protocol;

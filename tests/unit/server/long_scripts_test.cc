@@ -37,6 +37,11 @@ class LongScripts : public testing::Test {
     ASSERT_NE(node.replica().scripts().running_script(), nullptr);
   }
 
+  void listen() {
+    node.replica().effects().subscriptions().add(other.session(), server::ChannelKind::kPattern,
+                                                 "*");
+  }
+
   // In these tests an instruction counts as 10 ns, and a slice lasts 10 ms.
   static constexpr std::string_view kLong =
       "redis.call('SET', 'k', 1) local n = 0 for i = 1, 20000000 do n = n + 1 end "
@@ -88,6 +93,35 @@ TEST_F(LongScripts, EndATransactionWhenTheyAreKilled) {
   node.settle();
   EXPECT_THAT(client.take(), StartsWith("-EXECABORT Transaction discarded because of: "));
   EXPECT_EQ(call(client, {"EXISTS", "k"}), ":0\r\n");
+}
+
+TEST_F(LongScripts, ThatAreKilledLetTheirTransactionPublishNothing) {
+  listen();
+  call(client, {"MULTI"});
+  call(client, {"PUBLISH", "news", "done"});
+  call(client, {"EVAL", kEndless, "0"});
+  ASSERT_EQ(send(client, {"EXEC"}), Execution::kDone);
+  run_turns();
+  node.replica().scripts().kill_script();
+  node.settle();
+  EXPECT_THAT(client.take(), StartsWith("-EXECABORT"));
+  EXPECT_EQ(other.take(), "");
+}
+
+TEST_F(LongScripts, PublishInTheOrderOfTheirTransaction) {
+  listen();
+  call(client, {"MULTI"});
+  call(client, {"EVAL", "redis.call('PUBLISH', 'news', 'first')", "0"});
+  call(client, {"PUBLISH", "news", "second"});
+  call(client, {"EXEC"});
+  EXPECT_THAT(other.take(),
+              testing::AllOf(testing::HasSubstr("first"), testing::EndsWith("second\r\n")));
+}
+
+TEST_F(LongScripts, HaveNoDebugger) {
+  EXPECT_EQ(call(client, {"SCRIPT", "DEBUG", "no"}), "+OK\r\n");
+  EXPECT_THAT(call(client, {"SCRIPT", "DEBUG", "YES"}), StartsWith("-ERR RaftKV has no debugger"));
+  EXPECT_THAT(call(client, {"SCRIPT", "DEBUG", "maybe"}), StartsWith("-ERR Use SCRIPT DEBUG"));
 }
 
 TEST_F(LongScripts, MayBeManyShortOnesOfATransaction) {
