@@ -2,7 +2,10 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <string>
 #include <vector>
+
+#include "server/replica/payload.h"
 
 namespace raftkv::server {
 namespace {
@@ -13,11 +16,6 @@ constexpr size_t kNameBytesMax = size_t{64} << 10;
 // Evicts a little more than is needed, so that not every write needs an eviction of its own.
 constexpr uint64_t kAheadShare = 1000;
 constexpr uint64_t kAheadBytesMax = size_t{16} << 10;
-
-const CommandSpec& eviction_spec() {
-  static const CommandSpec& spec = *CommandTable::instance().find(kEvictCommand);
-  return spec;
-}
 
 }  // namespace
 
@@ -56,20 +54,24 @@ void Evictions::evict_excess() {
 void Evictions::evict(size_t bytes, std::span<const PlacedKeyView> spared) {
   size_t freed = 0;
   size_t names = 0;
+  std::string commands;
   for (size_t keys = 0; freed < bytes && keys < kKeysAtOnce && names < kNameBytesMax; ++keys) {
     const auto choice = evictor_.choose(consensus_.log_now_ms(), spared);
     if (!choice) break;
     freed += choice->bytes;
     names += choice->key.size();
-    add_eviction(*choice);
+    add_eviction(*choice, commands);
   }
+  // Scripts that wait could use up their extra memory before these keys are gone. An entry before
+  // them delays them, so a small excess is left for later.
+  if (!commands.empty()) batches_.add_own_writes(commands, /*urgent=*/memory_.far_exceeded());
   memory_.set_leaving(evictor_.leaving_bytes());
 }
 
-void Evictions::add_eviction(const Evictor::Choice& choice) {
+void Evictions::add_eviction(const Evictor::Choice& choice, std::string& commands) {
   const std::string_view words[] = {kEvictCommand,
                                     eviction_scope(state_.settings().eviction.policy), choice.key};
-  batches_.add_own_write(eviction_spec(), words, choice.database);
+  append_command(commands, words, choice.database);
 }
 
 void Evictions::applied(std::string_view commands) {

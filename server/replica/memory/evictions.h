@@ -9,6 +9,7 @@
 
 #include <cstddef>
 #include <span>
+#include <string>
 #include <string_view>
 
 #include "server/replica/consensus.h"
@@ -49,7 +50,7 @@ class Evictions {
 
  private:
   void evict(size_t bytes, std::span<const PlacedKeyView> spared = {});
-  void add_eviction(const Evictor::Choice& choice);
+  void add_eviction(const Evictor::Choice& choice, std::string& commands);
 
   Consensus& consensus_;
   StateMachine& state_;

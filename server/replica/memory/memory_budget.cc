@@ -8,6 +8,8 @@ namespace raftkv::server {
 
 namespace {
 
+constexpr uint64_t kLargeShare = 64;
+
 // Asks the allocator. If the system promises memory only when it exists (`ulimit -v`,
 // vm.overcommit_memory=2), this is more reliable than any limit.
 bool can_be_had(size_t bytes) {
@@ -54,8 +56,12 @@ bool MemoryBudget::overflows(const CommandSpec& spec, Args args, uint32_t databa
 }
 
 bool MemoryBudget::is_large(const Growth& growth) const {
-  constexpr uint64_t kLargeShare = 64;
   return growth.bytes > limits_.smallest() / kLargeShare;
+}
+
+bool MemoryBudget::far_exceeded() const {
+  const uint64_t limit = limits_.smallest();
+  return limit != 0 && used() > limit + limit / kLargeShare;
 }
 
 bool MemoryBudget::bears(const Growth& growth) const {

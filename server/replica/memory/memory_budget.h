@@ -32,6 +32,8 @@ class MemoryBudget {
   // Call this before the dataset is lent. Until it is back, used() returns the value of now.
   void keep_facts() { used_before_ = count(); }
   bool exhausted() const { return limits_.smallest() != 0 && kept() > limits_.smallest(); }
+  // Whether the data exceeds the limit by a large part of it, with the keys that are leaving.
+  bool far_exceeded() const;
 
   // Bytes of keys that are being evicted (evictor.h).
   void set_leaving(size_t bytes) { leaving_ = bytes; }

@@ -72,8 +72,16 @@ Rehearsed RehearsalRun::run() {
     for (const auto& tell : std::exchange(to_tell_, {})) tell();
     ++done_.items;
     done_.bytes = bytes.size() - reader.remaining();
+    if (needs_evictions()) break;
   }
   return std::move(done_);
+}
+
+// No key is evicted during a rehearsal. So it ends when its scripts have taken much memory beyond
+// the limit, and the rest of the batch runs after the evictions.
+bool RehearsalRun::needs_evictions() const {
+  return context_.memory.is_large(done_.growth) && context_.memory.far_exceeded() &&
+         context_.evictions.may_evict();
 }
 
 bool RehearsalRun::goes_on() {

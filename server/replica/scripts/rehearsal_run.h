@@ -71,6 +71,7 @@ class RehearsalRun final : public script::Caller {
   bool goes_on() override;
 
  private:
+  bool needs_evictions() const;
   bool has_time_for(const CommandSpec& spec);
   void stop(std::string_view error);
   void refuse_item(const char* error);

@@ -28,6 +28,7 @@ Batch split_off(Batch& batch, const Rehearsed& done) {
   batch.items.erase(end, batch.items.end());
   rest.read_arguments = batch.read_arguments;
   rest.writers = batch.writers;
+  rest.watched = batch.watched;
   rest.growth = std::exchange(batch.growth, 0);
   rest.scripts = batch.goes_on = true;
   return rest;

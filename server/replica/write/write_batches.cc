@@ -72,10 +72,26 @@ void WriteBatches::add_write(ReplyTo origin, const CommandSpec& spec, Args args,
   if ((script && once) || open_.payload.size() >= consensus_.options().batch_bytes) close_open();
 }
 
-void WriteBatches::add_own_write(const CommandSpec& spec, Args args, uint32_t database) {
-  effects_.write_accepted(spec, args, database);
-  append_command(open_.payload, args, database);
-  open_.items.emplace_back().spec = &spec;
+void WriteBatches::add_own_writes(std::string_view commands, bool urgent) {
+  const auto scripts = urgent ? std::ranges::find_if(queued_, &Batch::scripts) : queued_.end();
+  // They must not overtake a transaction that has found its watched keys unchanged.
+  const bool overtake =
+      scripts != queued_.end() && std::ranges::none_of(scripts, queued_.end(), &Batch::watched);
+  Batch ahead;
+  for_each_command(commands, [&](const CommandSpec& spec, Args args, uint32_t database) {
+    effects_.write_accepted(spec, args, database);
+    (overtake ? ahead : open_).items.emplace_back().spec = &spec;
+  });
+  if (!overtake) {
+    open_.payload.append(commands);
+    return;
+  }
+  ahead.number = scripts->number;
+  ahead.goes_on = true;
+  ahead.time_us = scripts->time_us;
+  ahead.sealed = std::make_shared<const std::string>(commands);
+  queued_bytes_ += ahead.bytes();
+  queued_.insert(scripts, std::move(ahead));
 }
 
 void WriteBatches::attach_read(ReplyTo origin, const CommandSpec& spec, Args args) {
@@ -127,6 +143,7 @@ void WriteBatches::add_transaction(ReplyTo origin, std::unique_ptr<TransactionPl
   // first.
   origin.session->set_reads_after(open_.number);
   item.plan = std::move(plan);
+  open_.watched = watched;
   if (watched || open_.payload.size() >= consensus_.options().batch_bytes) close_open();
 }
 

@@ -31,8 +31,9 @@ class WriteBatches {
 
   // `growth`: the result of MemoryBudget::growth_of() for this command.
   void add_write(ReplyTo origin, const CommandSpec& spec, Args args, const Growth& growth);
-  // Adds a write of this node itself, for which no client waits.
-  void add_own_write(const CommandSpec& spec, Args args, uint32_t database);
+  // Adds encoded writes of this node itself, for which no client waits. If they are `urgent`, they
+  // get an entry before the queued scripts, where that is possible.
+  void add_own_writes(std::string_view commands, bool urgent);
   // Adds a read that follows a write of its connection in this batch. It takes no room in the log.
   void attach_read(ReplyTo origin, const CommandSpec& spec, Args args);
   // See Replica::add_transaction().

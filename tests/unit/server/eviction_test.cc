@@ -267,6 +267,34 @@ TEST_F(Eviction, MakesRoomForTransactionsAndScripts) {
   EXPECT_TRUE(has("a") && has("b") && has("c"));
 }
 
+TEST_F(Eviction, MakesRoomBetweenTheScriptsOfABatch) {
+  choose("allkeys-lru");
+  write("k", 0, 36);
+  std::string replies;
+  for (int i = 0; i < 100; ++i) {
+    ASSERT_TRUE(client.send("EVAL return(redis.call('SETRANGE',KEYS[1],249999,'x')) 1 new" +
+                            std::to_string(i)));
+    replies += ":250000\r\n";
+  }
+  node.settle();
+  EXPECT_EQ(client.take(), replies);
+  EXPECT_LE(used(), kLimit * 11 / 10);
+}
+
+TEST_F(Eviction, DoesNotOvertakeATransactionThatHasWatchedTheKey) {
+  choose("allkeys-lru");
+  write("k", 0, 1);
+  client.call("WATCH k0");
+  client.call("MULTI");
+  client.call("EVAL return(redis.call('EXISTS','k0')) 0");
+  ASSERT_TRUE(client.send("EXEC"));
+  node.replica().memory().limits().set_own(100'000);
+  node.settle();
+  EXPECT_EQ(client.take(), "*1\r\n:1\r\n");
+  node.settle();
+  EXPECT_FALSE(has("k0"));
+}
+
 TEST_F(Eviction, IsToldToWhoeverWatchesTheKey) {
   choose("allkeys-lru");
   client.call("CONFIG SET notify-keyspace-events Ee");
