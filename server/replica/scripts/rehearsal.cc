@@ -26,6 +26,9 @@ namespace {
 constexpr std::string_view kTogether =
     "ERR a transaction can't have both scripts and RAFT.ONCE; send one of them by itself";
 
+constexpr std::string_view kScriptLacksMemory =
+    "OOM command not allowed when used memory > 'maxmemory'. The script has changed nothing";
+
 constexpr char kSortTogether[] =
     "ERR a transaction can't have both SORT with STORE and RAFT.ONCE; send one of them by itself";
 
@@ -252,15 +255,18 @@ ScriptOutcome RehearsalRun::run_script(const CommandSpec& spec, Args args,
   } else {
     evaluate(spec, args, reply);
   }
-  stopped_ = stopped_ || too_long_ || killed_;  // also if the compiler was stopped
+  const bool lacked_memory = std::exchange(lacked_memory_, false);
+  // `too_long_` and `killed_` are also set if the compiler was stopped.
+  stopped_ = stopped_ || too_long_ || killed_ || lacked_memory;
   if (stopped_) {
     commands_.clear();
     publications_.clear();
   }
   if (too_long_) return {};
-  if (killed_) {
+  if (killed_ || lacked_memory) {
     out.cut_back(begin);
-    reply.error(killed_error(spec));
+    last_error_ = killed_ ? "" : "-OOM";  // the refused command has counted this error
+    reply.error(killed_ ? killed_error(spec) : std::string(kScriptLacksMemory));
   }
   context_.state.count_script(spec, args, out.text(), now_ns() - began_ns,
                               origin_->session->state());

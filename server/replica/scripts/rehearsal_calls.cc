@@ -99,6 +99,7 @@ std::string_view RehearsalRun::write_error(const CommandSpec& spec, Args args,
 void RehearsalRun::write(const CommandSpec& spec, Args args, resp::ReplyWriter& reply) {
   Growth growth;
   if (const std::string_view error = write_error(spec, args, growth); !error.empty()) {
+    lacked_memory_ |= may_exceed_memory_ && error == kOutOfMemoryError;
     return reject(&spec, error, reply);
   }
   const data::Databases& databases = context_.state.databases();

@@ -135,7 +135,8 @@ class RehearsalRun final : public script::Caller {
   bool read_only_ = false;
   // The script has the flag allow-oom, or has written: an error now would leave its work half done.
   bool may_exceed_memory_ = false;
-  std::string last_error_;  // of the commands that it has called, without the line end
+  bool lacked_memory_ = false;  // even so, so all its changes are discarded
+  std::string last_error_;      // of the commands that it has called, without the line end
   bool has_read_ = false;
   bool stopped_ = false;
   std::vector<std::function<void()>> to_tell_;

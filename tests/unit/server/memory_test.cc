@@ -94,6 +94,18 @@ TEST_F(Memory, AScriptGetsAQuarterMoreWithAllowOomOrAfterItsFirstWrite) {
               StartsWith("-OOM "));
 }
 
+TEST_F(Memory, AScriptThatLacksMemoryAfterItsFirstWriteChangesNothing) {
+  for (const std::string call : {"call", "pcall"}) {
+    const std::string script =
+        "redis.call('INCR', 'n') redis." + call + "('SETRANGE', 'large', 400000000, 'x')";
+    const std::vector<std::string_view> words = {"EVAL", script, "0"};
+    while (client.session().execute(words) != server::Execution::kDone) node.settle();
+    node.settle();
+    EXPECT_THAT(client.take(), HasSubstr("'maxmemory'. The script has changed nothing"));
+    EXPECT_EQ(client.call("EXISTS n"), ":0\r\n");
+  }
+}
+
 TEST_F(Memory, ScriptsRunWithoutAnyButAreNotKept) {
   for (int i = 0; i < 30; ++i) {
     const std::string script = "return " + std::to_string(i) + "--" + std::string(900'000, 'x');
