@@ -7,6 +7,10 @@ set(RAFTKV_COMMON_HEADERS <algorithm> <array> <charconv> <chrono> <cstdint> <cst
   <variant> <vector>)
 set(RAFTKV_TEST_HEADERS ${RAFTKV_COMMON_HEADERS} <gtest/gtest.h> <gmock/gmock.h>)
 
+# -O3 takes longer to compile than -O2, and pays only in the modules through which each command passes.
+string(REPLACE "-O3" "-O2" CMAKE_CXX_FLAGS_RELEASE "${CMAKE_CXX_FLAGS_RELEASE}")
+set(RAFTKV_HOT_MODULES data resp replica)
+
 # Several files are compiled together as one unit, because each unit has to read the headers of libraries, which
 # takes longer than to compile a file. So names in anonymous namespaces must be unique within a target. Larger units
 # would save more. But a change of one file compiles its whole unit again, and few units can't use many processors.
@@ -54,6 +58,9 @@ function(raftkv_module name)
   raftkv_precompile(raftkv_${name} ${RAFTKV_COMMON_HEADERS} ${MODULE_HEADERS})
   set_target_properties(raftkv_${name} PROPERTIES LINKER_LANGUAGE CXX)
   raftkv_unite(raftkv_${name} 10)
+  if(name IN_LIST RAFTKV_HOT_MODULES)
+    target_compile_options(raftkv_${name} PRIVATE $<$<CONFIG:Release>:-O3>)
+  endif()
 endfunction()
 
 # The environment of every test.
