@@ -62,14 +62,7 @@ Growth of_new_set(const GrowthFacts& facts, Args args, Combine combine) {
     if (access & kKeyRo) sources.push_back(memory_of_set_like(find(facts, args[place]), sorted));
   });
   if (sources.empty()) return {};
-  const size_t present = combine(sources);
-  // Members that are on their way count once, in whichever sets they arrive. `value` has no factor,
-  // or it would multiply with each command that uses the result of the one before.
-  const size_t coming = facts.value_on_its_way;
-  return {.bytes = present + (sorted ? 3 : 1) * coming,
-          .value = present + coming,
-          .arguments = present,
-          .guessed = coming != 0};
+  return {.bytes = combine(sources), .holds = Growth::Holds::kNow};
 }
 
 }  // namespace
@@ -82,12 +75,12 @@ Growth growth_of(const CommandSpec& spec, Args args, size_t encoded_bytes,
   if (call.spec->growth != nullptr) [[unlikely]] {
     growth = call.spec->growth(facts, call.args);
     growth.need = Growth::Need::kLittle;
+    if (growth.holds == Growth::Holds::kNow) growth.moves = true;
   }
   if (call.spec->flags & kDenyOom) growth.need = Growth::Need::kMemory;
-  if (growth.need == Growth::Need::kNothing) return growth;
+  // FLUSHALL takes all values from their keys, and their memory is freed only later.
+  if (growth.need == Growth::Need::kNothing) return {.moves = call.spec->keys.empty()};
   growth.bytes += rounded(encoded_bytes, args.size()) + kEntryBytes * args.size();
-  growth.value = std::max(growth.value, encoded_bytes);
-  growth.arguments += encoded_bytes;
   return growth;
 }
 
@@ -102,24 +95,20 @@ Growth of_writing(const GrowthFacts& facts, std::string_view key, size_t end) {
   const size_t held = memory_of(find(facts, key));
   const size_t needed = rounded(end + key.size() + kEntryBytes);
   return {.bytes = needed <= held ? 0 : std::max(needed, 2 * held) - held,
-          .value = std::max({end, held, facts.value_on_its_way})};
+          .holds = Growth::Holds::kUnlessMoved};
 }
 
 Growth of_longest(const GrowthFacts& facts, Args keys) {
   size_t present = 0;
   for (const std::string_view key : keys) present = std::max(present, memory_of(find(facts, key)));
-  const size_t value = std::max(present, facts.value_on_its_way);
-  return {.bytes = rounded(value), .value = value, .guessed = value > present};
+  return {.bytes = rounded(present), .holds = Growth::Holds::kNow};
 }
 
 Growth of_append(const GrowthFacts& facts, Args args) {
   const data::Entry* entry = find(facts, args[1]);
   const bool string = entry != nullptr && data::Keyspace::type_of(*entry) == data::Type::kString;
   const size_t length = string ? data::Keyspace::string_length(*entry) : 0;
-  Growth growth = of_writing(facts, args[1], length + args[2].size());
-  // Many appends to one string may not be applied yet. Each adds to its length.
-  growth.value += args[2].size();
-  return growth;
+  return of_writing(facts, args[1], length + args[2].size());
 }
 
 // A call that will fail needs no memory.
@@ -132,13 +121,11 @@ Growth of_setrange(const GrowthFacts& facts, Args args) {
 // A call with few bytes can create the largest number, which has 4933 digits.
 Growth of_incrbyfloat(const GrowthFacts&, Args) {
   constexpr size_t kDigitsMax = 5 * 1024;
-  return {.bytes = kDigitsMax, .value = kDigitsMax};
+  return {.bytes = kDigitsMax};
 }
 
 Growth of_copy(const GrowthFacts& facts, Args args) {
-  const size_t present = memory_of(find(facts, args[1]));
-  const size_t value = std::max(present, facts.value_on_its_way);
-  return {.bytes = value, .value = value, .arguments = present, .guessed = value > present};
+  return {.bytes = memory_of(find(facts, args[1])), .holds = Growth::Holds::kNow};
 }
 
 Growth of_union(const GrowthFacts& facts, Args args) {
@@ -154,16 +141,8 @@ Growth of_part(const GrowthFacts& facts, Args args) {
   return of_new_set(facts, args, [](const auto& all) { return all.front(); });
 }
 
-// No memory is added, but the new key may get a larger value than it had. Also for LMOVE, whose
-// element may be as large as its list.
-Growth of_rename(const GrowthFacts& facts, Args args) {
-  return {.arguments = memory_of(find(facts, args[1]))};
-}
-
-// Any key of the two databases may get a larger value than it had. There is no list of the largest
-// values, so the size of all data is the limit.
-Growth of_swapdb(const GrowthFacts& facts, Args) {
-  return {.bytes = 0, .value = facts.databases.live_memory()};
+Growth of_moving(const GrowthFacts&, Args) {
+  return {.moves = true};
 }
 
 // The payload may be compressed, and a container needs more memory than its packed form there.
@@ -172,7 +151,7 @@ Growth of_restore(const GrowthFacts&, Args args) {
   const size_t factor = storage::memory_factor_max(payload);
   const size_t packed = factor == 1 ? 0 : payload.size();  // a string's count as arguments
   const size_t value = factor * (storage::unpacked_bytes_max(payload) + packed);
-  return {.bytes = rounded(value), .value = value, .arguments = value};
+  return {.bytes = rounded(value)};
 }
 
 }  // namespace growth

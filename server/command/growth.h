@@ -19,19 +19,31 @@ struct Growth {
     kMemory,   // it is refused
   };
 
-  Need need = Need::kNothing;
-  size_t bytes = 0;      // that the write may add at most
-  size_t value = 0;      // size of the largest value that it may leave
-  size_t arguments = 0;  // bytes that it may add to a value that an earlier write leaves
-  bool guessed = false;  // `bytes` may be far too high: it depends on writes not applied yet
+  // Whether `bytes` is still right if other writes are applied first. Nobody estimates what those
+  // do to a value: if they may make `bytes` wrong, the write is rehearsed (write_batches.h).
+  enum class Holds : uint8_t {
+    kAlways,       // it follows from the arguments
+    kUnlessMoved,  // it counts on the room that a string has, as for SETRANGE
+    kNow,          // the write multiplies a value, as COPY does
+  };
 
-  // The growth by both writes, one after the other.
+  Need need = Need::kNothing;
+  size_t bytes = 0;  // that the write may add at most
+  Holds holds = Holds::kAlways;
+  bool moves = false;    // it may take a value from its key, or give it to another key
+  bool guessed = false;  // of a transaction: its own writes may make `bytes` wrong
+
+  // Whether `bytes` is right after other writes. `moved`: one of them `moves`.
+  bool holds_after_writes(bool moved) const {
+    return holds == Holds::kAlways || (holds == Holds::kUnlessMoved && !moved);
+  }
+
+  // The growth by both writes together.
   Growth& operator+=(const Growth& other) {
     need = std::max(need, other.need);
     bytes += other.bytes;
-    value = std::max(value + other.arguments, other.value);
-    arguments += other.arguments;
-    guessed = guessed || other.guessed;
+    holds = std::max(holds, other.holds);
+    moves = moves || other.moves;
     return *this;
   }
 };
@@ -39,9 +51,6 @@ struct Growth {
 struct GrowthFacts {
   const data::Databases& databases;
   uint32_t database = 0;  // where the write runs
-  // Size of the largest value that writes may leave that are not applied yet. The keyspace does not
-  // have it.
-  size_t value_on_its_way = 0;
   const data::Keyspace& keyspace = databases.at(database);
 };
 
@@ -63,8 +72,7 @@ Growth of_copy(const GrowthFacts& facts, Args args);
 Growth of_union(const GrowthFacts& facts, Args args);
 Growth of_intersection(const GrowthFacts& facts, Args args);
 Growth of_part(const GrowthFacts& facts, Args args);
-Growth of_rename(const GrowthFacts& facts, Args args);
-Growth of_swapdb(const GrowthFacts& facts, Args args);
+Growth of_moving(const GrowthFacts& facts, Args args);  // RENAME, MOVE, SWAPDB
 Growth of_restore(const GrowthFacts& facts, Args args);
 
 }  // namespace growth

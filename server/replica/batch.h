@@ -50,9 +50,6 @@ struct TransactionPlan {
   std::vector<Step> steps;
   std::vector<Publication> publications;  // sent once the transaction has taken effect
 
-  // The memory that it needs is known only by a trial, so it is rehearsed like a script.
-  bool needs_trial = false;
-
   // If false, no command of the transaction needs the dataset, and it has no arguments.
   bool needs_data() const {
     return std::any_of(steps.begin(), steps.end(), [](const Step& s) { return s.spec != nullptr; });
@@ -127,17 +124,20 @@ struct Batch {
   std::string read_arguments;
   // Propose it even if it is empty, because its time settles deadlines.
   bool forced = false;
-  // Whether it is rehearsed, as for scripts, and whether it holds commands of RAFT.ONCE.
+  // Whether it holds scripts, and whether it holds commands of RAFT.ONCE.
   bool scripts = false;
   bool once = false;
   // It ends with a transaction whose watched keys were unchanged when it was accepted.
   bool watched = false;
+  bool trial = false;  // only a trial can tell how much memory one of its writes needs
+  bool moves = false;  // see Growth::moves
   // The outcomes of its scripts, in order. Set when it is proposed.
   std::vector<ScriptOutcome> outcomes;
   size_t outcomes_taken = 0;
   // The rest of its writes is in the next batch, which has the same number.
   bool goes_on = false;
 
+  bool rehearsed() const { return scripts || trial; }
   bool wanted() const { return forced || !items.empty(); }
   // The bytes that count towards the limit for waiting commands.
   size_t bytes() const {

@@ -26,7 +26,8 @@ bool Replica::end_turn() {
     applier_.apply_slice();
     reads_.run_granted();
     // The next scripts need the memory that the last ones have taken beyond the limit.
-    if (batches_.scripts_wait() && !pause_.holds_writes(monotonic_us())) evictions_.evict_excess();
+    if (batches_.rehearsal_waits() && !pause_.holds_writes(monotonic_us()))
+      evictions_.evict_excess();
     proposer_.propose();
   } while (carry_out_ready());
   const bool more_in_background = work_in_background();

@@ -9,6 +9,7 @@ connections without notice. Then all nodes are killed and started again. These r
 - no node ends by itself;
 - while the clients run, there is always a new leader within a second (of time in which the nodes could run);
 - a node never takes much more memory than its settings allow, and frees it once the data are deleted;
+- the dataset stays near maxmemory;
 - each command has one reply;
 - all replicas have the same digest, before the kill and after it.
 
@@ -35,6 +36,8 @@ from wire import Connection, ConnectionLost, ErrorReply, encode, moved_to
 
 MIB = 1 << 20
 MAXMEMORY = 200 * MIB
+# Writes may exceed the limit by a quarter, and the spare room of strings is counted late.
+DATASET_MAX = MAXMEMORY * 3 // 2
 # The dataset, the same again for values that replies hold, and the replies that clients do not read.
 RESIDENT_MAX = 1500 * MIB * MEMORY_FACTOR
 REST_MAX = 150 * MIB * MEMORY_FACTOR
@@ -339,6 +342,14 @@ class Round:
             raise Finding(watch.finding)
         if watch.resident > RESIDENT_MAX:
             raise Finding(f"a node takes {watch.resident // MIB} MiB")
+        for node in self.cluster.nodes:
+            try:
+                memory = node.info("memory")
+            except (ConnectionLost, OSError, AssertionError):
+                continue  # a node that ends or hangs is reported above
+            counted = int(memory["used_memory"]) - int(memory["mem_not_counted_for_evict"])
+            if counted > DATASET_MAX:
+                raise Finding(f"the dataset of {node} takes {counted // MIB} MiB")
 
     def settle(self, when):
         """Waits until all nodes have applied the same entries and have compared a digest. A node that is busy with

@@ -294,6 +294,19 @@ std::optional<uint64_t> bound_if_long(const GrowthFacts& facts, const data::Entr
   return bytes + std::min(chosen * options.get.size(), std::max(chosen, kValuesMax)) * kBytesAround;
 }
 
+// With GET, the size of the result is known only after finding all values.
+uint64_t bytes_stored(const GrowthFacts& facts, std::string_view key, const Options& given) {
+  data::Clock clock = data::Clock::at(std::numeric_limits<data::TimeMs>::min());
+  const data::Entry* entry = facts.keyspace.find(key, clock);
+  if (!can_be_sorted(entry)) return 0;
+  const Options options = settled(given, entry);
+  if (const auto most = bound_if_long(facts, entry, options)) return *most;
+  Sorter sorter(facts.keyspace, clock, options);
+  const auto elements = sorter.sorted(entry);
+  if (!elements) return 0;
+  return bytes_of(sorter, *elements) + elements->size() * options.get.size() * kBytesAround;
+}
+
 void run(DataContext& context, bool may_store) {
   const auto given = parse_options(context.args.subspan(2), may_store);
   if (!given) return context.reply.error(given.error());
@@ -320,27 +333,8 @@ Growth growth_of_sort(const GrowthFacts& facts, Args args) {
   const auto given = parse_options(args.subspan(2), true);
   if (!given || !given->destination) return {};
   if (given->get.empty()) return growth::of_longest(facts, args.subspan(1, 1));
-  // With GET, the size of the result is known only after finding all values.
-  data::Clock clock = data::Clock::at(std::numeric_limits<data::TimeMs>::min());
-  const data::Entry* entry = facts.keyspace.find(args[1], clock);
-  if (!can_be_sorted(entry)) return {};
-  const Options options = settled(*given, entry);
-  if (const auto most = bound_if_long(facts, entry, options))
-    return {.bytes = *most + *most / 4, .value = *most};
-  Sorter sorter(facts.keyspace, clock, options);
-  const auto elements = sorter.sorted(entry);
-  if (!elements) return {};
-  const uint64_t values = elements->size() * std::max<size_t>(options.get.size(), 1);
-  const uint64_t present = bytes_of(sorter, *elements) + values * kBytesAround;
-  const uint64_t coming = facts.value_on_its_way;
-  const uint64_t bytes = present + coming * options.get.size();
-  return {.bytes = bytes + bytes / 4, .value = present + coming, .guessed = coming != 0};
-}
-
-bool stores_values_of_patterns(const CommandSpec& spec, Args args) {
-  if (spec.data != sort) return false;
-  const auto given = parse_options(args.subspan(2), true);
-  return given && given->destination && !given->get.empty();
+  const uint64_t bytes = bytes_stored(facts, args[1], *given);
+  return {.bytes = bytes + bytes / 4, .holds = Growth::Holds::kNow};
 }
 
 }  // namespace raftkv::server::sort

@@ -249,8 +249,7 @@ void xautoclaim(DataContext& context) {
 }
 
 Growth growth_of_xclaim(const GrowthFacts&, Args args) {
-  const size_t bytes = args.size() * kPendingBytes;
-  return {.bytes = bytes, .value = bytes};
+  return {.bytes = args.size() * kPendingBytes};
 }
 
 Growth growth_of_xautoclaim(const GrowthFacts& facts, Args args) {

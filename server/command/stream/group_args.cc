@@ -48,18 +48,14 @@ int64_t idle_ms(const DataContext& context, int64_t since_ms) {
 }
 
 Growth growth_of_delivering(const GrowthFacts& facts, std::string_view key, uint64_t entries) {
-  // The size of the smallest entry. Writes that are not applied yet may add such entries.
-  constexpr size_t kEntryBytesMin = 16;
+  // A small COUNT counts in full, so that the usual readers of a group need no rehearsal.
+  constexpr uint64_t kSmallCount = 1000;
+  if (entries <= kSmallCount) return {.bytes = entries * kPendingBytes};
   data::Clock clock = data::Clock::at(std::numeric_limits<data::TimeMs>::min());
   const data::Entry* entry = facts.keyspace.find(key, clock);
   const bool stream = entry != nullptr && data::Keyspace::type_of(*entry) == Stream::kType;
-  const size_t memory = stream ? data::Keyspace::memory_of(*entry) : 0;
   const uint64_t present = std::min(entries, stream ? data::view_of<Stream>(entry).size() : 0);
-  const uint64_t most = std::min<uint64_t>(
-      entries, std::max<uint64_t>(present, facts.value_on_its_way / kEntryBytesMin));
-  return {.bytes = most * kPendingBytes,
-          .value = memory + present * kPendingBytes,
-          .guessed = most > present};
+  return {.bytes = present * kPendingBytes, .holds = Growth::Holds::kNow};
 }
 
 }  // namespace raftkv::server::stream

@@ -198,7 +198,6 @@ Growth growth_of_xreadgroup(const GrowthFacts& facts, Args args) {
   for (const std::string_view key : call->keys) {
     Growth one = growth_of_delivering(facts, key, count);
     one.bytes += consumer;
-    one.value += consumer;
     growth += one;
   }
   return growth;

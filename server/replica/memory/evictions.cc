@@ -26,7 +26,8 @@ MemoryBudget::Room Evictions::make_room(Growth& growth, const PlannedWrite* writ
   const uint64_t limit = memory_.limits().smallest();
   if (growth.bytes > limit) return Room::kNone;
   // The write may need less than it seems.
-  if (!memory_.begun() || (growth.guessed && !memory_.known())) return Room::kUnclear;
+  if (!memory_.begun() || (growth.holds == Growth::Holds::kNow && !memory_.known()))
+    return Room::kUnclear;
   if (write != nullptr && memory_.is_large(growth)) {
     if (batches_.pending() || state_.applied_index() != consensus_.node().last_index())
       return Room::kUnclear;

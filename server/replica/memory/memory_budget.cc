@@ -22,13 +22,12 @@ bool can_be_had(size_t bytes) {
 
 }  // namespace
 
-Growth MemoryBudget::growth_of(const CommandSpec& spec, Args args, uint32_t database, size_t bytes,
-                               const Growth& before) const {
+Growth MemoryBudget::growth_of(const CommandSpec& spec, Args args, uint32_t database,
+                               size_t bytes) const {
   static const data::Databases kNotLookedAt(0);
-  return server::growth_of(spec, args, bytes,
-                           {.databases = state_.lent() ? kNotLookedAt : state_.databases(),
-                            .database = database,
-                            .value_on_its_way = std::max(value_ + before.arguments, before.value)});
+  return server::growth_of(
+      spec, args, bytes,
+      {.databases = state_.lent() ? kNotLookedAt : state_.databases(), .database = database});
 }
 
 MemoryBudget::Room MemoryBudget::room_for(const Growth& growth) const {
@@ -43,16 +42,21 @@ MemoryBudget::Room MemoryBudget::room_for(const Growth& growth) const {
   if (begun() && growth.bytes <= left && bytes_ <= left - growth.bytes) {
     return can_be_had(bytes_ + growth.bytes) ? Room::kFits : Room::kNone;
   }
-  const bool certain = known() || (growth.bytes > left && !growth.guessed);
+  const bool certain = known() || (growth.bytes > left && growth.holds != Growth::Holds::kNow);
   return certain ? Room::kNone : Room::kUnclear;
 }
 
-bool MemoryBudget::overflows(const CommandSpec& spec, Args args, uint32_t database) const {
+bool MemoryBudget::overflows(const Growth& growth, size_t taken, size_t batch_bytes) const {
   const uint64_t limit = limits_.smallest();
-  if (limit == 0 || spec.growth == nullptr || spec.growth == growth::of_arguments) return false;
-  const Growth growth =
-      server::growth_of(spec, args, 0, {.databases = state_.databases(), .database = database});
-  return growth.need == Growth::Need::kMemory && used() + growth.bytes > limit + limit / 4;
+  if (limit == 0 || growth.need == Growth::Need::kNothing) return false;
+  // A write that multiplies a value gets the answer that it would get if it had waited.
+  if (growth.holds == Growth::Holds::kNow && growth.need == Growth::Need::kMemory &&
+      taken > limit && !state_.settings().eviction.evicts()) {
+    return true;
+  }
+  // Later batches are accepted already, and may not be rehearsed.
+  const size_t later = bytes_ - std::min(bytes_, batch_bytes + leaving_);
+  return taken + later > limit + limit / 4;
 }
 
 bool MemoryBudget::is_large(const Growth& growth) const {
@@ -90,16 +94,9 @@ void MemoryBudget::learn(size_t most, size_t before, size_t after) {
   taken_ = taken_ * kKept + static_cast<double>(std::min(after - std::min(before, after), most));
 }
 
-void MemoryBudget::add(const Growth& growth) {
-  bytes_ += growth.bytes;
-  value_ = std::max(value_ + growth.arguments, growth.value);
-}
-
 void MemoryBudget::remove(size_t bytes) {
   RAFTKV_CHECK(bytes <= bytes_, "memory that was not asked for is given back");
   bytes_ -= bytes;
-  // While writes are always under way, this value only grows. Then a COPY waits until none is.
-  if (bytes_ == 0) value_ = 0;
 }
 
 }  // namespace raftkv::server

@@ -5,6 +5,9 @@
 // How much memory a write takes is known when it is applied. Until then it counts with the most
 // that it may take. If a write fits only without the writes that are under way, it waits until
 // these are applied, and later writes wait as well. Then the answer is certain.
+//
+// What COPY takes depends on the writes before it. While some are under way, its growth is only a
+// first guess, and a rehearsal decides with overflows().
 #pragma once
 
 #include <algorithm>
@@ -51,18 +54,17 @@ class MemoryBudget {
   // `before` and `after` are used(), as if nothing had been evicted.
   void learn(size_t most, size_t before, size_t after);
 
-  // What a write in `database` may take. `bytes`: the size of its encoded arguments. `before`:
-  // earlier writes that are not added yet. While the dataset is lent, call this only for writes
-  // that can be judged without it.
-  Growth growth_of(const CommandSpec& spec, Args args, uint32_t database, size_t bytes,
-                   const Growth& before = {}) const;
+  // What a write in `database` may take. `bytes`: the size of its encoded arguments. While the
+  // dataset is lent, call this only for writes that can be judged without it.
+  Growth growth_of(const CommandSpec& spec, Args args, uint32_t database, size_t bytes) const;
   Room room_for(const Growth& growth) const;
-  // For a write in a rehearsal, where the dataset has the effects of all earlier writes: whether it
-  // would exceed the limit by more than a quarter. Its admission could only estimate those effects.
-  bool overflows(const CommandSpec& spec, Args args, uint32_t database) const;
+  // Whether a write must be left out of a rehearsal, where the dataset has the effects of all
+  // earlier writes. `taken`: the memory after the write. `batch_bytes`: what was added for its
+  // batch.
+  bool overflows(const Growth& growth, size_t taken, size_t batch_bytes) const;
 
   // A write was accepted. Its batch keeps the sum of the bytes for remove().
-  void add(const Growth& growth);
+  void add(size_t bytes) { bytes_ += bytes; }
   // The writes for which these bytes were added are applied or refused.
   void remove(size_t bytes);
   // This node leads since the entry `first`. Until that is applied, it does not know how much
@@ -90,7 +92,6 @@ class MemoryBudget {
   MemoryLimits limits_;
   raft::Index first_ = 0;
   size_t bytes_ = 0;  // that the writes under way may take
-  size_t value_ = 0;  // the longest value that they may leave
   size_t leaving_ = 0;
   int waiting_ = 0;
   // Sums over the calls of learn(), in which old values count less and less.

@@ -29,8 +29,9 @@ constexpr std::string_view kTogether =
 constexpr std::string_view kScriptLacksMemory =
     "OOM command not allowed when used memory > 'maxmemory'. The script has changed nothing";
 
-constexpr char kSortTogether[] =
-    "ERR a transaction can't have both SORT with STORE and RAFT.ONCE; send one of them by itself";
+constexpr char kGrowthAfterOnce[] =
+    "ERR in a transaction, a command whose memory depends on earlier writes, such as COPY or "
+    "SUNIONSTORE, can't follow RAFT.ONCE; send it by itself";
 
 // A command of so many steps (server/command/work.h) takes about as long as a slice.
 constexpr uint64_t kLongSteps = 100'000;
@@ -116,6 +117,24 @@ void RehearsalRun::stop(std::string_view error) {
   done_.outcomes.push_back({.reply = std::move(reply.text())});
 }
 
+Growth RehearsalRun::growth_of(const CommandSpec& spec, Args args) const {
+  return context_.memory.growth_of(spec, args, database_, encoded_size(args));
+}
+
+// For a write outside of scripts. `taken`: the memory after the earlier writes of its transaction;
+// the write is added. What a transaction deletes does not count, because it may be freed only
+// later.
+bool RehearsalRun::has_memory_for(const CommandSpec& spec, Args args, size_t& taken) {
+  const MemoryBudget& memory = context_.memory;
+  const Growth growth = growth_of(spec, args);
+  taken = std::max(taken, memory.used()) + growth.bytes;
+  if (memory.overflows(growth, taken, batch_.growth)) return false;
+  const size_t counted = std::max(plain_bytes_, batch_.growth);
+  plain_bytes_ += growth.bytes;
+  if (plain_bytes_ > counted) done_.growth.bytes += plain_bytes_ - counted;
+  return true;
+}
+
 bool RehearsalRun::takes_long(const CommandSpec& spec, Args args) const {
   return steps_of(spec, args, context_.state.databases(), database_) >= kLongSteps;
 }
@@ -135,16 +154,17 @@ void RehearsalRun::run_item(const BatchItem& item, PayloadReader& reader) {
   if (shape.transaction) return run_transaction(item, reader);
   const Args args = reader.next_command();
   database_ = reader.database();
+  const bool once = item.spec->wrapped_at != nullptr;
   if (item.spec->runs_script()) {
     done_.outcomes.push_back(run_script(*item.spec, args, item.origin.protocol));
     commands_.move_to(done_.payload);
-  } else if (item.spec->wrapped_at != nullptr) {
+  } else if (once && unwrap(*item.spec, args).spec->runs_script()) {
     run_once(*item.spec, args);
-  } else if (context_.memory.overflows(*item.spec, args, database_)) {
+  } else if (size_t taken = 0; !has_memory_for(*item.spec, args, taken)) {
     refuse_item(kOutOfMemoryError.data());
   } else {
     // Only later items need the trial of a write. After a long one they get an entry of their own.
-    stopped_ = takes_long(*item.spec, args);
+    stopped_ = once || takes_long(*item.spec, args);
     if (!stopped_) run_plain(*item.spec, args);
     append_command(done_.payload, args, database_);
   }
@@ -199,7 +219,8 @@ void RehearsalRun::run_transaction(const BatchItem& item, PayloadReader& reader)
     once = once || step.spec->wrapped_at != nullptr;
   }
   if (scripts && once) refusal = kTogether;
-  if (item.plan->needs_trial && once) refuse_item(kSortTogether);
+  size_t taken = 0;
+  std::optional<Growth> untried;  // of the commands of RAFT.ONCE so far, which may not be executed
   for (const TransactionPlan::Step& step : item.plan->steps) {
     if (step.spec == nullptr) continue;
     const Args args = reader.next_command();
@@ -207,10 +228,16 @@ void RehearsalRun::run_transaction(const BatchItem& item, PayloadReader& reader)
     if (!refusal.empty() || stopped_ || !has_time_for(*step.spec)) continue;
     if (step.spec->runs_script()) {
       done_.outcomes.push_back(run_script(*step.spec, args, step.protocol));
-    } else if (context_.memory.overflows(*step.spec, args, database_)) {
+    } else if (untried && !growth_of(*step.spec, args).holds_after_writes(untried->moves)) {
+      refuse_item(kGrowthAfterOnce);
+    } else if (!has_memory_for(*step.spec, args, taken)) {
       refuse_item(kOutOfMemoryError.data());
     } else {
-      if (step.spec->is_write()) run_plain(*step.spec, args);
+      if (step.spec->wrapped_at != nullptr) {
+        untried = untried.value_or(Growth()) += growth_of(*step.spec, args);
+      } else if (step.spec->is_write()) {
+        run_plain(*step.spec, args);
+      }
       commands_.add(args, database_);
     }
   }

@@ -5,6 +5,8 @@
 // If a batch holds scripts, all its writes are run in their order, as they will be when the entry
 // is applied, and are then undone. Before that, all entries of the log must have been applied, so
 // that nothing comes between this run and the entry.
+//
+// A batch is also rehearsed to find out how much memory its writes need (Batch::trial).
 #pragma once
 
 #include <cstddef>
@@ -45,7 +47,7 @@ class ScriptPace {
 struct Rehearsed {
   std::string payload;  // for the entry
   std::vector<ScriptOutcome> outcomes;
-  Growth growth;  // of what the scripts wrote
+  Growth growth;  // beyond what was counted when the writes were accepted
   // A script treated a key as gone, but the log has not settled that key's deadline yet. So an
   // entry is needed, even if the scripts wrote nothing.
   bool unsettled = false;

@@ -75,6 +75,8 @@ class RehearsalRun final : public script::Caller {
   bool has_time_for(const CommandSpec& spec);
   void stop(std::string_view error);
   void refuse_item(const char* error);
+  Growth growth_of(const CommandSpec& spec, Args args) const;
+  bool has_memory_for(const CommandSpec& spec, Args args, size_t& taken);
   bool takes_long(const CommandSpec& spec, Args args) const;
   void run_command(const CommandSpec& spec, Args args, resp::ReplyWriter& reply, const auto& run);
   void tell(std::function<void()> what);
@@ -117,6 +119,7 @@ class RehearsalRun final : public script::Caller {
   const uint64_t time_us_;
   Rehearsed done_;
   uint64_t writes_ = 0;         // commands that the entry has so far
+  size_t plain_bytes_ = 0;      // that the writes outside of scripts may take
   LoggedCommands commands_;     // of the present item
   size_t reply_bytes_ = 0;      // of the present item's scripts
   size_t published_bytes_ = 0;  // by these scripts

@@ -30,7 +30,10 @@ Batch split_off(Batch& batch, const Rehearsed& done) {
   rest.writers = batch.writers;
   rest.watched = batch.watched;
   rest.growth = std::exchange(batch.growth, 0);
-  rest.scripts = batch.goes_on = true;
+  rest.scripts = batch.scripts;
+  rest.trial = batch.trial;
+  rest.moves = batch.moves;
+  batch.goes_on = true;
   return rest;
 }
 
@@ -87,7 +90,7 @@ bool ScriptBatches::propose_rehearsed(Rehearsed done) {
   if (done.items < batch.items.size()) rest = split_off(batch, done);
   batch.items.back().refusal = done.refusal;
   batch.outcomes = std::move(done.outcomes);
-  context_.memory.add(done.growth);
+  context_.memory.add(done.growth.bytes);
   batch.growth += done.growth.bytes;
   batches_.proposed(*index);
   if (rest) batches_.requeue(*std::move(rest));

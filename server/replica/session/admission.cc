@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include "server/command/pubsub/subscriptions.h"
-#include "server/command/sort/handlers.h"
 #include "server/replica/payload.h"
 #include "server/replica/replica.h"
 
@@ -193,10 +192,7 @@ bool Admission::lacks_memory(Verdict& verdict, const PlannedWrite* write) const 
     verdict.needs_dataset = replica_.state().lent();
     if (!verdict.needs_dataset) room = replica_.evictions().make_room(verdict.growth, write);
   }
-  verdict.memory_unclear =
-      room == MemoryBudget::Room::kUnclear ||
-      (write != nullptr && verdict.growth.bytes != 0 && write->spec.growth != nullptr &&
-       !replica_.memory().known() && sort::stores_values_of_patterns(write->spec, write->args));
+  verdict.memory_unclear = room == MemoryBudget::Room::kUnclear;
   return room != MemoryBudget::Room::kFits;
 }
 

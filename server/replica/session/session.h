@@ -268,9 +268,9 @@ class Session final : public RequestSink, public Listener, private SessionComman
     uint64_t command = 0;  // its number, as issued_ counts them
     uint32_t before = 0;
     uint32_t database = 0;
-    // The EXEC contains a script. If the script is stopped, the SELECT has no effect either. So
+    // The EXEC is rehearsed. If it is stopped or refused there, the SELECT has no effect either. So
     // later commands wait until the EXEC is answered, because their database is not known before.
-    bool by_script = false;
+    bool rehearsed = false;
   };
   Chosen chosen_;
 

@@ -6,7 +6,6 @@
 #include <expected>
 #include <limits>
 #include <optional>
-#include <unordered_map>
 #include <utility>
 
 #include "server/command/args.h"
@@ -60,34 +59,6 @@ void reply_wait(resp::ReplyWriter& reply, const WaitCall& call, bool durable_her
   }
   reply.integer(static_cast<int64_t>(replicas));
 }
-
-// How large the values may be that the writes of a transaction have left so far. A transaction
-// can't wait until its own writes are applied, so an estimate that is too high would refuse it.
-class ValuesLeft {
- public:
-  // The sizes of the values that the call uses, together.
-  size_t used_by(const WrappedCommand& call) const {
-    size_t bytes = in_any_key_;
-    for_each_key_place(*call.spec, call.args, [&](size_t place, uint32_t access) {
-      const auto found = by_key_.find(call.args[place]);
-      if (found != by_key_.end() && (access & kKeyOw) == 0) bytes += found->second;
-    });
-    return bytes;
-  }
-
-  void add(const WrappedCommand& call, size_t bytes) {
-    if (call.spec->keys.empty()) in_any_key_ = std::max(in_any_key_, bytes);  // SWAPDB
-    for_each_key_place(*call.spec, call.args, [&](size_t place, uint32_t access) {
-      if (access & kKeyRo) return;
-      size_t& known = by_key_[call.args[place]];
-      known = std::max(known, bytes);
-    });
-  }
-
- private:
-  std::unordered_map<std::string_view, size_t> by_key_;  // in any database
-  size_t in_any_key_ = 0;
-};
 
 }  // namespace
 
@@ -309,12 +280,7 @@ Execution Session::answer_lent(RunBeside& run) {
 Growth Session::queued_growth() const {
   Growth growth;
   if ((queued_needs_ & kNeedsDisk) == 0) return growth;
-  // Most transactions have no command whose growth depends on values.
-  const bool uses_values = std::ranges::any_of(queued_, [](const Queued& queued) {
-    const CommandSpec& spec = *queued.spec;
-    return spec.wrapped_at != 0 || (spec.growth != nullptr && spec.growth != growth::of_arguments);
-  });
-  ValuesLeft values;
+  bool written = false;
   PayloadReader reader(queued_bytes_);
   uint32_t database = state_.database;
   for (const Queued& queued : queued_) {
@@ -324,11 +290,10 @@ Growth Session::queued_growth() const {
       database = parse_database(args[1], host_.database_count()).value_or(database);
     }
     if (!queued.spec->is_write()) continue;
-    const WrappedCommand call = unwrap(*queued.spec, args);
-    const size_t used = uses_values ? std::min(values.used_by(call), growth.value) : 0;
-    const Growth next = replica_.memory().growth_of(*queued.spec, args, database,
-                                                    encoded_size(args), {.arguments = used});
-    if (uses_values) values.add(call, std::max(used + next.arguments, next.value));
+    const Growth next =
+        replica_.memory().growth_of(*queued.spec, args, database, encoded_size(args));
+    if (written && !next.holds_after_writes(growth.moves)) growth.guessed = true;
+    written = true;
     growth += next;
   }
   return growth;
@@ -339,9 +304,11 @@ void Session::exec_replicated(const Growth& growth) {
   std::string arguments;
   auto plan = plan_queued(arguments);
   if (state_.database != database_before) {
-    const bool by_script = std::ranges::any_of(
-        queued_, [](const Queued& queued) { return queued.spec->runs_script(); });
-    chosen_ = {issued_ + 1, database_before, state_.database, by_script};
+    const bool rehearsed = replica_.batches().needs_trial(growth) ||
+                           std::ranges::any_of(queued_, [](const Queued& queued) {
+                             return queued.spec->runs_script();
+                           });
+    chosen_ = {issued_ + 1, database_before, state_.database, rehearsed};
   }
   const bool watched = !watched_.empty();
   unwatch();  // before its own writes touch the watched keys

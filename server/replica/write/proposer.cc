@@ -25,7 +25,7 @@ void Proposer::propose() {
 bool Proposer::close_open_batch() {
   if (!batches_.open().wanted()) return false;
   gathers_until_ = batches_.gathers_until();
-  if (gathers_until_ || (batches_.open().scripts && !scripts_.may_run())) return false;
+  if (gathers_until_ || (batches_.open().rehearsed() && !scripts_.may_run())) return false;
   batches_.close_open();
   return true;
 }
@@ -33,7 +33,7 @@ bool Proposer::close_open_batch() {
 // False if the batch must wait, for example because the log has no room now.
 bool Proposer::propose_first_queued() {
   const Batch& batch = *batches_.first_queued();
-  if (batch.scripts) return scripts_.may_run() && scripts_.run_and_propose();
+  if (batch.rehearsed()) return scripts_.may_run() && scripts_.run_and_propose();
   const auto index = consensus_.node().propose(batch.sealed, batch.time_us);
   if (index) batches_.proposed(*index);
   return index.has_value();

@@ -7,7 +7,6 @@
 #include <vector>
 
 #include "base/check.h"
-#include "server/command/sort/handlers.h"
 #include "server/replica/payload.h"
 #include "server/replica/session/session.h"
 
@@ -22,17 +21,6 @@ uint16_t slot_of_write(const BatchItem& item, PayloadReader& writes) {
   if (!shape.transaction) return command_slot(*item.spec, writes.next_command());
   for (size_t i = 0; i < shape.commands; ++i) writes.next_command();
   return item.slot;
-}
-
-// Whether the transaction stores the result of a SORT. Its own earlier writes can multiply the size
-// of that result.
-bool stores_sorted(std::string_view transaction) {
-  bool found = false;
-  for_each_command(transaction, [&](const CommandSpec& spec, Args args, uint32_t) {
-    const WrappedCommand call = unwrap(spec, args);
-    found |= call.spec->data == sort::sort && sort::stored_key_place(call.args) != 0;
-  });
-  return found;
 }
 
 }  // namespace
@@ -51,10 +39,10 @@ void WriteBatches::add_write(ReplyTo origin, const CommandSpec& spec, Args args,
                              const Growth& growth) {
   const bool script = unwrap(spec, args).spec->runs_script();
   const bool once = spec.wrapped_at != nullptr;
-  keep_apart(script, once);
+  const bool trial = needs_trial(growth);
+  keep_apart(script, trial, once);
   effects_.write_accepted(spec, args, origin.database);
-  memory_.add(growth);
-  open_.growth += growth.bytes;
+  count_growth(growth);
   if (is_session_open(spec)) {
     const auto opening = opening_for_log(args, consensus_.options().once, origin.protocol);
     const std::vector<std::string_view> words(opening.begin(), opening.end());
@@ -67,13 +55,11 @@ void WriteBatches::add_write(ReplyTo origin, const CommandSpec& spec, Args args,
   item.spec = &spec;
   note_writer(*origin.session);
   origin.session->set_reads_after(open_.number);
-  // Whether RAFT.ONCE executes its script is decided when the entry is applied. Until then, no
-  // later command may build on what the script wrote.
-  if ((script && once) || open_.payload.size() >= consensus_.options().batch_bytes) close_open();
+  close_if_ended();
 }
 
 void WriteBatches::add_own_writes(std::string_view commands, bool urgent) {
-  const auto scripts = urgent ? std::ranges::find_if(queued_, &Batch::scripts) : queued_.end();
+  const auto scripts = urgent ? std::ranges::find_if(queued_, &Batch::rehearsed) : queued_.end();
   // They must not overtake a transaction that has found its watched keys unchanged.
   const bool overtake =
       scripts != queued_.end() && std::ranges::none_of(scripts, queued_.end(), &Batch::watched);
@@ -113,10 +99,8 @@ void WriteBatches::add_transaction(ReplyTo origin, std::unique_ptr<TransactionPl
     });
   };
   const bool once = any([](const CommandSpec& spec) { return spec.wrapped_at != nullptr; });
-  const bool sorts = any([](const CommandSpec& spec) { return spec.data == sort::sort; });
-  plan->needs_trial = (once || sorts) && stores_sorted(arguments);
-  keep_apart(plan->needs_trial || any([](const CommandSpec& spec) { return spec.runs_script(); }),
-             once);
+  const bool scripts = any([](const CommandSpec& spec) { return spec.runs_script(); });
+  keep_apart(scripts, needs_trial(growth), once);
   BatchItem& item = open_.items.emplace_back();
   item.origin = origin;
   item.slot = slot;
@@ -135,8 +119,7 @@ void WriteBatches::add_transaction(ReplyTo origin, std::unique_ptr<TransactionPl
     }
     RAFTKV_CHECK(commands == 0, "a transaction's plan does not fit its arguments");
     open_.payload.append(arguments);
-    memory_.add(growth);
-    open_.growth += growth.bytes;
+    count_growth(growth);
     note_writer(*origin.session);
   }
   // Also after a read-only transaction: otherwise a later read of this connection could be answered
@@ -144,16 +127,37 @@ void WriteBatches::add_transaction(ReplyTo origin, std::unique_ptr<TransactionPl
   origin.session->set_reads_after(open_.number);
   item.plan = std::move(plan);
   open_.watched = watched;
-  if (watched || open_.payload.size() >= consensus_.options().batch_bytes) close_open();
+  watched ? close_open() : close_if_ended();
 }
 
-// Scripts and commands of RAFT.ONCE go into different batches. Whether such a command is executed
-// is known only when its entry is applied, but scripts of the same batch run before and would have
-// to see what it writes.
-void WriteBatches::keep_apart(bool scripts, bool once) {
-  if ((scripts && open_.once) || (once && open_.scripts)) close_open();
+bool WriteBatches::needs_trial(const Growth& growth) const {
+  if (growth.holds == Growth::Holds::kAlways || memory_.limits().smallest() == 0) return false;
+  const auto moves = [](const Batch& batch) { return batch.moves || batch.scripts; };
+  const bool moved =
+      moves(open_) || std::ranges::any_of(queued_, moves) || std::ranges::any_of(in_log_, moves);
+  return growth.guessed || (pending() && !growth.holds_after_writes(moved));
+}
+
+// Nothing that is rehearsed follows a command of RAFT.ONCE in its batch. Whether such a command is
+// executed is known only when its entry is applied, but a rehearsal runs before and would have to
+// see what it writes.
+void WriteBatches::keep_apart(bool scripts, bool trial, bool once) {
+  if (((scripts || trial) && open_.once) || (once && open_.rehearsed())) close_open();
   open_.scripts = open_.scripts || scripts;
+  open_.trial = open_.trial || trial;
   open_.once = open_.once || once;
+}
+
+void WriteBatches::count_growth(const Growth& growth) {
+  memory_.add(growth.bytes);
+  open_.growth += growth.bytes;
+  open_.moves = open_.moves || growth.moves;
+}
+
+// A command of RAFT.ONCE that is rehearsed is the last one of its batch: see keep_apart().
+void WriteBatches::close_if_ended() {
+  if ((open_.once && open_.rehearsed()) || open_.payload.size() >= consensus_.options().batch_bytes)
+    close_open();
 }
 
 // Counts the session as a writer of the open batch. Call this before its reads_after() names
@@ -238,6 +242,10 @@ void WriteBatches::end_applying() {
 bool WriteBatches::scripts_wait() const {
   return open_.scripts ||
          std::ranges::any_of(queued_, [](const Batch& batch) { return batch.scripts; });
+}
+
+bool WriteBatches::rehearsal_waits() const {
+  return open_.rehearsed() || std::ranges::any_of(queued_, &Batch::rehearsed);
 }
 
 void WriteBatches::refuse_all(size_t answered, const std::function<void(BatchNumber)>& before) {

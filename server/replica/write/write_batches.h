@@ -40,6 +40,9 @@ class WriteBatches {
   void add_transaction(ReplyTo origin, std::unique_ptr<TransactionPlan> plan,
                        std::string_view arguments, bool read_only, bool watched, uint16_t slot,
                        const Growth& growth);
+  // Whether a write that is added now is rehearsed, because earlier writes may make its growth
+  // wrong. The rehearsal leaves it out if there is no memory for it.
+  bool needs_trial(const Growth& growth) const;
   const Batch& open() const { return open_; }
   // The batch will be proposed even if it stays empty, because its time settles deadlines.
   void force_open() { open_.forced = true; }
@@ -71,6 +74,7 @@ class WriteBatches {
   size_t waiting_bytes() const { return queued_bytes_ + open_.bytes(); }
   // Whether some scripts have not run yet, so that their writes are unknown.
   bool scripts_wait() const;
+  bool rehearsal_waits() const;
   // The newest batch that holds a command, proposed or not.
   BatchNumber newest() const { return open_.items.empty() ? open_.number - 1 : open_.number; }
   BatchNumber applied() const { return applied_; }
@@ -82,7 +86,9 @@ class WriteBatches {
   void refuse_all(size_t answered, const std::function<void(BatchNumber)>& before);
 
  private:
-  void keep_apart(bool scripts, bool once);
+  void keep_apart(bool scripts, bool trial, bool once);
+  void count_growth(const Growth& growth);
+  void close_if_ended();
   void note_writer(Session& session);
   void refuse(const Batch& batch, size_t first_item, bool in_log);
   void open_next();

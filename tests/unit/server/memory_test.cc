@@ -210,6 +210,147 @@ TEST_F(Memory, SortWaitsForTheWritesThatDecideHowMuchItStores) {
   EXPECT_EQ(client.take(), std::string(":5\r\n") + test::kOutOfMemory);
 }
 
+// Few bytes of commands that would take many times the limit. The last ones depend on the first.
+class MemoryOfSeries : public Memory, public testing::WithParamInterface<bool> {
+ protected:
+  void SetUp() override {
+    const std::string opened = client.call("RAFT.SESSION OPEN");
+    once_ = "RAFT.ONCE " + opened.substr(1, opened.size() - 3) + " ";
+  }
+
+  std::string once(const std::string& command) {
+    return once_ + std::to_string(++sequence_) + " " + command;
+  }
+  void add(const std::string& command) { commands_.push_back(command); }
+  // Adds the commands so many times, in turns. "#" stands for the number of the turn.
+  void repeat(int times, const std::vector<std::string>& commands) {
+    for (int i = 0; i < times; ++i) {
+      for (std::string command : commands) {
+        if (const size_t at = command.find('#'); at != std::string::npos)
+          command.replace(at, 1, std::to_string(i));
+        add(command);
+      }
+    }
+  }
+  // Sends the commands as a transaction or as a pipeline.
+  void expect_refusal() {
+    if (GetParam()) {
+      commands_.insert(commands_.begin(), "MULTI");
+      add("EXEC");
+    }
+    for (const std::string& command : commands_) {
+      while (!client.send(command)) node.settle();
+    }
+    node.settle();
+    EXPECT_THAT(client.take(), GetParam() ? HasSubstr("\r\n-") : HasSubstr("-OOM "));
+    EXPECT_LE(used(), 12'500'000u);
+  }
+
+ private:
+  std::vector<std::string> commands_;
+  std::string once_;
+  int sequence_ = 0;
+};
+
+INSTANTIATE_TEST_SUITE_P(, MemoryOfSeries, testing::Bool(), [](const auto& tested) {
+  return tested.param ? "Transaction" : "Pipeline";
+});
+
+TEST_P(MemoryOfSeries, AListThatIsMadeOfCopiesIsCounted) {
+  add("RPUSH a " + std::string(10'000, 'x'));
+  repeat(100, {"COPY a t", "LMOVE t all LEFT LEFT"});
+  repeat(50, {"SORT all BY nosort STORE c#"});
+  expect_refusal();
+}
+
+TEST_P(MemoryOfSeries, AHashOfLongNumbersIsCounted) {
+  repeat(200, {"HINCRBYFLOAT h # 1e4900"});
+  repeat(50, {"COPY h c#"});
+  expect_refusal();
+}
+
+TEST_P(MemoryOfSeries, AStringThatIsRenamedLeavesNoRoomAtItsKey) {
+  client.call("SETRANGE k 2000000 x");
+  repeat(20, {"RENAME k c#", "SETRANGE k 2000000 x"});
+  expect_refusal();
+}
+
+TEST_P(MemoryOfSeries, CopiesAfterAScriptThatRunsOnceAreCounted) {
+  add(once("EVAL redis.call('SETRANGE','a',3000000,'x') 0"));
+  repeat(20, {"COPY a c#"});
+  expect_refusal();
+}
+
+TEST_P(MemoryOfSeries, CopiesThatRunOnceAfterAScriptAreCounted) {
+  add("EVAL redis.call('SETRANGE','a',3000000,'x') 0");
+  for (int i = 0; i < 20; ++i) add(once("COPY a c" + std::to_string(i)));
+  expect_refusal();
+}
+
+TEST_P(MemoryOfSeries, CopiesOfWhatIsWrittenOnceAreCounted) {
+  for (int i = 0; i < 200; ++i) add(once("HINCRBYFLOAT h " + std::to_string(i) + " 1e4900"));
+  repeat(50, {"COPY h c#"});
+  expect_refusal();
+}
+
+TEST_P(MemoryOfSeries, PendingEntriesOfWhatAScriptAddsAreCounted) {
+  for (int i = 0; i < 100; ++i)
+    client.call("XGROUP CREATE s g" + std::to_string(i) + " 0 MKSTREAM");
+  // Lua's comments stand for spaces, which would split the command.
+  add("EVAL for--[[]]i=1,5000--[[]]do--[[]]redis.call('XADD','s','*','a','b')end 0");
+  repeat(100, {"XREADGROUP GROUP g# c STREAMS s >"});
+  expect_refusal();
+}
+
+// The last write is accepted before the copies are rehearsed, and is in a later batch.
+TEST_P(MemoryOfSeries, CopiesLeaveRoomForWritesThatAreAcceptedAlready) {
+  add("SETRANGE a 1000000 x");
+  repeat(8, {"COPY a c#"});
+  add(once("SETRANGE b 8000000 x"));
+  expect_refusal();
+}
+
+TEST_F(Memory, ACommandThatRunsOnceIsRehearsedWithoutBeingExecutedTwice) {
+  const std::string opened = client.call("RAFT.SESSION OPEN");
+  const std::string once = "RAFT.ONCE " + opened.substr(1, opened.size() - 3);
+  for (const std::string& command :
+       {std::string("SET a 1"), once + " 1 COPY a b", std::string("DEL b"), once + " 1 COPY a b",
+        std::string("EXISTS b"), std::string("MULTI"), std::string("COPY a c"), once + " 2 INCR c",
+        std::string("EXEC")}) {
+    while (!client.send(command)) node.settle();
+  }
+  node.settle();
+  EXPECT_EQ(client.take(),
+            "+OK\r\n:1\r\n:1\r\n:1\r\n:0\r\n+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:1\r\n:2\r\n");
+}
+
+TEST_F(Memory, OrdinaryWritesNeitherWaitNorAreRehearsed) {
+  client.call("XGROUP CREATE s g 0 MKSTREAM");
+  for (int i = 0; i < 50; ++i) {
+    for (const char* command :
+         {"SET k v", "LPUSH a x", "LMOVE a b LEFT LEFT", "RPOPLPUSH b a", "XADD s * a 1",
+          "XREADGROUP GROUP g c COUNT 100 STREAMS s >", "APPEND k v", "SETBIT bits 99 1"}) {
+      ASSERT_TRUE(client.send(command)) << command;
+      ASSERT_FALSE(node.replica().batches().open().rehearsed()) << command;
+    }
+  }
+  node.settle();
+}
+
+TEST_F(Memory, ACacheEvictsForCopiesOfWhatIsOnItsWay) {
+  client.call("CONFIG SET maxmemory-policy volatile-lru");
+  for (int i = 0; i < 900; ++i) {
+    client.call("SET " + std::to_string(i) + " " + std::string(9000, 'x') + " EX 1000");
+  }
+  ASSERT_TRUE(client.send("SETRANGE a 100000 x"));
+  for (int i = 0; i < 70; ++i) {
+    while (!client.send("COPY a c" + std::to_string(i))) node.settle();
+  }
+  node.settle();
+  EXPECT_THAT(client.take(), testing::Not(HasSubstr("OOM")));
+  EXPECT_LE(used(), 10'000'000u);
+}
+
 TEST_F(Memory, ALongTransactionOnSmallValuesIsNotRefused) {
   client.call("SADD a 1");
   client.call("SADD b 2");
