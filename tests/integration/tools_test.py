@@ -74,7 +74,7 @@ class Tools(ClusterTestCase):
 
     def test_import_names_a_key_that_is_too_large_and_brings_the_others(self):
         self.start_source().pipeline([("SETRANGE", "large", 9_000_000, "x"), *[("SET", n, n) for n in range(50)]])
-        self.imports(1, "the first is 'large'", "--pipeline", "1")
+        self.imports(1, "The first is 'large'", "--pipeline", "1")
         self.assertEqual(self.ours.call("DBSIZE"), 50)
 
     def test_import_fails_if_the_cluster_evicts_keys(self):
