@@ -12,9 +12,10 @@ import contextlib
 import os
 import sys
 import tempfile
+from pathlib import Path
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from bench import RaftkvSystem, machine, process_facts, row_of, run_benchmark, spread  # noqa: E402
+from bench import RaftkvSystem, machine, row_of, run_benchmark, spread  # noqa: E402
 import cluster  # noqa: E402
 
 CLIENTS = 50
@@ -24,11 +25,15 @@ ORDER = (0, 1, 1, 0, 1, 0, 0, 1)
 
 
 def cpu_s(system):
-    return sum(process_facts(pid)["cpu_s"] for pid in system.pids().values())
+    """The clock ticks of /proc/PID/stat would be too coarse for such short runs."""
+    files = [file for pid in system.pids().values() for file in Path(f"/proc/{pid}/task").glob("*/schedstat")]
+    return sum(int(file.read_text().split()[0]) for file in files) / 1e9
 
 
-def one_round(servers, nodes, folder):
-    """Yields for each load the microseconds a command of both servers."""
+def one_round(servers, nodes, folder, number):
+    """Yields for each load the microseconds a command of both servers. The server that is the first to flush its log
+    pays some percent more, so the servers begin in turns."""
+    order = [which ^ number % 2 for which in ORDER]
     with contextlib.ExitStack() as stack:
         systems = []
         for server in servers:
@@ -36,7 +41,7 @@ def one_round(servers, nodes, folder):
             systems.append(stack.enter_context(contextlib.closing(RaftkvSystem(folder, nodes, []))))
         for command, pipeline, requests in LOADS:
             used = [0, 0]
-            for which in ORDER:
+            for which in order:
                 before = cpu_s(systems[which])
                 run_benchmark(systems[which].target(), command, (CLIENTS, pipeline), requests)
                 used[which] += cpu_s(systems[which]) - before
@@ -56,7 +61,7 @@ def main():
     print(row_of(["---"] * 5))
     for nodes in arguments.nodes.split(","):
         with tempfile.TemporaryDirectory(dir=arguments.dir) as folder:
-            rounds = [list(one_round(servers, int(nodes), folder)) for _ in range(arguments.rounds)]
+            rounds = [list(one_round(servers, int(nodes), folder, number)) for number in range(arguments.rounds)]
         for (command, pipeline, _), pairs in zip(LOADS, zip(*rounds)):
             columns = [*zip(*pairs), [this / other for this, other in pairs]]
             figures = [spread(column, "{:.2f}".format) for column in columns]
