@@ -1,6 +1,7 @@
 // The primitives of messages and log entries: numbers, flags and strings of bytes.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <string>
 #include <string_view>
@@ -13,15 +14,20 @@ inline void put_byte(std::string& out, uint8_t byte) {
   out.push_back(static_cast<char>(byte));
 }
 
-inline void put_varint(std::string& out, uint64_t value) {
-  char bytes[kVarintBytesMax];
+// `to` has room for kVarintBytesMax bytes. Returns how many of them the number takes.
+inline size_t write_varint(char* to, uint64_t value) {
   size_t size = 0;
   while (value >= 0x80) {
-    bytes[size++] = static_cast<char>(value | 0x80);
+    to[size++] = static_cast<char>(value | 0x80);
     value >>= 7;
   }
-  bytes[size++] = static_cast<char>(value);
-  out.append(bytes, size);
+  to[size++] = static_cast<char>(value);
+  return size;
+}
+
+inline void put_varint(std::string& out, uint64_t value) {
+  char bytes[kVarintBytesMax];
+  out.append(bytes, std::min(write_varint(bytes, value), sizeof bytes));  // or GCC 12 warns
 }
 
 inline void put_flags(std::string& out, bool first, bool second) {

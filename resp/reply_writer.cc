@@ -73,16 +73,19 @@ void ReplyWriter::integer(int64_t value) {
 }
 
 void ReplyWriter::bulk(std::string_view bytes) {
-  // Most elements are short, and one append is faster than three.
+  // Most elements are short, and one resize is faster than three appends.
   constexpr size_t kShortBytes = 99;
   if (bytes.size() <= kShortBytes) {
-    char whole[sizeof "$99\r\n\r\n" + kShortBytes];
-    whole[0] = '$';
-    char* end = std::to_chars(whole + 1, whole + 3, bytes.size()).ptr;
-    end = std::copy_n("\r\n", 2, end);
-    end = std::ranges::copy(bytes, end).out;
-    end = std::copy_n("\r\n", 2, end);
-    text().append(whole, static_cast<size_t>(end - whole));
+    const size_t before = text().size();
+    text().resize_and_overwrite(before + sizeof "$99\r\n\r\n" + bytes.size(),
+                                [&](char* begin, size_t) {
+                                  char* end = begin + before;
+                                  *end++ = '$';
+                                  end = std::to_chars(end, end + 2, bytes.size()).ptr;
+                                  end = std::copy_n("\r\n", 2, end);
+                                  end = std::ranges::copy(bytes, end).out;
+                                  return static_cast<size_t>(std::copy_n("\r\n", 2, end) - begin);
+                                });
     return;
   }
   header('$', static_cast<int64_t>(bytes.size()));

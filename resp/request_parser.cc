@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstring>
 #include <limits>
+#include <utility>
 
 #include "resp/inline_request.h"
 
@@ -20,6 +21,35 @@ constexpr int64_t kUnauthenticatedBulkBytesMax = 16384;
 
 constexpr size_t kCrlfBytes = 2;
 
+// Reads a line such as "$12" at `at`, if its number has up to three digits. Returns 0 otherwise.
+size_t read_short_line(std::string_view request, char mark, size_t& at) {
+  if (at >= request.size() || request[at] != mark) return 0;
+  LineNumber number;
+  const size_t line = number.read_short(request.substr(at + 1));
+  if (line == 0) return 0;
+  at += 1 + line;
+  return static_cast<size_t>(*number.value());
+}
+
+// Most requests have arrived whole, and have only short arguments. Returns the size of such a
+// request. Returns 0 for all others and for mistakes, which the stages of the parser deal with.
+size_t parse_short(std::string_view request, const ParserLimits& limits,
+                   std::vector<std::string_view>& args) {
+  size_t at = 0;
+  const size_t count = read_short_line(request, '*', at);
+  if (count == 0 || std::cmp_greater(count, limits.args_max)) return 0;
+  while (args.size() < count) {
+    const size_t size = read_short_line(request, '$', at);
+    if (size == 0 || std::cmp_greater(size, limits.bulk_bytes_max)) break;
+    if (request.size() - at < size + kCrlfBytes) break;
+    args.emplace_back(request.data() + at, size);
+    at += size + kCrlfBytes;
+  }
+  if (args.size() == count && at <= limits.request_bytes_max) return at;
+  args.clear();
+  return 0;
+}
+
 }  // namespace
 
 ParseStatus RequestParser::parse(std::string_view buffer) {
@@ -33,6 +63,11 @@ ParseStatus RequestParser::parse(std::string_view buffer) {
         return ParseStatus::kNeedMore;
       }
       begin_request(request.front());
+      if (const size_t size = unauthenticated_ ? 0 : parse_short(request, limits_, args_)) {
+        consumed_ += size;
+        stage_ = Stage::kStart;
+        return ParseStatus::kRequest;
+      }
     }
     const ParseStatus status =
         stage_ == Stage::kInline ? parse_inline(request) : parse_multibulk(request);

@@ -41,6 +41,14 @@ uint64_t lower_ascii(uint64_t word) {
 PackedName pack(std::string_view name) {
   PackedName packed;
   packed.size = name.size();
+  // Most names fit into one word. To copy their bytes and then load that word would stall the
+  // processor.
+  if (name.size() <= sizeof(uint64_t)) {
+    uint64_t word = 0;
+    for (size_t i = name.size(); i-- > 0;) word = word << 8 | static_cast<uint8_t>(name[i]);
+    packed.words[0] = lower_ascii(word);
+    return packed;
+  }
   name.copy(reinterpret_cast<char*>(packed.words), name.size());
   for (uint64_t& word : packed.words) word = lower_ascii(word);
   return packed;

@@ -60,6 +60,7 @@ std::string upper_word(std::string_view word) {
 }
 
 std::optional<int64_t> parse_integer(std::string_view text) {
+  if (text.size() == 1 && text[0] >= '0' && text[0] <= '9') return text[0] - '0';
   const std::string_view digits = text.starts_with('-') ? text.substr(1) : text;
   // No sign alone, no leading zero; "-0" is not canonical either.
   if (digits.empty() || (digits.front() == '0' && text.size() > 1)) return std::nullopt;

@@ -1,5 +1,7 @@
 #include "server/replica/payload.h"
 
+#include <algorithm>
+
 #include "base/check.h"
 #include "base/wire.h"
 #include "storage/data/databases.h"
@@ -15,19 +17,24 @@ constexpr uint64_t kNamesDatabase = uint64_t{1} << 32;
 }  // namespace
 
 size_t encoded_size(Args args) {
-  constexpr size_t kVarintMax = 10;
-  size_t size = 2 * kVarintMax;
-  for (std::string_view arg : args) size += kVarintMax + arg.size();
+  size_t size = 2 * kVarintBytesMax;
+  for (std::string_view arg : args) size += kVarintBytesMax + arg.size();
   return size;
 }
 
 void append_command(std::string& out, Args args, uint32_t database) {
-  put_varint(out, args.size() + (database != 0 ? kNamesDatabase : 0));
-  if (database != 0) put_varint(out, database);
-  for (std::string_view arg : args) {
-    put_varint(out, arg.size());
-    out.append(arg);
-  }
+  // Each command passes here, and one resize is faster than an append for each part.
+  const size_t before = out.size();
+  out.resize_and_overwrite(before + encoded_size(args), [&](char* begin, size_t) {
+    char* end = begin + before;
+    end += write_varint(end, args.size() + (database != 0 ? kNamesDatabase : 0));
+    if (database != 0) end += write_varint(end, database);
+    for (std::string_view arg : args) {
+      end += write_varint(end, arg.size());
+      end += arg.copy(end, arg.size());
+    }
+    return static_cast<size_t>(end - begin);
+  });
 }
 
 void append_transaction(std::string& out, size_t commands) {

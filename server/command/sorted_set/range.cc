@@ -134,7 +134,8 @@ void reply_range(DataContext& context, const Preset& preset) {
   const PlaceRange range = places_of(*query, *set);
   context.reply.array(scored_size(context.reply, range.count, query->with_scores));
   for_each(*set, range, query->from_highest, [&](const SortedSet::Place& at) {
-    reply_scored(context.reply, at.member(), at.score(), query->with_scores);
+    if (!query->with_scores) return context.reply.bulk(at.member());
+    reply_scored(context.reply, at.member(), at.score(), /*with_score=*/true);
   });
 }
 
