@@ -66,6 +66,8 @@ struct ReadItem {
   BatchNumber after = 0;                  // the connection's last write, which it must see
   uint16_t slot = 0;                      // for the redirect if leadership is lost
   bool postponed = false;                 // waits until a deadline is settled
+  // The read is not a long command while no entry after this one is applied. 0: not known.
+  raft::Index short_at = 0;
   // The reply of a script that has already run, and has written nothing.
   std::unique_ptr<std::string> reply{};
   std::vector<std::string> read_keys{};  // read by that script, see ScriptOutcome

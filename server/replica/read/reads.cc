@@ -7,13 +7,14 @@
 
 namespace raftkv::server {
 
-void Reads::add(ReplyTo origin, const CommandSpec& spec, Args args) {
+void Reads::add(ReplyTo origin, const CommandSpec& spec, Args args, bool is_short) {
   if (origin.session->reads_after() == batches_.open().number) {
     return batches_.attach_read(origin, spec, args);
   }
   encoded_.clear();
   append_command(encoded_, args, origin.database);
-  enqueue({.origin = origin, .spec = &spec, .plan = nullptr}, encoded_);
+  const raft::Index short_at = is_short ? state_.applied_index() : 0;
+  enqueue({.origin = origin, .spec = &spec, .plan = nullptr, .short_at = short_at}, encoded_);
 }
 
 void Reads::add_transaction(ReplyTo origin, std::unique_ptr<TransactionPlan> plan,
@@ -101,7 +102,10 @@ ReadResult Reads::run_read(const ReadGroup& group, ReadItem& item, bool early) {
   data::Clock clock = data::Clock::at(time);
   if (early) clock.settled = std::min(time, state_.log_time_ms());
   const std::string_view bytes = std::string_view(group.arguments).substr(item.offset);
-  if (lender_.may_take_long(item.spec, item.plan.get(), bytes) && lender_.takes_long(bytes)) {
+  const bool is_short =
+      item.short_at != 0 && item.short_at == state_.applied_index() && !state_.in_entry();
+  if (!is_short && lender_.may_take_long(item.spec, item.plan.get(), bytes) &&
+      lender_.takes_long(bytes)) {
     lend_read(item, bytes, clock);
     return ReadResult::kLent;
   }

@@ -37,7 +37,8 @@ class Reads {
         share_(share),
         on_follower_(consensus, state, leadership, queue_) {}
 
-  void add(ReplyTo origin, const CommandSpec& spec, Args args);
+  // `is_short`: the caller has found that the read is not a long command with the present dataset.
+  void add(ReplyTo origin, const CommandSpec& spec, Args args, bool is_short = false);
   void add_transaction(ReplyTo origin, std::unique_ptr<TransactionPlan> plan,
                        std::string_view arguments, uint16_t slot);
   // Whether reads depend on this batch, so that it needs an entry even if it writes nothing.

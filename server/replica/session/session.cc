@@ -219,13 +219,15 @@ ReplyTo Session::take_origin() {
                  .database = state_.database};
 }
 
-// Whether the reply may take much memory. Replies refer to long strings without copying them, but
-// replies of many small parts, such as those of KEYS, HGETALL or LRANGE, are copies.
-bool Session::answers_at_length(const CommandSpec& spec, Args args) const {
+// Finds out whether the reply may take much memory. Replies refer to long strings without copying
+// them, but replies of many small parts, such as those of KEYS, HGETALL or LRANGE, are copies.
+Session::ReadSize Session::measure_read(const CommandSpec& spec, Args args) const {
   constexpr size_t kLongBytes = size_t{64} << 10;
-  if (spec.flags & kFast) return false;
-  if (spec.keys.empty()) return (spec.flags & (kDangerousCategory | kStateMachine)) != 0;
-  if (replica_.state().lent()) return true;  // can't be measured now
+  if (spec.flags & kFast) return {};
+  if (spec.keys.empty()) {
+    return {.long_reply = (spec.flags & (kDangerousCategory | kStateMachine)) != 0};
+  }
+  if (replica_.state().lent()) return {.long_reply = true};  // can't be measured now
   uint64_t bytes = 0;
   uint64_t elements = 0;
   for_each_key(spec, args, [&](std::string_view key) {
@@ -235,10 +237,11 @@ bool Session::answers_at_length(const CommandSpec& spec, Args args) const {
     bytes += data::Keyspace::memory_of(*entry);
     elements += data::Keyspace::trees_of(entry, data::Keyspace::type_of(*entry)).front().size();
   });
-  if (bytes <= kLongBytes) return false;
+  if (bytes <= kLongBytes) return {};
   // Many commands reply with only a few elements of a large value.
   const uint64_t given = steps_of(spec, args, replica_.state().databases(), state_.database);
-  return given >= elements || bytes / elements * given > kLongBytes;
+  return {.long_reply = given >= elements || bytes / elements * given > kLongBytes,
+          .short_work = given < replica_.options().lent_steps_min};
 }
 
 Execution Session::refuse(std::string_view error, const CommandSpec* spec) {
@@ -462,9 +465,10 @@ Execution Session::run_data(const Verdict& verdict, Args args) {
   }
   // A client gets one long reply at a time. So a client that does not read its replies is noticed
   // before the next one is made.
-  if (issued_ != completed_ && answers_at_length(spec, args)) return wait_for(Wait::kDrained);
+  const ReadSize size = issued_ != completed_ ? measure_read(spec, args) : ReadSize{};
+  if (size.long_reply) return wait_for(Wait::kDrained);
   begin_command(&spec);
-  replica_.reads().add(take_origin(), spec, args);
+  replica_.reads().add(take_origin(), spec, args, size.short_work);
   return Execution::kDone;
 }
 

@@ -123,7 +123,11 @@ class Session final : public RequestSink, public Listener, private SessionComman
   ReplyTo take_origin();
   bool tracks_next() const;
   void forget_caching(const CommandSpec* spec);
-  bool answers_at_length(const CommandSpec& spec, Args args) const;
+  struct ReadSize {
+    bool long_reply = false;
+    bool short_work = false;  // it is known that the read would run in the loop now
+  };
+  ReadSize measure_read(const CommandSpec& spec, Args args) const;
   Execution refuse(std::string_view error, const CommandSpec* spec);
   bool must_leave() const;
   Execution leave();

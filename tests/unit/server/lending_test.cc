@@ -68,6 +68,25 @@ TEST_F(Lending, ALongReadIsAnsweredWhenTheDatasetIsBack) {
   EXPECT_EQ(client.take(), ":2\r\n");
 }
 
+TEST(LendingOfReads, AReadThatWasShortWhenItCameIsMeasuredAgainAfterAWrite) {
+  OneNode node{lending_from(30), 3};
+  Client client{node};
+  for (const char name : {'a', 'b', 'c'}) client.call("ZADD z 1 " + std::string(40'000, name));
+  for (int i = 0; i < 200; ++i) client.call("ZADD z 1 first" + std::to_string(i));
+  node.stop_worker();
+  node.stop_followers_disks();
+  for (int i = 0; i < 30; ++i) ASSERT_TRUE(client.send("ZADD z 5 later" + std::to_string(i)));
+  node.settle();
+  ASSERT_TRUE(client.send("ZRANGEBYSCORE z 5 5"));
+  node.wake_followers();
+  node.pass_ms(100);
+  node.settle();
+  EXPECT_TRUE(node.replica().state().lent());
+  node.start_worker();
+  node.settle();
+  EXPECT_TRUE(client.take().contains("*30\r\n"));
+}
+
 TEST_F(Lending, ALongWriteIsAnsweredWhenTheDatasetIsBack) {
   begin(client, "SET a 1");
   EXPECT_EQ(client.take(), "");
