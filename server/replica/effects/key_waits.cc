@@ -79,6 +79,14 @@ bool KeyWaits::has_turn(uint64_t order, const PlacedKeyView& key, data::Type typ
   return *std::next(line->awake.begin(), static_cast<std::ptrdiff_t>(elements - 1)) >= order;
 }
 
+bool KeyWaits::only_claims_before(uint64_t order, const PlacedKeyView& key, data::Type type) const {
+  const Line* line = find(key, type);
+  if (line == nullptr) return true;
+  if (!line->asleep.empty() && *line->asleep.begin() < order) return false;
+  return std::all_of(line->awake.begin(), line->awake.lower_bound(order),
+                     [this](uint64_t earlier) { return waits_.at(earlier).session == nullptr; });
+}
+
 void KeyWaits::touch(const PlacedKeyView& key, uint64_t elements, data::Type type) {
   for (uint64_t woken = 0; woken < elements; ++woken) {
     const Line* line = find(key, type);

@@ -41,6 +41,8 @@ class KeyWaits {
   void remove(uint64_t order);
   // Whether one of so many elements is left for this client by the clients that came earlier.
   bool has_turn(uint64_t order, const PlacedKeyView& key, data::Type type, uint64_t elements) const;
+  // Whether no client that came earlier has waited for this key.
+  bool only_claims_before(uint64_t order, const PlacedKeyView& key, data::Type type) const;
 
   // The key has so many elements now. Wakes clients until as many are awake, the longest waiting
   // first.

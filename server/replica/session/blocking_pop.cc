@@ -70,11 +70,15 @@ Session::Source Session::look_at_source(const CommandSpec& spec, std::string_vie
   }
   const uint64_t elements = data::Keyspace::trees_of(entry, type).front().size();
   // An empty key may get an element before this client's entry is applied.
-  const bool has_turn = replica_.effects().key_waits().has_turn(
-      pop_wait_ ? pop_wait_->order : UINT64_MAX, {state_.database, key}, type,
-      std::max<uint64_t>(elements, 1));
-  if (elements == 0) return has_turn ? Source::kEmpty : Source::kIgnored;
-  return has_turn ? Source::kReady : Source::kReserved;
+  const KeyWaits& waits = replica_.effects().key_waits();
+  const uint64_t order = pop_wait_ ? pop_wait_->order : UINT64_MAX;
+  if (waits.has_turn(order, {state_.database, key}, type, std::max<uint64_t>(elements, 1))) {
+    return elements == 0 ? Source::kEmpty : Source::kReady;
+  }
+  if (waits.only_claims_before(order, {state_.database, key}, type)) {
+    return elements == 0 ? Source::kEmpty : Source::kClaimed;
+  }
+  return elements == 0 ? Source::kIgnored : Source::kReserved;
 }
 
 bool Session::has_source(const CommandSpec& spec, Args args, Source wanted) const {
@@ -140,7 +144,7 @@ Execution Session::pop(const CommandSpec& spec, Args args) {
   // timeout could say that a list is empty which never was. CLIENT UNBLOCK sets the deadline to 0.
   const uint64_t now_us = replica_.monotonic_us();
   if (pop_wait_->deadline_us != 0 && now_us >= pop_wait_->deadline_us &&
-      has_source(spec, args, Source::kReserved)) {
+      (has_source(spec, args, Source::kReserved) || has_source(spec, args, Source::kClaimed))) {
     pop_wait_->deadline_us = now_us + kLookAgainUs;
   }
   return wait_for_element(spec, sources_of(spec, args, state_.database));

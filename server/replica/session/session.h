@@ -175,7 +175,9 @@ class Session final : public RequestSink, public Listener, private SessionComman
   // blocking_pop.cc
   Execution pop(const CommandSpec& spec, Args args) override;
   // A key of a pop, for this client. kReserved: all elements are for clients that came earlier.
-  enum class Source : uint8_t { kReady, kEmpty, kReserved, kIgnored };
+  // kClaimed: the same, but their pops come first in the log, so this one can take only what they
+  // leave.
+  enum class Source : uint8_t { kReady, kEmpty, kReserved, kClaimed, kIgnored };
   Source look_at_source(const CommandSpec& spec, std::string_view key) const;
   bool has_source(const CommandSpec& spec, Args args, Source wanted) const;
   Execution propose_pop(const CommandSpec& spec, Args args);

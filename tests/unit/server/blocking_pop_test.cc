@@ -154,6 +154,21 @@ TEST(BlockingPop, AClientOfSeveralKeysTakesNoElementOfAnEarlierClient) {
   EXPECT_THAT(reply_to(node, first, "BLPOP a 0"), HasSubstr("early"));
 }
 
+TEST(BlockingPop, NewClientsTakeFromTheirKeysInOrder) {
+  OneNode node;
+  Client first(node);
+  Client second(node);
+  first.call("RPUSH high a");
+  first.call("RPUSH middle b");
+  first.call("RPUSH low c d");
+  const std::string pop = "BLPOP high middle low 0";
+  EXPECT_FALSE(first.send(pop));
+  EXPECT_FALSE(second.send(pop));
+  node.settle();
+  EXPECT_THAT(reply_to(node, first, pop), HasSubstr("high"));
+  EXPECT_THAT(reply_to(node, second, pop), HasSubstr("middle"));
+}
+
 TEST(BlockingPop, AWaitingClientIgnoresAKeyOfAnotherType) {
   OneNode node;
   Client client(node);
