@@ -172,7 +172,7 @@ void ClientConnection::execute_from(std::string_view input, bool shared) {
 // Executes the first request of `input` and removes it. False if no other one can be executed now.
 bool ClientConnection::execute_next(std::string_view& input) {
   if (input.empty()) return false;
-  if (held_back()) {
+  if (held_back() && !sink_->stands_in_line()) {
     held_ = true;
     return false;
   }
@@ -234,7 +234,8 @@ void ClientConnection::keep(std::string_view input, bool shared) {
 
 bool ClientConnection::can_proceed() const {
   if (phase_ != Phase::kOpen || killed_ || sink_->state().close_after_reply) return false;
-  return blocked_ ? resume_ && !output_full() : held_ && !held_back();
+  if (!blocked_) return held_ && !held_back();
+  return resume_ && (!output_full() || sink_->stands_in_line());
 }
 
 void ClientConnection::proceed() {

@@ -66,6 +66,18 @@ class Blocking(ClusterTestCase):
                 self.client().rpush("q", "job")
                 self.assertEqual(self.client().lpop("q"), "job")
 
+    def test_a_client_that_does_not_read_holds_up_no_other(self):
+        with self.leader.connect() as deaf, self.leader.connect() as other:
+            deaf.call("HELLO", 3)
+            deaf.call("SUBSCRIBE", "news")
+            deaf.send("BLPOP", "q", 0)
+            until(lambda: self.client().info("clients")["blocked_clients"] == 1, 10, "the client waits")
+            for _ in range(16):
+                other.call("PUBLISH", "news", "x" * (1 << 20))
+            other.call("RPUSH", "q", "job")
+            self.assertIsNone(other.call("BLPOP", "q", 0.1))
+            self.assertEqual(other.call("LLEN", "q"), 0)
+
     def test_each_command_waits(self):
         calls = {
             "brpop": (lambda c: c.brpop("l", 20), lambda c: c.rpush("l", "a", "b"), ("l", "b")),

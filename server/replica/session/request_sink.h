@@ -53,6 +53,9 @@ class RequestSink {
   // The client waits for an element that others write (BLPOP). If it disconnects, it must not get
   // one, or the element would be lost.
   virtual bool awaits_element() const { return false; }
+  // The command has waited for an element, and later clients may wait for its end. So it goes on
+  // even if the client does not read.
+  virtual bool stands_in_line() const { return false; }
 
   // The last reply is sent, so no message can reach the client any more. The connection may stay
   // open for a while, until the client closes its side.

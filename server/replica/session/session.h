@@ -77,6 +77,7 @@ class Session final : public RequestSink, public Listener, private SessionComman
   bool watch_broken() const override { return watch_dirty_; }
   bool unblock(bool with_error) override;
   bool awaits_element() const override { return wait_ == Wait::kElement; }
+  bool stands_in_line() const override { return pop_wait_.has_value(); }
   bool awaits_messages() const override { return state_.monitors || subscribed_to_any(); }
   bool may_wait_for_ever() const override {
     return wait_ == Wait::kReplicated || wait_ == Wait::kElement || paused();
