@@ -17,11 +17,10 @@ from recovery_test import (
     check_everywhere,
     flip,
     force,
-    has_snapshot,
     log_files,
     log_of,
     make_table_files,
-    snapshots,
+    save,
     write,
 )
 
@@ -256,9 +255,8 @@ class SnapshotOfAnotherRelease(unittest.TestCase):
         with Cluster(1, SNAPSHOTS) as cluster:
             node = cluster.nodes[0]
             written = write(self, cluster, "a", 230)
-            until(lambda: has_snapshot(node), 10, "a snapshot")
+            newest = save(cluster, node)
             node.kill()
-            newest = snapshots(node)[-1]
             with open(newest, "rb") as file:
                 whole = file.read()
             self.assertEqual(crc64(whole[:-8]).to_bytes(8, "little"), whole[-8:])

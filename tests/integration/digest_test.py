@@ -6,7 +6,7 @@ import unittest
 import urllib.request
 
 from cluster import HOST, TIME_FACTOR, Cluster, main, until
-from recovery_test import check_everywhere, has_snapshot, log_of, snapshots, write
+from recovery_test import check_everywhere, has_snapshot, log_of, save, write
 
 FLAGS = ["--digest_interval=1", "--snapshot_entries=50", "--log_tail_entries=10", "--follower_reads=stale"]
 
@@ -80,9 +80,8 @@ class Digests(unittest.TestCase):
             written = write(self, cluster, "key", 120)
             wrong = cluster.followers()[0]
             until(lambda: has_snapshot(wrong), 20, "a snapshot")
-            until(lambda: len(snapshots(wrong)) == 2, 20, "two snapshots")
+            newest = save(cluster, wrong)
             wrong.terminate()
-            newest = snapshots(wrong)[-1]
             alter(newest, b"\x05key:7\x05key-7", b"\x05key:7\x05key-x")
             pid = wrong.start().process.pid
             cluster.wait_all()

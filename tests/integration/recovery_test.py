@@ -64,6 +64,15 @@ def has_snapshot(node):
     return int(node.raft()["raft_snapshot_index"]) > 0 and snapshots(node)
 
 
+def save(cluster, node):
+    """Returns the snapshot that the next start of the node will load. The newest file alone would not tell: a file
+    exists some time before the log names it."""
+    cluster.wait_caught_up(node)
+    with node.connect(20 * TIME_FACTOR) as connection:
+        assert connection.call("SAVE") == "OK"
+    return snapshots(node)[-1]
+
+
 def log_of(node):
     with open(node.log_path, errors="replace") as log:
         return log.read()
@@ -188,9 +197,8 @@ class Recovery(unittest.TestCase):
         with Cluster(3, SNAPSHOTS) as cluster:
             written = write(self, cluster, "a", 230)
             node = cluster.followers()[0]
-            until(lambda: has_snapshot(node), 10, f"{node} has a snapshot")
+            newest = save(cluster, node)
             node.kill()
-            newest = snapshots(node)[-1]
             flip(newest, os.path.getsize(newest) // 2)
             written |= write(self, cluster, "b", 30)
             node.start()
