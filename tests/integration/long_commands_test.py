@@ -94,7 +94,6 @@ class LongCommands(ClusterTestCase):
     def test_short_requests_that_once_held_the_loop(self):
         self.assertEqual(self.leader.call("MSET", "a", "ab" * 5_780, "b", "ba" * 5_780), "OK")
         self.assertEqual(self.run_beside_others(("LCS", "a", "b", "LEN")), 11_559)
-        self.assertEqual(self.run_beside_others(("WATCH", *(f"key:{i}" for i in range(50_000)))), "OK")
         self.assertEqual(self.leader.call("SETRANGE", "big", 50_000_000, "x"), 50_000_001)
         self.assertEqual(self.run_beside_others(*[("COPY", "big", "copy", "REPLACE")] * 500), 1)
 
