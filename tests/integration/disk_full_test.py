@@ -16,6 +16,8 @@ from wire import ConnectionLost, ErrorReply
 
 # A node refuses writes while less than 352 MiB are free, and accepts them again from 384 MiB on.
 DISK_BYTES = 640 << 20
+# The last bytes of a complete table file of RocksDB.
+TABLE_FILE_END = (0x88E241B785F4CFF7).to_bytes(8, "little")
 
 
 def run(*command):
@@ -222,8 +224,13 @@ class DiskFull(unittest.TestCase):
         """Pauses a follower that has a part of a table file on its disk. (Not the leader: while all disks are full,
         no other node can replace it.)"""
         def in_the_middle(path):
+            """A complete file has 32 MiB, but the first one of a node is smaller."""
             try:
-                return 1 << 20 <= os.path.getsize(path) <= 24 << 20  # the complete file has 32 MiB
+                with open(path, "rb") as file:
+                    if not 1 << 20 <= file.seek(0, os.SEEK_END) <= 24 << 20:
+                        return False
+                    file.seek(-len(TABLE_FILE_END), os.SEEK_END)
+                    return file.read() != TABLE_FILE_END
             except FileNotFoundError:
                 return False
 
@@ -260,7 +267,7 @@ class DiskFull(unittest.TestCase):
 
     def test_a_disk_ends_in_the_middle_of_a_table_file(self):
         """RocksDB's flush fails after it has accepted the writes. From then on it refuses all writes."""
-        with SmallDisks(3, ["--digest_interval=1"], disk_bytes=1 << 30) as cluster:
+        with SmallDisks(3, ["--digest_interval=1", *ONE_LEADER], disk_bytes=1 << 30) as cluster:
             written = {}
             self.write(cluster, written, "before")
             pids = [node.process.pid for node in cluster.nodes]
