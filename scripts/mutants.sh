@@ -120,6 +120,7 @@ compile() {
   (cd "$build" && eval "$command -O1 -w -iquote ${patched@Q} -o ${2@Q} -c ${2@Q}.cc")
 }
 # The linker takes an object from a library only if a symbol is still missing, so the new objects replace the old.
+# An old object may still be needed for an instance of a template; then the first definition of each symbol counts.
 build_mutant() {
   local object objects=() link
   for object in $(objects_of "$1"); do
@@ -128,7 +129,7 @@ build_mutant() {
   done
   ((${#objects[@]})) || { say "error: the simulator has none of the patched files"; return 1; }
   link="$(tail -1 "$dir/commands")"
-  (cd "$build" && eval "${link/ -o raftkv-sim /" -o ${dir@Q}/raftkv-sim ${objects[*]@Q} "}")
+  (cd "$build" && eval "${link/ -o raftkv-sim /" -o ${dir@Q}/raftkv-sim ${objects[*]@Q} "} -Wl,--allow-multiple-definition")
 }
 run_seeds() {
   local from="${start:-$(awk -v name="$1" '$1 == name { print $2 }' "$remembered")}"
