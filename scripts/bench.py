@@ -43,6 +43,11 @@ def written_bytes(folder):
         return 0
 
 
+def redis_program():
+    """Debian's redis-tools has redis-check-rdb, the same program as redis-server, which decides by its name."""
+    return shutil.which("redis-server") or shutil.which("redis-check-rdb")
+
+
 class RedisSystem:
     """One stock Redis server that syncs each write."""
 
@@ -54,11 +59,9 @@ class RedisSystem:
         self.start(["--appendonly", "yes", "--appendfsync", "always"])
 
     def start(self, flags):
-        # Debian's redis-tools has redis-check-rdb, the same program as redis-server, which decides by its name.
-        program = shutil.which("redis-server") or shutil.which("redis-check-rdb")
         self.process = subprocess.Popen(
             ["redis-server", "--port", str(self.port), "--bind", HOST, "--dir", self.folder, "--save", "", *flags],
-            executable=program,
+            executable=redis_program(),
             stdout=subprocess.DEVNULL,
             preexec_fn=die_with_parent,
         )

@@ -21,6 +21,7 @@ import time
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 sys.path.insert(0, os.path.join(ROOT, "tests", "integration"))
 
+from bench import redis_program  # noqa: E402
 from cluster import Cluster, free_port_base, until  # noqa: E402
 from wire import Connection  # noqa: E402
 
@@ -86,7 +87,7 @@ def measure(connection, policy, options, field):
 
 def stock_redis(port, home):
     command = ["redis-server", "--port", str(port), "--save", "", "--dir", home, "--loglevel", "warning"]
-    return subprocess.Popen(command, stdout=subprocess.DEVNULL)
+    return subprocess.Popen(command, executable=redis_program(), stdout=subprocess.DEVNULL)
 
 
 def connected(port):

@@ -129,7 +129,8 @@ build_mutant() {
   done
   ((${#objects[@]})) || { say "error: the simulator has none of the patched files"; return 1; }
   link="$(tail -1 "$dir/commands")"
-  (cd "$build" && eval "${link/ -o raftkv-sim /" -o ${dir@Q}/raftkv-sim ${objects[*]@Q} "} -Wl,--allow-multiple-definition")
+  objects+=("-Wl,--allow-multiple-definition")
+  (cd "$build" && eval "${link/ -o raftkv-sim /" -o ${dir@Q}/raftkv-sim ${objects[*]@Q} "}")
 }
 run_seeds() {
   local from="${start:-$(awk -v name="$1" '$1 == name { print $2 }' "$remembered")}"
