@@ -155,9 +155,9 @@ class PageTestCase(ClusterTestCase):
         return self.browser.execute_script(script, selector)
 
     def open(self, node, credentials=""):
-        began = self.now()
+        """Returns when the page was loaded. On a busy machine the browser alone needs seconds for that."""
         self.browser.get(f"http://{credentials}{HOST}:{node.http_port}/")
-        return began
+        return self.now()
 
     def now(self):
         """The time, and by process: how long it has waited for a core so far."""
