@@ -31,14 +31,14 @@ def cpu_s(system):
 
 
 def one_round(servers, nodes, folder, number):
-    """Yields for each load the microseconds a command of both servers. The server that is the first to flush its log
-    pays some percent more, so the servers begin in turns."""
+    """Yields for each load the microseconds a command of both servers. The server that is started first, or is
+    the first to flush its log, pays some percent more. So the servers begin in turns."""
     order = [which ^ number % 2 for which in ORDER]
     with contextlib.ExitStack() as stack:
-        systems = []
-        for server in servers:
-            cluster.SERVER = server
-            systems.append(stack.enter_context(contextlib.closing(RaftkvSystem(folder, nodes, []))))
+        systems = {}
+        for which in order[:2]:
+            cluster.SERVER = servers[which]
+            systems[which] = stack.enter_context(contextlib.closing(RaftkvSystem(folder, nodes, [])))
         for command, pipeline, requests in LOADS:
             used = [0, 0]
             for which in order:
