@@ -86,7 +86,7 @@ Execution Session::execute(Args args) {
   // Checked for each command, because each may get a reply that must be held, even if it is an
   // error.
   if (held_bytes_ > kHeldBytesMax) return wait_for(Wait::kDrained);
-  if (chosen_.rehearsed && completed_ < chosen_.command) return wait_for(Wait::kDrained);
+  if (completed_ < chosen_.command) return wait_for(Wait::kDrained);
   if (begun_ != nullptr) {
     const Execution execution = run_own(*begun_, args);
     return execution == Execution::kDone && must_leave() ? leave() : execution;

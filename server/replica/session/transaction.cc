@@ -303,13 +303,7 @@ void Session::exec_replicated(const Growth& growth) {
   const uint32_t database_before = state_.database;
   std::string arguments;
   auto plan = plan_queued(arguments);
-  if (state_.database != database_before) {
-    const bool rehearsed = replica_.batches().needs_trial(growth) ||
-                           std::ranges::any_of(queued_, [](const Queued& queued) {
-                             return queued.spec->runs_script();
-                           });
-    chosen_ = {issued_ + 1, database_before, state_.database, rehearsed};
-  }
+  if (state_.database != database_before) chosen_ = {issued_ + 1, database_before};
   const bool watched = !watched_.empty();
   unwatch();  // before its own writes touch the watched keys
   const bool read_only = (queued_needs_ & kNeedsDisk) == 0;
@@ -318,8 +312,7 @@ void Session::exec_replicated(const Growth& growth) {
 }
 
 void Session::give_up_oldest() {
-  if (completed_ + 1 != chosen_.command || state_.database != chosen_.database) return;
-  state_.database = chosen_.before;
+  if (completed_ + 1 == chosen_.command) state_.database = chosen_.before;
 }
 
 void Session::run_local_step(const CommandSpec& spec, Args args, resp::ReplyBuffer& reply) {

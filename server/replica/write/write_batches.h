@@ -40,9 +40,6 @@ class WriteBatches {
   void add_transaction(ReplyTo origin, std::unique_ptr<TransactionPlan> plan,
                        std::string_view arguments, bool read_only, bool watched, uint16_t slot,
                        const Growth& growth);
-  // Whether a write that is added now is rehearsed, because earlier writes may make its growth
-  // wrong. The rehearsal leaves it out if there is no memory for it.
-  bool needs_trial(const Growth& growth) const;
   const Batch& open() const { return open_; }
   // The batch will be proposed even if it stays empty, because its time settles deadlines.
   void force_open() { open_.forced = true; }
@@ -86,6 +83,9 @@ class WriteBatches {
   void refuse_all(size_t answered, const std::function<void(BatchNumber)>& before);
 
  private:
+  // Whether a write that is added now is rehearsed, because earlier writes may make its growth
+  // wrong. The rehearsal leaves it out if there is no memory for it.
+  bool needs_trial(const Growth& growth) const;
   void keep_apart(bool scripts, bool trial, bool once);
   void count_growth(const Growth& growth);
   void close_if_ended();

@@ -56,6 +56,18 @@ TEST_F(Memory, WritesAfterAScriptAreJudgedByWhatItWrote) {
   EXPECT_EQ(client.take(), std::string("$-1\r\n:1\r\n") + test::kOutOfMemory + "+OK\r\n");
 }
 
+// The transaction itself needs no rehearsal, but it shares its batch with a write that does.
+TEST_F(Memory, ARefusedTransactionChoosesNoDatabaseForTheCommandsAfterIt) {
+  client.call("SETRANGE v 1000000 x");
+  for (const char* command : {"RPUSH list v v v v", "SORT list BY nosort GET * STORE sorted",
+                              "MULTI", "SELECT 5", "SETRANGE b 6000000 x", "EXEC"}) {
+    ASSERT_TRUE(client.send(command));
+  }
+  EXPECT_THAT(client.call("SET k 1"),
+              testing::EndsWith(test::kOutOfMemory + std::string("+OK\r\n")));
+  EXPECT_EQ(client.call("GET k"), "$1\r\n1\r\n");
+}
+
 TEST_F(Memory, AWriteIsRefusedForWhatItsArgumentsWouldTakeAndNotForTheirOwnSize) {
   const raft::Index last = node.replica().node().last_index();
   EXPECT_EQ(client.call("SETRANGE k 200000000 x"), test::kOutOfMemory);
