@@ -7,6 +7,8 @@
 #include <cstring>
 #include <utility>
 
+#include "base/prefetch.h"
+
 namespace raftkv::server {
 namespace {
 
@@ -96,11 +98,17 @@ void ClientConnection::start(RequestSink* sink) {
   stream_.set_reading(true);
 }
 
+void ClientConnection::prefetch() const {
+  prefetch_object(*this);
+  sink_->prefetch();
+}
+
 // --- input ------------------------------------------------------------------------------------
 
 std::span<char> ClientConnection::space() {
   const std::span<char> shared(context_.read_buffer.get(), ConnectionContext::kReadBufferBytes);
   if (phase_ != Phase::kOpen) return shared;
+  prefetch();  // while the system call reads
   if (stopped() && !reads_ahead()) {
     // Reading stops here, and not already when the command began to wait: most waits end before the
     // client sends more, and stopping and starting costs two system calls.

@@ -100,6 +100,9 @@ class ClientConnection final : public SessionOwner, private ByteStream::Owner {
   // Begins to read. From now on `sink` belongs to the connection.
   void start(RequestSink* sink);
 
+  // A hint that the connection and its sink are about to be used. Only between start() and close().
+  void prefetch() const;
+
   // Executes the commands that had to wait, as far as that is possible now.
   void proceed();
   // Writes the replies, and closes the connection if no more can follow. Takes the connection off

@@ -219,6 +219,8 @@ void ClientListener::Impl::flush() {
   resume();
   const size_t count = context_.attention.size();
   for (size_t slot = 0; slot < count; ++slot) {
+    const ClientConnection* next = slot + 1 < count ? context_.attention.at(slot + 1) : nullptr;
+    if (next != nullptr) next->prefetch();  // while the system call writes
     if (ClientConnection* connection = context_.attention.at(slot)) connection->write_replies();
   }
   if (count != 0) context_.attention.drop_front(count);

@@ -117,6 +117,7 @@ void Replica::resume_waiting() {
   effects_.key_waits().wake_due(monotonic_us());
   for (Session* session : effects_.key_waits().take_woken()) session->resume();
   for (Session* session : end_replication_waits()) session->resume();
+  if (turn_waits_.empty()) return;
   for (Session* session : turn_waits_.take_ready()) session->resume();
 }
 

@@ -21,9 +21,9 @@
 #include <string_view>
 #include <vector>
 
+#include "base/prefetch.h"
 #include "storage/data/bucket.h"
 #include "storage/data/entry.h"
-#include "storage/data/prefetch.h"
 
 namespace raftkv::data {
 

@@ -76,7 +76,7 @@ STREAM_WORD = re.compile(r"\buv_(?:accept|alloc|buf|connect|listen|read|shutdown
 # A command's declaration says what the command is. Code that compares names would miss a new relative of it.
 BY_NAME = re.compile(r"same_word\([\w.]*args\[0\]|\bspec(?:\.|->)name\)?(?: [!=]= (?:std::string_view\()?\"|\.starts_with)")
 
-PREFETCH_HOME = "storage/data/prefetch.h"
+PREFETCH_HOME = "base/prefetch.h"
 WALK = "_ZN6raftkv4data3Cut7advanceEm"  # Cut::advance(size_t)
 
 GTEST = re.compile(r"^TEST(?:_[FP])?\(\s*(\w+)\s*,\s*(\w+)", re.MULTILINE)

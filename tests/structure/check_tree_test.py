@@ -35,7 +35,7 @@ class Tree(unittest.TestCase):
 
     def test_a_prefetch_that_may_be_dropped_is_found(self):
         hint = "  _" + "_builtin_prefetch(entry);\n"
-        self.write("storage/data/prefetch.h", hint)
+        self.write("base/prefetch.h", hint)
         self.assertEqual(self.found(), [])
         self.write("storage/data/table.cc", hint)
         self.assertEqual(len(self.found()), 1)

@@ -36,6 +36,13 @@ std::vector<ScriptOutcome> take_outcomes(Batch& batch, const BatchItem& item) {
           std::make_move_iterator(begin + static_cast<ptrdiff_t>(count))};
 }
 
+// Prefetches the session of item `next`, unless the item before it has the same.
+void prefetch_next_session(const Batch& batch, size_t next) {
+  if (next == batch.items.size()) return;
+  const Session* session = batch.items[next].origin.session;
+  if (session != nullptr && session != batch.items[next - 1].origin.session) session->prefetch();
+}
+
 }  // namespace
 
 void Applier::take(std::vector<raft::Entry> committed) {
@@ -141,6 +148,7 @@ bool Applier::apply_own(const raft::Entry& entry) {
     const bool runs = !item.own() && item.refusal == nullptr;
     if (item_beside_ == nullptr && runs && lend_item(batch, item)) return false;
     progress_.take_item();
+    prefetch_next_session(batch, progress_.items_done());
     const uint64_t before_ns = state_.busy_ns();
     apply_item(entry, batch, item);
     share_.add_step(state_.busy_ns() - before_ns);

@@ -66,6 +66,8 @@ class RequestSink {
 
   // The client was idle for a while: frees memory that was kept for its next command.
   virtual void rest() {}
+  // A hint that the sink is about to be used. With many clients it has left the processor's caches.
+  virtual void prefetch() const {}
 
   // Complete replies, in order, ready to be sent. The connection takes them by swapping or
   // clearing.

@@ -11,6 +11,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/prefetch.h"
 #include "server/command/client_state.h"
 #include "server/command/command.h"
 #include "server/command/host.h"
@@ -41,6 +42,7 @@ class Session final : public RequestSink, public Listener, private SessionComman
   void send_off() override;
   void stop_listening() override;
   void rest() override;
+  void prefetch() const override { prefetch_object(*this); }
 
   // Listener: a message between two replies.
   resp::Protocol listens_in() const override { return state_.protocol; }
@@ -270,14 +272,11 @@ class Session final : public RequestSink, public Listener, private SessionComman
   Needs queued_needs_ = 0;                        // of all queued commands together
   uint16_t queued_slot_ = 0;                      // of the first key in the queued commands
   std::vector<Publication> queued_publications_;  // by the EXEC that is being executed
-  // The last EXEC that contained a SELECT.
+  // The last EXEC that contained a SELECT. If it is stopped or refused, the SELECT has no effect
+  // either. So later commands wait until the EXEC is answered: their database is not known before.
   struct Chosen {
     uint64_t command = 0;  // its number, as issued_ counts them
     uint32_t before = 0;
-    uint32_t database = 0;
-    // The EXEC is rehearsed. If it is stopped or refused there, the SELECT has no effect either. So
-    // later commands wait until the EXEC is answered, because their database is not known before.
-    bool rehearsed = false;
   };
   Chosen chosen_;
 

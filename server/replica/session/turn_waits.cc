@@ -23,10 +23,6 @@ bool is_same_for_all(WaitReason reason) {
 
 }  // namespace
 
-bool TurnWaits::empty() const {
-  return std::ranges::all_of(waits_, [](const auto& sessions) { return sessions.empty(); });
-}
-
 size_t TurnWaits::blocked_count() const {
   size_t count = 0;
   for (const std::vector<Session*>& sessions : waits_) {
@@ -57,6 +53,7 @@ std::vector<Session*> TurnWaits::take_ready() {
     ready.insert(ready.end(), first, sessions.end());
     sessions.erase(first, sessions.end());
   }
+  size_ -= ready.size();
   return ready;
 }
 

@@ -33,10 +33,13 @@ enum class WaitReason : uint8_t {
 
 class TurnWaits {
  public:
-  void add(Session* session, WaitReason reason) { of(reason).push_back(session); }
-  void remove(Session* session, WaitReason reason) { std::erase(of(reason), session); }
+  void add(Session* session, WaitReason reason) {
+    of(reason).push_back(session);
+    ++size_;
+  }
+  void remove(Session* session, WaitReason reason) { size_ -= std::erase(of(reason), session); }
 
-  bool empty() const;
+  bool empty() const { return size_ == 0; }
   // How many of them wait for other clients, or for the end of a pause.
   size_t blocked_count() const;
   // When a change of members is given up, on the monotonic clock. UINT64_MAX: never.
@@ -48,6 +51,7 @@ class TurnWaits {
   std::vector<Session*>& of(WaitReason reason) { return waits_[static_cast<size_t>(reason)]; }
 
   std::array<std::vector<Session*>, static_cast<size_t>(WaitReason::kWritePause) + 1> waits_;
+  size_t size_ = 0;  // of all lists together
 };
 
 }  // namespace raftkv::server

@@ -2,8 +2,8 @@
 
 #include <limits>
 
+#include "base/prefetch.h"
 #include "storage/data/pages/inner_page.h"
-#include "storage/data/prefetch.h"
 
 namespace raftkv::data {
 namespace {

@@ -3,6 +3,7 @@
 #include <rocksdb/cache.h>
 #include <rocksdb/env.h>
 #include <rocksdb/rate_limiter.h>
+#include <rocksdb/slice_transform.h>
 #include <rocksdb/table.h>
 
 #include <array>
@@ -127,6 +128,9 @@ rocksdb::ColumnFamilyOptions meta_family_options(size_t memtable_bytes) {
   rocksdb::ColumnFamilyOptions options = log_family_options(memtable_bytes);
   options.target_file_size_base = kMiB;
   options.level0_file_num_compaction_trigger = 4;
+  // Each write has the same few keys. With this the memtable remembers where each key was inserted
+  // last, and does not search among all its earlier versions.
+  options.memtable_insert_with_hint_prefix_extractor.reset(rocksdb::NewNoopTransform());
   return options;
 }
 
