@@ -113,8 +113,8 @@ class Server final : public LendingHost,
   bool password_required() const override { return passwords_.required(); }
   bool accepts_password(std::string_view given) const override { return passwords_.accept(given); }
   std::vector<Setting> settings() const override;
-  std::expected<void, std::string> change_setting(std::string_view name,
-                                                  std::string_view value) override;
+  std::expected<void, SettingRefusal> change_settings(
+      std::span<const SettingChange> changes) override;
   std::expected<void, std::string> rewrite_settings() override;
   void set_active_expiry(bool on) override { replica_->proposer().set_active_expiry(on); }
   bool transfer_leadership(uint64_t target) override {

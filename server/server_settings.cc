@@ -4,6 +4,7 @@
 #include <glog/logging.h>
 
 #include <optional>
+#include <utility>
 
 #include "server/command/local_text.h"
 #include "server/server.h"
@@ -51,6 +52,25 @@ std::expected<SettingValue, std::string> parse_for_redis(const SettingSpec& spec
   return value;
 }
 
+std::expected<void, std::string> change_in(Config& config, const SettingChange& change) {
+  const SettingSpec* const spec = find_by_config_name(change.name);
+  if (spec == nullptr || spec->change != SettingSpec::Change::kAtOnce) {
+    return std::unexpected("can't set immutable config");
+  }
+  const auto value = parse_for_redis(*spec, change.value);
+  if (!value) return std::unexpected(value.error());
+  set_setting(*spec, *value, config);
+  return {};
+}
+
+// Tools set an empty password to be sure that there is none.
+std::expected<void, std::string> keep_passwords(std::string_view text, bool required) {
+  if (text.empty() && !required) return {};
+  return std::unexpected(
+      "passwords come from the files of --requirepass_file and --config: change them on each "
+      "node, and send the node SIGHUP");
+}
+
 }  // namespace
 
 std::vector<Setting> Server::settings() const {
@@ -76,30 +96,38 @@ std::vector<Setting> Server::settings() const {
   return settings;
 }
 
-std::expected<void, std::string> Server::change_setting(std::string_view name,
-                                                        std::string_view text) {
-  if (name == kRequirepass) {
-    if (text.empty() && !passwords_.required()) return {};
-    return std::unexpected(
-        "passwords come from the files of --requirepass_file and --config: change them on each "
-        "node, and send the node SIGHUP");
-  }
-  if (EncodingLimits::has(name)) return encoding_limits_.change(name, text);
-  const SettingSpec* const spec = find_by_config_name(name);
-  if (spec == nullptr || spec->change != SettingSpec::Change::kAtOnce) {
-    return std::unexpected("can't set immutable config");
-  }
-  const auto value = parse_for_redis(*spec, text);
-  if (!value) return std::unexpected(value.error());
-  if (*value == current_value(*spec, config_)) return {};
+std::expected<void, SettingRefusal> Server::change_settings(
+    std::span<const SettingChange> changes) {
   Config wanted = config_;
-  set_setting(*spec, *value, wanted);
-  if (const auto conflict = conflict_in(wanted)) return std::unexpected(*conflict);
-  config_ = std::move(wanted);
-  apply_settings();
-  // The client's own text may have any length.
-  tell(Severity::kNote, "settings",
-       fmt::format("{} is {} from now on", name, setting_text(*spec, *value)));
+  EncodingLimits limits = encoding_limits_;
+  std::string_view suspect;  // the change with which a conflict began
+  for (const SettingChange& change : changes) {
+    std::expected<void, std::string> changed;
+    if (change.name == kRequirepass) {
+      changed = keep_passwords(change.value, passwords_.required());
+    } else if (EncodingLimits::has(change.name)) {
+      changed = limits.change(change.name, change.value);
+    } else {
+      changed = change_in(wanted, change);
+    }
+    if (!changed) return std::unexpected(SettingRefusal{change.name, changed.error()});
+    if (suspect.empty() && conflict_in(wanted)) suspect = change.name;
+  }
+  if (const auto conflict = conflict_in(wanted)) {
+    return std::unexpected(SettingRefusal{std::string(suspect), *conflict});
+  }
+  encoding_limits_ = std::move(limits);
+  const Config before = std::exchange(config_, std::move(wanted));
+  bool any_changed = false;
+  for (const SettingSpec& spec : setting_table()) {
+    const SettingValue value = current_value(spec, config_);
+    if (value == current_value(spec, before)) continue;
+    any_changed = true;
+    // The client's own text may have any length.
+    tell(Severity::kNote, "settings",
+         fmt::format("{} is {} from now on", spec.config_name(), setting_text(spec, value)));
+  }
+  if (any_changed) apply_settings();
   return {};
 }
 
@@ -116,21 +144,30 @@ void Server::apply_settings() {
 void Server::reload_settings() {
   if (config_.given.file().empty()) return;
   const auto refuse = [](const std::string& error) {
-    LOG(ERROR) << "SIGHUP: " << error << ". The settings of before still count";
+    LOG(ERROR) << "SIGHUP: " << error << ". The node keeps its current settings";
   };
   auto given = config_.given.read_again();
   if (!given) return refuse(given.error());
   const auto wanted = make_config(*given);
   if (!wanted) return refuse(given->with_place(wanted.error()));
   const std::vector<std::string> changed = given->changed_since(config_.given);
-  if (changed.empty()) LOG(INFO) << "SIGHUP: " << given->file() << " says what it said before";
+  // The file is valid by itself, but the node also keeps the values from CONFIG SET.
+  Config merged = config_;
   for (const std::string& name : changed) {
     const SettingSpec& spec = *find_setting(name);
-    const bool at_once = spec.change == SettingSpec::Change::kAtOnce;
-    if (at_once) set_setting(spec, current_value(spec, *wanted), config_);
+    if (spec.change != SettingSpec::Change::kAtOnce) continue;
+    set_setting(spec, current_value(spec, *wanted), merged);
+  }
+  if (const auto conflict = conflict_in(merged)) {
+    return refuse(given->with_place(*conflict) + ". One of these values comes from CONFIG SET");
+  }
+  if (changed.empty()) LOG(INFO) << "SIGHUP: no setting has changed in " << given->file();
+  for (const std::string& name : changed) {
+    const bool at_once = find_setting(name)->change == SettingSpec::Change::kAtOnce;
     LOG(INFO) << "SIGHUP: " << name << " has changed in " << given->file()
               << (at_once ? " and counts from now on" : ", which counts from the next start on");
   }
+  config_ = std::move(merged);
   config_.given = std::move(*given);
   apply_settings();
 }
@@ -151,6 +188,12 @@ std::expected<void, std::string> Server::rewrite_settings() {
     changed.emplace(spec.name, setting_text(spec, now));
   }
   if (changed.empty()) return {};
+  // The next start also takes the command line, and the lines that somebody has edited meanwhile.
+  if (const auto next = make_config(given->with_lines(changed)); !next) {
+    return std::unexpected(
+        "Rewriting config file: the node would not start with this file and its command line: " +
+        next.error());
+  }
   if (auto written = rewrite_settings_file(file, changed); !written) {
     return std::unexpected("Rewriting config file: " + written.error());
   }

@@ -93,9 +93,9 @@ enum CommandFlag : uint32_t {
   kLeaderOnly = 1u << 22,
   // Ours, not shown: ends a transaction, even if the command itself is refused (EXEC).
   kEndsMulti = 1u << 23,
-  // Ours, not shown: changes the connection itself, so it runs only once every earlier reply of the
-  // connection is complete.
-  kBarrier = 1u << 24,
+  // Ours, not shown: a local command that may run before the earlier commands of its connection are
+  // complete, because it neither sees nor changes what they do (PING). Other local commands wait.
+  kOvertakes = 1u << 24,
   // Ours, not shown: acts at once between MULTI and EXEC, where other commands are queued.
   kActsInMulti = 1u << 25,
   // ACL categories that follow neither from the flags above nor from the group. Shown by COMMAND
@@ -188,6 +188,8 @@ struct CommandSpec {
   // For a command that carries another one (RAFT.ONCE): the place of the carried command's name in
   // the arguments, or a place beyond their end if there is none.
   size_t (*wrapped_at)(Args) = nullptr;
+  // Whether the argument at `place` is a password, which SLOWLOG and MONITOR must not show.
+  bool (*secret)(Args, size_t place) = nullptr;
 
   bool is_write() const { return flags & (kWrite | kUnshownWrite); }
   bool runs_script() const { return flags & kRunsScript; }

@@ -4,10 +4,12 @@
 
 #include <algorithm>
 #include <map>
+#include <set>
 
 #include "server/command/glob.h"
 #include "server/command/local_text.h"
 #include "server/command/one_node.h"
+#include "server/command/secrets.h"
 #include "server/command/shared_setting.h"
 
 namespace raftkv::server {
@@ -42,22 +44,16 @@ constexpr Fact kFacts[] = {
     {"client-query-buffer-limit", "1073741824"},
 };
 
-struct Change {
-  std::string name;
-  std::string_view value;
-  std::string before;
-  bool writable = false;
-};
-
 std::string set_failure(std::string_view name, std::string_view reason) {
   return fmt::format("ERR CONFIG SET failed (possibly related to argument '{}') - {}", name,
                      reason);
 }
 
 // The changes that a CONFIG SET asks for, or the error. Nothing is changed before all is checked.
-std::expected<std::vector<Change>, std::string> plan_changes(const Host& host, Args pairs) {
+std::expected<std::vector<SettingChange>, std::string> plan_changes(const Host& host, Args pairs) {
   const std::vector<Setting> settings = all_settings(host);
-  std::vector<Change> changes;
+  std::vector<SettingChange> changes;
+  std::set<std::string> named;
   for (size_t i = 0; i + 1 < pairs.size(); i += 2) {
     const std::string name = lower_word(pairs[i]);
     const auto setting = std::ranges::find(settings, name, &Setting::name);
@@ -65,7 +61,7 @@ std::expected<std::vector<Change>, std::string> plan_changes(const Host& host, A
       return std::unexpected(
           fmt::format("ERR Unknown option or number of arguments for CONFIG SET - '{}'", pairs[i]));
     }
-    if (std::ranges::find(changes, name, &Change::name) != changes.end()) {
+    if (!named.insert(name).second) {
       return std::unexpected(set_failure(name, "duplicate parameter"));
     }
     // Tools set the values that they need, such as "save" to "". That succeeds if the setting has
@@ -73,7 +69,7 @@ std::expected<std::vector<Change>, std::string> plan_changes(const Host& host, A
     if (!setting->writable && !same_word(setting->value, pairs[i + 1])) {
       return std::unexpected(set_failure(name, "can't set immutable config"));
     }
-    changes.push_back({name, pairs[i + 1], setting->value, setting->writable});
+    if (setting->writable) changes.push_back({name, pairs[i + 1]});
   }
   return changes;
 }
@@ -96,21 +92,11 @@ void config_get(LocalContext& context) {
 void config_set(LocalContext& context) {
   const Args pairs = context.args.subspan(2);
   if (pairs.size() % 2 != 0) return context.reply.error(kSyntaxError);
-  const std::expected<std::vector<Change>, std::string> changes = plan_changes(context.host, pairs);
+  const auto changes = plan_changes(context.host, pairs);
   if (!changes) return context.reply.error(changes.error());
-  for (size_t i = 0; i < changes->size(); ++i) {
-    const Change& change = (*changes)[i];
-    if (!change.writable) continue;
-    const auto result = context.host.change_setting(change.name, change.value);
-    if (result) continue;
-    // Undo the earlier changes of this call: it changes all settings or none.
-    for (const Change& done : std::span(*changes).first(i)) {
-      if (!done.writable) continue;
-      // This can't fail: the old value was accepted before.
-      [[maybe_unused]] const auto undone = context.host.change_setting(done.name, done.before);
-    }
-    return context.reply.error(set_failure(change.name, result.error()));
-  }
+  const auto changed = context.host.change_settings(*changes);
+  if (!changed)
+    return context.reply.error(set_failure(changed.error().name, changed.error().reason));
   context.reply.ok();
 }
 
@@ -196,7 +182,8 @@ std::span<const CommandSpec> config_subcommands() {
                  "`lfu-log-factor` and `lfu-decay-time` count for all nodes, and stay; each must "
                  "be set alone.",
        .tips = "request_policy:all_nodes response_policy:all_succeeded",
-       .refusal = refuse_shared_setting},
+       .refusal = refuse_shared_setting,
+       .secret = is_secret_of_config_set},
       {.name = "resetstat",
        .arity = 2,
        .flags = kAdministration,

@@ -7,6 +7,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -201,6 +202,18 @@ struct Setting {
   bool writable = false;  // CONFIG SET may change it at run time
 };
 
+// One pair of a CONFIG SET.
+struct SettingChange {
+  std::string name;  // in lower case
+  std::string_view value;
+};
+
+// Why a CONFIG SET is refused.
+struct SettingRefusal {
+  std::string name;
+  std::string reason;  // in Redis's words: "argument must be 'yes' or 'no'"
+};
+
 // Messages between this node and the other members since it started.
 struct PeerTraffic {
   uint64_t messages_sent = 0;
@@ -268,10 +281,10 @@ class Host {
   virtual bool accepts_password(std::string_view) const { return true; }
 
   virtual std::vector<Setting> settings() const = 0;
-  // The error is the reason alone, in Redis's words ("argument must be 'yes' or 'no'").
-  virtual std::expected<void, std::string> change_setting(std::string_view name,
-                                                          std::string_view value) = 0;
-  // Writes the settings that were changed by change_setting() into the configuration file.
+  // Makes all changes or none. Only the result of all changes must be free of conflicts.
+  virtual std::expected<void, SettingRefusal> change_settings(
+      std::span<const SettingChange> changes) = 0;
+  // Writes the settings that were changed by change_settings() into the configuration file.
   virtual std::expected<void, std::string> rewrite_settings() {
     return std::unexpected("The server is running without a config file");
   }

@@ -10,6 +10,13 @@ namespace raftkv::server {
 
 inline constexpr std::string_view kRedacted = "(redacted)";
 
-bool is_secret(const CommandSpec& spec, Args args, size_t place);
+inline bool is_secret(const CommandSpec& spec, Args args, size_t place) {
+  return spec.secret != nullptr && spec.secret(args, place);
+}
+
+// For CommandSpec::secret.
+bool is_secret_of_auth(Args args, size_t place);
+bool is_secret_of_hello(Args args, size_t place);
+bool is_secret_of_config_set(Args args, size_t place);
 
 }  // namespace raftkv::server

@@ -165,7 +165,7 @@ std::span<const CommandSpec> server_commands() {
        .replaced_by = "`REPLICAOF`"},
       {.name = "shutdown",
        .arity = -1,
-       .flags = kAdmin | kNoScript | kLoading | kStale | kNoMulti | kAllowBusy | kBarrier,
+       .flags = kAdmin | kNoScript | kLoading | kStale | kNoMulti | kAllowBusy,
        .keys = {},
        .local = shutdown,
        .group = "server",

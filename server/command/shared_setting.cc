@@ -44,29 +44,40 @@ struct SharedSetting {
   std::string_view name;
   std::string (*text)(const SharedValues&);
   Result (*set)(SharedValues&, std::string_view text);
+  std::string_view meaning;
 };
 constexpr SharedSetting kSettings[] = {
-    {kNotifyEvents, [](const SharedValues& values) { return values.events.letters(); }, set_events},
+    {kNotifyEvents, [](const SharedValues& values) { return values.events.letters(); }, set_events,
+     "Which keyspace notifications are published, in the letters of Redis: `Ag$lshzxeKEtmdn`. "
+     "Empty: none."},
     {"maxmemory-policy",
      [](const SharedValues& values) { return std::string(name_of(values.eviction.policy)); },
-     set_policy},
+     set_policy,
+     "Which keys are deleted when the data reach `maxmemory`, by the names of Redis, such as "
+     "`allkeys-lru` or `volatile-ttl`. `noeviction`: none, and writes that need memory are "
+     "refused."},
     {"maxmemory-samples",
      [](const SharedValues& values) { return std::to_string(values.eviction.samples); },
      [](SharedValues& values, std::string_view text) {
        return set_number(values.eviction.samples, text, 1);
-     }},
+     },
+     "How many keys are compared to choose one that is deleted. At least 1."},
     {"lfu-log-factor",
      [](const SharedValues& values) { return std::to_string(values.eviction.access.log_factor); },
      [](SharedValues& values, std::string_view text) {
        return set_number(values.eviction.access.log_factor, text, 0);
-     }},
+     },
+     "For the LFU policies: the higher this value, the more accesses a key needs to increase its "
+     "counter."},
     {"lfu-decay-time",
      [](const SharedValues& values) {
        return std::to_string(values.eviction.access.decay_minutes);
      },
      [](SharedValues& values, std::string_view text) {
        return set_number(values.eviction.access.decay_minutes, text, 0);
-     }},
+     },
+     "For the LFU policies: the minutes without an access after which the counter of a key "
+     "decreases by one. 0: never."},
 };
 
 const SharedSetting* setting_named(std::string_view name) {
@@ -98,6 +109,10 @@ std::span<const std::string_view> SharedValues::names() {
     return names;
   }();
   return kNames;
+}
+
+std::string_view SharedValues::meaning(std::string_view name) {
+  return setting_named(name)->meaning;
 }
 
 std::string SharedValues::text(std::string_view name) const {

@@ -173,6 +173,14 @@ std::expected<void, std::string> GivenSettings::read_file() {
   return {};
 }
 
+GivenSettings GivenSettings::with_lines(const std::map<std::string, std::string>& values) const {
+  GivenSettings given = *this;
+  for (const auto& [name, value] : values) {
+    if (!commanded_.contains(name)) given.lines_[name].value = value;
+  }
+  return given;
+}
+
 std::string GivenSettings::text(const SettingSpec& spec) const {
   const auto commanded = commanded_.find(spec.name);
   if (commanded != commanded_.end()) return commanded->second;
@@ -203,7 +211,7 @@ std::vector<std::string> GivenSettings::changed_since(const GivenSettings& befor
 std::string GivenSettings::help() {
   std::string text;
   for (const SettingSpec& spec : setting_table()) {
-    if (spec.kind == SettingSpec::Kind::kSecret) continue;  // no flag
+    if (spec.kind == SettingSpec::Kind::kSecret) continue;  // not a flag
     text += fmt::format("  --{}={}\n      {}{}{}\n", spec.name, spec.usual, spec.unit,
                         spec.unit.empty() ? "" : ". ", spec.meaning);
   }

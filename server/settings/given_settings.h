@@ -23,6 +23,8 @@ class GivenSettings {
   static std::expected<GivenSettings, std::string> read(std::vector<std::string> arguments);
   // Reads the same arguments and the file again. The file may have changed.
   std::expected<GivenSettings, std::string> read_again() const { return read(arguments_); }
+  // The settings that read_again() would return if the file had these values, by name.
+  GivenSettings with_lines(const std::map<std::string, std::string>& values) const;
 
   // The given text of the setting, or its default.
   std::string text(const SettingSpec& spec) const;

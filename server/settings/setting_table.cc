@@ -275,9 +275,10 @@ constexpr SettingSpec kSettingSpecs[] = {
      .usual = "",
      .change = Change::kAtOnce,
      .field = FIELD(requirepass),
-     .meaning = "A password that clients may use, besides those in `--requirepass_file`. It is no "
-                "flag, because all users of a machine can see command lines: write it into the "
-                "file that `--config` names, and let no other users read that file."},
+     .meaning = "A password that clients may use, besides those in `--requirepass_file`. It can't "
+                "be given as a flag, because all users of a machine can see command lines. Write "
+                "it into the file that `--config` names, and let no other users read that file. "
+                "`CONFIG SET` can't change it."},
     {.name = "protected_mode",
      .kind = Kind::kSwitch,
      .usual = "true",

@@ -69,7 +69,7 @@ inline std::unexpected<std::string> wrong(std::string text) {
 std::span<const SettingSpec> setting_table();
 const SettingSpec* find_setting(std::string_view name);
 
-// The value in `text`. The error says what is allowed: "give a number".
+// The value in `text`. The error says what is allowed: "give true or false".
 std::expected<SettingValue, std::string> parse_setting(const SettingSpec& spec,
                                                        std::string_view text);
 bool within_limits(const SettingSpec& spec, const SettingValue& value);

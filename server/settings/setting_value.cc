@@ -81,7 +81,7 @@ std::optional<uint64_t> parse_number_value(const SettingSpec& spec, std::string_
 std::string what_is_allowed(const SettingSpec& spec) {
   switch (spec.kind) {
     case Kind::kNumber:
-      return "give a number";
+      return "give a number " + limits_text(spec);
     case Kind::kBytes:
       return "give bytes, such as 1000000 or 64MiB";
     case Kind::kMemory:

@@ -1,6 +1,7 @@
-// Prints docs/settings.md from the table of settings.
+// Prints docs/settings.md from the two tables of settings.
 #include <fmt/format.h>
 
+#include "server/command/shared_setting.h"
 #include "server/settings/setting_table.h"
 
 namespace raftkv::server {
@@ -8,14 +9,24 @@ namespace {
 
 constexpr std::string_view kPreface =
     "# Settings\n\n"
-    "Generated from the table of settings by `raftkv-server --print_settings_md`; do not edit.\n\n"
-    "Each setting can be given as a flag, `--name=value`, or as a line `name = value` in the file "
+    "Generated from the tables of settings by `raftkv-server --print_settings_md`; do not edit.\n\n"
+    "## Settings of one node\n\n"
+    "A setting is given as a flag, `--name=value`, or as a line `name = value` in the file "
     "that `--config` names; see [operations.md](operations.md). Sizes may have the units `KiB`, "
-    "`MiB` and `GiB`. Settings with *at once* can be changed while a node runs: by `CONFIG SET`, "
-    "whose change is lost at the next start unless `CONFIG REWRITE` writes it into the file, or by "
-    "a change of the file and SIGHUP.\n\n"
-    "| setting | default | limits | unit | changes | meaning |\n"
-    "| --- | --- | --- | --- | --- | --- |\n";
+    "`MiB` and `GiB`. Settings with *at once* can be changed while a node runs: by a change of the "
+    "file and SIGHUP, or by `CONFIG SET`. A change by `CONFIG SET` is lost at the next start, "
+    "unless `CONFIG REWRITE` writes it into the file. `CONFIG GET` and `CONFIG SET` take the name "
+    "in the second column.\n\n"
+    "| setting | name in `CONFIG` | default | limits | unit | changes | meaning |\n"
+    "| --- | --- | --- | --- | --- | --- | --- |\n";
+
+constexpr std::string_view kSharedPreface =
+    "\n## Settings of the whole cluster\n\n"
+    "These settings are replicated: all nodes have the same values, also after a restart. They "
+    "can't be given as flags or in the file. Set each by a `CONFIG SET` of its own, on the leader "
+    "or at the port of `--single_listen`.\n\n"
+    "| name in `CONFIG` | default | meaning |\n"
+    "| --- | --- | --- |\n";
 
 bool has_limits(const SettingSpec& spec) {
   return (spec.kind == SettingSpec::Kind::kNumber || spec.kind == SettingSpec::Kind::kBytes) &&
@@ -27,14 +38,31 @@ std::string usual_of(const SettingSpec& spec) {
   return spec.usual.empty() ? "empty" : std::string(spec.usual);
 }
 
+std::string config_names_of(const SettingSpec& spec) {
+  if (spec.old_name.empty()) return fmt::format("`{}`", spec.config_name());
+  return fmt::format("`{}` or `{}`", spec.config_name(), spec.old_name);
+}
+
+std::string_view when_it_changes(const SettingSpec& spec) {
+  if (spec.change != SettingSpec::Change::kAtOnce) return "";
+  return spec.kind == SettingSpec::Kind::kSecret ? "by SIGHUP only" : "at once";
+}
+
 }  // namespace
 
 std::string settings_markdown() {
   std::string text(kPreface);
   for (const SettingSpec& spec : setting_table()) {
-    text += fmt::format("| `{}` | {} | {} | {} | {} | {} |\n", spec.name, usual_of(spec),
-                        has_limits(spec) ? limits_text(spec) : "", spec.unit,
-                        spec.change == SettingSpec::Change::kAtOnce ? "at once" : "", spec.meaning);
+    text +=
+        fmt::format("| `{}` | {} | {} | {} | {} | {} | {} |\n", spec.name, config_names_of(spec),
+                    usual_of(spec), has_limits(spec) ? limits_text(spec) : "", spec.unit,
+                    when_it_changes(spec), spec.meaning);
+  }
+  text += kSharedPreface;
+  for (const std::string_view name : SharedValues::names()) {
+    const std::string usual = SharedValues().text(name);
+    text += fmt::format("| `{}` | {} | {} |\n", name, usual.empty() ? "empty" : usual,
+                        SharedValues::meaning(name));
   }
   return text;
 }

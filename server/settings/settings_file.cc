@@ -85,7 +85,7 @@ std::expected<std::vector<SettingLine>, std::string> parse_text(const std::strin
     if (setting->name.empty() && setting->value.empty()) continue;
     const auto before = std::ranges::find(settings, setting->name, &SettingLine::name);
     if (before != settings.end()) {
-      return wrong(fmt::format("{} stands in line {} already", setting->name, before->number));
+      return wrong(fmt::format("{} is already set in line {}", setting->name, before->number));
     }
     setting->number = number;
     settings.push_back(std::move(*setting));

@@ -250,8 +250,31 @@ class Refusals(unittest.TestCase):
                 self.assertIn(word, result.stdout.lower())
 
 
+HARD = "client-output-hard-bytes"
+SOFT = "client-output-soft-bytes"
+
+
+def values_of(client, *names):
+    return [int(client.call("CONFIG", "GET", name)[1]) for name in names]
+
+
 class Settings(ClusterTestCase):
     NODES = 1
+
+    def test_config_set_checks_the_result_of_all_pairs(self):
+        with self.cluster.nodes[0].connect() as client:
+            self.assertEqual(client.call("CONFIG", "SET", HARD, "2GiB", SOFT, "1GiB"), "OK")
+            self.assertEqual(client.call("CONFIG", "SET", HARD, "256MiB", SOFT, "1MiB"), "OK")
+            self.assertEqual(values_of(client, HARD, SOFT), [256 << 20, 1 << 20])
+
+    def test_a_refused_config_set_changes_nothing(self):
+        with self.cluster.nodes[0].connect() as client:
+            names = ("maxclients", "set-max-intset-entries", SOFT, "timeout")
+            before = values_of(client, *names)
+            for name, value in ((SOFT, "4GiB"), ("timeout", "soon")):
+                reply = client.call("CONFIG", "SET", "maxclients", "55", name, value, "set-max-intset-entries", "7")
+                self.assertIn(f"related to argument '{name}'", reply)
+                self.assertEqual(values_of(client, *names), before)
 
     def test_config_set_answers_in_the_words_of_redis(self):
         with self.cluster.nodes[0].connect() as client:
@@ -350,12 +373,33 @@ class SettingsFile(unittest.TestCase):
         process.terminate()
         self.assertEqual(process.wait(timeout=10 * TIME_FACTOR), 0)
 
+    def test_sighup_refuses_a_file_that_conflicts_with_config_set(self):
+        self.write()
+        process, said = self.start()
+        with Connection((HOST, self.base)) as client:
+            self.assertEqual(client.call("CONFIG", "SET", SOFT, "200MiB"), "OK")
+            self.write("client_output_hard_bytes = 2MiB", "maxclients = 77")
+            process.send_signal(signal.SIGHUP)
+            until(lambda: "client_output_hard_bytes" in said(), 10, "the file is read again")
+            self.assertEqual(values_of(client, HARD, SOFT, "maxclients"), [256 << 20, 200 << 20, 10000])
+            self.assertIn(f"{self.path}:3: --client_output_hard_bytes=2097152 is less", said())
+            self.assertEqual(client.call("CONFIG", "SET", "timeout", "5"), "OK")
+
+    def test_config_rewrite_refuses_a_file_that_conflicts_with_the_command_line(self):
+        self.write()
+        self.start("--client_output_hard_bytes=2MiB")
+        with Connection((HOST, self.base)) as client:
+            self.assertEqual(client.call("CONFIG", "SET", HARD, "1GiB", SOFT, "200MiB"), "OK")
+            self.assertIn("--client_output_hard_bytes=2097152 is less", client.call("CONFIG", "REWRITE"))
+        with open(self.path) as file:
+            self.assertNotIn("client_output", file.read())
+
     def test_a_line_that_is_not_understood_ends_the_start(self):
         for line, words in (
             ("requirepas_file = /etc/password", "did you mean requirepass_file?"),
             ("maxclients = 0", "out of range"),
             ("--maxclients = 5", "there is no setting"),
-            (f"listen = {HOST}:{self.base}", "stands in line 1 already"),
+            (f"listen = {HOST}:{self.base}", "is already set in line 1"),
         ):
             self.write(line)
             result = run_server(f"--config={self.path}")

@@ -240,8 +240,10 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
   server::Monitors& monitors() override { return replica_->monitors(); }
   server::ClientPause& client_pause() override { return replica_->pause(); }
   std::vector<server::Setting> settings() const override { return {}; }
-  std::expected<void, std::string> change_setting(std::string_view, std::string_view) override {
-    return std::unexpected("no settings here");
+  std::expected<void, server::SettingRefusal> change_settings(
+      std::span<const server::SettingChange> changes) override {
+    if (changes.empty()) return {};
+    return std::unexpected(server::SettingRefusal{changes.front().name, "no settings here"});
   }
   bool transfer_leadership(uint64_t target) override {
     return replica_->leadership().transfer(target);

@@ -100,13 +100,17 @@ class FakeHost : public server::Host {
   }
 
   std::vector<server::Setting> settings() const override { return settings_field; }
-  std::expected<void, std::string> change_setting(std::string_view name,
-                                                  std::string_view value) override {
-    if (value == "bad") {
-      return std::unexpected(std::string("argument couldn't be parsed into an integer"));
+  std::expected<void, server::SettingRefusal> change_settings(
+      std::span<const server::SettingChange> changes) override {
+    for (const server::SettingChange& change : changes) {
+      if (change.value != "bad") continue;
+      return std::unexpected(
+          server::SettingRefusal{change.name, "argument couldn't be parsed into an integer"});
     }
-    for (server::Setting& setting : settings_field) {
-      if (setting.name == name) setting.value = value;
+    for (const server::SettingChange& change : changes) {
+      for (server::Setting& setting : settings_field) {
+        if (setting.name == change.name) setting.value = change.value;
+      }
     }
     return {};
   }

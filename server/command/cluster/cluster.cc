@@ -536,7 +536,7 @@ std::span<const CommandSpec> cluster_commands() {
        .complexity = "O(1)"},
       {.name = "asking",
        .arity = 1,
-       .flags = kFast | kConnectionCategory,
+       .flags = kFast | kConnectionCategory | kOvertakes,
        .keys = {},
        .local = asking,
        .group = "cluster",

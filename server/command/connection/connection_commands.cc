@@ -6,6 +6,7 @@
 #include "server/command/host.h"
 #include "server/command/local_text.h"
 #include "server/command/pubsub/subscriptions.h"
+#include "server/command/secrets.h"
 #include "server/command/version.h"
 
 namespace raftkv::server {
@@ -164,7 +165,7 @@ std::span<const CommandSpec> connection_commands() {
   static const CommandSpec kCommands[] = {
       {.name = "ping",
        .arity = -1,
-       .flags = kFast | kWhileListening,
+       .flags = kFast | kWhileListening | kOvertakes,
        .keys = {},
        .local = ping,
        .group = "connection",
@@ -175,7 +176,7 @@ std::span<const CommandSpec> connection_commands() {
        .tips = "request_policy:all_shards response_policy:all_succeeded"},
       {.name = "echo",
        .arity = 2,
-       .flags = kLoading | kStale | kFast,
+       .flags = kLoading | kStale | kFast | kOvertakes,
        .keys = {},
        .local = echo,
        .group = "connection",
@@ -185,7 +186,7 @@ std::span<const CommandSpec> connection_commands() {
        .arguments = kEchoArguments},
       {.name = "hello",
        .arity = -1,
-       .flags = kAnytime | kBarrier,
+       .flags = kAnytime,
        .keys = {},
        .local = hello,
        .group = "connection",
@@ -193,7 +194,8 @@ std::span<const CommandSpec> connection_commands() {
        .since = "6.0.0",
        .complexity = "O(1)",
        .arguments = kHelloArguments,
-       .remark = "There is one user, `default`. Its password comes from `--requirepass_file`."},
+       .remark = "There is one user, `default`. Its password comes from `--requirepass_file`.",
+       .secret = is_secret_of_hello},
       {.name = "auth",
        .arity = -2,
        .flags = kAnytime,
@@ -204,10 +206,11 @@ std::span<const CommandSpec> connection_commands() {
        .since = "1.0.0",
        .complexity = "O(1)",
        .arguments = kAuthArguments,
-       .remark = "There is one user, `default`. Its password comes from `--requirepass_file`."},
+       .remark = "There is one user, `default`. Its password comes from `--requirepass_file`.",
+       .secret = is_secret_of_auth},
       {.name = "select",
        .arity = 2,
-       .flags = kLoading | kStale | kFast | kSelectsDatabase,
+       .flags = kLoading | kStale | kFast | kSelectsDatabase | kOvertakes,
        .keys = {},
        .local = select,
        .group = "connection",
@@ -218,7 +221,7 @@ std::span<const CommandSpec> connection_commands() {
        .remark = "Cluster clients may use it, too, as in Valkey 9."},
       {.name = "quit",
        .arity = -1,
-       .flags = kAnytime | kBarrier | kActsInMulti | kWhileListening,
+       .flags = kAnytime | kActsInMulti | kWhileListening,
        .keys = {},
        .local = quit,
        .group = "connection",
@@ -227,7 +230,7 @@ std::span<const CommandSpec> connection_commands() {
        .complexity = "O(1)"},
       {.name = "reset",
        .arity = 1,
-       .flags = kAnytime | kBarrier | kActsInMulti | kWhileListening,
+       .flags = kAnytime | kActsInMulti | kWhileListening,
        .keys = {},
        .local = reset,
        .group = "connection",

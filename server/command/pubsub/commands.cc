@@ -31,7 +31,7 @@ constexpr ArgDoc kShardMessage[] = {{.name = "shardchannel", .type = "string"},
 
 constexpr uint32_t kAnytime = kPubsub | kLoading | kStale;
 // The replies to these commands have the form of messages, so EXEC can't return them.
-constexpr uint32_t kListening = kAnytime | kNoScript | kNoMulti | kBarrier | kWhileListening;
+constexpr uint32_t kListening = kAnytime | kNoScript | kNoMulti | kWhileListening;
 constexpr char kNotInMulti[] = "Not allowed in `MULTI`.";
 
 constexpr CommandSpec listening(const char* name, int arity, KeySpecs keys, LocalHandler handler,

@@ -135,10 +135,10 @@ void Effects::ran_beside(const RunBeside& run, const ReplyTo& origin, std::strin
   state_.tell_lent_events();
 }
 
-void Effects::stale_read_ran_beside(const Session& session, const RunBeside& run) {
+void Effects::stale_read_ran_beside(const Session& session, const RunBeside& run, bool tracked) {
   notifier_.set_author(session.state().id);
   state_.tell_lent_events();
-  if (session.state().tracker == nullptr) return;
+  if (!tracked) return;
   for_each_command(run.arguments, [&](const CommandSpec& spec, Args args, uint32_t) {
     remember_earlier_read(session, spec, args, run.applied);
   });

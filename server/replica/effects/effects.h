@@ -55,7 +55,7 @@ class Effects {
   // being written.
   void ran_beside(const RunBeside& run, const ReplyTo& origin, std::string_view commands);
   // The same for a read that did not involve the leader.
-  void stale_read_ran_beside(const Session& session, const RunBeside& run);
+  void stale_read_ran_beside(const Session& session, const RunBeside& run, bool tracked);
 
   // For CLIENT TRACKING: the client may cache the keys that this command read. Call this before the
   // reply is complete.

@@ -86,7 +86,7 @@ Execution Session::execute(Args args) {
   // Checked for each command, because each may get a reply that must be held, even if it is an
   // error.
   if (held_bytes_ > kHeldBytesMax) return wait_for(Wait::kDrained);
-  if (completed_ < chosen_.command) return wait_for(Wait::kDrained);
+  if (completed_ < undo_command_) return wait_for(Wait::kDrained);
   if (begun_ != nullptr) {
     const Execution execution = run_own(*begun_, args);
     return execution == Execution::kDone && must_leave() ? leave() : execution;
@@ -211,11 +211,10 @@ void Session::forget_caching(const CommandSpec* spec) {
 ReplyTo Session::take_origin() {
   ++issued_;
   ++state_.outstanding;
-  // The commands in an EXEC may contain a CLIENT CACHING, which tracked_ does not know of.
   return ReplyTo{.session = this,
                  .protocol = state_.protocol,
                  .silent = silent_,
-                 .tracked = in_multi_ ? tracks_next() : tracked_,
+                 .tracked = tracked_,
                  .database = state_.database};
 }
 
@@ -388,8 +387,7 @@ void Session::resume() {
 }
 
 Execution Session::run_local(const CommandSpec& spec, Args args) {
-  const bool behind = issued_ != completed_;
-  if (behind && (spec.flags & kBarrier)) return wait_for(Wait::kDrained);
+  if (issued_ != completed_ && !(spec.flags & kOvertakes)) return wait_for(Wait::kDrained);
   begin_command(&spec);
   // SUBSCRIBE and its relatives reply with messages, and clients get messages even with CLIENT
   // REPLY OFF.
@@ -498,7 +496,9 @@ Execution Session::run_here(const CommandSpec& spec, Args args) {
 // --- replies -------------------------------------------------------------------------------------
 
 void Session::notify_output() {
-  if (output_.empty()) owner_->output_ready();
+  if (!output_.empty()) return;
+  message_bytes_ = pushed_.size();
+  owner_->output_ready();
 }
 
 void Session::push(std::string_view bytes) {
@@ -508,8 +508,8 @@ void Session::push(std::string_view bytes) {
   if (closed() || state_.close_after_reply) return;
   notify_output();
   (replying_ ? pushed_ : output_.text()).append(bytes);
-  // Long values in its replies don't count: they are not in the text.
-  if (output_.text().size() + pushed_.size() <= kUnreadBytesMax) return;
+  message_bytes_ += bytes.size();
+  if (message_bytes_ <= kUnreadBytesMax) return;
   state_.close_after_reply = overrun_ = true;
   owner_->output_ready();
 }

@@ -78,11 +78,16 @@ class Session final : public RequestSink, public Listener, private SessionComman
   }
   bool watch_broken() const override { return watch_dirty_; }
   bool unblock(bool with_error) override;
-  bool awaits_element() const override { return wait_ == Wait::kElement; }
+  // Also after it was woken, as long as its pop can't begin.
+  bool awaits_element() const override {
+    return wait_ == Wait::kElement ||
+           (pop_wait_ &&
+            (wait_ == Wait::kDataset || wait_ == Wait::kReplica || wait_ == Wait::kMemory));
+  }
   bool stands_in_line() const override { return pop_wait_.has_value(); }
   bool awaits_messages() const override { return state_.monitors || subscribed_to_any(); }
   bool may_wait_for_ever() const override {
-    return wait_ == Wait::kReplicated || wait_ == Wait::kElement || paused();
+    return wait_ == Wait::kReplicated || awaits_element() || paused();
   }
   // For a session that waits for a change of members: see AdminWait::deadline_us().
   uint64_t admin_deadline_us() const { return admin_->deadline_us(); }
@@ -100,7 +105,7 @@ class Session final : public RequestSink, public Listener, private SessionComman
   bool slow() const { return slow_; }
   void set_last_write_index(uint64_t index) { last_write_index_ = index; }
   // The oldest outstanding command has no effect, or its client can't know whether it has. If it is
-  // an EXEC, undoes the SELECT in it.
+  // an EXEC, undoes what it has changed of the connection (SELECT, HELLO ...).
   void give_up_oldest();
 
  private:
@@ -247,6 +252,7 @@ class Session final : public RequestSink, public Listener, private SessionComman
   // it.
   bool replying_ = false;
   std::string pushed_;
+  size_t message_bytes_ = 0;  // in output_ and pushed_, without the replies
 
   bool tracked_ = false;         // the client may cache what the current command reads
   bool silent_ = false;          // CLIENT REPLY: the current command gets no reply
@@ -272,13 +278,11 @@ class Session final : public RequestSink, public Listener, private SessionComman
   Needs queued_needs_ = 0;                        // of all queued commands together
   uint16_t queued_slot_ = 0;                      // of the first key in the queued commands
   std::vector<Publication> queued_publications_;  // by the EXEC that is being executed
-  // The last EXEC that contained a SELECT. If it is stopped or refused, the SELECT has no effect
-  // either. So later commands wait until the EXEC is answered: their database is not known before.
-  struct Chosen {
-    uint64_t command = 0;  // its number, as issued_ counts them
-    uint32_t before = 0;
-  };
-  Chosen chosen_;
+  // An EXEC that is under way, and whose local commands may have changed the connection: its number
+  // as issued_ counts them, and the state before it. If it is stopped or refused, these changes are
+  // undone. So later commands wait until it is answered.
+  uint64_t undo_command_ = 0;
+  std::unique_ptr<ClientState> before_exec_;
 
   // WATCH
   std::vector<const WatchTable::Watched*> watched_;

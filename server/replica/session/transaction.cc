@@ -60,6 +60,12 @@ void reply_wait(resp::ReplyWriter& reply, const WaitCall& call, bool durable_her
   reply.integer(static_cast<int64_t>(replicas));
 }
 
+// Whether the command may change what give_up_oldest() restores.
+bool changes_connection(const CommandSpec* spec) {
+  if (spec->local == nullptr) return false;
+  return !(spec->flags & kOvertakes) || (spec->flags & kSelectsDatabase) != 0;
+}
+
 }  // namespace
 
 Execution Session::run_own(const CommandSpec& spec, Args args) {
@@ -145,6 +151,11 @@ Execution Session::exec(const CommandSpec& spec, Args args) {
     begin_own(spec);
     return fail(spec, "ERR EXEC without MULTI");
   }
+  // Its local commands run now, so they wait as they would outside of a transaction.
+  const auto waits = [](const Queued& one) {
+    return !one.spec->is_data() && !(one.spec->flags & kOvertakes);
+  };
+  if (issued_ != completed_ && std::ranges::any_of(queued_, waits)) return wait_for(Wait::kDrained);
   Verdict verdict;
   if (multi_failed_) {
     verdict.error = "EXECABORT Transaction discarded because of previous errors.";
@@ -226,6 +237,7 @@ std::unique_ptr<TransactionPlan> Session::plan_queued(std::string& arguments) {
   plan->steps.reserve(queued_.size());
   std::string commands;
   size_t data_commands = 0;
+  tracked_ = false;
   PayloadReader reader(queued_bytes_);
   for (const Queued& queued : queued_) {
     reader.next_item();
@@ -237,6 +249,9 @@ std::unique_ptr<TransactionPlan> Session::plan_queued(std::string& arguments) {
       step.protocol = state_.protocol;
       append_command(commands, args, state_.database);
       ++data_commands;
+      // If CLIENT CACHING comes between two reads, both count. An invalidation too many is
+      // harmless.
+      tracked_ = tracked_ || tracks_next();
     } else {
       resp::ReplyBuffer ready;
       run_local_step(*queued.spec, args, ready);
@@ -256,7 +271,7 @@ void Session::exec_here() {
   auto plan = plan_queued(arguments);
   run_beside_ = replica_.reads().lend_stale_transaction(plan, arguments, state_);
   if (run_beside_ != nullptr) return;
-  const ReplyTo origin{.session = this, .tracked = tracks_next()};
+  const ReplyTo origin{.session = this, .tracked = tracked_};
   answer_with([&](resp::ReplyBuffer& out) {
     resp::ReplyWriter reply(out, state_.protocol);
     replica_.reads().run_stale_transaction(asker_of(origin), *plan, arguments, reply);
@@ -268,7 +283,7 @@ void Session::exec_here() {
 Execution Session::answer_lent(RunBeside& run) {
   answer_with([&](resp::ReplyBuffer& out) {
     out.append(run.reply);
-    replica_.effects().stale_read_ran_beside(*this, run);
+    replica_.effects().stale_read_ran_beside(*this, run, tracked_);
   });
   if (run.plan != nullptr) {
     for (const Publication& one : run.plan->publications) replica_.effects().publish(one);
@@ -300,10 +315,12 @@ Growth Session::queued_growth() const {
 }
 
 void Session::exec_replicated(const Growth& growth) {
-  const uint32_t database_before = state_.database;
+  if (std::ranges::any_of(queued_, changes_connection, &Queued::spec)) {
+    undo_command_ = issued_ + 1;
+    before_exec_ = std::make_unique<ClientState>(state_);
+  }
   std::string arguments;
   auto plan = plan_queued(arguments);
-  if (state_.database != database_before) chosen_ = {issued_ + 1, database_before};
   const bool watched = !watched_.empty();
   unwatch();  // before its own writes touch the watched keys
   const bool read_only = (queued_needs_ & kNeedsDisk) == 0;
@@ -312,7 +329,17 @@ void Session::exec_replicated(const Growth& growth) {
 }
 
 void Session::give_up_oldest() {
-  if (completed_ + 1 == chosen_.command) state_.database = chosen_.before;
+  if (completed_ + 1 != undo_command_) return;
+  const ClientState& before = *before_exec_;
+  state_.database = before.database;
+  state_.protocol = before.protocol;
+  state_.reply_mode = before.reply_mode;
+  state_.readonly = before.readonly;
+  state_.no_evict = before.no_evict;
+  state_.no_touch = before.no_touch;
+  state_.name = before.name;
+  state_.library_name = before.library_name;
+  state_.library_version = before.library_version;
 }
 
 void Session::run_local_step(const CommandSpec& spec, Args args, resp::ReplyBuffer& reply) {

@@ -125,19 +125,5 @@ TEST(Reset, MakesTheConnectionAsNew) {
   EXPECT_FALSE(world.client.no_evict);
 }
 
-TEST(ConnectionCommands, ThoseThatChangeLaterRepliesWaitForEarlierOnes) {
-  const auto flags_of = [](const std::vector<std::string_view>& words) {
-    const CommandSpec* spec = CommandTable::instance().resolve(Args(words));
-    return spec ? spec->flags : 0;
-  };
-  EXPECT_TRUE(flags_of({"HELLO"}) & kBarrier);
-  EXPECT_TRUE(flags_of({"RESET"}) & kBarrier);
-  EXPECT_TRUE(flags_of({"QUIT"}) & kBarrier);
-  EXPECT_TRUE(flags_of({"CLIENT", "REPLY"}) & kBarrier);
-  EXPECT_TRUE(flags_of({"SHUTDOWN"}) & kBarrier);
-  EXPECT_FALSE(flags_of({"SELECT"}) & kBarrier);
-  EXPECT_FALSE(flags_of({"PING"}) & kBarrier);
-}
-
 }  // namespace
 }  // namespace raftkv::server

@@ -61,6 +61,25 @@ TEST(BlockingPop, DoesNotCountOnAnElementThatANewClientIsTaking) {
   EXPECT_TRUE(second.session().awaits_element());
 }
 
+// The connection asks this when its client disconnects. A client that has gone must not pop.
+TEST(BlockingPop, StillAwaitsItsElementWhileALongCommandHasTheDataset) {
+  server::ReplicaOptions options;
+  options.lent_steps_min = 1;
+  OneNode node(options);
+  Client waiter(node);
+  Client other(node);
+  EXPECT_EQ(reply_to(node, waiter, "BLPOP q 0", 20), "");
+  other.call("RPUSH q job");
+  node.stop_worker();
+  other.call("KEYS *");
+  ASSERT_TRUE(node.replica().state().lent());
+  ASSERT_FALSE(waiter.send("BLPOP q 0"));
+  EXPECT_TRUE(waiter.session().awaits_element());
+  EXPECT_TRUE(waiter.session().may_wait_for_ever());
+  node.start_worker();
+  node.settle();
+}
+
 TEST(BlockingPop, FindsWhatAnEarlierLeaderHadAcknowledged) {
   OneNode node({}, 3);
   lead_with_an_open_entry(node, {"RPUSH", "q", "job"});

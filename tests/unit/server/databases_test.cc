@@ -34,13 +34,14 @@ TEST(Database, ChangesWithinATransactionAndStaysSo) {
   OneNode node;
   Client client(node);
   run(node, client,
-      {"MULTI", "SET k zero", "SELECT 2", "SET k two", "GET k", "SELECT 99", "INCR n", "EXEC",
-       "GET n"},
+      {"MULTI", "SET k zero", "SELECT 2", "SET k two", "GET k", "SELECT 99", "INCR n", "EXEC"},
       "+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n"
-      "*6\r\n+OK\r\n+OK\r\n+OK\r\n$3\r\ntwo\r\n-ERR DB index is out of range\r\n:1\r\n$1\r\n1\r\n");
+      "*6\r\n+OK\r\n+OK\r\n+OK\r\n$3\r\ntwo\r\n-ERR DB index is out of range\r\n:1\r\n");
+  EXPECT_EQ(client.call("GET n"), "$1\r\n1\r\n");
   // The same without a write, and in a transaction that is discarded.
-  run(node, client, {"MULTI", "SELECT 0", "GET k", "EXEC", "GET k"},
-      "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n+OK\r\n$4\r\nzero\r\n$4\r\nzero\r\n");
+  run(node, client, {"MULTI", "SELECT 0", "GET k", "EXEC"},
+      "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n+OK\r\n$4\r\nzero\r\n");
+  EXPECT_EQ(client.call("GET k"), "$4\r\nzero\r\n");
   run(node, client, {"MULTI", "SELECT 2", "DISCARD", "GET k"},
       "+OK\r\n+QUEUED\r\n+OK\r\n$4\r\nzero\r\n");
 }

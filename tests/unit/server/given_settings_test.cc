@@ -63,9 +63,9 @@ TEST_F(GivenSettingsTest, WhatIsNotUnderstoodIsNamedWithItsLine) {
   EXPECT_EQ(error_in("\nmaxclient = 5\n"),
             "2: there is no setting 'maxclient'; did you mean maxclients?");
   EXPECT_EQ(error_in("maxclients 5"), "1: a setting is 'name = value', not 'maxclients 5'");
-  EXPECT_EQ(error_in("timeout=5\n#\ntimeout=6"), "3: timeout stands in line 1 already");
-  EXPECT_EQ(error_in("timeout = soon"), "1: timeout = soon: give a number");
-  EXPECT_EQ(error_in("timeout = "), "1: timeout = : give a number");
+  EXPECT_EQ(error_in("timeout=5\n#\ntimeout=6"), "3: timeout is already set in line 1");
+  EXPECT_EQ(error_in("timeout = soon"), "1: timeout = soon: give a number from 0 to 2147483647");
+  EXPECT_EQ(error_in("timeout = "), "1: timeout = : give a number from 0 to 2147483647");
   EXPECT_THAT(error_in("max_entry_bytes = 64 apples"), HasSubstr("give bytes, such as"));
   EXPECT_THAT(error_in("protected_mode = perhaps"), HasSubstr("give true or false"));
   // A flag that is only for one start, a flag of a library, and the flag that names this file.
@@ -99,7 +99,7 @@ TEST_F(GivenSettingsTest, AWrongCommandLineIsToldWhatWasMeant) {
   EXPECT_THAT(error_of({"--flagfile=x"}), HasSubstr("did you mean config"));
   EXPECT_EQ(error_of({"--zzzzzz"}), "there is no flag --zzzzzz");
   EXPECT_EQ(error_of({"--timeout"}), "--timeout needs a value");
-  EXPECT_EQ(error_of({"--timeout=x"}), "--timeout=x: give a number");
+  EXPECT_EQ(error_of({"--timeout=x"}), "--timeout=x: give a number from 0 to 2147483647");
   EXPECT_THAT(error_of({"7001"}), StartsWith("unexpected argument '7001'"));
   const auto given = GivenSettings::read(
       {"--noprotected_mode", "-timeout=3", "--timeout", "4", "--join", "--logtostderr"});

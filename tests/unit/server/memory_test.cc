@@ -59,8 +59,8 @@ TEST_F(Memory, WritesAfterAScriptAreJudgedByWhatItWrote) {
 // The transaction itself needs no rehearsal, but it shares its batch with a write that does.
 TEST_F(Memory, ARefusedTransactionChoosesNoDatabaseForTheCommandsAfterIt) {
   client.call("SETRANGE v 1000000 x");
-  for (const char* command : {"RPUSH list v v v v", "SORT list BY nosort GET * STORE sorted",
-                              "MULTI", "SELECT 5", "SETRANGE b 6000000 x", "EXEC"}) {
+  for (const char* command : {"RPUSH list v v v v v v", "SORT list BY nosort GET * STORE sorted",
+                              "MULTI", "SELECT 5", "SETRANGE b 7000000 x", "EXEC"}) {
     ASSERT_TRUE(client.send(command));
   }
   EXPECT_THAT(client.call("SET k 1"),

@@ -64,6 +64,17 @@ TEST(SettingTable, WhatIsOutOfRangeIsToldTheLimits) {
   EXPECT_THAT(config_of({"--maxmemory=101%"}).error(), HasSubstr("1% to 100%"));
 }
 
+TEST(SettingTable, ANegativeNumberIsToldTheLimits) {
+  EXPECT_EQ(config_of({"--timeout=-1"}).error(),
+            "--timeout=-1: give a number from 0 to 2147483647");
+}
+
+TEST(SettingTable, ThePageHasTheNamesInConfigAndTheSettingsOfTheCluster) {
+  const std::string page = settings_markdown();
+  EXPECT_THAT(page, HasSubstr("| `client_query_bytes` | `client-query-buffer-limit` |"));
+  EXPECT_THAT(page, HasSubstr("| `maxmemory-policy` | noeviction |"));
+}
+
 TEST(SettingTable, SettingsThatContradictEachOtherAreRefused) {
   EXPECT_THAT(config_of({"--heartbeat_ms=200"}).error(), HasSubstr("from 600 on"));
   EXPECT_TRUE(config_of({"--heartbeat_ms=200", "--election_timeout_ms=600"}));

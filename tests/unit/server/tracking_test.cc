@@ -147,6 +147,28 @@ TEST_P(ClientTracking, LeavesOutWhatCachingSaysWithOptOut) {
   EXPECT_EQ(reader.take(), changed({"m"}));
 }
 
+TEST_P(ClientTracking, TellsOfWhatATransactionReadBeforeCachingSaidNo) {
+  track(reader, 2, {.opt_out = true});
+  for (const char* command : {"MULTI", "GET k", "CLIENT CACHING NO", "GET l", "EXEC"}) {
+    reader.call(command);
+  }
+  writer.call("SET k 1");
+  EXPECT_EQ(reader.take(), changed({"k"}));
+}
+
+TEST_P(ClientTracking, DoesNotCountALongReplyAsUnreadMessages) {
+  track(reader, 2);
+  const std::string element(1000, 'x');
+  std::string push = "RPUSH long";
+  for (int i = 0; i < 1000; ++i) push += " " + element;
+  writer.call(push);
+  reader.call("MULTI");
+  for (int i = 0; i < 40; ++i) reader.call("LRANGE long 0 -1");
+  reader.call("RPUSH long y");
+  EXPECT_TRUE(reader.call("EXEC").ends_with(changed({"long"})));
+  EXPECT_FALSE(reader.session().overrun());
+}
+
 TEST_P(ClientTracking, TellsNobodyOfOwnChangesWithNoLoop) {
   track(reader, 2, {.no_loop = true});
   Client other(node, client_state(3, resp::Protocol::kResp3));
