@@ -101,12 +101,12 @@ function(raftkv_test name)
 endfunction()
 
 # ccache needs these settings for precompiled headers. Paths in the source folder count as relative, so that
-# several checkouts share the cache. The depend mode spares a second run of the preprocessor for each new unit.
+# several checkouts share the cache.
 find_program(CCACHE ccache)
 if(CCACHE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
   set(CMAKE_CXX_COMPILER_LAUNCHER ${CMAKE_COMMAND} -E env
     CCACHE_SLOPPINESS=pch_defines,time_macros,include_file_mtime,include_file_ctime
-    CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1 CCACHE_DEPEND=1 ${CCACHE} CACHE STRING "" FORCE)
+    CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1 ${CCACHE} CACHE STRING "" FORCE)
 endif()
 
 add_library(raftkv_options INTERFACE)
