@@ -321,7 +321,7 @@ void Server::reload() {
   reload_settings();
   const bool required_before = passwords_.required();
   if (auto read = read_passwords(); !read) {
-    LOG(ERROR) << "SIGHUP: " << read.error() << ". The passwords of before still count";
+    LOG(ERROR) << "SIGHUP: " << read.error() << ". The previous passwords stay in force";
   } else if (passwords_.required()) {
     tell(Severity::kNote, "settings",
          "SIGHUP: the passwords in the files count from now on; clients that are connected stay "

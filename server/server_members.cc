@@ -132,7 +132,8 @@ std::string Server::refusal_by_members() const {
   return "";
 }
 
-// The flags name the first members of the group. The log names the present ones, and it counts.
+// The flags name the first members of the group. The log names the present members, and the log
+// counts.
 void Server::compare_with_flags() const {
   const std::vector<Member>& log = members();
   if (log.empty()) return;

@@ -45,7 +45,7 @@ std::string_view host_name(std::string_view header) {
   return header.substr(1, header.find(']') - 1);
 }
 
-bool names_no_stranger(std::string_view name) {
+bool is_safe_from_dns_rebinding(std::string_view name) {
   return name.find('.') == std::string_view::npos ||
          numeric_address(std::string(name), 0).has_value();
 }
@@ -71,7 +71,7 @@ std::optional<HttpResponse> http_refusal(const Host& host, const HttpRequest& re
             "password with --requirepass_file, or turn --protected_mode off.\n"};
   }
   const std::string_view name = host_name(request.host);
-  if (names_no_stranger(name)) return std::nullopt;
+  if (is_safe_from_dns_rebinding(name)) return std::nullopt;
   const auto is_named = [name](const Member& member) {
     return same_word(name, member.client_host) || same_word(name, member.peer_host);
   };

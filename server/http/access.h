@@ -20,7 +20,7 @@ std::string_view host_name(std::string_view header);
 // Whether a browser connects to `name` without asking a DNS server that an attacker may control.
 // That is so for an IP address, for "localhost", and for every name without a dot, because no
 // domain has such a name. Also if the name is missing: no browser leaves the header out.
-bool names_no_stranger(std::string_view name);
+bool is_safe_from_dns_rebinding(std::string_view name);
 
 // The response for a client that may not read the data; nothing if it may.
 std::optional<HttpResponse> http_refusal(const Host& host, const HttpRequest& request);

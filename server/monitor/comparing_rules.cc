@@ -14,19 +14,19 @@ namespace raftkv::server {
 
 namespace {
 
-// Deadlines follow the clock of whoever leads: after a failover keys would live so much longer or
-// shorter. Clocks that NTP keeps differ by some milliseconds.
+// Deadlines follow the leader's clock. After a failover, keys would live longer or shorter by the
+// difference of the clocks. Clocks that NTP sets differ by some milliseconds.
 constexpr int64_t kClocksApartUs = 500'000;
 
-// What commands have to keep to: the leader decides that before they enter the log, or writes it
-// there. By all other settings each node goes itself.
+// For these settings the leader's value counts: the leader applies it before a command enters the
+// log, or writes it into the log. For all other settings each node uses its own value.
 constexpr std::array<std::string_view, 8> kLeadersSettings = {
     "digest_interval", "heartbeat_ms",        "max_entry_bytes", "session_replies",
     "session_ttl",     "session_reply_bytes", "sessions_max",    "sessions_bytes_max"};
 
 using Members = std::vector<const MemberFacts*>;
 
-// Those that answer and have told of themselves.
+// The members that answer and have sent their facts.
 Members telling(const ClusterFacts& facts) {
   Members members;
   for (const MemberFacts& member : facts.members) {
@@ -101,11 +101,11 @@ void compare_releases(const Members& members, std::vector<Finding>& all) {
   }
 }
 
-// The log decides it, so who differs is only behind.
+// The log decides this setting, so a member with another value only lags.
 constexpr std::string_view kPolicy = "maxmemory-policy";
 
 void compare_settings(const Members& members, std::vector<Finding>& all) {
-  // Name -> value -> who has it.
+  // Name -> value -> the members that have it.
   std::map<std::string, std::map<std::string, std::vector<uint64_t>>> settings;
   for (const MemberFacts* member : members) {
     for (const auto& [name, value] : member->told->settings) {
@@ -149,7 +149,7 @@ void compare_clocks(const Members& members, std::vector<Finding>& all) {
   }
 }
 
-// Who opened one node has mostly opened all: that is one sentence.
+// If one node is open, usually all are. So one finding names them all.
 void judge_access(const Members& members, std::vector<Finding>& all) {
   std::vector<uint64_t> open;
   for (const MemberFacts* member : members) {
@@ -164,7 +164,7 @@ void judge_access(const Members& members, std::vector<Finding>& all) {
                  "Set a password (--requirepass_file)."});
 }
 
-// The smallest limit of all members counts, for all have to hold what the leader accepts.
+// The smallest limit of all members counts, because all must hold what the leader accepts.
 void judge_memory(const ClusterFacts& facts, const Members& members, std::vector<Finding>& all) {
   uint64_t used = 0;
   const MemberFacts* smallest = nullptr;

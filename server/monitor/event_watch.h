@@ -1,5 +1,5 @@
-// Notices what happens to a node by comparing what it is now with what it was, and says so in
-// words. Loop thread only.
+// Finds a node's events by comparing its state with the previous state, and describes them in a
+// text. Loop thread only.
 #pragma once
 
 #include <cstdint>
@@ -18,19 +18,19 @@ class EventWatch {
  public:
   using Tell = std::function<void(Severity severity, std::string_view kind, std::string text)>;
 
-  // A sync or a turn of this length is felt by clients.
+  // A sync or a turn of this length delays clients noticeably.
   static constexpr uint64_t kSlowUs = 100'000;
 
   explicit EventWatch(Tell tell) : tell_(std::move(tell)) {}
 
-  // Whether see_leadership() has something to say: asked each turn, so it costs nothing.
+  // Whether see_leadership() has an event to report. This is cheap, because each turn asks it.
   bool led_otherwise(raft::Term term, raft::NodeId leader) const {
     return leader != leader_ || (leader != 0 && term != term_);
   }
   void see_leadership(const raft::Status& status, uint64_t now_us);
   // Each message of another node, for the reason of an election.
   void see_message(const raft::Message& message);
-  // A turn of the loop has lasted so long.
+  // Reports the duration of a turn of the loop.
   void see_turn(uint64_t us, uint64_t now_us) {
     if (us >= kSlowUs) tell_slow_turn(us, now_us);
   }
@@ -42,7 +42,7 @@ class EventWatch {
   void see(const Host& host, uint64_t now_us);
 
  private:
-  // The same complaint again and again would drive all others out.
+  // Limits repeated events, which would push all others out of the list.
   static constexpr uint64_t kAgainUs = 10'000'000;
 
   void tell_slow_turn(uint64_t us, uint64_t now_us);

@@ -12,7 +12,7 @@ namespace raftkv::server {
 
 namespace {
 
-// An election that nothing disturbs is over by then.
+// An undisturbed election ends within this time.
 constexpr uint64_t kElectionUs = 3'000'000;
 // A write that waits for this long has met more than a slow disk or a short pause.
 constexpr uint64_t kWriteWaitUs = 3'000'000;
@@ -32,7 +32,7 @@ std::string count(size_t number, bool first_word) {
   return word;
 }
 
-// Who votes, and who of them answers.
+// The voters, and which of them answer.
 struct Quorum {
   explicit Quorum(const ClusterFacts& facts) {
     for (const MemberFacts& member : facts.members) {
@@ -204,8 +204,8 @@ std::optional<Finding> missing(const ClusterFacts& facts, const Quorum& quorum, 
   return std::nullopt;
 }
 
-// Nothing if it belongs to the cluster.
-std::optional<Finding> stranger(const ClusterFacts& facts) {
+// Nothing if this node belongs to the cluster.
+std::optional<Finding> outside_of_cluster(const ClusterFacts& facts) {
   if (facts.belonging == MembershipState::kWaiting) {
     return Finding{Severity::kWarning, "waiting", facts.self,
                    fmt::format("{} waits to be added to a cluster.", node_name(facts.self)),
@@ -223,7 +223,7 @@ std::optional<Finding> stranger(const ClusterFacts& facts) {
 }  // namespace
 
 std::vector<Finding> findings(const ClusterFacts& facts) {
-  if (auto alone = stranger(facts)) return {std::move(*alone)};
+  if (auto alone = outside_of_cluster(facts)) return {std::move(*alone)};
   std::vector<Finding> all;
   if (auto writes = waiting_writes(facts)) all.push_back(std::move(*writes));
   for (const MemberFacts& member : facts.members) judge_member(facts, member, all);
@@ -236,7 +236,7 @@ std::vector<Finding> findings(const ClusterFacts& facts) {
   if (all.empty() || all.front().severity < Severity::kWarning) {
     all.insert(all.begin(), {Severity::kGood, "well", 0, "All is well: " + standing(facts, spare)});
   } else if (!lack && all.front().severity == Severity::kWarning) {
-    // A warning may stay for months. After an error nobody is to be invited to take a node down.
+    // A warning may stay for months. After an error, the text must not suggest taking a node down.
     all.front().what += " " + standing(facts, spare);
   }
   return all;

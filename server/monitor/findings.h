@@ -1,5 +1,5 @@
-// What is to be said about a cluster, for whoever looks after it: is all well, and if not, what is
-// to be done. One function of facts, for the page, for /readyz?verbose and, by RAFT.FINDINGS, for
+// Findings about a cluster, for its operator: whether all is well and, if not, what to do. They are
+// computed from facts by one function, for the page, for /readyz?verbose and, by RAFT.FINDINGS, for
 // raftkv-cli.
 #pragma once
 
@@ -24,7 +24,7 @@ struct MemberFacts {
   std::optional<uint64_t> behind{};  // entries, as the leader knows it
   uint64_t behind_s = 0;             // for how long it has lacked the first of these
   int64_t clock_us = 0;              // how far its clock is ahead of this node's
-  std::optional<NodeFacts> told{};   // the newest that it said of itself
+  std::optional<NodeFacts> told{};   // its newest report about itself
 };
 
 // The cluster as one node sees it.
@@ -33,14 +33,15 @@ struct ClusterFacts {
   MembershipState belonging = MembershipState::kVoter;
   uint64_t leader = 0;                 // 0: none is known
   uint64_t leaderless_us = 0;          // for how long
-  bool changing = false;               // its members are
+  bool changing = false;               // the members are being changed
   uint64_t data_undecided = 0;         // DigestStatus::undecided
   uint64_t now_s = 0;                  // Unix time
   std::vector<MemberFacts> members{};  // by id, this node included
 };
 
-// The gravest first. The first one answers whether all is well and, unless it is an error, who
-// leads, who is missing and whether a node may be taken down; there always is one.
+// The most severe finding comes first, and there is always at least one. The first says whether all
+// is well. Unless it is an error, it also names the leader and the missing nodes, and says whether
+// a node may be taken down.
 std::vector<Finding> findings(const ClusterFacts& facts);
 
 }  // namespace raftkv::server

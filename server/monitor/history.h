@@ -16,19 +16,19 @@ struct Sample {
   uint64_t p99_us = 0;
   uint64_t sync_p99_us = 0;  // on the slowest disk
   uint64_t behind = 0;       // entries, of the follower that is behind most
-  uint64_t commit = 0;       // the leader\'s index
+  uint64_t commit = 0;       // the leader's index
 };
 
 class History {
  public:
   static constexpr size_t kSamplesMax = 600;
 
-  // Later than all before.
+  // The sample must be later than all earlier samples.
   void add(const Sample& sample) {
     samples_.push_back(sample);
     if (samples_.size() > kSamplesMax) samples_.pop_front();
   }
-  // Those of that second and later: the clock was set back, and they come again.
+  // Drops the samples of that second and later, because the clock was set back.
   void forget_since(uint64_t second) {
     while (!samples_.empty() && samples_.back().second >= second) samples_.pop_back();
   }

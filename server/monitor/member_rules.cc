@@ -1,4 +1,4 @@
-// What is to be said about one member, by what it tells of itself.
+// Findings about one member, from the facts that it reports.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -13,13 +13,13 @@ namespace {
 
 // A follower that is further behind than this is still getting what it has missed.
 constexpr uint64_t kBehindMax = 100'000;
-// So long behind is more than a pause, however few the entries are.
+// A lag of this duration is more than a pause, even if only a few entries are missing.
 constexpr uint64_t kBehindSecondsMax = 10;
 constexpr uint64_t kLowDiskBytes = uint64_t{1} << 30;
 // Each write waits for the syncs of a majority. A disk that is made for that needs a tenth of it.
 constexpr uint64_t kSlowSyncUs = 20'000;
-// A snapshot cuts the log long before it is so many times what one is taken for. New members have
-// the log kept for them meanwhile, which is why it may grow beyond once.
+// A log of this many times the size that triggers a snapshot means that snapshots are missing. The
+// log may exceed that size for a while, because it is kept for new members.
 constexpr uint64_t kLogTimesMax = 4;
 constexpr uint64_t kLogBytesMin = uint64_t{4} << 30;
 // How long the cause of a difference is worth looking for.

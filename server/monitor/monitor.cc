@@ -15,7 +15,7 @@ namespace {
 
 // Notes come twice a second. A node that stands still for a second is not called silent yet.
 constexpr uint64_t kSilentUs = 1'600'000;
-// One that has no connection either is not waited for so long.
+// A shorter limit for a member that has no connection either.
 constexpr uint64_t kLostUs = 1'200'000;
 // The leader notices within this time that a member has failed, and a member that is back connects
 // to all others within it.
@@ -27,8 +27,8 @@ constexpr uint64_t kLacksMemoryUs = 10'000'000;
 constexpr uint64_t kHalfMinuteUs = 30'000'000;
 constexpr size_t kClocksKept = 8;
 
-// Settings that are to be the same on all nodes: what one of them does with a client or a command,
-// the next leader is to do, too.
+// Settings that must be the same on all nodes, so that the next leader treats clients and commands
+// in the same way.
 constexpr std::array<std::string_view, 17> kSharedSettings = {"digest_interval",
                                                               "election_timeout_ms",
                                                               "follower_reads",
@@ -174,7 +174,7 @@ void Monitor::note_followers() {
   const raft::Status status = host_.raft_status();
   own_.leader = status.leader;
   own_.followers.clear();
-  // A new leader does not know yet how far those are that don't answer.
+  // A new leader does not know yet how far the logs of silent members reach.
   for (const raft::PeerStatus& peer : status.peers) {
     if (!peer.active) continue;
     own_.followers.push_back(
@@ -215,7 +215,7 @@ bool Monitor::lacks_memory() {
   return memory_lacked_us_ != 0 && now_us_ < memory_lacked_us_ + kLacksMemoryUs;
 }
 
-// One of a hundred says nothing before there are so many.
+// The 99th percentile has no meaning with fewer samples than this.
 uint64_t Monitor::sync_minute_p99(const std::vector<uint64_t>& histogram) {
   if (now_us_ >= half_minute_us_ + kHalfMinuteUs) {
     minute_syncs_ = std::exchange(half_minute_syncs_, histogram);
@@ -281,7 +281,7 @@ void Monitor::take_sample(uint64_t second) {
   history_.add(sample);
 }
 
-// For how long the leader has had entries behind this one.
+// For how long the leader has had entries after this one.
 uint64_t Monitor::behind_s(uint64_t applied) const {
   const auto& samples = history_.samples();
   const auto first = std::ranges::find_if(
@@ -311,14 +311,14 @@ MemberFacts Monitor::member_facts(const Member& member, const raft::Status& stat
   }
   const uint64_t now = std::max(now_us_, host_.monotonic_us());
   const auto heard = heard_.find(member.id);
-  // Who was never heard has been silent for as long as this node runs.
+  // A member that was never heard counts as silent since this node started.
   const uint64_t last_us =
       heard == heard_.end() ? host_.started_monotonic_us() : heard->second.at_us;
   facts.silent_us = now - std::min(now, last_us);
   if (heard != heard_.end()) {
     facts.told = heard->second.facts;
     facts.behind_s = behind_s(facts.told->applied);
-    // A note comes late, and never early: the largest difference is the best.
+    // A note can only be delayed, so the largest difference is the most exact one.
     const std::deque<int64_t>& clocks = heard->second.clock_us;
     if (!clocks.empty()) facts.clock_us = std::ranges::max(clocks);
   }

@@ -1,5 +1,5 @@
-// Gathers once a second what people and programs want to know of this node and of the others, and
-// tells the others about this one, twice a second. Loop thread only.
+// Gathers facts about this node and the others once a second. Sends this node's facts to the others
+// twice a second. Loop thread only.
 #pragma once
 
 #include <cstdint>
@@ -27,15 +27,15 @@ class Monitor {
 
   // To be called twice a second, with the monotonic clock.
   void tick(uint64_t now_us);
-  // A note of another member. False if it is none for this class.
+  // A note of another member. False if the note is not for this class.
   bool hear(uint64_t from, std::string_view note);
 
   ClusterFacts cluster() const;
   const History& history() const { return history_; }
   // What this node told the others last.
   const NodeFacts& own() const { return own_; }
-  // Whether this node has once had all that was committed when it learned of a leader: only then
-  // are its data worth asking for. It stays so, for a follower is always a little behind.
+  // Whether this node has reached the commit index that it saw when it learned of a leader. Only
+  // then are its data worth reading. This stays true, because a follower always lags a little.
   bool caught_up() const { return caught_up_; }
 
  private:
@@ -55,7 +55,7 @@ class Monitor {
   void look_for_leader();
   bool is_member(uint64_t id) const;
   MemberFacts member_facts(const Member& member, const raft::Status& status) const;
-  // What it said lately, null if it is silent.
+  // The member's recent facts; null if the member is silent.
   const NodeFacts* facts_of(uint64_t member) const;
   uint64_t behind_s(uint64_t applied) const;
   uint64_t sync_minute_p99(const std::vector<uint64_t>& histogram);

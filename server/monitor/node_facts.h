@@ -1,5 +1,5 @@
-// What each member tells the others twice a second, so that every node can show the whole cluster.
-// Nothing is decided by it.
+// The facts that each member sends to the others twice a second, so that every node can show the
+// whole cluster. No decision depends on them.
 #pragma once
 
 #include <cstdint>
@@ -32,11 +32,11 @@ struct NodeFacts {
   bool disk_full = false;
   // Of the last second; times are 0 if there was nothing to measure.
   uint64_t commands = 0;
-  uint64_t median_us = 0;             // of what clients waited for replies
+  uint64_t median_us = 0;             // of the time that clients waited for replies
   uint64_t p99_us = 0;                // 99 of 100 replies came within it
   uint64_t sync_p99_us = 0;           // the same of the log's syncs
   std::vector<Follower> followers{};  // on the leader only
-  // A release that does not tell what follows leaves it at 0.
+  // The following fields stay 0 if the sender's release does not have them.
   uint64_t wall_us = 0;             // its clock when it said this
   uint64_t sync_minute_p99_us = 0;  // of the last minute's syncs
   uint64_t memory_max_bytes = 0;    // its `maxmemory`, 0: none

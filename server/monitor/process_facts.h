@@ -1,4 +1,4 @@
-// What only the process knows of itself: beside the facts that commands may ask a Host for.
+// Facts that only the process knows, in addition to those that commands get from a Host.
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,5 @@
-// The rules that findings() consists of, beside those about who answers and who leads. Each adds
-// what it has found.
+// The rules of findings(), except those about silent members and the leader. Each rule adds its
+// findings to the list.
 #pragma once
 
 #include <cstdint>

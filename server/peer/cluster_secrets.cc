@@ -43,14 +43,14 @@ std::expected<std::vector<std::string>, std::string> ClusterSecrets::parse(std::
     const size_t end = std::min(text.find('\n'), text.size());
     std::string_view secret = text.substr(0, end);
     text.remove_prefix(std::min(end + 1, text.size()));
-    // What editors leave behind is no part of it.
+    // White space at the end of a line is not part of the secret.
     secret = secret.substr(0, secret.find_last_not_of(" \t\r") + 1);
     if (secret.empty()) continue;
     if (secret.size() < kSecretBytesMin) {
       return std::unexpected(fmt::format("line {} has {} bytes, and a secret needs at least {}",
                                          line, secret.size(), kSecretBytesMin));
     }
-    // HMAC takes a key of zeros for an empty one, which anybody knows.
+    // HMAC treats a key of zeros like an empty key, which anybody knows.
     if (secret.find('\0') != std::string_view::npos) {
       return std::unexpected(fmt::format("line {} has zero bytes, and a secret is text", line));
     }

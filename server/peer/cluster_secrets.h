@@ -1,6 +1,6 @@
-// The secrets by which the members of a cluster know each other, in a file with one a line. The
-// first is used, all are accepted: so they can be changed while the cluster runs, one node after
-// the other.
+// The secrets by which the members of a cluster recognize each other. The file has one secret per
+// line. A node uses the first secret and accepts all of them. So the secrets can be changed while
+// the cluster runs, one node after the other.
 #pragma once
 
 #include <cstddef>
@@ -13,7 +13,7 @@
 
 namespace raftkv::server {
 
-// For the operator of a node without one.
+// Advice for the operator of a node without a secret.
 inline constexpr char kSecretAdvice[] =
     "make one, (umask 077; head -c 32 /dev/urandom | base64 > cluster.secret), and give it to "
     "every "
@@ -21,18 +21,18 @@ inline constexpr char kSecretAdvice[] =
 
 class ClusterSecrets {
  public:
-  // A stranger that a node dials by mistake gets a proof, and can try secrets against it offline.
-  // So secrets must be too long to guess.
+  // If a node dials a wrong address, the process there gets a proof and can test secrets against it
+  // offline. So secrets must be too long to guess.
   static constexpr size_t kSecretBytesMin = 32;
   static constexpr size_t kSecretsMax = 16;
 
-  // `file` empty: there are none. The error is one line for the operator.
+  // If `file` is empty, there are no secrets. The error is one line for the operator.
   static std::expected<ClusterSecrets, std::string> open(std::string file);
-  // What stands in `text`; the error says what is wrong with it.
+  // The secrets in `text`. The error says what is wrong with the text.
   static std::expected<std::vector<std::string>, std::string> parse(std::string_view text);
 
-  // As the file has them now. If it can't be used any more, those that were in force before stay
-  // so, and the log says it.
+  // The secrets that the file has now. If the file can't be used any more, the previous secrets
+  // stay in force, and an error is logged.
   const std::vector<std::string>& current();
   bool empty() const { return secrets_.empty(); }
 

@@ -1,4 +1,4 @@
-// Errors in words, as the connections between members report them.
+// The error texts of connections between members.
 #pragma once
 
 #include <expected>
@@ -12,7 +12,7 @@ inline std::unexpected<std::string> fault(std::string text) {
   return std::unexpected(std::move(text));
 }
 
-// The system's words for an errno.
+// The system's text for an errno.
 inline std::string reason(int error) {
   return std::generic_category().message(error);
 }

@@ -8,7 +8,7 @@
 //        8     8  checksum: XXH3-64 of the payload, seeded with the eight bytes before it
 //       16     -  payload
 //
-// A damaged stream can't be read on: after an error the connection is closed.
+// After an error the connection is closed, because the next frame can't be found.
 #pragma once
 
 #include <cstddef>
@@ -27,19 +27,19 @@ enum class FrameType : uint8_t {
   // The handshake (server/peer/greeting.h):
   kHello = 1,    // the first frame of a dialler
   kWelcome = 2,  // the acceptor's answer, or
-  kRefusal = 3,  // why it will not talk to the dialler, in words
+  kRefusal = 3,  // a text that says why the acceptor refuses the dialler
   kRaft = 4,     // one message (raft/codec.h), dialler to acceptor
   kPing = 5,     // eight bytes, dialler to acceptor
   kPong = 6,     // the same eight bytes back
   // A connection for a snapshot (server/peer/snapshot_frames.h):
-  kOffer = 7,    // what the dialler would send
-  kAccept = 8,   // from where on the acceptor wants it
+  kOffer = 7,    // the snapshot that the dialler wants to send
+  kAccept = 8,   // the offset from which the acceptor wants it
   kChunk = 9,    // a piece of it
-  kAck = 10,     // up to where it is written
-  kResult = 11,  // how it ended
+  kAck = 10,     // the offset up to which it is written
+  kResult = 11,  // how the transfer ended
   // The handshake, between hello and welcome:
-  kChallenge = 12,  // what the dialler has to prove itself with
-  kProof = 13,      // that it does
+  kChallenge = 12,  // the acceptor's nonce
+  kProof = 13,      // the dialler's proof that it knows the secret
 };
 
 inline constexpr uint8_t kFrameVersion = 1;
@@ -58,8 +58,8 @@ size_t begin_frame(std::string& out);
 void end_frame(std::string& out, size_t begin, FrameType type);
 void append_frame(std::string& out, FrameType type, std::string_view payload);
 
-// Cuts a byte stream into frames. Trusts nothing: type, version and length are judged before a byte
-// of the payload is waited for, and memory grows with what has arrived.
+// Cuts a byte stream into frames. The input is not trusted: type, version and length are checked
+// before the reader waits for the payload, and memory grows only with the bytes that have arrived.
 class FrameReader {
  public:
   explicit FrameReader(size_t payload_bytes_max) : payload_bytes_max_(payload_bytes_max) {}
@@ -67,18 +67,18 @@ class FrameReader {
 
   // A frame has begun and is not complete.
   bool is_inside_frame() const { return wanted_ != 0; }
-  // Where to read bytes to, never empty. Ends the life of the last frame's payload.
+  // Space for new bytes, never empty. The last frame's payload is not valid after this call.
   std::span<char> space();
-  // `bytes` of that have been read.
+  // Reports that `bytes` were read into that space.
   void received(size_t bytes) { input_.commit(bytes); }
-  // The next complete frame, nothing if there is none yet, or what is wrong in words. The payload
+  // The next complete frame, nothing if there is none yet, or an error text. The payload
   // is valid until the next call of next() or space().
   std::expected<std::optional<Frame>, std::string> next();
-  // What has been received behind the last frame.
+  // What has been received after the last frame.
   std::string_view rest() const { return input_.view().substr(taken_); }
 
  private:
-  // Of the frame that the input begins with; nothing while its header is not complete.
+  // The header of the first frame in the input; nothing while that header is not complete.
   std::expected<std::optional<size_t>, std::string> payload_length() const;
 
   size_t payload_bytes_max_;

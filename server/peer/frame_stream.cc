@@ -144,7 +144,7 @@ FrameStream::Rest FrameStream::hand_over(std::string reason) {
 
 void FrameStream::close(std::string reason) {
   if (is_closing()) return;
-  // Who ends a conversation has said why already.
+  // The caller of close_after_sending() has given a reason already.
   if (!ending_) reason_ = std::move(reason);
   stream_.close();
 }

@@ -1,7 +1,7 @@
 // One TCP connection that carries frames, dialled or accepted. Loop thread only.
 //
-// Its end is told exactly once, by Owner::on_closed(), from the loop, whoever wanted it: only then
-// may the stream be destroyed.
+// However the connection ends, the loop calls Owner::on_closed() exactly once. The stream may be
+// destroyed only then.
 #pragma once
 
 #include <uv.h>
@@ -23,7 +23,7 @@ class FrameStream final : private ByteStream::Owner {
   class Owner {
    public:
     virtual ~Owner() = default;
-    // A dialled connection stands.
+    // A dialled connection is established.
     virtual void on_connected() {}
     // The error closes the connection.
     virtual std::expected<void, std::string> on_frame(const Frame& frame) = 0;
@@ -39,12 +39,12 @@ class FrameStream final : private ByteStream::Owner {
   FrameStream(const FrameStream&) = delete;
   FrameStream& operator=(const FrameStream&) = delete;
 
-  // Begins to connect; a failure, also an immediate one, is told by on_closed().
+  // Begins to connect; a failure, also an immediate one, is reported by on_closed().
   void connect(const sockaddr_storage& address);
-  // Takes the next connection of `listener` and begins to read. Likewise.
+  // Takes the next connection of `listener` and begins to read. on_closed() reports a failure.
   void accept(ListeningSocket& listener);
-  // The first is for dead hosts in general; the second ends a connection whose bytes nobody
-  // acknowledges.
+  // The first limit finds dead hosts in general. The second one ends a connection whose bytes are
+  // not acknowledged.
   void set_timeouts(unsigned keepalive_s, uint64_t user_timeout_ms);
 
   // Queues a frame. flush() hands what is queued to the kernel, with one vectored write.
@@ -67,24 +67,24 @@ class FrameStream final : private ByteStream::Owner {
   void flush();
 
   void close(std::string reason);
-  // Sends what is queued, says that no more comes, and closes once the other side has closed too:
-  // an end while its bytes still arrive would be a reset, and could take back what was sent. Frames
-  // are not read any more. How long this may take is the owner's business: it may close().
+  // Sends what is queued, shuts down the sending side, and closes once the other side has closed
+  // too. To close while bytes still arrive would cause a reset, which could destroy the sent data.
+  // No more frames are read. There is no timeout here: the owner may call close().
   void close_after_sending(std::string reason);
 
-  // The conversation goes on without frames, and with another owner. Closes the stream.
+  // Gives the socket to another owner, which uses it without frames. Closes the stream.
   struct Rest {
     OpenSocket socket;
-    std::string received;  // already, behind the last frame
+    std::string received;  // the bytes that have come after the last frame
   };
-  // Nothing may be unsent.
+  // Call this only when all queued bytes are sent.
   Rest hand_over(std::string reason);
 
   void set_payload_bytes_max(size_t bytes) { reader_.set_payload_bytes_max(bytes); }
   bool is_closing() const { return stream_.is_closing(); }
   // Queued and not yet taken by the kernel.
   size_t unsent_bytes() const { return pending_bytes_ + stream_.unsent(); }
-  // Ever queued, taken by the kernel, received.
+  // Total bytes: queued, taken by the kernel, received.
   uint64_t queued_total() const { return written_ + pending_bytes_; }
   uint64_t sent_total() const { return queued_total() - unsent_bytes(); }
   uint64_t received_total() const { return received_; }
@@ -109,7 +109,7 @@ class FrameStream final : private ByteStream::Owner {
   Owner& owner_;
   ByteStream stream_;
   FrameReader reader_;
-  // Small messages share a chunk, so that a turn's worth of them is one piece.
+  // Small messages share a chunk, so that the messages of a turn are one piece.
   std::vector<std::string> pending_;
   size_t pending_bytes_ = 0;
   uint64_t written_ = 0;  // bytes that left pending_

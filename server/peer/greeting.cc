@@ -17,7 +17,8 @@ namespace raftkv::server {
 namespace {
 
 constexpr size_t kProofBytes = 32;
-// So that no side's proof can be sent back to it as that of the other, nor words as a welcome.
+// These labels keep the proofs apart: a side's proof can't be sent back as that of the other side,
+// and a refusal can't pass for a welcome.
 constexpr std::string_view kDialler = "dialler";
 constexpr std::string_view kWelcomes = "welcome";
 constexpr std::string_view kRefuses = "refusal";
@@ -52,7 +53,7 @@ std::string prove(std::string_view secret, std::initializer_list<std::string_vie
   return proof;
 }
 
-// Takes the same time wherever they differ.
+// Takes the same time wherever the two texts differ.
 bool equal(std::string_view one, std::string_view other) {
   return one.size() == other.size() && CRYPTO_memcmp(one.data(), other.data(), one.size()) == 0;
 }
@@ -90,7 +91,7 @@ std::expected<OutgoingGreeting::Step, std::string> OutgoingGreeting::on_frame(co
       fmt::format("it sent a frame of type {} out of place", static_cast<unsigned>(frame.type)));
 }
 
-// What stands behind the proof, if that is right.
+// The bytes after the proof, if the proof is right.
 std::expected<std::string_view, std::string> OutgoingGreeting::proved(
     std::string_view role, std::string_view payload) const {
   const std::string_view proof = payload.substr(0, kProofBytes);
@@ -120,7 +121,7 @@ std::expected<Hello, std::string> IncomingGreeting::check(std::string_view proof
   });
   if (known == secrets_.end()) {
     return fault(
-        "it does not know the cluster's secret: a stranger, or a node with another "
+        "it does not know the cluster's secret: it is not a node of this cluster, or has another "
         "--cluster_secret_file than this one");
   }
   secret_ = *known;

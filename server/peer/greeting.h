@@ -1,16 +1,16 @@
-// How two nodes meet, frame by frame. Neither believes the other before the other has proved to
-// know the cluster's secret:
+// The handshake of two nodes, frame by frame. A node trusts the other one only after that has
+// proved that it knows the cluster's secret:
 //
 //   dialler    kHello      its hello (server/peer/hello.h), with a nonce
 //   acceptor   kChallenge  a nonce
 //   dialler    kProof      HMAC-SHA256 under the secret: of "dialler" and all of the above
 //   acceptor   kWelcome    HMAC-SHA256 of "welcome", all of the above and its own hello; that hello
-//          or  kRefusal    the same with "refusal", and why, in words; empty if the proof was wrong
+//          or  kRefusal    the same with "refusal", and the reason; empty if the proof was wrong
 //
-// The dialler is the first to prove itself, so a stranger who dials gets nothing but a nonce:
-// nothing to learn from, and nothing to try secrets against. With a nonce of either side in it, no
-// proof is good for a second time. The secret keeps strangers out, and hides nothing: who can
-// change packets on their way can take over a connection that others have made.
+// The dialler proves itself first. So a dialler without the secret gets only a nonce, against which
+// it can't test secrets. Each proof includes the nonces of both sides, so it can't be used twice.
+// The secret only authenticates and does not encrypt: an attacker who can change packets can take
+// over an established connection.
 //
 // Without a secret the proofs are made with an empty one, and prove nothing.
 #pragma once
@@ -28,20 +28,20 @@ namespace raftkv::server {
 
 class OutgoingGreeting {
  public:
-  // Of the secrets the first one is used.
+  // Uses the first of the secrets.
   OutgoingGreeting(Hello hello, const std::vector<std::string>& secrets);
 
-  // What the connection begins with.
+  // The payload of the connection's first frame.
   const std::string& hello() const { return hello_; }
 
-  // What the acceptor's frame leads to: either a proof to be sent or, at the end, its hello.
+  // The result of a frame from the acceptor: a proof to send or, at the end, the acceptor's hello.
   struct Step {
     std::string proof{};
     std::optional<Hello> welcome{};
   };
   // The error ends the conversation.
   std::expected<Step, std::string> on_frame(const Frame& frame);
-  // It ended because the acceptor does not want us: dialling again soon won't help.
+  // Whether the acceptor has refused this node. Then dialling again soon won't help.
   bool refused() const { return refused_; }
 
  private:
@@ -56,13 +56,13 @@ class OutgoingGreeting {
 
 class IncomingGreeting {
  public:
-  // Any of the secrets will do.
+  // Accepts each of the secrets.
   explicit IncomingGreeting(std::vector<std::string> secrets);
 
-  // What answers a hello. It is not looked at before its sender has proved itself.
+  // The reply to a hello. The hello is not decoded before its sender has proved itself.
   const std::string& challenge(std::string_view hello);
-  // The hello, if the dialler has proved to know a secret. Else it is to be told nothing: the error
-  // is for our own log.
+  // The hello, if the dialler has proved that it knows a secret. Otherwise the dialler must be told
+  // nothing: the error is only for this node's log.
   std::expected<Hello, std::string> check(std::string_view proof);
   // After check(): the payload of kWelcome or kRefusal.
   std::string welcome(const Hello& own) const;
@@ -72,7 +72,7 @@ class IncomingGreeting {
   std::vector<std::string> secrets_;
   std::string hello_;
   std::string challenge_;
-  std::string secret_;  // that the dialler knows
+  std::string secret_;  // the secret that the dialler knows
 };
 
 }  // namespace raftkv::server

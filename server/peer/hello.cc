@@ -15,8 +15,8 @@ constexpr std::string_view kMagic = "RAFTKVP\n";
 static_assert(kMagic.size() + kClusterIdBytesMax + 2 * kHostBytesMax + kMarkBytesMax + 20 * 64 <
               kHandshakeBytesMax);
 
-// Never given a new meaning. The node's id comes first: who only carries the bytes of others (as
-// the tests of chaos do) finds it behind the magic.
+// A tag never gets a new meaning. The node's id comes first, so that a proxy (as in the chaos
+// tests) finds it right after the magic.
 enum Tag : uint8_t {
   kNodeId = 1,
   kLowestVersion = 2,
@@ -40,7 +40,7 @@ enum Tag : uint8_t {
   kRelayedPasswordRequired = 20,
 };
 
-// False if what is said of it can't be read.
+// False if the fields can't be decoded.
 bool get_seat(const TaggedFields& fields, std::optional<Seat>& seat) {
   if (!fields.has(kSeatIndex)) return true;
   Seat& said = seat.emplace();

@@ -1,5 +1,5 @@
-// What a node says of itself when it meets another one: the dialler in its first frame, the
-// acceptor in its answer (server/peer/greeting.h).
+// What a node says about itself when it meets another node. The dialler sends it in its first
+// frame, and the acceptor in its reply (server/peer/greeting.h).
 #pragma once
 
 #include <cstddef>
@@ -14,24 +14,24 @@
 
 namespace raftkv::server {
 
-// The versions of the peer protocol that this program speaks: what follows on the handshake. The
-// handshake itself has tagged fields (server/peer/tagged_fields.h), so that any two releases can
-// say hello. Versions before 4 were never released.
+// The versions of the peer protocol that this program speaks after the handshake. The handshake
+// itself has tagged fields (server/peer/tagged_fields.h), so that any two releases can exchange a
+// hello. Versions before 4 were never released.
 inline constexpr uint32_t kPeerProtocolLowest = 4;
 inline constexpr uint32_t kPeerProtocolVersion = 4;
 
-// The payload of any frame before the handshake is over.
+// The largest payload of a frame during the handshake.
 inline constexpr size_t kHandshakeBytesMax = 4096;
 inline constexpr size_t kClusterIdBytesMax = 255;
 inline constexpr size_t kHostBytesMax = 255;
 inline constexpr size_t kMarkBytesMax = 255;
 inline constexpr size_t kAddressBytesMax = 63;
 inline constexpr size_t kNonceBytes = 32;
-// All replicas calculate INCRBYFLOAT with what their processor has for a long double, and must come
-// to the same: 64 binary digits on x86-64, 113 on ARM.
+// INCRBYFLOAT calculates with the processor's long double, which has 64 binary digits on x86-64 and
+// 113 on ARM. All replicas must get the same result.
 inline constexpr uint16_t kFloatDigits = std::numeric_limits<long double>::digits;
 
-// What the dialler wants of the connection.
+// What the dialler wants to use the connection for.
 enum class Purpose : uint8_t {
   kMessages = 1,  // raft messages and pings
   kSnapshot = 2,  // one snapshot (server/peer/snapshot_frames.h)
@@ -41,7 +41,7 @@ enum class Purpose : uint8_t {
 // A node's place among the members, as its own log has it.
 struct Seat {
   uint64_t index = 0;      // of the membership in force there, 0 for what the group began with
-  bool committed = false;  // which is known there to be committed
+  bool committed = false;  // that node knows that this membership is committed
   std::string mark{};      // Member::mark
 };
 
@@ -50,12 +50,12 @@ struct Hello {
   uint32_t lowest_version = kPeerProtocolLowest;
   uint32_t highest_version = kPeerProtocolVersion;
   uint64_t incarnation = 0;
-  uint64_t target_id = 0;  // whom it believes to talk to
+  uint64_t target_id = 0;  // the node that the sender expects to talk to
   std::string cluster_id{};
   Purpose purpose = Purpose::kMessages;
   uint16_t float_digits = kFloatDigits;
-  std::optional<Seat> seat{};  // nothing if it is no member, or does not know it yet
-  // Where it can be reached: who knows nobody yet learns from it whom to answer.
+  std::optional<Seat> seat{};  // nothing if its own log does not name it as a member
+  // The sender's address. A node that knows no members yet sends its replies there.
   std::string client_host{};
   uint16_t client_port = 0;
   std::string peer_host{};
@@ -71,7 +71,7 @@ std::expected<Hello, std::string> decode_hello(std::string_view bytes);
 // The newest version of the protocol that both speak; nothing if there is none.
 std::optional<uint32_t> common_version(const Hello& one, const Hello& other);
 
-// A text from another machine, fit for our log: printable, bounded.
+// Makes a text from another machine fit for the log: printable, and limited in length.
 inline constexpr size_t kPrintableMax = 600;
 std::string printable(std::string_view text);
 

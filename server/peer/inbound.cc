@@ -30,7 +30,7 @@ std::expected<void, std::string> Inbound::on_frame(const Frame& frame) {
   if (frame.type == FrameType::kRaft) return deliver(frame.payload);
   if (frame.type == FrameType::kPing && frame.payload.size() == kPingBytes) {
     stream_.send(FrameType::kPong, frame.payload);
-    // Not at the end of the turn: nothing else is sent on this connection that it could wait for.
+    // Flushes at once, not at the end of the turn: nothing else is sent on this connection.
     stream_.flush();
     return {};
   }
@@ -110,7 +110,7 @@ void Inbound::refuse(const std::string& reason) {
   stream_.close_after_sending(reason);
 }
 
-// Who has not proved to know the secret learns nothing, not even what is wrong.
+// A dialler that has not proved that it knows the secret gets no reason for the refusal.
 void Inbound::refuse_without_words(const std::string& reason) {
   stream_.send(FrameType::kRefusal, "");
   stream_.close_after_sending(reason);
@@ -140,7 +140,7 @@ void Inbound::check_silence() {
     }
     return;
   }
-  // The dialler pings; what silence means beyond that is the same for both sides.
+  // The dialler sends pings. Both sides have the same limit for silence.
   if (now - stream_.received_ms() >= options_.ping_interval_ms + options_.silence_max_ms) {
     return stream_.close(fmt::format("silent for {} ms", now - stream_.received_ms()));
   }

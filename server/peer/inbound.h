@@ -1,5 +1,5 @@
-// A connection that somebody made to our peer port: a member's outgoing link, a snapshot that it
-// sends, a client whose bytes it passes on, or a stranger. Loop thread only.
+// A connection that was accepted at the peer port: a member's outgoing link, a snapshot that a
+// member sends, a client that a member relays, or an unauthenticated connection. Loop thread only.
 #pragma once
 
 #include <uv.h>
@@ -26,11 +26,11 @@ class Inbound;
 class InboundOwner {
  public:
   virtual ~InboundOwner() = default;
-  // The acceptor's judgement of a hello: the error is sent to the dialler.
+  // Accepts or refuses a hello. The error is sent to the dialler.
   virtual std::expected<void, std::string> judge(const Hello& hello) = 0;
-  // The handshake is over: `connection` now speaks for the member that said `hello`.
+  // The handshake is over: `connection` now belongs to the member that sent `hello`.
   virtual void established(Inbound& connection, const Hello& hello) = 0;
-  // The same for a snapshot's connection: the conversation that follows, or the refusal.
+  // The same for a snapshot's connection. Returns its receiver, or the refusal.
   virtual std::expected<std::unique_ptr<SnapshotReceiver>, std::string> begin_snapshot(
       Inbound& connection, FrameStream& stream, const Hello& hello) = 0;
   // The same for a client's connection: whether this node serves it. After the welcome the
@@ -51,7 +51,7 @@ class Inbound final : public FrameStream::Owner {
 
   void accept(ListeningSocket& listener);
   void close(std::string reason) { stream_.close(std::move(reason)); }
-  // Closes it if the handshake or the next ping has been due for too long.
+  // Closes the connection if the handshake or the next ping is overdue.
   void check_silence();
 
   bool is_closing() const { return stream_.is_closing(); }

@@ -42,7 +42,7 @@ void Link::drain(std::function<void()> stopped) {
   stopped_ = std::move(stopped);
   state_ = State::kDraining;
   set_timer(options_.drain_ms);
-  stream_->close_after_sending("it is no member at this address any more");
+  stream_->close_after_sending("it is not a member at this address any more");
 }
 
 void Link::close_timer() {
@@ -56,7 +56,7 @@ void Link::close_timer() {
 
 void Link::stop_if_idle() {
   if (state_ != State::kStopped || timer_open_ || stream_ != nullptr) return;
-  // It may destroy this.
+  // The callback may destroy this object.
   const auto stopped = std::move(stopped_);
   stopped();
 }
@@ -99,7 +99,7 @@ void Link::dial() {
   resolve();
 }
 
-// Anew for each attempt: a member may come back under another address of the same name.
+// Resolves the name for each attempt, because a member may come back with another address.
 void Link::resolve() {
   state_ = State::kResolving;
   resolver_.start(peer_.peer_host, peer_.peer_port, attempts_,
@@ -162,9 +162,9 @@ std::expected<void, std::string> Link::welcomed(const Hello& welcome) {
   return {};
 }
 
-// Once each interval. The answer proves that the other process lives; that it does not come is
-// judged only while nothing moves, because the ping may stand behind megabytes that a slow network
-// takes.
+// Sends a ping once per interval. The reply proves that the other process is alive. A missing reply
+// counts only while the kernel takes no bytes, because the ping may be queued after megabytes on a
+// slow network.
 void Link::ping() {
   set_timer(options_.ping_interval_ms);
   const uint64_t now_ms = uv_now(loop_);
@@ -263,7 +263,7 @@ void Link::on_closed(const std::string& reason) {
 }
 
 void Link::lost(const std::string& reason) {
-  // A connection that stood for a while was no failed attempt.
+  // A connection that lasted for a while does not count as a failed attempt.
   const bool stood =
       established_ms_ != 0 && uv_now(loop_) - established_ms_ >=
                                   std::min(options_.reconnect_max_ms, options_.ping_interval_ms);

@@ -33,21 +33,21 @@ class Link final : public FrameStream::Owner {
   void start();
   // `stopped` is called from the loop when no handle is left.
   void stop(std::function<void()> stopped);
-  // The same after what is queued was sent, or could not be sent within PeerOptions::drain_ms. It
-  // may be cut short by stop(), whose `stopped` is then the one that is called.
+  // Like stop(), but first sends what is queued, for at most PeerOptions::drain_ms. A call of
+  // stop() ends that early. Then only the `stopped` of stop() is called.
   void drain(std::function<void()> stopped);
 
   // Queues the message, or drops it if there is no connection or the queue is full.
   void send(const raft::Message& message);
   void flush();
-  // The members have changed: is it still the one that we want to talk to?
+  // After a change of members: checks again whether the connected node is the right one.
   void judge_again();
-  // The peer has just been heard from: if we only wait before dialling again, dial now.
+  // The peer has just been heard from. If the link is waiting to dial again, it dials now.
   void peer_is_up();
 
   bool connected() const { return state_ == State::kEstablished; }
   uint64_t peer_id() const { return peer_.id; }
-  // Whether it leads to where `member` can be reached.
+  // Whether the link goes to the address of `member`.
   bool leads_to(const Member& member) const {
     return peer_.peer_host == member.peer_host && peer_.peer_port == member.peer_port;
   }
@@ -58,7 +58,7 @@ class Link final : public FrameStream::Owner {
   uint64_t dropped_messages() const { return dropped_; }
   uint64_t round_trip_us() const { return round_trip_us_; }
   const std::string& last_error() const { return last_error_; }
-  // Whether that is that one of the two does not want to talk to the other.
+  // Whether the last attempt failed because one of the two nodes refused the other.
   bool refused() const { return refused_; }
 
  private:
@@ -99,7 +99,7 @@ class Link final : public FrameStream::Owner {
   std::mt19937_64& random_;
 
   State state_ = State::kWaiting;
-  uv_timer_t timer_{};  // what it means depends on the state
+  uv_timer_t timer_{};  // its meaning depends on the state
   bool timer_open_ = false;
   std::unique_ptr<FrameStream> stream_;
   std::optional<OutgoingGreeting> greeting_;  // in kGreeting
@@ -108,7 +108,7 @@ class Link final : public FrameStream::Owner {
   std::function<void()> stopped_;
 
   uint64_t delay_ms_ = 0;  // before the next attempt, without jitter
-  bool refused_ = false;   // the last attempt ended by a refusal: hurrying won't help
+  bool refused_ = false;   // the last attempt ended by a refusal: dialling sooner won't help
   uint64_t attempts_ = 0;
   uint64_t established_ms_ = 0;  // loop time
 
@@ -117,8 +117,8 @@ class Link final : public FrameStream::Owner {
   uint64_t pings_ = 0;
   uint64_t ping_sent_ns_ = 0;
   uint64_t ping_end_ = 0;       // its last byte's place in the stream
-  uint64_t ping_taken_ = 0;     // how far towards it the kernel had taken the stream
-  uint64_t ping_since_ms_ = 0;  // since when nothing has moved
+  uint64_t ping_taken_ = 0;     // how many bytes up to there the kernel had taken
+  uint64_t ping_since_ms_ = 0;  // the time of the last progress
 
   uint64_t closed_sent_bytes_ = 0;  // by earlier connections
   uint64_t dropped_ = 0;

@@ -15,7 +15,7 @@ std::unexpected<std::string> refusal(std::string text) {
   return std::unexpected(std::move(text));
 }
 
-// The address comes from the wire: no more than a name or numbers.
+// The address comes from the network, so only a host name or an IP address is allowed.
 bool can_be_dialled(const Hello& hello) {
   return hello.node_id != 0 && hello.peer_port != 0 && !hello.peer_host.empty() &&
          std::ranges::all_of(hello.peer_host, [](char c) { return c > ' ' && c <= '~'; });
@@ -114,7 +114,7 @@ bool PeerBook::knows_better(const Hello& hello) const {
   return waits_to_be_told() || (hello.seat && hello.seat->index > committed_index_);
 }
 
-// Why two nodes do not belong together, whoever is a member.
+// Why two nodes can't work together, regardless of the membership.
 std::string PeerBook::misfit(const Hello& hello) const {
   const Hello own = this->hello(hello.node_id, hello.purpose);
   if (!common_version(hello, own)) {
@@ -164,7 +164,7 @@ std::expected<void, std::string> PeerBook::judge(const Hello& hello) {
         hello.node_id));
   }
   return refusal(fmt::format(
-      "node {} is no member of this cluster; check its --cluster and --node_id, or let it "
+      "node {} is not a member of this cluster; check its --cluster and --node_id, or let it "
       "in: raftkv-cli members add",
       hello.node_id));
 }
@@ -176,18 +176,18 @@ std::expected<void, std::string> PeerBook::judge_answer(const Hello& welcome, ui
                     welcome.node_id, dialled));
   }
   if (std::string wrong = misfit(welcome); !wrong.empty()) return refusal(std::move(wrong));
-  // Guests and those who leave are dialled because they are to be answered.
+  // Guests and removed members are dialled because they need replies.
   const Member* const known = member(dialled);
   return known == nullptr ? std::expected<void, std::string>() : judge_member(welcome, *known);
 }
 
 // An id is added again if its first addition was not committed, or if no entry records its removal
-// (server/replica/group/used_ids.h). Then the mark tells the nodes apart: that of the membership in
-// force here, and that of the membership in which the other one has its seat.
+// (server/replica/group/used_ids.h). Then the marks tell the two nodes apart: the mark in this
+// node's membership is compared with the mark in the other node's seat.
 std::expected<void, std::string> PeerBook::judge_member(const Hello& hello, const Member& member) {
   if (hello.seat && hello.seat->mark != member.mark) {
     if (hello.seat->index > committed_index_) return judge_guest(hello);
-    // What is not committed may have been replaced, and the node was added once more.
+    // An uncommitted membership may have been replaced, and the node may have been added again.
     if (hello.seat->committed) {
       return refusal(fmt::format(
           "node {0} was removed, and its id has been given to another node. Stop it; if it is that "
@@ -206,7 +206,7 @@ std::expected<void, std::string> PeerBook::judge_member(const Hello& hello, cons
   return {};
 }
 
-// Not remembered: whether it is a member is still to be learnt.
+// The node is not remembered, because it is not known yet whether it is a member.
 std::expected<void, std::string> PeerBook::judge_guest(const Hello& hello) const {
   const uint64_t id = hello.node_id;
   if (!can_be_dialled(hello)) {
@@ -221,7 +221,7 @@ std::expected<void, std::string> PeerBook::judge_guest(const Hello& hello) const
       peers_, [](const auto& peer) { return peer.second.standing == PeerState::kGuest; });
   if (!peers_.contains(id) && static_cast<size_t>(guests) >= kGuestsMax) {
     return refusal(
-        fmt::format("node {} is no member of this cluster, and too many such nodes came", id));
+        fmt::format("node {} is not a member of this cluster, and too many such nodes came", id));
   }
   return {};
 }
@@ -273,8 +273,9 @@ const Member* PeerBook::reachable_member(uint64_t id) const {
   return is_one ? &peer->second.where : nullptr;
 }
 
-// The newest word on a node's address counts, be it that of our log or its own. For a member that
-// both know, the membership in force is the best there is, also before it is committed.
+// The newest address of a node counts, whether it comes from this node's log or from that node's
+// hello. If both nodes know the member, the membership in force is used, even before it is
+// committed.
 bool PeerBook::counts(const Peer::Told& told, const Member* member) const {
   const bool same = member != nullptr && member->mark == told.where.mark;
   return waits_to_be_told() || told.index > (same ? index_ : committed_index_);

@@ -1,9 +1,8 @@
-// Who may speak as a member, who is known, and at which address it is reached: what a node decides
-// about others before it exchanges a message with them. The book sees what the log says and what
-// others say of themselves, and neither sockets nor clocks: the transport asks it, and talks to
-// whom it names.
+// Decides which nodes are accepted as members, and at which addresses they are reached. The book
+// uses the log and the hellos of other nodes. It has neither sockets nor clocks: the transport asks
+// the book, and talks to the nodes that the book names.
 //
-// What others say counts only when they have proved to belong to the cluster
+// A hello counts only after its sender has proved that it belongs to the cluster
 // (server/peer/greeting.h).
 #pragma once
 
@@ -29,13 +28,13 @@ class PeerBook {
     uint64_t incarnation = 0;
     // This node and where it listens; the log may know it by another address.
     Member self;
-    // The node is to join a group that knows it: as long as it knows no other member itself, it
-    // lets any node of its cluster in.
+    // The node is joining a group that knows it. While it knows no other member, it accepts any
+    // node of its cluster.
     bool joining = false;
     // The members that the group began with.
     std::vector<Member> members;
-    // Whom earlier runs of this node have met, and where to keep what is learnt: called with
-    // nothing when the node is no member any more.
+    // The peers that earlier runs of this node have met, and a function that stores changes. The
+    // function gets an empty value when a node is not a member any more.
     std::map<uint64_t, KnownPeer> known;
     std::function<void(uint64_t id, const std::optional<KnownPeer>& peer)> on_known;
   };
@@ -63,11 +62,12 @@ class PeerBook {
 
   enum class PeerState : uint8_t {
     kMember,
-    // No member by this node's log, which may be behind: a node must listen to a leader that was
-    // added meanwhile (thesis 4.1), else it would never learn of it. Talked to while its connection
-    // stands.
+    // Not a member according to this node's log, which may be out of date. A node must listen to a
+    // leader that was added meanwhile (thesis 4.1), or it would never learn of the addition. A
+    // guest gets replies while it is connected.
     kGuest,
-    // Was a member. Talked to for a moment more: what commits its removal has to be answered.
+    // A former member. The connection stays for a moment, because the message that commits the
+    // removal needs a reply.
     kLeaving,
   };
   struct Peer {
@@ -75,7 +75,7 @@ class PeerBook {
     Member where{};
     bool connected = false;  // has a connection to us
 
-    // What it said of its own address.
+    // The address that the peer has named in its hello.
     struct Told {
       uint64_t index = 0;  // of the membership in force there
       Member where{};      // with the mark that it has there
@@ -84,7 +84,7 @@ class PeerBook {
     std::optional<bool> tries_told{};  // set by try_other_address()
   };
   const std::map<uint64_t, Peer>& peers() const { return peers_; }
-  // Where a member is reached; null if it is none.
+  // The address of a member; null if the node is not a member.
   const Member* reachable_member(uint64_t id) const;
 
   // An accepted node has connected, or its last connection has ended.
@@ -94,7 +94,7 @@ class PeerBook {
   // addresses, either may be wrong: the member may not know its move yet, or the move in the log
   // may never be committed. So the two addresses take turns.
   void try_other_address(uint64_t id);
-  // Enough was said to one who leaves.
+  // The time for replies to a removed member is over.
   void part(uint64_t id) { peers_.erase(id); }
 
  private:
@@ -114,10 +114,10 @@ class PeerBook {
   std::map<uint64_t, Member> members_;  // in force
   uint64_t index_ = 0;                  // of that membership's entry in the log
   bool committed_ = true;
-  // Of the newest one that is known to be committed. An uncommitted one may be replaced by another
-  // at a lower index: it does not prove that somebody is no member.
+  // The index of the newest membership that is known to be committed. An uncommitted membership may
+  // be replaced by one at a lower index, so it does not prove that a node is not a member.
   uint64_t committed_index_ = 0;
-  std::set<uint64_t> removed_;  // were members in this process's life
+  std::set<uint64_t> removed_;  // were members since this process started
   std::map<uint64_t, Peer> peers_;
 };
 

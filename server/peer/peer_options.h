@@ -1,4 +1,4 @@
-// Whom a node talks to and within which limits.
+// The peers of a node, and the limits of its connections to them.
 #pragma once
 
 #include <cstddef>
@@ -18,9 +18,9 @@
 
 namespace raftkv::server {
 
-// The longest payload of a frame between members. Not what this node's own flags allow: a leader
-// with larger ones may have put a command into the log that all members must be able to receive,
-// for ever.
+// The longest payload of a frame between members. It does not depend on this node's flags: a leader
+// with higher limits may have put a larger command into the log, and all members must always be
+// able to receive that command.
 inline constexpr size_t kFrameBytesMax = size_t{1} << 30;
 
 // The kernel asks after this many seconds of silence whether a member is still there.
@@ -32,49 +32,49 @@ struct PeerOptions {
   uint64_t incarnation = 0;
   std::string listen_host;
   uint16_t listen_port = 0;
-  // The members that the group began with, self included; set_members() tells others. Nobody, or
-  // only itself, for a node that is to join a running group.
+  // The members that the group began with, this node included; set_members() changes them. For a
+  // node that joins a running group, the list is empty or has only that node.
   std::vector<Member> members;
-  // This node is to join a group that knows it. As long as it knows no other member, it lets any
-  // node of its cluster in and answers it at the address it names.
+  // This node is joining a group that knows it. While it knows no other member, it accepts any node
+  // of its cluster, and replies at the address that this other node names.
   bool joining = false;
-  // Where the others reach this node; needs not be said if `members` says it.
+  // Where the others reach this node; may be left out if `members` has it.
   Member self;
-  // The cluster's secrets as they are now, asked for at each handshake: the first is used, all are
-  // accepted. Without any, only processes of this machine are taken for peers.
+  // Returns the cluster's current secrets at each handshake. The first is used, and all are
+  // accepted. Without a secret, only processes of this machine are accepted as peers.
   std::function<std::vector<std::string>()> secrets;
   std::vector<std::string> current_secrets() const {
     return secrets ? secrets() : std::vector<std::string>();
   }
   size_t queue_bytes_max = size_t{64} << 20;  // to one peer, not yet taken by the kernel
-  // Behind so many bytes no host's note is queued, such as what clients publish: votes, heartbeats
-  // and entries would have to wait behind it, for as long as the network takes.
+  // While this many bytes are queued, no side message is added, such as a message that a client
+  // publishes. Otherwise votes, heartbeats and entries would wait too long on a slow network.
   size_t note_queue_bytes_max = size_t{4} << 20;
   size_t frame_bytes_max = kFrameBytesMax;
   uint64_t reconnect_min_ms = 20;  // doubles up to the maximum, with jitter
   uint64_t reconnect_max_ms = 1000;
   uint64_t handshake_timeout_ms = 2000;  // for connecting and the handshake together
   uint64_t ping_interval_ms = 1000;
-  // A connection on which nothing is acknowledged, or no ping answered, for this long is closed.
+  // A connection is closed if no bytes are acknowledged, or no ping is answered, for this time.
   uint64_t silence_max_ms = 5000;
 
-  // A part of a member's message came in: it lives, though the message takes its time. May be
-  // empty.
+  // Called when a part of a member's message has arrived: the member is alive, although the message
+  // is not complete yet. May be empty.
   std::function<void(uint64_t id)> on_part_of_message;
 
-  // A member that the membership no longer has is still talked to for this long: what commits its
-  // removal has to be answered first.
+  // The connection to a removed member stays for this time, because the message that commits the
+  // removal needs a reply.
   uint64_t leave_ms = 5000;
   // An old connection may take this long to send what was queued.
   uint64_t drain_ms = 2000;
 
-  // Whom earlier runs of this node have met, and where to keep what is learnt: called with nothing
-  // when a node is no member any more.
+  // The peers that earlier runs of this node have met, and a function that stores changes. The
+  // function gets an empty value when a node is not a member any more.
   std::map<uint64_t, KnownPeer> known;
   std::function<void(uint64_t id, const std::optional<KnownPeer>& peer)> on_known;
 
-  // Whether this node serves a client whose bytes another member passes on, or why not; and the
-  // connection of one that it serves. Without them it serves none.
+  // For clients that another member relays. The first function accepts or refuses such a client,
+  // and the second takes its connection. Without these functions all such clients are refused.
   std::function<std::expected<void, std::string>()> serves_clients;
   std::function<void(OpenSocket socket, const ClientSource& client)> on_client;
 

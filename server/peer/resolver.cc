@@ -50,7 +50,7 @@ void Resolver::start(const std::string& host, uint16_t port, uint64_t attempt, D
         const std::unique_ptr<Lookup> over(static_cast<Lookup*>(request->data));
         if (over->resolver != nullptr) {
           over->resolver->lookup_ = nullptr;
-          // It may destroy the resolver.
+          // The callback may destroy the resolver.
           if (status == 0) {
             over->done(pick(found, over->attempt));
           } else {

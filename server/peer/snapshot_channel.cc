@@ -80,7 +80,7 @@ void SnapshotChannel::members_changed() {
     if (each.sender == nullptr) continue;
     const Member* const member = book_.reachable_member(each.to);
     if (member == nullptr) {
-      each.sender->stop(fmt::format("node {} is no member any more", each.to));
+      each.sender->stop(fmt::format("node {} is not a member any more", each.to));
     } else if (member->peer_host != each.sender->peer().peer_host ||
                member->peer_port != each.sender->peer().peer_port) {
       each.sender->stop(fmt::format("node {} has moved", each.to));
@@ -100,7 +100,7 @@ void SnapshotChannel::check() {
   });
   schedule();
   for (auto& [to, done] : hopeless) {
-    done(std::unexpected(fmt::format("node {} is no member", to)));
+    done(std::unexpected(fmt::format("node {} is not a member", to)));
   }
 }
 
@@ -157,7 +157,7 @@ void SnapshotChannel::offered(SnapshotReceiver& receiver) {
       return receiver.refuse(
           fmt::format("it is installing a snapshot of node {}", installing_->from));
     }
-    // The connection was lost, the work was not.
+    // Only the connection was lost. The installation still goes on.
     if (current_ != nullptr) current_->replace();
     current_ = &receiver;
     return receiver.wait_for_installation();
@@ -184,7 +184,7 @@ void SnapshotChannel::begin() {
 }
 
 void SnapshotChannel::complete(SnapshotReceiver& receiver, std::unique_ptr<SnapshotSink> sink) {
-  CHECK(options_.snapshots.received) << "who takes offers must take snapshots";
+  CHECK(options_.snapshots.received) << "a host that takes offers must take snapshots";
   CHECK(!installing_ && current_ == &receiver);
   installing_ = {.from = receiver.from(), .offer = receiver.offer()};
   LOG(INFO) << "the snapshot of peer " << receiver.from() << " is here";

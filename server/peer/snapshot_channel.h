@@ -26,14 +26,14 @@ class SnapshotChannel final : public SnapshotReceiverOwner {
  public:
   using Done = std::function<void(SnapshotResult)>;
 
-  // All must outlive it.
+  // The arguments must outlive this object.
   SnapshotChannel(uv_loop_t* loop, const PeerOptions& options, PeerBook& book);
   ~SnapshotChannel() override;
   SnapshotChannel(const SnapshotChannel&) = delete;
   SnapshotChannel& operator=(const SnapshotChannel&) = delete;
 
   void send(uint64_t to, std::shared_ptr<SnapshotSource> source, Done done);
-  // The conversation of an accepted connection, or why there is none.
+  // The receiver for an accepted connection, or the reason for refusing it.
   std::expected<std::unique_ptr<SnapshotReceiver>, std::string> accept(FrameStream& stream,
                                                                        uint64_t from);
   // Ends the transfers to nodes that were removed or have another address now.
@@ -43,8 +43,8 @@ class SnapshotChannel final : public SnapshotReceiverOwner {
   void check();
   void flush();
   std::vector<SnapshotProgress> progress() const;
-  // Ends all transfers; no callback of the host's is called any more. `stopped` is called from the
-  // loop when nothing moves, also not on disk, and the accepted connections must be closed by then.
+  // Ends all transfers. No callback of the host is called after this. The loop calls `stopped` when
+  // all work has ended, also on the disk. The accepted connections must be closed by then.
   void stop(std::function<void()> stopped);
 
  private:

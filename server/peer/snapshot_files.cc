@@ -21,8 +21,8 @@ namespace raftkv::server {
 namespace {
 
 constexpr size_t kHashBytes = size_t{1} << 20;
-// Written bytes are pushed to the disk in pieces of this size: were the page cache to collect a
-// whole snapshot, the one large sync at its end would make the log's syncs wait.
+// Written bytes are pushed to the disk in pieces of this size. If the page cache collected a whole
+// snapshot, the large sync at its end would delay the log's syncs.
 constexpr uint64_t kSyncBytes = uint64_t{8} << 20;
 constexpr std::string_view kPartialPrefix = "incoming-";
 
@@ -77,8 +77,8 @@ std::expected<void, int> digest_file(int fd, uint64_t size, FileDigest& digest) 
   return {};
 }
 
-// What came of other snapshots: they were overtaken, and nobody will ask for them again. If one
-// stays, it costs room and no more.
+// Deletes the partial files of other snapshots, which nobody will ask for again. A file that can't
+// be deleted only costs disk space.
 void remove_other_partials(const std::string& path) {
   namespace fs = std::filesystem;
   const fs::path own = fs::absolute(path);
@@ -270,7 +270,7 @@ void FileSnapshotSink::open(Opened done) {
 }
 
 void FileSnapshotSink::append(std::string_view bytes, Done done) {
-  // A copy, so that the write may outlive whoever asked for it.
+  // Copies the bytes, so that the write may outlive its caller.
   run([bytes = std::string(bytes)](State& state) { state.append(bytes); },
       [state = state_, done = std::move(done)] {
         if (!state->error.empty()) return done(fault(state->error));

@@ -34,13 +34,13 @@ class FileSnapshotSource final : public SnapshotSource {
   const SnapshotOffer offer_;
 };
 
-// The name under which what came of a snapshot is kept until it is whole: another snapshot never
-// finds it. A sink with such a name deletes what lies beside it of other ones.
+// The file name of a snapshot that is not complete yet. Each snapshot gets a different name. A sink
+// with such a name deletes the partial files of other snapshots in its directory.
 std::string partial_snapshot_name(const SnapshotOffer& offer);
 
-// A file that is received. What is there when it is opened is taken for the beginning of the same
-// snapshot (see partial_snapshot_name()); if it is not, or was damaged, the checksum says so at the
-// end.
+// A file that is received. If the file exists, its bytes are used as the beginning of the same
+// snapshot (see partial_snapshot_name()). If they are wrong or damaged, the checksum shows that at
+// the end.
 class FileSnapshotSink final : public SnapshotSink {
  public:
   FileSnapshotSink(uv_loop_t* loop, std::string path, const SnapshotOffer& offer);

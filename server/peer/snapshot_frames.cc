@@ -26,7 +26,7 @@ std::optional<uint64_t> take(std::string_view& bytes) {
 }  // namespace
 
 void encode_offer(const SnapshotOffer& offer, std::string& out) {
-  CHECK_GT(offer.size, 0u) << "an empty file is no snapshot";
+  CHECK_GT(offer.size, 0u) << "an empty file is not a snapshot";
   CHECK_LE(offer.meta.size(), kSnapshotMetaBytesMax);
   put(out, offer.checksum);
   put(out, offer.size);

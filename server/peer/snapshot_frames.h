@@ -1,21 +1,20 @@
-// The words of a snapshot's connection, after a handshake with Purpose::kSnapshot. The dialler
+// The frames of a snapshot's connection, after a handshake with Purpose::kSnapshot. The dialler
 // sends:
 //
 //   kOffer   checksum (8), size (8), meta                  the first frame
-//   kChunk   offset (8), bytes                             in order, without gaps, within the
-//   window kPing    8 bytes                                       once an interval, whatever else
-//   happens
+//   kChunk   offset (8), bytes                             in order, no gaps, within the window
+//   kPing    8 bytes                                       once per interval, in every state
 //
 // and the acceptor answers:
 //
 //   kAccept  offset (8), window (8), largest chunk (8)     "send from here on", or
-//   kRefusal words                                         "not now"
+//   kRefusal text                                          "not now"
 //   kAck     offset (8)                                    written up to here
 //   kPong    the ping's bytes
-//   kResult  index (8), words                              installed; index 0: failed, why
+//   kResult  index (8), text                                installed; index 0: failed, why
 //
-// The size says where the end is. Each frame has its checksum (server/peer/frame.h), the offer has
-// the whole file's: neither a changed byte nor a wrongly resumed file gets through.
+// The size says where the file ends. Each frame has a checksum (server/peer/frame.h), and the offer
+// has the checksum of the whole file. So a changed byte or a wrongly resumed file is noticed.
 #pragma once
 
 #include <cstdint>
@@ -47,7 +46,7 @@ void encode_chunk(uint64_t offset, std::string_view bytes, std::string& out);
 std::expected<SnapshotChunk, std::string> decode_chunk(std::string_view payload);
 void encode_ack(uint64_t offset, std::string& out);
 std::expected<uint64_t, std::string> decode_ack(std::string_view payload);
-// The words of a failure are made printable, and bounded.
+// The text of a failure is made printable, and limited in length.
 void encode_result(const SnapshotResult& result, std::string& out);
 // The outer error: the payload can't be read.
 std::expected<SnapshotResult, std::string> decode_result(std::string_view payload);

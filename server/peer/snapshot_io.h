@@ -1,6 +1,6 @@
-// What the snapshot channel needs of its host: where the bytes of a snapshot come from, where they
-// go, and within which limits. Everything here happens in the loop's thread; whoever touches a disk
-// does so elsewhere (server/peer/snapshot_files.h does it on libuv's thread pool).
+// What the snapshot channel needs from its host: the source of a snapshot's bytes, their
+// destination, and the limits. All calls happen in the loop's thread. An implementation must access
+// the disk in another thread (server/peer/snapshot_files.h uses libuv's thread pool).
 #pragma once
 
 #include <cstddef>
@@ -13,9 +13,8 @@
 
 namespace raftkv::server {
 
-// Names a snapshot and all that is to be known of it before its first byte. Two offers with the
-// same checksum, size and meta are the same snapshot: a transfer that was cut off goes on where it
-// was.
+// Describes a snapshot before its first byte is sent. Two offers with the same checksum, size and
+// meta are the same snapshot, so an interrupted transfer can be resumed.
 struct SnapshotOffer {
   uint64_t checksum = 0;  // XXH3-64 of the whole file
   uint64_t size = 0;      // bytes of the file, more than 0
@@ -49,12 +48,12 @@ class SnapshotSink {
   // The first operation. The result says how many bytes of this very snapshot are there already,
   // kept by an earlier sink and durable.
   virtual void open(Opened done) = 0;
-  // Behind those that are there. `bytes` must stay valid until `done`.
+  // Appends to the bytes that are there. `bytes` must stay valid until `done`.
   virtual void append(std::string_view bytes, Done done) = 0;
   // All bytes are there: success means that they have the offer's checksum and are durable.
   virtual void finish(Done done) = 0;
-  // Ends it, also while another operation is on its way. `keep`: what is there may be resumed by a
-  // later sink. `done` is called when nothing of it moves any more.
+  // Ends the sink, even during another operation. With `keep`, a later sink may resume the written
+  // bytes. `done` is called when no operation runs any more.
   virtual void abort(bool keep, std::function<void()> done) = 0;
 };
 
@@ -64,12 +63,12 @@ using SnapshotResult = std::expected<uint64_t, std::string>;
 struct SnapshotOptions {
   // Sending.
   size_t transfers_max = 2;  // at a time; others wait in a queue
-  // Of all transfers together, so that heartbeats and clients do not feel them; 0: no limit.
+  // The limit for all transfers together, so that they don't delay heartbeats and clients; 0: none.
   uint64_t rate_bytes_per_s = uint64_t{64} << 20;
   size_t chunk_bytes = size_t{256} << 10;
   // A transfer that makes no progress for this long, over however many connections, has failed.
   uint64_t give_up_ms = 60'000;
-  // What the receiver may take to load it after the last byte.
+  // The time that the receiver may take to load the snapshot after the last byte.
   uint64_t install_timeout_ms = 30 * 60'000;
   // After a failure nothing is offered to the same member for this long.
   uint64_t retry_ms = 1000;
@@ -77,12 +76,12 @@ struct SnapshotOptions {
   // Receiving.
   uint64_t size_max = uint64_t{1} << 40;
   size_t window_bytes = size_t{4} << 20;     // sent to us and not yet written
-  size_t chunk_bytes_max = size_t{1} << 20;  // of others
+  size_t chunk_bytes_max = size_t{1} << 20;  // of a chunk that this node receives
   uint64_t stall_max_ms = 120'000;           // no chunk and no write for this long
 
-  // A member offers a snapshot: where to write it, or why it is not wanted, in words for the
-  // sender's operator. Empty: nothing is ever wanted. Never called again before the sink it gave
-  // is aborted or its result is said.
+  // A member offers a snapshot. Returns a sink, or a refusal with a text for the sender's operator.
+  // If the function is empty, all offers are refused. It is not called again before the last sink
+  // is aborted or its result is reported.
   std::function<std::expected<std::unique_ptr<SnapshotSink>, std::string>(
       uint64_t from, const SnapshotOffer& offer)>
       offered;

@@ -147,8 +147,8 @@ void SnapshotReceiver::conclude(const SnapshotResult& result) {
   leave(false);
 }
 
-// What could not be written, or is not what was offered, is not worth being kept: a full disk wants
-// its room back.
+// The bytes are not kept if they could not be written or differ from the offer. A full disk needs
+// the space back.
 void SnapshotReceiver::fail(const std::string& reason) {
   conclude(fault(reason));
 }
@@ -184,7 +184,7 @@ void SnapshotReceiver::check() {
     case State::kOpening:
     case State::kFinishing:
     case State::kInstalling:
-      return;  // ours to do
+      return;  // this node has the next step
   }
 }
 

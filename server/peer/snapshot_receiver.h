@@ -1,5 +1,5 @@
-// The acceptor's side of a snapshot's connection: takes the offer, writes what comes through a
-// sink, at most a window of it in memory, and says how it ended. Loop thread only.
+// The acceptor's side of a snapshot's connection. It takes the offer, writes the chunks to a sink,
+// and reports the result. At most one window of bytes is in memory. Loop thread only.
 #pragma once
 
 #include <cstdint>
@@ -17,24 +17,24 @@ namespace raftkv::server {
 
 class SnapshotReceiver;
 
-// Who decides which of the connections may deliver.
+// Decides which of the connections may deliver a snapshot.
 class SnapshotReceiverOwner {
  public:
   virtual ~SnapshotReceiverOwner() = default;
   // Answered, now or later, with one of start(), wait_for_installation() and refuse().
   virtual void offered(SnapshotReceiver& receiver) = 0;
-  // The sink has finished: whoever installs it says the result by conclude().
+  // The sink has finished. The owner installs the snapshot, and reports the result by conclude().
   virtual void complete(SnapshotReceiver& receiver, std::unique_ptr<SnapshotSink> sink) = 0;
-  // It needs no answer any more. `sink`: what it was writing to, if it was, and whether that is
-  // worth being kept.
+  // The receiver needs no answer any more. `sink` is its sink, if it had one. The last argument
+  // says whether the written bytes are worth keeping.
   virtual void over(SnapshotReceiver& receiver, std::unique_ptr<SnapshotSink> sink, bool keep) = 0;
-  // Its connection is closed, too.
+  // The receiver's connection is closed, too.
   virtual void closed() = 0;
 };
 
 class SnapshotReceiver {
  public:
-  // Of a connection whose handshake is over. All must outlive it.
+  // For a connection whose handshake is over. The arguments must outlive this object.
   SnapshotReceiver(uv_loop_t* loop, FrameStream& stream, const PeerOptions& options, uint64_t from,
                    SnapshotReceiverOwner& owner);
   // The connection is closed.
@@ -67,7 +67,7 @@ class SnapshotReceiver {
     kOpening,     // the sink
     kReceiving,   // chunks
     kFinishing,   // the sink
-    kInstalling,  // somebody else is at work
+    kInstalling,  // the host installs the snapshot
     kOver,
   };
 

@@ -111,7 +111,7 @@ std::expected<void, std::string> SnapshotSender::on_frame(const Frame& frame) {
   moved_ms_ = uv_now(shared_.loop);
   if (state_ == State::kGreeting) return greet(frame);
   if (frame.type == FrameType::kRefusal && state_ == State::kOffering) {
-    // It has its reasons: the same offer would meet the same ones.
+    // Does not retry, because the same offer would be refused again.
     conclude(fault("it refuses: " + printable(frame.payload)));
     return {};
   }
@@ -176,7 +176,8 @@ std::expected<void, std::string> SnapshotSender::accepted(std::string_view paylo
   if (accept->offset != 0 || attempts_ > 1) {
     LOG(INFO) << name() << ": going on at byte " << accept->offset << " of " << size();
   }
-  // What an earlier connection brought there is not always progress: it may have been lost again.
+  // Bytes from an earlier connection are not always progress: the receiver may have lost them
+  // again.
   if (accept->offset > acknowledged_) progress_ms_ = uv_now(shared_.loop);
   next_ = acknowledged_ = accept->offset;
   state_ = State::kSending;
@@ -234,7 +235,7 @@ void SnapshotSender::send_chunk(std::expected<std::string, std::string> bytes) {
   pump();
 }
 
-// Once a ping interval: asks for a sign of life, and judges whether there is one.
+// Once per ping interval: sends a ping, and checks whether the connection is alive.
 void SnapshotSender::tick() {
   set_timer(shared_.options.ping_interval_ms);
   const uint64_t now_ms = uv_now(shared_.loop);
@@ -244,7 +245,7 @@ void SnapshotSender::tick() {
   if (now_ms - progress_ms_ >= patience_ms) {
     return conclude(fault(fmt::format("no progress for {} ms", now_ms - progress_ms_)));
   }
-  // A slow network that still takes bytes is alive, even if its answers stand behind them.
+  // A connection that still takes bytes is alive, even if the ping is queued after those bytes.
   if (stream_->sent_total() != taken_) {
     taken_ = stream_->sent_total();
     moved_ms_ = now_ms;
@@ -252,7 +253,7 @@ void SnapshotSender::tick() {
   if (now_ms - moved_ms_ >= shared_.options.silence_max_ms) {
     return lose(fmt::format("it has not answered for {} ms", now_ms - moved_ms_));
   }
-  // One at a time is enough: what is unsent is no question that could be answered.
+  // No new ping is queued while bytes are unsent, because the receiver could not answer it yet.
   if (stream_->unsent_bytes() != 0) return stream_->flush();
   std::string number(kPingBytes, '\0');
   ++pings_;
@@ -265,7 +266,7 @@ void SnapshotSender::tick() {
 // --- the end ----------------------------------------------------------------------------------
 
 void SnapshotSender::lose(std::string reason) {
-  // The loading that the connection waited for goes on without it.
+  // The receiver goes on loading the snapshot without the connection.
   if (all_acknowledged()) progress_ms_ = uv_now(shared_.loop);
   state_ = State::kLosing;
   uv_timer_stop(&timer_);
@@ -315,7 +316,7 @@ void SnapshotSender::conclude(SnapshotResult result) {
 
 void SnapshotSender::finish_if_closed() {
   if (timers_open_ != 0 || stream_ != nullptr) return;
-  // It may destroy this.
+  // The callback may destroy this object.
   const auto finished = std::move(finished_);
   finished(*this);
 }

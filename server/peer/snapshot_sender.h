@@ -1,6 +1,6 @@
-// Sends one snapshot to one member: dials, offers, streams what is wanted within the receiver's
-// window and our rate, dials again and goes on where it was when the connection is lost, and waits
-// for the receiver's result. Loop thread only.
+// Sends one snapshot to one member. It dials, makes the offer, and sends the chunks within the
+// receiver's window and this node's rate limit. Then it waits for the receiver's result. If the
+// connection is lost, it dials again and resumes. Loop thread only.
 #pragma once
 
 #include <uv.h>
@@ -40,7 +40,7 @@ class SnapshotSender final : public FrameStream::Owner {
   SnapshotSender& operator=(const SnapshotSender&) = delete;
 
   void start();
-  // Ends it, whatever it is doing.
+  // Ends the transfer, in any state.
   void stop(std::string reason);
   void flush();
 
@@ -89,7 +89,7 @@ class SnapshotSender final : public FrameStream::Owner {
   std::function<void(SnapshotSender&)> finished_;
 
   State state_ = State::kWaiting;
-  uv_timer_t timer_{};       // what it means depends on the state
+  uv_timer_t timer_{};       // its meaning depends on the state
   uv_timer_t pace_timer_{};  // until the next chunk may leave
   int timers_open_ = 0;
   Resolver resolver_;
@@ -100,7 +100,7 @@ class SnapshotSender final : public FrameStream::Owner {
   uint64_t attempts_ = 0;
   uint64_t delay_ms_ = 0;     // before the next attempt
   uint64_t progress_ms_ = 0;  // loop time of the last step forward
-  uint64_t moved_ms_ = 0;     // of the last sign of the connection's life
+  uint64_t moved_ms_ = 0;     // loop time of the last activity on the connection
   uint64_t taken_ = 0;        // by the kernel, when last looked at
   uint64_t pings_ = 0;
 
@@ -112,7 +112,7 @@ class SnapshotSender final : public FrameStream::Owner {
   // A read that was begun for an earlier connection is not sent on a later one.
   uint64_t connection_ = 0;
   uint64_t read_for_ = 0;
-  // Lets a read that outlives the sender find out.
+  // Lets a read that outlives the sender find out that the sender is gone.
   std::shared_ptr<SnapshotSender*> self_;
 };
 

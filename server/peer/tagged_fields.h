@@ -1,6 +1,5 @@
-// Values that say what they are, so that a later release can add some: tag (1), length (2), value.
-// All integers are little-endian. Tags ascend, so that nothing is said twice; who reads passes over
-// those that it does not know.
+// Values with tags, so that a later release can add more: tag (1), length (2), value. All integers
+// are little-endian. Tags ascend, so no tag occurs twice. A reader skips unknown tags.
 #pragma once
 
 #include <concepts>

@@ -12,9 +12,10 @@
 namespace raftkv::server {
 namespace {
 
-// Accepted connections that have not shaken hands yet: strangers must not use up the descriptors.
-// After a change of leaders each node calls for its clients, some at a time (server/relay).
-constexpr size_t kStrangersMax = 128;
+// The limit for accepted connections before their handshake, so that they can't use up the
+// descriptors. After a change of leaders each node opens several at a time for its clients
+// (server/relay).
+constexpr size_t kUnauthenticatedMax = 128;
 
 PeerBook::Options book_options(const PeerOptions& options) {
   Member self = options.self;
@@ -113,11 +114,12 @@ void PeerTransport::Impl::accept(int status) {
   inbound_.emplace(&connection, std::move(made));
   ++unauthenticated_;
   connection.accept(listener_);
-  if (unauthenticated_ > kStrangersMax) close_oldest_stranger();
+  if (unauthenticated_ > kUnauthenticatedMax) close_oldest_unauthenticated();
 }
 
-// A member shakes hands within a moment: who only takes a place is the one that has had it longest.
-void PeerTransport::Impl::close_oldest_stranger() {
+// A member finishes its handshake quickly. So the oldest connection is least likely to be a
+// member's.
+void PeerTransport::Impl::close_oldest_unauthenticated() {
   Inbound* oldest = nullptr;
   for (const auto& [connection, owned] : inbound_) {
     if (connection->is_established() || connection->is_closing()) continue;

@@ -6,7 +6,7 @@
 // refused, unless it may know a newer membership than this node (server/peer/peer_book.h). Then it
 // gets replies at the address that it names.
 //
-// Snapshots travel on connections of their own, slowed down, so that no message waits behind them.
+// Snapshots travel on connections of their own, slowed down, so that no message waits for them.
 //
 // Delivery is best effort and in order on one connection: what can't be sent (no connection, queue
 // full) is dropped, because Raft repeats it. Loop thread only.
@@ -38,12 +38,12 @@ struct PeerLinkStatus {
   uint64_t dropped_messages = 0;
   uint64_t round_trip_us = 0;  // smoothed, 0 if not measured
   std::string last_error;      // why the link is down, empty while it is up
-  bool refused = false;        // it is down because one of the two refuses the other
+  bool refused = false;        // the link is down because one node refuses the other
   bool member = true;          // false: it leaves, or is not known as a member yet
 };
 
-// What it takes to call a member for another conversation than that of the nodes: the address at
-// which our link has reached it, and the greeting (server/peer/greeting.h).
+// What a relay needs to open its own connection to a member: the address at which the link has
+// reached that member, and the greeting (server/peer/greeting.h).
 struct Introduction {
   sockaddr_storage address{};
   Hello hello;
@@ -70,9 +70,9 @@ class PeerTransport {
   // transport.
   void stop(std::function<void()> done);
 
-  // Another membership is in force (raft::Node::membership(): from append, also rolled back), or is
-  // known to be committed now. New members are dialled, changed addresses dialled again, gone
-  // members let go. Itself may be among them or not. After start().
+  // Call this after start(), when another membership is in force (raft::Node::membership(): after
+  // an append or a rollback), or is known to be committed. New members and changed addresses are
+  // dialled, and removed members are disconnected. This node need not be among the members.
   void set_members(const std::vector<Member>& members, const MembershipFacts& facts);
 
   // Sends a snapshot to a member, or queues it. `done` is called once, from the loop and never from
@@ -86,10 +86,10 @@ class PeerTransport {
   // Whether the node that answered such a call is the member `dialled`.
   std::expected<void, std::string> judge_answer(const Hello& welcome, uint64_t dialled);
 
-  // Queues the message for its `to`; it is dropped if that is nobody we know, which happens when
-  // members change. Nothing is written to a socket before flush().
+  // Queues the message for its `to`. The message is dropped if that node is unknown, which happens
+  // when members change. Nothing is written to a socket before flush().
   void send(const raft::Message& message);
-  // One vectored write a peer. Called once at the end of a turn.
+  // One vectored write per peer. Called once at the end of a turn.
   void flush();
 
   // By ascending id.

@@ -1,5 +1,5 @@
-// The inside of PeerTransport: the connections with those whom the book of peers names, and those
-// that others made to us.
+// The inside of PeerTransport: the connections to the nodes that the book of peers names, and the
+// accepted connections.
 #pragma once
 
 #include <uv.h>
@@ -52,7 +52,7 @@ class PeerTransport::Impl final : public InboundOwner {
 
  private:
   using PeerState = PeerBook::PeerState;
-  // The connections with one of them.
+  // The connections with one peer.
   struct Contact {
     PeerState standing = PeerState::kMember;  // as last seen in the book
     std::unique_ptr<Link> link;               // ours, to where the book says
@@ -63,7 +63,7 @@ class PeerTransport::Impl final : public InboundOwner {
     uint64_t closed_received_bytes = 0;  // on earlier connections
     LogThrottle arrivals;
 
-    // By which messages go.
+    // The link that carries the messages.
     Link& in_use() const { return earlier != nullptr && !link->connected() ? *earlier : *link; }
   };
 
@@ -83,7 +83,7 @@ class PeerTransport::Impl final : public InboundOwner {
   void gone(Inbound& connection, const std::string& reason) override;
 
   void accept(int status);
-  void close_oldest_stranger();
+  void close_oldest_unauthenticated();
   void check();
   void closed_one();
 

@@ -1,4 +1,4 @@
-// The connections with those whom the book of peers names.
+// The connections with the nodes that the book of peers names.
 #include <fmt/format.h>
 #include <glog/logging.h>
 
@@ -141,7 +141,7 @@ void PeerTransport::Impl::established(Inbound& connection, const Hello& hello) {
   if (contact.arrivals.passes("", uv_now(loop_))) {
     LOG(INFO) << "peer " << connection.peer_id() << " connected from " << connection.remote()
               << (contact.standing == PeerState::kGuest
-                      ? "; it is no member here, but may know better than this node"
+                      ? "; it is not a member here, but may know a newer membership"
                       : "")
               << contact.arrivals.suffix();
   }

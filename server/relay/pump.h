@@ -1,6 +1,6 @@
-// Carries bytes from one socket to another, one way, and does not look at them. What the receiver
-// does not take at once is kept, and nothing is read until it has taken that: so no more than one
-// buffer's worth waits here, and the sender feels how fast the receiver is. Loop thread only.
+// Copies bytes from one socket to another, in one direction, without looking at them. Bytes that
+// the receiver does not take at once are kept, and nothing is read until it has taken them. So at
+// most one buffer waits here, and a slow receiver slows the sender down. Loop thread only.
 #pragma once
 
 #include <cstddef>
@@ -36,8 +36,8 @@ class Pump {
   void start(std::string_view received = {});
   // Reads no more. What is kept is still sent.
   void pause();
-  // Reads on, but what comes is for nobody. So the sender's last bytes don't become a reset, which
-  // could destroy what is on its way to him.
+  // Goes on reading, and drops the bytes. Otherwise the sender's last bytes would cause a reset,
+  // which could destroy the data on their way to the sender.
   void drop_rest();
 
   // What the streams report: the sender's input, and the end of a write to the receiver.

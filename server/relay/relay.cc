@@ -14,7 +14,7 @@ namespace {
 
 constexpr uint64_t kCallMs = 2000;
 constexpr uint64_t kRelayLingerMs = 1000;
-// A client that takes nothing of its last replies for so long does not get them.
+// A client loses its last replies if it reads nothing for this time.
 constexpr uint64_t kPatienceMs = 10'000;
 
 }  // namespace
@@ -119,7 +119,7 @@ void Relay::source_over(Pump& pump, int status) {
   if (status != UV_EOF) return close();
   client_over_ = true;
   if (state_ == State::kCarrying) return leader_.stream.end_output();
-  // It may still be taking its last replies: see check().
+  // The client may still be reading its last replies: see check().
   if (!down_.busy()) close();
 }
 
@@ -141,7 +141,8 @@ void Relay::end(uint64_t quiet_ms) {
 }
 
 // The leader gives a client that sends no more only a second for its replies, because a client that
-// crashed looks the same. So it is not told before it has replied.
+// crashed looks the same. So the relay passes the end of the input on only after the leader has
+// replied.
 void Relay::end_requests() {
   if (!client_over_ && !awaits_reply_) leader_.stream.end_output();
 }
@@ -165,7 +166,7 @@ bool Relay::check() {
       if (lasted_ms >= kCallMs) stream_->close("no answer to the handshake in time");
       return true;
     case State::kEnding:
-      // While the client takes its time, the leader may have more.
+      // While the client reads slowly, the leader may have more replies.
       if (!down_.busy() && now - std::max(since_ms_, down_.moved_ms()) >= quiet_ms_) {
         part();
       } else if (now - std::max(since_ms_, down_.moved_ms()) >= kPatienceMs) {

@@ -1,9 +1,9 @@
-// One client of the port that is one Redis, on a node that does not lead: its bytes go to the
-// leader and the leader's to it, unread. The way there is a connection to the leader's peer port,
-// where nodes prove themselves to each other (server/peer/greeting.h).
+// One client of the single port, on a node that does not lead. The relay passes the client's bytes
+// to the leader and back, without parsing them. It uses a connection to the leader's peer port,
+// where nodes authenticate each other (server/peer/greeting.h).
 //
-// Nothing is ever sent to a second leader: when the leader changes, or its connection ends, so does
-// the client's, and each client library connects again by itself. Loop thread only.
+// Nothing is ever sent to a second leader. When the leader changes or its connection ends, the
+// client's connection ends too, and the client library connects again. Loop thread only.
 #pragma once
 
 #include <uv.h>
@@ -59,21 +59,22 @@ class Relay final : public Pump::Owner, public FrameStream::Owner {
   void call(Introduction leader, uint64_t term);
   // This node leads now, and serves the client itself. Closes the relay.
   OpenSocket take_client();
-  // Offers the words to the socket once, and closes the relay: those who are refused may be many.
+  // Tries once to send the text, and closes the relay. It does not wait, because many clients may
+  // be refused at a time.
   void refuse(std::string_view words);
 
-  // Which leader's client it is, while it is anybody's: the node and its term.
+  // The leader that serves this client, if there is one: the node and its term.
   bool belongs_to(uint64_t leader, uint64_t term) const {
     return leader_id_ == leader && term_ == term;
   }
-  // That leader is to answer what it has got, and to end the conversation; it is not waited for
-  // when nothing has come for `quiet_ms`. A call is given up.
+  // Lets the leader answer the requests that it has, and close the connection. The relay stops
+  // waiting when nothing has come for `quiet_ms`. A call in progress is given up.
   void end(uint64_t quiet_ms);
-  // Nothing more comes for the client, who is told so properly.
+  // There are no more replies for the client. Shuts its connection down without a reset.
   void part();
   void close();
 
-  // What time brings about. False if it need not be called again before something happens.
+  // Checks the timeouts. False if no further call is needed before the next event.
   bool check();
 
  private:

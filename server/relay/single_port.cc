@@ -9,16 +9,16 @@ namespace raftkv::server {
 namespace {
 
 constexpr uint64_t kTickMs = 20;
-// While there are only conversations that go on.
+// The interval while all relays only carry bytes.
 constexpr uint64_t kSlowTickMs = 1000;
 // How long a new connection waits while no leader takes it. An election takes less.
 constexpr uint64_t kWaitMs = 2000;
 // A leader that was replaced ends the conversations itself. One that is silent is dead.
 constexpr uint64_t kFarewellMs = 250;
-// Without a leader for so long, the connection to the last one is of no use any more.
+// After this time without a leader, the connections to the last leader are closed.
 constexpr uint64_t kLeaderlessMs = 1000;
-// Each takes a place among the strangers at the leader's peer port until it has proved itself, and
-// all other nodes call at the same time after a change of leaders.
+// Each call counts as an unauthenticated connection at the leader's peer port until its handshake
+// is over. After a change of leaders, all other nodes call at the same time.
 constexpr size_t kCallsMax = 16;
 
 }  // namespace
@@ -183,8 +183,8 @@ void SinglePort::check() {
   }
 }
 
-// Without words: a library that has its connection closed connects again, and keeps its commands.
-// An error would be taken for the answer to the first of them.
+// Closes without an error reply. Then a library connects again and keeps its commands. It would
+// take an error for the reply to its first command.
 void SinglePort::give_up_waiting() {
   const uint64_t now = uv_now(loop_);
   while (!waiting_.empty()) {
@@ -227,7 +227,7 @@ void SinglePort::stop(uint64_t grace_ms, std::function<void()> done) {
   finish_if_stopped();
 }
 
-// The timer goes last: until then it watches over the grace.
+// The timer goes last: until then it checks the grace period.
 void SinglePort::finish_if_stopped() {
   auto* timer = reinterpret_cast<uv_handle_t*>(&timer_);
   if (!stopping_ || !relays_.empty() || handles_ != 1 || uv_is_closing(timer) != 0) return;

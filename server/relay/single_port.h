@@ -1,16 +1,17 @@
-// The port that is one Redis, whoever leads (--single_listen): for clients that know one address.
+// The single port (--single_listen), for clients that know only one address. There the cluster
+// looks like one Redis, whichever node leads.
 //
-// On the leader a connection to it is an ordinary session that says `redis_mode:standalone`. On any
-// other node its bytes are passed on to the leader (relay.h), which serves it as a client of its
-// own. When the leader changes, all these connections end, once the replies that they wait for have
-// left: a client library takes that for a Redis that was started anew, and connects again. Then it
-// waits here for the new leader.
+// On the leader, a connection to this port is an ordinary session that says
+// `redis_mode:standalone`. Any other node passes the bytes on to the leader (relay.h), which serves
+// the client as its own. When the leader changes, all these connections end after their pending
+// replies. To a client library this looks like a restart of Redis, so it connects again. The new
+// connection waits here for the new leader.
 //
-// Whether clients may come from other machines (protected mode) is judged twice, by the node that
-// accepts the connection and by the leader, each by its own settings. Passwords are the leader's
-// business, as it reads them. A leader without a password refuses the clients of a node with one.
+// Protected mode is checked twice: by the node that accepts the connection and by the leader, each
+// with its own settings. Only the leader checks passwords, because only it parses the commands. A
+// leader without a password refuses the clients of a node with one.
 //
-// Each node serves clients that others pass on, also one without such a port. Loop thread only.
+// Each node serves relayed clients, even if it has no single port itself. Loop thread only.
 #pragma once
 
 #include <uv.h>
@@ -33,9 +34,9 @@ namespace raftkv::server {
 
 class SinglePort final : public Relay::Port {
  public:
-  // Who leads, as this node knows it.
+  // The leader, as this node knows it.
   struct Leader {
-    uint64_t id = 0;  // 0: nobody is known to
+    uint64_t id = 0;  // 0: no leader is known
     uint64_t term = 0;
     bool here = false;  // this node, and it takes commands
 
@@ -61,7 +62,7 @@ class SinglePort final : public Relay::Port {
   std::expected<void, std::string> serves_clients() const;
   void serve(OpenSocket socket, const ClientSource& source);
 
-  // Whose bytes this node passes on, or is about to.
+  // The clients whose bytes this node passes on, or is about to pass on.
   size_t relayed() const { return relays_.size(); }
   uint16_t port() const { return listener_.port(); }
 
@@ -94,7 +95,7 @@ class SinglePort final : public Relay::Port {
   std::unique_ptr<char[]> buffer_;
 
   ListeningSocket listener_;
-  uv_timer_t timer_{};  // while time may bring about something
+  uv_timer_t timer_{};  // runs while a timeout is possible
   int handles_ = 0;     // of these two, open or closing
 
   Leader leader_;

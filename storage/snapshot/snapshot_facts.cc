@@ -150,7 +150,7 @@ std::expected<void, std::string> SnapshotFactsReader::take(std::string_view name
 
 std::expected<SnapshotFacts, std::string> SnapshotFactsReader::finish() {
   if (!format_)
-    return std::unexpected("the file is no snapshot of a cluster: it has no raftkv-format");
+    return std::unexpected("the file is not a snapshot of a cluster: it has no raftkv-format");
   if (*format_ == 0 || *format_ > kFormat) {
     return std::unexpected(
         fmt::format("the snapshot has format {}, and only 1 to {} are known", *format_, kFormat));

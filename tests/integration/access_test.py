@@ -134,7 +134,7 @@ class Password(ClusterTestCase):
             self.assertEqual(connected.call("SET", "x", "1"), "OK")
             # A file that is not valid changes nothing.
             self.cluster.write_passwords()
-            self.hang_up("The passwords of before still count")
+            self.hang_up("The previous passwords stay in force")
             self.assertEqual(self.stranger().call("PING"), NOAUTH)
             self.assertEqual(self.stranger().call("AUTH", "the new one"), "OK")
             self.cluster.write_passwords(self.PASSWORD)

@@ -1,7 +1,11 @@
-// Checks whether a command may run now. The questions come in the same order as in Redis. Does the
-// command exist, with so many arguments? Has the client authenticated? May the command be in a
-// transaction? Are its arguments fit for the log? Does another node lead? Is there memory for what
-// it writes, and room on the disk? Is the dataset loaded? Is the command small enough?
+// Checks whether a command may run now. The questions come in nearly the same order as in Redis.
+// Does the command exist, with so many arguments? Has the client authenticated? May the command be
+// in a transaction? Are its arguments fit for the log? Has a script run for too long (BUSY, which
+// comes before MOVED here)? Does another node lead? Is there memory for what it writes, and room on
+// the disk? Is the dataset loaded? Is the command small enough?
+//
+// Judging is not only a question: if memory is short, it may evict keys to make room for the
+// command (lacks_memory()).
 //
 // The session itself checks what only delays a command: a full queue, or replies that the client
 // has not read.

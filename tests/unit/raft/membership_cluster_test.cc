@@ -51,8 +51,8 @@ TEST(GroupOfMembers, TakesInANodeThroughASnapshot) {
   EXPECT_EQ(cluster[fourth]->leader(), leader);
 }
 
-// The leader still tells the removed node that it is no member any more. The new node under its id
-// must not take that for itself.
+// The leader still tells the removed node that it is not a member any more. The new node under its
+// id must not take that for itself.
 TEST(GroupOfMembers, LeavesAnotherNodeAloneThatComesUnderARemovedIdAndWaits) {
   Cluster cluster(3);
   const NodeId leader = cluster.elect();

@@ -482,7 +482,7 @@ TEST(Removed, ALeaderHandsOverAndStepsDown) {
   EXPECT_FALSE(host->is_leader()) << "whatever became of the order to campaign";
   host.take_sent();
   for (int i = 0; i < 5; i++) host.advance_to_deadline();
-  EXPECT_EQ(host->role(), Role::kFollower) << "it is no voter";
+  EXPECT_EQ(host->role(), Role::kFollower) << "it is not a voter";
 }
 
 TEST(Removed, ALeaderHandsOverOnlyToWhoStays) {
@@ -533,7 +533,7 @@ TEST(Removed, AFollowerIsToldBeforeItIsForgotten) {
   acknowledge(host, {2});
   ASSERT_TRUE(host->membership_settled());
   ASSERT_EQ(host->last_index(), 3U);
-  EXPECT_THAT(host->status().peers, SizeIs(1)) << "it is no member any more";
+  EXPECT_THAT(host->status().peers, SizeIs(1)) << "it is not a member any more";
   EXPECT_EQ(host.take<Append>(3).back().entries.back().index, 3U);
   host.hears(3, 1, AppendReply{.accepted = true, .match = 3});
   host.advance(kHeartbeat);

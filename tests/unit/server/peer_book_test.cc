@@ -93,7 +93,7 @@ TEST(PeerBook, AHelloTellsWhereItsSenderIsAndWhatItKnows) {
   EXPECT_FALSE(hello.seat->committed);
   EXPECT_EQ(hello.seat->mark, "4.2");
   one.book.set_members({member(2), member(3)}, at(11));
-  EXPECT_FALSE(one.book.hello(9, Purpose::kMessages).seat) << "who is no member boasts of no seat";
+  EXPECT_FALSE(one.book.hello(9, Purpose::kMessages).seat) << "only a member has a seat";
 }
 
 // --- what does not fit together ---------------------------------------------------------------
@@ -111,7 +111,7 @@ TEST(PeerBook, EachThingThatIsWrongIsNamed) {
   EXPECT_THAT(with([](Hello& hello) { hello.target_id = 3; }),
               HasSubstr("this is node 1, not node 3"));
   EXPECT_THAT(with([](Hello& hello) { hello.node_id = 1; }), HasSubstr("two nodes claim the id 1"));
-  EXPECT_THAT(with([](Hello& hello) { hello.node_id = 9; }), HasSubstr("node 9 is no member"));
+  EXPECT_THAT(with([](Hello& hello) { hello.node_id = 9; }), HasSubstr("node 9 is not a member"));
   EXPECT_THAT(with([](Hello& hello) { hello.purpose = static_cast<Purpose>(3); }),
               HasSubstr("wants something that node 1 does not know"));
   EXPECT_THAT(with([](Hello& hello) { hello.lowest_version = hello.highest_version = 9; }),
@@ -233,7 +233,7 @@ TEST(PeerBook, AStrangerIsLetInOnlyIfItsMembershipIsNewer) {
     nine.book.set_members({member(1), member(9)}, at(index));
     return one.refuses(nine);
   };
-  EXPECT_THAT(with_seat(10), HasSubstr("node 9 is no member of this cluster; check"));
+  EXPECT_THAT(with_seat(10), HasSubstr("node 9 is not a member of this cluster; check"));
   EXPECT_EQ(with_seat(11), "");
   EXPECT_TRUE(one.peer_file.empty());
   Hello hello = nine.book.hello(1, Purpose::kMessages);
@@ -273,7 +273,7 @@ TEST(PeerBook, WhoJoinsListensToEverybodyOfItsClusterUntilItIsTold) {
   EXPECT_THAT(four.refuses(foreign), HasSubstr("belongs to cluster beta"));
   four.book.set_members({member(1), member(4, "1.8")}, at(9));
   EXPECT_EQ(four.standing(1), PeerState::kMember);
-  EXPECT_THAT(four.refuses(BookKeeper(2)), HasSubstr("node 2 is no member"));
+  EXPECT_THAT(four.refuses(BookKeeper(2)), HasSubstr("node 2 is not a member"));
 }
 
 TEST(PeerBook, GuestsAreBounded) {

@@ -55,7 +55,7 @@ TEST_F(PeerMembersTest, ANewMemberIsDialledAndHeard) {
   const auto two = start_with(2, {1, 2});
   const auto three = start_with(3, {1, 2, 3});
   ASSERT_TRUE(until([&] { return !three->status(1).last_error.empty(); }));
-  EXPECT_THAT(three->status(1).last_error, HasSubstr("node 3 is no member of this cluster"));
+  EXPECT_THAT(three->status(1).last_error, HasSubstr("node 3 is not a member of this cluster"));
   for (const auto* node : {&one, &two}) {
     (*node)->transport.set_members(members({1, 2, 3}), {.index = 5});
   }
@@ -218,7 +218,7 @@ TEST_F(PeerMembersTest, AJoiningNodeRefusesOtherClustersAndKnowsStrangersNoMoreO
   four->transport.set_members(members({1, 2, 4}), {.index = 30});
   Socket stranger = dial(4, newer_hello(3, 4, 0));
   ASSERT_TRUE(until(stranger, [&] { return stranger.ended; }));
-  EXPECT_THAT(frames_in(stranger.incoming).at(0).second, HasSubstr("node 3 is no member"));
+  EXPECT_THAT(frames_in(stranger.incoming).at(0).second, HasSubstr("node 3 is not a member"));
 }
 
 TEST_F(PeerMembersTest, ALaggingNodeListensToALeaderThatWasAddedMeanwhile) {

@@ -320,12 +320,12 @@ TEST_F(PeerSnapshotTest, WhoIsNoMemberGetsNothingAndWhoLeavesGetsNoMore) {
   const auto two = start(receiving_options(2, store));
   const auto unknown = send(*one, 9, source("bytes"));
   ASSERT_TRUE(until([&] { return unknown->has_value(); }));
-  EXPECT_THAT((*unknown)->error(), HasSubstr("node 9 is no member"));
+  EXPECT_THAT((*unknown)->error(), HasSubstr("node 9 is not a member"));
   const auto result = send(*one, 2, source(random_bytes(100'000)));
   ASSERT_TRUE(until([&] { return !store.waiting.empty(); }));
   one->transport.set_members(members({1, 3}), {.index = 5});
   ASSERT_TRUE(until([&] { return result->has_value(); }));
-  EXPECT_THAT((*result)->error(), HasSubstr("node 2 is no member any more"));
+  EXPECT_THAT((*result)->error(), HasSubstr("node 2 is not a member any more"));
   ASSERT_TRUE(until([&] { return store.aborted == 1; }));
 }
 

@@ -409,7 +409,7 @@ TEST(SnapshotLoad, WhatIsNoSnapshotIsSaidToBeNone) {
   };
   const std::string two_keys = "\xfe\x00\xfb\x02\x00\0\x01"s + "a\x01v\0\x01"s + "b\x01v";
   EXPECT_EQ(error_of(good + two_keys), "");
-  EXPECT_THAT(error_of(two_keys), HasSubstr("no snapshot of a cluster"));
+  EXPECT_THAT(error_of(two_keys), HasSubstr("not a snapshot of a cluster"));
   EXPECT_THAT(error_of(aux("raftkv-format", "3") + good.substr(17)), HasSubstr("format 3"));
   EXPECT_THAT(error_of(good + aux("raftkv-format", "x")), HasSubstr("no number"));
   EXPECT_THAT(error_of(aux("raftkv-format", "1")), HasSubstr("raftkv-cluster-id is missing"));
