@@ -54,7 +54,8 @@ struct DiagnosisTest : testing::Test {
   }
   std::vector<std::string> rules() {
     std::vector<std::string> rules;
-    for (const Finding& finding : diagnose(status)->findings) rules.push_back(finding.rule);
+    const auto diagnosis = diagnose(status);
+    for (const Finding& finding : diagnosis->findings) rules.push_back(finding.rule);
     return rules;
   }
 
