@@ -6,7 +6,8 @@
 #   (nothing)         release build: unit, contract and simulator tests, the rules for the source tree, and the
 #                     integration tests with real processes and real clients
 #   --fast            without the integration tests
-#   --asan, --tsan    build with AddressSanitizer + UBSan, or with ThreadSanitizer, and run all tests
+#   --asan, --tsan    build with AddressSanitizer + UBSan, and run all tests; or with ThreadSanitizer, and run all
+#                     that have threads
 #   --fuzz SECONDS    also run each fuzz target for this many seconds (scripts/fuzz.sh)
 #   --ci              the tests of CI: all tests in release, and each fuzz target for 30 seconds. (--asan and
 #                     --tsan take longer than CI allows, so they are run by hand)

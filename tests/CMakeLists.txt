@@ -1,12 +1,12 @@
-raftkv_test(raft_test DIRS unit/raft LINK raftkv_raft LABELS unit)
-raftkv_test(resp_test DIRS unit/resp LINK raftkv_resp LABELS unit)
+raftkv_test(raft_test ONE_THREAD DIRS unit/raft LINK raftkv_raft LABELS unit)
+raftkv_test(resp_test ONE_THREAD DIRS unit/resp LINK raftkv_resp LABELS unit)
 raftkv_test(data_test DIRS unit/data LINK raftkv_data LABELS unit)
 raftkv_test(disk_test DIRS unit/disk LINK raftkv_snapshot LABELS unit)
 raftkv_test(snapshot_test DIRS unit/snapshot LINK raftkv_snapshot LABELS unit)
-raftkv_test(command_test DIRS unit/command LINK raftkv_command LABELS unit)
-raftkv_test(script_test DIRS unit/script LINK raftkv_script LABELS unit)
+raftkv_test(command_test ONE_THREAD DIRS unit/command LINK raftkv_command LABELS unit)
+raftkv_test(script_test ONE_THREAD DIRS unit/script LINK raftkv_script LABELS unit)
 raftkv_test(server_test DIRS unit/server LINK raftkv_server LABELS unit)
-raftkv_test(check_test DIRS unit/check LINK raftkv_check LABELS unit
+raftkv_test(check_test ONE_THREAD DIRS unit/check LINK raftkv_check LABELS unit
   HEADERS <nlohmann/json.hpp>)
 raftkv_test(client_test DIRS unit/client LINK raftkv_client LABELS unit
   HEADERS <nlohmann/json.hpp>)

@@ -70,8 +70,12 @@ if(RAFTKV_SANITIZE STREQUAL "thread")
 endif()
 
 # raftkv_test(raft_test DIRS unit/raft LINK raftkv_raft): one GoogleTest program from a folder.
+# ONE_THREAD: neither the tests nor their code start a thread, so ThreadSanitizer would find nothing.
 function(raftkv_test name)
-  cmake_parse_arguments(T "" "" "DIRS;LINK;LABELS;HEADERS" ${ARGN})
+  cmake_parse_arguments(T "ONE_THREAD" "" "DIRS;LINK;LABELS;HEADERS" ${ARGN})
+  if(T_ONE_THREAD AND RAFTKV_SANITIZE STREQUAL "thread")
+    return()
+  endif()
   set(sources "")
   foreach(dir IN LISTS T_DIRS)
     file(GLOB found CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${dir}/*.cc)

@@ -266,7 +266,9 @@ class ShortRun(unittest.TestCase):
         print(result.stdout)
         self.assertEqual(result.returncode, 0, f"{result.stdout}{result.stderr}\nall about it is in {folder}")
         self.assertIn("PASS: checked", result.stdout)
-        self.assertRegex(result.stdout, r"members compared: .* hash, .* list, .* set, .* stream, .* string, .* zset")
+        # With a sanitizer the elections take most of so short a run, and some types are never written.
+        if TIME_FACTOR == 1:
+            self.assertRegex(result.stdout, r"members compared: .* hash, .* list, .* set, .* stream, .* string, .* zset")
         shutil.rmtree(folder)
 
 

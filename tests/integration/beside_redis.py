@@ -14,8 +14,13 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 
 
 def seeds():
-    """A fixed seed. When run by hand, also a new one. CI must not fail at random."""
-    return (1,) if os.environ.get("CI") else (1, int(time.time()))
+    """A fixed seed. When run by hand without a sanitizer, also a new one. CI must not fail at random."""
+    return (1,) if os.environ.get("CI") or TIME_FACTOR > 1 else (1, int(time.time()))
+
+
+def rounds(usual):
+    """Fewer for a server with a sanitizer, so that the test takes about as long."""
+    return max(1, round(usual / TIME_FACTOR))
 
 
 class BesideRedis(ClusterTestCase):

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """A stock Redis and a cluster get the same commands. Their replies must be the same, byte for byte."""
 
-from beside_redis import BesideRedis, seeds
+from beside_redis import BesideRedis, rounds, seeds
 from cluster import ONE_LEADER, main
 
 
@@ -12,7 +12,7 @@ class Replies(BesideRedis):
         leader = self.cluster.wait_leader(agreed=True)
         for seed in seeds():
             with self.subTest(seed=seed):
-                self.compare("diff_redis.py", leader, "--seed", seed, "--rounds", 100)
+                self.compare("diff_redis.py", leader, "--seed", seed, "--rounds", rounds(100))
 
     def test_what_newer_clients_send_is_answered_although_this_redis_refuses_it(self):
         with self.cluster.wait_leader(agreed=True).connect() as ours:

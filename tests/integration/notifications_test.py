@@ -3,7 +3,7 @@
 
 
 import redis
-from beside_redis import BesideRedis, seeds
+from beside_redis import BesideRedis, rounds, seeds
 from cluster import HOST, main, until
 
 
@@ -20,7 +20,7 @@ class Notifications(BesideRedis):
         others = [word for node in self.cluster.followers() for word in ("--other-port", node.port)]
         for seed in seeds():
             with self.subTest(seed=seed):
-                self.compare("diff_events.py", self.leader, "--seed", seed, "--rounds", 5, *others)
+                self.compare("diff_events.py", self.leader, "--seed", seed, "--rounds", rounds(5), *others)
 
     def test_the_setting_outlives_its_leader(self):
         client(self.leader).config_set("notify-keyspace-events", "Ex")

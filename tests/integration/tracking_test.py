@@ -2,7 +2,7 @@
 """Clients that cache what they read (CLIENT TRACKING). They must be told about changes, whichever node they use."""
 
 
-from beside_redis import BesideRedis, seeds
+from beside_redis import BesideRedis, rounds, seeds
 from cluster import HOST, TIME_FACTOR, main, until
 from wire import Connection
 
@@ -26,7 +26,7 @@ class Tracking(BesideRedis):
     def test_clients_are_told_what_redis_tells_them(self):
         for seed in seeds():
             with self.subTest(seed=seed):
-                self.compare("diff_tracking.py", self.leader, "--seed", seed, "--rounds", 1000)
+                self.compare("diff_tracking.py", self.leader, "--seed", seed, "--rounds", rounds(1000))
 
     def test_each_node_tells_its_own_clients(self):
         self.cluster.call("SET", "kept", "1")
