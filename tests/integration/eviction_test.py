@@ -63,8 +63,13 @@ class Eviction(unittest.TestCase):
                 cluster.wait_caught_up(node)
                 self.assertEqual(node.call("CONFIG", "GET", "maxmemory-policy"), [b"maxmemory-policy", b"allkeys-lru"])
                 checks = int(node.raft()["raft_digest_checks"])
-                cluster.call("SET", "changed", str(time.time()))
-                until(lambda n=node, c=checks: int(n.raft()["raft_digest_checks"]) > c, 30, f"{node} compares")
+
+                # A node skips a check while it is busy with the one before, and only a write brings a new check.
+                def has_compared(node=node, checks=checks):
+                    cluster.call("SET", "changed", str(time.time()))
+                    return int(node.raft()["raft_digest_checks"]) > checks
+
+                until(has_compared, 30, f"{node} compares")
                 self.assertEqual(node.raft()["raft_digest_mismatches"], "0")
 
 
