@@ -4,7 +4,7 @@
 import socket
 
 from beside_redis import BesideRedis
-from cluster import HOST, main, until
+from cluster import HOST, TIME_FACTOR, main, until
 from wire import Connection
 
 
@@ -372,10 +372,12 @@ class Inside(BesideRedis):
         facts = dict(zip(node[::2], node[1::2]))
         self.assertEqual(facts[b"keys.count"], 1)
         self.assertGreater(facts[b"dataset.bytes"], 100000)
-        self.assertGreater(facts[b"total.allocated"], facts[b"dataset.bytes"])
         node = self.servers[1]
-        self.assertIn(b"jemalloc", node.call("MEMORY", "MALLOC-STATS"))
         self.assertIn(b"memory", node.call("MEMORY", "DOCTOR").lower())
+        # A sanitizer brings its own allocator, which tells nothing.
+        if TIME_FACTOR == 1:
+            self.assertGreater(facts[b"total.allocated"], facts[b"dataset.bytes"])
+            self.assertIn(b"jemalloc", node.call("MEMORY", "MALLOC-STATS"))
 
     def test_replies_of_each_type_for_tests_of_clients(self):
         def scenario(server):

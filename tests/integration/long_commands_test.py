@@ -11,7 +11,9 @@ import time
 from cluster import TIME_FACTOR, ClusterTestCase, main, until
 from wire import encode
 
-ELEMENTS = int(os.environ.get("RAFTKV_LONG_ELEMENTS", "600000"))
+# A server with a sanitizer takes as long for less data.
+ELEMENTS = int(os.environ.get("RAFTKV_LONG_ELEMENTS", 600_000 // TIME_FACTOR))
+BIG_BYTES = int(50_000_000 // TIME_FACTOR)
 IN_ONE_CALL = 1_000
 # How long the machine may stand still.
 PAUSE = 1.0 * TIME_FACTOR
@@ -94,7 +96,7 @@ class LongCommands(ClusterTestCase):
     def test_short_requests_that_once_held_the_loop(self):
         self.assertEqual(self.leader.call("MSET", "a", "ab" * 5_780, "b", "ba" * 5_780), "OK")
         self.assertEqual(self.run_beside_others(("LCS", "a", "b", "LEN")), 11_559)
-        self.assertEqual(self.leader.call("SETRANGE", "big", 50_000_000, "x"), 50_000_001)
+        self.assertEqual(self.leader.call("SETRANGE", "big", BIG_BYTES, "x"), BIG_BYTES + 1)
         self.assertEqual(self.run_beside_others(*[("COPY", "big", "copy", "REPLACE")] * 500), 1)
 
 
