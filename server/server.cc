@@ -163,7 +163,8 @@ std::expected<void, std::string> Server::start() {
   config_.replica.snapshots.cluster_id = config_.cluster_id;
   config_.replica.snapshots.cut.writer.on_progress = [this] { snapshots_->wake(); };
   if (auto bound = start_peers(); !bound) return bound;
-  single_ = std::make_unique<SinglePort>(&loop_, *clients_, *peers_);
+  single_ = std::make_unique<SinglePort>(&loop_, *clients_, *peers_,
+                                         config_.replica.raft.election_timeout_us / 1000);
   if (auto bound = single_->start(config_.single_host, config_.single_port); !bound) return bound;
   raft::RecoveredState restored;
   if (auto opened = open_log(restored); !opened) return opened;

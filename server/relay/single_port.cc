@@ -11,8 +11,10 @@ namespace {
 constexpr uint64_t kTickMs = 20;
 // The interval while all relays only carry bytes.
 constexpr uint64_t kSlowTickMs = 1000;
-// How long a new connection waits while no leader takes it. An election takes less.
-constexpr uint64_t kWaitMs = 2000;
+// How long a new connection waits while no leader takes it: so many election timeouts, because an
+// election must take less, but at least so long.
+constexpr uint64_t kWaitElectionTimeouts = 5;
+constexpr uint64_t kWaitMsMin = 2000;
 // A leader that was replaced ends the conversations itself. One that is silent is dead.
 constexpr uint64_t kFarewellMs = 250;
 // After this time without a leader, the connections to the last leader are closed.
@@ -23,8 +25,10 @@ constexpr size_t kCallsMax = 16;
 
 }  // namespace
 
-SinglePort::SinglePort(uv_loop_t* loop, ClientListener& clients, PeerTransport& peers)
+SinglePort::SinglePort(uv_loop_t* loop, ClientListener& clients, PeerTransport& peers,
+                       uint64_t election_timeout_ms)
     : loop_(loop),
+      wait_ms_(std::max(kWaitMsMin, kWaitElectionTimeouts * election_timeout_ms)),
       clients_(clients),
       peers_(peers),
       buffer_(std::make_unique_for_overwrite<char[]>(Pump::kBufferBytes)) {}
@@ -189,10 +193,10 @@ void SinglePort::give_up_waiting() {
   const uint64_t now = uv_now(loop_);
   while (!waiting_.empty()) {
     Relay& relay = *waiting_.front();
-    if (now - std::max(relay.accepted_ms(), reached_ms_) < kWaitMs) return;
+    if (now - std::max(relay.accepted_ms(), reached_ms_) < wait_ms_) return;
     waiting_.pop_front();
     relay.part();
-    LOG_EVERY_T(WARNING, 10) << "clients of one address are disconnected: for " << kWaitMs / 1000
+    LOG_EVERY_T(WARNING, 10) << "clients of one address are disconnected: for " << wait_ms_ / 1000
                              << " s there was no leader that took them";
   }
 }

@@ -44,7 +44,8 @@ class SinglePort final : public Relay::Port {
   };
 
   // The references must outlive it.
-  SinglePort(uv_loop_t* loop, ClientListener& clients, PeerTransport& peers);
+  SinglePort(uv_loop_t* loop, ClientListener& clients, PeerTransport& peers,
+             uint64_t election_timeout_ms);
   // Before start(), after a failed start(), or after stop() is done.
   ~SinglePort() override;
 
@@ -90,6 +91,7 @@ class SinglePort final : public Relay::Port {
   void finish_if_stopped();
 
   uv_loop_t* loop_;
+  const uint64_t wait_ms_;  // how long a new connection waits for a leader
   ClientListener& clients_;
   PeerTransport& peers_;
   std::unique_ptr<char[]> buffer_;

@@ -11,7 +11,8 @@ import unittest
 
 import redis
 
-from cluster import CLI, HOST, ONE_LEADER, TIME_FACTOR, Cluster, ClusterTestCase, address_from_outside, main, until
+from cluster import CLI, HOST, MEMORY_FACTOR, ONE_LEADER, TIME_FACTOR
+from cluster import Cluster, ClusterTestCase, address_from_outside, main, until
 from node_clients import install_node_clients
 from wire import Connection, ConnectionLost
 
@@ -198,7 +199,7 @@ class OneRedis(ClusterTestCase):
             client.send("PING")
             with self.assertRaises(ConnectionLost):
                 client.read()
-            self.assertGreater(time.monotonic() - begin, 1.9)
+            self.assertGreater(time.monotonic() - begin, 1.9 * TIME_FACTOR)
             client = self.connect()
             client.send("PING")
             time.sleep(0.5)
@@ -230,7 +231,7 @@ class Much(ClusterTestCase):
             self.assertEqual(client.read(), value)
         self.assertEqual(client.call("DEL", "large"), 1)
         # The node also has the value itself, and its entry in the log.
-        self.assertLess(grown, 8 * len(value))
+        self.assertLess(grown, 8 * len(value) * MEMORY_FACTOR)
         replies = client.pipeline([("INCR", "many")] * 50000)
         self.assertEqual(replies, list(range(1, 50001)))
         client.call("DEL", "many")

@@ -235,7 +235,9 @@ class Rdb(ClusterTestCase):
 
         killer = threading.Thread(target=kill_when_under_way)
         killer.start()
-        result = self.cluster.run_cli("import", path, "--pipeline", "50", seconds=180 * TIME_FACTOR)
+        # With ONE_LEADER an election may take longer than the default limit.
+        patience = ("--timeout_ms", str(round(30_000 * TIME_FACTOR)))
+        result = self.cluster.run_cli("import", path, "--pipeline", "50", *patience, seconds=180 * TIME_FACTOR)
         killer.join()
         self.assertEqual(result.returncode, 0, result.stdout + result.stderr)
         self.assertIn(f"keys={count} imported={count} expired=0 existing=0", result.stdout)

@@ -151,7 +151,7 @@ void SimClient::execute_waiting() {
     if (pending.sent) continue;
     const std::vector<std::string_view> args(pending.step.args.begin(), pending.step.args.end());
     if (session_->execute(args) == server::Execution::kWait) {
-      if (session_->awaits_element()) tell_waiting(pending.step, true);
+      if (session_->awaits_element() && session_->blocked()) tell_waiting(pending.step, true);
       return;
     }
     pending.sent = true;

@@ -68,7 +68,7 @@ class Table {
     return (grows_[row * words_ + (column - 1) / kBits] >> ((column - 1) % kBits) & 1) != 0;
   }
   size_t length(size_t row, size_t column) const {
-    const uint64_t* const words = &grows_[row * words_];
+    const uint64_t* const words = grows_.data() + row * words_;
     size_t length = 0;
     for (size_t i = 0; i < column / kBits; ++i) length += std::popcount(words[i]);
     const size_t rest = column % kBits;

@@ -43,8 +43,8 @@ async function main() {
     }
     await new Promise((resolve) => setTimeout(resolve, 2));
   }
-  console.log(JSON.stringify({last, acknowledged, errors}));
-  process.exit(0);
+  // A pipe takes a long text in pieces, and the exit would cut it off.
+  process.stdout.write(JSON.stringify({last, acknowledged, errors}), () => process.exit(0));
 }
 
 main();

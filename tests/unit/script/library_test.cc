@@ -127,8 +127,12 @@ TEST_F(Libraries, MayTakeOnlyAPartOfACall) {
 }
 
 TEST_F(Libraries, HaveALimitOfFunctionsAndTheirText) {
-  EXPECT_THAT(load("for i = 1, 1001 do redis.register_function('f' .. i, redis.log) end"),
-              HasSubstr("may have at most 1000 functions"));
+  // Without a clock, so that a slow machine does not reach the limit of time first.
+  Interpreter counting{Limits{}};
+  const std::string many = "for i = 1, 1001 do redis.register_function('f' .. i, redis.log) end";
+  const auto loaded = counting.load(sha1_hex(many), many, answers);
+  ASSERT_FALSE(loaded);
+  EXPECT_THAT(loaded.error(), HasSubstr("may have at most 1000 functions"));
   EXPECT_THAT(load("redis.register_function{function_name = 'f', callback = redis.log, "
                    "description = ('x'):rep(300000)}"),
               HasSubstr("256 KB"));

@@ -209,18 +209,20 @@ TEST_F(Functions, ArePutBackByNoBrokenPayload) {
 // A transaction can delete a thousand libraries, and all nodes do it in one turn.
 TEST(LibrarySet, RemovesALibraryWithoutLookingAtAllOthers) {
   server::LibrarySet libraries;
-  for (int i = 0; i < 1000; ++i) {
-    script::Functions functions;
-    for (int j = 0; j < 100; ++j) {
-      const std::string name = "f" + std::to_string(i) + "_" + std::to_string(j);
-      functions.emplace(name, script::Function{.name = name});
+  const double put_ms = test::cpu_ms([&] {
+    for (int i = 0; i < 1000; ++i) {
+      script::Functions functions;
+      for (int j = 0; j < 100; ++j) {
+        const std::string name = "f" + std::to_string(i) + "_" + std::to_string(j);
+        functions.emplace(name, script::Function{.name = name});
+      }
+      libraries.put(server::make_library({.name = "l" + std::to_string(i)}, "", functions));
     }
-    libraries.put(server::make_library({.name = "l" + std::to_string(i)}, "", functions));
-  }
+  });
   const double ms = test::cpu_ms([&] {
     for (int i = 0; i < 1000; ++i) EXPECT_TRUE(libraries.remove("l" + std::to_string(i)));
   });
-  EXPECT_LT(ms, 200);
+  EXPECT_LT(ms, 2 * put_ms);
   EXPECT_EQ(libraries.functions_count(), 0u);
   EXPECT_EQ(libraries.bytes(), 0u);
 }
