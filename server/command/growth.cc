@@ -114,7 +114,8 @@ Growth of_append(const GrowthFacts& facts, Args args) {
 // A call that will fail needs no memory.
 Growth of_setrange(const GrowthFacts& facts, Args args) {
   const std::optional<int64_t> offset = parse_integer(args[2]);
-  if (!offset || *offset < 0 || *offset > kStringBytesMax || args[3].empty()) return {};
+  if (!offset || *offset < 0 || args[3].empty()) return {};
+  if (*offset > kStringBytesMax - std::ssize(args[3])) return {};
   return of_writing(facts, args[1], static_cast<size_t>(*offset) + args[3].size());
 }
 

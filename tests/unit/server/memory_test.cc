@@ -68,6 +68,10 @@ TEST_F(Memory, ARefusedTransactionChoosesNoDatabaseForTheCommandsAfterIt) {
   EXPECT_EQ(client.call("GET k"), "$1\r\n1\r\n");
 }
 
+TEST_F(Memory, IsNotAskedForByAWriteBeyondTheLongestString) {
+  EXPECT_THAT(client.call("SETRANGE k 536870912 x"), StartsWith("-ERR string exceeds maximum"));
+}
+
 TEST_F(Memory, AWriteIsRefusedForWhatItsArgumentsWouldTakeAndNotForTheirOwnSize) {
   const raft::Index last = node.replica().node().last_index();
   EXPECT_EQ(client.call("SETRANGE k 200000000 x"), test::kOutOfMemory);
