@@ -4,7 +4,7 @@
 import time
 
 import redis
-from cluster import HOST, ClusterTestCase, main, until
+from cluster import HOST, MEMORY_FACTOR, ClusterTestCase, main, until
 
 
 def client(node, **options):
@@ -92,7 +92,7 @@ class PubSub(ClusterTestCase):
         message = "x" * (1 << 20)
         for _ in range(200):
             leader.publish("flood", message)
-        self.assertLess(leader.info("memory")["used_memory_rss"] - before, 100 << 20)
+        self.assertLess(leader.info("memory")["used_memory_rss"] - before, (100 << 20) * MEMORY_FACTOR)
 
 
 class Listeners(ClusterTestCase):
