@@ -6,7 +6,7 @@ import re
 import resource
 import unittest
 
-from cluster import Cluster, die_with_parent, main, until
+from cluster import TIME_FACTOR, Cluster, die_with_parent, main, until
 from wire import ConnectionLost, encode
 
 MIB = 1 << 20
@@ -42,6 +42,7 @@ def find_command(node, flag):
     return told and told.group(1)
 
 
+@unittest.skipIf(TIME_FACTOR > 1, "a sanitizer does not bear a limit of the address space")
 class WayOut(unittest.TestCase):
     def keep_running(self, nodes, condition, what):
         """Restarts nodes that have ended, as a service manager does, until the condition holds."""
