@@ -11,7 +11,7 @@
 //   kRefusal text                                          "not now"
 //   kAck     offset (8)                                    written up to here
 //   kPong    the ping's bytes
-//   kResult  index (8), text                                installed; index 0: failed, why
+//   kResult  index (8), text                               installed; index 0: failed, why
 //
 // The size says where the file ends. Each frame has a checksum (server/peer/frame.h), and the offer
 // has the checksum of the whole file. So a changed byte or a wrongly resumed file is noticed.

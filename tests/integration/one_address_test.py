@@ -209,6 +209,20 @@ class OneRedis(ClusterTestCase):
         self.assertEqual(client.read(), "PONG")
 
 
+class SlowElections(unittest.TestCase):
+    def test_a_new_connection_waits_for_five_election_timeouts(self):
+        with Cluster(3, flags=["--election_timeout_ms=700"], single=True) as cluster:
+            cluster.wait_all()
+            alone, *others = cluster.nodes
+            for node in others:
+                node.pause()
+            until(lambda: alone.raft()["raft_leader_id"] == "0", 10, "no leader is known")
+            begin = time.monotonic()
+            with single(alone) as client, self.assertRaises(ConnectionLost):
+                client.call("PING")
+            self.assertGreater(time.monotonic() - begin, 3.4)
+
+
 class Much(ClusterTestCase):
     NODES = 3
     SINGLE = True

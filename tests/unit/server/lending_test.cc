@@ -204,6 +204,21 @@ TEST_F(Lending, ExpiryAndBackgroundWorkWaitForTheDataset) {
   EXPECT_EQ(client.call("GET a"), "$-1\r\n");
 }
 
+TEST_F(Lending, AStaleReadIsNotTrackedUnlessTheClientOptsIn) {
+  server::ReplicaOptions options = lending_from(3);
+  options.read_mode = server::ReadMode::kStale;
+  OneNode stale(options, 3);
+  server::ClientState state;
+  state.id = 7;
+  state.protocol = resp::Protocol::kResp3;
+  Client reader(stale, state);
+  reader.session().state().tracker = stale.replica().effects().tracking().start(
+      7, reader.session(), {.opt_in = true}, nullptr, {});
+  EXPECT_EQ(reader.call("EXISTS k k"), ":0\r\n");
+  Client(stale).call("INCR k");
+  EXPECT_EQ(reader.take(), "");
+}
+
 TEST_F(Lending, AClientThatKeepsAStaleReadHearsWhatChangedBeforeItsReply) {
   server::ReplicaOptions options = lending_from(3);
   options.read_mode = server::ReadMode::kStale;

@@ -59,13 +59,15 @@ TEST_F(Memory, WritesAfterAScriptAreJudgedByWhatItWrote) {
 // The transaction itself needs no rehearsal, but it shares its batch with a write that does.
 TEST_F(Memory, ARefusedTransactionChoosesNoDatabaseForTheCommandsAfterIt) {
   client.call("SETRANGE v 1000000 x");
-  for (const char* command : {"RPUSH list v v v v v v", "SORT list BY nosort GET * STORE sorted",
-                              "MULTI", "SELECT 5", "SETRANGE b 7000000 x", "EXEC"}) {
+  for (const char* command :
+       {"RPUSH list v v v v v v", "SORT list BY nosort GET * STORE sorted", "MULTI", "SELECT 5"}) {
     ASSERT_TRUE(client.send(command));
   }
+  ASSERT_TRUE(client.send("SET b " + std::string(7'000'000, 'x')));
+  ASSERT_TRUE(client.send("EXEC"));
   EXPECT_THAT(client.call("SET k 1"),
               testing::EndsWith(test::kOutOfMemory + std::string("+OK\r\n")));
-  EXPECT_EQ(client.call("GET k"), "$1\r\n1\r\n");
+  EXPECT_EQ(Client(node).call("GET k"), "$1\r\n1\r\n") << "in database 0";
 }
 
 TEST_F(Memory, IsNotAskedForByAWriteBeyondTheLongestString) {
