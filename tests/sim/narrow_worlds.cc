@@ -271,6 +271,30 @@ void draw_connections(Random& random, Profile& profile) {
   }
 }
 
+void draw_overtaken_snapshots(Random& random, Profile& profile) {
+  draw_calm(random, profile);
+  spare_nodes(random, profile);
+  profile.nodes = random.chance(0.5) ? 3 : 5;
+  profile.clients = 8;
+  profile.readers = profile.musing_readers = profile.musing_writers = 0;
+  profile.bankers = profile.mortals = 0;
+  profile.home_delay_us = profile.leader_delay_us = 0;
+  profile.delay_us_max = random.between(1'000, 5'000);
+  profile.reorder = 0.3;
+  profile.duplicate = 0.2;
+  profile.duration_us = 4'000'000;
+  // Many small entries are on their way, each with the commit index of its time.
+  server::ReplicaOptions& options = profile.node.options;
+  options.entries_inflight_max = 32;
+  options.batch_bytes = 1;
+  options.gathering_us_max = 0;
+  profile.node.disk.snapshot_us_max = random.between(500, 5'000);
+  server::SnapshotLimits& limits = options.snapshots.limits;
+  limits.log_entries = random.between(2, 6);
+  limits.tail_entries = 0;
+  limits.patience_us = 0;
+}
+
 void draw_narrow_world(Random& random, Faults& faults, Profile& profile) {
   if (random.chance(0.04)) return draw_entries_in_steps(random, profile);
   const bool trusts_clocks = profile.node.read_mode == server::ReadMode::kLease;

@@ -29,5 +29,8 @@ void draw_narrow_world(Random& random, Faults& faults, Profile& profile);
 void draw_applications(Random& random, Profile& profile);
 // Members come, go and move all the time, while some nodes are down or cut off and miss that.
 void draw_connections(Random& random, Profile& profile);
+// The leader keeps no log for followers, so it sends snapshots all the time. Entries that are late
+// reach a follower before the snapshot that was meant to replace them.
+void draw_overtaken_snapshots(Random& random, Profile& profile);
 
 }  // namespace raftkv::sim

@@ -16,6 +16,7 @@ static_assert((1'000'000.0 + kTrustedDriftPpm) / (1'000'000 - kTrustedDriftPpm) 
 constexpr int32_t kWildDriftPpm = 600'000;
 
 constexpr uint64_t kSeedsInRound = 500;
+constexpr uint64_t kFirstWithOvertakenSnapshots = 385;
 constexpr uint64_t kFirstWithApplications = 400;
 constexpr uint64_t kFirstWithConnections = 460;
 
@@ -143,6 +144,8 @@ Profile Profile::of_seed(uint64_t seed) {
     draw_connections(random, profile);
   } else if (place >= kFirstWithApplications) {
     draw_applications(random, profile);
+  } else if (place >= kFirstWithOvertakenSnapshots) {
+    draw_overtaken_snapshots(random, profile);
   }
   return profile;
 }

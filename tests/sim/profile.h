@@ -101,8 +101,9 @@ struct Profile {
   // The clock stands still in a process that is stopped, and a message that is late brings an old
   // time of the leader's clock.
   bool disturbs_clocks() const;
-  // Of each 500 seeds, the first 400 give worlds with a load of strings, the next 60 worlds of
-  // applications, and the last 40 worlds with connections. So a range of seeds chooses a family.
+  // Of each 500 seeds, the first 400 give worlds with a load of strings, the last 15 of them with
+  // overtaken snapshots. The next 60 give worlds of applications, and the last 40 worlds with
+  // connections. So a range of seeds chooses a family.
   static Profile of_seed(uint64_t seed);
 };
 

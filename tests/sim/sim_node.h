@@ -110,6 +110,7 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
   // process must have ended. The new node waits until it is added to the cluster.
   void replace();
   uint64_t incarnation() const { return incarnation_; }
+  const NodeProfile& profile() const { return profile_; }
   // The members that the node's flags name. Empty for a node that joins.
   const std::vector<server::Member>& founders() const { return members_; }
   // This node, with the address at which it listens.

@@ -106,7 +106,7 @@ TEST(ClusterSim, NothingIsLostAndNothingIsStaleUnderFaults) {
   EXPECT_GT(sum.once_retries, 100u);
   EXPECT_GT(sum.once_duplicates, 100u);
   EXPECT_GT(sum.snapshots, 1000u);
-  EXPECT_GT(sum.installs, 50u);
+  EXPECT_GT(sum.installs, 500u);
   EXPECT_GT(sum.log_cuts, 1000u);
   EXPECT_GT(sum.changes, 50u);
   EXPECT_GT(sum.digest_checks, 1000u);
