@@ -1,17 +1,16 @@
 # The checker of histories: pure, needs no server.
 raftkv_module(check DIRS check LINK absl::flat_hash_map fmt::fmt nlohmann_json::nlohmann_json
-  HEADERS <fmt/format.h> <nlohmann/json.hpp>)
+  PROFILE json UNIT 20)
 
 # A program of its own on hiredis: knows the Redis protocol and nothing of the server's code (but the
 # reader of Redis's files).
 raftkv_module(client DIRS . EXCLUDE "cli_main\\.cc$"
   LINK raftkv_check raftkv_snapshot PkgConfig::hiredis fmt::fmt nlohmann_json::nlohmann_json
-  Threads::Threads HEADERS <fmt/format.h> <nlohmann/json.hpp> <thread>)
+  Threads::Threads PROFILE json UNIT 22)
 
 target_compile_definitions(raftkv_client PRIVATE RAFTKV_VERSION="${PROJECT_VERSION}")
 
-if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/cli_main.cc)
 add_executable(raftkv-cli cli_main.cc)
 target_link_libraries(raftkv-cli PRIVATE raftkv_client)
+raftkv_use_profile(raftkv-cli json)
 set_target_properties(raftkv-cli PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
-endif()

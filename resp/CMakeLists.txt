@@ -1,2 +1,2 @@
 # The Redis wire protocol, pure. Includes nobody.
-raftkv_module(resp DIRS . LINK fmt::fmt)
+raftkv_module(resp DIRS . LINK fmt::fmt PROFILE hot)

@@ -3,23 +3,20 @@ raftkv_module(command DIRS command command/hash command/list command/pubsub comm
     command/set command/sorted_set command/stream
     command/bitmap command/hyperloglog command/geo command/sort
     command/strings command/generic command/connection command/cluster command/info command/inspection
-  LINK raftkv_data raftkv_snapshot raftkv_resp fmt::fmt
-  HEADERS <fmt/format.h>)
+  LINK raftkv_data raftkv_snapshot raftkv_resp fmt::fmt UNIT 20)
 # Replicas on different processors must come to the same numbers: a product and a sum may not become one
 # operation, which rounds once where two would round twice.
 set_source_files_properties(
   command/geo/area.cc command/geo/cell.cc command/geo/portable_math.cc command/geo/search.cc
   command/sorted_set/combine.cc
   PROPERTIES COMPILE_OPTIONS -ffp-contract=off)
-raftkv_module(script DIRS script LINK raftkv_resp PkgConfig::crypto raftkv_lua fmt::fmt
-  HEADERS <fmt/format.h>)
+raftkv_module(script DIRS script LINK raftkv_resp PkgConfig::crypto raftkv_lua fmt::fmt)
 raftkv_module(replica DIRS replica replica/apply replica/dataset replica/digest replica/effects replica/group
     replica/memory replica/read replica/scripts replica/session replica/state replica/write
-  LINK raftkv_command raftkv_script raftkv_raft raftkv_snapshot
-  HEADERS <fmt/format.h>)
+  LINK raftkv_command raftkv_script raftkv_raft raftkv_snapshot PROFILE hot)
 raftkv_module(server DIRS . http monitor net peer relay settings EXCLUDE "(main|allocator)\\.cc$"
   LINK raftkv_replica raftkv_log PkgConfig::libuv PkgConfig::crypto http_parser gflags PkgConfig::glog Threads::Threads
-  HEADERS <fmt/format.h> <filesystem> <glog/logging.h> <uv.h>)
+  UNIT 20)
 
 # The page over HTTP is copied into the program: page_files.cc is compiled anew when the page changes.
 set(page ${CMAKE_CURRENT_SOURCE_DIR}/http/page)
@@ -27,12 +24,11 @@ file(GLOB page_files CONFIGURE_DEPENDS ${page}/*)
 set_source_files_properties(http/page_files.cc PROPERTIES OBJECT_DEPENDS "${page_files}"
   SKIP_PRECOMPILE_HEADERS ON COMPILE_DEFINITIONS "RAFTKV_PAGE_DIR=\"${page}\"")
 
-if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/main.cc)
 add_executable(raftkv-server main.cc)
 target_link_libraries(raftkv-server PRIVATE raftkv_server)
+raftkv_use_profile(raftkv-server plain)
 if(NOT RAFTKV_SANITIZE)
   target_sources(raftkv-server PRIVATE allocator.cc)
   target_link_libraries(raftkv-server PRIVATE PkgConfig::jemalloc)
 endif()
 set_target_properties(raftkv-server PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
-endif()

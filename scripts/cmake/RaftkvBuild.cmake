@@ -1,15 +1,7 @@
 # How every target of the project is compiled: warnings, sanitizers, precompiled headers, ccache, linker.
 
-# Compilers spend most of their time in the headers of libraries, so each target compiles the common ones only
-# once. Each file must still include the headers that it uses: -DCMAKE_DISABLE_PRECOMPILE_HEADERS=ON checks that.
-set(RAFTKV_COMMON_HEADERS <algorithm> <array> <charconv> <chrono> <cstdint> <cstring> <deque> <expected>
-  <functional> <limits> <map> <memory> <optional> <random> <span> <string> <string_view> <utility>
-  <variant> <vector>)
-set(RAFTKV_TEST_HEADERS ${RAFTKV_COMMON_HEADERS} <gtest/gtest.h> <gmock/gmock.h>)
-
 # -O3 takes longer to compile than -O2, and pays only in the modules through which each command passes.
 string(REPLACE "-O3" "-O2" CMAKE_CXX_FLAGS_RELEASE "${CMAKE_CXX_FLAGS_RELEASE}")
-set(RAFTKV_HOT_MODULES data resp replica)
 
 # Several files are compiled together as one unit, because each unit has to read the headers of libraries, which
 # takes longer than to compile a file. So names in anonymous namespaces must be unique within a target. Larger units
@@ -27,19 +19,33 @@ function(raftkv_unite name files)
   endif()
 endfunction()
 
-# To precompile the common headers takes as long as to compile two units without them.
-function(raftkv_precompile name)
-  get_target_property(sources ${name} SOURCES)
-  list(LENGTH sources count)
-  if(NOT RAFTKV_UNITY OR count GREATER 24)
-    target_precompile_headers(${name} PRIVATE ${ARGN})
-  endif()
+# A profile is a set of compiler flags with the headers that are precompiled for these flags. Compilers spend much of
+# their time in the headers of libraries, so all targets of a profile share one precompiled header. Each file must
+# still include the headers that it uses: -DCMAKE_DISABLE_PRECOMPILE_HEADERS=ON checks that.
+function(raftkv_add_profile profile)
+  cmake_parse_arguments(PROFILE "" "" "OPTIONS;LINK;HEADERS" ${ARGN})
+  add_library(raftkv_${profile}_flags INTERFACE)
+  target_compile_options(raftkv_${profile}_flags INTERFACE ${PROFILE_OPTIONS})
+  target_link_libraries(raftkv_${profile}_flags INTERFACE raftkv_options fmt::fmt ${PROFILE_LINK})
+
+  set(empty ${CMAKE_BINARY_DIR}/empty.cc)
+  file(CONFIGURE OUTPUT ${empty} CONTENT "")
+  add_library(raftkv_${profile}_headers OBJECT EXCLUDE_FROM_ALL ${empty})
+  target_link_libraries(raftkv_${profile}_headers PRIVATE raftkv_${profile}_flags)
+  target_precompile_headers(raftkv_${profile}_headers PRIVATE <algorithm> <array> <charconv> <chrono> <cstdint>
+    <cstring> <deque> <expected> <functional> <limits> <map> <memory> <optional> <set> <span> <string>
+    <string_view> <unordered_map> <utility> <variant> <vector> <fmt/format.h> ${PROFILE_HEADERS})
+endfunction()
+
+function(raftkv_use_profile name profile)
+  target_link_libraries(${name} PRIVATE raftkv_${profile}_flags)
+  target_precompile_headers(${name} REUSE_FROM raftkv_${profile}_headers)
 endfunction()
 
 # A module is a static library. raftkv_module(raft DIRS a b) makes raftkv_raft from the *.cc files of the folders a
-# and b. HEADERS are precompiled for it in addition to the common ones.
+# and b. PROFILE is `plain` by default. A unit has UNIT files, 10 by default.
 function(raftkv_module name)
-  cmake_parse_arguments(MODULE "" "" "DIRS;LINK;EXCLUDE;HEADERS" ${ARGN})
+  cmake_parse_arguments(MODULE "" "PROFILE;UNIT" "DIRS;LINK;EXCLUDE" PROFILE plain UNIT 10 ${ARGN})
   set(sources "")
   foreach(dir IN LISTS MODULE_DIRS)
     file(GLOB found CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${dir}/*.cc)
@@ -48,19 +54,10 @@ function(raftkv_module name)
   foreach(pattern IN LISTS MODULE_EXCLUDE)
     list(FILTER sources EXCLUDE REGEX ${pattern})
   endforeach()
-  if(NOT sources)
-    add_library(raftkv_${name} INTERFACE)
-    target_link_libraries(raftkv_${name} INTERFACE raftkv_options ${MODULE_LINK})
-    return()
-  endif()
   add_library(raftkv_${name} STATIC ${sources})
   target_link_libraries(raftkv_${name} PUBLIC raftkv_options ${MODULE_LINK})
-  raftkv_precompile(raftkv_${name} ${RAFTKV_COMMON_HEADERS} ${MODULE_HEADERS})
-  set_target_properties(raftkv_${name} PROPERTIES LINKER_LANGUAGE CXX)
-  raftkv_unite(raftkv_${name} 10)
-  if(name IN_LIST RAFTKV_HOT_MODULES)
-    target_compile_options(raftkv_${name} PRIVATE $<$<CONFIG:Release>:-O3>)
-  endif()
+  raftkv_use_profile(raftkv_${name} ${MODULE_PROFILE})
+  raftkv_unite(raftkv_${name} ${MODULE_UNIT})
 endfunction()
 
 # The environment of every test.
@@ -72,7 +69,7 @@ endif()
 # raftkv_test(raft_test DIRS unit/raft LINK raftkv_raft): one GoogleTest program from a folder.
 # ONE_THREAD: neither the tests nor their code start a thread, so ThreadSanitizer would find nothing.
 function(raftkv_test name)
-  cmake_parse_arguments(T "ONE_THREAD" "" "DIRS;LINK;LABELS;HEADERS" ${ARGN})
+  cmake_parse_arguments(T "ONE_THREAD" "" "DIRS;LINK;LABELS" ${ARGN})
   if(T_ONE_THREAD AND RAFTKV_SANITIZE STREQUAL "thread")
     return()
   endif()
@@ -81,20 +78,10 @@ function(raftkv_test name)
     file(GLOB found CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${dir}/*.cc)
     list(APPEND sources ${found})
   endforeach()
-  if(NOT sources)
-    return()
-  endif()
   add_executable(${name} ${sources})
-  target_link_libraries(${name} PRIVATE ${T_LINK} GTest::gtest GTest::gmock GTest::gtest_main)
-  raftkv_precompile(${name} ${RAFTKV_TEST_HEADERS} ${T_HEADERS})
-  raftkv_unite(${name} 12)
-  # The tested code is in libraries, which are still optimized. To optimize the tests' own code would take longer
-  # than it saves.
-  if(NOT RAFTKV_SANITIZE)
-    target_compile_options(${name} PRIVATE -O0)
-  endif()
-  # Without these checks, a test that reads past the end of a vector fails only in some runs.
-  target_compile_definitions(${name} PRIVATE _GLIBCXX_ASSERTIONS)
+  target_link_libraries(${name} PRIVATE ${T_LINK} GTest::gtest_main)
+  raftkv_use_profile(${name} test)
+  raftkv_unite(${name} 20)
   add_test(NAME ${name} COMMAND ${name})
   set(timeout 600)
   if(RAFTKV_SANITIZE)
@@ -115,13 +102,15 @@ endif()
 
 add_library(raftkv_options INTERFACE)
 target_include_directories(raftkv_options INTERFACE ${CMAKE_SOURCE_DIR})
+# hiredis defines this macro for its users, and a precompiled header must have seen the same macros.
+target_compile_definitions(raftkv_options INTERFACE _FILE_OFFSET_BITS=64)
 target_compile_options(raftkv_options INTERFACE
   -Wall -Wextra -Werror -Wshadow -Wnon-virtual-dtor -Woverloaded-virtual -Wcast-qual
   -Wimplicit-fallthrough -Wextra-semi -fno-omit-frame-pointer)
 # At -O2, GCC 12 gives false warnings about overlaps and bounds in its own std::string (bugs 105329, 105651).
 # The checks of clang and of the sanitizers stay on.
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
-  target_compile_options(raftkv_options INTERFACE -Wno-restrict -Wno-stringop-overflow
+  target_compile_options(raftkv_options INTERFACE -Wno-restrict -Wno-stringop-overflow -Wno-stringop-overread
     -Wno-array-bounds -Wno-maybe-uninitialized -fpch-preprocess)
   # By default GCC collects its garbage from 128 MiB on, which takes a tenth of its time for units of our size.
   target_compile_options(raftkv_options INTERFACE --param=ggc-min-heapsize=655360)
@@ -135,7 +124,8 @@ elseif(RAFTKV_SANITIZE)
 endif()
 if(RAFTKV_SANITIZE)
   # -O1 takes half the time of -O2 to compile, and -g1 is enough for line numbers in reports.
-  target_compile_options(raftkv_options INTERFACE ${flags} -O1 -g1)
+  add_compile_options(-O1 -g1)
+  target_compile_options(raftkv_options INTERFACE ${flags})
   target_link_options(raftkv_options INTERFACE ${flags})
 endif()
 
@@ -169,3 +159,12 @@ target_link_libraries(raftkv_lua INTERFACE m ${CMAKE_DL_LIBS})
 find_package(fmt REQUIRED)
 find_package(absl REQUIRED)
 find_package(nlohmann_json REQUIRED)
+
+raftkv_add_profile(plain HEADERS <filesystem> <mutex> <thread>)
+# The modules through which each command passes.
+raftkv_add_profile(hot OPTIONS $<$<CONFIG:Release>:-O3>)
+raftkv_add_profile(json LINK nlohmann_json::nlohmann_json HEADERS <random> <thread> <nlohmann/json.hpp>)
+# The tested code is in libraries, which are still optimized. To optimize the tests' own code would take longer than
+# it saves. Without the assertions, a test that reads past the end of a vector fails only in some runs.
+raftkv_add_profile(test OPTIONS -O0 -D_GLIBCXX_ASSERTIONS $<$<CXX_COMPILER_ID:GNU>:-ffold-simple-inlines>
+  LINK GTest::gtest GTest::gmock HEADERS <filesystem> <fstream> <random> <thread> <gtest/gtest.h> <gmock/gmock.h>)

@@ -2,12 +2,13 @@
 # These are the programs for it. chaos.py runs them.
 foreach(program chaos_proxy chaos_router)
   add_executable(${program} ${program}.cc chaos_rules.cc)
-  target_link_libraries(${program} PRIVATE raftkv_options fmt::fmt)
+  raftkv_use_profile(${program} plain)
   raftkv_unite(${program} 10)
 endforeach()
 
 add_executable(chaos_client chaos_client.cc chaos_workloads.cc chaos_history.cc)
 target_link_libraries(chaos_client PRIVATE raftkv_client)
+raftkv_use_profile(chaos_client json)
 raftkv_unite(chaos_client 10)
 
 # Is loaded into one server, to shift the wall clock of that server only.
