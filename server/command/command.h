@@ -94,7 +94,8 @@ enum CommandFlag : uint32_t {
   // Ours, not shown: ends a transaction, even if the command itself is refused (EXEC).
   kEndsMulti = 1u << 23,
   // Ours, not shown: a local command that may run before the earlier commands of its connection are
-  // complete, because it neither sees nor changes what they do (PING). Other local commands wait.
+  // complete, because it neither sees nor changes what they do (PING), or because they may wait for
+  // it (SCRIPT KILL). Other local commands wait.
   kOvertakes = 1u << 24,
   // Ours, not shown: acts at once between MULTI and EXEC, where other commands are queued.
   kActsInMulti = 1u << 25,

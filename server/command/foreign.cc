@@ -145,7 +145,7 @@ std::span<const CommandSpec> foreign_commands() {
   static const CommandSpec kCommands[] = {
       {.name = "failover",
        .arity = -1,
-       .flags = kAdmin | kNoScript | kStale,
+       .flags = kAdmin | kNoScript | kStale | kNoMulti,
        .keys = {},
        .local = failover,
        .group = "server",

@@ -120,7 +120,7 @@ constexpr CommandSpec kScriptSubcommands[] = {
      .complexity = "O(1)"},
     {.name = "kill",
      .arity = 2,
-     .flags = kNoScript | kAllowBusy,
+     .flags = kNoScript | kAllowBusy | kOvertakes,
      .keys = {},
      .local = [](LocalContext& context) { kill_script(context, /*function=*/false); },
      .group = "scripting",

@@ -91,7 +91,7 @@ constexpr CommandSpec kFunctionSubcommands[] = {
      .complexity = "O(1)"},
     {.name = "kill",
      .arity = 2,
-     .flags = kNoScript | kAllowBusy,
+     .flags = kNoScript | kAllowBusy | kOvertakes,
      .keys = {},
      .local = [](LocalContext& context) { kill_script(context, /*function=*/true); },
      .group = "scripting",

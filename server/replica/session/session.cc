@@ -501,6 +501,12 @@ void Session::notify_output() {
   owner_->output_ready();
 }
 
+// The client learns of a HELLO in a transaction by the reply to EXEC. A message that comes while
+// this reply is written is sent after it.
+resp::Protocol Session::listens_in() const {
+  return before_exec_ != nullptr && !replying_ ? before_exec_->protocol : state_.protocol;
+}
+
 void Session::push(std::string_view bytes) {
   // Like Redis's limit for subscribers. A client with so many unread bytes gets no more messages,
   // and is disconnected.
@@ -589,6 +595,7 @@ void Session::end_reply(const ReplyTo& origin) {
   }
   if (issued_ != completed_) return;
   slow_ = false;
+  before_exec_.reset();
   if (closed()) {
     delete this;
   } else if (state_.close_after_reply) {

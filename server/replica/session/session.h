@@ -45,7 +45,7 @@ class Session final : public RequestSink, public Listener, private SessionComman
   void prefetch() const override { prefetch_object(*this); }
 
   // Listener: a message between two replies.
-  resp::Protocol listens_in() const override { return state_.protocol; }
+  resp::Protocol listens_in() const override;
   void push(std::string_view bytes) override;
 
   // --- for the replica ----------------------------------------------------------------------
@@ -216,6 +216,7 @@ class Session final : public RequestSink, public Listener, private SessionComman
   void end_multi();
   Execution refuse_exec(std::string_view error, const CommandSpec& spec, Args args);
   std::unique_ptr<TransactionPlan> plan_queued(std::string& arguments);
+  bool save_connection();
   void exec_here();
   Execution answer_lent(RunBeside& run);
   Growth queued_growth() const;
@@ -282,7 +283,7 @@ class Session final : public RequestSink, public Listener, private SessionComman
   // as issued_ counts them, and the state before it. If it is stopped or refused, these changes are
   // undone. So later commands wait until it is answered.
   uint64_t undo_command_ = 0;
-  std::unique_ptr<ClientState> before_exec_;
+  std::unique_ptr<ClientState> before_exec_;  // null again when the EXEC is answered
 
   // WATCH
   std::vector<const WatchTable::Watched*> watched_;

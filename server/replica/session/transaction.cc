@@ -264,9 +264,17 @@ std::unique_ptr<TransactionPlan> Session::plan_queued(std::string& arguments) {
   return plan;
 }
 
+// Saves the state of the connection if the queued commands may change it. True if they may.
+bool Session::save_connection() {
+  if (std::ranges::none_of(queued_, changes_connection, &Queued::spec)) return false;
+  before_exec_ = std::make_unique<ClientState>(state_);
+  return true;
+}
+
 // A transaction that needs no log entry: it has only local commands, or reads that may be stale. If
 // these take long, it only begins, and run_beside_ is set.
 void Session::exec_here() {
+  save_connection();
   std::string arguments;
   auto plan = plan_queued(arguments);
   run_beside_ = replica_.reads().lend_stale_transaction(plan, arguments, state_);
@@ -276,6 +284,7 @@ void Session::exec_here() {
     resp::ReplyWriter reply(out, state_.protocol);
     replica_.reads().run_stale_transaction(asker_of(origin), *plan, arguments, reply);
   });
+  before_exec_.reset();
   for (const Publication& one : plan->publications) replica_.effects().publish(one);
 }
 
@@ -285,6 +294,7 @@ Execution Session::answer_lent(RunBeside& run) {
     out.append(run.reply);
     replica_.effects().stale_read_ran_beside(*this, run, tracked_);
   });
+  before_exec_.reset();
   if (run.plan != nullptr) {
     for (const Publication& one : run.plan->publications) replica_.effects().publish(one);
   }
@@ -315,10 +325,7 @@ Growth Session::queued_growth() const {
 }
 
 void Session::exec_replicated(const Growth& growth) {
-  if (std::ranges::any_of(queued_, changes_connection, &Queued::spec)) {
-    undo_command_ = issued_ + 1;
-    before_exec_ = std::make_unique<ClientState>(state_);
-  }
+  if (save_connection()) undo_command_ = issued_ + 1;
   std::string arguments;
   auto plan = plan_queued(arguments);
   const bool watched = !watched_.empty();

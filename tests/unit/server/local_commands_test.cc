@@ -74,5 +74,12 @@ TEST_F(LocalCommands, InATransactionThatIsRefusedLeaveTheConnectionAsItWas) {
   EXPECT_EQ(client.call("PING"), "+PONG\r\n");
 }
 
+// The writes of the transaction would be refused, and a client that follows the redirect would
+// change the leader again.
+TEST_F(LocalCommands, ThatHandOverLeadershipAreRefusedInATransaction) {
+  client.call("MULTI");
+  EXPECT_EQ(client.call("FAILOVER"), "-ERR Command not allowed inside a transaction\r\n");
+}
+
 }  // namespace
 }  // namespace raftkv

@@ -83,6 +83,14 @@ TEST_F(LongScripts, ThatAreKilledHaveChangedNothing) {
   EXPECT_EQ(call(client, {"EVAL", "return 5", "0"}), ":5\r\n");
 }
 
+// Some libraries send all commands of a program over one connection.
+TEST_F(LongScripts, CanBeKilledOverAConnectionThatWaitsForThem) {
+  begin(kEndless);
+  ASSERT_EQ(send(other, {"SET", "k", "1"}), Execution::kDone);
+  EXPECT_EQ(send(other, {"SCRIPT", "KILL"}), Execution::kDone);
+  EXPECT_EQ(send(other, {"FUNCTION", "KILL"}), Execution::kDone);
+}
+
 TEST_F(LongScripts, EndATransactionWhenTheyAreKilled) {
   call(client, {"MULTI"});
   call(client, {"SET", "k", "1"});

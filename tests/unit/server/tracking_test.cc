@@ -70,6 +70,23 @@ TEST_P(ClientTracking, TellsThatTheReceiverOfItsMessagesHasQuit) {
   EXPECT_EQ(reader.take(), ">2\r\n" + bulk("tracking-redir-broken") + ":3\r\n");
 }
 
+TEST_P(ClientTracking, KeepsTheProtocolUntilATransactionWithHelloIsAnswered) {
+  track(reader, 2);
+  for (const char* command : {"GET k", "MULTI", "HELLO 2", "SET other 1"}) reader.call(command);
+  ASSERT_TRUE(writer.send("SET k 1"));
+  ASSERT_TRUE(reader.send("EXEC"));
+  EXPECT_THAT(settled(reader), testing::StartsWith(changed({"k"}) + "*2\r\n"));
+}
+
+TEST_P(ClientTracking, UsesTheNewProtocolAfterATransactionWithHello) {
+  track(writer, 1);
+  for (const char* command : {"GET k", "GET l", "MULTI", "HELLO 3", "SET k 1"})
+    writer.call(command);
+  EXPECT_THAT(writer.call("EXEC"), testing::EndsWith(changed({"k"})));
+  reader.call("SET l 1");
+  EXPECT_EQ(writer.take(), changed({"l"}));
+}
+
 TEST_P(ClientTracking, TellsOnceOfAKeyThatWasRead) {
   track(reader, 2);
   reader.call("GET k");
@@ -293,6 +310,21 @@ TEST(TrackingOnFollowers, ALongReadDoesNotMakeItsClientTheAuthorOfTheNextWrite) 
   node.follow_entry(node.now_ms() * 1000, payload);
   node.settle();
   EXPECT_EQ(reader.take(), changed({"k"}));
+}
+
+TEST(TrackingOnFollowers, TheProtocolChangesOnlyWithTheReplyToALongTransaction) {
+  server::ReplicaOptions options;
+  options.follower_reads = server::FollowerReads::kStale;
+  options.lent_steps_min = 0;
+  OneNode node(options, 3);
+  node.depose();
+  node.settle();
+  Client reader(node);
+  for (const char* command : {"READONLY", "MULTI", "HELLO 3", "KEYS *"}) reader.call(command);
+  ASSERT_FALSE(reader.send("EXEC"));
+  EXPECT_EQ(reader.session().listens_in(), resp::Protocol::kResp2);
+  reader.call("EXEC");
+  EXPECT_EQ(reader.session().listens_in(), resp::Protocol::kResp3);
 }
 
 }  // namespace
