@@ -55,6 +55,8 @@ class Relay final : public Pump::Owner, public FrameStream::Owner {
 
   // --- while it waits
   bool waits() const { return state_ == State::kWaiting; }
+  // Whether the client has closed its connection, or at least its sending direction.
+  bool client_has_hung_up() const { return client_.stream.has_hung_up(); }
   // Calls the leader of `term`.
   void call(Introduction leader, uint64_t term);
   // This node leads now, and serves the client itself. Closes the relay.

@@ -178,6 +178,7 @@ void SinglePort::check() {
     more |= relay->check();
   }
   give_up_waiting();
+  drop_hung_up();
   tend_waiting();
   if (more || !waiting_.empty()) return;
   if (relays_.empty()) {
@@ -198,6 +199,21 @@ void SinglePort::give_up_waiting() {
     relay.part();
     LOG_EVERY_T(WARNING, 10) << "clients of one address are disconnected: for " << wait_ms_ / 1000
                              << " s there was no leader that took them";
+  }
+}
+
+// A waiting client is not read, so its end is not reported, and it would keep its place among
+// maxclients. A client that has only ended its input looks the same, and gets the shortest wait.
+void SinglePort::drop_hung_up() {
+  const uint64_t now = uv_now(loop_);
+  if (now - probed_ms_ < kSlowTickMs) return;
+  probed_ms_ = now;
+  for (Relay* relay : std::exchange(waiting_, {})) {
+    if (now - relay->accepted_ms() >= kWaitMsMin && relay->client_has_hung_up()) {
+      relay->part();
+    } else {
+      waiting_.push_back(relay);
+    }
   }
 }
 

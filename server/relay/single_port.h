@@ -86,6 +86,7 @@ class SinglePort final : public Relay::Port {
   void call_failed(const std::string& reason);
   void serve_here();
   void give_up_waiting();
+  void drop_hung_up();
   void give_back_place(Held& held);
   void check();
   void finish_if_stopped();
@@ -107,6 +108,7 @@ class SinglePort final : public Relay::Port {
   size_t calls_ = 0;            // on their way to the leader
   uint64_t call_again_ms_ = 0;  // after one that failed
   uint64_t reached_ms_ = 0;     // when the leader took the last client
+  uint64_t probed_ms_ = 0;      // when drop_hung_up() last looked at the waiting clients
   LogThrottle failures_;
 
   bool stopping_ = false;

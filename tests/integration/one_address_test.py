@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """The single port: unmodified clients that know one address, whichever node leads."""
 
+import contextlib
 import json
 import os
 import subprocess
@@ -221,6 +222,24 @@ class SlowElections(unittest.TestCase):
             with single(alone) as client, self.assertRaises(ConnectionLost):
                 client.call("PING")
             self.assertGreater(time.monotonic() - begin, 3.4)
+
+    def test_a_client_that_gives_up_waiting_frees_its_place(self):
+        with Cluster(3, flags=["--maxclients=5"], single=True) as cluster:
+            cluster.wait_all()
+            for node in cluster.nodes:
+                node.kill()
+            cluster.flags += ["--election_timeout_ms=60000"]
+            alone = cluster.nodes[0]
+            alone.start()
+
+            def has_room():
+                with contextlib.suppress(ConnectionLost, OSError), Connection((HOST, alone.port)) as client:
+                    return client.call("PING") == "PONG"
+
+            until(has_room, 10, "the node listens")
+            with contextlib.ExitStack() as clients:
+                until(lambda: clients.enter_context(single(alone)) and not has_room(), 10, "all places are taken")
+            until(has_room, 10, "their places are free again")
 
 
 class Much(ClusterTestCase):
