@@ -319,14 +319,16 @@ std::expected<void, std::string> Server::read_passwords() {
 
 // Handles SIGHUP, which would end the process otherwise. A terminal sends it, too, when it closes.
 void Server::reload() {
-  reload_settings();
+  const bool accepted = reload_settings();
+  if (!accepted && config_.requirepass_file.empty()) return;
   const bool required_before = passwords_.required();
   if (auto read = read_passwords(); !read) {
     LOG(ERROR) << "SIGHUP: " << read.error() << ". The previous passwords stay in force";
   } else if (passwords_.required()) {
     tell(Severity::kNote, "settings",
-         "SIGHUP: the passwords in the files count from now on; clients that are connected stay "
-         "so");
+         fmt::format("SIGHUP: the passwords in {} count from now on; clients that are connected "
+                     "stay so",
+                     accepted ? "the files" : config_.requirepass_file));
   } else if (required_before) {
     tell(Severity::kWarning, "settings",
          "SIGHUP: clients need no password from now on: requirepass is no longer in the settings");

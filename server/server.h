@@ -162,7 +162,7 @@ class Server final : public LendingHost,
   std::expected<void, std::string> start_http();
   std::expected<void, std::string> read_passwords();
   void reload();
-  void reload_settings();
+  bool reload_settings();
   void apply_settings();
   void watch_loop();
   TurnLoop::Rest turn();

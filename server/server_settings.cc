@@ -141,10 +141,12 @@ void Server::apply_settings() {
 }
 
 // Reads the file of --config again, and applies the settings that may change while the server runs.
-void Server::reload_settings() {
-  if (config_.given.file().empty()) return;
+// False if the file is refused.
+bool Server::reload_settings() {
+  if (config_.given.file().empty()) return true;
   const auto refuse = [](const std::string& error) {
     LOG(ERROR) << "SIGHUP: " << error << ". The node keeps its current settings";
+    return false;
   };
   auto given = config_.given.read_again();
   if (!given) return refuse(given.error());
@@ -170,6 +172,7 @@ void Server::reload_settings() {
   config_ = std::move(merged);
   config_.given = std::move(*given);
   apply_settings();
+  return true;
 }
 
 // Writes the settings that CONFIG SET has changed into that file.
@@ -184,7 +187,7 @@ std::expected<void, std::string> Server::rewrite_settings() {
       continue;
     }
     const SettingValue now = current_value(spec, config_);
-    if (parse_setting(spec, given->text(spec)) == now) continue;
+    if (parse_setting(spec, config_.given.text(spec)) == now) continue;
     changed.emplace(spec.name, setting_text(spec, now));
   }
   if (changed.empty()) return {};
@@ -197,7 +200,8 @@ std::expected<void, std::string> Server::rewrite_settings() {
   if (auto written = rewrite_settings_file(file, changed); !written) {
     return std::unexpected("Rewriting config file: " + written.error());
   }
-  if (auto reread = config_.given.read_again()) config_.given = std::move(*reread);
+  // Lines that somebody has edited meanwhile are not in force: the next SIGHUP must find them new.
+  config_.given = config_.given.with_lines(changed);
   return {};
 }
 

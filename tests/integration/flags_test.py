@@ -373,6 +373,28 @@ class SettingsFile(unittest.TestCase):
         process.terminate()
         self.assertEqual(process.wait(timeout=10 * TIME_FACTOR), 0)
 
+    def test_config_rewrite_leaves_edited_lines_for_the_next_sighup(self):
+        self.write("maxclients = 100")
+        process, said = self.start()
+        self.write("maxclients = 200", "requirepass = new")
+        with Connection((HOST, self.base)) as client:
+            self.assertEqual(client.call("CONFIG", "SET", "timeout", "500"), "OK")
+            self.assertEqual(client.call("CONFIG", "REWRITE"), "OK")
+            process.send_signal(signal.SIGHUP)
+            until(lambda: "SIGHUP" in said(), 10, "the file is read again")
+            self.assertEqual(client.call("AUTH", "new"), "OK")
+            self.assertEqual(values_of(client, "maxclients", "timeout"), [200, 500])
+
+    def test_a_refused_file_does_not_claim_that_its_password_counts(self):
+        self.write("requirepass = old")
+        process, said = self.start()
+        self.write("requirepass = new", "maxclients = 0")
+        process.send_signal(signal.SIGHUP)
+        until(lambda: "out of range" in said(), 10, "the mistake is named")
+        with Connection((HOST, self.base)) as client:
+            self.assertEqual(client.call("AUTH", "old"), "OK")
+        self.assertNotIn("from now on", said())
+
     def test_sighup_refuses_a_file_that_conflicts_with_config_set(self):
         self.write()
         process, said = self.start()
