@@ -2,9 +2,9 @@
 raftkv_module(check DIRS check LINK absl::flat_hash_map fmt::fmt nlohmann_json::nlohmann_json
   PROFILE json UNIT 20)
 
-# A program of its own on hiredis: knows the Redis protocol and nothing of the server's code (but the
-# reader of Redis's files).
-raftkv_module(client DIRS . EXCLUDE "cli_main\\.cc$"
+# raftkv-cli talks to the server through hiredis. Of the server's code it uses only that for RDB files and DUMP
+# payloads.
+raftkv_module(client DIRS . EXCLUDE "/cli_main\\.cc$"
   LINK raftkv_check raftkv_snapshot PkgConfig::hiredis fmt::fmt nlohmann_json::nlohmann_json
   Threads::Threads PROFILE json UNIT 22)
 

@@ -1,2 +1,2 @@
-# Consensus without I/O, clocks or threads. Includes no other folder.
+# Consensus without I/O, clocks or threads. Of the other folders it includes only base/.
 raftkv_module(raft DIRS . LINK PkgConfig::xxhash)

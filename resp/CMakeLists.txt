@@ -1,2 +1,2 @@
-# The Redis wire protocol, pure. Includes nobody.
+# The Redis wire protocol, pure. Of the other folders it may include only base/.
 raftkv_module(resp DIRS . LINK fmt::fmt PROFILE hot)

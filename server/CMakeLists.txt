@@ -14,7 +14,7 @@ raftkv_module(script DIRS script LINK raftkv_resp PkgConfig::crypto raftkv_lua f
 raftkv_module(replica DIRS replica replica/apply replica/dataset replica/digest replica/effects replica/group
     replica/memory replica/read replica/scripts replica/session replica/state replica/write
   LINK raftkv_command raftkv_script raftkv_raft raftkv_snapshot PROFILE hot)
-raftkv_module(server DIRS . http monitor net peer relay settings EXCLUDE "(main|allocator)\\.cc$"
+raftkv_module(server DIRS . http monitor net peer relay settings EXCLUDE "/(main|allocator)\\.cc$"
   LINK raftkv_replica raftkv_log PkgConfig::libuv PkgConfig::crypto http_parser gflags PkgConfig::glog Threads::Threads
   UNIT 20)
 

@@ -117,7 +117,8 @@ void Server::watch_process() {
   }
   const bool in_network = !names_loopback(config_.listen_host) ||
                           (!config_.single_host.empty() && !names_loopback(config_.single_host));
-  process_.open = in_network && !clients_->options().protected_mode && !passwords_.required();
+  process_.open_to_network =
+      in_network && !clients_->options().protected_mode && !passwords_.required();
   process_.links.clear();
   for (PeerLinkStatus& link : peers_->status()) {
     if (!link.member) continue;

@@ -64,7 +64,7 @@ int make_new_cluster(const raftkv::server::Config& config) {
                                             .addresses = {},
                                             .write = FLAGS_yes_i_accept_data_loss,
                                             .access_flags = access_flags(config)};
-  if (!config.texts.listen.empty() || !config.texts.cluster.empty()) {
+  if (!config.unparsed.listen.empty() || !config.unparsed.cluster.empty()) {
     options.addresses = raftkv::server::Member{
         config.node_id, config.listen_host, config.listen_port, config.peer_host, config.peer_port};
   }

@@ -1,6 +1,6 @@
 # How every target of the project is compiled: warnings, sanitizers, precompiled headers, ccache, linker.
 
-# -O3 takes longer to compile than -O2, and pays only in the modules through which each command passes.
+# -O3 takes longer to compile than -O2, so only the modules with the profile `hot` use it.
 string(REPLACE "-O3" "-O2" CMAKE_CXX_FLAGS_RELEASE "${CMAKE_CXX_FLAGS_RELEASE}")
 
 # Several files are compiled together as one unit, because each unit has to read the headers of libraries, which
@@ -43,7 +43,12 @@ function(raftkv_use_profile name profile)
 endfunction()
 
 # A module is a static library. raftkv_module(raft DIRS a b) makes raftkv_raft from the *.cc files of the folders a
-# and b. PROFILE is `plain` by default. A unit has UNIT files, 10 by default.
+# and b, without their subfolders.
+#   LINK      libraries, which the users of the module get, too
+#   EXCLUDE   regular expressions for paths to leave out
+#   PROFILE   one of the profiles at the end of this file; `plain` by default
+#   UNIT      how many files are compiled as one unit; 10 by default
+# A new top folder also needs entries in SOURCE_FOLDERS and MAY_INCLUDE of tests/structure/check_tree.py.
 function(raftkv_module name)
   cmake_parse_arguments(MODULE "" "PROFILE;UNIT" "DIRS;LINK;EXCLUDE" PROFILE plain UNIT 10 ${ARGN})
   set(sources "")
@@ -161,7 +166,7 @@ find_package(absl REQUIRED)
 find_package(nlohmann_json REQUIRED)
 
 raftkv_add_profile(plain HEADERS <filesystem> <mutex> <thread>)
-# The modules through which each command passes.
+# For the modules in which speed matters most.
 raftkv_add_profile(hot OPTIONS $<$<CONFIG:Release>:-O3>)
 raftkv_add_profile(json LINK nlohmann_json::nlohmann_json HEADERS <random> <thread> <nlohmann/json.hpp>)
 # The tested code is in libraries, which are still optimized. To optimize the tests' own code would take longer than

@@ -82,7 +82,8 @@ class KeySpecs {
 };
 
 // The keys as the three numbers that older clients use: the first key's place, the last one's
-// (negative: from the end) and the step between them. All zero if there is no such row.
+// (negative: from the end) and the step between them. Only keys at fixed places count. All zero if
+// the command has none.
 struct KeyTriple {
   int first = 0;
   int last = 0;

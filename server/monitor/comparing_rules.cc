@@ -153,7 +153,7 @@ void compare_clocks(const Members& members, std::vector<Finding>& all) {
 void judge_access(const Members& members, std::vector<Finding>& all) {
   std::vector<uint64_t> open;
   for (const MemberFacts* member : members) {
-    if (member->told->open) open.push_back(member->id);
+    if (member->told->open_to_network) open.push_back(member->id);
   }
   if (open.empty()) return;
   const bool one = open.size() == 1;

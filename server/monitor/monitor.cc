@@ -138,7 +138,7 @@ NodeFacts Monitor::measure() {
       .clients = host_.client_count() + host_.relayed_client_count(),
       .log_bytes = disk.log_bytes,
       .differed_s = process_.differed_s,
-      .open = process_.open,
+      .open_to_network = process_.open_to_network,
       .repairing = status.repairing,
       .machine = process_.machine,
       .snapshot_error = host_.snapshot_status().error,

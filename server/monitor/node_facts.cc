@@ -154,7 +154,7 @@ std::string encode_node_facts(const NodeFacts& facts) {
   put_numbers(kCommands, kSyncP99);
   put_field(note, kFollowers, std::string_view(encode_followers(facts.followers)));
   put_numbers(kWall, kDiffered);
-  put_field(note, kOpen, static_cast<uint8_t>(facts.open));
+  put_field(note, kOpen, static_cast<uint8_t>(facts.open_to_network));
   put_field(note, kRepairing, static_cast<uint8_t>(facts.repairing));
   put_field(note, kMachine, shortened(facts.machine));
   put_field(note, kSnapshotError, shortened(facts.snapshot_error));
@@ -181,7 +181,7 @@ std::optional<NodeFacts> decode_node_facts(std::string_view note) {
   };
   facts.loading = flag(kStillLoading);
   facts.disk_full = flag(kDiskFull);
-  facts.open = flag(kOpen);
+  facts.open_to_network = flag(kOpen);
   facts.repairing = flag(kRepairing);
   facts.pauses_writes = flag(kPausesWrites);
   facts.lacks_memory = flag(kLacksMemory);

@@ -46,7 +46,7 @@ struct NodeFacts {
   uint64_t log_bytes = 0;           // on its disk
   uint64_t snapshot_log_bytes = 0;  // its setting: at how much of the log a snapshot is due
   uint64_t differed_s = 0;          // Unix time at which its data were found to differ, 0: never
-  bool open = false;                // to everybody in its network, without a password
+  bool open_to_network = false;     // no password keeps other machines out
   bool repairing = false;           // it gets back what it has lost, and can't lead
   std::string machine{};            // the same for all nodes on one machine
   std::string snapshot_error{};     // why its last snapshot failed; empty: it did not

@@ -30,7 +30,7 @@ struct ProcessFacts {
   uint64_t differed_s = 0;       // Unix time at which its data were found to differ, 0: never
   uint64_t clients_fit = 0;      // connections for which it may open enough files
   std::string machine{};         // the same for all nodes on one machine
-  bool open = false;             // to everybody in its network, without a password
+  bool open_to_network = false;  // no password keeps other machines out
   std::vector<PeerLink> links{};
   EventLog events;
 };

@@ -30,15 +30,15 @@ std::vector<std::string_view> split(std::string_view text, char separator) {
 // The addresses of a node without --cluster, from --listen and --peer_listen.
 std::expected<Member, std::string> addresses_from_listen(const Config& config) {
   const auto own =
-      parse_endpoint(config.texts.listen.empty() ? "127.0.0.1:7001" : config.texts.listen);
+      parse_endpoint(config.unparsed.listen.empty() ? "127.0.0.1:7001" : config.unparsed.listen);
   if (!own) return wrong("--listen: " + own.error());
-  if (config.texts.peer_listen.empty() && own->port > UINT16_MAX - kPeerPortOffset) {
+  if (config.unparsed.peer_listen.empty() && own->port > UINT16_MAX - kPeerPortOffset) {
     return wrong(fmt::format("--listen={}: port + {} is above 65535; give --peer_listen too",
-                             config.texts.listen, kPeerPortOffset));
+                             config.unparsed.listen, kPeerPortOffset));
   }
   Endpoint peer{own->host, static_cast<uint16_t>(own->port + kPeerPortOffset)};
-  if (!config.texts.peer_listen.empty()) {
-    const auto given = parse_endpoint(config.texts.peer_listen);
+  if (!config.unparsed.peer_listen.empty()) {
+    const auto given = parse_endpoint(config.unparsed.peer_listen);
     if (!given) return wrong("--peer_listen: " + given.error());
     peer = *given;
   }
@@ -46,7 +46,7 @@ std::expected<Member, std::string> addresses_from_listen(const Config& config) {
 }
 
 std::expected<Member, std::string> addresses_from_cluster(Config& config) {
-  auto members = parse_cluster(config.texts.cluster);
+  auto members = parse_cluster(config.unparsed.cluster);
   if (!members) return wrong("--cluster: " + members.error());
   config.members = std::move(*members);
   const auto self = std::ranges::find(config.members, config.node_id, &Member::id);
@@ -57,14 +57,14 @@ std::expected<Member, std::string> addresses_from_cluster(Config& config) {
                     config.node_id));
   }
   Member own = *self;
-  if (!config.texts.listen.empty()) {
-    const auto listen = parse_endpoint(config.texts.listen);
+  if (!config.unparsed.listen.empty()) {
+    const auto listen = parse_endpoint(config.unparsed.listen);
     if (!listen) return wrong("--listen: " + listen.error());
     own.client_host = listen->host;
     own.client_port = listen->port;
   }
-  if (!config.texts.peer_listen.empty()) {
-    const auto listen = parse_endpoint(config.texts.peer_listen);
+  if (!config.unparsed.peer_listen.empty()) {
+    const auto listen = parse_endpoint(config.unparsed.peer_listen);
     if (!listen) return wrong("--peer_listen: " + listen.error());
     own.peer_host = listen->host;
     own.peer_port = listen->port;
@@ -74,11 +74,11 @@ std::expected<Member, std::string> addresses_from_cluster(Config& config) {
 
 std::optional<std::string> join_error(const Config& config) {
   if (!config.join) return std::nullopt;
-  if (!config.texts.cluster.empty()) {
+  if (!config.unparsed.cluster.empty()) {
     return "--join and --cluster exclude each other: the leader tells a new node who the members "
            "are";
   }
-  if (config.texts.listen.empty()) {
+  if (config.unparsed.listen.empty()) {
     return "--join needs --listen: the address at which clients will reach this node";
   }
   if (config.cluster_id.empty()) {
@@ -106,9 +106,9 @@ std::expected<std::vector<CommandPlace>, std::string> parse_skip_command(std::st
 }
 
 std::expected<void, std::string> set_http(Config& config) {
-  if (config.texts.http_listen == "off") return {};
-  if (!config.texts.http_listen.empty()) {
-    const auto given = parse_endpoint(config.texts.http_listen);
+  if (config.unparsed.http_listen == "off") return {};
+  if (!config.unparsed.http_listen.empty()) {
+    const auto given = parse_endpoint(config.unparsed.http_listen);
     if (!given) return wrong("--http_listen: " + given.error() + "; or give off");
     config.http_host = given->host;
     config.http_port = given->port;
@@ -139,16 +139,16 @@ std::optional<std::string> import_error(const Config& config) {
 
 std::expected<void, std::string> set_addresses(Config& config) {
   if (auto error = join_error(config)) return wrong(*error);
-  const auto own =
-      config.texts.cluster.empty() ? addresses_from_listen(config) : addresses_from_cluster(config);
+  const auto own = config.unparsed.cluster.empty() ? addresses_from_listen(config)
+                                                   : addresses_from_cluster(config);
   if (!own) return wrong(own.error());
-  if (config.texts.cluster.empty() && !config.join) config.members = {*own};
+  if (config.unparsed.cluster.empty() && !config.join) config.members = {*own};
   config.listen_host = own->client_host;
   config.listen_port = own->client_port;
   config.peer_host = own->peer_host;
   config.peer_port = own->peer_port;
-  if (config.texts.single_listen.empty()) return {};
-  const auto single = parse_endpoint(config.texts.single_listen);
+  if (config.unparsed.single_listen.empty()) return {};
+  const auto single = parse_endpoint(config.unparsed.single_listen);
   if (!single) return wrong("--single_listen: " + single.error());
   config.single_host = single->host;
   config.single_port = single->port;
@@ -253,7 +253,7 @@ std::expected<Config, std::string> make_config(GivenSettings given) {
   if (auto set = set_http(config); !set) return wrong(set.error());
   if (auto error = import_error(config)) return wrong(*error);
   if (auto set = set_cluster_id(config); !set) return wrong(set.error());
-  const auto skip_command = parse_skip_command(config.texts.skip_command);
+  const auto skip_command = parse_skip_command(config.unparsed.skip_command);
   if (!skip_command) return wrong(skip_command.error());
   config.replica.skip_commands = *skip_command;
   derive_options(config);

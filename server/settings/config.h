@@ -17,7 +17,7 @@ namespace raftkv::server {
 
 // The given text of settings that depend on each other. make_config() derives fields of Config from
 // them.
-struct ConfigTexts {
+struct UnparsedSettings {
   std::string cluster;
   std::string listen;
   std::string peer_listen;
@@ -30,7 +30,7 @@ struct ConfigTexts {
 enum class DebugClients : uint8_t { kNone, kLocal, kAll };
 
 struct Config {
-  ConfigTexts texts;
+  UnparsedSettings unparsed;
   uint64_t node_id = 1;
   // The members that a new cluster begins with, sorted by id: those in --cluster, or only this
   // node. Empty with --join.

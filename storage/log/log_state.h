@@ -29,7 +29,9 @@ class LogState {
   // The newest recorded snapshot and the one before it, in this order.
   const std::vector<raft::SnapshotMeta>& snapshots() const { return *snapshots_; }
   raft::Index snapshot_index() const { return snapshots_->empty() ? 0 : snapshots_->front().index; }
-  bool shares_snapshots_with(const LogState& other) const { return snapshots_ == other.snapshots_; }
+  bool shares_snapshot_list_with(const LogState& other) const {
+    return snapshots_ == other.snapshots_;
+  }
   // `index` is in [first_index - 1, last_index].
   raft::Term term_at(raft::Index index) const;
 

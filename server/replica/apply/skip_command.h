@@ -40,8 +40,8 @@ class SkipCommand {
   bool holds(raft::Index index) const { return index == command().index; }
   bool skips(CommandPlace place) const { return decided_.contains(place); }
 
-  // Reads the log after that entry, up to `committed`, a part of it in each call. True if the log
-  // says that the command is skipped. Then command() is the next one.
+  // Reads the log after the entry of command(), up to `committed`, a part in each call. True if the
+  // log says that the command is skipped. Then command() is the next one.
   bool look_ahead(const raft::LogReader& log, raft::Index committed);
 
   // --- what members tell each other ------------------------------------------------------------

@@ -36,8 +36,8 @@ class Evictions {
   bool may_evict() const { return evictor_.has_candidates(); }
   // Like MemoryBudget::room_for(), but deletes keys if there is no room and the policy allows that.
   // kUnclear: the answer is known after these deletions, or after earlier writes. The dataset must
-  // not be lent. `write`: null for a transaction. If it turns out to change nothing, it gets no
-  // growth.
+  // not be lent. `write` is null for a transaction. If a large write would change nothing,
+  // `growth.bytes` becomes 0.
   MemoryBudget::Room make_room(Growth& growth, const PlannedWrite* write);
   // Memory may be short even if no write asks for more: the limit was lowered, or writes have taken
   // more than was expected.

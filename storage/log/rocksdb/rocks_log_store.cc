@@ -454,7 +454,7 @@ void RocksLogStore::Impl::stage_facts(uint64_t write_number, Draft& draft) const
     check_put(draft.updates.Put(meta, kHardStateKey, encode_hard_state(draft.hard_state)),
               "the hard state");
   }
-  if (!draft.state.shares_snapshots_with(state_)) {
+  if (!draft.state.shares_snapshot_list_with(state_)) {
     check_put(draft.updates.Put(meta, kSnapshotsKey, encode_snapshots(draft.state.snapshots())),
               "the record of snapshots");
   }

@@ -149,7 +149,7 @@ TEST(Findings, ANodeWithAFullDiskDoesNotMakeUpForAnother) {
 
 TEST(Findings, AWarningAlsoSaysWhoLeadsAndWhetherANodeMayBeTakenDown) {
   ClusterFacts facts = cluster_of(3);
-  facts.members[1].told->open = true;
+  facts.members[1].told->open_to_network = true;
   EXPECT_THAT(first(facts).what,
               HasSubstr("mode is off. n1 leads, 3 of 3 nodes answer. One may be taken down."));
   facts.members[1].told->unheard = {3};
@@ -311,7 +311,7 @@ TEST_F(FindingsOfThree, VotersThatShareAMachineFailTogether) {
 }
 
 TEST_F(FindingsOfThree, NodesThatAreOpenToTheirNetworkAreToldInOneSentence) {
-  for (uint64_t id = 1; id <= 3; ++id) told(id).open = true;
+  for (uint64_t id = 1; id <= 3; ++id) told(id).open_to_network = true;
   EXPECT_THAT(only().what, HasSubstr("n1, n2 and n3 let everybody in their network read"));
   EXPECT_EQ(only().severity, Severity::kWarning);
 }
@@ -345,7 +345,7 @@ TEST_F(FindingsOfThree, EachTroubleOfANodeHasARule) {
               n2.settings["maxclients"] = "100";
             }),
             "clients");
-  EXPECT_EQ(rule_of([](NodeFacts& n2) { n2.open = true; }), "open");
+  EXPECT_EQ(rule_of([](NodeFacts& n2) { n2.open_to_network = true; }), "open");
   EXPECT_EQ(rule_of([](NodeFacts& n2) {
               n2.clients_fit = 768;
               n2.settings["maxclients"] = "10000";
@@ -390,7 +390,7 @@ TEST(NodeFacts, SurviveTheirJourney) {
                         .log_bytes = 18,
                         .snapshot_log_bytes = 19,
                         .differed_s = 20,
-                        .open = true,
+                        .open_to_network = true,
                         .repairing = true,
                         .machine = "0f8d",
                         .snapshot_error = "no room",
