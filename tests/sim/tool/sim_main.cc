@@ -100,6 +100,7 @@ class Runners {
   void start(uint64_t seed, bool verbose) {
     const size_t place = free_.back();
     shared_[place] = {};
+    std::fflush(stdout);  // or each child would print the buffered text again
     const pid_t child = fork();
     if (child == 0) run_seed(seed, verbose, shared_[place]);
     if (child < 0) {
