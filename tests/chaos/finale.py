@@ -153,12 +153,17 @@ def compare_digests(cluster, problems):
     and compare them once more now. Returns the index of this last comparison."""
     # Read before the write: the next check may come with the write, before anybody can ask for an index.
     begun = max(int(node.raft()["raft_applied_index"]) for node in cluster.serving)
-    reply = cluster.call("SET", "digests", "compared")  # digests are compared only after writes
-    if reply != "OK":
-        raise AssertionError(f"a write after all faults are healed: {reply}")
+    skipped = None
 
     def compared():
+        nonlocal skipped
         states = [node.raft() for node in cluster.serving]
+        # Only a write brings a new check, and a node skips a check while it is busy with the one before.
+        if (skipped_now := [state["raft_digest_skipped"] for state in states]) != skipped:
+            skipped = skipped_now
+            reply = cluster.call("SET", "digests", "compared")
+            if reply != "OK":
+                raise AssertionError(f"a write after all faults are healed: {reply}")
         for node, state in zip(cluster.serving, states):
             if int(state["raft_digest_mismatches"]) > 0:
                 problems.add("replicas differ", f"{node} says: {state['raft_digest_last_mismatch']}")

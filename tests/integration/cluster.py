@@ -340,6 +340,25 @@ class Cluster:
         self.wait_all()
         return self
 
+    def wait_compared(self, seconds):
+        """Waits until each node has found its present data equal to the others'."""
+        goal = int(self.wait_leader().raft()["raft_applied_index"])
+        skipped = {}
+
+        # Only a write brings a new check, and a node skips a check while it is busy with the one before.
+        def agrees(node):
+            fields = node.raft()
+            if int(fields["raft_digest_last_ok_index"]) > goal:
+                return True
+            if skipped.get(node) != fields["raft_digest_skipped"]:
+                skipped[node] = fields["raft_digest_skipped"]
+                reply = self.call("SET", "one", "more")
+                assert reply == "OK", reply
+            return False
+
+        for node in self.nodes:
+            until(lambda node=node: agrees(node), seconds, f"{node} agrees")
+
     def kill_all(self):
         for node in self.nodes:
             if node.alive():

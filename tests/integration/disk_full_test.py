@@ -214,10 +214,8 @@ class DiskFull(unittest.TestCase):
         self.assertEqual([key for key, value in read_all(node, refused).items() if value is not None], [])
 
     def agree(self, cluster):
-        goal = int(cluster.wait_leader().raft()["raft_applied_index"])
-        self.assertEqual(cluster.call("SET", "one", "more"), "OK")
+        cluster.wait_compared(20)
         for node in cluster.nodes:
-            until(lambda node=node: int(node.raft()["raft_digest_last_ok_index"]) > goal, 20, f"{node} agrees")
             self.assertEqual(node.raft()["raft_digest_mismatches"], "0")
 
     def stop_while_it_writes_a_table_file(self, cluster):

@@ -247,10 +247,8 @@ class DamagedLog(unittest.TestCase):
     def check_all_agree(self, cluster, written):
         """Reads from each node itself, and compares the digests of all data."""
         check_everywhere(self, cluster, written)
-        goal = int(cluster.wait_leader().raft()["raft_applied_index"])
-        cluster.call("SET", "one", "more")  # only new entries are compared
+        cluster.wait_compared(10)
         for node in cluster.nodes:
-            until(lambda node=node: int(node.raft()["raft_digest_last_ok_index"]) > goal, 10, f"{node} agrees")
             self.assertEqual(node.raft()["raft_digest_mismatches"], "0")
 
     def read_until_repaired(self, node, written):
