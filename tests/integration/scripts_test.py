@@ -321,7 +321,8 @@ class CommandLineClient(unittest.TestCase):
         with Cluster(3) as cluster:
             leader = cluster.wait_leader()
             leader.kill()
-            put = cluster.run_cli("put", "--key", "after", "--value", "kill")
+            # With a sanitizer the election timeout is longer, too.
+            put = cluster.run_cli("put", "--key", "after", "--value", "kill", "--timeout_ms", f"{5000 * TIME_FACTOR:.0f}")
             self.assertEqual(put.returncode, 0, put)
             self.assertEqual(cluster.call("GET", "after"), b"kill")
             cluster.wait_leader().kill()
