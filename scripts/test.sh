@@ -10,7 +10,7 @@
 #                     that have threads
 #   --fuzz SECONDS    also run each fuzz target for this many seconds (scripts/fuzz.sh)
 #   --ci              the tests of CI: all tests in release, and each fuzz target for 30 seconds. (--asan and
-#                     --tsan take most of an hour each on two cores, so they are run by hand)
+#                     --tsan each take about an hour or more on two cores, so they are run by hand)
 #   --label REGEX     only tests with such a label: unit contract sim structure integration fuzz
 #   --exclude REGEX   without tests with such a label
 #
