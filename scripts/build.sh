@@ -3,7 +3,8 @@
 #
 #   scripts/build.sh [preset] [target ...]
 #
-# Presets: release (into build/, the default), debug, asan, tsan (into build-PRESET/).
+# Presets: release (into build/, the default); dev (little optimization, so it compiles fastest), debug, asan, tsan
+# (into build-PRESET/).
 # Run scripts/bootstrap.sh first: it installs the packages that the build needs.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
@@ -14,7 +15,7 @@ case "${1:-}" in
 esac
 preset="${1:-release}"
 (($#)) && shift
-[[ "$preset" =~ ^(release|debug|asan|tsan)$ ]] || die "no preset '$preset': release, debug, asan or tsan"
+[[ "$preset" =~ ^(release|dev|debug|asan|tsan)$ ]] || die "no preset '$preset': release, dev, debug, asan or tsan"
 
 cd "$ROOT"
 dir="build-$preset"

@@ -220,3 +220,9 @@ learn_members() {
   sed -nE 's/^raft_member[0-9]+:id=([0-9]+),role=[a-z]+,addr=([^,]+),peer_addr=(.+)$/\1 \2 \3/p' \
     <<<"$found" >"$dir/members"
 }
+
+# exec_python MODULE [ARGUMENT ...]: becomes a Python module of tests/. Debian's packages are installed only for
+# Debian's own interpreter.
+exec_python() {
+  PYTHONPATH="$ROOT" exec /usr/bin/python3 -B -m "$@"
+}

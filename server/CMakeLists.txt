@@ -1,22 +1,16 @@
 # The process. `replica` and `command` know neither libuv nor RocksDB, so that the simulator runs them.
-raftkv_module(command DIRS command command/hash command/list command/pubsub command/scripting
-    command/set command/sorted_set command/stream
-    command/bitmap command/hyperloglog command/geo command/sort
-    command/strings command/generic command/connection command/cluster command/info command/inspection
-  LINK raftkv_data raftkv_snapshot raftkv_resp fmt::fmt UNIT 20)
+raftkv_module(command DIRS command LINK raftkv_data raftkv_snapshot raftkv_resp fmt::fmt UNIT 20)
 # Replicas on different processors must come to the same numbers: a product and a sum may not become one
 # operation, which rounds once where two would round twice.
 set_source_files_properties(
   command/geo/area.cc command/geo/cell.cc command/geo/portable_math.cc command/geo/search.cc
   command/sorted_set/combine.cc
   PROPERTIES COMPILE_OPTIONS -ffp-contract=off)
-raftkv_module(script DIRS script LINK raftkv_resp PkgConfig::crypto raftkv_lua fmt::fmt)
-raftkv_module(replica DIRS replica replica/apply replica/dataset replica/digest replica/effects replica/group
-    replica/memory replica/read replica/scripts replica/session replica/state replica/write
-  LINK raftkv_command raftkv_script raftkv_raft raftkv_snapshot PROFILE hot)
-raftkv_module(server DIRS . http monitor net peer relay settings EXCLUDE "/(main|allocator)\\.cc$"
+raftkv_module(lua DIRS lua LINK raftkv_resp PkgConfig::crypto lua_libraries fmt::fmt)
+raftkv_module(replica DIRS replica LINK raftkv_command raftkv_lua raftkv_raft raftkv_snapshot PROFILE hot)
+raftkv_module(server DIRS auth cluster health http net node peer process proxy recovery settings
   LINK raftkv_replica raftkv_log PkgConfig::libuv PkgConfig::crypto http_parser gflags PkgConfig::glog Threads::Threads
-  UNIT 20)
+  UNIT 12)
 
 # The page over HTTP is copied into the program: page_files.cc is compiled anew when the page changes.
 set(page ${CMAKE_CURRENT_SOURCE_DIR}/http/page)

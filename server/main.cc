@@ -9,11 +9,11 @@
 #include <string>
 #include <vector>
 
-#include "server/command/command.h"
-#include "server/command/version.h"
-#include "server/new_cluster.h"
+#include "server/command/admin/version.h"
+#include "server/command/table/command.h"
 #include "server/peer/hello.h"
-#include "server/server.h"
+#include "server/process/server.h"
+#include "server/recovery/new_cluster.h"
 #include "server/settings/config.h"
 #include "server/settings/given_settings.h"
 #include "server/settings/setting_table.h"

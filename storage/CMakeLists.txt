@@ -1,7 +1,7 @@
 # What a node stores. tests/structure says which other folders may be included here.
-raftkv_module(data DIRS data data/pages data/type LINK PkgConfig::xxhash absl::btree fmt::fmt PROFILE hot)
+raftkv_module(data DIRS data LINK PkgConfig::xxhash absl::btree fmt::fmt PROFILE hot)
 raftkv_module(disk DIRS disk LINK fmt::fmt Threads::Threads)
-raftkv_module(log DIRS log log/rocksdb
+raftkv_module(log DIRS log
   LINK raftkv_disk raftkv_raft PkgConfig::rocksdb PkgConfig::xxhash fmt::fmt Threads::Threads UNIT 20)
-raftkv_module(snapshot DIRS snapshot snapshot/type
+raftkv_module(snapshot DIRS snapshot
   LINK raftkv_data raftkv_disk raftkv_raft PkgConfig::isal PkgConfig::lzf fmt::fmt Threads::Threads UNIT 20)

@@ -43,7 +43,7 @@ function(raftkv_use_profile name profile)
 endfunction()
 
 # A module is a static library. raftkv_module(raft DIRS a b) makes raftkv_raft from the *.cc files of the folders a
-# and b, without their subfolders.
+# and b and of their subfolders.
 #   LINK      libraries, which the users of the module get, too
 #   EXCLUDE   regular expressions for paths to leave out
 #   PROFILE   one of the profiles at the end of this file; `plain` by default
@@ -51,11 +51,8 @@ endfunction()
 # A new top folder also needs entries in SOURCE_FOLDERS and MAY_INCLUDE of tests/structure/check_tree.py.
 function(raftkv_module name)
   cmake_parse_arguments(MODULE "" "PROFILE;UNIT" "DIRS;LINK;EXCLUDE" PROFILE plain UNIT 10 ${ARGN})
-  set(sources "")
-  foreach(dir IN LISTS MODULE_DIRS)
-    file(GLOB found CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${dir}/*.cc)
-    list(APPEND sources ${found})
-  endforeach()
+  list(TRANSFORM MODULE_DIRS REPLACE ".+" "${CMAKE_CURRENT_SOURCE_DIR}/\\0/*.cc")
+  file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${MODULE_DIRS})
   foreach(pattern IN LISTS MODULE_EXCLUDE)
     list(FILTER sources EXCLUDE REGEX ${pattern})
   endforeach()
@@ -71,29 +68,27 @@ if(RAFTKV_SANITIZE STREQUAL "thread")
   set(RAFTKV_TEST_ENVIRONMENT "TSAN_OPTIONS=suppressions=${CMAKE_SOURCE_DIR}/tests/tsan.supp")
 endif()
 
-# raftkv_test(raft_test DIRS unit/raft LINK raftkv_raft): one GoogleTest program from a folder.
-# ONE_THREAD: neither the tests nor their code start a thread, so ThreadSanitizer would find nothing.
-function(raftkv_test name)
-  cmake_parse_arguments(T "ONE_THREAD" "" "DIRS;LINK;LABELS" ${ARGN})
+# raftkv_test(unit/raft LINK raftkv_raft): one GoogleTest program from the files of a folder. The program is
+# raft_test, and ctest calls it unit/raft.
+#   PROGRAM      another name for the program
+#   ONE_THREAD   neither the tests nor their code start a thread, so ThreadSanitizer would find nothing
+function(raftkv_test folder)
+  cmake_path(GET folder FILENAME name)
+  cmake_parse_arguments(T "ONE_THREAD" "PROGRAM" "LINK" PROGRAM ${name}_test ${ARGN})
   if(T_ONE_THREAD AND RAFTKV_SANITIZE STREQUAL "thread")
     return()
   endif()
-  set(sources "")
-  foreach(dir IN LISTS T_DIRS)
-    file(GLOB found CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${dir}/*.cc)
-    list(APPEND sources ${found})
-  endforeach()
-  add_executable(${name} ${sources})
-  target_link_libraries(${name} PRIVATE ${T_LINK} GTest::gtest_main)
-  raftkv_use_profile(${name} test)
-  raftkv_unite(${name} 20)
-  add_test(NAME ${name} COMMAND ${name})
+  file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/*.cc)
+  add_executable(${T_PROGRAM} ${sources})
+  target_link_libraries(${T_PROGRAM} PRIVATE ${T_LINK} GTest::gtest_main)
+  raftkv_use_profile(${T_PROGRAM} test)
+  raftkv_unite(${T_PROGRAM} 20)
+  add_test(NAME ${folder} COMMAND ${T_PROGRAM})
   set(timeout 600)
   if(RAFTKV_SANITIZE)
     set(timeout 1800)
   endif()
-  set_tests_properties(${name} PROPERTIES TIMEOUT ${timeout} LABELS "${T_LABELS}"
-    ENVIRONMENT "${RAFTKV_TEST_ENVIRONMENT}")
+  set_tests_properties(${folder} PROPERTIES TIMEOUT ${timeout} ENVIRONMENT "${RAFTKV_TEST_ENVIRONMENT}")
 endfunction()
 
 # ccache needs these settings for precompiled headers. Paths in the source folder count as relative, so that
@@ -154,13 +149,13 @@ pkg_check_modules(crypto REQUIRED IMPORTED_TARGET libcrypto)
 pkg_check_modules(jemalloc REQUIRED IMPORTED_TARGET jemalloc)
 # Lua 5.1 with its libraries cjson and bit. Their packages have one archive for each version of Lua.
 find_path(LUA_INCLUDE_DIR lua.hpp PATH_SUFFIXES lua5.1 REQUIRED)
-add_library(raftkv_lua INTERFACE)
-target_include_directories(raftkv_lua SYSTEM INTERFACE ${LUA_INCLUDE_DIR})
+add_library(lua_libraries INTERFACE)
+target_include_directories(lua_libraries SYSTEM INTERFACE ${LUA_INCLUDE_DIR})
 foreach(library lua5.1-cjson lua5.1-bitop lua5.1)
   find_library(${library}_ARCHIVE lib${library}.a REQUIRED)
-  target_link_libraries(raftkv_lua INTERFACE ${${library}_ARCHIVE})
+  target_link_libraries(lua_libraries INTERFACE ${${library}_ARCHIVE})
 endforeach()
-target_link_libraries(raftkv_lua INTERFACE m ${CMAKE_DL_LIBS})
+target_link_libraries(lua_libraries INTERFACE m ${CMAKE_DL_LIBS})
 find_package(fmt REQUIRED)
 find_package(absl REQUIRED)
 find_package(nlohmann_json REQUIRED)

@@ -6,7 +6,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/command/args.h"
+#include "server/command/args/args.h"
 #include "server/command/growth_parts.h"
 #include "storage/snapshot/rdb_payload.h"
 

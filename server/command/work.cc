@@ -3,7 +3,8 @@
 #include <algorithm>
 #include <limits>
 
-#include "server/command/args.h"
+#include "server/command/args/args.h"
+#include "server/command/args/number_args.h"
 #include "server/command/bitmap/handlers.h"
 #include "server/command/cluster/cluster_keys.h"
 #include "server/command/generic/handlers.h"
@@ -11,7 +12,6 @@
 #include "server/command/hash/handlers.h"
 #include "server/command/hyperloglog/handlers.h"
 #include "server/command/list/handlers.h"
-#include "server/command/number_args.h"
 #include "server/command/set/handlers.h"
 #include "server/command/sort/handlers.h"
 #include "server/command/sorted_set/handlers.h"

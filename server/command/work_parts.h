@@ -4,7 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 
-#include "server/command/command.h"
+#include "server/command/table/command.h"
 
 namespace raftkv::server {
 

@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
-#include "server/command/config_command.h"
-#include "server/command/local_text.h"
+#include "server/command/admin/config_command.h"
+#include "server/command/args/local_text.h"
 #include "server/net/sockets.h"
 
 namespace raftkv::server {

@@ -5,7 +5,7 @@
 #include <string>
 #include <string_view>
 
-#include "server/command/host.h"
+#include "server/command/table/host.h"
 #include "server/http/http_server.h"
 
 namespace raftkv::server {

@@ -6,8 +6,8 @@
 #include <iterator>
 #include <vector>
 
+#include "server/command/admin/version.h"
 #include "server/command/info/info.h"
-#include "server/command/version.h"
 
 namespace raftkv::server {
 

@@ -8,8 +8,8 @@
 #include <string>
 #include <string_view>
 
-#include "server/command/host.h"
-#include "server/monitor/process_facts.h"
+#include "server/command/table/host.h"
+#include "server/health/process_facts.h"
 
 namespace raftkv::server {
 

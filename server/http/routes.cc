@@ -5,12 +5,12 @@
 #include <algorithm>
 #include <iterator>
 
-#include "server/command/local_text.h"
+#include "server/command/args/local_text.h"
+#include "server/health/findings.h"
 #include "server/http/access.h"
 #include "server/http/metrics.h"
 #include "server/http/page_files.h"
 #include "server/http/status_json.h"
-#include "server/monitor/findings.h"
 #include "server/net/loopback_name.h"
 
 namespace raftkv::server {

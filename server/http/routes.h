@@ -6,9 +6,9 @@
 #include <string_view>
 #include <vector>
 
-#include "server/command/host.h"
+#include "server/command/table/host.h"
+#include "server/health/monitor.h"
 #include "server/http/http_server.h"
-#include "server/monitor/monitor.h"
 
 namespace raftkv::server {
 

@@ -4,8 +4,8 @@
 #include <cstdint>
 #include <string>
 
-#include "server/command/host.h"
-#include "server/monitor/monitor.h"
+#include "server/command/table/host.h"
+#include "server/health/monitor.h"
 
 namespace raftkv::server {
 

@@ -23,8 +23,8 @@
 #include <vector>
 
 #include "resp/request_parser.h"
-#include "server/command/host.h"
 #include "server/command/inspection/duration_histogram.h"
+#include "server/command/table/host.h"
 #include "server/net/byte_buffer.h"
 #include "server/net/byte_stream.h"
 #include "server/net/client_options.h"

@@ -12,8 +12,8 @@
 #include <string>
 #include <string_view>
 
-#include "server/command/host.h"
 #include "server/command/inspection/duration_histogram.h"
+#include "server/command/table/host.h"
 #include "server/net/byte_stream.h"
 #include "server/net/client_options.h"
 #include "server/net/client_source.h"

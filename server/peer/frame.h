@@ -31,7 +31,7 @@ enum class FrameType : uint8_t {
   kRaft = 4,     // one message (raft/codec.h), dialler to acceptor
   kPing = 5,     // eight bytes, dialler to acceptor
   kPong = 6,     // the same eight bytes back
-  // A connection for a snapshot (server/peer/snapshot_frames.h):
+  // A connection for a snapshot (server/peer/snapshot/snapshot_frames.h):
   kOffer = 7,    // the snapshot that the dialler wants to send
   kAccept = 8,   // the offset from which the acceptor wants it
   kChunk = 9,    // a piece of it

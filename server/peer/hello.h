@@ -34,7 +34,7 @@ inline constexpr uint16_t kFloatDigits = std::numeric_limits<long double>::digit
 // What the dialler wants to use the connection for.
 enum class Purpose : uint8_t {
   kMessages = 1,  // raft messages and pings
-  kSnapshot = 2,  // one snapshot (server/peer/snapshot_frames.h)
+  kSnapshot = 2,  // one snapshot (server/peer/snapshot/snapshot_frames.h)
   kClient = 3,    // after the welcome nothing but the bytes of one client, both ways
 };
 

@@ -16,7 +16,7 @@
 #include "server/peer/greeting.h"
 #include "server/peer/peer_book.h"
 #include "server/peer/peer_options.h"
-#include "server/peer/snapshot_receiver.h"
+#include "server/peer/snapshot/snapshot_receiver.h"
 
 namespace raftkv::server {
 

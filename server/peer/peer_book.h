@@ -15,7 +15,7 @@
 #include <string>
 #include <vector>
 
-#include "server/command/host.h"
+#include "server/command/table/host.h"
 #include "server/peer/hello.h"
 #include "server/peer/known_peers.h"
 

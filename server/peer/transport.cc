@@ -14,7 +14,7 @@ namespace {
 
 // The limit for accepted connections before their handshake, so that they can't use up the
 // descriptors. After a change of leaders each node opens several at a time for its clients
-// (server/relay).
+// (server/proxy).
 constexpr size_t kUnauthenticatedMax = 128;
 
 PeerBook::Options book_options(const PeerOptions& options) {

@@ -19,7 +19,7 @@
 #include "server/peer/inbound.h"
 #include "server/peer/link.h"
 #include "server/peer/peer_book.h"
-#include "server/peer/snapshot_channel.h"
+#include "server/peer/snapshot/snapshot_channel.h"
 #include "server/peer/transport.h"
 
 namespace raftkv::server {

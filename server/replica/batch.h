@@ -9,9 +9,9 @@
 
 #include "raft/types.h"
 #include "resp/reply_writer.h"
-#include "server/command/client_state.h"
-#include "server/command/command.h"
 #include "server/command/pubsub/subscriptions.h"
+#include "server/command/table/client_state.h"
+#include "server/command/table/command.h"
 
 namespace raftkv::server {
 

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "raft/node.h"
-#include "server/command/host.h"
+#include "server/command/table/host.h"
 #include "server/replica/apply/command_place.h"
 #include "server/replica/dataset/snapshot_keeper.h"
 #include "server/replica/state/once_table.h"

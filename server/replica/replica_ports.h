@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "raft/node.h"
-#include "server/command/command.h"
-#include "server/command/host.h"
+#include "server/command/table/command.h"
+#include "server/command/table/host.h"
 #include "server/replica/digest/digest_taker.h"
 
 namespace raftkv::server {

@@ -8,10 +8,10 @@
 #include <set>
 
 #include "base/parse_number.h"
-#include "server/cluster_identity.h"
+#include "server/cluster/cluster_identity.h"
 #include "server/command/cluster/member_context.h"
+#include "server/node/stagger.h"
 #include "server/settings/setting_table.h"
-#include "server/stagger.h"
 
 namespace raftkv::server {
 
@@ -120,7 +120,7 @@ std::expected<void, std::string> set_http(Config& config) {
   return {};
 }
 
-// See server/import_rdb.h.
+// See server/recovery/import_rdb.h.
 std::optional<std::string> import_error(const Config& config) {
   if (config.import_rdb.empty()) return std::nullopt;
   if (config.join) {

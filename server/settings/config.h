@@ -8,7 +8,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/command/host.h"
+#include "server/command/table/host.h"
 #include "server/net/client_options.h"
 #include "server/replica/replica.h"
 #include "server/settings/given_settings.h"

@@ -9,7 +9,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/command/host.h"
+#include "server/command/table/host.h"
 
 namespace raftkv::server {
 

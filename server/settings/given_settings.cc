@@ -9,7 +9,7 @@
 #include <utility>
 
 #include "base/closest_word.h"
-#include "server/command/shared_setting.h"
+#include "server/command/admin/shared_setting.h"
 #include "server/settings/settings_file.h"
 
 DEFINE_string(config, "",

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <type_traits>
 
-#include "server/command/once_command.h"
+#include "server/command/transaction/once_command.h"
 #include "server/peer/peer_options.h"
 #include "server/settings/config.h"
 #include "storage/data/databases.h"

@@ -4,8 +4,8 @@
 #include <vector>
 
 #include "base/parse_number.h"
+#include "server/command/args/local_text.h"
 #include "server/command/inspection/latency_text.h"
-#include "server/command/local_text.h"
 #include "server/settings/config.h"
 #include "server/settings/machine_memory.h"
 #include "server/settings/setting_table.h"

@@ -1,7 +1,7 @@
 // Prints docs/settings.md from the two tables of settings.
 #include <fmt/format.h>
 
-#include "server/command/shared_setting.h"
+#include "server/command/admin/shared_setting.h"
 #include "server/settings/setting_table.h"
 
 namespace raftkv::server {

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Runs real nodes and real clients under faults, and then judges what the clients saw. See docs/testing.md."""
 
 import argparse
@@ -13,15 +12,15 @@ import sys
 import time
 import traceback
 
-from chaos_cluster import CLI, CLIENT, CLOCK, SERVER, TIME_FACTOR, ChaosCluster, Proxy, Router, can_mount
-from checks import ClockShifts, Problems, check_all, longest_write_gap
-from clients import Load
-from faults import Arena, Clock, Disk, Kill, Partition, Pause, Rolling, Slow, Transfer
-from finale import checker_available, compare_digests, compare_replicas, read_everything, run_checker, wait_progress
-from members import Members
-from monitor import Monitor
-from one_address import apart, longest_wait
-import schedule
+from tests.chaos.chaos_cluster import CLI, CLIENT, CLOCK, SERVER, TIME_FACTOR, ChaosCluster, Proxy, Router, can_mount
+from tests.chaos.checks import ClockShifts, Problems, check_all, longest_write_gap
+from tests.chaos.clients import Load
+from tests.chaos.faults import Arena, Clock, Disk, Kill, Partition, Pause, Rolling, Slow, Transfer
+from tests.chaos.finale import checker_available, compare_digests, compare_replicas, read_everything, run_checker, wait_progress
+from tests.chaos.members import Members
+from tests.chaos.monitor import Monitor
+from tests.chaos.one_address import apart, longest_wait
+from tests.chaos import schedule
 
 KINDS = {
     "kill": Kill,
@@ -252,7 +251,7 @@ def parse(arguments):
     if "--" in arguments:
         at = arguments.index("--")
         arguments, flags = arguments[:at], arguments[at + 1 :]
-    parser = argparse.ArgumentParser(prog="scripts/chaos.sh", description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/dev/chaos.sh", description=__doc__)
     parser.add_argument("--minutes", type=float, default=2.0, help="of load, default 2")
     parser.add_argument("--nodes", type=int, default=5, help="3 to 9, default 5")
     parser.add_argument("--faults", default=",".join(KINDS), help="of these, separated by commas: %(default)s")
@@ -295,7 +294,7 @@ def prepare_folder(options):
 
 
 def command_line(options):
-    words = ["scripts/chaos.sh", "--seed", str(options.seed), "--minutes", f"{options.minutes:g}"]
+    words = ["scripts/dev/chaos.sh", "--seed", str(options.seed), "--minutes", f"{options.minutes:g}"]
     words += ["--nodes", str(options.nodes), "--faults", ",".join(options.faults)]
     if options.netns:
         words.append("--netns")

@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "client/address.h"
-#include "client/flags.h"
+#include "client/cli/flags.h"
 #include "tests/chaos/chaos_history.h"
 #include "tests/chaos/chaos_workloads.h"
 

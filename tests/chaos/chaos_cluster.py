@@ -5,15 +5,12 @@ import ctypes
 import os
 import struct
 import subprocess
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "integration"))
-
 # Other files of this folder import these names from here, because the line above makes them available.
-from cluster import BUILD_DIR, CLI, HOST, SERVER, TIME_FACTOR  # noqa: E402,F401
-from cluster import Cluster, Node, die_with_parent, free_port_base, until  # noqa: E402,F401
-from wire import ConnectionLost, ErrorReply  # noqa: E402
+from tests.harness.cluster import BUILD_DIR, CLI, HOST, SERVER, TIME_FACTOR  # noqa: F401
+from tests.harness.cluster import Cluster, Node, die_with_parent, free_port_base, until  # noqa: F401
+from tests.harness.wire import ConnectionLost, ErrorReply
 
 PROGRAMS = os.path.join(BUILD_DIR, "tests", "chaos")
 CLIENT = os.path.join(PROGRAMS, "chaos_client")

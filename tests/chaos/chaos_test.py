@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Runs a short chaos run, and checks that the quick checks find the errors that they are for."""
 
 import os
@@ -8,14 +7,14 @@ import sys
 import tempfile
 import unittest
 
-from chaos_cluster import BUILD_DIR, CLOCK, TIME_FACTOR, ChaosCluster, Proxy, Router
-from chaos import KINDS
-from checks import FINAL_CLIENT, ClockShifts, check_all
-from cluster import main
-from one_address import apart, longest_wait
-from proxy_test import ProxyRules  # noqa: F401  (its tests belong to this run)
-from router_test import RouterRules  # noqa: F401  (and these)
-import schedule
+from tests.chaos.chaos_cluster import BUILD_DIR, CLOCK, TIME_FACTOR, ChaosCluster, Proxy, Router
+from tests.chaos.chaos import KINDS
+from tests.chaos.checks import FINAL_CLIENT, ClockShifts, check_all
+from tests.harness.cluster import main
+from tests.chaos.one_address import apart, longest_wait
+from tests.chaos.proxy_test import ProxyRules  # noqa: F401  (its tests belong to this run)
+from tests.chaos.router_test import RouterRules  # noqa: F401  (and these)
+from tests.chaos import schedule
 
 SHORT_RUN = ("--minutes", "0.6", "--faults", "kill,pause,partition,transfer")
 SHORT_RUN_WITH_ONE_ADDRESS = ("--one_address", "--nodes", "3", "--minutes", "0.4", "--faults", "kill,partition")
@@ -256,9 +255,8 @@ class ShortRun(unittest.TestCase):
         root = os.path.join(BUILD_DIR, "integration")
         os.makedirs(root, exist_ok=True)
         folder = tempfile.mkdtemp(prefix="chaos-", dir=root)
-        script = os.path.join(os.path.dirname(os.path.abspath(__file__)), "chaos.py")
         result = subprocess.run(
-            [sys.executable, "-B", script, *arguments, "--dir", folder],
+            [sys.executable, "-B", "-m", "tests.chaos.chaos", *arguments, "--dir", folder],
             capture_output=True,
             text=True,
             timeout=250 * TIME_FACTOR,

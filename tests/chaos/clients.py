@@ -6,9 +6,9 @@ import shutil
 import subprocess
 import time
 
-from chaos_cluster import CLIENT, die_with_parent
-from checks import read_history
-from node_clients import install_node_clients
+from tests.chaos.chaos_cluster import CLIENT, die_with_parent
+from tests.chaos.checks import read_history
+from tests.harness.node_clients import install_node_clients
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 PYTHON = "/usr/bin/python3"
@@ -89,7 +89,7 @@ class Load:
         settings = self._common(f"redis-py-{mode}", 1, SLOWER_PAUSE_US)
         settings["nodes"] = nodes or settings["nodes"]
         arguments = [f"--{name}={value}" for name, value in settings.items()]
-        self._run("redis-py", [PYTHON, "-B", os.path.join(HERE, "load_redis_py.py"), f"--mode={mode}", *arguments])
+        self._run("redis-py", [PYTHON, "-B", "-m", "tests.chaos.load_redis_py", f"--mode={mode}", *arguments])
 
     def _node(self, library, count, nodes=None):
         home = install_node_clients()
@@ -100,7 +100,7 @@ class Load:
 
     def _askers(self, count):
         arguments = [f"--{name}={value}" for name, value in self._common("asker", count, PAUSE_US).items()]
-        self._run("asker", [PYTHON, "-B", os.path.join(HERE, "load_asker.py"), *arguments])
+        self._run("asker", [PYTHON, "-B", "-m", "tests.chaos.load_asker", *arguments])
 
     def fault(self):
         """The first program that has failed, as text, or None."""

@@ -3,7 +3,7 @@ leader", "the third follower"). Which node that is, a fault finds out when it be
 
 import time
 
-from chaos_cluster import CLOCK, TIME_FACTOR, ConnectionLost, ErrorReply, can_mount, until
+from tests.chaos.chaos_cluster import CLOCK, TIME_FACTOR, ConnectionLost, ErrorReply, can_mount, until
 
 
 class Arena:

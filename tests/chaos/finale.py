@@ -6,8 +6,8 @@ import os
 import subprocess
 import time
 
-from chaos_cluster import CLI, ConnectionLost, ErrorReply, until
-from checks import ACCOUNTS, FINAL_CLIENT, kind_of
+from tests.chaos.chaos_cluster import CLI, ConnectionLost, ErrorReply, until
+from tests.chaos.checks import ACCOUNTS, FINAL_CLIENT, kind_of
 
 PROGRESS_S = 30.0
 READS_AT_ONCE = 500

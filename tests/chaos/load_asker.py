@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Clients of a chaos run that do not follow the leader. Each one repeatedly reads the current registers from one
 node, whether that leads or not, and sends the next read before it has a reply. So there are reads when a node still
 believes that it leads, or when a stopped node goes on. Only replies with a value are recorded: a refusal says
@@ -11,12 +10,9 @@ import os
 import random
 import selectors
 import signal
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "integration"))
-
-from wire import Connection, ConnectionLost, ErrorReply  # noqa: E402
+from tests.harness.wire import Connection, ConnectionLost, ErrorReply
 
 CONNECTIONS_MAX = 30
 PATIENCE_S = 4.0

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """One client of a chaos run that uses redis-py: a plain client that follows MOVED by itself, one that knows a
 single address, or RedisCluster. Records what it saw, in the format of chaos_history.h, for the keys of
 chaos_workloads.h."""

@@ -2,8 +2,8 @@
 
 import time
 
-from chaos_cluster import TIME_FACTOR, ConnectionLost, ErrorReply
-from faults import Fault
+from tests.chaos.chaos_cluster import TIME_FACTOR, ConnectionLost, ErrorReply
+from tests.chaos.faults import Fault
 
 # More nodes would only slow down the others on the same machine.
 NODES_MAX = 7

@@ -3,7 +3,7 @@
 import threading
 import time
 
-from chaos_cluster import ConnectionLost
+from tests.chaos.chaos_cluster import ConnectionLost
 
 
 class Monitor:

@@ -3,7 +3,7 @@ commands."""
 
 import collections
 
-from clients import FOLLOWING_CLIENTS
+from tests.chaos.clients import FOLLOWING_CLIENTS
 
 # If the cluster acknowledges nothing for this long, it has no leader, or the leader is too busy.
 PAUSE_NS = 200e6

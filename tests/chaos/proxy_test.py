@@ -5,7 +5,7 @@ import struct
 import time
 import unittest
 
-from chaos_cluster import HOST, Proxy
+from tests.chaos.chaos_cluster import HOST, Proxy
 
 
 class Peer:

@@ -5,8 +5,8 @@ import threading
 import time
 import unittest
 
-from chaos_cluster import Router, enter_namespace
-from proxy_test import Peer, received
+from tests.chaos.chaos_cluster import Router, enter_namespace
+from tests.chaos.proxy_test import Peer, received
 
 PORT = 7000
 

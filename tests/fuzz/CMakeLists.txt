@@ -1,11 +1,11 @@
 # libFuzzer targets. Each one compiles the few sources that it tests, with clang, coverage and the
-# sanitizers. The rest of the project is not affected. scripts/fuzz.sh builds and runs the targets.
+# sanitizers. The rest of the project is not affected. scripts/dev/fuzz.sh builds and runs the targets.
 if(NOT RAFTKV_FUZZ)
   return()
 endif()
 # Older versions of clang can't compile std::expected of libstdc++ 12.
 if(NOT CMAKE_CXX_COMPILER_ID STREQUAL "Clang" OR CMAKE_CXX_COMPILER_VERSION VERSION_LESS 19)
-  message(FATAL_ERROR "RAFTKV_FUZZ needs clang 19 or newer: run scripts/fuzz.sh, or configure a "
+  message(FATAL_ERROR "RAFTKV_FUZZ needs clang 19 or newer: run scripts/dev/fuzz.sh, or configure a "
     "fresh build folder with -DCMAKE_CXX_COMPILER=clang++-19")
 endif()
 

@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "raft/types.h"
-#include "server/command/host.h"
+#include "server/command/table/host.h"
 #include "server/replica/replica.h"
 #include "server/replica/session/session.h"
 #include "storage/log/memory_log_store.h"

@@ -20,13 +20,13 @@
 #include <vector>
 
 #include "raft/codec.h"
+#include "server/node/snapshot_service.h"
 #include "server/peer/transport.h"
 #include "server/replica/replica.h"
-#include "server/snapshot_service.h"
 #include "storage/log/rocksdb/rocks_log_store.h"
 #include "storage/snapshot/snapshot_loader.h"
+#include "tests/support/net_kit.h"
 #include "tests/support/one_node.h"
-#include "tests/unit/server/net_kit.h"
 
 namespace raftkv::test {
 

@@ -5,14 +5,14 @@ if(NOT RAFTKV_PYTHON)
   return()
 endif()
 
-add_test(NAME structure.tree COMMAND_EXPAND_LISTS
+add_test(NAME structure/tree COMMAND_EXPAND_LISTS
   COMMAND ${RAFTKV_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/check_tree.py ${CMAKE_SOURCE_DIR}
-    --server ${CMAKE_BINARY_DIR}/raftkv-server $<$<NOT:$<CONFIG:Debug>>:--optimized>)
-add_test(NAME structure.checks
+    --server ${CMAKE_BINARY_DIR}/raftkv-server $<$<NOT:$<CONFIG:Debug,Dev>>:--optimized>)
+add_test(NAME structure/checks
   COMMAND ${RAFTKV_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/check_tree_test.py)
-add_test(NAME structure.failures
+add_test(NAME structure/failures
   COMMAND ${RAFTKV_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/failures_test.py)
-set_tests_properties(structure.tree structure.checks structure.failures PROPERTIES LABELS structure TIMEOUT 120)
+set_tests_properties(structure/tree structure/checks structure/failures PROPERTIES TIMEOUT 120)
 # This finds a mutant that no longer applies as soon as the code changes.
-add_test(NAME structure.mutants COMMAND ${CMAKE_SOURCE_DIR}/scripts/mutants.sh --check)
-set_tests_properties(structure.mutants PROPERTIES LABELS structure TIMEOUT 60)
+add_test(NAME structure/mutants COMMAND ${CMAKE_SOURCE_DIR}/scripts/dev/mutants.sh --check)
+set_tests_properties(structure/mutants PROPERTIES TIMEOUT 60)

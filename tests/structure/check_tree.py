@@ -2,12 +2,13 @@
 
     check_tree.py ROOT [--server PATH [--optimized]]
 
-The rules: which files may include which headers, which class alone uses TCP, how long a file may be, no words for
-unfinished work, and documents that agree with the program. With --server, docs/commands.md and docs/settings.md must be
-what that program prints. With --optimized, its walk over the dataset must contain prefetches.
+The rules: which files may include which headers, which class alone uses TCP, how large a file and a folder may be, no
+words for unfinished work, and documents that agree with the program. With --server, docs/commands.md and
+docs/settings.md must be what that program prints. With --optimized, its walk over the dataset must contain prefetches.
 """
 
 import argparse
+import collections
 import os
 import platform
 import re
@@ -15,7 +16,9 @@ import subprocess
 import sys
 
 LINES_MAX = 650
-SOURCE_FOLDERS = ("base", "raft", "resp", "storage", "server", "client", "tests", "scripts")
+UNITS_MAX = 24
+PRODUCT_FOLDERS = ("base", "raft", "resp", "storage", "server", "client")
+SOURCE_FOLDERS = (*PRODUCT_FOLDERS, "tests", "scripts")
 CODE = (".h", ".cc")
 # Files that people write. Lock files and pictures are not checked.
 WRITTEN = CODE + (".py", ".sh", ".js", ".cmake", ".txt", ".md", ".yml")
@@ -35,14 +38,14 @@ MAY_INCLUDE = {
     ),
     "server": ("server/", "raft/", "storage/", "resp/"),
     "server/command": (
-        *("server/command/", "raft/node.h", "raft/types.h", "resp/"),
+        *("server/command/", "server/stats/", "raft/node.h", "raft/types.h", "resp/"),
         # DUMP and RESTORE use the format of Redis's files.
         *("storage/data/", "storage/snapshot/rdb_"),
     ),
     # Runs the scripts that it is given, and asks its caller for everything else.
-    "server/script": ("server/script/", "resp/"),
+    "server/lua": ("server/lua/", "resp/"),
     "server/replica": (
-        *("server/replica/", "server/command/", "server/script/"),
+        *("server/replica/", "server/command/", "server/lua/"),
         *("raft/", "storage/", "resp/"),
     ),
     # The reader of Redis's files does not depend on the server, and raftkv-cli import needs it.
@@ -52,16 +55,21 @@ MAY_INCLUDE = {
     ),
     "tests": ("tests/", "server/", "raft/", "storage/", "resp/", "client/"),
 }
+# The folders of server/ are layers, listed from the bottom up. A file may include its own layer and those below it.
+SERVER_LAYERS = (
+    *("stats", "lua", "command", "replica", "cluster", "net", "auth", "peer", "proxy"),
+    *("health", "http", "node", "recovery", "settings", "process"),
+)
 # By prefix of a library's header: the only folders that may include it. Other headers may be included everywhere.
 LIBRARY_HOMES = {
     "uv.h": ("server", "tests"),
     "rocksdb/": ("storage/log/rocksdb", "tests"),
     "hiredis": ("client", "tests"),
-    "lua.hpp": ("server/script",),
+    "lua.hpp": ("server/lua",),
     "gflags/": ("server", "client", "tests"),
 }
 # The simulator runs these folders. So they must use neither the loop nor the disk, whatever the rules above allow.
-PURE = dict.fromkeys(("server/command", "server/replica", "server/script"), ("uv.h", "rocksdb/", "gflags/"))
+PURE = dict.fromkeys(("server/command", "server/replica", "server/lua"), ("uv.h", "rocksdb/", "gflags/"))
 
 # In parts, so that this file does not match.
 UNFINISHED = re.compile(r"\b(TO" + r"DO|FIX" + r"ME|X" + r"XX|HA" + r"CK)\b|(?i:not" + r" implemented)")
@@ -124,7 +132,7 @@ def wrong_include(path, quoted, included):
         home = home_of(path, MAY_INCLUDE)
         if not included.startswith(("base/", *MAY_INCLUDE[home])):
             return f'{home} may not include "{included}"'
-        return None
+        return wrong_layer(path, included)
     pure = home_of(path, PURE)
     if pure and included.startswith(PURE[pure]):
         return f"{pure} runs in the simulator and may not include <{included}>"
@@ -132,6 +140,30 @@ def wrong_include(path, quoted, included):
         if included.startswith(library) and home_of(path, homes) is None:
             return f"<{included}> belongs into {' or '.join(homes)} only"
     return None
+
+
+def wrong_layer(path, included):
+    """Returns what is wrong if a folder of server/ includes one above it, or None."""
+    layers = [re.match(r"server/(\w+)/", name) for name in (path, included)]
+    if not all(layers):
+        return None
+    own, other = (layer.group(1) for layer in layers)
+    for layer in (own, other):
+        if layer not in SERVER_LAYERS:
+            return f"server/{layer} has no place in SERVER_LAYERS"
+    if SERVER_LAYERS.index(other) > SERVER_LAYERS.index(own):
+        return f'server/{own} may not include "{included}", which is in a higher layer'
+    return None
+
+
+def check_folder_sizes(root):
+    """A unit is a source file with its header."""
+    units = collections.defaultdict(set)
+    for path in files_under(root, PRODUCT_FOLDERS, CODE):
+        units[os.path.dirname(path)].add(os.path.splitext(path)[0])
+    for folder, names in units.items():
+        if len(names) > UNITS_MAX:
+            yield f"{folder}: {len(names)} units; above {UNITS_MAX} a folder needs subfolders"
 
 
 def check_lengths(root):
@@ -232,6 +264,7 @@ def check_printed(root, server, what):
 def problems(root, server=None, optimized=False):
     yield from check_includes(root)
     yield from check_lengths(root)
+    yield from check_folder_sizes(root)
     yield from check_words(root)
     yield from check_prefetches(root)
     yield from check_streams(root)

@@ -30,8 +30,24 @@ class Tree(unittest.TestCase):
         self.write("raft/node.cc", '#include "raft/node.h"\n#include <vector>\n')
         self.write("storage/log/rocksdb/store.h", '#include "raft/types.h"\n#include <rocksdb/db.h>\n')
         self.write("server/net/listener.h", '#include <uv.h>\n#include "resp/request_parser.h"\n')
-        self.write("client/cli.cc", '#include <hiredis/hiredis.h>\n#include "client/cli.h"\n')
+        self.write("client/cli/cli.cc", '#include <hiredis/hiredis.h>\n#include "client/cli/cli.h"\n')
         self.assertEqual(self.found(), [])
+
+    def test_a_folder_of_the_server_includes_only_lower_layers(self):
+        self.write("server/peer/link.h", '#include "server/net/sockets.h"\n#include "server/peer/frame.h"\n')
+        self.assertEqual(self.found(), [])
+        self.write("server/net/sockets.h", '#include "server/peer/frame.h"\n')
+        self.assertIn("higher layer", self.found()[0])
+        self.write("server/net/sockets.h", '#include "server/novel/thing.h"\n')
+        self.assertIn("server/novel has no place", self.found()[0])
+
+    def test_a_folder_with_too_many_units_is_found(self):
+        for number in range(check_tree.UNITS_MAX):
+            self.write(f"raft/part{number}.h", "")
+            self.write(f"raft/part{number}.cc", "")
+        self.assertEqual(self.found(), [])
+        self.write("raft/one_more.h", "")
+        self.assertIn("needs subfolders", self.found()[0])
 
     def test_a_prefetch_that_may_be_dropped_is_found(self):
         hint = "  _" + "_builtin_prefetch(entry);\n"
@@ -46,7 +62,7 @@ class Tree(unittest.TestCase):
         for way in ways:
             self.write("server/net/byte_stream.h", way)
             self.write("server/net/byte_stream.cc", way)
-            self.write("tests/unit/server/net_kit.h", way)
+            self.write("tests/support/net_kit.h", way)
             self.write("server/http/http_server.cc", "uv_timer_t timer_; uv_close(timer); uv_ip4_addr(name);\n")
             self.assertEqual(self.found(), [])
             self.write("server/http/http_server.cc", f"int x;\n{way}\n")
@@ -76,7 +92,7 @@ class Tree(unittest.TestCase):
             ("server/command/generic/dump.cc", '"storage/snapshot/snapshot_store.h"'),
             ("storage/snapshot/job.cc", '"storage/log/log_store.h"'),
             ("storage/snapshot/job.cc", '"raft/node.h"'),
-            ("client/cmd_import.cc", '"storage/snapshot/snapshot_store.h"'),
+            ("client/cli/migrate/cmd_import.cc", '"storage/snapshot/snapshot_store.h"'),
             ("server/command/strings/commands.cc", "<uv.h>"),
             ("server/replica/replica.cc", '"server/net/listener.h"'),
             ("server/replica/replica.cc", "<uv.h>"),
@@ -85,8 +101,8 @@ class Tree(unittest.TestCase):
             ("server/net/listener.cc", '"client/client.h"'),
             ("server/net/listener.cc", '"tests/sim/world.h"'),
             ("server/net/listener.cc", "<hiredis/hiredis.h>"),
-            ("client/cli.cc", '"server/config.h"'),
-            ("client/cli.cc", '"resp/request_parser.h"'),
+            ("client/cli/cli.cc", '"server/config.h"'),
+            ("client/cli/cli.cc", '"resp/request_parser.h"'),
             ("raft/node.cc", "<uv.h>"),
             ("raft/node.cc", '"node.h"'),
         ]
@@ -113,7 +129,7 @@ class Tree(unittest.TestCase):
         self.assertEqual(len(self.found()), 1)
 
     def test_unfinished_work_is_found_anywhere(self):
-        for path in ("raft/node.cc", "scripts/x.sh", "README.md", "docs/design.md", "tests/integration/node/a.js"):
+        for path in ("raft/node.cc", "scripts/x.sh", "README.md", "docs/design.md", "tests/harness/node/a.js"):
             for word in ("TO" + "DO", "FIX" + "ME", "X" + "XX", "HA" + "CK", "Not" + " Implemented"):
                 with self.subTest(path=path, word=word):
                     self.write(path, f"fine\n# {word}: later\n")

@@ -5,7 +5,7 @@ import sys
 import unittest
 from xml.sax.saxutils import escape
 
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), "..", "..", "scripts"))
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "..", "..", "scripts", "dev"))
 import failures
 
 GTEST = """\

@@ -11,9 +11,9 @@
 #include <vector>
 
 #include "server/command/connection/tracking.h"
-#include "server/command/host.h"
 #include "server/command/inspection/monitors.h"
 #include "server/command/pubsub/subscriptions.h"
+#include "server/command/table/host.h"
 
 namespace raftkv::test {
 

@@ -5,7 +5,7 @@
 #include <optional>
 #include <string_view>
 
-#include "server/command/args.h"
+#include "server/command/args/args.h"
 
 namespace raftkv::server::bitmap {
 

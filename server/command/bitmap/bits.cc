@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "server/command/args.h"
+#include "server/command/args/args.h"
 #include "server/command/bitmap/bit_offset.h"
 #include "server/command/bitmap/bit_row.h"
 #include "server/command/bitmap/handlers.h"

@@ -5,7 +5,7 @@
 #include <cstring>
 #include <vector>
 
-#include "server/command/args.h"
+#include "server/command/args/args.h"
 #include "server/command/bitmap/handlers.h"
 #include "server/command/growth_parts.h"
 

@@ -1,8 +1,8 @@
 // The declarations of the commands on bits.
 
 #include "server/command/bitmap/handlers.h"
-#include "server/command/doc_args.h"
-#include "server/command/families.h"
+#include "server/command/table/doc_args.h"
+#include "server/command/table/families.h"
 
 namespace raftkv::server::bitmap {
 namespace {

@@ -6,7 +6,7 @@
 #include <limits>
 #include <vector>
 
-#include "server/command/args.h"
+#include "server/command/args/args.h"
 #include "server/command/bitmap/bit_offset.h"
 #include "server/command/bitmap/handlers.h"
 #include "server/command/growth_parts.h"

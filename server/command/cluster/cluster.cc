@@ -6,11 +6,11 @@
 
 #include <algorithm>
 
-#include "server/command/args.h"
+#include "server/command/args/args.h"
+#include "server/command/args/local_text.h"
 #include "server/command/cluster/cluster_keys.h"
 #include "server/command/cluster/cluster_view.h"
-#include "server/command/host.h"
-#include "server/command/local_text.h"
+#include "server/command/table/host.h"
 
 namespace raftkv::server {
 namespace {

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "server/command/host.h"
+#include "server/command/table/host.h"
 
 namespace raftkv::server {
 

@@ -16,7 +16,7 @@
 #include <vector>
 
 #include "raft/types.h"
-#include "server/command/host.h"
+#include "server/command/table/host.h"
 
 namespace raftkv::server {
 

@@ -3,14 +3,14 @@
 // (server/replica/session/admin.h), because their connection waits until the change is committed.
 #include <algorithm>
 
+#include "server/command/admin/eviction.h"
+#include "server/command/admin/shared_setting.h"
+#include "server/command/args/local_text.h"
 #include "server/command/cluster/member_context.h"
-#include "server/command/event_log.h"
-#include "server/command/eviction.h"
-#include "server/command/finding.h"
-#include "server/command/host.h"
-#include "server/command/local_text.h"
-#include "server/command/session_commands.h"
-#include "server/command/shared_setting.h"
+#include "server/command/table/host.h"
+#include "server/command/table/session_commands.h"
+#include "server/stats/event_log.h"
+#include "server/stats/finding.h"
 
 namespace raftkv::server {
 namespace {

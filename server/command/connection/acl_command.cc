@@ -4,9 +4,9 @@
 
 #include <algorithm>
 
-#include "server/command/describe.h"
+#include "server/command/args/local_text.h"
 #include "server/command/inspection/introspection_command.h"
-#include "server/command/local_text.h"
+#include "server/command/table/describe.h"
 
 namespace raftkv::server {
 namespace {

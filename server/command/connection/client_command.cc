@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
+#include "server/command/args/local_text.h"
 #include "server/command/connection/tracking.h"
-#include "server/command/local_text.h"
 #include "server/command/pubsub/subscriptions.h"
 
 namespace raftkv::server {

@@ -8,8 +8,8 @@
 #include <unordered_set>
 #include <vector>
 
+#include "server/command/args/local_text.h"
 #include "server/command/connection/client_command.h"
-#include "server/command/local_text.h"
 #include "server/command/pubsub/subscriptions.h"
 
 namespace raftkv::server {

@@ -2,8 +2,8 @@
 
 #include <limits>
 
-#include "server/command/host.h"
-#include "server/command/local_text.h"
+#include "server/command/args/local_text.h"
+#include "server/command/table/host.h"
 
 namespace raftkv::server {
 

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <cstdint>
 
-#include "server/command/command.h"
+#include "server/command/table/command.h"
 
 namespace raftkv::server {
 

@@ -5,9 +5,9 @@
 #include <optional>
 #include <vector>
 
+#include "server/command/args/local_text.h"
 #include "server/command/connection/client_command.h"
 #include "server/command/connection/tracking.h"
-#include "server/command/local_text.h"
 
 namespace raftkv::server {
 namespace {

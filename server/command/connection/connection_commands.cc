@@ -2,12 +2,12 @@
 
 #include <fmt/format.h>
 
+#include "server/command/admin/version.h"
+#include "server/command/args/local_text.h"
 #include "server/command/connection/client_command.h"
-#include "server/command/host.h"
-#include "server/command/local_text.h"
 #include "server/command/pubsub/subscriptions.h"
-#include "server/command/secrets.h"
-#include "server/command/version.h"
+#include "server/command/table/host.h"
+#include "server/command/table/secrets.h"
 
 namespace raftkv::server {
 namespace {

@@ -18,8 +18,8 @@
 #include <unordered_map>
 #include <vector>
 
-#include "server/command/host.h"
 #include "server/command/pubsub/subscriptions.h"
+#include "server/command/table/host.h"
 
 namespace raftkv::server {
 

@@ -2,10 +2,10 @@
 
 #include "server/command/generic/handlers.h"
 
-#include "server/command/doc_args.h"
+#include "server/command/args/local_text.h"
 #include "server/command/growth.h"
-#include "server/command/host.h"
-#include "server/command/local_text.h"
+#include "server/command/table/doc_args.h"
+#include "server/command/table/host.h"
 
 namespace raftkv::server {
 namespace {

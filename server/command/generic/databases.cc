@@ -2,7 +2,7 @@
 
 #include <limits>
 
-#include "server/command/args.h"
+#include "server/command/args/args.h"
 #include "server/command/generic/handlers.h"
 
 namespace raftkv::server::generic {

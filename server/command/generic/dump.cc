@@ -4,7 +4,7 @@
 #include <memory>
 #include <utility>
 
-#include "server/command/args.h"
+#include "server/command/args/args.h"
 #include "server/command/generic/handlers.h"
 #include "storage/data/access_meter.h"
 #include "storage/snapshot/rdb_payload.h"

@@ -1,7 +1,7 @@
 // Handlers of the commands that work on keys of any type; their declarations are in generic.cc.
 #pragma once
 
-#include "server/command/command.h"
+#include "server/command/table/command.h"
 
 namespace raftkv::server::generic {
 

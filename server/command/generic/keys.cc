@@ -1,6 +1,6 @@
 // Commands that delete and rename keys, and tell facts about them.
 
-#include "server/command/args.h"
+#include "server/command/args/args.h"
 #include "server/command/generic/handlers.h"
 #include "storage/data/access_meter.h"
 

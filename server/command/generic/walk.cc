@@ -4,9 +4,9 @@
 #include <algorithm>
 #include <vector>
 
-#include "server/command/args.h"
+#include "server/command/args/args.h"
+#include "server/command/args/scan_args.h"
 #include "server/command/generic/handlers.h"
-#include "server/command/scan_args.h"
 
 namespace raftkv::server::generic {
 namespace {

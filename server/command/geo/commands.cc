@@ -1,10 +1,10 @@
 // The declarations of the geo commands.
 
-#include "server/command/doc_args.h"
-#include "server/command/families.h"
+#include "server/command/args/local_text.h"
 #include "server/command/geo/handlers.h"
 #include "server/command/growth_parts.h"
-#include "server/command/local_text.h"
+#include "server/command/table/doc_args.h"
+#include "server/command/table/families.h"
 
 namespace raftkv::server::geo {
 namespace {

@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-#include "server/command/args.h"
+#include "server/command/args/args.h"
 #include "server/command/geo/cell.h"
 #include "storage/data/type/sorted_set.h"
 

@@ -5,7 +5,7 @@
 #include <cmath>
 #include <vector>
 
-#include "server/command/container_args.h"
+#include "server/command/args/container_args.h"
 #include "server/command/geo/area.h"
 #include "server/command/geo/geo_args.h"
 #include "server/command/geo/handlers.h"

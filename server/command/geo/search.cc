@@ -3,11 +3,11 @@
 #include <algorithm>
 #include <vector>
 
-#include "server/command/container_args.h"
+#include "server/command/args/container_args.h"
+#include "server/command/args/partial_sort.h"
 #include "server/command/geo/handlers.h"
 #include "server/command/geo/search_args.h"
 #include "server/command/growth_parts.h"
-#include "server/command/partial_sort.h"
 #include "server/command/work_parts.h"
 
 namespace raftkv::server::geo {

@@ -1,9 +1,9 @@
 // The declarations of the hash commands.
 
-#include "server/command/doc_args.h"
-#include "server/command/families.h"
 #include "server/command/growth.h"
 #include "server/command/hash/handlers.h"
+#include "server/command/table/doc_args.h"
+#include "server/command/table/families.h"
 
 namespace raftkv::server::hash {
 namespace {

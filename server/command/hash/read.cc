@@ -1,8 +1,8 @@
 // Commands that return fields and values, single ones or all.
 
-#include "server/command/container_args.h"
+#include "server/command/args/container_args.h"
+#include "server/command/args/repeated_values.h"
 #include "server/command/hash/handlers.h"
-#include "server/command/repeated_values.h"
 #include "storage/data/type/hash.h"
 
 namespace raftkv::server::hash {

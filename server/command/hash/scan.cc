@@ -2,10 +2,10 @@
 
 #include <limits>
 
-#include "server/command/container_args.h"
+#include "server/command/args/container_args.h"
+#include "server/command/args/repeated_values.h"
+#include "server/command/args/scan_args.h"
 #include "server/command/hash/handlers.h"
-#include "server/command/repeated_values.h"
-#include "server/command/scan_args.h"
 #include "storage/data/type/hash.h"
 
 namespace raftkv::server::hash {

@@ -3,7 +3,7 @@
 #include <charconv>
 #include <cmath>
 
-#include "server/command/container_args.h"
+#include "server/command/args/container_args.h"
 #include "server/command/hash/handlers.h"
 #include "storage/data/type/hash.h"
 

@@ -4,7 +4,7 @@
 #include <optional>
 #include <string_view>
 
-#include "server/command/args.h"
+#include "server/command/args/args.h"
 #include "server/command/hyperloglog/sketch.h"
 
 namespace raftkv::server::hyperloglog {

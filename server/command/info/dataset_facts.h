@@ -7,7 +7,7 @@
 #include <cstdint>
 #include <vector>
 
-#include "server/command/host.h"
+#include "server/command/table/host.h"
 
 namespace raftkv::server {
 

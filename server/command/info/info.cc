@@ -4,7 +4,7 @@
 #include <array>
 #include <utility>
 
-#include "server/command/local_text.h"
+#include "server/command/args/local_text.h"
 
 namespace raftkv::server {
 namespace {

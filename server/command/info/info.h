@@ -12,7 +12,7 @@
 #include <variant>
 #include <vector>
 
-#include "server/command/host.h"
+#include "server/command/table/host.h"
 
 namespace raftkv::server {
 

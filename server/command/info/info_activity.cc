@@ -3,8 +3,8 @@
 
 #include <algorithm>
 
-#include "server/command/config_command.h"
-#include "server/command/eviction.h"
+#include "server/command/admin/config_command.h"
+#include "server/command/admin/eviction.h"
 #include "server/command/info/dataset_facts.h"
 #include "server/command/info/info.h"
 #include "server/command/inspection/latency_text.h"

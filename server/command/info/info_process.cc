@@ -7,12 +7,12 @@
 #include <algorithm>
 #include <filesystem>
 
-#include "server/command/config_command.h"
+#include "server/command/admin/config_command.h"
+#include "server/command/admin/version.h"
 #include "server/command/info/dataset_facts.h"
 #include "server/command/info/info.h"
 #include "server/command/info/process_memory.h"
-#include "server/command/script_facts.h"
-#include "server/command/version.h"
+#include "server/command/scripting/script_facts.h"
 
 namespace raftkv::server {
 namespace {

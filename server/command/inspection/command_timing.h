@@ -5,9 +5,9 @@
 #include <algorithm>
 #include <cstdint>
 
-#include "server/command/command.h"
 #include "server/command/inspection/latency_monitor.h"
 #include "server/command/inspection/slow_log.h"
+#include "server/command/table/command.h"
 
 namespace raftkv::server {
 

@@ -4,11 +4,11 @@
 
 #include <algorithm>
 
-#include "server/command/args.h"
-#include "server/command/config_command.h"
-#include "server/command/families.h"
-#include "server/command/session_commands.h"
-#include "server/command/subcommand_text.h"
+#include "server/command/admin/config_command.h"
+#include "server/command/args/args.h"
+#include "server/command/args/subcommand_text.h"
+#include "server/command/table/families.h"
+#include "server/command/table/session_commands.h"
 #include "storage/snapshot/rdb_payload.h"
 
 namespace raftkv::server {

@@ -4,7 +4,7 @@
 
 #include <span>
 
-#include "server/command/host.h"
+#include "server/command/table/host.h"
 
 namespace raftkv::server {
 

@@ -4,10 +4,10 @@
 
 #include <vector>
 
-#include "server/command/host.h"
+#include "server/command/args/local_text.h"
 #include "server/command/inspection/introspection_command.h"
 #include "server/command/inspection/latency_text.h"
-#include "server/command/local_text.h"
+#include "server/command/table/host.h"
 
 namespace raftkv::server {
 namespace {

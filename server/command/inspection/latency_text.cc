@@ -6,7 +6,7 @@
 #include <span>
 #include <vector>
 
-#include "server/command/args.h"
+#include "server/command/args/args.h"
 
 namespace raftkv::server {
 namespace {

@@ -4,12 +4,12 @@
 
 #include <algorithm>
 
-#include "server/command/args.h"
-#include "server/command/host.h"
+#include "server/command/args/args.h"
 #include "server/command/info/dataset_facts.h"
 #include "server/command/info/info.h"
 #include "server/command/info/process_memory.h"
 #include "server/command/inspection/introspection_command.h"
+#include "server/command/table/host.h"
 
 namespace raftkv::server {
 namespace {

@@ -6,7 +6,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/command/command.h"
+#include "server/command/table/command.h"
 
 namespace raftkv::server {
 

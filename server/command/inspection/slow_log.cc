@@ -5,10 +5,10 @@
 #include <algorithm>
 #include <ranges>
 
-#include "server/command/host.h"
+#include "server/command/args/local_text.h"
 #include "server/command/inspection/introspection_command.h"
-#include "server/command/local_text.h"
-#include "server/command/secrets.h"
+#include "server/command/table/host.h"
+#include "server/command/table/secrets.h"
 
 namespace raftkv::server {
 namespace {

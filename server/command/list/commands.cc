@@ -1,10 +1,10 @@
 // The declarations of the list commands.
 
-#include "server/command/doc_args.h"
-#include "server/command/families.h"
 #include "server/command/growth.h"
 #include "server/command/list/handlers.h"
-#include "server/command/session_commands.h"
+#include "server/command/table/doc_args.h"
+#include "server/command/table/families.h"
+#include "server/command/table/session_commands.h"
 
 namespace raftkv::server::list {
 namespace {

@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <vector>
 
-#include "server/command/container_args.h"
+#include "server/command/args/container_args.h"
+#include "server/command/args/number_args.h"
 #include "server/command/list/events.h"
 #include "server/command/list/handlers.h"
-#include "server/command/number_args.h"
 #include "storage/data/type/list.h"
 
 namespace raftkv::server::list {

@@ -1,11 +1,11 @@
 // The declarations of the commands on channels.
 
-#include "server/command/doc_args.h"
-#include "server/command/families.h"
-#include "server/command/host.h"
-#include "server/command/local_text.h"
+#include "server/command/args/local_text.h"
 #include "server/command/pubsub/handlers.h"
-#include "server/command/session_commands.h"
+#include "server/command/table/doc_args.h"
+#include "server/command/table/families.h"
+#include "server/command/table/host.h"
+#include "server/command/table/session_commands.h"
 
 namespace raftkv::server::pubsub {
 namespace {

@@ -6,10 +6,10 @@
 #include <string>
 #include <vector>
 
-#include "server/command/glob.h"
-#include "server/command/host.h"
-#include "server/command/local_text.h"
+#include "server/command/args/glob.h"
+#include "server/command/args/local_text.h"
 #include "server/command/pubsub/subscriptions.h"
+#include "server/command/table/host.h"
 
 namespace raftkv::server::pubsub {
 namespace {

@@ -4,7 +4,7 @@
 #include <span>
 #include <utility>
 
-#include "server/command/glob.h"
+#include "server/command/args/glob.h"
 
 namespace raftkv::server {
 namespace {

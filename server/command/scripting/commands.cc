@@ -1,10 +1,10 @@
 // The declarations of the commands for scripts, which are carried out in server/replica.
 
-#include "server/command/doc_args.h"
+#include "server/command/args/local_text.h"
 #include "server/command/growth.h"
-#include "server/command/host.h"
-#include "server/command/local_text.h"
 #include "server/command/scripting/function_commands.h"
+#include "server/command/table/doc_args.h"
+#include "server/command/table/host.h"
 
 namespace raftkv::server {
 namespace {

@@ -1,9 +1,9 @@
 #include "server/command/scripting/function_commands.h"
 
-#include "server/command/doc_args.h"
-#include "server/command/host.h"
-#include "server/command/local_text.h"
-#include "server/command/script_facts.h"
+#include "server/command/args/local_text.h"
+#include "server/command/scripting/script_facts.h"
+#include "server/command/table/doc_args.h"
+#include "server/command/table/host.h"
 
 namespace raftkv::server {
 namespace {

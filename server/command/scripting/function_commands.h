@@ -3,9 +3,9 @@
 
 #include <span>
 
-#include "server/command/command.h"
-#include "server/command/running_script.h"
-#include "server/command/script_facts.h"
+#include "server/command/scripting/running_script.h"
+#include "server/command/scripting/script_facts.h"
+#include "server/command/table/command.h"
 
 namespace raftkv::server {
 

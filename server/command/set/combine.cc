@@ -5,8 +5,8 @@
 #include <unordered_set>
 #include <vector>
 
-#include "server/command/container_args.h"
-#include "server/command/number_args.h"
+#include "server/command/args/container_args.h"
+#include "server/command/args/number_args.h"
 #include "server/command/set/handlers.h"
 #include "storage/data/type/set.h"
 

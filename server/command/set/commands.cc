@@ -1,9 +1,9 @@
 // The declarations of the set commands.
 
-#include "server/command/doc_args.h"
-#include "server/command/families.h"
 #include "server/command/growth.h"
 #include "server/command/set/handlers.h"
+#include "server/command/table/doc_args.h"
+#include "server/command/table/families.h"
 
 namespace raftkv::server::set {
 namespace {

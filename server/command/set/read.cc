@@ -4,9 +4,9 @@
 #include <limits>
 #include <vector>
 
-#include "server/command/container_args.h"
-#include "server/command/repeated_values.h"
-#include "server/command/scan_args.h"
+#include "server/command/args/container_args.h"
+#include "server/command/args/repeated_values.h"
+#include "server/command/args/scan_args.h"
 #include "server/command/set/handlers.h"
 #include "storage/data/type/set.h"
 

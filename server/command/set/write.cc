@@ -4,8 +4,8 @@
 #include <string>
 #include <vector>
 
-#include "server/command/container_args.h"
-#include "server/command/number_args.h"
+#include "server/command/args/container_args.h"
+#include "server/command/args/number_args.h"
 #include "server/command/set/handlers.h"
 #include "storage/data/type/set.h"
 

@@ -1,8 +1,8 @@
 // The declarations of SORT and SORT_RO.
 
-#include "server/command/doc_args.h"
-#include "server/command/families.h"
 #include "server/command/sort/handlers.h"
+#include "server/command/table/doc_args.h"
+#include "server/command/table/families.h"
 
 namespace raftkv::server::sort {
 namespace {

@@ -13,9 +13,9 @@
 #include <span>
 #include <vector>
 
-#include "server/command/container_args.h"
+#include "server/command/args/container_args.h"
+#include "server/command/args/partial_sort.h"
 #include "server/command/growth_parts.h"
-#include "server/command/partial_sort.h"
 #include "server/command/sort/handlers.h"
 #include "server/command/sort/options.h"
 #include "server/command/sort/values.h"

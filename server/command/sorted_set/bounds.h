@@ -5,8 +5,8 @@
 #include <optional>
 #include <string_view>
 
-#include "server/command/command.h"
-#include "server/command/number_args.h"
+#include "server/command/args/number_args.h"
+#include "server/command/table/command.h"
 #include "storage/data/type/sorted_set.h"
 
 namespace raftkv::server::sorted_set {

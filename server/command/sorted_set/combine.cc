@@ -8,8 +8,8 @@
 #include <variant>
 #include <vector>
 
-#include "server/command/container_args.h"
-#include "server/command/number_args.h"
+#include "server/command/args/container_args.h"
+#include "server/command/args/number_args.h"
 #include "server/command/sorted_set/handlers.h"
 #include "server/command/sorted_set/scored_reply.h"
 #include "storage/data/type/set.h"

@@ -1,10 +1,10 @@
 // The declarations of the sorted set commands.
 
-#include "server/command/doc_args.h"
-#include "server/command/families.h"
 #include "server/command/growth.h"
-#include "server/command/session_commands.h"
 #include "server/command/sorted_set/handlers.h"
+#include "server/command/table/doc_args.h"
+#include "server/command/table/families.h"
+#include "server/command/table/session_commands.h"
 
 namespace raftkv::server::sorted_set {
 namespace {

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "server/command/container_args.h"
-#include "server/command/number_args.h"
+#include "server/command/args/container_args.h"
+#include "server/command/args/number_args.h"
 #include "server/command/sorted_set/handlers.h"
 #include "storage/data/type/sorted_set.h"
 

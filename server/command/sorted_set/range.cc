@@ -1,6 +1,6 @@
 // Commands that return, store, count or remove ranges of members, by rank, score or name.
 
-#include "server/command/container_args.h"
+#include "server/command/args/container_args.h"
 #include "server/command/sorted_set/bounds.h"
 #include "server/command/sorted_set/handlers.h"
 #include "server/command/sorted_set/scored_reply.h"

@@ -6,9 +6,9 @@
 #include <string>
 #include <vector>
 
-#include "server/command/container_args.h"
-#include "server/command/repeated_values.h"
-#include "server/command/scan_args.h"
+#include "server/command/args/container_args.h"
+#include "server/command/args/repeated_values.h"
+#include "server/command/args/scan_args.h"
 #include "server/command/sorted_set/handlers.h"
 #include "server/command/sorted_set/scored_reply.h"
 #include "storage/data/type/sorted_set.h"

@@ -3,7 +3,7 @@
 #include <cmath>
 #include <vector>
 
-#include "server/command/container_args.h"
+#include "server/command/args/container_args.h"
 #include "server/command/sorted_set/handlers.h"
 #include "storage/data/type/sorted_set.h"
 

@@ -1,8 +1,8 @@
 // Commands that create, change and remove groups of consumers, and acknowledge entries.
 
+#include "server/command/args/subcommand_text.h"
 #include "server/command/stream/group_args.h"
 #include "server/command/stream/handlers.h"
-#include "server/command/subcommand_text.h"
 
 namespace raftkv::server::stream {
 namespace {

@@ -5,7 +5,7 @@
 #include <string>
 #include <string_view>
 
-#include "server/command/container_args.h"
+#include "server/command/args/container_args.h"
 #include "server/command/growth.h"
 #include "server/command/stream/ids.h"
 

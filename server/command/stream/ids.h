@@ -6,7 +6,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/command/args.h"
+#include "server/command/args/args.h"
 #include "storage/data/type/stream.h"
 
 namespace raftkv::server::stream {

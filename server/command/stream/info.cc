@@ -2,11 +2,11 @@
 
 #include <algorithm>
 
-#include "server/command/number_args.h"
+#include "server/command/args/number_args.h"
+#include "server/command/args/subcommand_text.h"
 #include "server/command/stream/group_args.h"
 #include "server/command/stream/handlers.h"
 #include "server/command/stream/repeats.h"
-#include "server/command/subcommand_text.h"
 
 namespace raftkv::server::stream {
 namespace {

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "server/command/number_args.h"
+#include "server/command/args/number_args.h"
 #include "server/command/stream/group_args.h"
 #include "server/command/stream/handlers.h"
 #include "server/command/stream/repeats.h"

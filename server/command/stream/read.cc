@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <set>
 
-#include "server/command/container_args.h"
+#include "server/command/args/container_args.h"
 #include "server/command/stream/handlers.h"
 #include "server/command/stream/ids.h"
 #include "server/command/stream/read_call.h"

@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
-#include "server/command/container_args.h"
-#include "server/command/local_text.h"
+#include "server/command/args/container_args.h"
+#include "server/command/args/local_text.h"
 
 namespace raftkv::server::stream {
 namespace {

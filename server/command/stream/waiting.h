@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "server/command/command.h"
+#include "server/command/table/command.h"
 
 namespace raftkv::server::stream {
 

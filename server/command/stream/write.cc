@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "server/command/container_args.h"
-#include "server/command/number_args.h"
+#include "server/command/args/container_args.h"
+#include "server/command/args/number_args.h"
 #include "server/command/stream/handlers.h"
 #include "server/command/stream/ids.h"
 

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <memory>
 
-#include "server/command/args.h"
-#include "server/command/repeated_values.h"
+#include "server/command/args/args.h"
+#include "server/command/args/repeated_values.h"
 #include "server/command/strings/handlers.h"
 #include "server/command/work_parts.h"
 

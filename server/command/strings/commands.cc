@@ -2,8 +2,8 @@
 
 #include "server/command/strings/handlers.h"
 
-#include "server/command/doc_args.h"
 #include "server/command/growth.h"
+#include "server/command/table/doc_args.h"
 
 namespace raftkv::server {
 namespace {

@@ -1,7 +1,7 @@
 // Handlers of the string commands; their declarations are in strings.cc.
 #pragma once
 
-#include "server/command/command.h"
+#include "server/command/table/command.h"
 
 namespace raftkv::server::strings {
 

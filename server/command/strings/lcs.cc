@@ -4,7 +4,7 @@
 #include <bit>
 #include <vector>
 
-#include "server/command/args.h"
+#include "server/command/args/args.h"
 #include "server/command/strings/handlers.h"
 #include "server/command/work_parts.h"
 

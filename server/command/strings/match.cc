@@ -3,7 +3,7 @@
 #include <fmt/format.h>
 #include <xxhash.h>
 
-#include "server/command/args.h"
+#include "server/command/args/args.h"
 #include "server/command/strings/handlers.h"
 
 namespace raftkv::server::strings {

@@ -3,7 +3,7 @@
 #include <cmath>
 #include <limits>
 
-#include "server/command/args.h"
+#include "server/command/args/args.h"
 #include "server/command/strings/handlers.h"
 
 namespace raftkv::server::strings {

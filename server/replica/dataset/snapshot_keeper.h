@@ -16,7 +16,7 @@
 #include <string>
 
 #include "raft/node.h"
-#include "server/command/host.h"
+#include "server/command/table/host.h"
 #include "server/replica/background_budget.h"
 #include "server/replica/dataset/snapshot_trigger.h"
 #include "server/replica/state/state_machine.h"

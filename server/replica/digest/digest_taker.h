@@ -8,7 +8,7 @@
 #include <optional>
 #include <string>
 
-#include "server/command/host.h"
+#include "server/command/table/host.h"
 #include "server/replica/background_budget.h"
 #include "server/replica/digest/digest_codec.h"
 #include "server/replica/state/state_machine.h"

@@ -6,8 +6,8 @@
 #pragma once
 
 #include "server/command/connection/tracking.h"
-#include "server/command/key_events.h"
 #include "server/command/pubsub/subscriptions.h"
+#include "server/command/table/key_events.h"
 #include "server/replica/state/lent_notes.h"
 #include "server/replica/state/shared_settings.h"
 

@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "server/command/command.h"
+#include "server/command/table/command.h"
 #include "server/replica/placed_key.h"
 
 namespace raftkv::server {

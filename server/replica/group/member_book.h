@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "raft/node.h"
-#include "server/command/host.h"
+#include "server/command/table/host.h"
 
 namespace raftkv::server {
 

@@ -4,7 +4,7 @@
 #include <cstdint>
 #include <vector>
 
-#include "server/command/command.h"
+#include "server/command/table/command.h"
 #include "server/replica/placed_key.h"
 #include "server/replica/state/state_machine.h"
 

@@ -5,8 +5,8 @@
 #include <optional>
 #include <utility>
 
-#include "server/command/local_text.h"
-#include "server/command/subcommand_text.h"
+#include "server/command/args/local_text.h"
+#include "server/command/args/subcommand_text.h"
 #include "server/replica/state/library_commands.h"
 #include "storage/snapshot/rdb_libraries.h"
 
@@ -16,7 +16,7 @@ namespace {
 
 using Wrong = std::unexpected<std::string>;
 
-Wrong is_taken(const script::Function& function) {
+Wrong is_taken(const lua::Function& function) {
   return Wrong(fmt::format("ERR Function {} already exists", function.name));
 }
 
@@ -39,15 +39,15 @@ std::optional<Policy> read_policy(Args args) {
 // Here and below, the checks have the same order as in Redis.
 std::expected<LibraryRef, std::string> LibraryLoader::run(const LibrarySet& now,
                                                           std::string_view code, bool replace) {
-  auto head = script::read_library_head(code);
+  auto head = lua::read_library_head(code);
   if (!head) return Wrong(head.error());
   if (!replace && now.find(head->name) != nullptr) {
     return Wrong(fmt::format("ERR Library '{}' already exists", head->name));
   }
-  auto functions = interpreter_.load(script::sha1_hex(code), code.substr(head->bytes), caller_);
+  auto functions = interpreter_.load(lua::sha1_hex(code), code.substr(head->bytes), caller_);
   if (!functions) return Wrong(functions.error());
   LibraryRef library = make_library(std::move(*head), code, std::move(*functions));
-  if (const script::Function* taken = now.first_taken(*library)) return is_taken(*taken);
+  if (const lua::Function* taken = now.first_taken(*library)) return is_taken(*taken);
   if (!now.has_room_for(*library)) return too_many();
   return library;
 }
@@ -114,7 +114,7 @@ std::expected<std::vector<LibraryLoader::Command>, std::string> LibraryLoader::r
     commands.push_back({"FUNCTION", "DELETE", name});
   }
   for (const auto& [name, library] : restored->all()) {
-    if (const script::Function* taken = libraries.first_taken(*library)) return is_taken(*taken);
+    if (const lua::Function* taken = libraries.first_taken(*library)) return is_taken(*taken);
     if (!libraries.has_room_for(*library)) return too_many();
     libraries.put(library);
     commands.push_back(loading(*library));

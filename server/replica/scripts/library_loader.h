@@ -7,15 +7,15 @@
 #include <string_view>
 #include <vector>
 
-#include "server/command/command.h"
+#include "server/command/table/command.h"
+#include "server/lua/interpreter.h"
 #include "server/replica/state/library_set.h"
-#include "server/script/interpreter.h"
 
 namespace raftkv::server {
 
 class LibraryLoader {
  public:
-  LibraryLoader(script::Interpreter& interpreter, script::Caller& caller)
+  LibraryLoader(lua::Interpreter& interpreter, lua::Caller& caller)
       : interpreter_(interpreter), caller_(caller) {}
 
   // Return the commands for the log that change the libraries `now` as the client wants it. The
@@ -29,8 +29,8 @@ class LibraryLoader {
                                              bool replace);
   std::expected<LibrarySet, std::string> run_all(const std::vector<std::string>& codes);
 
-  script::Interpreter& interpreter_;
-  script::Caller& caller_;
+  lua::Interpreter& interpreter_;
+  lua::Caller& caller_;
 };
 
 }  // namespace raftkv::server

@@ -27,7 +27,7 @@ RunningScript facts_of(const Batch& batch, uint64_t now_us) {
 
 }  // namespace
 
-LongScript::LongScript(const ScriptContext& context, script::Interpreter& interpreter,
+LongScript::LongScript(const ScriptContext& context, lua::Interpreter& interpreter,
                        const Batch& batch)
     : last_index_(context.consensus.node().last_index()),
       facts_(facts_of(batch, context.consensus.monotonic_us())),

@@ -8,7 +8,7 @@
 
 #include "base/sliced_work.h"
 #include "raft/types.h"
-#include "server/command/running_script.h"
+#include "server/command/scripting/running_script.h"
 #include "server/replica/scripts/rehearsal.h"
 
 namespace raftkv::server {
@@ -16,7 +16,7 @@ namespace raftkv::server {
 class LongScript final : private ScriptPace {
  public:
   // Runs the first item of `batch`. All arguments must outlive this object.
-  LongScript(const ScriptContext& context, script::Interpreter& interpreter, const Batch& batch);
+  LongScript(const ScriptContext& context, lua::Interpreter& interpreter, const Batch& batch);
   // Ends the script if it still runs.
   ~LongScript();
 

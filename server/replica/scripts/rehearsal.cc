@@ -7,9 +7,10 @@
 #include <tuple>
 #include <utility>
 
-#include "server/command/local_text.h"
+#include "server/command/args/local_text.h"
 #include "server/command/scripting/eval_command.h"
 #include "server/command/work.h"
+#include "server/lua/shebang.h"
 #include "server/replica/apply/keys_ahead.h"
 #include "server/replica/payload.h"
 #include "server/replica/scripts/library_loader.h"
@@ -17,7 +18,6 @@
 #include "server/replica/session/admission.h"
 #include "server/replica/session/session.h"
 #include "server/replica/state/library_commands.h"
-#include "server/script/shebang.h"
 
 namespace raftkv::server {
 
@@ -314,9 +314,9 @@ ScriptOutcome RehearsalRun::run_script(const CommandSpec& spec, Args args,
 }
 
 void RehearsalRun::load_script(std::string_view source, resp::ReplyWriter& reply) {
-  const auto shebang = script::read_shebang(source);
+  const auto shebang = lua::read_shebang(source);
   if (!shebang) return reply.error(shebang.error());
-  const std::string sha = script::sha1_hex(source);
+  const std::string sha = lua::sha1_hex(source);
   const std::string error = interpreter_.compile(sha, source.substr(shebang->bytes), *this);
   if (!error.empty()) return reply.error(error);
   reply.bulk(sha);
@@ -338,7 +338,7 @@ void RehearsalRun::remember(const std::string& sha, Args command) {
 
 // The EVALs of a batch often have the same script, and to compare is faster than to hash.
 const std::string& RehearsalRun::sha_of(std::string_view source) {
-  if (last_sha_.empty() || source != last_source_) last_sha_ = script::sha1_hex(source);
+  if (last_sha_.empty() || source != last_source_) last_sha_ = lua::sha1_hex(source);
   last_source_ = source;
   return last_sha_;
 }
@@ -357,7 +357,7 @@ void RehearsalRun::evaluate(const CommandSpec& spec, Args args, resp::ReplyWrite
     return reply.error("NOSCRIPT No matching script. Please use EVAL.");
   }
   const std::string_view source = known != nullptr ? std::string_view(*known) : call->script;
-  const auto shebang = script::read_shebang(source);
+  const auto shebang = lua::read_shebang(source);
   if (!shebang) return reply.error(shebang.error());
   const std::string_view body = source.substr(shebang->bytes);
   const std::string error = interpreter_.compile(sha, body, *this);
@@ -366,11 +366,11 @@ void RehearsalRun::evaluate(const CommandSpec& spec, Args args, resp::ReplyWrite
   if (shebang->bytes != 0 && !allows(*call, shebang->no_writes, shebang->allow_oom, reply)) return;
   read_only_ = call->read_only || shebang->no_writes;
   may_exceed_memory_ = shebang->bytes != 0 && shebang->allow_oom;
-  const script::Run run{.sha = sha,
-                        .source = body,
-                        .keys = call->keys,
-                        .arguments = call->arguments,
-                        .random_seed = time_us_ + writes_};
+  const lua::Run run{.sha = sha,
+                     .source = body,
+                     .keys = call->keys,
+                     .arguments = call->arguments,
+                     .random_seed = time_us_ + writes_};
   stopped_ = !interpreter_.run(run, *this, reply);
 }
 
@@ -419,7 +419,7 @@ void RehearsalRun::load_libraries(const CommandSpec& spec, Args args, resp::Repl
   commands_ = std::move(logged);
   for (const auto& command : *commands) change_libraries(words(command));
   writes_ += commands->size();
-  restores ? reply.ok() : reply.bulk(script::read_library_head(args.back())->name);
+  restores ? reply.ok() : reply.bulk(lua::read_library_head(args.back())->name);
 }
 
 void RehearsalRun::call_function(const CommandSpec& spec, Args args, resp::ReplyWriter& reply) {
@@ -428,21 +428,21 @@ void RehearsalRun::call_function(const CommandSpec& spec, Args args, resp::Reply
   const auto call = read_eval(spec, args);
   if (!call) return reply.error(call.error());
   const uint32_t flags = callee.function->flags;
-  const bool no_writes = (flags & script::kNoWrites) != 0;
-  may_exceed_memory_ = (flags & script::kAllowOom) != 0;
+  const bool no_writes = (flags & lua::kNoWrites) != 0;
+  may_exceed_memory_ = (flags & lua::kAllowOom) != 0;
   if (!allows(*call, no_writes, may_exceed_memory_, reply)) return;
   read_only_ = no_writes;
-  const script::Run run{.sha = callee.library->sha,
-                        .source = callee.library->body(),
-                        .function = callee.function->name,
-                        .keys = call->keys,
-                        .arguments = call->arguments,
-                        .random_seed = time_us_ + writes_};
+  const lua::Run run{.sha = callee.library->sha,
+                     .source = callee.library->body(),
+                     .function = callee.function->name,
+                     .keys = call->keys,
+                     .arguments = call->arguments,
+                     .random_seed = time_us_ + writes_};
   stopped_ = !interpreter_.run(run, *this, reply);
 }
 
-Rehearsed rehearse(const ScriptContext& context, script::Interpreter& interpreter,
-                   const Batch& batch, ScriptPace* pace) {
+Rehearsed rehearse(const ScriptContext& context, lua::Interpreter& interpreter, const Batch& batch,
+                   ScriptPace* pace) {
   return RehearsalRun(context, interpreter, batch, pace).run();
 }
 

@@ -16,10 +16,10 @@
 
 #include "server/command/growth.h"
 #include "server/command/inspection/monitors.h"
+#include "server/lua/interpreter.h"
 #include "server/replica/batch.h"
 #include "server/replica/effects/effects.h"
 #include "server/replica/memory/evictions.h"
-#include "server/script/interpreter.h"
 
 namespace raftkv::server {
 
@@ -58,7 +58,7 @@ struct Rehearsed {
 };
 
 // Without `pace`, each script may run for one slice of time. With it, only the first item runs.
-Rehearsed rehearse(const ScriptContext& context, script::Interpreter& interpreter,
-                   const Batch& batch, ScriptPace* pace = nullptr);
+Rehearsed rehearse(const ScriptContext& context, lua::Interpreter& interpreter, const Batch& batch,
+                   ScriptPace* pace = nullptr);
 
 }  // namespace raftkv::server

@@ -1,7 +1,7 @@
 // The commands that a script calls by redis.call().
 #include <algorithm>
 
-#include "server/command/local_text.h"
+#include "server/command/args/local_text.h"
 #include "server/command/stream/waiting.h"
 #include "server/replica/scripts/rehearsal_run.h"
 #include "server/replica/session/admission.h"

@@ -43,9 +43,9 @@ class LoggedCommands {
   size_t count_ = 0;
 };
 
-class RehearsalRun final : public script::Caller {
+class RehearsalRun final : public lua::Caller {
  public:
-  RehearsalRun(const ScriptContext& context, script::Interpreter& interpreter, const Batch& batch,
+  RehearsalRun(const ScriptContext& context, lua::Interpreter& interpreter, const Batch& batch,
                ScriptPace* pace)
       : context_(context),
         interpreter_(interpreter),
@@ -60,7 +60,7 @@ class RehearsalRun final : public script::Caller {
 
   Rehearsed run();
 
-  // script::Caller
+  // lua::Caller
   void call(Args args, resp::ReplyWriter& reply) override;
   bool knows(Args args) override { return CommandTable::instance().resolve(args) != nullptr; }
   void log(int level, std::string_view text) override {
@@ -113,7 +113,7 @@ class RehearsalRun final : public script::Caller {
   data::TimeMs time_ms() const { return static_cast<data::TimeMs>(time_us_ / 1000); }
 
   const ScriptContext& context_;
-  script::Interpreter& interpreter_;
+  lua::Interpreter& interpreter_;
   const Batch& batch_;
   ScriptPace* const pace_;
   const uint64_t time_us_;

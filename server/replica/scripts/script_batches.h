@@ -5,7 +5,7 @@
 
 #include <memory>
 
-#include "server/command/running_script.h"
+#include "server/command/scripting/running_script.h"
 #include "server/replica/apply/lender.h"
 #include "server/replica/dataset/dataset.h"
 #include "server/replica/group/leadership.h"
@@ -55,7 +55,7 @@ class ScriptBatches {
   WriteBatches& batches_;
   Reads& reads_;
   TurnShare& share_;
-  script::Interpreter interpreter_;
+  lua::Interpreter interpreter_;
   std::unique_ptr<LongScript> long_script_;  // null if none runs; it uses the dataset
 };
 

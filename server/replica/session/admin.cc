@@ -7,8 +7,8 @@
 #include <vector>
 
 #include "base/parse_number.h"
+#include "server/command/args/local_text.h"
 #include "server/command/cluster/member_context.h"
-#include "server/command/local_text.h"
 #include "server/replica/group/used_ids.h"
 #include "server/replica/replica.h"
 

@@ -9,7 +9,7 @@
 #include <string>
 
 #include "raft/node.h"
-#include "server/command/command.h"
+#include "server/command/table/command.h"
 
 namespace raftkv::server {
 

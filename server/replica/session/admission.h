@@ -16,10 +16,10 @@
 #include <string>
 #include <string_view>
 
-#include "server/command/client_state.h"
-#include "server/command/command.h"
 #include "server/command/growth.h"
-#include "server/command/running_script.h"
+#include "server/command/scripting/running_script.h"
+#include "server/command/table/client_state.h"
+#include "server/command/table/command.h"
 
 namespace raftkv::server {
 

@@ -9,8 +9,8 @@
 
 #include <algorithm>
 
-#include "server/command/args.h"
-#include "server/command/number_args.h"
+#include "server/command/args/args.h"
+#include "server/command/args/number_args.h"
 #include "server/replica/replica.h"
 #include "server/replica/session/session.h"
 

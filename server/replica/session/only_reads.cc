@@ -3,14 +3,14 @@
 #include <algorithm>
 #include <initializer_list>
 
+#include "server/command/args/local_text.h"
 #include "server/command/bitmap/handlers.h"
 #include "server/command/geo/handlers.h"
-#include "server/command/local_text.h"
 #include "server/command/scripting/eval_command.h"
 #include "server/command/sort/handlers.h"
 #include "server/command/strings/handlers.h"
+#include "server/lua/shebang.h"
 #include "server/replica/state/state_machine.h"
-#include "server/script/shebang.h"
 
 namespace raftkv::server {
 
@@ -37,10 +37,10 @@ bool script_only_reads(const CommandSpec& spec, Args args, const StateMachine& s
   if (!call || call->read_only) return true;
   if (calls_function(spec)) {
     const LibrarySet::Callee callee = state.libraries().find_function(call->script);
-    return callee.library != nullptr && (callee.function->flags & script::kNoWrites) != 0;
+    return callee.library != nullptr && (callee.function->flags & lua::kNoWrites) != 0;
   }
   const auto has_flag = [](std::string_view source) {
-    const auto shebang = script::read_shebang(source);
+    const auto shebang = lua::read_shebang(source);
     return shebang && shebang->no_writes;
   };
   if (!call->by_sha) return has_flag(call->script);

@@ -2,7 +2,7 @@
 // functions find such calls.
 #pragma once
 
-#include "server/command/command.h"
+#include "server/command/table/command.h"
 
 namespace raftkv::server {
 

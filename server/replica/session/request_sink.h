@@ -8,9 +8,9 @@
 #include <utility>
 
 #include "resp/reply_buffer.h"
-#include "server/command/client_state.h"
-#include "server/command/command.h"
-#include "server/command/session_commands.h"
+#include "server/command/table/client_state.h"
+#include "server/command/table/command.h"
+#include "server/command/table/session_commands.h"
 
 namespace raftkv::server {
 

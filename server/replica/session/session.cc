@@ -6,9 +6,9 @@
 #include <utility>
 
 #include "base/check.h"
+#include "server/command/admin/shared_setting.h"
+#include "server/command/args/local_text.h"
 #include "server/command/connection/client_command.h"
-#include "server/command/local_text.h"
-#include "server/command/shared_setting.h"
 #include "server/command/stream/waiting.h"
 #include "server/command/work.h"
 #include "server/replica/replica.h"

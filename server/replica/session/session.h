@@ -12,11 +12,11 @@
 #include <vector>
 
 #include "base/prefetch.h"
-#include "server/command/client_state.h"
-#include "server/command/command.h"
-#include "server/command/host.h"
 #include "server/command/pubsub/subscriptions.h"
-#include "server/command/session_commands.h"
+#include "server/command/table/client_state.h"
+#include "server/command/table/command.h"
+#include "server/command/table/host.h"
+#include "server/command/table/session_commands.h"
 #include "server/replica/batch.h"
 #include "server/replica/effects/watch_table.h"
 #include "server/replica/session/admin.h"

@@ -8,8 +8,8 @@
 #include <optional>
 #include <utility>
 
-#include "server/command/args.h"
-#include "server/command/number_args.h"
+#include "server/command/args/args.h"
+#include "server/command/args/number_args.h"
 #include "server/replica/replica.h"
 #include "server/replica/session/session.h"
 

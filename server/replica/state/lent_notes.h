@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "server/command/inspection/command_timing.h"
-#include "server/command/key_events.h"
+#include "server/command/table/key_events.h"
 
 namespace raftkv::server {
 

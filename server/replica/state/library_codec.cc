@@ -44,7 +44,7 @@ class Reader {
 
 }  // namespace
 
-std::string encode_functions(const script::Functions& functions) {
+std::string encode_functions(const lua::Functions& functions) {
   std::string out;
   append(out, functions.size());
   for (const auto& [key, function] : functions) {
@@ -57,17 +57,17 @@ std::string encode_functions(const script::Functions& functions) {
   return out;
 }
 
-std::optional<script::Functions> take_functions(std::string_view& bytes) {
+std::optional<lua::Functions> take_functions(std::string_view& bytes) {
   Reader reader(bytes);
-  script::Functions functions;
+  lua::Functions functions;
   for (Number left = reader.number(); left > 0 && !reader.failed(); --left) {
-    script::Function function;
+    lua::Function function;
     function.flags = reader.number();
     function.name = reader.text(reader.number());
     if (const Number size = reader.number(); size != 0) {
       function.description = reader.text(size - 1);
     }
-    std::string key = script::lower_name(function.name);
+    std::string key = lua::lower_name(function.name);
     functions.emplace(std::move(key), std::move(function));
   }
   if (reader.failed()) return std::nullopt;

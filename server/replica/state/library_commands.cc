@@ -6,10 +6,10 @@
 #include <vector>
 
 #include "base/check.h"
-#include "server/command/glob.h"
-#include "server/command/local_text.h"
+#include "server/command/args/glob.h"
+#include "server/command/args/local_text.h"
+#include "server/command/args/subcommand_text.h"
 #include "server/command/scripting/function_commands.h"
-#include "server/command/subcommand_text.h"
 #include "server/replica/state/library_codec.h"
 #include "storage/snapshot/rdb_libraries.h"
 #include "storage/snapshot/rdb_payload.h"
@@ -19,8 +19,8 @@ namespace raftkv::server {
 namespace {
 
 void load(LibrarySet& libraries, Args args, resp::ReplyWriter& reply) {
-  auto head = script::read_library_head(args[3]);
-  std::optional<script::Functions> functions;
+  auto head = lua::read_library_head(args[3]);
+  std::optional<lua::Functions> functions;
   if (args.size() == 5) {
     std::string_view bytes = args[4];
     functions = take_functions(bytes);
@@ -67,7 +67,7 @@ std::optional<ListOptions> read_list_options(Args args, resp::ReplyWriter& reply
   return options;
 }
 
-void tell_of_function(const script::Function& function, resp::ReplyWriter& reply) {
+void tell_of_function(const lua::Function& function, resp::ReplyWriter& reply) {
   reply.map(3);
   reply.bulk("name");
   reply.bulk(function.name);
@@ -75,8 +75,8 @@ void tell_of_function(const script::Function& function, resp::ReplyWriter& reply
   function.description ? reply.bulk(*function.description) : reply.null();
   reply.bulk("flags");
   reply.set(static_cast<size_t>(std::popcount(function.flags)));
-  for (size_t i = 0; i < script::kFunctionFlags.size(); ++i) {
-    if (function.flags >> i & 1) reply.simple(script::kFunctionFlags[i]);
+  for (size_t i = 0; i < lua::kFunctionFlags.size(); ++i) {
+    if (function.flags >> i & 1) reply.simple(lua::kFunctionFlags[i]);
   }
 }
 

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "resp/reply_writer.h"
-#include "server/command/command.h"
+#include "server/command/table/command.h"
 #include "server/replica/state/library_set.h"
 
 namespace raftkv::server {

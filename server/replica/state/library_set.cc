@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "server/script/interpreter.h"
+#include "server/lua/interpreter.h"
 
 namespace raftkv::server {
 
@@ -16,13 +16,12 @@ size_t Library::bytes() const {
   return sum;
 }
 
-LibraryRef make_library(script::LibraryHead head, std::string_view code,
-                        script::Functions functions) {
+LibraryRef make_library(lua::LibraryHead head, std::string_view code, lua::Functions functions) {
   return std::make_shared<const Library>(Library{.name = std::move(head.name),
                                                  .code = std::string(code),
                                                  .functions = std::move(functions),
                                                  .head_bytes = head.bytes,
-                                                 .sha = script::sha1_hex(code)});
+                                                 .sha = lua::sha1_hex(code)});
 }
 
 LibraryRef LibrarySet::find(std::string_view name) const {
@@ -31,12 +30,12 @@ LibraryRef LibrarySet::find(std::string_view name) const {
 }
 
 LibrarySet::Callee LibrarySet::find_function(std::string_view name) const {
-  const auto at = functions_.find(script::lower_name(name));
+  const auto at = functions_.find(lua::lower_name(name));
   if (at == functions_.end()) return {};
   return {.library = at->second, .function = &at->second->functions.find(at->first)->second};
 }
 
-const script::Function* LibrarySet::first_taken(const Library& library) const {
+const lua::Function* LibrarySet::first_taken(const Library& library) const {
   for (const auto& [key, function] : library.functions) {
     const auto at = functions_.find(key);
     if (at != functions_.end() && at->second->name != library.name) return &function;

@@ -10,7 +10,7 @@
 #include <string>
 #include <string_view>
 
-#include "server/script/library.h"
+#include "server/lua/library.h"
 
 namespace raftkv::server {
 
@@ -18,7 +18,7 @@ namespace raftkv::server {
 struct Library {
   std::string name;
   std::string code;  // with its first line
-  script::Functions functions;
+  lua::Functions functions;
   size_t head_bytes = 0;  // of the first line, which is not Lua
   std::string sha;        // of the code: the interpreter's name for it
 
@@ -26,8 +26,7 @@ struct Library {
   size_t bytes() const;  // its approximate size in memory
 };
 using LibraryRef = std::shared_ptr<const Library>;
-LibraryRef make_library(script::LibraryHead head, std::string_view code,
-                        script::Functions functions);
+LibraryRef make_library(lua::LibraryHead head, std::string_view code, lua::Functions functions);
 
 class LibrarySet {
  public:
@@ -41,14 +40,14 @@ class LibrarySet {
   LibraryRef find(std::string_view name) const;
   struct Callee {
     LibraryRef library;  // null: there is no such function
-    const script::Function* function = nullptr;
+    const lua::Function* function = nullptr;
   };
   // Finds a function by its name, ignoring case.
   Callee find_function(std::string_view name) const;
   // The first function of `library` whose name is already taken by a function of another library;
   // null if there is none. An old library with the name of `library` does not count, because
   // `library` replaces it.
-  const script::Function* first_taken(const Library& library) const;
+  const lua::Function* first_taken(const Library& library) const;
   // Whether the limits allow this library as well. It would replace one with the same name.
   bool has_room_for(const Library& library) const;
 

@@ -6,8 +6,8 @@
 #include <utility>
 
 #include "base/check.h"
+#include "server/lua/interpreter.h"
 #include "server/replica/state/library_codec.h"
-#include "server/script/interpreter.h"
 
 namespace raftkv::server {
 
@@ -56,14 +56,14 @@ std::expected<LibraryTable, std::string> LibraryTable::decode(
   }
   bytes.remove_prefix(1);
   std::map<std::string, const std::string*, std::less<>> by_sha;
-  for (const std::string& code : codes) by_sha.emplace(script::sha1_hex(code), &code);
+  for (const std::string& code : codes) by_sha.emplace(lua::sha1_hex(code), &code);
   LibraryTable table;
   while (!bytes.empty()) {
     const auto code = by_sha.find(bytes.substr(0, kShaBytes));
     if (code == by_sha.end()) return std::unexpected(std::string("the code of one is missing"));
     bytes.remove_prefix(kShaBytes);
     auto functions = take_functions(bytes);
-    auto head = script::read_library_head(*code->second);
+    auto head = lua::read_library_head(*code->second);
     if (!functions || !head) return std::unexpected(std::string("one of them can't be read"));
     table.libraries_.put(make_library(std::move(*head), *code->second, std::move(*functions)));
   }

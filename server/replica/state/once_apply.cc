@@ -7,8 +7,8 @@
 
 #include "base/check.h"
 #include "resp/translate_reply.h"
+#include "server/command/admin/shared_setting.h"
 #include "server/command/scripting/eval_command.h"
-#include "server/command/shared_setting.h"
 #include "server/replica/payload.h"
 #include "server/replica/state/state_machine.h"
 

@@ -27,7 +27,7 @@
 #include <vector>
 
 #include "resp/reply_writer.h"
-#include "server/command/once_command.h"
+#include "server/command/transaction/once_command.h"
 #include "storage/data/keyspace.h"
 #include "storage/snapshot/snapshot_part.h"
 

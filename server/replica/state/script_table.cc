@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "base/check.h"
-#include "server/script/interpreter.h"
+#include "server/lua/interpreter.h"
 
 namespace raftkv::server {
 
@@ -41,7 +41,7 @@ ScriptTable::Source ScriptTable::find(std::string_view sha) const {
 }
 
 std::string ScriptTable::add(std::string_view source, bool kept) {
-  std::string sha = script::sha1_hex(source);
+  std::string sha = lua::sha1_hex(source);
   const auto known = scripts_.find(sha);
   if (known != scripts_.end()) {
     if (kept && known->second.order != 0) {
@@ -120,7 +120,7 @@ std::expected<ScriptTable, std::string> ScriptTable::decode(std::string_view byt
       return std::unexpected(std::string("the order of its scripts is mixed up"));
     }
     const std::string_view source = take(bytes, size);
-    std::string sha = script::sha1_hex(source);
+    std::string sha = lua::sha1_hex(source);
     if (table.scripts_.contains(sha)) return std::unexpected(std::string("a script comes twice"));
     table.put(std::move(sha), {std::make_shared<const std::string>(source), order});
   }

@@ -7,7 +7,7 @@
 #include <string>
 #include <string_view>
 
-#include "server/command/shared_setting.h"
+#include "server/command/admin/shared_setting.h"
 #include "storage/data/keyspace.h"
 #include "storage/snapshot/snapshot_part.h"
 

@@ -2,7 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "client/cluster_client.h"
-#include "tests/unit/client/fake_node.h"
+#include "tests/support/fake_node.h"
 
 namespace raftkv::client {
 namespace {

@@ -7,7 +7,7 @@
 #include <deque>
 #include <memory>
 
-#include "tests/unit/client/fake_node.h"
+#include "tests/support/fake_node.h"
 
 namespace raftkv::client {
 namespace {

@@ -10,7 +10,7 @@
 #include <string>
 
 #include "client/cluster_client.h"
-#include "tests/unit/client/fake_node.h"
+#include "tests/support/fake_node.h"
 
 namespace raftkv::client {
 namespace {

@@ -1,0 +1,15 @@
+// How the commands of raftkv-cli report a ClientError.
+#pragma once
+
+#include <string_view>
+
+#include "client/cli/cli.h"
+
+namespace raftkv::client {
+
+// Prints the error as text or JSON and returns the exit code. `doubt` is added to the text if the
+// outcome is unknown: "the increment may or may not have been done".
+int report_failure(const Console& console, bool json, std::string_view command,
+                   const ClientError& error, std::string_view doubt);
+
+}  // namespace raftkv::client

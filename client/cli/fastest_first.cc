@@ -1,0 +1,49 @@
+#include "client/cli/fastest_first.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <string>
+#include <utility>
+
+#include "client/connection.h"
+#include "client/io_loop.h"
+#include "client/task.h"
+
+namespace raftkv::client {
+namespace {
+
+constexpr size_t kNone = SIZE_MAX;
+constexpr std::chrono::milliseconds kPatienceMax{500};
+
+// Any reply counts, also the error that a password is needed.
+Task<void> ask(IoLoop& loop, Address node, Deadline deadline, size_t number, size_t& first) {
+  auto connection = co_await Connection::connect(loop, std::move(node), deadline);
+  if (!connection) co_return;
+  connection->append(std::vector<std::string>{"PING"});
+  const auto reply = co_await connection->receive(loop, deadline);
+  if (reply && first == kNone) first = number;
+}
+
+}  // namespace
+
+std::vector<Address> fastest_first(std::vector<Address> nodes, std::chrono::milliseconds timeout) {
+  if (nodes.size() < 2) return nodes;
+  const auto patience = std::min(timeout / 4, kPatienceMax);
+  IoLoop loop;
+  size_t first = kNone;
+  std::vector<Task<void>> questions;
+  questions.reserve(nodes.size());
+  for (size_t i = 0; i < nodes.size() && first == kNone; ++i) {
+    questions.push_back(ask(loop, nodes[i], Clock::now() + patience, i, first));
+    questions.back().start();
+  }
+  loop.run_while([&first] { return first == kNone; });
+  loop.give_up();
+  if (first != kNone) {
+    const auto fastest = nodes.begin() + static_cast<std::ptrdiff_t>(first);
+    std::rotate(nodes.begin(), fastest, fastest + 1);
+  }
+  return nodes;
+}
+
+}  // namespace raftkv::client

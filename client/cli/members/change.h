@@ -1,0 +1,54 @@
+// Changes the members or the leader of a cluster: sends the command and waits until the members
+// list shows the change. Repeating a call does no harm: a change that is already made is not sent
+// again.
+#pragma once
+
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "client/cli/status/members_view.h"
+#include "client/cluster_client.h"
+
+namespace raftkv::client {
+
+class ClusterChange {
+ public:
+  // `tell` is called with lines of progress, without a newline.
+  ClusterChange(std::vector<Address> nodes, Deadline deadline,
+                std::function<void(const std::string&)> tell);
+
+  struct Failure {
+    ClientError::Kind kind = ClientError::Kind::kServer;
+    std::string text;
+  };
+  // The members after the change.
+  using Outcome = std::expected<MembersView, Failure>;
+
+  // Returns once the node votes; without `promote`, once it is a learner.
+  Outcome add(uint64_t id, const std::string& client, const std::string& peer, bool promote);
+  Outcome remove(uint64_t id, bool force);
+  Outcome promote(uint64_t id, bool force);
+  Outcome update(uint64_t id, const std::string& client, const std::string& peer, bool force);
+  // Makes `target` the leader; 0: the voter that has caught up the furthest.
+  Outcome transfer(uint64_t target);
+
+  // The members now. This and the changes fail after some seconds without a leader, even if the
+  // deadline is later.
+  std::expected<MembersView, Failure> view();
+
+ private:
+  using Done = std::function<bool(const MembersView&)>;
+
+  // Sends `args`, unless they are empty or the change is `done` already. Waits until it is `done`.
+  Outcome carry_out(const std::vector<std::string>& args, const Done& done,
+                    const std::function<std::string(const MembersView&)>& progress);
+
+  std::vector<Address> nodes_;
+  Deadline deadline_;
+  std::function<void(const std::string&)> tell_;
+};
+
+}  // namespace raftkv::client

@@ -1,0 +1,39 @@
+// Writes the data of a running node to an RDB file: has the node take a snapshot and downloads it.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "client/cli/migrate/snapshot.h"
+
+namespace raftkv::client {
+
+struct ExportPlan {
+  SnapshotPlan snapshot;
+  std::string file;
+  bool replace = false;  // overwrite the file if it exists
+  // The download fails if no byte arrives for this long. After a shorter break it goes on.
+  std::chrono::milliseconds patience{10'000};
+};
+
+struct ExportOutcome {
+  TakenSnapshot snapshot;
+  uint64_t keys = 0;
+};
+
+struct ExportProgress {
+  SaveProgress saving;
+  std::function<void(uint64_t, uint64_t)> loading;  // bytes received, and bytes in total
+};
+
+// The file has a temporary name until it is read back, checked and synced. So a file with the final
+// name is always complete. The error is a sentence for people; after it, the temporary file is
+// removed.
+std::expected<ExportOutcome, std::string> run_export(const ExportPlan& plan,
+                                                     const ExportProgress& progress);
+
+}  // namespace raftkv::client

@@ -1,0 +1,85 @@
+#include "client/cli/migrate/import.h"
+
+#include <fmt/format.h>
+
+#include <string>
+#include <vector>
+
+#include "client/cli/migrate/import_writer.h"
+#include "storage/snapshot/rdb_file.h"
+#include "storage/snapshot/rdb_reader.h"
+
+namespace raftkv::client {
+namespace {
+
+using storage::RdbReader;
+using Item = RdbReader::Item;
+
+// Calls visit(reader, item) for each key, for each library, and at the end of the file. Stops early
+// if it returns false.
+template <typename Visit>
+std::expected<void, std::string> read_keys(const std::string& file, Visit visit) {
+  auto source = storage::RdbFile::open(file);
+  if (!source) return std::unexpected(fmt::format("cannot read {}: {}", file, source.error()));
+  // Data that RaftKV can't hold is skipped. check_import() has reported it.
+  RdbReader reader(*source, {.pass_over = true});
+  while (true) {
+    const auto item = reader.next();
+    if (!item) return std::unexpected(fmt::format("{}: {}", file, item.error()));
+    if (*item != Item::kKey && *item != Item::kLibrary && *item != Item::kEnd) continue;
+    if (!visit(reader, *item) || *item == Item::kEnd) return {};
+  }
+}
+
+ImportedKey key_at(const RdbReader& reader) {
+  ImportedKey key;
+  key.database = reader.database();
+  key.name = reader.key();
+  if (reader.expiry_ms() != RdbReader::kNoExpiry) key.expiry_ms = reader.expiry_ms();
+  if (reader.type() == data::Type::kString) {
+    key.string = reader.value();
+  } else {
+    key.container = &reader.container();
+  }
+  return key;
+}
+
+}  // namespace
+
+std::expected<ImportCheck, std::string> check_import(const std::string& file) {
+  ImportCheck check;
+  const auto read = read_keys(file, [&check](const RdbReader& reader, Item item) {
+    if (item == Item::kKey) {
+      ++check.keys;
+      return true;
+    }
+    if (item == Item::kLibrary) return true;
+    for (const auto& [kind, count] : reader.passed_over()) {
+      check.unsupported +=
+          fmt::format("{}{} {}", check.unsupported.empty() ? "" : ", ", count, kind);
+    }
+    return true;
+  });
+  if (!read) return std::unexpected(read.error());
+  return check;
+}
+
+ImportOutcome import_file(const std::string& file, const ImportPlan& plan,
+                          const ImportProgress& progress) {
+  ImportWriter writer(plan, progress);
+  // A file has its libraries first. They are loaded last, so that a refused one costs no keys.
+  std::vector<std::string> libraries;
+  bool whole = false;
+  const auto read = read_keys(file, [&](const RdbReader& reader, Item item) {
+    if (item == Item::kLibrary) libraries.emplace_back(reader.value());
+    whole = item == Item::kEnd;
+    return item != Item::kKey || writer.take(key_at(reader));
+  });
+  if (!read) writer.fail(read.error(), false);
+  for (const std::string& code : libraries) {
+    if (!whole || !writer.take_library(code)) break;
+  }
+  return writer.finish();
+}
+
+}  // namespace raftkv::client

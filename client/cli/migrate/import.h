@@ -1,0 +1,63 @@
+// Writes the keys and the function libraries of an RDB file or of a running Redis to a cluster.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "client/cli/migrate/redis_source.h"
+#include "client/cluster_client.h"
+
+namespace raftkv::client {
+
+struct ImportPlan {
+  std::vector<Address> nodes;
+  ClientOptions client;
+  int64_t pipeline = 128;
+  bool replace = false;
+  bool skip_unsupported = false;  // leave out data that RaftKV can't hold
+  // The import ends if nothing succeeds for this long. It must survive a change of the leader.
+  std::chrono::milliseconds patience{30'000};
+};
+
+struct ImportOutcome {
+  uint64_t keys = 0;                       // that were read
+  uint64_t imported = 0;                   // written, or found there equal (value and deadline)
+  uint64_t expired = 0;                    // not sent, because their deadline had passed
+  uint64_t existing = 0;                   // not changed, because they have another value there
+  uint64_t unsupported = 0;                // keys of modules that import_live() has left out
+  std::string libraries_unread;            // why the source's functions were left out, if they were
+  uint64_t libraries = 0;                  // function libraries that are there now
+  uint64_t bytes = 0;                      // of keys and values sent
+  std::vector<std::string> some_existing;  // a few names of `existing` keys
+  // Names of libraries that were not changed, because they have other code there.
+  std::vector<std::string> libraries_existing;
+  // For each library that skip_unsupported has left out: its name and the reason.
+  std::vector<std::string> libraries_refused;
+  std::chrono::duration<double> elapsed{0};
+  std::string error;   // why the import ended early; empty if it did not
+  bool doubt = false;  // with an error: the last keys sent may or may not be there
+};
+
+struct ImportCheck {
+  uint64_t keys = 0;
+  std::string unsupported;  // data that RaftKV can't hold, counted by kind; empty: none
+};
+
+// Reads the whole file and sends nothing. The error names what is wrong with the file.
+std::expected<ImportCheck, std::string> check_import(const std::string& file);
+
+// Is called after each batch with the number of keys that are done. It may be empty.
+using ImportProgress = std::function<void(uint64_t)>;
+
+ImportOutcome import_file(const std::string& file, const ImportPlan& plan,
+                          const ImportProgress& progress);
+// Each key is copied as it is when the import reaches it. A key that is gone by then counts as
+// expired.
+ImportOutcome import_live(RedisSource& source, const ImportPlan& plan,
+                          const ImportProgress& progress);
+
+}  // namespace raftkv::client

@@ -1,0 +1,77 @@
+// Writes the keys and function libraries of an import to the cluster, in batches.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "client/cli/migrate/import.h"
+#include "storage/snapshot/rdb_payload.h"
+
+namespace raftkv::client {
+
+struct ImportedKey {
+  uint32_t database = 0;
+  std::string_view name;
+  std::optional<int64_t> expiry_ms;
+  std::string_view string;
+  const data::Version* container = nullptr;  // null: the value is `string`
+};
+
+// Each function that returns a bool returns false if the import must end. finish() tells why.
+class ImportWriter {
+ public:
+  // A batch is sent when it has this many bytes, or as many keys as the plan says.
+  static constexpr size_t kBatchBytesMax = size_t{4} << 20;
+
+  // A key in the cluster counts as equal if its deadline differs by at most `expiry_slack_ms`.
+  ImportWriter(const ImportPlan& plan, const ImportProgress& progress, int64_t expiry_slack_ms = 0)
+      : plan_(plan), progress_(progress), expiry_slack_ms_(expiry_slack_ms) {}
+
+  bool require_database(uint32_t number) { return database(number) != nullptr; }
+  // Adds the key to a batch, which is sent when it is full.
+  bool take(const ImportedKey& key);
+  bool take_library(const std::string& code);
+  void count_expired();
+  void count_unsupported() { ++outcome_.unsupported; }
+  void leave_out_libraries(std::string why) { outcome_.libraries_unread = std::move(why); }
+  // `doubt`: the last keys that were sent may or may not be there.
+  bool fail(std::string error, bool doubt);
+  // Sends the last batches, unless the import has failed.
+  ImportOutcome finish();
+
+ private:
+  // Each database has its own batch, because a file may change the database with every key.
+  struct Database {
+    Database(const ImportPlan& plan, ClientOptions options)
+        : number(options.database), client(plan.nodes, options) {}
+
+    uint32_t number;
+    ClusterClient client;
+    std::vector<Command> batch;
+    size_t batch_bytes = 0;
+  };
+
+  Database* database(uint32_t number);
+  bool look_at_library(ClusterClient& client, const std::string& code, const std::string& refusal);
+  bool leave_out_library(const std::string& code, const std::string& refusal);
+  void note_existing(const Database& in, std::string_view key);
+  bool send_all();
+  bool send(Database& to);
+  void count(const Command& done);
+  bool look_at(Database& in, const std::vector<Command>& refused);
+
+  const ImportPlan& plan_;
+  const ImportProgress& progress_;
+  const int64_t expiry_slack_ms_;
+  const Clock::time_point begun_ = Clock::now();
+  ImportOutcome outcome_;
+  uint64_t too_large_ = 0;                  // keys that the cluster has refused for their size
+  std::string first_too_large_;             // its name, with the refusal
+  std::map<uint32_t, Database> databases_;  // by number
+};
+
+}  // namespace raftkv::client

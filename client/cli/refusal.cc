@@ -1,0 +1,62 @@
+#include "client/cli/refusal.h"
+
+#include <algorithm>
+#include <array>
+
+namespace raftkv::client {
+namespace {
+
+struct Known {
+  std::string_view words;  // which the error contains
+  Refusal refusal;
+};
+
+constexpr std::array kKnown = {
+    Known{"NOAUTH ",
+          {"password", "Give the nodes' password with --password_file, or in RAFTKV_PASSWORD."}},
+    Known{"WRONGPASS ",
+          {"password",
+           "The password that was given is not this node's. If the others take it, write it into "
+           "the node's --requirepass_file, and send the node SIGHUP (systemctl reload raftkv)."}},
+    Known{"DENIED ",
+          {"protected",
+           "This node has no password, so it answers its own machine only: ask it there, or start "
+           "it with a --requirepass_file, as all nodes should be."}},
+    Known{"max number of clients reached",
+          {"no-place",
+           "Its clients have taken all places. On its machine, raise maxclients in the settings "
+           "file, and say systemctl reload raftkv (SIGHUP); or end programs that keep connections "
+           "which they do not need."}},
+    // The first byte of a TLS alert.
+    Known{"got \"\\x15\"",
+          {"port",
+           "Something there speaks TLS, which RaftKV does not: give the address of the node "
+           "itself, and not that of a proxy."}},
+    Known{"got \"H\"",
+          {"port", "That port speaks HTTP: give the one for clients, which is 1000 below."}},
+    Known{"not a RaftKV node",
+          {"port", "Another Redis answers there: look at --nodes, and at who has that port."}},
+    Known{"no answer in time",
+          {"hangs",
+           "It takes connections and does not answer: a long command holds it up, or its process "
+           "is stopped. Look at its log, and with ps at its process."}},
+};
+
+}  // namespace
+
+const Refusal* refusal_in(std::string_view trouble) {
+  const auto* const found = std::ranges::find_if(kKnown, [trouble](const Known& known) {
+    return trouble.find(known.words) != std::string_view::npos;
+  });
+  return found == kKnown.end() ? nullptr : &found->refusal;
+}
+
+std::string_view password_advice(std::string_view error) {
+  if (error.starts_with("NOAUTH "))
+    return "give the password with --password_file, or in RAFTKV_PASSWORD";
+  if (error.starts_with("WRONGPASS "))
+    return "check the password in --password_file, or in RAFTKV_PASSWORD";
+  return {};
+}
+
+}  // namespace raftkv::client

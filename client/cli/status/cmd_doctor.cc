@@ -1,0 +1,81 @@
+// doctor: what is wrong with the cluster, and what to do.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+
+#include "client/cli/commands.h"
+#include "client/cli/refusal.h"
+#include "client/cli/status/diagnosis.h"
+
+namespace raftkv::client {
+namespace {
+
+using Json = nlohmann::json;
+
+constexpr int kExitNotAsked = 2;
+constexpr int64_t kDoctorPatienceMs = 2000;
+
+std::string why_not_asked(const ClusterStatus& status) {
+  std::string text;
+  std::string advice;
+  for (const NodeStatus& node : status.nodes) {
+    text += fmt::format("{}{}: {}", text.empty() ? "" : "; ", node.address.to_string(),
+                        node.up() ? "its release does not know RAFT.FINDINGS" : node.trouble);
+    const Refusal* refusal = refusal_in(node.trouble);
+    if (refusal == nullptr || advice.find(refusal->advice) != std::string::npos) continue;
+    advice += fmt::format("\n{}", refusal->advice);
+  }
+  return text + ")" + advice;
+}
+
+std::string json_of(const Diagnosis& diagnosis) {
+  Json findings = Json::array();
+  for (const Finding& finding : diagnosis.findings) {
+    findings.push_back({{"severity", finding.severity},
+                        {"rule", finding.rule},
+                        {"node", finding.node},
+                        {"what", finding.what},
+                        {"advice", finding.advice}});
+  }
+  const Json object = {{"well", diagnosis.findings.empty()},
+                       {"summary", diagnosis.summary},
+                       {"findings", std::move(findings)}};
+  return object.dump(2, ' ', false, Json::error_handler_t::replace) + "\n";
+}
+
+std::string text_of(const Diagnosis& diagnosis) {
+  std::string text = diagnosis.summary.empty() ? "" : diagnosis.summary + "\n";
+  for (const Finding& finding : diagnosis.findings) {
+    text += fmt::format("{}{}: {}\n", text.empty() ? "" : "\n", finding.severity, finding.what);
+    if (!finding.advice.empty()) text += finding.advice + "\n";
+  }
+  return text;
+}
+
+class DoctorCommand : public CliCommand {
+ public:
+  void declare(Flags&) override {}
+
+  int run(const Console& console, const std::vector<Address>& nodes,
+          const CommonFlags& common) override {
+    const auto patience = std::chrono::milliseconds(std::min(kDoctorPatienceMs, common.timeout_ms));
+    const ClusterStatus status = query_status(nodes, patience);
+    const auto diagnosis = diagnose(status);
+    if (!diagnosis) {
+      console.err(
+          fmt::format("raftkv-cli doctor: no node could be asked ({}\n", why_not_asked(status)));
+      return kExitNotAsked;
+    }
+    console.out(common.json ? json_of(*diagnosis) : text_of(*diagnosis));
+    return diagnosis->findings.empty() ? kExitOk : kExitFailed;
+  }
+};
+
+}  // namespace
+
+std::unique_ptr<CliCommand> make_doctor_command() {
+  return std::make_unique<DoctorCommand>();
+}
+
+}  // namespace raftkv::client

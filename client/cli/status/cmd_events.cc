@@ -1,0 +1,87 @@
+// events: what has happened to the nodes lately, in one list.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <iterator>
+#include <nlohmann/json.hpp>
+#include <set>
+#include <string>
+#include <thread>
+#include <vector>
+
+#include "client/cli/commands.h"
+#include "client/cli/status/event.h"
+#include "client/cli/status/node_status.h"
+
+namespace raftkv::client {
+namespace {
+
+using Json = nlohmann::json;
+
+// The interval of --follow. No event is missed in between, because nodes keep their last events.
+constexpr std::chrono::milliseconds kAskAgain{500};
+
+std::string json_of(const Event& event) {
+  const Json object = {{"time_us", event.time_us},
+                       {"node", event.node},
+                       {"severity", event.severity},
+                       {"kind", event.kind},
+                       {"text", event.text}};
+  return object.dump(-1, ' ', false, Json::error_handler_t::replace) + "\n";
+}
+
+class EventsCommand : public CliCommand {
+ public:
+  void declare(Flags& flags) override {
+    flags.toggle("follow", &follow_, "go on with new events as they happen, until Ctrl-C");
+  }
+
+  int run(const Console& console, const std::vector<Address>& nodes,
+          const CommonFlags& common) override {
+    // The probe looks for the members each time, because new ones may have joined.
+    ClusterProbe probe(nodes, ClusterProbe::Events::kFollow);
+    while (true) {
+      const Deadline next = Clock::now() + kAskAgain;
+      const ClusterStatus status = probe.ask(kPatience);
+      name_silent(console, status);
+      print_news(console, status, common.json);
+      if (!follow_) return silent_.empty() ? kExitOk : kExitFailed;
+      std::this_thread::sleep_until(next);
+    }
+  }
+
+ private:
+  // Reports the nodes that do not answer, each once until it answers again.
+  void name_silent(const Console& console, const ClusterStatus& status) {
+    std::set<std::string> silent;
+    for (const NodeStatus& node : status.nodes) {
+      if (node.up()) continue;
+      const std::string address = node.address.to_string();
+      silent.insert(address);
+      if (silent_.contains(address)) continue;
+      console.err(
+          fmt::format("{} ({}) does not answer: {}\n", name_of(node), address, node.trouble));
+    }
+    silent_ = std::move(silent);
+  }
+
+  static void print_news(const Console& console, const ClusterStatus& status, bool json) {
+    std::vector<Event> news;
+    for (const NodeStatus& node : status.nodes)
+      std::ranges::copy(node.events, std::back_inserter(news));
+    std::ranges::stable_sort(news, {}, &Event::time_us);
+    for (const Event& event : news) console.out(json ? json_of(event) : event_line(event) + "\n");
+  }
+
+  std::set<std::string> silent_;  // by address
+  bool follow_ = false;
+};
+
+}  // namespace
+
+std::unique_ptr<CliCommand> make_events_command() {
+  return std::make_unique<EventsCommand>();
+}
+
+}  // namespace raftkv::client

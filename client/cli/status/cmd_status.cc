@@ -1,0 +1,178 @@
+// status: a table of the nodes, all figures of each node, or JSON.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+
+#include "client/cli/commands.h"
+#include "client/cli/refusal.h"
+#include "client/cli/status/node_status.h"
+#include "client/cli/status/watch.h"
+#include "client/cli/text_table.h"
+
+namespace raftkv::client {
+namespace {
+
+using Json = nlohmann::json;
+
+// A node that does not answer within this time counts as down, so that a dead node does not delay
+// the output.
+constexpr int64_t kPatienceMs = 1000;
+
+std::string leader_name(uint64_t id) {
+  return id == 0 ? "none" : fmt::format("n{}", id);
+}
+
+std::string lag_text(const ClusterStatus& status, const NodeStatus& node) {
+  const auto lag = status.lag_of(node);
+  return lag ? std::to_string(*lag) : "-";
+}
+
+std::string_view state_of(const ClusterStatus& status, const NodeStatus& node) {
+  if (node.refused) return "refuses";
+  if (!node.up()) return "unreachable";
+  const std::string_view membership = node.info.text("raft_membership");
+  if (membership == "removed" || membership == "waiting") return membership;
+  return status.is_cut_off(node) ? "cut off" : "up";
+}
+
+std::string state_text(const ClusterStatus& status, const NodeStatus& node) {
+  const std::string_view state = state_of(status, node);
+  return node.up() ? std::string(state) : fmt::format("{} ({})", state, node.trouble);
+}
+
+std::string summary(const ClusterStatus& status) {
+  if (const auto mixed = status.mixed()) return fmt::format("{}\n{}\n", mixed->what, mixed->advice);
+  std::string text = fmt::format("leader: {}, {} of {} members up", leader_name(status.leader_id),
+                                 status.up, status.members);
+  if (status.healthy()) return text + "\n";
+  for (const NodeStatus& node : status.nodes) {
+    const Refusal* refusal = node.refused ? refusal_in(node.trouble) : nullptr;
+    if (refusal != nullptr) {
+      return fmt::format("{}.\n{}: {}\n", text, node.address.to_string(), refusal->advice);
+    }
+  }
+  text += status.up > status.members / 2
+              ? ": an election may be running, ask again"
+              : fmt::format(
+                    ": {} must be up before anything can be written; start the others, or "
+                    "check --nodes",
+                    status.members / 2 + 1);
+  return text + "\n";
+}
+
+std::string table_of(const ClusterStatus& status) {
+  std::vector<std::vector<std::string>> rows = {{"node", "address", "role", "term", "leader",
+                                                 "commit/applied/last", "lag", "snapshot_index",
+                                                 "keys", "state"}};
+  for (const NodeStatus& node : status.nodes) {
+    std::vector<std::string> row = {name_of(node), node.address.to_string()};
+    if (node.up()) {
+      row.insert(
+          row.end(),
+          {node.role, std::to_string(node.term), leader_name(node.leader_id),
+           fmt::format("{}/{}/{}", node.commit_index, node.applied_index, node.last_index),
+           lag_text(status, node), std::to_string(node.snapshot_index), std::to_string(node.keys)});
+    } else {
+      row.insert(row.end(), {"-", "-", "-", "-", lag_text(status, node), "-", "-"});
+    }
+    row.push_back(state_text(status, node));
+    rows.push_back(std::move(row));
+  }
+  return format_table(rows);
+}
+
+std::string long_form_of(const ClusterStatus& status) {
+  std::string out;
+  for (const NodeStatus& node : status.nodes) {
+    out += fmt::format("node: {}\n  address: {}\n  state: {}\n", name_of(node),
+                       node.address.to_string(), state_text(status, node));
+    if (node.up()) {
+      out += fmt::format(
+          "  role: {}\n  term: {}\n  leader: {}\n  commit_index: {}\n  applied_index: {}\n"
+          "  last_index: {}\n  lag: {}\n  snapshot_index: {}\n  keys: {}\n",
+          node.role, node.term, leader_name(node.leader_id), node.commit_index, node.applied_index,
+          node.last_index, lag_text(status, node), node.snapshot_index, node.keys);
+      for (const auto& [field, value] : node.info.fields()) {
+        if (field.starts_with("raft_") || field == "raftkv_version") {
+          out += fmt::format("  {}: {}\n", field, value);
+        }
+      }
+    }
+    out += "\n";
+  }
+  return out;
+}
+
+Json json_of(const ClusterStatus& status) {
+  Json nodes = Json::array();
+  for (const NodeStatus& node : status.nodes) {
+    Json one = {{"node", name_of(node)},
+                {"address", node.address.to_string()},
+                {"state", state_of(status, node)}};
+    if (!node.up()) one["reason"] = node.trouble;
+    if (const auto lag = status.lag_of(node)) one["lag"] = *lag;
+    if (node.up()) {
+      one.update({{"id", node.id},
+                  {"role", node.role},
+                  {"term", node.term},
+                  {"leader", node.leader_id},
+                  {"commit_index", node.commit_index},
+                  {"applied_index", node.applied_index},
+                  {"last_index", node.last_index},
+                  {"snapshot_index", node.snapshot_index},
+                  {"digest_mismatches", node.info.number("raft_digest_mismatches").value_or(0)},
+                  {"digest_last_ok_time", node.info.number("raft_digest_last_ok_time").value_or(0)},
+                  {"keys", node.keys}});
+    }
+    nodes.push_back(std::move(one));
+  }
+  Json object = {{"healthy", status.healthy()}, {"up", status.up},
+                 {"members", status.members},   {"leader_id", status.leader_id},
+                 {"leader_address", nullptr},   {"nodes", std::move(nodes)}};
+  if (const NodeStatus* leader = status.leader()) {
+    object["leader_address"] = leader->address.to_string();
+  }
+  return object;
+}
+
+class StatusCommand : public CliCommand {
+ public:
+  void declare(Flags& flags) override {
+    flags.toggle("long", &long_, "all figures of each node, one per line, instead of the table");
+    flags.toggle("watch", &watch_,
+                 "show the state again and again, until q or Ctrl-C. If the output is not a\n"
+                 "      terminal, print a block of text each time");
+    flags.number("interval", &interval_s_, 1, 3600, "seconds between two updates of --watch");
+  }
+
+  int run(const Console& console, const std::vector<Address>& nodes,
+          const CommonFlags& common) override {
+    if (watch_ && (common.json || long_)) {
+      console.err("raftkv-cli: status: --watch has its own form, without --json and --long\n");
+      return kExitUsage;
+    }
+    if (watch_) return watch_cluster(console, nodes, std::chrono::seconds(interval_s_));
+    const auto patience = std::chrono::milliseconds(std::min(kPatienceMs, common.timeout_ms));
+    const ClusterStatus status = query_status(nodes, patience);
+    if (common.json) {
+      console.out(json_of(status).dump(2, ' ', false, Json::error_handler_t::replace) + "\n");
+    } else {
+      console.out((long_ ? long_form_of(status) : table_of(status)) + summary(status));
+    }
+    return status.healthy() ? kExitOk : kExitFailed;
+  }
+
+ private:
+  bool long_ = false;
+  bool watch_ = false;
+  int64_t interval_s_ = 1;
+};
+
+}  // namespace
+
+std::unique_ptr<CliCommand> make_status_command() {
+  return std::make_unique<StatusCommand>();
+}
+
+}  // namespace raftkv::client

@@ -1,0 +1,27 @@
+// Finds out what is wrong with a cluster. Most findings come from the nodes themselves
+// (server/health/findings.h). This file adds those for which a client must ask all nodes and
+// compare the answers.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "client/cli/status/finding.h"
+#include "client/cli/status/node_status.h"
+
+namespace raftkv::client {
+
+struct Diagnosis {
+  std::string summary;            // "All is well: ...", empty if there are findings
+  std::vector<Finding> findings;  // the gravest first
+};
+
+// The node that knows most about the cluster: the leader, else a follower of the newest leader.
+// Null if no node has sent findings.
+const NodeStatus* best_witness(const ClusterStatus& status);
+
+// Nothing if no node has sent findings.
+std::optional<Diagnosis> diagnose(const ClusterStatus& status);
+
+}  // namespace raftkv::client

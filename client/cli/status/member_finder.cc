@@ -1,0 +1,91 @@
+#include "client/cli/status/member_finder.h"
+
+#include <arpa/inet.h>
+#include <ifaddrs.h>
+#include <netdb.h>
+#include <netinet/in.h>
+
+#include <algorithm>
+#include <array>
+#include <functional>
+#include <memory>
+
+namespace raftkv::client {
+namespace {
+
+std::string number_of(const sockaddr* address) {
+  std::array<char, INET6_ADDRSTRLEN> text{};
+  const void* bytes = nullptr;
+  if (address->sa_family == AF_INET) {
+    bytes = &reinterpret_cast<const sockaddr_in*>(address)->sin_addr;
+  } else if (address->sa_family == AF_INET6) {
+    bytes = &reinterpret_cast<const sockaddr_in6*>(address)->sin6_addr;
+  } else {
+    return "";
+  }
+  const char* written = inet_ntop(address->sa_family, bytes, text.data(), text.size());
+  return written == nullptr ? "" : written;
+}
+
+std::set<std::string> resolve(const std::string& host) {
+  addrinfo hints{};
+  hints.ai_socktype = SOCK_STREAM;
+  addrinfo* found = nullptr;
+  std::set<std::string> numbers;
+  if (getaddrinfo(host.c_str(), nullptr, &hints, &found) != 0) return numbers;
+  const std::unique_ptr<addrinfo, decltype(&freeaddrinfo)> owned(found, &freeaddrinfo);
+  for (const addrinfo* one = found; one != nullptr; one = one->ai_next) {
+    numbers.insert(number_of(one->ai_addr));
+  }
+  return numbers;
+}
+
+std::set<std::string> own_numbers() {
+  ifaddrs* found = nullptr;
+  std::set<std::string> numbers;
+  if (getifaddrs(&found) != 0) return numbers;
+  const std::unique_ptr<ifaddrs, decltype(&freeifaddrs)> owned(found, &freeifaddrs);
+  for (const ifaddrs* one = found; one != nullptr; one = one->ifa_next) {
+    if (one->ifa_addr != nullptr) numbers.insert(number_of(one->ifa_addr));
+  }
+  return numbers;
+}
+
+bool meet(const std::set<std::string>& some, const std::set<std::string>& others) {
+  return std::ranges::any_of(some, [&](const std::string& one) { return others.contains(one); });
+}
+
+}  // namespace
+
+const MemberFinder::Place& MemberFinder::place_of(const std::string& host) {
+  const auto known = places_.find(host);
+  if (known != places_.end()) return known->second;
+  Place place{.numbers = resolve(host)};
+  place.here = meet(place.numbers, own_numbers()) ||
+               std::ranges::any_of(place.numbers, [](const std::string& number) {
+                 return number == "::1" || number.starts_with("127.");
+               });
+  return places_.emplace(host, std::move(place)).first->second;
+}
+
+const MemberView* MemberFinder::find(const MembersView& view, const Address& address) {
+  const auto only = [&](const std::function<bool(const Address&)>& is_meant) {
+    const MemberView* found = nullptr;
+    for (const MemberView& member : view.members) {
+      const auto at = parse_address(member.client);
+      if (!at || at->port != address.port || !is_meant(*at)) continue;
+      if (found != nullptr) return static_cast<const MemberView*>(nullptr);
+      found = &member;
+    }
+    return found;
+  };
+  if (const auto* same = only([&](const Address& at) { return at == address; })) return same;
+  const Place& place = place_of(address.host);
+  const auto* meant =
+      only([&](const Address& at) { return meet(place.numbers, place_of(at.host).numbers); });
+  // This machine has several addresses, and the cluster may know it by another one.
+  if (meant != nullptr || !place.here) return meant;
+  return only([&](const Address& at) { return place_of(at.host).here; });
+}
+
+}  // namespace raftkv::client

@@ -1,0 +1,30 @@
+// Finds the member at an address, also if the user writes the address differently than the cluster:
+// "localhost" for 127.0.0.1, or a host name for its IP address.
+#pragma once
+
+#include <map>
+#include <set>
+#include <string>
+
+#include "client/address.h"
+#include "client/cli/status/members_view.h"
+
+namespace raftkv::client {
+
+class MemberFinder {
+ public:
+  // Null if no member fits, or more than one. May block while the system's resolver looks up a host
+  // name, which happens once for each name.
+  const MemberView* find(const MembersView& view, const Address& address);
+
+ private:
+  struct Place {
+    std::set<std::string> numbers;  // the IP addresses of the host
+    bool here = false;              // one of them belongs to this machine
+  };
+  const Place& place_of(const std::string& host);
+
+  std::map<std::string, Place> places_;  // by host
+};
+
+}  // namespace raftkv::client

@@ -1,0 +1,280 @@
+#include "client/cli/status/node_status.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <functional>
+#include <set>
+#include <thread>
+
+#include "client/connection.h"
+
+namespace raftkv::client {
+namespace {
+
+using Question = std::vector<std::string>;
+
+const std::vector<Question> kQuestions = {{"INFO", "server", "memory", "stats", "keyspace", "raft"},
+                                          {"RAFT.MEMBERS", "LIST"},
+                                          {"RAFT.FINDINGS"}};
+
+// Stores the reply to `question` in `node`. The error says why the node refuses to answer.
+std::expected<void, std::string> take_answer(NodeStatus& node, const Question& question,
+                                             const Reply& reply) {
+  if (question[0] == "RAFT.MEMBERS") {
+    if (auto view = parse_members(reply)) node.membership = *std::move(view);
+  } else if (question[0] == "RAFT.FINDINGS") {
+    node.findings = parse_findings(reply);
+  } else if (question[0] == "RAFT.EVENTS") {
+    node.events = parse_events(reply, fmt::format("n{}", node.id));
+  } else if (reply.is_error()) {
+    node.refused = true;
+    return std::unexpected(reply.text);
+  } else {
+    node.info.add(reply.text);
+    read_info(node);
+  }
+  return {};
+}
+
+std::expected<void, std::string> ask_all(NodeStatus& node, const std::vector<Question>& questions,
+                                         Connection& connection, Deadline deadline) {
+  for (const Question& question : questions) connection.append(question);
+  for (const Question& question : questions) {
+    const auto reply = connection.receive(deadline);
+    if (!reply) {
+      return std::unexpected(reply.error() == "timed out" ? "no answer in time" : reply.error());
+    }
+    if (auto taken = take_answer(node, question, *reply); !taken) return taken;
+  }
+  return {};
+}
+
+// Calls `visit` with the value of each raft_peerN field of the leader.
+void for_each_peer(const NodeStatus& leader, const std::function<void(std::string_view)>& visit) {
+  for (size_t i = 0;; ++i) {
+    const std::string_view peer = leader.info.text(fmt::format("raft_peer{}", i));
+    if (peer.empty()) return;
+    visit(peer);
+  }
+}
+
+// The leader's raft_peerN field about `node`; empty if there is none.
+std::string_view peer_of(const NodeStatus& leader, const NodeStatus& node) {
+  std::string_view found;
+  for_each_peer(leader, [&](std::string_view peer) {
+    if (node.id != 0 && info_part(peer, "id") == std::to_string(node.id)) found = peer;
+  });
+  return found;
+}
+
+bool in_different_clusters(const NodeStatus& one, const NodeStatus& other) {
+  const auto differ = [&](std::string_view field) {
+    const std::string_view first = one.info.text(field);
+    const std::string_view second = other.info.text(field);
+    return !first.empty() && !second.empty() && first != second;
+  };
+  // Nodes that are started alone with the same settings derive the same id for their clusters.
+  return differ("raft_cluster_id") || (one.id == other.id && differ("run_id"));
+}
+
+}  // namespace
+
+std::string name_of(const NodeStatus& node) {
+  return node.id == 0 ? "?" : fmt::format("n{}", node.id);
+}
+
+void read_info(NodeStatus& node) {
+  const InfoText& info = node.info;
+  const auto id = info.number("raft_node_id");
+  if (!id) {
+    node.trouble = "not a RaftKV node: INFO has no raft_node_id";
+    return;
+  }
+  node.id = *id;
+  node.role = info.text("raft_role");
+  node.term = info.number("raft_term").value_or(0);
+  node.leader_id = info.number("raft_leader_id").value_or(0);
+  node.commit_index = info.number("raft_commit_index").value_or(0);
+  node.applied_index = info.number("raft_applied_index").value_or(0);
+  node.last_index = info.number("raft_last_index").value_or(0);
+  node.snapshot_index = info.number("raft_snapshot_index").value_or(0);
+  node.keys = 0;
+  for (const auto& [field, value] : info.fields()) {
+    if (!field.starts_with("db") || !info_number(std::string_view(field).substr(2))) continue;
+    node.keys += info_number(info_part(value, "keys")).value_or(0);
+  }
+}
+
+void summarize(ClusterStatus& status) {
+  status.leader_id = 0;
+  status.up = 0;
+  // Learners and removed nodes do not count for the majority.
+  const auto votes = [](const NodeStatus& node) {
+    const std::string_view membership = node.info.text("raft_membership");
+    return membership.empty() || membership == "voter" || membership == "leaving";
+  };
+  status.members = status.nodes.size();
+  uint64_t leader_term = 0;
+  uint64_t members_term = 0;
+  std::set<uint64_t> counted;  // by id, because a node may be asked at two addresses
+  for (const NodeStatus& node : status.nodes) {
+    if (!node.up()) continue;
+    if (node.leader_id != 0 && node.term >= leader_term) {
+      leader_term = node.term;
+      status.leader_id = node.leader_id;
+    }
+    auto members = node.info.number("raft_voters");
+    if (!members) members = node.info.number("raft_members");
+    if (members && *members > 0 && node.term >= members_term) {
+      members_term = node.term;
+      status.members = *members;
+    }
+  }
+  for (const NodeStatus& node : status.nodes) {
+    if (!node.up() || !votes(node) || status.is_cut_off(node)) continue;
+    if (counted.insert(node.id).second) ++status.up;
+  }
+}
+
+std::optional<Finding> ClusterStatus::mixed() const {
+  for (const NodeStatus& one : nodes) {
+    for (const NodeStatus& other : nodes) {
+      if (!one.up() || !other.up() || !in_different_clusters(one, other)) continue;
+      return Finding{"error", "other-cluster", 0,
+                     fmt::format("{} and {} belong to different clusters, and share no data.",
+                                 one.address.to_string(), other.address.to_string()),
+                     "Check --nodes, and that all nodes were started with the same --cluster."};
+    }
+  }
+  return std::nullopt;
+}
+
+const NodeStatus* ClusterStatus::leader() const {
+  const NodeStatus* found = nullptr;
+  for (const NodeStatus& node : nodes) {
+    if (node.up() && node.id == leader_id && node.role == "leader") found = &node;
+  }
+  return found;
+}
+
+const MembersView* ClusterStatus::membership() const {
+  const MembersView* newest = nullptr;
+  for (const NodeStatus& node : nodes) {
+    if (!node.membership) continue;
+    if (newest == nullptr || node.membership->index > newest->index) newest = &*node.membership;
+  }
+  return newest;
+}
+
+bool ClusterStatus::is_cut_off(const NodeStatus& node) const {
+  const NodeStatus* lead = leader();
+  if (!node.up() || lead == nullptr || !lead->membership) return false;
+  const MemberView* member = lead->membership->find(node.id);
+  return member != nullptr && !member->active.value_or(true);
+}
+
+std::optional<uint64_t> ClusterStatus::lag_of(const NodeStatus& node) const {
+  const NodeStatus* lead = leader();
+  if (lead == nullptr) return std::nullopt;
+  if (lead == &node) return 0;
+  const std::string_view peer = peer_of(*lead, node);
+  if (const auto lag = info_number(info_part(peer, "lag"))) return lag;
+  if (!node.up()) return std::nullopt;
+  return lead->last_index - std::min(lead->last_index, node.last_index);
+}
+
+void ClusterProbe::ask_node(NodeStatus& node, Contact& contact, Deadline deadline) const {
+  if (!contact.connection || !contact.connection->usable()) {
+    contact.connection.reset();
+    auto made = Connection::connect(node.address, deadline);
+    if (!made) {
+      node.trouble = made.error();
+      return;
+    }
+    contact.connection.emplace(*std::move(made));
+    contact.seen_us = 0;  // the node may have restarted
+  }
+  std::vector<Question> questions = kQuestions;
+  if (events_ == Events::kFollow) {
+    questions.push_back({"RAFT.EVENTS", "SINCE", std::to_string(contact.seen_us)});
+  }
+  if (const auto asked = ask_all(node, questions, *contact.connection, deadline); !asked) {
+    node.trouble = asked.error();
+    contact.connection.reset();
+    return;
+  }
+  if (!node.events.empty()) contact.seen_us = node.events.back().time_us;
+}
+
+void ClusterProbe::ask_nodes(std::vector<NodeStatus>& nodes, size_t first, Deadline deadline) {
+  std::vector<std::jthread> threads;
+  for (size_t i = first; i < nodes.size(); ++i) {
+    // The reference stays valid: a std::map does not move its elements.
+    Contact& contact = contacts_[nodes[i].address.to_string()];
+    threads.emplace_back(
+        [this, &node = nodes[i], &contact, deadline] { ask_node(node, contact, deadline); });
+  }
+}
+
+// Each node knows the members. So one answer is enough to find the other nodes, and to find the ids
+// of the nodes that do not answer.
+void ClusterProbe::find_members(ClusterStatus& status) {
+  const MembersView* view = status.membership();
+  if (view == nullptr) return;
+  for (NodeStatus& node : status.nodes) {
+    if (node.up()) continue;
+    const MemberView* member = finder_.find(*view, node.address);
+    if (member != nullptr) node.id = member->id;
+  }
+  std::vector<NodeStatus> unlisted;
+  for (const MemberView& member : view->members) {
+    const auto address = parse_address(member.client);
+    const bool listed =
+        std::ranges::find(status.nodes, member.id, &NodeStatus::id) != status.nodes.end();
+    if (address && !listed) unlisted.emplace_back(*address).id = member.id;
+  }
+  std::ranges::move(unlisted, std::back_inserter(status.nodes));
+}
+
+// Removes the events that were in an earlier answer. A node sends all its events again on each new
+// connection, and to each of its addresses.
+void ClusterProbe::forget_known_events(ClusterStatus& status) {
+  for (NodeStatus& node : status.nodes) {
+    if (node.events.empty()) continue;
+    const std::string_view run = node.info.text("run_id");
+    int64_t& seen_us = seen_us_[run.empty() ? node.address.to_string() : std::string(run)];
+    std::erase_if(node.events, [seen_us](const Event& event) { return event.time_us <= seen_us; });
+    if (!node.events.empty()) seen_us = node.events.back().time_us;
+  }
+}
+
+ClusterStatus ClusterProbe::ask(std::chrono::milliseconds timeout) {
+  ClusterStatus status;
+  for (const Address& address : nodes_) status.nodes.emplace_back(address);
+  ask_nodes(status.nodes, 0, Clock::now() + timeout);
+  find_members(status);
+  ask_nodes(status.nodes, nodes_.size(), Clock::now() + timeout);
+  summarize(status);
+  forget_known_events(status);
+  return status;
+}
+
+NodeStatus query_one(const Address& address, std::chrono::milliseconds timeout) {
+  NodeStatus node(address);
+  const Deadline deadline = Clock::now() + timeout;
+  auto connection = Connection::connect(address, deadline);
+  if (!connection) {
+    node.trouble = connection.error();
+  } else if (const auto asked = ask_all(node, {{"INFO", "raft"}}, *connection, deadline); !asked) {
+    node.trouble = asked.error();
+  }
+  return node;
+}
+
+ClusterStatus query_status(const std::vector<Address>& nodes, std::chrono::milliseconds timeout) {
+  return ClusterProbe(nodes).ask(timeout);
+}
+
+}  // namespace raftkv::client

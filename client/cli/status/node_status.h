@@ -1,0 +1,114 @@
+// Asks all nodes at the same time about themselves and the cluster.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "client/address.h"
+#include "client/cli/info_text.h"
+#include "client/cli/status/event.h"
+#include "client/cli/status/finding.h"
+#include "client/cli/status/member_finder.h"
+#include "client/cli/status/members_view.h"
+#include "client/connection.h"
+
+namespace raftkv::client {
+
+struct NodeStatus {
+  explicit NodeStatus(Address at) : address(std::move(at)) {}
+
+  Address address;
+  std::string trouble;   // why the node gave no answer; empty: it is up
+  bool refused = false;  // `trouble` is an error reply of the node, so its process runs
+  uint64_t id = 0;       // 0: unknown. Other nodes tell the id of a node that is not up
+
+  // Of a node that is up:
+  std::string role;  // leader, follower, candidate, precandidate
+  uint64_t term = 0;
+  uint64_t leader_id = 0;  // 0: the node knows none
+  uint64_t commit_index = 0;
+  uint64_t applied_index = 0;
+  uint64_t last_index = 0;
+  uint64_t snapshot_index = 0;
+  uint64_t keys = 0;
+  InfoText info;                          // all its fields
+  std::optional<MembersView> membership;  // as the node knows it
+  std::vector<Finding> findings;          // as the node sees the cluster; an old release has none
+  std::vector<Event> events;              // new ones; only with ClusterProbe::Events::kFollow
+
+  bool up() const { return trouble.empty(); }
+};
+
+struct ClusterStatus {
+  std::vector<NodeStatus> nodes;  // the given ones, then the other members that they named
+
+  // The leader of the highest term that the nodes know of; 0: none known.
+  uint64_t leader_id = 0;
+  uint64_t members = 0;  // the number of voters as the nodes tell it, else the number of `nodes`
+  uint64_t up = 0;       // voters that answer, without those that the leader does not hear
+
+  bool healthy() const { return leader_id != 0 && up > members / 2 && !mixed(); }
+  // Nothing if all nodes that answer belong to one cluster. Else a finding that names two that do
+  // not. The nodes can't know that, and each says that all is well.
+  std::optional<Finding> mixed() const;
+  const NodeStatus* leader() const;  // null if it is not up, or was not asked
+  // The newest membership that a node has told; null if none has.
+  const MembersView* membership() const;
+  // The node answers this client, but the leader has not heard it lately.
+  bool is_cut_off(const NodeStatus& node) const;
+  // How many entries of the leader's log the node lacks. The leader tells it; if not, the last
+  // indexes of both are compared. Nothing if it is unknown.
+  std::optional<uint64_t> lag_of(const NodeStatus& node) const;
+};
+
+// Asks a cluster repeatedly, over connections that stay open. `nodes` must not name an address
+// twice.
+class ClusterProbe {
+ public:
+  enum class Events : uint8_t { kNone, kFollow };
+
+  explicit ClusterProbe(std::vector<Address> nodes, Events events = Events::kNone)
+      : nodes_(std::move(nodes)), events_(events) {}
+
+  // Takes at most `timeout` for the given nodes, and as long again if they name other members.
+  ClusterStatus ask(std::chrono::milliseconds timeout);
+
+ private:
+  // What the probe keeps of a node between two calls of ask().
+  struct Contact {
+    std::optional<Connection> connection;
+    int64_t seen_us = 0;  // the time of the last event that came over this connection
+  };
+
+  void ask_nodes(std::vector<NodeStatus>& nodes, size_t first, Deadline deadline);
+  void ask_node(NodeStatus& node, Contact& contact, Deadline deadline) const;
+  void find_members(ClusterStatus& status);
+  void forget_known_events(ClusterStatus& status);
+
+  const std::vector<Address> nodes_;
+  const Events events_;
+  std::map<std::string, Contact> contacts_;  // by address
+  MemberFinder finder_;
+  // The time of the last event of each process, by its run id. Within one process the times of
+  // events only grow. After a restart they may not, because the clock may have been set back.
+  std::map<std::string, int64_t> seen_us_;
+};
+
+// Asks one node about itself.
+NodeStatus query_one(const Address& address, std::chrono::milliseconds timeout);
+// Asks the cluster once.
+ClusterStatus query_status(const std::vector<Address>& nodes, std::chrono::milliseconds timeout);
+
+// Sets the fields of `node` from its `info`. Sets `trouble` if that is not from a RaftKV node.
+void read_info(NodeStatus& node);
+// "n1", or "?" if its id is unknown.
+std::string name_of(const NodeStatus& node);
+// Computes the other fields of `status` from its nodes.
+void summarize(ClusterStatus& status);
+
+}  // namespace raftkv::client

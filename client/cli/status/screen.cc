@@ -1,0 +1,166 @@
+#include "client/cli/status/screen.h"
+
+#include <poll.h>
+#include <sys/ioctl.h>
+#include <sys/signalfd.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <chrono>
+#include <csignal>
+#include <cstdlib>
+
+namespace raftkv::client {
+namespace {
+
+constexpr char kCtrlC = '\x03';
+
+// To the terminal's second screen, without a cursor, and back.
+constexpr std::string_view kBegin = "\x1b[?1049h\x1b[?25l";
+constexpr std::string_view kEnd = "\x1b[?25h\x1b[?1049l";
+// Between these, a terminal that knows them does not show changes.
+constexpr std::string_view kHold = "\x1b[?2026h";
+constexpr std::string_view kShow = "\x1b[?2026l";
+constexpr std::string_view kHome = "\x1b[H";
+constexpr std::string_view kClearLine = "\x1b[K";
+constexpr std::string_view kClearBelow = "\x1b[J";
+constexpr std::string_view kPlain = "\x1b[0m";
+
+void write_out(std::string_view text) {
+  while (!text.empty()) {
+    const ssize_t written = write(STDOUT_FILENO, text.data(), text.size());
+    if (written < 0 && errno == EINTR) continue;
+    if (written <= 0) return;  // the terminal is gone
+    text.remove_prefix(static_cast<size_t>(written));
+  }
+}
+
+std::string_view colour_of(std::string_view severity) {
+  if (severity == "good") return "\x1b[1;32m";
+  if (severity == "warning") return "\x1b[1;33m";
+  if (severity == "error") return "\x1b[1;31m";
+  return "";
+}
+
+bool continues_character(char byte) {
+  return (static_cast<unsigned char>(byte) & 0xC0) == 0x80;
+}
+
+sigset_t caught_signals() {
+  sigset_t signals;
+  sigemptyset(&signals);
+  for (const int signal : {SIGINT, SIGTERM, SIGHUP, SIGWINCH}) sigaddset(&signals, signal);
+  return signals;
+}
+
+}  // namespace
+
+Screen::Screen() : colours_(std::getenv("NO_COLOR") == nullptr) {
+  const sigset_t signals = caught_signals();
+  pthread_sigmask(SIG_BLOCK, &signals, &signals_before_);
+  signals_ = signalfd(-1, &signals, SFD_CLOEXEC | SFD_NONBLOCK);
+  keys_ = tcgetattr(STDIN_FILENO, &before_) == 0;
+  if (keys_) {
+    // Read each key at once, without an echo. Ctrl-C is read as a key, too: as a signal it would
+    // also end a script that has started this process.
+    termios quiet = before_;
+    quiet.c_lflag &= ~static_cast<tcflag_t>(ICANON | ECHO | ISIG);
+    tcsetattr(STDIN_FILENO, TCSANOW, &quiet);
+  }
+  measure();
+  write_out(kBegin);
+}
+
+Screen::~Screen() {
+  write_out(kEnd);
+  if (keys_) tcsetattr(STDIN_FILENO, TCSAFLUSH, &before_);
+  if (signals_ >= 0) close(signals_);
+  pthread_sigmask(SIG_SETMASK, &signals_before_, nullptr);
+}
+
+void Screen::measure() {
+  winsize size{};
+  if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) != 0 || size.ws_col == 0 || size.ws_row == 0) return;
+  columns_ = size.ws_col;
+  rows_ = size.ws_row;
+}
+
+void Screen::draw(const std::vector<ScreenLine>& lines) {
+  std::string picture(kHold);
+  picture += kHome;
+  const size_t shown = std::min(lines.size(), rows_);
+  for (size_t i = 0; i < shown; ++i) {
+    const std::string_view colour = colours_ ? colour_of(lines[i].severity) : "";
+    picture += colour;
+    picture += fitting(lines[i].text, columns_);
+    if (!colour.empty()) picture += kPlain;
+    picture += kClearLine;
+    // A line feed in the last row would scroll the screen.
+    if (i + 1 < rows_) picture += "\r\n";
+  }
+  if (shown < rows_) picture += kClearBelow;
+  picture += kShow;
+  write_out(picture);
+}
+
+Screen::Event Screen::wait(Deadline deadline) {
+  std::array<pollfd, 2> sources = {
+      {{.fd = signals_, .events = POLLIN, .revents = 0},
+       {.fd = keys_ ? STDIN_FILENO : -1, .events = POLLIN, .revents = 0}}};
+  for (;;) {
+    const auto left = std::chrono::ceil<std::chrono::milliseconds>(deadline - Clock::now()).count();
+    const int ready =
+        poll(sources.data(), sources.size(), static_cast<int>(std::max<long>(0, left)));
+    if (ready < 0 && errno != EINTR) return Event::kEnd;
+    if (ready <= 0 && Clock::now() >= deadline) return Event::kTimeIsUp;
+    signalfd_siginfo signal{};
+    if (read(signals_, &signal, sizeof signal) == sizeof signal) {
+      if (signal.ssi_signo != SIGWINCH) return Event::kEnd;
+      measure();
+      return Event::kResized;
+    }
+    if (ready <= 0 || sources[1].revents == 0) continue;
+    char key = 0;
+    // The terminal is gone.
+    if (read(STDIN_FILENO, &key, 1) != 1) return Event::kEnd;
+    if (key == 'q' || key == 'Q' || key == kCtrlC) return Event::kEnd;
+  }
+}
+
+std::string fitting(std::string_view text, size_t columns) {
+  std::string line;
+  size_t characters = 0;
+  for (size_t i = 0; i < text.size(); ++i) {
+    if (!continues_character(text[i]) && ++characters > columns) break;
+    const auto byte = static_cast<unsigned char>(text[i]);
+    // Control characters have one byte, or two of which the first is this.
+    const bool two =
+        byte == 0xC2 && i + 1 < text.size() && static_cast<unsigned char>(text[i + 1]) < 0xA0;
+    if (two) ++i;
+    line += byte < 0x20 || byte == 0x7F || two ? '?' : text[i];
+  }
+  return line;
+}
+
+std::vector<std::string> wrapped(std::string_view text, size_t columns) {
+  std::vector<std::string> lines(1);
+  size_t used = 0;
+  while (!text.empty()) {
+    const std::string_view word = text.substr(0, text.find(' '));
+    text.remove_prefix(std::min(text.size(), word.size() + 1));
+    const auto length = static_cast<size_t>(
+        std::ranges::count_if(word, [](char byte) { return !continues_character(byte); }));
+    if (used != 0 && used + 1 + length > columns) {
+      lines.emplace_back();
+      used = 0;
+    }
+    if (used != 0) lines.back() += ' ';
+    lines.back() += word;
+    used += length + (used != 0 ? 1 : 0);
+  }
+  return lines;
+}
+
+}  // namespace raftkv::client

@@ -1,0 +1,196 @@
+#include "client/cli/status/watch.h"
+
+#include <fmt/chrono.h>
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <condition_variable>
+#include <mutex>
+#include <optional>
+#include <stop_token>
+#include <thread>
+#include <utility>
+
+#include "client/cli/status/diagnosis.h"
+#include "client/cli/text_table.h"
+
+namespace raftkv::client {
+namespace {
+
+// A node that does not answer within this time counts as down.
+// How often the screen looks for new answers.
+constexpr std::chrono::milliseconds kLook{100};
+constexpr size_t kAnyWidth = SIZE_MAX;
+// No column is left out for more than this of a long error.
+constexpr size_t kStateWidthMax = 30;
+
+std::string or_dash(std::string_view text) {
+  return text.empty() ? "-" : std::string(text);
+}
+
+std::string milliseconds_text(const InfoText& info, std::string_view field) {
+  const auto us = info.number(field);
+  return us ? fmt::format("{:.1f} ms", static_cast<double>(*us) / 1000) : "-";
+}
+
+std::vector<std::string> row_of(const ClusterStatus& status, const NodeStatus& node) {
+  const auto lag = status.lag_of(node);
+  std::vector<std::string> row = {name_of(node), node.address.to_string()};
+  const std::string behind = lag ? std::to_string(*lag) : "-";
+  if (!node.up()) {
+    row.insert(row.end(), {"-", "-", "-", behind, "-", "-", "-", node.trouble});
+    return row;
+  }
+  const std::string_view belonging = node.info.text("raft_membership");
+  const bool votes = belonging.empty() || belonging == "voter";
+  row.insert(row.end(), {votes ? node.role : std::string(belonging), std::to_string(node.term),
+                         std::to_string(node.applied_index), behind,
+                         or_dash(node.info.text("instantaneous_ops_per_sec")),
+                         or_dash(node.info.text("used_memory_human")),
+                         milliseconds_text(node.info, "raft_sync_us_last"), "up"});
+  return row;
+}
+
+std::vector<std::string> lines_of(std::string_view text) {
+  std::vector<std::string> lines;
+  while (!text.empty()) {
+    const size_t end = text.find('\n');
+    lines.emplace_back(text.substr(0, end));
+    text.remove_prefix(std::min(text.size(), lines.back().size() + 1));
+  }
+  return lines;
+}
+
+// Leaves out less important columns until the state, which is the last column, can be read.
+std::string nodes_table(const ClusterStatus& status, size_t columns) {
+  std::vector<std::vector<std::string>> rows = {{"node", "address", "role", "term", "applied",
+                                                 "lag", "ops/s", "memory", "last sync", "state"}};
+  for (const NodeStatus& node : status.nodes) rows.push_back(row_of(status, node));
+  size_t state_width = 0;
+  for (const auto& row : rows) state_width = std::max(state_width, row.back().size());
+  state_width = std::min(state_width, kStateWidthMax);
+  for (const char* dispensable : {"last sync", "memory", "term", "ops/s", "applied", "address"}) {
+    if (format_table(rows).find("state") + state_width <= columns) break;
+    const auto place = std::ranges::find(rows.front(), dispensable) - rows.front().begin();
+    for (auto& row : rows) row.erase(row.begin() + place);
+  }
+  return format_table(rows);
+}
+
+// Asks the nodes in a separate thread, so that the screen reacts to keys and a new size at once.
+class Asker {
+ public:
+  Asker(const std::vector<Address>& nodes, std::chrono::milliseconds interval)
+      : thread_([this, nodes, interval](const std::stop_token& ending) {
+          ClusterProbe probe(nodes, ClusterProbe::Events::kFollow);
+          while (!ending.stop_requested()) {
+            const Deadline next = Clock::now() + interval;
+            ClusterStatus status = probe.ask(kPatience);
+            std::unique_lock lock(mutex_);
+            news_.push_back(std::move(status));
+            wakeup_.wait_until(lock, ending, next, [] { return false; });
+          }
+        }) {}
+
+  std::vector<ClusterStatus> take() {
+    const std::lock_guard lock(mutex_);
+    return std::exchange(news_, {});
+  }
+
+ private:
+  std::mutex mutex_;
+  std::condition_variable_any wakeup_;
+  std::vector<ClusterStatus> news_;
+  std::jthread thread_;  // the last member, so that it ends before the others are destroyed
+};
+
+int watch_on_screen(const std::vector<Address>& nodes, std::chrono::milliseconds interval) {
+  std::optional<Screen> screen(std::in_place);
+  Asker asker(nodes, interval);
+  WatchView view;
+  bool known = false;
+  for (;;) {
+    const Screen::Event event = screen->wait(Clock::now() + kLook);
+    if (event == Screen::Event::kEnd) break;
+    std::vector<ClusterStatus> news = asker.take();
+    for (ClusterStatus& status : news) view.update(std::move(status));
+    known = known || !news.empty();
+    if (!news.empty() || (known && event == Screen::Event::kResized)) {
+      screen->draw(view.picture(screen->columns(), screen->rows()));
+    }
+  }
+  screen.reset();  // now, because ~Asker() may wait a second for an answer
+  return kExitOk;
+}
+
+}  // namespace
+
+void WatchView::update(ClusterStatus status) {
+  news_.clear();
+  for (NodeStatus& node : status.nodes) {
+    std::ranges::move(node.events, std::back_inserter(news_));
+    node.events.clear();
+  }
+  std::ranges::stable_sort(news_, {}, &Event::time_us);
+  events_.insert(events_.end(), news_.begin(), news_.end());
+  std::ranges::stable_sort(events_, {}, &Event::time_us);
+  while (events_.size() > kEventsMax) events_.pop_front();
+  status_ = std::move(status);
+}
+
+std::vector<ScreenLine> WatchView::head(size_t columns) const {
+  std::vector<ScreenLine> lines;
+  const auto say = [&](std::string_view text, std::string_view severity) {
+    for (std::string& line : wrapped(text, columns)) lines.push_back({std::move(line), severity});
+  };
+  const NodeStatus* witness = best_witness(status_);
+  if (witness == nullptr) {
+    say("No node answers.", "error");
+  } else if (const auto mixed = status_.mixed()) {
+    say(fmt::format("{} {}", mixed->what, mixed->advice), "error");
+  } else {
+    // The first finding says whether all is well. Only this one has a colour.
+    for (const Finding& finding : witness->findings) {
+      const bool first = &finding == &witness->findings.front();
+      say(fmt::format("{}{}{}", finding.what, finding.advice.empty() ? "" : " ", finding.advice),
+          first ? std::string_view(finding.severity) : "");
+    }
+  }
+  lines.push_back({""});
+  for (std::string& line : lines_of(nodes_table(status_, columns)))
+    lines.push_back({std::move(line)});
+  return lines;
+}
+
+std::vector<ScreenLine> WatchView::picture(size_t columns, size_t rows) const {
+  std::vector<ScreenLine> lines = head(columns);
+  lines.push_back({""});
+  for (auto event = events_.rbegin(); event != events_.rend() && lines.size() < rows; ++event) {
+    lines.push_back({event_line(*event)});
+  }
+  return lines;
+}
+
+std::string WatchView::block() const {
+  std::string text = fmt::format("{:%Y-%m-%d %H:%M:%S}\n", fmt::localtime(std::time(nullptr)));
+  for (const ScreenLine& line : head(kAnyWidth)) text += line.text + "\n";
+  for (size_t i = news_.size() - std::min(news_.size(), kNewsMax); i < news_.size(); ++i) {
+    text += event_line(news_[i]) + "\n";
+  }
+  return text + "\n";
+}
+
+int watch_cluster(const Console& console, const std::vector<Address>& nodes,
+                  std::chrono::milliseconds interval) {
+  if (console.out_is_terminal) return watch_on_screen(nodes, interval);
+  ClusterProbe probe(nodes, ClusterProbe::Events::kFollow);
+  WatchView view;
+  for (;;) {
+    const Deadline next = Clock::now() + interval;
+    view.update(probe.ask(kPatience));
+    console.out(view.block());
+    std::this_thread::sleep_until(next);
+  }
+}
+
+}  // namespace raftkv::client

@@ -1,0 +1,36 @@
+#!/usr/bin/env bash
+# Runs a cluster of real processes under load, injects faults, and then checks the replies that clients got.
+#
+#   scripts/dev/chaos.sh [--minutes M] [--nodes 5] [--faults LIST] [--seed S] [--dir DIR] [--netns]
+#                    [--keep] [-- server flags]
+#
+#   --minutes M     minutes of load with faults; default 2
+#   --faults LIST   some of kill,pause,partition,slow,disk,members,clock,transfer,rolling; default all. disk
+#                   needs root
+#   --seed S        the same seed gives the same faults; default: a random one, which is printed
+#   --dir DIR       the folder for histories, logs and the report; default: a new one in the build folder
+#   --netns         run each node in its own network namespace, and lose, delay, reorder and repeat packets,
+#                   instead of connecting the nodes through a proxy; needs root
+#   --keep          keep that folder also after a PASS
+#   -- ...          flags for every server, e.g. -- --read_mode=lease
+#
+# The last line is PASS or FAIL, and the exit code 0 or 1. docs/testing.md explains how to read a failure.
+# RAFTKV_BUILD_DIR=DIR uses the programs of another build; with RAFTKV_SKIP_BUILD=1 build/ is used as it is.
+set -euo pipefail
+# shellcheck source=scripts/lib.sh
+source "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
+
+for argument in "$@"; do
+  case "$argument" in
+    --) break ;;
+    -h | --help) usage; exit 0 ;;
+  esac
+done
+ensure_binaries
+if [[ -z "${RAFTKV_BUILD_DIR:-}" && "${RAFTKV_SKIP_BUILD:-0}" != 1 ]]; then
+  "$ROOT/scripts/bootstrap.sh" run test
+  "$ROOT/scripts/build.sh" release chaos_proxy chaos_router chaos_client chaos_clock
+fi
+export RAFTKV_BUILD_DIR
+RAFTKV_BUILD_DIR="$(build_dir)"
+exec_python tests.chaos.chaos "$@"

@@ -1,0 +1,64 @@
+#!/usr/bin/env bash
+# Runs Redis's own test suite on a cluster of three nodes, and compares the failures with
+# tests/compat/redis_suite/expected_failures.txt.
+#
+#   scripts/dev/redis_suite.sh [--unit NAME ...] [--source DIR] [--host HOST --port PORT] [--verbose] [-- server flags]
+#
+#   --unit NAME     only this unit, e.g. unit/type/hash; may be given several times
+#   --source DIR    a source tree of Redis 7.0; default: Debian's source package, downloaded into the build
+#                   folder. The package sources of this machine are not changed
+#   --host, --port  use a server that runs already, such as a stock Redis, instead of the cluster
+#   --verbose       also print the expected failures
+#   -- ...          flags for every server
+#
+# Exit code 1 if a test failed that is not on the list, or if a test on the list passed.
+# RAFTKV_BUILD_DIR=DIR uses the programs of another build; with RAFTKV_SKIP_BUILD=1 build/ is used as it is.
+set -euo pipefail
+# shellcheck source=scripts/lib.sh
+source "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
+
+source_dir=""
+arguments=()
+while (($#)); do
+  case "$1" in
+    -h | --help) usage; exit 0 ;;
+    --source)
+      (($# >= 2)) || die "--source needs a folder"
+      source_dir="$(absolute "$2")"
+      shift 2
+      ;;
+    --source=*) source_dir="$(absolute "${1#*=}")"; shift ;;
+    --) arguments+=("$@"); break ;;
+    *) arguments+=("$1"); shift ;;
+  esac
+done
+
+# fetch_source DIR: downloads the source package of Redis and unpacks it into DIR/redis-VERSION.
+fetch_source() {
+  local dir="$1" options
+  mkdir -p "$dir/apt/lists" "$dir/apt/cache" "$dir/apt/sources"
+  sed -E 's/^Types:.*/Types: deb-src/; s/^deb /deb-src /' /etc/apt/sources.list.d/debian.sources \
+    >"$dir/apt/sources/debian.sources"
+  options=(-qq -o Dir::Etc::sourcelist=/dev/null -o Dir::Etc::sourceparts="$dir/apt/sources"
+    -o Dir::State::lists="$dir/apt/lists" -o Dir::Cache="$dir/apt/cache" -o APT::Sandbox::User="$(id -un)")
+  say "Fetching the source package of Redis into $dir"
+  (cd "$dir" && apt-get "${options[@]}" update && apt-get "${options[@]}" source --only-source redis) \
+    >"$dir/fetch.log" 2>&1 || { tail -n 20 "$dir/fetch.log" >&2; die "apt-get could not fetch it"; }
+  rm -r "$dir/apt"
+}
+
+ensure_binaries
+[[ -n "${RAFTKV_BUILD_DIR:-}" || "${RAFTKV_SKIP_BUILD:-0}" == 1 ]] || "$ROOT/scripts/bootstrap.sh" run test
+if [[ -z "$source_dir" ]]; then
+  home="$(build_dir)/redis_suite"
+  find_source() { find "$home" -mindepth 1 -maxdepth 1 -type d -name 'redis-7.*' -print -quit 2>/dev/null || true; }
+  source_dir="$(find_source)"
+  if [[ -z "$source_dir" ]]; then
+    fetch_source "$home"
+    source_dir="$(find_source)"
+  fi
+fi
+[[ -r "$source_dir/tests/test_helper.tcl" ]] || die "'$source_dir' is not a source tree of Redis"
+export RAFTKV_BUILD_DIR
+RAFTKV_BUILD_DIR="$(build_dir)"
+exec_python tests.compat.redis_suite.suite --source "$source_dir" "${arguments[@]}"

@@ -1,0 +1,256 @@
+// COMMAND and its subcommands, which describe the command table to clients.
+
+#include <algorithm>
+#include <optional>
+#include <vector>
+
+#include "server/command/args/glob.h"
+#include "server/command/args/local_text.h"
+#include "server/command/table/describe.h"
+#include "server/command/table/doc_args.h"
+#include "server/command/table/host.h"
+
+namespace raftkv::server {
+namespace {
+
+const CommandTable& table() {
+  return CommandTable::instance();
+}
+
+// A call of some megabytes could name one command so often that its reply takes gigabytes.
+constexpr size_t kNamesMax = 10'000;
+constexpr char kTooManyNames[] = "ERR COMMAND describes 10000 commands at most in one call";
+
+void reply_all_infos(LocalContext& context) {
+  context.reply.array(table().all().size());
+  for (const CommandSpec* spec : table().all()) reply_info(context.reply, {nullptr, spec});
+}
+
+void command_count(LocalContext& context) {
+  context.reply.integer(static_cast<int64_t>(table().all().size()));
+}
+
+void command_info(LocalContext& context) {
+  const Args names = context.args.subspan(std::min<size_t>(2, context.args.size()));
+  if (names.empty()) return reply_all_infos(context);
+  if (names.size() > kNamesMax) return context.reply.error(kTooManyNames);
+  context.reply.array(names.size());
+  for (const std::string_view name : names) {
+    const NamedCommand command = find_named(table(), name);
+    if (command.spec) {
+      reply_info(context.reply, command);
+    } else {
+      context.reply.null();
+    }
+  }
+}
+
+// Unknown names are left out. COMMAND INFO replies with null for them.
+void command_docs(LocalContext& context) {
+  if (context.args.size() - 2 > kNamesMax) return context.reply.error(kTooManyNames);
+  std::vector<NamedCommand> commands;
+  for (const std::string_view name : context.args.subspan(2)) {
+    const NamedCommand command = find_named(table(), name);
+    if (command.spec) commands.push_back(command);
+  }
+  if (context.args.size() == 2) {
+    for (const CommandSpec* spec : table().all()) commands.push_back({nullptr, spec});
+  }
+  context.reply.map(commands.size());
+  for (const NamedCommand& command : commands) reply_docs(context.reply, command);
+}
+
+// --- keys of a command ----------------------------------------------------------------------
+
+// The command whose keys the client asks for. If it carries another command (RAFT.ONCE), returns
+// that one, and sets `args` to its arguments. Null after an error reply.
+const CommandSpec* keyed_command_or_reply(LocalContext& context, Args& args) {
+  const CommandSpec* spec = table().resolve(args);
+  if (spec) {
+    const WrappedCommand call = unwrap(*spec, args);
+    spec = call.spec;
+    args = call.args;
+  }
+  if (!spec) {
+    context.reply.error("ERR Invalid command specified");
+  } else if (spec->keys.empty()) {
+    context.reply.error("ERR The command has no key arguments");
+  } else if (!arity_fits(*spec, args.size())) {
+    context.reply.error("ERR Invalid number of arguments specified for command");
+  } else {
+    return spec;
+  }
+  return nullptr;
+}
+
+// The access to a key by this call, in case it depends on the options. `from_key`: the arguments
+// from the key on.
+uint32_t access_of(const CommandSpec& spec, uint32_t access, Args from_key) {
+  if (!(access & kKeyVariable)) return access;
+  const auto has = [&](size_t from, std::string_view wanted) {
+    return std::ranges::any_of(from_key.subspan(std::min(from, from_key.size())),
+                               [&](std::string_view word) { return same_word(word, wanted); });
+  };
+  if (std::string_view(spec.group) == "bitmap") {  // BITFIELD key [GET|SET|INCRBY ...] ...
+    const bool writes = has(1, "SET") || has(1, "INCRBY");
+    return writes ? access & ~kKeyVariable : kKeyRo | kKeyAccess;
+  }
+  return has(2, "GET") ? access & ~kKeyVariable : kKeyOw | kKeyUpdate;  // SET key value ...
+}
+
+struct KeyArgument {
+  std::string_view key;
+  uint32_t access;
+};
+
+// The keys of the call that the client asks about. Empty after an error reply.
+std::optional<std::vector<KeyArgument>> keys_or_reply(LocalContext& context) {
+  Args args = context.args.subspan(2);
+  const CommandSpec* spec = keyed_command_or_reply(context, args);
+  if (!spec) return std::nullopt;
+  std::vector<KeyArgument> keys;
+  for_each_key_place(*spec, args, [&](size_t place, uint32_t access) {
+    keys.push_back({args[place], access_of(*spec, access, args.subspan(place))});
+  });
+  if (keys.empty() && !(spec->flags & kNoMandatoryKeys)) {
+    context.reply.error("ERR Invalid arguments specified for command");
+    return std::nullopt;
+  }
+  return keys;
+}
+
+void command_getkeys(LocalContext& context) {
+  const auto keys = keys_or_reply(context);
+  if (!keys) return;
+  context.reply.array(keys->size());
+  for (const KeyArgument& one : *keys) context.reply.bulk(one.key);
+}
+
+void command_getkeysandflags(LocalContext& context) {
+  const auto keys = keys_or_reply(context);
+  if (!keys) return;
+  context.reply.array(keys->size());
+  for (const KeyArgument& one : *keys) {
+    context.reply.array(2);
+    context.reply.bulk(one.key);
+    const std::vector<std::string_view> names = key_access_names(one.access);
+    context.reply.set(names.size());
+    for (const std::string_view name : names) context.reply.simple(name);
+  }
+}
+
+// --- COMMAND LIST ---------------------------------------------------------------------------
+
+enum class ListFilter : uint8_t { kNone, kModule, kCategory, kPattern };
+
+bool is_listed(const NamedCommand& command, ListFilter filter, std::string_view value) {
+  switch (filter) {
+    case ListFilter::kNone:
+      return true;
+    case ListFilter::kModule:
+      return false;  // no command comes from a module
+    case ListFilter::kCategory:
+      return std::ranges::any_of(category_names(*command.spec), [&](std::string_view name) {
+        return same_word(name.substr(1), value);
+      });
+    case ListFilter::kPattern:
+      return glob_match(value, command.full_name(), Case::kIgnored);
+  }
+  return false;
+}
+
+void command_list(LocalContext& context) {
+  const Args args = context.args;
+  ListFilter filter = ListFilter::kNone;
+  std::string_view value;
+  if (args.size() == 5 && same_word(args[2], "FILTERBY")) {
+    if (same_word(args[3], "MODULE")) filter = ListFilter::kModule;
+    if (same_word(args[3], "ACLCAT")) filter = ListFilter::kCategory;
+    if (same_word(args[3], "PATTERN")) filter = ListFilter::kPattern;
+    value = args[4];
+  }
+  if (args.size() > 2 && filter == ListFilter::kNone) return context.reply.error(kSyntaxError);
+  std::vector<std::string> names;
+  const auto consider = [&](const NamedCommand& command) {
+    if (is_listed(command, filter, value)) names.push_back(command.full_name());
+  };
+  for (const CommandSpec* spec : table().all()) {
+    consider({nullptr, spec});
+    for (const CommandSpec& subcommand : spec->subcommands) consider({spec, &subcommand});
+  }
+  context.reply.array(names.size());
+  for (const std::string& name : names) context.reply.bulk(name);
+}
+
+// --- declarations ---------------------------------------------------------------------------
+
+constexpr uint32_t kCommandFlags = kLoading | kStale | kConnectionCategory;
+
+constexpr ArgDoc kNamesArgument[] = {
+    {.name = "command-name", .type = "string", .flags = ArgDoc::kOptional | ArgDoc::kMultiple}};
+constexpr ArgDoc kCallArguments[] = {
+    {.name = "command", .type = "string"},
+    {.name = "arg", .type = "string", .flags = ArgDoc::kOptional | ArgDoc::kMultiple}};
+constexpr ArgDoc kListFilters[] = {{.name = "module-name", .type = "string", .token = "MODULE"},
+                                   {.name = "category", .type = "string", .token = "ACLCAT"},
+                                   {.name = "pattern", .type = "pattern", .token = "PATTERN"}};
+constexpr ArgDoc kCommandListArguments[] = {{.name = "filterby",
+                                             .type = "oneof",
+                                             .token = "FILTERBY",
+                                             .flags = ArgDoc::kOptional,
+                                             .children = kListFilters}};
+
+constexpr CommandSpec subcommand(const char* name, int arity, LocalHandler handler,
+                                 const char* summary, const char* since, const char* complexity,
+                                 std::span<const ArgDoc> arguments = {}, const char* tips = "") {
+  return {.name = name,
+          .arity = arity,
+          .flags = kCommandFlags,
+          .keys = {},
+          .local = handler,
+          .group = "server",
+          .summary = summary,
+          .since = since,
+          .complexity = complexity,
+          .arguments = arguments,
+          .tips = tips};
+}
+
+constexpr char kAnyOrder[] = "nondeterministic_output_order";
+
+constexpr CommandSpec kCommandSubcommands[] = {
+    subcommand("count", 2, command_count, "Returns the number of commands.", "2.8.13", "O(1)"),
+    subcommand("docs", -2, command_docs, "Returns the documentation of some or all commands.",
+               "7.0.0", "O(N) with N commands", kNamesArgument, kAnyOrder),
+    subcommand("getkeys", -4, command_getkeys, "Returns the keys among the arguments of a call.",
+               "2.8.13", "O(N) with N arguments", kCallArguments),
+    subcommand("getkeysandflags", -4, command_getkeysandflags,
+               "Returns the keys among the arguments of a call, and what it does with them.",
+               "7.0.0", "O(N) with N arguments", kCallArguments),
+    subcommand("help", 2, reply_help, "Lists the subcommands.", "5.0.0", "O(1)"),
+    subcommand("info", -2, command_info, "Returns the facts of some or all commands.", "2.8.13",
+               "O(N) with N commands", kNamesArgument, kAnyOrder),
+    subcommand("list", -2, command_list, "Returns the names of some or all commands.", "7.0.0",
+               "O(N) with N commands", kCommandListArguments, kAnyOrder),
+};
+
+}  // namespace
+
+std::span<const CommandSpec> command_commands() {
+  static constexpr CommandSpec kCommands[] = {
+      {.name = "command",
+       .arity = -1,
+       .flags = kCommandFlags,
+       .keys = {},
+       .local = command_info,
+       .group = "server",
+       .summary = "Returns the facts of all commands.",
+       .since = "2.8.13",
+       .complexity = "O(N) with N commands",
+       .subcommands = kCommandSubcommands,
+       .tips = kAnyOrder},
+  };
+  return kCommands;
+}
+
+}  // namespace raftkv::server

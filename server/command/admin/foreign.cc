@@ -1,0 +1,216 @@
+// Commands of Redis about its own replication and files, and LOLWUT. Some do what comes closest in
+// this cluster. The others reply with an error that says why they can't.
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "server/command/admin/version.h"
+#include "server/command/args/local_text.h"
+#include "server/command/table/families.h"
+#include "server/command/table/host.h"
+
+namespace raftkv::server {
+namespace {
+
+struct FailoverCall {
+  std::string_view host{};  // empty: to the most caught-up follower
+  std::string_view port{};
+  bool abort = false;
+  bool force = false;
+};
+
+// Empty after an error reply.
+std::optional<FailoverCall> failover_or_reply(LocalContext& context) {
+  const Args words = context.args;
+  const auto refuse = [&](const char* error) {
+    context.reply.error(error);
+    return std::nullopt;
+  };
+  FailoverCall call;
+  for (size_t i = 1; i < words.size(); ++i) {
+    const size_t left = words.size() - i - 1;
+    if (same_word(words[i], "abort")) {
+      call.abort = true;
+    } else if (same_word(words[i], "force")) {
+      call.force = true;
+    } else if (same_word(words[i], "to") && left >= 2) {
+      call.host = words[i + 1];
+      call.port = words[i + 2];
+      i += 2;
+    } else if (same_word(words[i], "timeout") && left >= 1) {
+      const std::optional<int64_t> timeout_ms = parse_integer(words[++i]);
+      if (!timeout_ms) return refuse(kNotAnInteger);
+      if (*timeout_ms <= 0) return refuse("ERR FAILOVER timeout must be greater than 0");
+    } else {
+      return refuse(kSyntaxError);
+    }
+  }
+  if (call.abort && words.size() > 2) return refuse(kSyntaxError);
+  return call;
+}
+
+// The member with this address for clients, 0 if there is none.
+uint64_t member_at(const Host& host, std::string_view address, std::string_view port) {
+  for (const Member& member : host.members()) {
+    if (member.client_host == address && std::to_string(member.client_port) == port) {
+      return member.id;
+    }
+  }
+  return 0;
+}
+
+void failover(LocalContext& context) {
+  const std::optional<FailoverCall> call = failover_or_reply(context);
+  if (!call) return;
+  Host& host = context.host;
+  if (call->abort) {
+    return context.reply.error(host.handing_over()
+                                   ? "ERR leadership is being handed over. That can't be stopped, "
+                                     "and takes no longer than an election timeout"
+                                   : "ERR No failover in progress.");
+  }
+  if (host.handing_over()) return context.reply.error("ERR FAILOVER already in progress.");
+  if (host.raft_status().role != raft::Role::kLeader) {
+    return context.reply.error("ERR FAILOVER is not valid when server is a replica.");
+  }
+  if (call->force) {
+    return context.reply.error(
+        "ERR FAILOVER can't be forced: a node that lacks acknowledged writes can't lead");
+  }
+  const uint64_t target = call->host.empty() ? 0 : member_at(host, call->host, call->port);
+  if (!call->host.empty() && (target == 0 || target == host.self_id())) {
+    return context.reply.error("ERR FAILOVER target HOST and PORT is not a replica.");
+  }
+  if (!host.transfer_leadership(target)) {
+    return context.reply.error("ERR FAILOVER requires connected replicas.");
+  }
+  context.reply.ok();
+}
+
+// The log corresponds to Redis's append only file. A snapshot makes it shorter.
+void bgrewriteaof(LocalContext& context) {
+  const SnapshotStatus status = context.host.snapshot_status();
+  if (status.in_progress || status.requested) {
+    return context.reply.error("ERR Background append only file rewriting already in progress");
+  }
+  context.host.request_snapshot();
+  context.reply.simple("Background append only file rewriting started");
+}
+
+void no_replication(LocalContext& context) {
+  context.reply.error(
+      "ERR nodes replicate by Raft, and not by Redis's protocol. raftkv-cli export copies all "
+      "data into an RDB file");
+}
+
+void lolwut(LocalContext& context) {
+  constexpr std::string_view kRaft =
+      "              |\\\n"
+      "              | \\\n"
+      "              |  \\\n"
+      "              |___\\\n"
+      "       _______|_______\n"
+      "      (_)(_)(_)(_)(_)(_)\n"
+      " ~~~  ~~~~~  ~~~~~~  ~~~~~  ~~\n"
+      "\n"
+      "Three of five are enough.\n";
+  context.reply.verbatim(
+      "txt", fmt::format("{}\nRedis ver. {}, RaftKV {}\n", kRaft, kRedisVersion, kRaftkvVersion));
+}
+
+constexpr ArgDoc kTarget[] = {
+    {.name = "host", .type = "string"},
+    {.name = "port", .type = "integer"},
+    {.name = "force", .type = "pure-token", .token = "FORCE", .flags = ArgDoc::kOptional}};
+constexpr ArgDoc kFailoverArguments[] = {
+    {.name = "target",
+     .type = "block",
+     .token = "TO",
+     .flags = ArgDoc::kOptional,
+     .children = kTarget},
+    {.name = "abort", .type = "pure-token", .token = "ABORT", .flags = ArgDoc::kOptional},
+    {.name = "milliseconds", .type = "integer", .token = "TIMEOUT", .flags = ArgDoc::kOptional}};
+constexpr ArgDoc kLolwutArguments[] = {
+    {.name = "version", .type = "integer", .token = "VERSION", .flags = ArgDoc::kOptional}};
+constexpr ArgDoc kPsyncArguments[] = {{.name = "replicationid", .type = "string"},
+                                      {.name = "offset", .type = "integer"}};
+
+constexpr char kNoReplication[] = "Always an error: nodes replicate by Raft.";
+constexpr uint32_t kReplication = kAdmin | kNoScript | kNoAsyncLoading | kNoMulti;
+
+}  // namespace
+
+std::span<const CommandSpec> foreign_commands() {
+  static const CommandSpec kCommands[] = {
+      {.name = "failover",
+       .arity = -1,
+       .flags = kAdmin | kNoScript | kStale | kNoMulti,
+       .keys = {},
+       .local = failover,
+       .group = "server",
+       .summary = "Hands over leadership to another node.",
+       .since = "6.2.0",
+       .complexity = "O(1)",
+       .arguments = kFailoverArguments,
+       .remark =
+           "`OK` when it has begun; `RAFT.TRANSFER` waits for the end. No acknowledged write is "
+           "lost, so it can't be forced. It gives up after an election timeout, whatever "
+           "`TIMEOUT` says."},
+      {.name = "bgrewriteaof",
+       .arity = 1,
+       .flags = kAdmin | kNoScript | kNoAsyncLoading,
+       .keys = {},
+       .local = bgrewriteaof,
+       .group = "server",
+       .summary = "Makes the log shorter, by a snapshot.",
+       .since = "1.0.0",
+       .complexity = "O(1)",
+       .remark = "As BGSAVE."},
+      {.name = "sync",
+       .arity = 1,
+       .flags = kReplication,
+       .keys = {},
+       .local = no_replication,
+       .group = "server",
+       .summary = "Would send all data, and then all writes, as Redis does to its replicas.",
+       .since = "1.0.0",
+       .complexity = "O(1)",
+       .remark = kNoReplication},
+      {.name = "psync",
+       .arity = -3,
+       .flags = kReplication,
+       .keys = {},
+       .local = no_replication,
+       .group = "server",
+       .summary = "Would send the writes since an offset, as Redis does to its replicas.",
+       .since = "2.8.0",
+       .complexity = "O(1)",
+       .arguments = kPsyncArguments,
+       .remark = kNoReplication},
+      {.name = "replconf",
+       .arity = -1,
+       .flags = kAdmin | kNoScript | kLoading | kStale | kAllowBusy,
+       .keys = {},
+       .local = no_replication,
+       .group = "server",
+       .summary = "Would tell what a replica of Redis is able to.",
+       .since = "3.0.0",
+       .complexity = "O(1)",
+       .remark = kNoReplication},
+      {.name = "lolwut",
+       .arity = -1,
+       .flags = kReadonly | kFast,
+       .keys = {},
+       .local = lolwut,
+       .group = "server",
+       .summary = "Draws something, and tells the version.",
+       .since = "5.0.0",
+       .complexity = "O(1)",
+       .arguments = kLolwutArguments,
+       .remark = "One drawing, whatever `VERSION` says."},
+  };
+  return kCommands;
+}
+
+}  // namespace raftkv::server

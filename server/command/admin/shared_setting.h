@@ -1,0 +1,45 @@
+// Settings that all nodes have in common. CONFIG SET of such a setting is a write, RAFT.SETTING.
+// All nodes change it at the same place in the log, and nodes that start or join later get it, too.
+#pragma once
+
+#include <expected>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/command/admin/eviction.h"
+#include "server/command/table/command.h"
+
+namespace raftkv::server {
+
+inline constexpr std::string_view kNotifyEvents = "notify-keyspace-events";
+
+struct SharedValues {
+  EventClasses events;  // that clients get
+  EvictionSettings eviction;
+
+  static std::span<const std::string_view> names();
+  // For docs/settings.md. `name` must be one of names().
+  static std::string_view meaning(std::string_view name);
+  // The value as CONFIG GET shows it. `name` must be one of names(), in any case.
+  std::string text(std::string_view name) const;
+  // The error is the reason alone, in Redis's words.
+  std::expected<void, std::string> set(std::string_view name, std::string_view value);
+};
+
+// Why a CONFIG SET that names such a setting is refused; empty if it names none, or may run.
+std::string refuse_shared_setting(Args config_set);
+inline bool is_config_set(const CommandSpec& spec) {
+  return spec.refusal == refuse_shared_setting;
+}
+// The RAFT.SETTING that the log gets instead of this CONFIG SET. Nothing if it changes no such
+// setting.
+std::optional<std::vector<std::string_view>> shared_setting_of(Args config_set);
+
+// RAFT.SETTING name value
+std::string refuse_setting(Args args);
+bool is_shared_setting(const CommandSpec& spec);
+
+}  // namespace raftkv::server

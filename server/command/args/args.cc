@@ -1,0 +1,160 @@
+#include "server/command/args/args.h"
+
+#include <fmt/format.h>
+
+#include <clocale>
+#include <cmath>
+#include <cstdlib>
+#include <cstring>
+#include "base/split_mix.h"
+
+namespace raftkv::server {
+namespace {
+
+constexpr size_t kFloatBytesMax = 5 * 1024;  // Redis's bound; the largest number has 4933 digits
+
+locale_t c_locale() {
+  static const locale_t locale = newlocale(LC_ALL_MASK, "C", nullptr);
+  return locale;
+}
+
+bool is_space(char c) {
+  return c == ' ' || (c >= '\t' && c <= '\r');
+}
+
+// Whether there could be an entry whose deadline has passed. O(1), and nearly always false: the
+// leader deletes such entries soon.
+bool something_is_due(const data::Keyspace& keyspace, const data::Clock& clock) {
+  return data::is_due(keyspace.earliest_expiry(), clock.now);
+}
+
+// Deletes the key if its deadline has passed.
+bool expire(DataContext& context, uint32_t database, std::string_view key) {
+  if (!context.databases.at(database).erase_if_due(key, context.clock.now)) return false;
+  context.tell_in(database, EventClass::kExpired, "expired", key);
+  return true;
+}
+
+}  // namespace
+
+uint64_t DataContext::random() {
+  return next_random(random_state);
+}
+
+uint64_t DataContext::random_state_at(uint64_t index, uint64_t place) {
+  return mix_bits(mix_bits(index) + place);
+}
+
+std::optional<int64_t> integer_or_reply(DataContext& context, std::string_view text) {
+  const std::optional<int64_t> value = parse_integer(text);
+  if (!value) context.reply.error(kNotAnInteger);
+  return value;
+}
+
+std::optional<uint32_t> database_or_reply(DataContext& context, std::string_view text) {
+  const auto number = parse_database(text, context.databases.count());
+  if (number) return *number;
+  context.reply.error(number.error());
+  return std::nullopt;
+}
+
+std::string wrong_number_of_arguments(std::string_view command) {
+  return std::string("ERR wrong number of arguments for '").append(command).append("' command");
+}
+
+std::string out_of_range(int64_t min, int64_t max) {
+  return fmt::format("{}, value must between {} and {}", kOutOfRange, min, max);
+}
+
+std::string invalid_expire_time(std::string_view command) {
+  return std::string("ERR invalid expire time in '").append(command).append("' command");
+}
+
+std::optional<long double> parse_long_double(std::string_view text) {
+  if (text.empty() || text.size() >= kFloatBytesMax || is_space(text.front())) return std::nullopt;
+  char copy[kFloatBytesMax];
+  std::memcpy(copy, text.data(), text.size());
+  copy[text.size()] = '\0';
+  char* end = nullptr;
+  errno = 0;
+  const long double value = strtold_l(copy, &end, c_locale());
+  if (end != copy + text.size() || std::isnan(value)) return std::nullopt;
+  const bool lost = errno == ERANGE && (std::isinf(value) || value == 0);
+  return lost ? std::nullopt : std::optional(value);
+}
+
+std::string format_long_double(long double value) {
+  // The integer part has up to 4933 digits.
+  char digits[kFloatBytesMax];
+  const locale_t before = uselocale(c_locale());
+  const int length = std::snprintf(digits, sizeof digits, "%.17Lf", value);
+  uselocale(before);
+  std::string_view text(digits, static_cast<size_t>(length));
+  text = text.substr(0, text.find_last_not_of('0') + 1);
+  if (text.ends_with('.')) text.remove_suffix(1);
+  return std::string(text == "-0" ? "0" : text);
+}
+
+bool is_live(const data::Entry& entry, data::Clock& clock) {
+  const data::TimeMs expiry = data::Keyspace::expiry_of(entry);
+  if (!data::is_due(expiry, clock.now)) return true;
+  if (!data::is_due(expiry, clock.settled)) clock.unsettled = true;
+  return false;
+}
+
+const data::Entry* lookup_quietly(DataContext& context, std::string_view key) {
+  const data::Entry* entry = context.keyspace.find(key, context.clock);
+  ++(entry ? context.keyspace_hits : context.keyspace_misses);
+  return entry;
+}
+
+const data::Entry* lookup_read(DataContext& context, std::string_view key) {
+  const data::Entry* entry = lookup_quietly(context, key);
+  // No event for an unsettled deadline: the read runs again then.
+  if (!entry && !context.clock.unsettled) context.tell(EventClass::kMiss, "keymiss", key);
+  return entry;
+}
+
+const data::Entry* lookup_write(DataContext& context, std::string_view key) {
+  const data::Entry* entry = context.keyspace.find(key, context.clock);
+  if (!entry && something_is_due(context.keyspace, context.clock)) {
+    expire(context, context.database, key);
+  }
+  return entry;
+}
+
+const data::Entry* lookup_write_in(DataContext& context, uint32_t database, std::string_view key) {
+  const data::Keyspace& keyspace = context.databases.at(database);
+  const data::Entry* entry = keyspace.find(key, context.clock);
+  if (!entry && something_is_due(keyspace, context.clock)) expire(context, database, key);
+  return entry;
+}
+
+bool erase_live(DataContext& context, std::string_view key) {
+  if (something_is_due(context.keyspace, context.clock) && expire(context, context.database, key)) {
+    return false;
+  }
+  if (!context.keyspace.erase(key)) return false;
+  context.tell(EventClass::kGeneric, "del", key);
+  return true;
+}
+
+bool type_or_reply(DataContext& context, const data::Entry* entry, data::Type type) {
+  if (!entry || data::Keyspace::type_of(*entry) == type) return true;
+  context.reply.error(kWrongType);
+  return false;
+}
+
+void store_string(DataContext& context, std::string_view key, std::string_view value,
+                  data::TimeMs expiry, bool given) {
+  tell_value(context, EventClass::kString, "set", key);
+  if (given) context.tell(EventClass::kGeneric, "expire", key);
+  if (data::is_due(expiry, context.clock.now)) {
+    context.keyspace.erase(key);
+    context.tell(EventClass::kExpired, "expired", key);
+  } else {
+    context.keyspace.set_string(key, value, expiry);
+  }
+}
+
+}  // namespace raftkv::server

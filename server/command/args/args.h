@@ -1,0 +1,95 @@
+// What handlers of data commands share: error texts, numbers as Redis reads and writes them, and
+// lookups that check deadlines and count hits.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "server/command/args/local_text.h"
+#include "server/command/table/command.h"
+
+namespace raftkv::server {
+
+inline constexpr char kWrongType[] =
+    "WRONGTYPE Operation against a key holding the wrong kind of value";
+inline constexpr char kNotAFloat[] = "ERR value is not a valid float";
+inline constexpr char kOutOfRange[] = "ERR value is out of range";
+inline constexpr char kNoSuchKey[] = "ERR no such key";
+inline constexpr char kStringTooLong[] =
+    "ERR string exceeds maximum allowed size (proto-max-bulk-len)";
+
+// A string may not grow beyond this. A constant, not a setting: replicas with different settings
+// would come to different results.
+inline constexpr int64_t kStringBytesMax = 512LL * 1024 * 1024;
+
+// The argument as a 64-bit integer. Empty after an error reply if it is not one in canonical form.
+std::optional<int64_t> integer_or_reply(DataContext& context, std::string_view text);
+
+// The number of a database. Empty after an error reply if there is no such database.
+std::optional<uint32_t> database_or_reply(DataContext& context, std::string_view text);
+
+// "ERR wrong number of arguments for 'hset' command", for commands whose arity can't express it.
+std::string wrong_number_of_arguments(std::string_view command);
+// "ERR value is out of range, value must between 0 and 9".
+std::string out_of_range(int64_t min, int64_t max);
+// "ERR invalid expire time in 'set' command".
+std::string invalid_expire_time(std::string_view command);
+
+// --- floating point of INCRBYFLOAT -------------------------------------------------------------
+
+// As Redis reads it: C's decimal and hexadecimal notation, "inf", "infinity"; no spaces, not "nan",
+// no overflow, no underflow to zero. Never depends on the process's locale.
+std::optional<long double> parse_long_double(std::string_view text);
+// Fixed notation with at most 17 decimals, no trailing zeros, "0" instead of "-0". The value is
+// finite.
+std::string format_long_double(long double value);
+
+// --- lookups -----------------------------------------------------------------------------------
+
+// Whether an entry that a walk over the keyspace has reached is live, by the rule of
+// Keyspace::find().
+bool is_live(const data::Entry& entry, data::Clock& clock);
+
+// The live entry of `key`, or null; counts a hit or a miss, as Redis does for commands that read.
+const data::Entry* lookup_read(DataContext& context, std::string_view key);
+// The same without the event "keymiss".
+const data::Entry* lookup_quietly(DataContext& context, std::string_view key);
+// The live entry of `key` for a write, or null; counts nothing. An entry that has expired is
+// deleted, so that the write does not find its old value.
+const data::Entry* lookup_write(DataContext& context, std::string_view key);
+
+// The same in another database than the command's.
+const data::Entry* lookup_write_in(DataContext& context, uint32_t database, std::string_view key);
+
+// Deletes the key and sends the event; true if there was a live entry.
+bool erase_live(DataContext& context, std::string_view key);
+
+// Sends the events for a key that gets a new value. To be called before the value changes.
+inline void tell_value(DataContext& context, EventClass event_class, std::string_view event,
+                       std::string_view key) {
+  if (context.listener == nullptr) [[likely]]
+    return;
+  if (!lookup_write(context, key)) context.tell(EventClass::kNew, "new", key);
+  context.tell(event_class, event, key);
+}
+// The same for a command that has looked up the present entry, `old`, already.
+inline void tell_value(DataContext& context, EventClass event_class, std::string_view event,
+                       std::string_view key, const data::Entry* old) {
+  if (old == nullptr) context.tell(EventClass::kNew, "new", key);
+  context.tell(event_class, event, key);
+}
+
+// True if there is no entry or it is of this type. Else replies with the error.
+bool type_or_reply(DataContext& context, const data::Entry* entry, data::Type type);
+inline bool string_or_reply(DataContext& context, const data::Entry* entry) {
+  return type_or_reply(context, entry, data::Type::kString);
+}
+
+// Stores a string with a deadline. If the deadline has passed already, removes the key instead.
+// `given`: the deadline comes from the command's arguments, so the event "expire" is sent.
+void store_string(DataContext& context, std::string_view key, std::string_view value,
+                  data::TimeMs expiry, bool given);
+
+}  // namespace raftkv::server

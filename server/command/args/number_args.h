@@ -1,0 +1,58 @@
+// Arguments that are numbers with error texts of their own, and places that count from the end if
+// they are negative.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <expected>
+#include <optional>
+#include <string_view>
+
+#include "server/command/args/args.h"
+
+namespace raftkv::server {
+
+inline constexpr char kNotPositive[] = "ERR value is out of range, must be positive";
+
+// The argument as a number of at least `min`. If it is not one, replies with `error` and returns
+// nothing.
+inline std::optional<int64_t> number_or_reply(DataContext& context, std::string_view text,
+                                              int64_t min, const char* error) {
+  const std::optional<int64_t> number = parse_integer(text);
+  if (number && *number >= min) return number;
+  context.reply.error(error);
+  return std::nullopt;
+}
+
+struct PlaceRange {
+  uint64_t first = 0;
+  uint64_t count = 0;
+};
+
+// The places from `start` to `stop`, both included, that exist among `size` elements. A negative
+// place counts from the end.
+inline PlaceRange place_range(int64_t start, int64_t stop, uint64_t size) {
+  const auto end = static_cast<int64_t>(size);
+  if (start < 0) start = std::max<int64_t>(start + end, 0);
+  if (stop < 0) stop += end;
+  stop = std::min(stop, end - 1);
+  if (start > stop) return {};
+  return {static_cast<uint64_t>(start), static_cast<uint64_t>(stop - start + 1)};
+}
+
+// The timeout of a blocking command, which is in seconds, as microseconds; 0: none. Or the error.
+std::expected<uint64_t, const char*> parse_timeout(std::string_view text);
+// False after an error reply.
+bool timeout_or_reply(DataContext& context, std::string_view text);
+
+// LMPOP and ZMPOP: the number of keys, the keys, one of two ends, perhaps COUNT with its number.
+struct MultiPop {
+  Args keys;
+  bool from_first = true;  // the end that was named first
+  uint64_t count = 1;
+};
+// `words` begins with the number of keys.
+std::optional<MultiPop> multi_pop_or_reply(DataContext& context, Args words,
+                                           std::string_view first_end, std::string_view second_end);
+
+}  // namespace raftkv::server

@@ -1,0 +1,38 @@
+// Limits replies that contain the same long value many times. Otherwise the reply to a short call
+// could need more memory than there is: HMGET and MGET may name a value often, and HRANDFIELD,
+// SRANDMEMBER and ZRANDMEMBER draw with repetition if the count is negative.
+#pragma once
+
+#include <cstddef>
+
+#include "server/command/args/container_args.h"
+
+namespace raftkv::server {
+
+class RepeatedValues {
+ public:
+  // To be made before anything is written to the reply. `names`: those of the values, or none if
+  // the values are drawn.
+  explicit RepeatedValues(DataContext& context, Args names = {})
+      : reply_(context.reply), before_(reply_.buffer().end()), names_(names) {}
+
+  // To be called after each value. False if the reply became too long: it is an error now.
+  bool go_on() {
+    if (reply_.buffer().text().size() - before_.text <= bytes_max_) return true;
+    if (!names_.empty() && !repeats_too_often<std::string_view>({names_.begin(), names_.end()})) {
+      bytes_max_ = SIZE_MAX;  // few values are repeated: the dataset limits the reply
+      return true;
+    }
+    reply_.buffer().cut_back(before_);
+    reply_.error("ERR the reply would have more than 32 MB of repeated values");
+    return false;
+  }
+
+ private:
+  resp::ReplyWriter& reply_;
+  const resp::ReplyBuffer::Place before_;
+  const Args names_;
+  size_t bytes_max_ = size_t{32} << 20;
+};
+
+}  // namespace raftkv::server

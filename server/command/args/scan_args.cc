@@ -1,0 +1,73 @@
+#include "server/command/args/scan_args.h"
+
+#include <algorithm>
+
+#include "base/parse_number.h"
+#include "server/command/args/args.h"
+#include "server/command/args/glob.h"
+
+namespace raftkv::server {
+namespace {
+
+// The limit for COUNT, which is only a hint: the client continues from the cursor in any case. A
+// call that visits millions of elements would delay all other clients, and Raft's heartbeats.
+constexpr uint64_t kScannedMax = 100'000;
+
+// Like C's strtoul, which Redis uses, this reads an empty text as 0, and accepts a sign.
+std::optional<uint64_t> parse_cursor(std::string_view text) {
+  if (text.empty()) return 0;
+  const bool minus = text.starts_with('-');
+  if (minus || text.starts_with('+')) text.remove_prefix(1);
+  uint64_t cursor = 0;
+  if (!parse_number(text, cursor)) return std::nullopt;
+  return minus ? 0 - cursor : cursor;
+}
+
+}  // namespace
+
+bool ScanOptions::matches(std::string_view text) const {
+  return !pattern || glob_match(*pattern, text);
+}
+
+void set_pattern(ScanOptions& options, std::string_view pattern) {
+  options.pattern = pattern == "*" ? std::nullopt : std::optional(pattern);
+}
+
+std::optional<uint64_t> cursor_or_reply(DataContext& context, std::string_view text) {
+  const std::optional<uint64_t> cursor = parse_cursor(text);
+  if (!cursor) context.reply.error("ERR invalid cursor");
+  return cursor;
+}
+
+std::optional<ScanOptions> scan_options_or_reply(DataContext& context, Args words, bool of_keys) {
+  ScanOptions options;
+  for (size_t i = 0; i < words.size(); i += 2) {
+    const bool has_value = i + 1 < words.size();
+    if (has_value && same_word(words[i], "COUNT")) {
+      const std::optional<int64_t> count = integer_or_reply(context, words[i + 1]);
+      if (!count) return std::nullopt;
+      if (*count < 1) {
+        context.reply.error(kSyntaxError);
+        return std::nullopt;
+      }
+      options.count = std::min(static_cast<uint64_t>(*count), kScannedMax);
+    } else if (has_value && same_word(words[i], "MATCH")) {
+      set_pattern(options, words[i + 1]);
+    } else if (has_value && of_keys && same_word(words[i], "TYPE")) {
+      options.type = words[i + 1];
+    } else {
+      context.reply.error(kSyntaxError);
+      return std::nullopt;
+    }
+  }
+  return options;
+}
+
+void reply_scanned(DataContext& context, uint64_t next, std::span<const std::string_view> found) {
+  context.reply.array(2);
+  context.reply.bulk(std::to_string(next));
+  context.reply.array(found.size());
+  for (const std::string_view text : found) context.reply.bulk(text);
+}
+
+}  // namespace raftkv::server

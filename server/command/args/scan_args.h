@@ -1,0 +1,33 @@
+// The arguments of SCAN, HSCAN, SSCAN and ZSCAN.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string_view>
+
+#include "server/command/table/command.h"
+
+namespace raftkv::server {
+
+struct ScanOptions {
+  // Nothing: all texts match. So it is for "*", too, which matches even the empty text here, unlike
+  // in glob_match().
+  std::optional<std::string_view> pattern;
+  std::optional<std::string_view> type;
+  uint64_t count = 10;
+
+  bool matches(std::string_view text) const;
+};
+
+void set_pattern(ScanOptions& options, std::string_view pattern);
+
+// Empty after an error reply.
+std::optional<uint64_t> cursor_or_reply(DataContext& context, std::string_view text);
+// `words`: the arguments after the cursor. `of_keys`: whether TYPE is allowed.
+std::optional<ScanOptions> scan_options_or_reply(DataContext& context, Args words, bool of_keys);
+
+// Replies with the cursor for the next call, and with the texts that were found.
+void reply_scanned(DataContext& context, uint64_t next, std::span<const std::string_view> found);
+
+}  // namespace raftkv::server

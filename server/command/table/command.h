@@ -1,0 +1,277 @@
+// Each command is declared once, as a CommandSpec. Everything else is derived from that: COMMAND
+// and its subcommands, arity and key checks, routing, docs/commands.md.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "resp/reply_writer.h"
+#include "server/command/table/key_events.h"
+#include "server/command/table/key_spec.h"
+#include "storage/data/databases.h"
+
+namespace raftkv::server {
+
+class SessionCommands;
+enum class Execution : uint8_t;
+struct CommandSpec;
+struct LocalContext;
+struct Growth;
+struct GrowthFacts;
+
+// What a data command runs with, on every replica alike. Nothing else may influence a write.
+struct DataContext {
+  data::Databases& databases;
+  uint32_t database = 0;  // the number of the one that the command runs in
+  data::Clock clock;      // a write: its entry's time. A read: see data::Clock
+  Args args;
+  resp::ReplyWriter& reply;  // a follower discards the replies of writes
+  // The state of random(). For a write it is computed from the write's place in the log, so that
+  // all replicas draw the same numbers.
+  uint64_t random_state = 0;
+  uint64_t keyspace_hits = 0;
+  uint64_t keyspace_misses = 0;
+  data::Keyspace& keyspace = databases.at(database);  // the keys of `database`
+  KeyListener* listener = nullptr;                    // null: nobody wants events about keys
+
+  // Tells the listener what the command does to a key. Several events come in Redis's order.
+  void tell(EventClass event_class, std::string_view event, std::string_view key) {
+    tell_in(database, event_class, event, key);
+  }
+  void tell_in(uint32_t where, EventClass event_class, std::string_view event,
+               std::string_view key) {
+    if (listener != nullptr) [[unlikely]]
+      listener->happened(where, event_class, event, key);
+  }
+
+  uint64_t random();
+  // The initial state for the `place`th write of the log entry at `index`. It is a hash of both: a
+  // sum would be the same for many writes, and so would their numbers.
+  static uint64_t random_state_at(uint64_t index, uint64_t place);
+};
+
+using DataHandler = void (*)(DataContext&);
+using LocalHandler = void (*)(LocalContext&);
+// See server/command/table/session_commands.h.
+using SessionHandler = Execution (SessionCommands::*)(const CommandSpec&, Args);
+using SessionStepHandler = void (SessionCommands::*)(Args, resp::ReplyWriter&);
+
+// Redis's command flags, as COMMAND INFO names them, and our own.
+enum CommandFlag : uint32_t {
+  kWrite = 1u << 0,
+  kReadonly = 1u << 1,
+  kDenyOom = 1u << 2,
+  kAdmin = 1u << 3,
+  kNoScript = 1u << 4,
+  kLoading = 1u << 5,  // allowed while the node loads
+  kStale = 1u << 6,
+  kFast = 1u << 7,
+  kNoAuth = 1u << 8,
+  kMovableKeys = 1u << 9,
+  kNoMulti = 1u << 10,
+  kBlocking = 1u << 11,
+  kPubsub = 1u << 12,
+  kSkipMonitor = 1u << 13,
+  kSkipSlowlog = 1u << 14,
+  kAllowBusy = 1u << 15,
+  kNoAsyncLoading = 1u << 16,
+  kNoMandatoryKeys = 1u << 17,  // a call without keys is valid, too
+  // Ours, not shown: allowed to a RESP2 client that listens to channels.
+  kWhileListening = 1u << 18,
+  // Ours, not shown: chooses the database of the commands after it (SELECT).
+  kSelectsDatabase = 1u << 19,
+  // Ours, not shown: a write, though Redis does not call it one.
+  kUnshownWrite = 1u << 20,
+  // Ours, not shown: the leader runs or compiles a script first, and the log gets its effects
+  // instead of the call.
+  kRunsScript = 1u << 21,
+  // Ours, not shown: only the leader runs the command, even if followers answer reads.
+  kLeaderOnly = 1u << 22,
+  // Ours, not shown: ends a transaction, even if the command itself is refused (EXEC).
+  kEndsMulti = 1u << 23,
+  // Ours, not shown: a local command that may run before the earlier commands of its connection are
+  // complete, because it neither sees nor changes what they do (PING), or because they may wait for
+  // it (SCRIPT KILL). Other local commands wait.
+  kOvertakes = 1u << 24,
+  // Ours, not shown: acts at once between MULTI and EXEC, where other commands are queued.
+  kActsInMulti = 1u << 25,
+  // ACL categories that follow neither from the flags above nor from the group. Shown by COMMAND
+  // INFO among the categories.
+  kKeyspaceCategory = 1u << 26,
+  kConnectionCategory = 1u << 27,
+  kDangerousCategory = 1u << 28,
+  kSortCategories = 1u << 29,  // SORT: those of the types that it sorts, instead of @keyspace
+  // Ours, not shown: the state machine runs the command on data outside of the keyspace: the
+  // sessions of RAFT.SESSION and RAFT.ONCE, and the scripts.
+  kStateMachine = 1u << 30,
+  // Ours, not shown: replies with the time. A script gets the time of its entry instead.
+  kTellsTime = 1u << 31,
+};
+
+// How an argument is described by COMMAND DOCS (as redis-cli's hints use it).
+struct ArgDoc {
+  const char* name;
+  const char* type;  // "key", "string", "integer", "double", "unix-time", "pure-token", "oneof",
+                     // "block", "pattern"
+  const char* token = nullptr;  // e.g. "EX"
+  uint32_t flags = 0;           // kOptional | kMultiple
+  std::span<const ArgDoc> children = {};
+  enum : uint32_t { kOptional = 1, kMultiple = 2, kMultipleToken = 4 };
+};
+
+// The databases in which a call may change something: two at most, or all.
+struct Reach {
+  uint32_t first = 0;
+  uint32_t second = 0;  // perhaps the same
+  bool all = false;
+
+  bool covers(uint32_t database) const { return all || database == first || database == second; }
+};
+
+// What a command does with scripts and libraries. These commands have no handlers on the keyspace:
+// the leader's rehearsal and the state machine act on this value.
+enum class Scripting : uint8_t {
+  kNone,
+  kRunSource,
+  kRunBySha,
+  kCallFunction,
+  kFlushScripts,
+  // All from here on concern libraries.
+  kLoadLibrary,
+  kRestoreLibraries,
+  kDeleteLibrary,
+  kFlushLibraries,
+  kListLibraries,
+  kDumpLibraries,
+  kCountLibraries,
+};
+
+struct CommandSpec {
+  const char* name;  // lower case; of a subcommand the second word only
+  int arity;         // as Redis: negative means "at least"; counts the container's name too
+  uint32_t flags;
+  KeySpecs keys;
+  // Exactly one of the three is set. Exceptions: a container may have none. A kStateMachine command
+  // has none, or `local`, which replies while a long script uses the dataset. A kBlocking command
+  // has `session`, which may wait, and `data`, which does not.
+  DataHandler data = nullptr;
+  LocalHandler local = nullptr;
+  SessionHandler session = nullptr;
+  // EXEC calls this instead of `session` for a command that was queued.
+  SessionStepHandler session_in_exec = nullptr;
+  Scripting scripting = Scripting::kNone;
+  // As COMMAND DOCS names it: "string", "sorted-set", "server" ... It also decides the ACL category
+  // and the chapter of docs/commands.md.
+  const char* group = "";
+  const char* summary = "";  // our own words
+  const char* since = "";    // the first version of Redis that has the command
+  const char* complexity = "";
+  std::span<const ArgDoc> arguments = {};
+  std::span<const CommandSpec> subcommands = {};
+  const char* remark = "";  // what differs from Redis, for docs/commands.md
+  // Hints for clients that route commands or merge replies themselves, as COMMAND INFO lists them,
+  // separated by spaces ("request_policy:all_shards nondeterministic_output").
+  const char* tips = "";
+  const char* deprecated_since = "";  // empty: not deprecated
+  const char* replaced_by = "";
+  // An additional check of the arguments before the call enters the log, so that replicas need not
+  // check them again. Returns the error, or an empty text.
+  std::string (*refusal)(Args) = nullptr;
+  // How much memory a write may add beyond the bytes of its arguments (growth.h). Set for commands
+  // that may add more than these, and for commands without kDenyOom that add anything at all.
+  Growth (*growth)(const GrowthFacts&, Args) = nullptr;
+  // The databases that a write may change. Null: only `database`, in which it runs.
+  Reach (*reach)(uint32_t database, Args) = nullptr;
+  // For a command that carries another one (RAFT.ONCE): the place of the carried command's name in
+  // the arguments, or a place beyond their end if there is none.
+  size_t (*wrapped_at)(Args) = nullptr;
+  // Whether the argument at `place` is a password, which SLOWLOG and MONITOR must not show.
+  bool (*secret)(Args, size_t place) = nullptr;
+
+  bool is_write() const { return flags & (kWrite | kUnshownWrite); }
+  bool runs_script() const { return flags & kRunsScript; }
+  bool concerns_libraries() const { return scripting >= Scripting::kLoadLibrary; }
+  bool is_data() const { return data != nullptr || (flags & kStateMachine); }
+};
+
+// The tables of the families, besides those in families.h.
+std::span<const CommandSpec> string_commands();
+std::span<const CommandSpec> generic_commands();
+std::span<const CommandSpec> scripting_commands();   // EVAL SCRIPT: kStateMachine
+std::span<const CommandSpec> connection_commands();  // PING ECHO HELLO CLIENT SELECT RESET QUIT ...
+std::span<const CommandSpec> cluster_commands();     // CLUSTER READONLY READWRITE
+std::span<const CommandSpec> server_commands();      // INFO CONFIG TIME ...
+std::span<const CommandSpec> save_commands();        // BGSAVE SAVE LASTSAVE
+std::span<const CommandSpec> command_commands();     // COMMAND
+std::span<const CommandSpec> raft_commands();        // RAFT.MEMBERS RAFT.TRANSFER
+std::span<const CommandSpec> snapshot_commands();    // RAFT.SNAPSHOT
+std::span<const CommandSpec> transaction_commands();  // MULTI EXEC DISCARD WATCH UNWATCH WAIT
+std::span<const CommandSpec> once_commands();         // RAFT.SESSION RAFT.ONCE: kStateMachine
+
+// Every family together; immutable after the first use.
+class CommandTable {
+ public:
+  static const CommandTable& instance();
+
+  // Finds a top-level command or a container ("client") by its name, ignoring case. Null if there
+  // is none.
+  const CommandSpec* find(std::string_view name) const;
+  // The command that `args` call: if args[0] is a container and there is a second word, its
+  // subcommand. Null if the command or subcommand is unknown.
+  const CommandSpec* resolve(Args args) const;
+
+  // The error if the command is unknown or has a wrong number of arguments, in Redis's words,
+  // without '-' and CRLF ("ERR unknown command 'foo', with args beginning with: 'bar' "). Else
+  // empty. Sets `spec` to the result of resolve().
+  std::string lookup_error(Args args, const CommandSpec** spec) const;
+  // The same, and also checks CommandSpec::refusal.
+  std::string admission_error(Args args, const CommandSpec** spec) const;
+
+  std::span<const CommandSpec* const> all() const;  // top-level, sorted by name
+  // "get", "client|list".
+  std::string_view full_name(const CommandSpec& spec) const;
+
+ private:
+  CommandTable();
+  struct Impl;
+  const Impl* impl_;  // lives as long as the process
+};
+
+// The subcommand of that name, in any case. Null if there is none.
+const CommandSpec* find_subcommand(const CommandSpec& container, std::string_view name);
+
+bool arity_fits(const CommandSpec& spec, size_t args);
+// A command may carry another one as its last arguments (RAFT.ONCE). Then this is the carried
+// command with its arguments, or a null spec if there is no such command. Else it is `spec` and
+// `args` themselves.
+struct WrappedCommand {
+  const CommandSpec* spec = nullptr;
+  Args args;
+};
+WrappedCommand unwrap(const CommandSpec& spec, Args args);
+// Calls visit(place, access) for each key argument of the command itself, in the order of its
+// KeySpecs. Keys of a carried command do not count. If arguments are missing, some or all keys are
+// left out.
+void for_each_key_place(const CommandSpec& spec, Args args,
+                        const std::function<void(size_t place, uint32_t access)>& visit);
+// Calls visit(key) for each key argument, also of a carried command.
+void for_each_key(const CommandSpec& spec, Args args,
+                  const std::function<void(std::string_view)>& visit);
+
+// The databases that a call in `database` may change, also through a command that it carries.
+Reach reach_of(const CommandSpec& spec, Args args, uint32_t database);
+
+// CRC16 (XMODEM) of the key, modulo 16384. If the key has a '{' and a later '}' with at least one
+// byte in between, only the bytes in between count (the hash tag).
+uint16_t key_slot(std::string_view key);
+// The slot of the first key, also of a carried command; 0 if there is none.
+uint16_t command_slot(const CommandSpec& spec, Args args);
+
+// docs/commands.md, generated (raftkv-server --print_commands_md).
+std::string commands_markdown(const CommandTable& table);
+
+}  // namespace raftkv::server

@@ -1,0 +1,262 @@
+// The table of all commands: a perfect hash of their names, and the errors for unknown commands and
+// wrong numbers of arguments.
+
+#include <algorithm>
+#include <bit>
+#include <cstdio>
+#include <cstdlib>
+#include <cstring>
+#include <unordered_map>
+
+#include "server/command/args/local_text.h"
+#include "server/command/table/command.h"
+#include "server/command/table/families.h"
+
+namespace raftkv::server {
+namespace {
+
+// A command's name in lower case, padded with zeros, so that it is compared and hashed as three
+// words. The size distinguishes "get" from "get\0".
+constexpr size_t kNameBytesMax = 24;
+
+struct PackedName {
+  uint64_t words[3] = {};
+  uint64_t size = 0;
+  friend bool operator==(const PackedName&, const PackedName&) = default;
+};
+
+// Adds 0x20 to each of the eight bytes that is in 'A'..'Z'. The sums below set the high bit of a
+// byte that is at or above a bound. (Bytes above 0x7F may be changed, too, but no command's name
+// has any.)
+uint64_t lower_ascii(uint64_t word) {
+  constexpr uint64_t kOnes = 0x0101010101010101;
+  constexpr uint64_t kHigh = 0x80 * kOnes;
+  const uint64_t low_bits = word & ~kHigh;
+  const uint64_t from_a = low_bits + (0x80 - 'A') * kOnes;
+  const uint64_t beyond_z = low_bits + (0x80 - 'Z' - 1) * kOnes;
+  return word + (((from_a & ~beyond_z & kHigh) >> 7) * 0x20);
+}
+
+// The name must not be longer than kNameBytesMax.
+PackedName pack(std::string_view name) {
+  PackedName packed;
+  packed.size = name.size();
+  // Most names fit into one word. To copy their bytes and then load that word would stall the
+  // processor.
+  if (name.size() <= sizeof(uint64_t)) {
+    uint64_t word = 0;
+    for (size_t i = name.size(); i-- > 0;) word = word << 8 | static_cast<uint8_t>(name[i]);
+    packed.words[0] = lower_ascii(word);
+    return packed;
+  }
+  name.copy(reinterpret_cast<char*>(packed.words), name.size());
+  for (uint64_t& word : packed.words) word = lower_ascii(word);
+  return packed;
+}
+
+// A power of two. With 400 names, about one multiplier in 130 gives each name its own place. With
+// 2048 places, no such multiplier would be found for more than 240 names.
+constexpr size_t kPlaces = 16384;
+constexpr int kPlaceBits = std::countr_zero(kPlaces);
+
+size_t place_of(const PackedName& name, uint64_t multiplier) {
+  const uint64_t mixed =
+      name.words[0] ^ std::rotl(name.words[1], 21) ^ std::rotl(name.words[2], 42);
+  return (mixed * multiplier) >> (64 - kPlaceBits);
+}
+
+[[noreturn]] void refuse_table(const char* why, const char* name) {
+  std::fprintf(stderr, "the command table is wrong: %s: %s\n", why, name);
+  std::abort();
+}
+
+// Checks a declaration when the process starts, so that a mistake is found before the command is
+// called.
+void check(const CommandSpec& spec, bool has_parent) {
+  const bool container = !spec.subcommands.empty();
+  // A blocking command has two handlers: `session` waits, and `data` does not.
+  const bool waits = spec.data != nullptr && (spec.flags & kBlocking) != 0;
+  const int handlers =
+      (spec.data != nullptr) + (spec.local != nullptr) + (spec.session != nullptr && !waits);
+  if (spec.arity == 0) refuse_table("no arity", spec.name);
+  if (handlers > 1) refuse_table("two handlers", spec.name);
+  const bool queued =
+      spec.session != nullptr && !waits && !(spec.flags & (kActsInMulti | kNoMulti));
+  if (queued != (spec.session_in_exec != nullptr)) refuse_table("EXEC needs a handler", spec.name);
+  // One that a client may send during a long script has a second handler, for that time.
+  const bool during_script = spec.local != nullptr && (spec.flags & kAllowBusy) != 0;
+  if (handlers > 0 && (spec.flags & kStateMachine) && !during_script) {
+    refuse_table("two handlers", spec.name);
+  }
+  if (handlers == 0 && !container && !(spec.flags & kStateMachine)) {
+    refuse_table("no handler", spec.name);
+  }
+  if (std::strlen(spec.name) > kNameBytesMax) refuse_table("name too long", spec.name);
+  if (has_parent && container) refuse_table("nested container", spec.name);
+  if (spec.is_write() && !spec.is_data()) refuse_table("a write without data", spec.name);
+  for (const CommandSpec& subcommand : spec.subcommands) check(subcommand, true);
+}
+
+}  // namespace
+
+struct CommandTable::Impl {
+  std::vector<const CommandSpec*> all;
+  std::vector<PackedName> names;  // of `all`, in the same order
+  // The number of a command in `all`, from 1 on; 0 where there is none.
+  std::vector<uint16_t> places;
+  std::unordered_map<const CommandSpec*, std::string> full_names;
+  uint64_t multiplier = 0;
+
+  void add(std::span<const CommandSpec> family) {
+    for (const CommandSpec& spec : family) {
+      check(spec, false);
+      all.push_back(&spec);
+      full_names[&spec] = spec.name;
+      for (const CommandSpec& subcommand : spec.subcommands) {
+        full_names[&subcommand] = std::string(spec.name) + "|" + subcommand.name;
+      }
+    }
+  }
+
+  // True if no two names share a place under this multiplier.
+  bool try_multiplier(uint64_t candidate) {
+    multiplier = candidate;
+    places.assign(kPlaces, 0);
+    for (size_t i = 0; i < names.size(); ++i) {
+      uint16_t& place = places[place_of(names[i], multiplier)];
+      if (place != 0) return false;
+      place = static_cast<uint16_t>(i + 1);
+    }
+    return true;
+  }
+
+  void finish() {
+    const auto name_of = [](const CommandSpec* spec) { return std::string_view(spec->name); };
+    std::ranges::sort(all, {}, name_of);
+    const auto twice = std::ranges::adjacent_find(all, {}, name_of);
+    if (twice != all.end()) refuse_table("declared twice", (*twice)->name);
+    for (const CommandSpec* spec : all) names.push_back(pack(spec->name));
+    uint64_t candidate = 0x9E3779B97F4A7C15;
+    for (int tries = 0; !try_multiplier(candidate); ++tries) {
+      if (tries == 1'000'000) refuse_table("no perfect hash", "all");
+      candidate = candidate * 6364136223846793005 + 1442695040888963407;
+      candidate |= 1;
+    }
+  }
+};
+
+CommandTable::CommandTable() {
+  auto* impl = new Impl;
+  impl->add(string_commands());
+  impl->add(generic_commands());
+  impl->add(hash::commands());
+  impl->add(list::commands());
+  impl->add(set::commands());
+  impl->add(sorted_set::commands());
+  impl->add(stream::commands());
+  impl->add(bitmap::commands());
+  impl->add(hyperloglog::commands());
+  impl->add(geo::commands());
+  impl->add(sort::commands());
+  impl->add(pubsub::commands());
+  impl->add(scripting_commands());
+  impl->add(connection_commands());
+  impl->add(cluster_commands());
+  impl->add(server_commands());
+  impl->add(save_commands());
+  impl->add(debug_commands());
+  impl->add(foreign_commands());
+  impl->add(command_commands());
+  impl->add(transaction_commands());
+  impl->add(raft_commands());
+  impl->add(snapshot_commands());
+  impl->add(once_commands());
+  impl->finish();
+  impl_ = impl;
+}
+
+const CommandTable& CommandTable::instance() {
+  static const CommandTable table;
+  return table;
+}
+
+const CommandSpec* CommandTable::find(std::string_view name) const {
+  if (name.size() > kNameBytesMax) return nullptr;
+  const PackedName packed = pack(name);
+  const size_t number = impl_->places[place_of(packed, impl_->multiplier)];
+  if (number == 0 || impl_->names[number - 1] != packed) return nullptr;
+  return impl_->all[number - 1];
+}
+
+const CommandSpec* CommandTable::resolve(Args args) const {
+  if (args.empty()) return nullptr;
+  const CommandSpec* spec = find(args[0]);
+  if (!spec || spec->subcommands.empty() || args.size() == 1) return spec;
+  return find_subcommand(*spec, args[1]);
+}
+
+const CommandSpec* find_subcommand(const CommandSpec& container, std::string_view name) {
+  for (const CommandSpec& subcommand : container.subcommands) {
+    if (same_word(subcommand.name, name)) return &subcommand;
+  }
+  return nullptr;
+}
+
+namespace {
+
+constexpr size_t kQuotedBytesMax = 128;
+
+// The part of the client's text that an error quotes. Like Redis, it stops at a zero byte.
+std::string_view quoted(std::string_view text, size_t bytes_max = kQuotedBytesMax) {
+  return text.substr(0, std::min(text.find('\0'), bytes_max));
+}
+
+std::string unknown_command(Args args) {
+  std::string beginning;
+  for (size_t i = 1; i < args.size() && beginning.size() < kQuotedBytesMax; ++i) {
+    const std::string_view argument = quoted(args[i], kQuotedBytesMax - beginning.size());
+    beginning.append("'").append(argument).append("' ");
+  }
+  return std::string("ERR unknown command '")
+      .append(quoted(args[0]))
+      .append("', with args beginning with: ")
+      .append(beginning);
+}
+
+std::string unknown_subcommand(Args args) {
+  return std::string("ERR unknown subcommand '")
+      .append(quoted(args[1]))
+      .append("'. Try ")
+      .append(upper_word(args[0]))
+      .append(" HELP.");
+}
+
+}  // namespace
+
+std::string CommandTable::admission_error(Args args, const CommandSpec** spec) const {
+  std::string error = lookup_error(args, spec);
+  if (error.empty() && (*spec)->refusal != nullptr) error = (*spec)->refusal(args);
+  return error;
+}
+
+std::string CommandTable::lookup_error(Args args, const CommandSpec** spec) const {
+  *spec = resolve(args);
+  if (*spec && arity_fits(**spec, args.size())) [[likely]]
+    return {};
+  if (args.empty()) return "ERR empty command";
+  if (!find(args[0])) return unknown_command(args);
+  if (!*spec) return unknown_subcommand(args);
+  return std::string("ERR wrong number of arguments for '")
+      .append(full_name(**spec))
+      .append("' command");
+}
+
+std::string_view CommandTable::full_name(const CommandSpec& spec) const {
+  return impl_->full_names.at(&spec);
+}
+
+std::span<const CommandSpec* const> CommandTable::all() const {
+  return impl_->all;
+}
+
+}  // namespace raftkv::server

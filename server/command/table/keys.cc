@@ -1,0 +1,163 @@
+// Which arguments of a command are keys, and which slot a key belongs to.
+
+#include <algorithm>
+#include <array>
+#include <system_error>
+
+#include "base/parse_number.h"
+#include "server/command/args/local_text.h"
+#include "server/command/table/command.h"
+
+namespace raftkv::server {
+namespace {
+
+constexpr uint16_t kSlots = 16384;
+constexpr uint16_t kPolynomial = 0x1021;  // CRC-16/XMODEM: no reflection, initial value 0
+
+constexpr std::array<uint16_t, 256> make_crc_table() {
+  std::array<uint16_t, 256> table{};
+  for (unsigned byte = 0; byte < table.size(); ++byte) {
+    auto crc = static_cast<uint16_t>(byte << 8);
+    for (int bit = 0; bit < 8; ++bit) {
+      crc = static_cast<uint16_t>(crc & 0x8000 ? (crc << 1) ^ kPolynomial : crc << 1);
+    }
+    table[byte] = crc;
+  }
+  return table;
+}
+
+constexpr std::array<uint16_t, 256> kCrcTable = make_crc_table();
+
+uint16_t crc16(std::string_view bytes) {
+  uint16_t crc = 0;
+  for (const char c : bytes) {
+    crc = static_cast<uint16_t>((crc << 8) ^ kCrcTable[(crc >> 8) ^ static_cast<uint8_t>(c)]);
+  }
+  return crc;
+}
+
+// The part of the key that decides its slot. Keys with the same part in braces share a slot. Only
+// the first '{' counts, and an empty part does not: "{}x" and "{}y" are hashed as a whole.
+std::string_view hashed_part(std::string_view key) {
+  const size_t open = key.find('{');
+  if (open == std::string_view::npos) return key;
+  const size_t close = key.find('}', open + 1);
+  if (close == std::string_view::npos || close == open + 1) return key;
+  return key.substr(open + 1, close - open - 1);
+}
+
+}  // namespace
+
+bool arity_fits(const CommandSpec& spec, size_t args) {
+  return spec.arity >= 0 ? args == static_cast<size_t>(spec.arity)
+                         : args >= static_cast<size_t>(-spec.arity);
+}
+
+namespace {
+
+// The place of the row's first key, or of the number of keys if they are counted. 0 if the call has
+// no such row.
+size_t first_place(const KeySpec& row, Args args) {
+  const auto size = static_cast<int64_t>(args.size());
+  if (row.find != nullptr) return row.find(args);
+  if (row.keyword == nullptr) return row.first < size ? static_cast<size_t>(row.first) : 0;
+  const bool forward = row.first > 0;
+  for (int64_t place = forward ? row.first : size + row.first; place > 0 && place + 1 < size;
+       place += forward ? 1 : -1) {
+    if (same_word(row.keyword, args[place])) return static_cast<size_t>(place) + 1;
+  }
+  return 0;
+}
+
+struct KeyRow {
+  size_t first = 0;
+  size_t count = 0;
+  size_t step = 1;
+};
+
+KeyRow counted_row(size_t place, size_t step, Args args) {
+  const std::string_view text = args[place];
+  size_t count = 0;
+  if (!parse_number(text, count)) return {};
+  const size_t left = args.size() - place - 1;
+  return count <= left / step ? KeyRow{place + 1, count, step} : KeyRow{};
+}
+
+KeyRow find_row(const KeySpec& row, Args args) {
+  const size_t first = first_place(row, args);
+  if (first == 0 || first >= args.size()) return {};
+  if (row.counted) return counted_row(first, static_cast<size_t>(row.step), args);
+  const auto left = static_cast<int64_t>(args.size() - first);
+  // The place of the last key, relative to the first one.
+  int64_t last = row.last;
+  if (last < 0) last += row.limit > 1 ? left / row.limit : left;
+  last = std::min(last, left - 1);
+  if (last < 0) return {};
+  return {first, static_cast<size_t>(last / row.step + 1), static_cast<size_t>(row.step)};
+}
+
+}  // namespace
+
+KeyTriple key_triple(const KeySpecs& keys) {
+  const std::span<const KeySpec> rows = keys.rows();
+  const auto is_simple = [](const KeySpec& row) {
+    return row.keyword == nullptr && !row.counted && row.find == nullptr;
+  };
+  KeyTriple triple;
+  for (const KeySpec& row : rows) {
+    if (!is_simple(row)) continue;
+    const int last = row.last < 0 ? row.last : row.first + row.last;
+    if (triple.first == 0) {
+      triple = {row.first, last, row.step};
+    } else if (triple.last + 1 == row.first) {
+      triple.last = last;
+    }
+  }
+  return triple;
+}
+
+void for_each_key_place(const CommandSpec& spec, Args args,
+                        const std::function<void(size_t, uint32_t)>& visit) {
+  for (const KeySpec& spec_row : spec.keys.rows()) {
+    const KeyRow row = find_row(spec_row, args);
+    for (size_t i = 0; i < row.count; ++i) visit(row.first + i * row.step, spec_row.access);
+  }
+}
+
+WrappedCommand unwrap(const CommandSpec& spec, Args args) {
+  if (spec.wrapped_at == nullptr) [[likely]]
+    return {&spec, args};
+  const Args inner = args.subspan(std::min(spec.wrapped_at(args), args.size()));
+  return {CommandTable::instance().resolve(inner), inner};
+}
+
+void for_each_key(const CommandSpec& spec, Args args,
+                  const std::function<void(std::string_view)>& visit) {
+  const WrappedCommand call = unwrap(spec, args);
+  if (call.spec == nullptr) return;
+  for_each_key_place(*call.spec, call.args,
+                     [&](size_t place, uint32_t) { visit(call.args[place]); });
+}
+
+Reach reach_of(const CommandSpec& spec, Args args, uint32_t database) {
+  const WrappedCommand call = unwrap(spec, args);
+  if (call.spec == nullptr || call.spec->reach == nullptr) [[likely]]
+    return {.first = database, .second = database};
+  return call.spec->reach(database, call.args);
+}
+
+uint16_t key_slot(std::string_view key) {
+  return crc16(hashed_part(key)) % kSlots;
+}
+
+uint16_t command_slot(const CommandSpec& spec, Args args) {
+  const WrappedCommand call = unwrap(spec, args);
+  if (call.spec == nullptr) return 0;
+  for (const KeySpec& spec_row : call.spec->keys.rows()) {
+    const KeyRow row = find_row(spec_row, call.args);
+    if (row.count > 0) return key_slot(call.args[row.first]);
+  }
+  return 0;
+}
+
+}  // namespace raftkv::server

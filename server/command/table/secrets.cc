@@ -1,0 +1,31 @@
+#include "server/command/table/secrets.h"
+
+#include "server/command/args/local_text.h"
+
+namespace raftkv::server {
+namespace {
+
+// Whether `word` is one of the `count` arguments before `place`.
+bool follows(Args args, size_t place, std::string_view word, size_t count) {
+  for (size_t before = 1; before <= count && before < place; ++before) {
+    if (same_word(args[place - before], word)) return true;
+  }
+  return false;
+}
+
+}  // namespace
+
+bool is_secret_of_auth(Args, size_t place) {
+  return place > 0;
+}
+
+bool is_secret_of_hello(Args args, size_t place) {
+  return follows(args, place, "auth", 2);
+}
+
+bool is_secret_of_config_set(Args args, size_t place) {
+  return follows(args, place, "requirepass", 1) || follows(args, place, "masterauth", 1) ||
+         follows(args, place, "masteruser", 1);
+}
+
+}  // namespace raftkv::server

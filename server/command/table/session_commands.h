@@ -1,0 +1,53 @@
+// The commands that a session executes itself, because they affect the commands before and after
+// them, or wait. Their declarations (transactions.cc, save.cc, raft_command.cc) name a function of
+// this interface as the handler, so they do not depend on the session, which implements it
+// (server/replica/session/session.h).
+#pragma once
+
+#include <cstdint>
+
+#include "resp/reply_writer.h"
+#include "server/command/table/command.h"
+
+namespace raftkv::server {
+
+// What the session has done with a command.
+enum class Execution : uint8_t {
+  kDone,    // the command is on its way or answered; go on with the next one
+  kWait,    // nothing was done: keep the command, stop parsing, and call again after may_resume()
+  kHangUp,  // the sender is a web browser, not a Redis client: close the connection without a reply
+};
+
+class SessionCommands {
+ public:
+  virtual Execution multi(const CommandSpec& spec, Args args) = 0;
+  virtual Execution exec(const CommandSpec& spec, Args args) = 0;
+  virtual Execution discard(const CommandSpec& spec, Args args) = 0;
+  virtual Execution watch(const CommandSpec& spec, Args args) = 0;
+  virtual Execution unwatch(const CommandSpec& spec, Args args) = 0;
+  virtual Execution wait(const CommandSpec& spec, Args args) = 0;
+  virtual Execution save(const CommandSpec& spec, Args args) = 0;
+  virtual Execution publish(const CommandSpec& spec, Args args) = 0;
+  virtual Execution debug(const CommandSpec& spec, Args args) = 0;
+  // BLPOP and its relatives. They also have a data handler, which pops without waiting.
+  virtual Execution pop(const CommandSpec& spec, Args args) = 0;
+  // XREAD and XREADGROUP with BLOCK. They also have a data handler, which reads without waiting.
+  virtual Execution read_stream(const CommandSpec& spec, Args args) = 0;
+  virtual Execution add_member(const CommandSpec& spec, Args args) = 0;
+  virtual Execution remove_member(const CommandSpec& spec, Args args) = 0;
+  virtual Execution promote_member(const CommandSpec& spec, Args args) = 0;
+  virtual Execution update_member(const CommandSpec& spec, Args args) = 0;
+  virtual Execution transfer_leadership(const CommandSpec& spec, Args args) = 0;
+
+  // The same commands in a transaction. EXEC calls these functions, which must not wait.
+  virtual void unwatch_in_exec(Args args, resp::ReplyWriter& reply) = 0;
+  virtual void wait_in_exec(Args args, resp::ReplyWriter& reply) = 0;
+  virtual void publish_in_exec(Args args, resp::ReplyWriter& reply) = 0;
+  virtual void debug_in_exec(Args args, resp::ReplyWriter& reply) = 0;
+  virtual void shard_publish_in_exec(Args args, resp::ReplyWriter& reply) = 0;
+
+ protected:
+  ~SessionCommands() = default;
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,102 @@
+// The declarations of transactions and WAIT. The session itself executes these commands, because
+// they affect the commands before and after them.
+
+#include "server/command/table/command.h"
+#include "server/command/table/doc_args.h"
+#include "server/command/table/session_commands.h"
+
+namespace raftkv::server {
+namespace {
+
+constexpr uint32_t kTransactionFlags = kNoScript | kLoading | kStale | kFast | kAllowBusy;
+constexpr ArgDoc kWaitArguments[] = {{.name = "numreplicas", .type = "integer"},
+                                     {.name = "timeout", .type = "integer"}};
+constexpr ArgDoc kWaitaofArguments[] = {{.name = "numlocal", .type = "integer"},
+                                        {.name = "numreplicas", .type = "integer"},
+                                        {.name = "timeout", .type = "integer"}};
+
+}  // namespace
+
+std::span<const CommandSpec> transaction_commands() {
+  static constexpr CommandSpec kCommands[] = {
+      {.name = "multi",
+       .arity = 1,
+       .flags = kTransactionFlags | kActsInMulti,
+       .keys = {},
+       .session = &SessionCommands::multi,
+       .group = "transactions",
+       .summary = "Begins a transaction: what follows is queued until EXEC.",
+       .since = "1.2.0",
+       .complexity = "O(1)"},
+      {.name = "exec",
+       .arity = 1,
+       .flags = kNoScript | kLoading | kStale | kSkipSlowlog | kActsInMulti | kEndsMulti,
+       .keys = {},
+       .session = &SessionCommands::exec,
+       .group = "transactions",
+       .summary = "Executes the queued commands as one, unless a watched key has changed.",
+       .since = "1.2.0",
+       .complexity = "Depends on the queued commands.",
+       .remark = "A transaction is one item of the log. A watched key counts as changed as soon as "
+                 "a write to it is proposed, so that EXEC may answer null although that write came "
+                 "to nothing in the end."},
+      {.name = "discard",
+       .arity = 1,
+       .flags = kTransactionFlags | kActsInMulti,
+       .keys = {},
+       .session = &SessionCommands::discard,
+       .group = "transactions",
+       .summary = "Ends a transaction without executing it.",
+       .since = "2.0.0",
+       .complexity = "O(N) with N queued commands"},
+      {.name = "watch",
+       .arity = -2,
+       .flags = kTransactionFlags | kActsInMulti | kLeaderOnly,
+       .keys = keys_from(1, kKeyRo),
+       .session = &SessionCommands::watch,
+       .group = "transactions",
+       .summary = "Lets the next EXEC fail if one of the keys changes before it.",
+       .since = "2.2.0",
+       .complexity = "O(N) with N keys",
+       .arguments = kKeysArgument},
+      {.name = "unwatch",
+       .arity = 1,
+       .flags = kTransactionFlags,
+       .keys = {},
+       .session = &SessionCommands::unwatch,
+       .session_in_exec = &SessionCommands::unwatch_in_exec,
+       .group = "transactions",
+       .summary = "Forgets all watched keys.",
+       .since = "2.2.0",
+       .complexity = "O(1)"},
+      {.name = "wait",
+       .arity = 3,
+       .flags = kNoScript | kLeaderOnly | kConnectionCategory,
+       .keys = {},
+       .session = &SessionCommands::wait,
+       .session_in_exec = &SessionCommands::wait_in_exec,
+       .group = "generic",
+       .summary = "Waits until the writes of the connection have reached a number of replicas.",
+       .since = "3.0.0",
+       .complexity = "O(1)",
+       .arguments = kWaitArguments,
+       .remark = "A write is on a majority of the members before it is answered.",
+       .tips = "request_policy:all_shards response_policy:agg_min"},
+      {.name = "waitaof",
+       .arity = 4,
+       .flags = kNoScript | kLeaderOnly | kConnectionCategory,
+       .keys = {},
+       .session = &SessionCommands::wait,
+       .session_in_exec = &SessionCommands::wait_in_exec,
+       .group = "generic",
+       .summary = "Waits until the writes of the connection are on the disks of a number of nodes.",
+       .since = "7.2.0",
+       .complexity = "O(1)",
+       .arguments = kWaitaofArguments,
+       .remark = "A write is on the disks of a majority of the members before it is answered.",
+       .tips = "request_policy:all_shards response_policy:agg_min"},
+  };
+  return kCommands;
+}
+
+}  // namespace raftkv::server

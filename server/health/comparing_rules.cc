@@ -1,0 +1,242 @@
+// What shows only when the members of a cluster are looked at together.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <cstdlib>
+#include <functional>
+#include <map>
+
+#include "server/command/info/info.h"
+#include "server/health/rules.h"
+
+namespace raftkv::server {
+
+namespace {
+
+// Deadlines follow the leader's clock. After a failover, keys would live longer or shorter by the
+// difference of the clocks. Clocks that NTP sets differ by some milliseconds.
+constexpr int64_t kClocksApartUs = 500'000;
+
+// For these settings the leader's value counts: the leader applies it before a command enters the
+// log, or writes it into the log. For all other settings each node uses its own value.
+constexpr std::array<std::string_view, 8> kLeadersSettings = {
+    "digest_interval", "heartbeat_ms",        "max_entry_bytes", "session_replies",
+    "session_ttl",     "session_reply_bytes", "sessions_max",    "sessions_bytes_max"};
+
+using Members = std::vector<const MemberFacts*>;
+
+// The members that answer and have sent their facts.
+Members telling(const ClusterFacts& facts) {
+  Members members;
+  for (const MemberFacts& member : facts.members) {
+    if (member.answers && member.told) members.push_back(&member);
+  }
+  return members;
+}
+
+void judge_voters(const ClusterFacts& facts, std::vector<Finding>& all) {
+  const auto votes = [](const MemberFacts& member) { return member.role != MemberRole::kLearner; };
+  const auto voters = static_cast<size_t>(std::ranges::count_if(facts.members, votes));
+  if (facts.changing) {
+    all.push_back({Severity::kNote, "changing", 0, "The members are being changed.", ""});
+    return;
+  }
+  if (voters % 2 == 0 && voters != 0) {
+    all.push_back({Severity::kNote, "even-voters", 0,
+                   fmt::format("{} voters survive the loss of no more nodes than {} would.", voters,
+                               voters - 1),
+                   "Add or remove one."});
+  }
+  std::map<std::string, std::vector<uint64_t>> machines;
+  for (const MemberFacts& member : facts.members) {
+    if (votes(member) && member.told && !member.told->machine.empty()) {
+      machines[member.told->machine].push_back(member.id);
+    }
+  }
+  const size_t may_fail = (voters - std::min<size_t>(voters, 1)) / 2;
+  for (const auto& [machine, ids] : machines) {
+    if (ids.size() < 2 || ids.size() <= may_fail) continue;
+    const bool everyone = ids.size() == voters;
+    all.push_back({Severity::kNote, "one-machine", 0,
+                   fmt::format("{} run on one machine: if it fails, nothing can be {}.",
+                               everyone ? "All voters" : node_names(ids),
+                               everyone ? "read or written" : "written"),
+                   "That is fine for a trial. Otherwise give each node a machine of its own."});
+  }
+}
+
+// Writes need only the connections to the leader. An election needs the others, too.
+void judge_links(const ClusterFacts& facts, const Members& members, std::vector<Finding>& all) {
+  const auto matters = [&facts](uint64_t id) {
+    const auto member = std::ranges::find(facts.members, id, &MemberFacts::id);
+    return member != facts.members.end() && member->answers && member->role != MemberRole::kLearner;
+  };
+  std::string text;
+  for (const MemberFacts* member : members) {
+    std::vector<uint64_t> unheard = member->told->unheard;
+    std::erase_if(unheard, std::not_fn(matters));
+    if (unheard.empty() || !matters(member->id)) continue;
+    text += fmt::format("{}{} does not hear {}", text.empty() ? "" : "; ", node_name(member->id),
+                        node_names(unheard));
+  }
+  if (text.empty()) return;
+  all.push_back({Severity::kWarning, "link", 0,
+                 text + ". If the leader fails, the others may be unable to elect a new one.",
+                 "Look whether these nodes reach each other's peer ports and have the same "
+                 "--cluster_secret_file. Their logs say why they have no connection."});
+}
+
+void compare_releases(const Members& members, std::vector<Finding>& all) {
+  const MemberFacts* first = nullptr;
+  for (const MemberFacts* member : members) {
+    if (member->told->release.empty()) continue;
+    if (first == nullptr) first = member;
+    if (member->told->release == first->told->release) continue;
+    all.push_back({Severity::kNote, "releases", 0,
+                   fmt::format("{} runs release {}, {} runs {}.", node_name(first->id),
+                               first->told->release, node_name(member->id), member->told->release),
+                   "Finish the upgrade."});
+    return;
+  }
+}
+
+// The log decides this setting, so a member with another value only lags.
+constexpr std::string_view kPolicy = "maxmemory-policy";
+
+void compare_settings(const Members& members, std::vector<Finding>& all) {
+  // Name -> value -> the members that have it.
+  std::map<std::string, std::map<std::string, std::vector<uint64_t>>> settings;
+  for (const MemberFacts* member : members) {
+    for (const auto& [name, value] : member->told->settings) {
+      settings[name][value].push_back(member->id);
+    }
+  }
+  for (const auto& [name, values] : settings) {
+    if (values.size() < 2 || name == kPolicy) continue;
+    std::string text;
+    for (const auto& [value, ids] : values) {
+      text += fmt::format("{}{} on {}", text.empty() ? "" : ", ", value, node_names(ids));
+    }
+    // Clients that are let in by one node and refused by the next notice that at a failover.
+    const bool access = name == "requirepass" || name == "protected-mode";
+    const bool leaders = std::ranges::find(kLeadersSettings, name) != kLeadersSettings.end();
+    all.push_back({access ? Severity::kWarning : Severity::kNote, "settings", 0,
+                   fmt::format("The setting {} is not the same on all nodes: {}.", name, text),
+                   fmt::format("Give it the same value everywhere: {}.",
+                               leaders ? "the one of the node that leads counts"
+                                       : "each node goes by its own")});
+  }
+}
+
+void compare_clocks(const Members& members, std::vector<Finding>& all) {
+  Members by_clock;
+  for (const MemberFacts* member : members) {
+    if (member->told->wall_us != 0) by_clock.push_back(member);
+  }
+  if (by_clock.size() < 2) return;
+  std::ranges::sort(by_clock, {}, &MemberFacts::clock_us);
+  // Most clocks are right, and so is the one in the middle.
+  const MemberFacts& right = *by_clock[(by_clock.size() - 1) / 2];
+  for (const MemberFacts* member : by_clock) {
+    const int64_t ahead_us = member->clock_us - right.clock_us;
+    if (std::abs(ahead_us) < kClocksApartUs) continue;
+    all.push_back({Severity::kWarning, "clock", member->id,
+                   fmt::format("The clock of {} is {:.1f} s {} that of {}.", node_name(member->id),
+                               static_cast<double>(std::abs(ahead_us)) / 1e6,
+                               ahead_us > 0 ? "ahead of" : "behind", node_name(right.id)),
+                   "Have NTP set the clocks (timedatectl): keys expire by the leader's."});
+  }
+}
+
+// If one node is open, usually all are. So one finding names them all.
+void judge_access(const Members& members, std::vector<Finding>& all) {
+  std::vector<uint64_t> open;
+  for (const MemberFacts* member : members) {
+    if (member->told->open_to_network) open.push_back(member->id);
+  }
+  if (open.empty()) return;
+  const bool one = open.size() == 1;
+  all.push_back({Severity::kWarning, "open", one ? open[0] : 0,
+                 fmt::format("{} {} everybody in {} network read and delete all data: no password "
+                             "is wanted, and protected mode is off.",
+                             node_names(open), one ? "lets" : "let", one ? "its" : "their"),
+                 "Set a password (--requirepass_file)."});
+}
+
+// The smallest limit of all members counts, because all must hold what the leader accepts.
+void judge_memory(const ClusterFacts& facts, const Members& members, std::vector<Finding>& all) {
+  uint64_t used = 0;
+  const MemberFacts* smallest = nullptr;
+  for (const MemberFacts* member : members) {
+    if (member->id == facts.leader || facts.leader == 0) {
+      used = std::max(used, member->told->memory_bytes);
+    }
+    const uint64_t limit = member->told->memory_max_bytes;
+    if (limit == 0) continue;
+    if (smallest == nullptr || limit < smallest->told->memory_max_bytes) smallest = member;
+  }
+  if (smallest == nullptr) return;
+  const uint64_t limit = smallest->told->memory_max_bytes;
+  // A large command is refused long before the last byte is taken.
+  const bool refused = std::ranges::any_of(
+      members, [](const MemberFacts* member) { return member->told->lacks_memory; });
+  const auto setting = smallest->told->settings.find(kPolicy);
+  const std::string policy =
+      setting == smallest->told->settings.end() ? "noeviction" : setting->second;
+  // A cache is meant to be full. But with a policy volatile-..., no key may be left to evict.
+  const bool has_room = used <= limit / 10 * 9 || policy.starts_with("allkeys-");
+  if (!refused && (has_room || policy != "noeviction")) return;
+  const std::string taken =
+      fmt::format("The data take {} of the {} that {} allows", human_bytes(used),
+                  human_bytes(limit), node_name(smallest->id));
+  if (has_room) {
+    return all.push_back({Severity::kWarning, "memory", 0,
+                          taken + ". A write was just refused, because it needs too much memory.",
+                          "Send smaller values or scripts, or raise maxmemory on all nodes."});
+  }
+  const bool full = refused || used >= limit;
+  all.push_back({full ? Severity::kError : Severity::kWarning, "memory", 0,
+                 taken + (full ? ": writes that need memory are refused." : "."),
+                 "Delete data, or raise maxmemory, on all nodes that have less than you need."});
+}
+
+}  // namespace
+
+void compare_members(const ClusterFacts& facts, std::vector<Finding>& all) {
+  const Members members = telling(facts);
+  if (facts.data_undecided != 0) {
+    all.push_back({Severity::kError, "data", 0, "No majority of the nodes has the same data.",
+                   "See *When data differ* in docs/operations.md."});
+  }
+  judge_links(facts, members, all);
+  judge_memory(facts, members, all);
+  judge_access(members, all);
+  compare_clocks(members, all);
+  compare_settings(members, all);
+  judge_voters(facts, all);
+  compare_releases(members, all);
+}
+
+std::string node_name(uint64_t id) {
+  return fmt::format("n{}", id);
+}
+
+std::string node_names(const std::vector<uint64_t>& ids) {
+  std::string text;
+  for (size_t i = 0; i < ids.size(); ++i) {
+    if (i > 0) text += i + 1 == ids.size() ? " and " : ", ";
+    text += node_name(ids[i]);
+  }
+  return text;
+}
+
+std::string duration_text(uint64_t us) {
+  const uint64_t seconds = us / 1'000'000;
+  if (seconds < 120) return fmt::format("{} s", seconds);
+  if (seconds < 7200) return fmt::format("{} min", seconds / 60);
+  if (seconds < 172'800) return fmt::format("{} h", seconds / 3600);
+  return fmt::format("{} days", seconds / 86'400);
+}
+
+}  // namespace raftkv::server

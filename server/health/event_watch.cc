@@ -1,0 +1,142 @@
+#include "server/health/event_watch.h"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+#include "server/command/info/info.h"
+
+namespace raftkv::server {
+
+namespace {
+
+// A shorter time without a leader is not worth mentioning.
+constexpr uint64_t kPauseUs = 100'000;
+
+std::string why_it_stopped(const raft::Status& status, raft::Term led_in) {
+  if (status.term > led_in)
+    return fmt::format("another one stands for election in term {}", status.term);
+  if (status.durable < status.last) return "its disk did not finish a sync in time";
+  return "no majority of the voters answered it in time";
+}
+
+}  // namespace
+
+void EventWatch::see_message(const raft::Message& message) {
+  if (std::holds_alternative<raft::TimeoutNow>(message.body)) handover_term_ = message.term + 1;
+  const auto* request = std::get_if<raft::VoteRequest>(&message.body);
+  if (request != nullptr && !request->pre) handover_term_ = request->transfer ? message.term : 0;
+}
+
+void EventWatch::see_leadership(const raft::Status& status, uint64_t now_us) {
+  const raft::NodeId before = std::exchange(leader_, status.leader);
+  const raft::Term led_in = std::exchange(term_, status.term);
+  if (before != 0 && status.term > led_in && status.term == handover_term_) {
+    tell_(Severity::kNote, "leadership",
+          fmt::format("n{}{} hands over its leadership: it has asked for the election in term {}.",
+                      before, before == status.id ? ", this node," : "", status.term));
+  } else if (before == status.id) {
+    tell_(Severity::kWarning, "leadership",
+          fmt::format("This node does not lead any more: {}.", why_it_stopped(status, led_in)));
+  } else if (before != 0 && status.leader == 0) {
+    tell_(Severity::kWarning, "leadership",
+          status.term > led_in
+              ? fmt::format("A node stands for election in term {}; n{} led before.", status.term,
+                            before)
+              : fmt::format("n{}, the leader, is silent: an election follows.", before));
+  }
+  if (status.leader == 0) {
+    if (before != 0) leaderless_us_ = now_us;
+    return;
+  }
+  const std::string pause =
+      before == 0 && leaderless_us_ != 0 && now_us - leaderless_us_ >= kPauseUs
+          ? fmt::format(", after {:.1f} s without a leader",
+                        static_cast<double>(now_us - leaderless_us_) / 1e6)
+          : "";
+  tell_(Severity::kGood, "leadership",
+        fmt::format("n{}{} leads in term {}{}.", status.leader,
+                    status.leader == status.id ? ", this node," : "", status.term, pause));
+}
+
+void EventWatch::tell_slow_turn(uint64_t us, uint64_t now_us) {
+  if (turn_told_us_ != 0 && now_us < turn_told_us_ + kAgainUs) return;
+  turn_told_us_ = now_us;
+  tell_(Severity::kWarning, "slow",
+        fmt::format("For {} ms this node was busy with one turn, and all clients waited. A long "
+                    "command does that, or a machine that is short of processors.",
+                    us / 1000));
+}
+
+void EventWatch::see(const Host& host, uint64_t now_us) {
+  see_snapshots(host.snapshot_status());
+  see_syncs(host.disk(), now_us);
+  tell_emptied(now_us);
+}
+
+void EventWatch::see_snapshots(const SnapshotStatus& now) {
+  if (now.saves > snapshots_.saves) {
+    tell_(Severity::kNote, "snapshot",
+          fmt::format("A snapshot was taken at index {}: {} in {:.1f} s.", now.index,
+                      human_bytes(now.bytes), static_cast<double>(now.took_us) / 1e6));
+  }
+  if (now.failures > snapshots_.failures) {
+    tell_(Severity::kError, "snapshot", fmt::format("A snapshot failed: {}", now.error));
+  }
+  if (now.installs > snapshots_.installs) {
+    tell_(Severity::kNote, "snapshot",
+          fmt::format("The leader's snapshot at index {} was installed.", now.index));
+  }
+  snapshots_ = now;
+}
+
+void EventWatch::see_syncs(const DiskFacts& disk, uint64_t now_us) {
+  uint64_t slow = 0;
+  for (size_t i = 0; i < disk.sync_histogram.size(); ++i) {
+    // Bucket i begins at 100 us * 2^(i - 1).
+    if (i > 0 && uint64_t{100} << (i - 1) >= kSlowUs) slow += disk.sync_histogram[i];
+  }
+  if (slow == slow_syncs_ || (sync_told_us_ != 0 && now_us < sync_told_us_ + kAgainUs)) return;
+  const uint64_t news = slow - std::exchange(slow_syncs_, slow);
+  sync_told_us_ = now_us;
+  tell_(Severity::kWarning, "slow",
+        fmt::format("{} of the log's syncs took over {} ms; the last sync took {:.1f} ms.", news,
+                    kSlowUs / 1000, static_cast<double>(disk.last_sync_us) / 1000));
+}
+
+void EventWatch::see_emptied(std::string_view command, std::string_view client, uint64_t now_us) {
+  emptied_how_ = fmt::format("All keys{} were deleted: {} by the client {}",
+                             command == "FLUSHDB" ? " of one database" : "", command, client);
+  ++emptied_;
+  tell_emptied(now_us);
+}
+
+// The first time at once. Tests of programs do it again and again.
+void EventWatch::tell_emptied(uint64_t now_us) {
+  if (emptied_ == 0 || (emptied_told_us_ != 0 && now_us < emptied_told_us_ + kAgainUs)) return;
+  emptied_told_us_ = now_us;
+  tell_(Severity::kWarning, "data",
+        fmt::format("{}{}.", emptied_how_,
+                    emptied_ == 1 ? "" : fmt::format(", the last of {}", emptied_)));
+  emptied_ = 0;
+}
+
+// The member itself has lost its events, because it has restarted itself. A difference that is
+// older than what this node knows of the member is no news.
+void EventWatch::see_members(const ClusterFacts& cluster) {
+  for (const MemberFacts& member : cluster.members) {
+    if (!member.told || member.id == cluster.self) continue;
+    const uint64_t differed_s = member.told->differed_s;
+    uint64_t& known = differed_s_.try_emplace(member.id, differed_s).first->second;
+    if (std::exchange(known, differed_s) == differed_s || differed_s == 0) continue;
+    tell_(Severity::kError, "data",
+          fmt::format(
+              "The data of n{0} differed from the others'. n{0} discards them, and gets those "
+              "of the leader. What was read from n{0} before may have been wrong. Its own "
+              "events say how the data differed. Look for the cause: memory, disk, or a "
+              "defect of this program.",
+              member.id));
+  }
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,47 @@
+// Findings about a cluster, for its operator: whether all is well and, if not, what to do. They are
+// computed from facts by one function, for the page, for /readyz?verbose and, by RAFT.FINDINGS, for
+// raftkv-cli.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "server/command/table/host.h"
+#include "server/health/node_facts.h"
+#include "server/stats/finding.h"
+
+namespace raftkv::server {
+
+struct MemberFacts {
+  uint64_t id = 0;
+  MemberRole role = MemberRole::kVoter;
+  std::string address{};  // for clients
+  bool answers = true;
+  uint64_t silent_us = 0;            // since it was heard last
+  std::string last_error{};          // why there is no connection to it
+  std::optional<uint64_t> behind{};  // entries, as the leader knows it
+  uint64_t behind_s = 0;             // for how long it has lacked the first of these
+  int64_t clock_us = 0;              // how far its clock is ahead of this node's
+  std::optional<NodeFacts> told{};   // its newest report about itself
+};
+
+// The cluster as one node sees it.
+struct ClusterFacts {
+  uint64_t self = 0;
+  MembershipState belonging = MembershipState::kVoter;
+  uint64_t leader = 0;                 // 0: none is known
+  uint64_t leaderless_us = 0;          // for how long
+  bool changing = false;               // the members are being changed
+  uint64_t data_undecided = 0;         // DigestStatus::undecided
+  uint64_t now_s = 0;                  // Unix time
+  std::vector<MemberFacts> members{};  // by id, this node included
+};
+
+// The most severe finding comes first, and there is always at least one. The first says whether all
+// is well. Unless it is an error, it also names the leader and the missing nodes, and says whether
+// a node may be taken down.
+std::vector<Finding> findings(const ClusterFacts& facts);
+
+}  // namespace raftkv::server

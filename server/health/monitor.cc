@@ -1,0 +1,360 @@
+#include "server/health/monitor.h"
+
+#include <algorithm>
+#include <array>
+#include <cstdlib>
+#include <numeric>
+#include <utility>
+
+#include "server/command/admin/version.h"
+#include "server/command/cluster/member_context.h"
+
+namespace raftkv::server {
+
+namespace {
+
+// Notes come twice a second. A node that stands still for a second is not called silent yet.
+constexpr uint64_t kSilentUs = 1'600'000;
+// A shorter limit for a member that has no connection either.
+constexpr uint64_t kLostUs = 1'200'000;
+// The leader notices within this time that a member has failed, and a member that is back connects
+// to all others within it.
+constexpr uint64_t kUnheardUs = 3'000'000;
+
+// A client that was refused memory tries again within this time, or gives up.
+constexpr uint64_t kLacksMemoryUs = 10'000'000;
+
+constexpr uint64_t kHalfMinuteUs = 30'000'000;
+constexpr size_t kClocksKept = 8;
+
+// Settings that must be the same on all nodes, so that the next leader treats clients and commands
+// in the same way.
+constexpr std::array<std::string_view, 17> kSharedSettings = {"digest_interval",
+                                                              "election_timeout_ms",
+                                                              "follower_reads",
+                                                              "heartbeat_ms",
+                                                              "max_entry_bytes",
+                                                              "maxclients",
+                                                              "maxmemory-policy",
+                                                              "protected-mode",
+                                                              "read_mode",
+                                                              "requirepass",
+                                                              "session_replies",
+                                                              "session_reply_bytes",
+                                                              "session_ttl",
+                                                              "sessions_max",
+                                                              "sessions_bytes_max",
+                                                              "timeout",
+                                                              "client-query-buffer-limit"};
+
+NodeFacts::Settings shared_settings(const std::vector<Setting>& all) {
+  NodeFacts::Settings shared;
+  for (const Setting& setting : all) {
+    if (std::ranges::find(kSharedSettings, setting.name) == kSharedSettings.end()) continue;
+    shared[setting.name] = setting.value.empty() ? "(none)" : setting.value;
+  }
+  return shared;
+}
+
+uint64_t number_in(const std::vector<Setting>& settings, std::string_view name) {
+  const auto found = std::ranges::find(settings, name, &Setting::name);
+  return found == settings.end() ? 0 : std::strtoull(found->value.c_str(), nullptr, 10);
+}
+
+// The time within which 99 of 100 syncs were done, of those that came since `before`. Bucket i
+// holds those shorter than 100 us * 2^i, and within a bucket they are taken to be spread evenly.
+uint64_t sync_p99(const std::vector<uint64_t>& counts, const std::vector<uint64_t>& before) {
+  std::vector<uint64_t> news = counts;
+  uint64_t all = 0;
+  for (size_t i = 0; i < news.size(); ++i) {
+    if (i < before.size()) news[i] -= std::min(news[i], before[i]);
+    all += news[i];
+  }
+  const double wanted = static_cast<double>(all) * 0.99;
+  double seen = 0;
+  for (size_t i = 0; i < news.size() && all != 0; ++i) {
+    const auto here = static_cast<double>(news[i]);
+    if (seen + here >= wanted && here > 0) {
+      const double begin = i == 0 ? 0 : static_cast<double>(uint64_t{100} << (i - 1));
+      const double end = static_cast<double>(uint64_t{100} << i);
+      return static_cast<uint64_t>(begin + (end - begin) * (wanted - seen) / here);
+    }
+    seen += here;
+  }
+  return 0;
+}
+
+}  // namespace
+
+Monitor::Monitor(Host& host, const ProcessFacts& process, std::string http, Send send)
+    : host_(host), process_(process), http_(std::move(http)), send_(std::move(send)) {}
+
+void Monitor::tick(uint64_t now_us) {
+  if (now_us_ == 0) led_us_ = now_us;
+  now_us_ = now_us;
+  look_for_leader();
+  const uint64_t second = host_.wall_us() / 1'000'000;
+  const bool again = std::exchange(second_, second) == second;
+  if (!again) own_ = measure();
+  note_followers();
+  note_unheard();
+  tell_others();
+  if (again) return;
+  // A clock that was set back would have the page draw lines to the left.
+  history_.forget_since(second);
+  take_sample(second);
+}
+
+void Monitor::look_for_leader() {
+  const raft::Status status = host_.raft_status();
+  if (status.leader == 0) return;
+  led_us_ = now_us_;
+  if (caught_up_ || host_.loading()) return;
+  if (status.leader == host_.self_id()) {
+    target_ = status.commit;
+  } else if (const NodeFacts* facts = facts_of(status.leader); facts != nullptr && target_ == 0) {
+    target_ = facts->commit;
+  }
+  caught_up_ = target_ != 0 && host_.applied_index() >= target_;
+}
+
+NodeFacts Monitor::measure() {
+  const Stats& stats = host_.stats();
+  const DiskFacts disk = host_.disk();
+  const raft::Status status = host_.raft_status();
+  NodeFacts facts{
+      .release = kRaftkvVersion,
+      .http = http_,
+      .uptime_s = (now_us_ - std::min(now_us_, host_.started_monotonic_us())) / 1'000'000,
+      .applied = host_.applied_index(),
+      .commit = status.commit,
+      .free_bytes = process_.disk_free_bytes,
+      .memory_bytes = host_.memory().counted,
+      .loading = host_.loading(),
+      .disk_full = disk.full,
+      .sync_minute_p99_us = sync_minute_p99(disk.sync_histogram),
+      .resident_bytes = process_.resident_bytes,
+      .usable_bytes = process_.usable_bytes,
+      .clients = host_.client_count() + host_.relayed_client_count(),
+      .log_bytes = disk.log_bytes,
+      .differed_s = process_.differed_s,
+      .open_to_network = process_.open_to_network,
+      .repairing = status.repairing,
+      .machine = process_.machine,
+      .snapshot_error = host_.snapshot_status().error,
+      .clients_fit = process_.clients_fit,
+      .write_wait_us = write_wait_us(status),
+      .pauses_writes = host_.client_pause().holds_writes(host_.monotonic_us()),
+      .lacks_memory = lacks_memory()};
+  constexpr uint64_t kLongScriptUs = 2'000'000;
+  const RunningScript* script = host_.running_script();
+  facts.long_script = script != nullptr && host_.monotonic_us() >= script->since_us + kLongScriptUs;
+  const std::vector<Setting> settings = host_.settings();
+  facts.memory_max_bytes = number_in(settings, "maxmemory");
+  facts.snapshot_log_bytes = number_in(settings, "snapshot_log_bytes");
+  facts.settings = shared_settings(settings);
+  const uint64_t elapsed_us = now_us_ - measured_us_;
+  const uint64_t commands = stats.commands_processed;
+  // After CONFIG RESETSTAT the counters begin anew.
+  if (measured_us_ != 0 && elapsed_us != 0 && commands >= commands_) {
+    facts.commands = (commands - commands_) * 1'000'000 / elapsed_us;
+  }
+  const DurationHistogram replies = process_.replies.since(replies_);
+  facts.median_us = replies.quantile(0.5);
+  facts.p99_us = replies.quantile(0.99);
+  facts.sync_p99_us = sync_p99(disk.sync_histogram, syncs_);
+  measured_us_ = now_us_;
+  commands_ = commands;
+  replies_ = process_.replies;
+  syncs_ = disk.sync_histogram;
+  return facts;
+}
+
+void Monitor::note_followers() {
+  const raft::Status status = host_.raft_status();
+  own_.leader = status.leader;
+  own_.followers.clear();
+  // A new leader does not know yet how far the logs of silent members reach.
+  for (const raft::PeerStatus& peer : status.peers) {
+    if (!peer.active) continue;
+    own_.followers.push_back(
+        {.id = peer.id, .behind = status.last - std::min(status.last, peer.match)});
+  }
+}
+
+void Monitor::note_unheard() {
+  own_.unheard.clear();
+  const auto before = std::exchange(missed_since_us_, {});
+  const NodeFacts* leader = facts_of(own_.leader);
+  if (leader == nullptr || own_.leader == host_.self_id()) return;
+  for (const NodeFacts::Follower& follower : leader->followers) {
+    if (facts_of(follower.id) != nullptr || !is_member(follower.id)) continue;
+    const auto known = before.find(follower.id);
+    const uint64_t since_us = known == before.end() ? now_us_ : known->second;
+    missed_since_us_[follower.id] = since_us;
+    if (now_us_ - since_us >= kUnheardUs) own_.unheard.push_back(follower.id);
+  }
+}
+
+// For how long the leader's oldest write has waited to be applied. It may be a second more, because
+// the time when an entry came is not known exactly.
+uint64_t Monitor::write_wait_us(const raft::Status& status) {
+  const bool leads = status.role == raft::Role::kLeader;
+  if (!leads || host_.applied_index() >= awaited_index_) {
+    awaited_index_ = status.last;
+    awaited_since_us_ = now_us_;
+  }
+  return leads ? now_us_ - awaited_since_us_ : 0;
+}
+
+bool Monitor::lacks_memory() {
+  const auto& errors = host_.stats().errors;
+  const auto found = errors.find("OOM");
+  const uint64_t count = found == errors.end() ? 0 : found->second;
+  if (count > std::exchange(memory_errors_, count)) memory_lacked_us_ = now_us_;
+  return memory_lacked_us_ != 0 && now_us_ < memory_lacked_us_ + kLacksMemoryUs;
+}
+
+// The 99th percentile has no meaning with fewer samples than this.
+uint64_t Monitor::sync_minute_p99(const std::vector<uint64_t>& histogram) {
+  if (now_us_ >= half_minute_us_ + kHalfMinuteUs) {
+    minute_syncs_ = std::exchange(half_minute_syncs_, histogram);
+    half_minute_us_ = now_us_;
+  }
+  const auto count = [](const std::vector<uint64_t>& counts) {
+    return std::accumulate(counts.begin(), counts.end(), uint64_t{0});
+  };
+  if (count(histogram) < count(minute_syncs_) + 100) return 0;
+  return sync_p99(histogram, minute_syncs_);
+}
+
+void Monitor::tell_others() {
+  own_.wall_us = host_.wall_us();
+  const std::string note = encode_node_facts(own_);
+  for (const Member& member : host_.members()) {
+    if (member.id != host_.self_id()) send_(member.id, note);
+  }
+  std::erase_if(heard_, [this](const auto& one) { return !is_member(one.first); });
+}
+
+bool Monitor::is_member(uint64_t id) const {
+  const std::vector<Member>& members = host_.members();
+  return std::ranges::find(members, id, &Member::id) != members.end();
+}
+
+bool Monitor::hear(uint64_t from, std::string_view note) {
+  auto facts = decode_node_facts(note);
+  if (!facts) return false;
+  if (!is_member(from)) return true;
+  Heard& heard = heard_[from];
+  heard.at_us = std::max(now_us_, host_.monotonic_us());
+  if (facts->wall_us != 0) {
+    heard.clock_us.push_back(static_cast<int64_t>(facts->wall_us - host_.wall_us()));
+    if (heard.clock_us.size() > kClocksKept) heard.clock_us.pop_front();
+  }
+  heard.facts = std::move(*facts);
+  return true;
+}
+
+const NodeFacts* Monitor::facts_of(uint64_t member) const {
+  if (member == host_.self_id()) return &own_;
+  const auto heard = heard_.find(member);
+  const bool lately = heard != heard_.end() && now_us_ < heard->second.at_us + kSilentUs;
+  return lately ? &heard->second.facts : nullptr;
+}
+
+void Monitor::take_sample(uint64_t second) {
+  Sample sample{.second = second, .leader = host_.raft_status().leader};
+  for (const Member& member : host_.members()) {
+    const NodeFacts* facts = facts_of(member.id);
+    if (facts == nullptr) continue;
+    sample.commands += facts->commands;
+    sample.sync_p99_us = std::max(sample.sync_p99_us, facts->sync_p99_us);
+    if (member.id != sample.leader) continue;
+    sample.median_us = facts->median_us;
+    sample.p99_us = facts->p99_us;
+    sample.commit = facts->commit;
+    for (const NodeFacts::Follower& follower : facts->followers) {
+      sample.behind = std::max(sample.behind, follower.behind);
+    }
+  }
+  history_.add(sample);
+}
+
+// For how long the leader has had entries after this one.
+uint64_t Monitor::behind_s(uint64_t applied) const {
+  const auto& samples = history_.samples();
+  const auto first = std::ranges::find_if(
+      samples, [applied](const Sample& sample) { return sample.commit > applied; });
+  return first == samples.end() ? 0 : samples.back().second - first->second;
+}
+
+MemberFacts Monitor::member_facts(const Member& member, const raft::Status& status) const {
+  MemberFacts facts{
+      .id = member.id, .role = member.role, .address = client_endpoint(member).to_string()};
+  bool heard_by_leader = true;  // as far as this node knows
+  if (const NodeFacts* leader = facts_of(status.leader)) {
+    const auto known = std::ranges::find(leader->followers, member.id, &NodeFacts::Follower::id);
+    if (known != leader->followers.end()) {
+      facts.behind = known->behind;
+    } else {
+      // An older release does not say whether it led already when it made this list.
+      heard_by_leader = leader->leader != status.leader;
+    }
+  }
+  if (member.id == host_.self_id()) {
+    facts.told = own_;
+    // Messages may get through in one direction only.
+    facts.answers = heard_by_leader || member.id == status.leader;
+    facts.behind_s = behind_s(own_.applied);
+    return facts;
+  }
+  const uint64_t now = std::max(now_us_, host_.monotonic_us());
+  const auto heard = heard_.find(member.id);
+  // A member that was never heard counts as silent since this node started.
+  const uint64_t last_us =
+      heard == heard_.end() ? host_.started_monotonic_us() : heard->second.at_us;
+  facts.silent_us = now - std::min(now, last_us);
+  if (heard != heard_.end()) {
+    facts.told = heard->second.facts;
+    facts.behind_s = behind_s(facts.told->applied);
+    // A note can only be delayed, so the largest difference is the most exact one.
+    const std::deque<int64_t>& clocks = heard->second.clock_us;
+    if (!clocks.empty()) facts.clock_us = std::ranges::max(clocks);
+  }
+  const std::vector<PeerLink>& links = process_.links;
+  const auto link = std::ranges::find(links, member.id, &PeerLink::id);
+  const bool connected = link != links.end() && link->connected;
+  if (link != links.end()) facts.last_error = link->last_error;
+  facts.answers = facts.silent_us < (connected ? kSilentUs : kLostUs);
+  // What counts is whether the leader hears the member: without that it stores nothing.
+  facts.answers &= heard_by_leader;
+  if (facts.behind && std::ranges::find(own_.unheard, member.id) != own_.unheard.end()) {
+    // Only this node misses the member. What the member said last is out of date.
+    facts.answers = true;
+    facts.told.reset();
+    facts.behind_s = 0;
+  }
+  const auto peer = std::ranges::find(status.peers, member.id, &raft::PeerStatus::id);
+  if (peer != status.peers.end()) facts.answers = peer->active;
+  if (member.id == status.leader) facts.answers = true;
+  return facts;
+}
+
+ClusterFacts Monitor::cluster() const {
+  const raft::Status status = host_.raft_status();
+  const MembershipFacts membership = host_.membership();
+  ClusterFacts facts{.self = host_.self_id(),
+                     .belonging = membership.self,
+                     .leader = status.leader,
+                     .leaderless_us = status.leader != 0 ? 0 : now_us_ - led_us_,
+                     .changing = membership.joint || !membership.committed,
+                     .data_undecided = host_.digest_status().undecided,
+                     .now_s = host_.wall_us() / 1'000'000};
+  for (const Member& member : host_.members()) {
+    facts.members.push_back(member_facts(member, status));
+  }
+  return facts;
+}
+
+}  // namespace raftkv::server

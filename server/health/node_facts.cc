@@ -1,0 +1,203 @@
+#include "server/health/node_facts.h"
+
+#include <cstring>
+
+#include "server/peer/tagged_fields.h"
+
+namespace raftkv::server {
+
+namespace {
+
+constexpr char kFactsNote = 7;
+constexpr size_t kTextMax = 256;
+constexpr size_t kFollowersBytesMax = size_t{16} << 10;
+constexpr size_t kSettingsBytesMax = size_t{8} << 10;
+
+enum FactTag : uint8_t {
+  kRelease = 1,
+  kHttp,
+  kUptime,
+  kApplied,
+  kCommit,
+  kFree,
+  kMemory,
+  kStillLoading,
+  kDiskFull,
+  kCommands,
+  kMedian,
+  kP99,
+  kSyncP99,
+  kFollowers,
+  kWall,
+  kSyncMinuteP99,
+  kMemoryMax,
+  kResident,
+  kUsable,
+  kClients,
+  kLog,
+  kSnapshotLog,
+  kDiffered,
+  kOpen,
+  kRepairing,
+  kMachine,
+  kSnapshotError,
+  kSettings,
+  kClientsFit,
+  kLeader,
+  kWriteWait,
+  kPausesWrites,
+  kLacksMemory,
+  kLongScript,
+  kUnheard,
+};
+
+struct NumberField {
+  FactTag tag;
+  uint64_t NodeFacts::*value;
+};
+
+constexpr NumberField kNumbers[] = {
+    {kUptime, &NodeFacts::uptime_s},
+    {kApplied, &NodeFacts::applied},
+    {kCommit, &NodeFacts::commit},
+    {kFree, &NodeFacts::free_bytes},
+    {kMemory, &NodeFacts::memory_bytes},
+    {kCommands, &NodeFacts::commands},
+    {kMedian, &NodeFacts::median_us},
+    {kP99, &NodeFacts::p99_us},
+    {kSyncP99, &NodeFacts::sync_p99_us},
+    {kWall, &NodeFacts::wall_us},
+    {kSyncMinuteP99, &NodeFacts::sync_minute_p99_us},
+    {kMemoryMax, &NodeFacts::memory_max_bytes},
+    {kResident, &NodeFacts::resident_bytes},
+    {kUsable, &NodeFacts::usable_bytes},
+    {kClients, &NodeFacts::clients},
+    {kLog, &NodeFacts::log_bytes},
+    {kSnapshotLog, &NodeFacts::snapshot_log_bytes},
+    {kDiffered, &NodeFacts::differed_s},
+    {kClientsFit, &NodeFacts::clients_fit},
+    {kLeader, &NodeFacts::leader},
+    {kWriteWait, &NodeFacts::write_wait_us},
+};
+
+std::string encode_followers(const std::vector<NodeFacts::Follower>& followers) {
+  std::string bytes;
+  for (const NodeFacts::Follower& follower : followers) {
+    bytes.append(reinterpret_cast<const char*>(&follower.id), sizeof follower.id);
+    bytes.append(reinterpret_cast<const char*>(&follower.behind), sizeof follower.behind);
+  }
+  return bytes;
+}
+
+std::vector<NodeFacts::Follower> decode_followers(std::string_view bytes) {
+  std::vector<NodeFacts::Follower> followers;
+  constexpr size_t kBytes = 2 * sizeof(uint64_t);
+  for (; bytes.size() >= kBytes; bytes.remove_prefix(kBytes)) {
+    NodeFacts::Follower& follower = followers.emplace_back();
+    std::memcpy(&follower.id, bytes.data(), sizeof follower.id);
+    std::memcpy(&follower.behind, bytes.data() + sizeof follower.id, sizeof follower.behind);
+  }
+  return followers;
+}
+
+std::string_view encode_ids(const std::vector<uint64_t>& ids) {
+  return {reinterpret_cast<const char*>(ids.data()), ids.size() * sizeof(uint64_t)};
+}
+
+std::vector<uint64_t> decode_ids(std::string_view bytes) {
+  std::vector<uint64_t> ids;
+  for (; bytes.size() >= sizeof(uint64_t); bytes.remove_prefix(sizeof(uint64_t))) {
+    std::memcpy(&ids.emplace_back(), bytes.data(), sizeof(uint64_t));
+  }
+  return ids;
+}
+
+// "name=value" lines. Values are words and numbers.
+std::string encode_settings(const NodeFacts::Settings& settings) {
+  std::string text;
+  for (const auto& [name, value] : settings) text += name + "=" + value + "\n";
+  return text;
+}
+
+NodeFacts::Settings decode_settings(std::string_view text) {
+  NodeFacts::Settings settings;
+  for (size_t end = 0; (end = text.find('\n')) != std::string_view::npos;
+       text.remove_prefix(end + 1)) {
+    const std::string_view line = text.substr(0, end);
+    const size_t sign = line.find('=');
+    if (sign == std::string_view::npos) continue;
+    settings.emplace(line.substr(0, sign), line.substr(sign + 1));
+  }
+  return settings;
+}
+
+// A text of the system's may be of any length.
+std::string_view shortened(const std::string& text) {
+  return std::string_view(text).substr(0, kTextMax);
+}
+
+}  // namespace
+
+std::string encode_node_facts(const NodeFacts& facts) {
+  std::string note(1, kFactsNote);
+  put_field(note, kRelease, std::string_view(facts.release));
+  put_field(note, kHttp, std::string_view(facts.http));
+  // Tags ascend.
+  const auto put_numbers = [&](FactTag first, FactTag last) {
+    for (const NumberField& field : kNumbers) {
+      if (field.tag >= first && field.tag <= last) put_field(note, field.tag, facts.*field.value);
+    }
+  };
+  put_numbers(kUptime, kMemory);
+  put_field(note, kStillLoading, static_cast<uint8_t>(facts.loading));
+  put_field(note, kDiskFull, static_cast<uint8_t>(facts.disk_full));
+  put_numbers(kCommands, kSyncP99);
+  put_field(note, kFollowers, std::string_view(encode_followers(facts.followers)));
+  put_numbers(kWall, kDiffered);
+  put_field(note, kOpen, static_cast<uint8_t>(facts.open_to_network));
+  put_field(note, kRepairing, static_cast<uint8_t>(facts.repairing));
+  put_field(note, kMachine, shortened(facts.machine));
+  put_field(note, kSnapshotError, shortened(facts.snapshot_error));
+  put_field(note, kSettings, std::string_view(encode_settings(facts.settings)));
+  put_numbers(kClientsFit, kWriteWait);
+  put_field(note, kPausesWrites, static_cast<uint8_t>(facts.pauses_writes));
+  put_field(note, kLacksMemory, static_cast<uint8_t>(facts.lacks_memory));
+  put_field(note, kLongScript, static_cast<uint8_t>(facts.long_script));
+  if (!facts.unheard.empty()) put_field(note, kUnheard, encode_ids(facts.unheard));
+  return note;
+}
+
+std::optional<NodeFacts> decode_node_facts(std::string_view note) {
+  if (!note.starts_with(kFactsNote)) return std::nullopt;
+  const auto fields = TaggedFields::parse(note.substr(1));
+  if (!fields) return std::nullopt;
+  NodeFacts facts;
+  fields->get(kRelease, kTextMax, facts.release);
+  fields->get(kHttp, kTextMax, facts.http);
+  for (const NumberField& field : kNumbers) fields->get(field.tag, facts.*field.value);
+  const auto flag = [&fields](FactTag tag) {
+    uint8_t value = 0;
+    return fields->get(tag, value) && value != 0;
+  };
+  facts.loading = flag(kStillLoading);
+  facts.disk_full = flag(kDiskFull);
+  facts.open_to_network = flag(kOpen);
+  facts.repairing = flag(kRepairing);
+  facts.pauses_writes = flag(kPausesWrites);
+  facts.lacks_memory = flag(kLacksMemory);
+  facts.long_script = flag(kLongScript);
+  std::string followers;
+  fields->get(kFollowers, kFollowersBytesMax, followers);
+  facts.followers = decode_followers(followers);
+  std::string unheard;
+  fields->get(kUnheard, kFollowersBytesMax, unheard);
+  facts.unheard = decode_ids(unheard);
+  fields->get(kMachine, kTextMax, facts.machine);
+  fields->get(kSnapshotError, kTextMax, facts.snapshot_error);
+  std::string settings;
+  fields->get(kSettings, kSettingsBytesMax, settings);
+  facts.settings = decode_settings(settings);
+  return facts;
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,38 @@
+// Facts that only the process knows, in addition to those that commands get from a Host.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "server/command/inspection/duration_histogram.h"
+#include "server/stats/event_log.h"
+
+namespace raftkv::server {
+
+// This node's connection to another member.
+struct PeerLink {
+  uint64_t id = 0;
+  bool connected = false;
+  uint64_t round_trip_us = 0;  // 0: not measured
+  std::string last_error{};    // why it is not connected
+};
+
+struct ProcessFacts {
+  bool stopping = false;
+  // From a client's request until its reply leaves; of each connection one request at a time.
+  DurationHistogram replies;
+  DurationHistogram turns;       // of the loop: while one lasts, everybody waits
+  uint64_t disk_free_bytes = 0;  // where the data directory is, for all who write there
+  uint64_t sync_us = 0;          // of all syncs of the log together
+  uint64_t resident_bytes = 0;   // of the process
+  uint64_t usable_bytes = 0;     // memory that it may take
+  uint64_t differed_s = 0;       // Unix time at which its data were found to differ, 0: never
+  uint64_t clients_fit = 0;      // connections for which it may open enough files
+  std::string machine{};         // the same for all nodes on one machine
+  bool open_to_network = false;  // no password keeps other machines out
+  std::vector<PeerLink> links{};
+  EventLog events;
+};
+
+}  // namespace raftkv::server

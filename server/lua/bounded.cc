@@ -1,0 +1,380 @@
+#include "server/lua/bounded.h"
+
+#include <algorithm>
+#include <bit>
+#include <climits>
+#include <cstring>
+
+#include "server/lua/pattern.h"
+
+extern "C" int luaopen_bit(lua_State* lua);
+
+namespace raftkv::lua {
+namespace {
+
+void spend(lua_State* lua, uint64_t ns) {
+  if (!context_of(lua).spend_ns(ns)) luaL_error(lua, "the time is over");
+}
+
+void spend_on_string(lua_State* lua) {
+  if (!context_of(lua).count_string()) luaL_error(lua, "the time is over");
+}
+
+// --- string -------------------------------------------------------------------------------------
+
+// The offset at which a search begins that has `place` as its argument. A negative place counts
+// from the end.
+size_t start_of(lua_Integer place, size_t size) {
+  if (place < 0) place = std::max<lua_Integer>(place + static_cast<lua_Integer>(size) + 1, 0);
+  return place <= 1 ? 0 : std::min(static_cast<size_t>(place) - 1, size);
+}
+
+int find_plain(lua_State* lua, const char* text, size_t size, size_t start) {
+  size_t wanted_size = 0;
+  const char* wanted = lua_tolstring(lua, 2, &wanted_size);
+  spend(lua, (size - start) / 2);
+  const void* found =
+      wanted_size == 0 ? text + start : memmem(text + start, size - start, wanted, wanted_size);
+  if (found == nullptr) {
+    lua_pushnil(lua);
+    return 1;
+  }
+  const ptrdiff_t at = static_cast<const char*>(found) - text;
+  lua_pushinteger(lua, at + 1);
+  lua_pushinteger(lua, at + static_cast<ptrdiff_t>(wanted_size));
+  return 2;
+}
+
+int search(lua_State* lua, bool is_find) {
+  size_t size = 0;
+  const char* text = luaL_checklstring(lua, 1, &size);
+  const char* pattern = luaL_checkstring(lua, 2);
+  const size_t start = start_of(luaL_optinteger(lua, 3, 1), size);
+  if (is_find && (lua_toboolean(lua, 4) != 0 || std::strpbrk(pattern, "^$*+?.([%-") == nullptr)) {
+    return find_plain(lua, text, size, start);
+  }
+  const bool is_anchored = *pattern == '^';
+  Matcher matcher(lua, text, size, is_anchored ? pattern + 1 : pattern);
+  for (const char* at = text + start; at <= matcher.end(); ++at) {
+    if (const char* end = matcher.match(at)) {
+      if (!is_find) return matcher.push_captures(at, end);
+      lua_pushinteger(lua, at - text + 1);
+      lua_pushinteger(lua, end - text);
+      return 2 + matcher.push_captures(nullptr, nullptr);
+    }
+    if (is_anchored) break;
+  }
+  lua_pushnil(lua);
+  return 1;
+}
+
+int find(lua_State* lua) {
+  return search(lua, true);
+}
+int match(lua_State* lua) {
+  return search(lua, false);
+}
+
+// The iterator of gmatch(). Its upvalues are the text, the pattern, and the next offset.
+int next_match(lua_State* lua) {
+  size_t size = 0;
+  const char* text = lua_tolstring(lua, lua_upvalueindex(1), &size);
+  Matcher matcher(lua, text, size, lua_tostring(lua, lua_upvalueindex(2)));
+  for (const char* at = text + lua_tointeger(lua, lua_upvalueindex(3)); at <= matcher.end(); ++at) {
+    const char* end = matcher.match(at);
+    if (end == nullptr) continue;
+    lua_pushinteger(lua, end - text + (end == at ? 1 : 0));
+    lua_replace(lua, lua_upvalueindex(3));
+    return matcher.push_captures(at, end);
+  }
+  return 0;
+}
+
+int gmatch(lua_State* lua) {
+  luaL_checkstring(lua, 1);
+  luaL_checkstring(lua, 2);
+  lua_settop(lua, 2);
+  lua_pushinteger(lua, 0);
+  lua_pushcclosure(lua, next_match, 3);
+  return 1;
+}
+
+// Adds the replacement if it is a text. In it %1 means a capture, and %0 the whole match.
+void add_text(lua_State* lua, luaL_Buffer& out, Matcher& matcher, const char* from,
+              const char* to) {
+  size_t size = 0;
+  const char* text = lua_tolstring(lua, 3, &size);
+  spend(lua, size);  // the text may be long and still add nothing
+  for (size_t i = 0; i < size; ++i) {
+    if (text[i] != '%') {
+      luaL_addchar(&out, text[i]);
+      continue;
+    }
+    ++i;
+    const char c = i < size ? text[i] : '\0';
+    if (c < '0' || c > '9') {
+      luaL_addchar(&out, c);
+    } else if (c == '0') {
+      luaL_addlstring(&out, from, static_cast<size_t>(to - from));
+    } else {
+      spend_on_string(lua);
+      matcher.push_capture(c - '1', from, to);
+      luaL_addvalue(&out);
+    }
+  }
+}
+
+void add_replacement(lua_State* lua, luaL_Buffer& out, Matcher& matcher, const char* from,
+                     const char* to) {
+  switch (lua_type(lua, 3)) {
+    case LUA_TFUNCTION:
+      lua_pushvalue(lua, 3);
+      lua_call(lua, matcher.push_captures(from, to), 1);
+      break;
+    case LUA_TTABLE:
+      spend_on_string(lua);
+      matcher.push_capture(0, from, to);
+      lua_gettable(lua, 3);
+      break;
+    default:
+      return add_text(lua, out, matcher, from, to);
+  }
+  if (lua_toboolean(lua, -1) == 0) {  // the matched text stays
+    lua_pop(lua, 1);
+    lua_pushlstring(lua, from, static_cast<size_t>(to - from));
+  } else if (lua_isstring(lua, -1) == 0) {
+    luaL_error(lua, "invalid replacement value (a %s)", luaL_typename(lua, -1));
+  }
+  luaL_addvalue(&out);
+}
+
+int gsub(lua_State* lua) {
+  size_t size = 0;
+  const char* text = luaL_checklstring(lua, 1, &size);
+  const char* pattern = luaL_checkstring(lua, 2);
+  const int type = lua_type(lua, 3);
+  luaL_argcheck(
+      lua,
+      type == LUA_TNUMBER || type == LUA_TSTRING || type == LUA_TFUNCTION || type == LUA_TTABLE, 3,
+      "string/function/table expected");
+  const lua_Integer most = luaL_optinteger(lua, 4, static_cast<lua_Integer>(size) + 1);
+  const bool is_anchored = *pattern == '^';
+  Matcher matcher(lua, text, size, is_anchored ? pattern + 1 : pattern);
+  luaL_Buffer out;
+  luaL_buffinit(lua, &out);
+  const char* at = text;
+  lua_Integer count = 0;
+  while (count < most) {
+    const char* end = matcher.match(at);
+    if (end != nullptr) {
+      ++count;
+      add_replacement(lua, out, matcher, at, end);
+    }
+    if (end != nullptr && end > at) {
+      at = end;
+    } else if (at < matcher.end()) {
+      luaL_addchar(&out, *at);
+      ++at;
+    } else {
+      break;
+    }
+    if (is_anchored) break;
+  }
+  luaL_addlstring(&out, at, static_cast<size_t>(matcher.end() - at));
+  luaL_pushresult(&out);
+  lua_pushinteger(lua, count);
+  return 2;
+}
+
+// Allocates the whole result at first, so that a result above the memory limit fails at once. Then
+// fills it by copying what it has, which doubles each time.
+int rep(lua_State* lua) {
+  size_t size = 0;
+  const char* text = luaL_checklstring(lua, 1, &size);
+  const lua_Integer count = luaL_checkinteger(lua, 2);
+  if (count <= 0 || size == 0) {
+    lua_pushliteral(lua, "");
+    return 1;
+  }
+  const size_t most = context_of(lua).limits().memory_bytes;
+  // If the result is larger than the memory limit, the allocation below fails.
+  const bool fits = static_cast<size_t>(count) <= most / size;
+  const size_t whole = fits ? size * static_cast<size_t>(count) : most + 1;
+  char* bytes = static_cast<char*>(lua_newuserdata(lua, whole));
+  std::memcpy(bytes, text, size);
+  for (size_t done = size; done < whole;) {
+    const size_t step = std::min(done, whole - done);
+    std::memcpy(bytes + done, bytes, step);
+    done += step;
+  }
+  lua_pushlstring(lua, bytes, whole);
+  return 1;
+}
+
+// --- functions of Lua that are called after their time was counted ------------------------------
+
+struct Originals {
+  lua_CFunction upper, lower, reverse, insert, concat, maxn, sort, to_hex;
+};
+
+const Originals& originals() {
+  static const Originals kAll = [] {
+    lua_State* lua = luaL_newstate();
+    luaL_openlibs(lua);
+    lua_pushcfunction(lua, luaopen_bit);
+    lua_call(lua, 0, 0);
+    const auto get = [lua](const char* library, const char* name) {
+      lua_getglobal(lua, library);
+      lua_getfield(lua, -1, name);
+      return lua_tocfunction(lua, -1);
+    };
+    const Originals all{.upper = get("string", "upper"),
+                        .lower = get("string", "lower"),
+                        .reverse = get("string", "reverse"),
+                        .insert = get("table", "insert"),
+                        .concat = get("table", "concat"),
+                        .maxn = get("table", "maxn"),
+                        .sort = get("table", "sort"),
+                        .to_hex = get("bit", "tohex")};
+    lua_close(lua);
+    return all;
+  }();
+  return kAll;
+}
+
+// Counts the time that the original function takes for an argument of this length.
+template <lua_CFunction Originals::*kOriginal, unsigned kNsPerElement>
+int priced(lua_State* lua) {
+  if (lua_gettop(lua) > 0) spend(lua, lua_objlen(lua, 1) * kNsPerElement);
+  return (originals().*kOriginal)(lua);
+}
+
+constexpr int kMovesPerLook = 1000;
+constexpr uint64_t kNsPerMove = 30;
+
+// Inserting moves all values from `place` on. If `place` is negative, these can be two billion
+// values, most of them nil. So the time is counted while they move.
+int insert(lua_State* lua) {
+  if (lua_gettop(lua) != 3) return originals().insert(lua);
+  luaL_checktype(lua, 1, LUA_TTABLE);
+  const int place = luaL_checkint(lua, 2);
+  for (int at = static_cast<int>(lua_objlen(lua, 1)) + 1; at > place; --at) {
+    if (at % kMovesPerLook == 0) spend(lua, kMovesPerLook * kNsPerMove);
+    lua_rawgeti(lua, 1, at - 1);
+    lua_rawseti(lua, 1, at);
+  }
+  lua_rawseti(lua, 1, place);  // the value was at the top
+  return 0;
+}
+
+// A table of thirty values can have a length of a billion.
+int remove_value(lua_State* lua) {
+  luaL_checktype(lua, 1, LUA_TTABLE);
+  const int last = static_cast<int>(lua_objlen(lua, 1));
+  const int place = luaL_optint(lua, 2, last);
+  if (place < 1 || place > last) return 0;
+  lua_rawgeti(lua, 1, place);
+  for (int at = place; at < last; ++at) {
+    if (at % kMovesPerLook == 0) spend(lua, kMovesPerLook * kNsPerMove);
+    lua_rawgeti(lua, 1, at + 1);
+    lua_rawseti(lua, 1, at);
+  }
+  lua_pushnil(lua);
+  lua_rawseti(lua, 1, last);
+  return 1;
+}
+
+int is_less(lua_State* lua) {
+  spend(lua, 100);
+  lua_pushboolean(lua, lua_lessthan(lua, 1, 2));
+  return 1;
+}
+
+// Whether the table in the first argument has many values, or long strings. In the worst case
+// each value is compared with each other one.
+bool is_slow_to_sort(lua_State* lua) {
+  constexpr size_t kMany = 1'000;
+  constexpr size_t kManyBytes = size_t{64} << 10;
+  const size_t count = lua_objlen(lua, 1);
+  if (count > kMany) return true;
+  size_t bytes = 0;
+  for (size_t i = 1; i <= count; ++i) {
+    lua_rawgeti(lua, 1, static_cast<int>(i));
+    if (lua_type(lua, -1) == LUA_TSTRING) bytes += lua_objlen(lua, -1);
+    lua_pop(lua, 1);
+  }
+  return bytes > kManyBytes;
+}
+
+// Lua's default comparison can't be stopped. For a large table it is replaced by one that can.
+int sort(lua_State* lua) {
+  if (lua_istable(lua, 1) && lua_isnoneornil(lua, 2) && is_slow_to_sort(lua)) {
+    lua_settop(lua, 1);
+    lua_pushcfunction(lua, is_less);
+  }
+  return originals().sort(lua);
+}
+
+// A negative number of digits means capital letters, and the library negates it. That does not work
+// for -2147483648, and the library then writes outside of its buffer. So it becomes -8.
+int to_hex(lua_State* lua) {
+  constexpr lua_Number kLowBitsBelow =
+      6755399441055744.0;  // 2^52 + 2^51: the low 32 bits of the sum are the number modulo 2^32
+  const auto digits =
+      static_cast<uint32_t>(std::bit_cast<uint64_t>(lua_tonumber(lua, 2) + kLowBitsBelow));
+  if (digits == uint32_t{1} << 31) {
+    lua_pushinteger(lua, -8);
+    lua_replace(lua, 2);
+  }
+  return originals().to_hex(lua);
+}
+
+}  // namespace
+
+int open_bit(lua_State* lua) {
+  lua_pushcfunction(lua, luaopen_bit);
+  lua_call(lua, 0, 1);
+  lua_pushcfunction(lua, to_hex);
+  lua_setfield(lua, -2, "tohex");
+  return 1;
+}
+
+int unpack(lua_State* lua) {
+  luaL_checktype(lua, 1, LUA_TTABLE);
+  const int64_t first = luaL_optint(lua, 2, 1);
+  const int64_t last =
+      lua_isnoneornil(lua, 3) ? static_cast<int64_t>(lua_objlen(lua, 1)) : luaL_checkint(lua, 3);
+  if (first > last) return 0;
+  const int64_t count = last - first + 1;
+  if (count >= INT_MAX || lua_checkstack(lua, static_cast<int>(count)) == 0) {
+    return luaL_error(lua, "too many results to unpack");
+  }
+  for (int64_t i = first; i <= last; ++i) lua_rawgeti(lua, 1, static_cast<int>(i));
+  return static_cast<int>(count);
+}
+
+void bound_string_library(lua_State* lua) {
+  constexpr luaL_Reg kFunctions[] = {{"find", find},
+                                     {"match", match},
+                                     {"gmatch", gmatch},
+                                     {"gfind", gmatch},
+                                     {"gsub", gsub},
+                                     {"rep", rep},
+                                     {"upper", priced<&Originals::upper, 2>},
+                                     {"lower", priced<&Originals::lower, 2>},
+                                     {"reverse", priced<&Originals::reverse, 2>},
+                                     {nullptr, nullptr}};
+  luaL_register(lua, nullptr, kFunctions);
+}
+
+void bound_table_library(lua_State* lua) {
+  constexpr luaL_Reg kFunctions[] = {{"insert", insert},
+                                     {"remove", remove_value},
+                                     {"concat", priced<&Originals::concat, 30>},
+                                     {"maxn", priced<&Originals::maxn, 10>},
+                                     {"sort", sort},
+                                     {nullptr, nullptr}};
+  luaL_register(lua, nullptr, kFunctions);
+}
+
+}  // namespace raftkv::lua

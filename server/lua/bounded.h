@@ -1,0 +1,20 @@
+// Replaces functions of Lua's libraries whose running time grows with their arguments. The
+// replacements stop when the time of the script is over.
+#pragma once
+
+#include "server/lua/context.h"
+
+namespace raftkv::lua {
+
+// Put the replacements into the library at the top of the stack.
+void bound_string_library(lua_State* lua);
+void bound_table_library(lua_State* lua);
+
+// The library of Lua BitOp.
+int open_bit(lua_State* lua);
+
+// In Lua 5.1, unpack() counts the values in 32 bits, so unpack({}, 0, 2147483647) writes far beyond
+// the stack. This one does not.
+int unpack(lua_State* lua);
+
+}  // namespace raftkv::lua

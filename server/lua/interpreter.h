@@ -1,0 +1,93 @@
+// Runs Lua scripts one after the other, as Redis does. The interpreter has no dataset: a Caller
+// executes the commands that a script calls with redis.call().
+//
+// No script can affect a later one: libraries are protected, each run has its own globals, and byte
+// code is refused. A run that needs too much memory is stopped. If a run takes long, its caller
+// decides whether it goes on.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <memory>
+#include <span>
+#include <string>
+#include <string_view>
+
+#include "resp/reply_writer.h"
+#include "server/lua/library.h"
+
+namespace raftkv::lua {
+
+// Does what a script asks of the server.
+class Caller {
+ public:
+  // Executes the command and writes one reply, which is an error if the command is refused.
+  virtual void call(std::span<const std::string_view> args, resp::ReplyWriter& reply) = 0;
+  // Whether the command exists.
+  virtual bool knows(std::span<const std::string_view> args) = 0;
+  virtual void log(int level, std::string_view text) = 0;
+  // Called whenever a run has lasted for another Limits::run_us. False stops the run.
+  virtual bool goes_on() { return false; }
+
+ protected:
+  ~Caller() = default;
+};
+
+struct Limits {
+  uint64_t run_us = 100'000;  // after this time the caller decides whether the run goes on
+  uint64_t load_us = 25'000;  // load() stops after this time
+  size_t memory_bytes = size_t{64} << 20;
+  // The clock that measures these times. Null: they are estimated, with 10 ns for an instruction.
+  uint64_t (*clock_ns)() = nullptr;
+};
+
+// One call of a script, or of a function in a library.
+struct Run {
+  std::string_view sha;
+  std::string_view source;
+  // If `source` is a library: the function to call, by its registered name. The code of the library
+  // runs again for each call. So its variables don't keep values for the next call, which might run
+  // on another node.
+  std::string_view function = {};
+  std::span<const std::string_view> keys;
+  std::span<const std::string_view> arguments;
+  uint64_t random_seed = 0;
+};
+
+class Interpreter {
+ public:
+  explicit Interpreter(const Limits& limits);
+  ~Interpreter();
+  Interpreter(const Interpreter&) = delete;
+  Interpreter& operator=(const Interpreter&) = delete;
+
+  // Compiles a script. Returns an empty string, or the error for the client. If it takes long,
+  // `caller` decides whether it goes on, here and in load() and run().
+  std::string compile(std::string_view sha, std::string_view source, Caller& caller);
+  // Runs the code of a library to find out which functions it registers. `source` is the library
+  // without its first line.
+  std::expected<Functions, std::string> load(std::string_view sha, std::string_view source,
+                                             Caller& caller);
+  // Runs a script or function and writes one reply. False if it was stopped at a limit: then the
+  // reply names the limit, and the caller must discard all that the script has written.
+  bool run(const Run& run, Caller& caller, resp::ReplyWriter& reply);
+  // How long all calls of run() and load() have taken together.
+  uint64_t busy_ns() const;
+  const Limits& limits() const { return limits_; }
+
+ private:
+  class Machine;
+  Machine& machine();
+  std::string compile(std::string_view sha, std::string_view source, Caller& caller, bool library);
+  void count_run(uint64_t began_ns, bool done);
+
+  const Limits limits_;
+  std::unique_ptr<Machine> machine_;
+  uint64_t busy_ns_ = 0;
+};
+
+// 40 hexadecimal digits in lower case.
+std::string sha1_hex(std::string_view bytes);
+
+}  // namespace raftkv::lua

@@ -1,0 +1,225 @@
+#include "server/lua/json_decode.h"
+
+#include <strings.h>
+
+#include <charconv>
+#include <cstdint>
+#include <cstdlib>
+#include <cstring>
+
+#include "server/lua/context.h"
+
+namespace raftkv::lua {
+namespace {
+
+// The text ends at its first zero byte; Lua puts one after each string. This class must not need a
+// destructor, because any of its functions may raise an error.
+class JsonReader {
+ public:
+  JsonReader(lua_State* lua, const char* text, const JsonSettings& settings)
+      : lua_(lua), text_(text), next_(text), settings_(settings) {}
+
+  void push_all() {
+    push_value(read("value"), 0);
+    expect(kEnd, "the end");
+  }
+
+ private:
+  // clang-format off
+  enum Token : uint8_t { kObject, kObjectEnd, kArray, kArrayEnd, kColon, kComma, kEnd,
+                         kString, kNumber, kBoolean, kNull };
+  static constexpr const char* kNames[] = {
+      "T_OBJ_BEGIN", "T_OBJ_END", "T_ARR_BEGIN", "T_ARR_END", "T_COLON", "T_COMMA", "T_END",
+      "T_STRING", "T_NUMBER", "T_BOOLEAN", "T_NULL"};
+  // clang-format on
+
+  // --- values
+
+  // Completes the value that begins with `token`.
+  void push_value(Token token, int depth) {
+    if (token >= kString) return;
+    if (token != kObject && token != kArray) return refuse(token);
+    if (++depth > settings_.depth_max || lua_checkstack(lua_, LUA_MINSTACK) == 0) {
+      luaL_error(lua_, "Found too many nested data structures (%d) at character %d", depth,
+                 static_cast<int>(next_ - text_));
+    }
+    lua_newtable(lua_);
+    token == kObject ? fill_object(depth) : fill_array(depth);
+  }
+
+  void fill_object(int depth) {
+    constexpr char kKey[] = "object key string";
+    Token token = read(kKey);
+    if (token == kObjectEnd) return;
+    for (;; token = read(kKey)) {
+      if (token != kString) refuse(token);
+      expect(kColon, "colon");
+      push_value(read("value"), depth);
+      lua_rawset(lua_, -3);
+      if (ends_with(kObjectEnd, "comma or object end")) return;
+    }
+  }
+
+  void fill_array(int depth) {
+    Token token = read("value");
+    if (token == kArrayEnd) return;
+    for (int place = 1;; token = read("value")) {
+      push_value(token, depth);
+      lua_rawseti(lua_, -2, place++);
+      if (ends_with(kArrayEnd, "comma or array end")) return;
+    }
+  }
+
+  void expect(Token wanted, const char* expected) {
+    if (const Token token = read(expected); token != wanted) refuse(token);
+  }
+  bool ends_with(Token end, const char* expected) {
+    const Token token = read(expected);
+    if (token != end && token != kComma) refuse(token);
+    return token == end;
+  }
+
+  void refuse(Token token) { fail(kNames[token], token_); }
+  void fail(const char* found, const char* at) {
+    luaL_error(lua_, "Expected %s but found %s at character %d", expected_, found,
+               static_cast<int>(at - text_) + 1);
+  }
+
+  // --- tokens
+
+  // Pushes the value of the token, if it has one. `expected` is for errors.
+  Token read(const char* expected) {
+    constexpr uint64_t kNsPerToken = 30;
+    if (!context_of(lua_).spend_ns(kNsPerToken)) luaL_error(lua_, "the time is over");
+    expected_ = expected;
+    while (*next_ == ' ' || *next_ == '\t' || *next_ == '\n' || *next_ == '\r') ++next_;
+    token_ = next_;
+    if (*next_ == '\0') return kEnd;
+    constexpr std::string_view kMarks = "{}[]:,";  // in the order of Token
+    if (const size_t mark = kMarks.find(*next_); mark != kMarks.npos) {
+      ++next_;
+      return static_cast<Token>(mark);
+    }
+    if (take("\"")) {
+      push_text();
+      return kString;
+    }
+    if (take("true") || take("false")) {
+      lua_pushboolean(lua_, *token_ == 't');
+      return kBoolean;
+    }
+    if (take("null")) {
+      lua_pushlightuserdata(lua_, nullptr);
+      return kNull;
+    }
+    push_number();
+    return kNumber;
+  }
+
+  bool take(std::string_view word) {
+    if (std::strncmp(next_, word.data(), word.size()) != 0) return false;
+    next_ += word.size();
+    return true;
+  }
+
+  static bool is_digit(char c) { return c >= '0' && c <= '9'; }
+  // Whether strtod() would accept more here than JSON allows.
+  static bool is_invalid_number(const char* at) {
+    if (*at == '+') return true;
+    if (*at == '-') ++at;
+    if (*at == '0') return at[1] == 'x' || at[1] == 'X' || is_digit(at[1]);
+    return strncasecmp(at, "inf", 3) == 0 || strncasecmp(at, "nan", 3) == 0;
+  }
+
+  void push_number() {
+    const bool invalid = is_invalid_number(next_);
+    const bool allowed = !invalid || settings_.invalid_numbers;
+    if (*next_ != '-' && !is_digit(*next_) && !(invalid && allowed)) fail("invalid token", next_);
+    char* end = nullptr;
+    lua_pushnumber(lua_, std::strtod(next_, &end));
+    if (!allowed || end == next_) fail("invalid number", next_);
+    next_ = end;
+  }
+
+  // --- strings
+
+  std::string_view take_plain() {
+    const std::string_view plain(next_, std::strcspn(next_, "\"\\"));
+    next_ += plain.size();
+    return plain;
+  }
+
+  void push_text() {
+    if (!context_of(lua_).count_string()) luaL_error(lua_, "the time is over");
+    const std::string_view plain = take_plain();
+    if (take("\"")) return lua_pushlstring(lua_, plain.data(), plain.size());
+    push_escaped(plain);
+  }
+
+  // Not inlined, because the buffer would take 8 KB of stack for each level of nesting.
+  [[gnu::noinline]] void push_escaped(std::string_view plain) {
+    luaL_Buffer out;
+    luaL_buffinit(lua_, &out);
+    for (;; plain = take_plain()) {
+      luaL_addlstring(&out, plain.data(), plain.size());
+      if (take("\"")) return luaL_pushresult(&out);
+      if (*next_ == '\0') fail("unexpected end of string", next_);
+      add_escape(out);
+    }
+  }
+
+  void add_escape(luaL_Buffer& out) {
+    if (next_[1] == 'u') return add_utf8(out, take_code_point());
+    constexpr std::string_view kLetters = "\"\\/btnfr";
+    const size_t letter = kLetters.find(next_[1]);
+    if (letter == kLetters.npos) return fail("invalid escape code", next_);
+    luaL_addchar(&out, "\"\\/\b\t\n\f\r"[letter]);
+    next_ += 2;
+  }
+
+  // Takes \uXXXX, a unit of UTF-16.
+  bool take_unit(uint32_t& unit) {
+    if (!take("\\u") || strnlen(next_, 4) != 4) return false;
+    next_ += 4;
+    return std::from_chars(next_ - 4, next_, unit, 16).ptr == next_;
+  }
+
+  uint32_t take_code_point() {
+    const char* begin = next_;
+    uint32_t first = 0;
+    uint32_t second = 0;
+    const bool has_first = take_unit(first);
+    if (has_first && (first & 0xF800) != 0xD800) return first;
+    if (!has_first || first >= 0xDC00 || !take_unit(second) || (second & 0xFC00) != 0xDC00) {
+      fail("invalid unicode escape code", begin);
+    }
+    return 0x10000 + ((first & 0x3FF) << 10 | (second & 0x3FF));
+  }
+
+  static void add_utf8(luaL_Buffer& out, uint32_t code) {
+    constexpr uint32_t kLeads[] = {0, 0xC0, 0xE0, 0xF0};
+    int more = code < 0x80 ? 0 : code < 0x800 ? 1 : code < 0x10000 ? 2 : 3;
+    luaL_addchar(&out, kLeads[more] | code >> (6 * more));
+    while (more-- > 0) luaL_addchar(&out, 0x80 | (code >> (6 * more) & 0x3F));
+  }
+
+  lua_State* lua_;
+  const char* const text_;
+  const char* next_;
+  const char* token_ = nullptr;  // where the last token begins
+  const char* expected_ = "";    // in its place
+  const JsonSettings settings_;
+};
+
+}  // namespace
+
+void push_json(lua_State* lua, const JsonSettings& settings) {
+  size_t size = 0;
+  const char* text = luaL_checklstring(lua, 1, &size);
+  if (size >= 2 && (text[0] == '\0' || text[1] == '\0')) {
+    luaL_error(lua, "JSON parser does not support UTF-16 or UTF-32");
+  }
+  JsonReader(lua, text, settings).push_all();
+}
+
+}  // namespace raftkv::lua

@@ -1,0 +1,64 @@
+#include "server/lua/library.h"
+
+#include <algorithm>
+#include <span>
+#include <utility>
+#include <vector>
+
+#include "resp/inline_request.h"
+
+namespace raftkv::lua {
+
+namespace {
+
+std::unexpected<std::string> wrong(std::string_view text) {
+  return std::unexpected("ERR " + std::string(text));
+}
+
+char lower(char c) {
+  return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
+}
+
+}  // namespace
+
+std::string lower_name(std::string_view name) {
+  std::string text(name);
+  std::ranges::transform(text, text.begin(), lower);
+  return text;
+}
+
+bool is_library_name(std::string_view name) {
+  const auto fits = [](char c) {
+    return (lower(c) >= 'a' && lower(c) <= 'z') || (c >= '0' && c <= '9') || c == '_';
+  };
+  return !name.empty() && std::ranges::all_of(name, fits);
+}
+
+// The order of the checks is Redis's.
+std::expected<LibraryHead, std::string> read_library_head(std::string_view code) {
+  constexpr std::string_view kBegin = "#!";
+  constexpr std::string_view kName = "name=";
+  if (!code.starts_with(kBegin)) return wrong("Missing library metadata");
+  const size_t end = code.find_first_of(std::string_view("\n\0", 2));
+  std::vector<std::string_view> parts;
+  std::string storage;
+  if (end == std::string_view::npos || code[end] != '\n' ||
+      !resp::split_inline(code.substr(0, end), parts, storage)) {
+    return wrong("Invalid library metadata");
+  }
+  std::optional<std::string> name;
+  for (const std::string_view part : std::span(parts).subspan(1)) {
+    if (lower_name(part.substr(0, kName.size())) != kName) {
+      return wrong("Invalid metadata value given: " + std::string(part));
+    }
+    if (name) return wrong("Invalid metadata value, name argument was given multiple times");
+    name = part.substr(kName.size());
+  }
+  if (!name) return wrong("Library name was not given");
+  if (!is_library_name(*name)) return std::unexpected(std::string(kBadLibraryName));
+  const std::string_view engine = parts[0].substr(kBegin.size());
+  if (lower_name(engine) != "lua") return wrong("Engine '" + std::string(engine) + "' not found");
+  return LibraryHead{.name = std::move(*name), .bytes = end};
+}
+
+}  // namespace raftkv::lua

@@ -1,0 +1,240 @@
+// The table `redis`, with the functions by which a script uses the server.
+
+#include <cstdio>
+#include <cstring>
+
+#include "server/lua/context.h"
+
+namespace raftkv::lua {
+namespace {
+
+constexpr int kLogLevels = 4;
+constexpr int kReplicateAll = 3;
+
+// Replaces the number by a string, in the form that Redis uses for arguments of commands.
+void make_string_of_number(lua_State* lua, int index) {
+  char text[32];
+  std::snprintf(text, sizeof text, "%.17g", lua_tonumber(lua, index));
+  lua_pushstring(lua, text);
+  lua_replace(lua, index);
+}
+
+void collect_arguments(lua_State* lua, Context& context) {
+  context.args.clear();
+  for (int i = 1; i <= lua_gettop(lua); ++i) {
+    size_t size = 0;
+    const char* text = lua_tolstring(lua, i, &size);
+    context.args.emplace_back(text, size);
+  }
+}
+
+void ask(lua_State* lua, Context& context) {
+  const Context::Guest guest(context);
+  collect_arguments(lua, context);
+  context.reply.clear();
+  resp::ReplyWriter writer(context.reply, context.protocol);
+  context.caller().call(context.args, writer);
+}
+
+// Pushes the reply as a Lua value. True if it is an error.
+bool push_answer(lua_State* lua, Context& context) {
+  const Context::Guest guest(context);
+  const std::string& text = context.reply.text();
+  if (text.size() == context.reply.size()) {
+    std::string_view bytes = text;
+    return push_reply(lua, bytes);
+  }
+  const std::string all = context.reply.str();
+  std::string_view bytes = all;
+  return push_reply(lua, bytes);
+}
+
+// The error if the values on the stack can't be the arguments of a command, else null.
+const char* check_arguments(lua_State* lua) {
+  const int count = lua_gettop(lua);
+  if (count == 0) return "ERR Please specify at least one argument for this redis lib call";
+  for (int i = 1; i <= count; ++i) {
+    const int type = lua_type(lua, i);
+    if (type == LUA_TNUMBER) {
+      make_string_of_number(lua, i);
+    } else if (type != LUA_TSTRING) {
+      return "ERR Lua redis lib command arguments must be strings or integers";
+    }
+  }
+  return nullptr;
+}
+
+// Leaves the reply at the top. True if it is an error.
+bool call_command(lua_State* lua) {
+  if (const char* wrong = check_arguments(lua)) {
+    push_error(lua, wrong);
+    return true;
+  }
+  Context& context = context_of(lua);
+  const uint64_t before = context.now_ns();
+  ask(lua, context);
+  if (const size_t most = context.limits().memory_bytes; context.reply.size() > most) {
+    context.reply.clear();
+    lua_newuserdata(lua, most + 1);  // always fails: raises Lua's error for too much memory
+  }
+  const bool failed = push_answer(lua, context);
+  // A clock that only counts instructions does not see how long the command took.
+  context.spend_ns(context.now_ns() - before + 500);
+  return failed;
+}
+
+int call(lua_State* lua) {
+  return call_command(lua) ? lua_error(lua) : 1;
+}
+
+int redis_pcall(lua_State* lua) {
+  call_command(lua);
+  return 1;
+}
+
+bool is_one_string(lua_State* lua) {
+  return lua_gettop(lua) == 1 && lua_type(lua, 1) == LUA_TSTRING;
+}
+
+// A message without a code gets one: "x" becomes "ERR x", "MY x" and "-MY x" stay.
+int error_reply(lua_State* lua) {
+  if (!is_one_string(lua)) {
+    push_error(lua, "ERR wrong number or type of arguments");
+    return 1;
+  }
+  const char* text = lua_tostring(lua, 1);
+  if (*text == '-') ++text;
+  lua_createtable(lua, 0, 1);
+  lua_pushfstring(lua, "%s%s", std::strchr(text, ' ') != nullptr ? "" : "ERR ", text);
+  lua_setfield(lua, -2, "err");
+  return 1;
+}
+
+int status_reply(lua_State* lua) {
+  if (!is_one_string(lua)) {
+    push_error(lua, "ERR wrong number or type of arguments");
+    return 1;
+  }
+  lua_createtable(lua, 0, 1);
+  lua_pushvalue(lua, 1);
+  lua_setfield(lua, -2, "ok");
+  return 1;
+}
+
+// True for each command that exists: a client that may run scripts may call all commands.
+int acl_check_cmd(lua_State* lua) {
+  if (const char* wrong = check_arguments(lua)) return raise(lua, wrong);
+  Context& context = context_of(lua);
+  collect_arguments(lua, context);
+  if (!context.caller().knows(context.args)) {
+    return raise(lua, "ERR Invalid command passed to redis.acl_check_cmd()");
+  }
+  lua_pushboolean(lua, 1);
+  return 1;
+}
+
+int sha1hex(lua_State* lua) {
+  if (lua_gettop(lua) != 1) return raise(lua, "ERR wrong number of arguments");
+  size_t size = 0;
+  const char* text = lua_tolstring(lua, 1, &size);
+  const Context::Guest guest(context_of(lua));
+  const std::string digest = sha1_hex({text, text == nullptr ? 0 : size});
+  lua_pushlstring(lua, digest.data(), digest.size());
+  return 1;
+}
+
+int log(lua_State* lua) {
+  const int count = lua_gettop(lua);
+  if (count < 2) return raise(lua, "ERR redis.log() requires two arguments or more.");
+  if (!lua_isnumber(lua, 1)) {
+    return raise(lua, "ERR First argument must be a number (log level).");
+  }
+  const auto level = static_cast<int>(lua_tonumber(lua, 1));
+  if (level < 0 || level >= kLogLevels) return raise(lua, "ERR Invalid debug level.");
+  // The code of a library runs again for each call of its functions. Its messages are logged only
+  // when it is loaded.
+  const Registrations* registrations = context_of(lua).registrations;
+  if (registrations != nullptr && registrations->functions == nullptr) return 0;
+  const Context::Guest guest(context_of(lua));
+  std::string line;
+  for (int i = 2; i <= count; ++i) {
+    size_t size = 0;
+    const char* text = lua_tolstring(lua, i, &size);
+    if (text == nullptr) continue;
+    if (!line.empty()) line.push_back(' ');
+    line.append(text, size);
+  }
+  context_of(lua).caller().log(level, line);
+  return 0;
+}
+
+int setresp(lua_State* lua) {
+  if (lua_gettop(lua) != 1) return raise(lua, "ERR redis.setresp() requires one argument.");
+  const lua_Number version = lua_tonumber(lua, 1);
+  if (version != 2 && version != 3) return raise(lua, "ERR RESP version must be 2 or 3.");
+  context_of(lua).protocol = version == 2 ? resp::Protocol::kResp2 : resp::Protocol::kResp3;
+  return 0;
+}
+
+// Does nothing, because scripts are always replicated by their effects.
+int replicate_commands(lua_State* lua) {
+  lua_pushboolean(lua, 1);
+  return 1;
+}
+
+// Checks the arguments, but changes nothing: writes are always replicated to all nodes.
+int set_repl(lua_State* lua) {
+  if (lua_gettop(lua) != 1) return raise(lua, "ERR redis.set_repl() requires two arguments.");
+  const auto flags = static_cast<int>(lua_tonumber(lua, 1));
+  if ((flags & ~kReplicateAll) != 0) {
+    return raise(
+        lua, "ERR Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.");
+  }
+  return 0;
+}
+
+// There is no debugger.
+int breakpoint(lua_State* lua) {
+  lua_pushboolean(lua, 0);
+  return 1;
+}
+int debug(lua_State*) {
+  return 0;
+}
+
+}  // namespace
+
+int open_redis(lua_State* lua) {
+  constexpr luaL_Reg kFunctions[] = {{"call", call},
+                                     {"pcall", redis_pcall},
+                                     {"error_reply", error_reply},
+                                     {"status_reply", status_reply},
+                                     {"acl_check_cmd", acl_check_cmd},
+                                     {"sha1hex", sha1hex},
+                                     {"log", log},
+                                     {"setresp", setresp},
+                                     {"replicate_commands", replicate_commands},
+                                     {"set_repl", set_repl},
+                                     {"breakpoint", breakpoint},
+                                     {"debug", debug},
+                                     {nullptr, nullptr}};
+  constexpr struct {
+    const char* name;
+    int value;
+  } kNumbers[] = {{"LOG_DEBUG", 0},  {"LOG_VERBOSE", 1},
+                  {"LOG_NOTICE", 2}, {"LOG_WARNING", 3},
+                  {"REPL_NONE", 0},  {"REPL_AOF", 1},
+                  {"REPL_SLAVE", 2}, {"REPL_REPLICA", 2},
+                  {"REPL_ALL", 3},   {"REDIS_VERSION_NUM", 0x07000F}};
+  lua_createtable(lua, 0, 32);
+  luaL_register(lua, nullptr, kFunctions);
+  for (const auto& number : kNumbers) {
+    lua_pushinteger(lua, number.value);
+    lua_setfield(lua, -2, number.name);
+  }
+  lua_pushliteral(lua, "7.0.15");
+  lua_setfield(lua, -2, "REDIS_VERSION");
+  return 1;
+}
+
+}  // namespace raftkv::lua

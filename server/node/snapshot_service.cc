@@ -1,0 +1,298 @@
+#include "server/node/snapshot_service.h"
+
+#include <fmt/format.h>
+#include <glog/logging.h>
+
+#include <filesystem>
+#include <system_error>
+#include <utility>
+
+#include "raft/codec.h"
+#include "server/net/on_pool.h"
+#include "server/peer/snapshot/snapshot_files.h"
+#include "server/replica/dataset/start_point.h"
+#include "storage/disk/sync_directory.h"
+
+namespace raftkv::server {
+
+namespace {
+
+constexpr uint64_t kTellProgressMs = 2000;
+constexpr char kDamagedSuffix[] = ".damaged";
+
+storage::SnapshotId id_of(const raft::SnapshotMeta& meta) {
+  return {.term = meta.term, .index = meta.index};
+}
+
+}  // namespace
+
+// Loads the file of a snapshot, and decodes its state, in a thread of its own.
+class SnapshotService::Load {
+ public:
+  // Accepts the file of any cluster. The nodes have compared their cluster ids before, and after
+  // --force_new_cluster the files still have the old id.
+  Load(std::shared_ptr<const storage::SnapshotFile> file, storage::SnapshotId id,
+       std::function<void()> on_done)
+      : loader_(std::move(file), id, "", std::move(on_done),
+                [this](storage::LoadedSnapshot& snapshot) -> std::expected<void, std::string> {
+                  auto state = state_from(std::move(snapshot));
+                  if (!state) return std::unexpected(state.error());
+                  state_ = std::move(*state);
+                  return {};
+                }) {}
+
+  const storage::LoadProgress& progress() const { return loader_.progress(); }
+  bool done() const { return loader_.done(); }
+  // Call this once, when done().
+  std::expected<LoadedState, std::string> take() {
+    if (auto loaded = loader_.take(); !loaded) return std::unexpected(loaded.error());
+    return std::move(*state_);
+  }
+
+ private:
+  std::optional<LoadedState> state_;  // used by the thread until done()
+  storage::SnapshotLoader loader_;
+};
+
+// A snapshot that has come from another node and is being installed.
+struct SnapshotService::Install {
+  uint64_t from = 0;
+  raft::SnapshotMeta meta;
+  std::string partial;  // path of its file, before that has the name of a snapshot
+  std::unique_ptr<SnapshotSink> sink;
+  std::unique_ptr<Load> load;
+  std::optional<LoadedState> loaded;
+  std::function<void(SnapshotResult)> respond;
+};
+
+SnapshotService::SnapshotService(uv_loop_t* loop) : loop_(loop) {
+  async_.data = progress_timer_.data = this;
+  uv_async_init(loop_, &async_, [](uv_async_t* async) {
+    static_cast<SnapshotService*>(async->data)->progressed();
+  });
+  uv_timer_init(loop_, &progress_timer_);
+}
+
+SnapshotService::~SnapshotService() = default;
+
+// --- the start ---------------------------------------------------------------------------------
+
+std::expected<std::string, std::string> SnapshotService::open(const std::string& data_dir,
+                                                              storage::LogStore& log,
+                                                              const raft::Options& options,
+                                                              raft::RecoveredState& restored) {
+  auto directory = storage::SnapshotDirectory::open(data_dir + "/snapshots");
+  if (!directory) return std::unexpected(directory.error());
+  directory_ = std::move(*directory);
+  auto start = find_start_point(log, *directory_, options, restored);
+  if (!start) return std::unexpected(start.error());
+  start_ = start->snapshot;
+  return std::move(start->notice);
+}
+
+void SnapshotService::start(Replica& replica, PeerTransport& peers, Lost lost) {
+  replica_ = &replica;
+  peers_ = &peers;
+  lost_ = std::move(lost);
+  if (start_.index == 0) return;
+  auto file = directory_->open(start_);
+  if (!file) return lost_(file.error(), /*damaged=*/false);
+  LOG(INFO) << "loading " << path_of(start_) << ", " << (*file)->size() << " bytes";
+  load_began_us_ = uv_hrtime() / 1000;
+  load_ = std::make_unique<Load>(std::move(*file), start_, [this] { wake(); });
+  uv_timer_start(
+      &progress_timer_,
+      [](uv_timer_t* timer) {
+        const auto facts = static_cast<SnapshotService*>(timer->data)->load_facts();
+        if (!facts || facts->bytes_total == 0) return;
+        LOG(INFO) << "loaded " << 100 * facts->bytes / facts->bytes_total << " % of the snapshot, "
+                  << facts->keys << " keys";
+      },
+      kTellProgressMs, kTellProgressMs);
+}
+
+std::optional<LoadFacts> SnapshotService::load_facts() const {
+  if (load_ == nullptr) return std::nullopt;
+  const storage::LoadProgress& progress = load_->progress();
+  return LoadFacts{.bytes = progress.bytes,
+                   .bytes_total = progress.bytes_total,
+                   .keys = progress.keys,
+                   .keys_total = progress.keys_total,
+                   .elapsed_us = uv_hrtime() / 1000 - load_began_us_};
+}
+
+void SnapshotService::progressed() {
+  if (stopped_) return;
+  if (load_ != nullptr && load_->done()) finish_load();
+  if (install_ != nullptr && install_->load != nullptr && install_->load->done()) {
+    finish_install();
+  }
+}
+
+void SnapshotService::finish_load() {
+  uv_timer_stop(&progress_timer_);
+  auto loaded = load_->take();
+  load_.reset();
+  if (!loaded) return give_up_start(loaded.error());
+  LOG(INFO) << "loaded " << loaded->databases.size() << " keys in "
+            << (uv_hrtime() / 1000 - load_began_us_) / 1000 << " ms";
+  replica_->loaded(std::move(*loaded));
+}
+
+// If another release wrote the file, it is not damaged, and may have data that no other node has.
+// So only a damaged file is renamed.
+void SnapshotService::give_up_start(const std::string& why) {
+  auto damaged = std::make_shared<bool>(true);
+  on_pool(
+      loop_,
+      [damaged, path = path_of(start_), file = directory_->open(start_)] {
+        *damaged = !file || !storage::is_undamaged(**file);
+        std::error_code error;
+        if (*damaged) std::filesystem::rename(path, path + kDamagedSuffix, error);
+        if (auto synced = storage::sync_directory(std::filesystem::path(path).parent_path());
+            !synced) {
+          LOG(ERROR) << synced.error();
+        }
+      },
+      [this, damaged, why] {
+        if (stopped_) return;
+        const std::string path = path_of(start_);
+        const std::string unusable = fmt::format("the snapshot {} can't be used: {}", path, why);
+        if (*damaged) return lost_(unusable + "; it is kept as " + path + kDamagedSuffix, true);
+        lost_(unusable +
+                  "; its bytes are as they were written, so nothing was changed: start the release "
+                  "that wrote it, or move the file away",
+              false);
+      });
+}
+
+// --- to other nodes ----------------------------------------------------------------------------
+
+void SnapshotService::send(raft::NodeId to, const raft::SnapshotMeta& meta) {
+  std::string bytes;
+  raft::encode_snapshot_meta(meta, bytes);
+  FileSnapshotSource::open(
+      loop_, path_of(id_of(meta)), std::move(bytes),
+      [this, to,
+       index = meta.index](std::expected<std::shared_ptr<SnapshotSource>, std::string> source) {
+        if (stopped_) return;
+        if (!source) {
+          LOG(ERROR) << "the snapshot at index " << index << " can't be sent to node " << to << ": "
+                     << source.error();
+          return replica_->dataset().snapshot_sent(to, 0);
+        }
+        LOG(INFO) << "sending node " << to << " the snapshot at index " << index << ", "
+                  << (*source)->offer().size << " bytes";
+        peers_->send_snapshot(to, std::move(*source), [this, to, index](SnapshotResult result) {
+          if (stopped_) return;
+          if (result) {
+            LOG(INFO) << "node " << to << " has installed the snapshot at index " << *result;
+          } else {
+            LOG(WARNING) << "the snapshot at index " << index << " did not reach node " << to
+                         << ": " << result.error();
+          }
+          replica_->dataset().snapshot_sent(to, result.value_or(0));
+        });
+      });
+}
+
+// --- from other nodes --------------------------------------------------------------------------
+
+std::expected<std::unique_ptr<SnapshotSink>, std::string> SnapshotService::offered(
+    uint64_t from, const SnapshotOffer& offer) {
+  if (replica_ == nullptr || stopped_) return std::unexpected(std::string("not ready yet"));
+  const auto meta = raft::decode_snapshot_meta(offer.meta);
+  if (!meta) return std::unexpected("its description is damaged: " + meta.error());
+  if (!replica_->dataset().wants_snapshot(*meta)) {
+    return std::unexpected(fmt::format("this node has index {} already", meta->index));
+  }
+  LOG(INFO) << "receiving a snapshot at index " << meta->index << " from node " << from << ", "
+            << offer.size << " bytes";
+  return std::make_unique<FileSnapshotSink>(
+      loop_, directory_->path() + "/" + partial_snapshot_name(offer), offer);
+}
+
+void SnapshotService::received(uint64_t from, const SnapshotOffer& offer,
+                               std::unique_ptr<SnapshotSink> sink,
+                               std::function<void(SnapshotResult)> respond) {
+  const auto meta = raft::decode_snapshot_meta(offer.meta);
+  if (!meta || install_ != nullptr || stopped_) {
+    return respond(std::unexpected(std::string("another snapshot is being installed")));
+  }
+  const std::string partial = partial_snapshot_name(offer);
+  install_ = std::make_unique<Install>(Install{.from = from,
+                                               .meta = *meta,
+                                               .partial = directory_->path() + "/" + partial,
+                                               .sink = std::move(sink),
+                                               .load = nullptr,
+                                               .loaded = std::nullopt,
+                                               .respond = std::move(respond)});
+  auto file = directory_->open_other(partial);
+  if (!file) return fail_install(file.error());
+  install_->load = std::make_unique<Load>(std::move(*file), id_of(*meta), [this] { wake(); });
+}
+
+void SnapshotService::fail_install(const std::string& why) {
+  const std::unique_ptr<Install> install = std::move(install_);
+  LOG(ERROR) << "the snapshot at index " << install->meta.index << " of node " << install->from
+             << " can't be installed: " << why;
+  std::error_code error;
+  std::filesystem::remove(install->partial, error);
+  install->respond(std::unexpected(why));
+}
+
+void SnapshotService::finish_install() {
+  auto loaded = install_->load->take();
+  install_->load.reset();
+  if (!loaded) return fail_install(loaded.error());
+  if (loaded->meta != install_->meta) {
+    return fail_install("its file says something else of it than the offer");
+  }
+  install_->loaded = std::move(*loaded);
+  name_install();
+}
+
+// The file gets the name of a snapshot only now, after it was loaded without an error. This node
+// may have taken a snapshot at the same index, and a damaged file must not replace that.
+void SnapshotService::name_install() {
+  auto named = std::make_shared<std::expected<void, std::string>>();
+  on_pool(
+      loop_,
+      [named, partial = install_->partial, path = path_of(id_of(install_->meta)),
+       folder = directory_->path()] {
+        std::error_code error;
+        std::filesystem::rename(partial, path, error);
+        *named = error ? std::unexpected(path + " can't be named: " + error.message())
+                       : storage::sync_directory(folder);
+      },
+      [this, named] {
+        if (stopped_) return;
+        if (!*named) return fail_install(named->error());
+        replica_->lender().when_returned([this] {
+          if (!stopped_) install_loaded();
+        });
+      });
+}
+
+void SnapshotService::install_loaded() {
+  const std::unique_ptr<Install> install = std::move(install_);
+  const size_t keys = install->loaded->databases.size();
+  if (replica_->install(std::move(*install->loaded))) {
+    LOG(INFO) << "installed the snapshot at index " << install->meta.index << " of node "
+              << install->from << ", " << keys << " keys";
+  }
+  // Otherwise the replica has reached that index by itself, and its SnapshotKeeper removes the file
+  // later. For the sender that is the same.
+  install->respond(install->meta.index);
+}
+
+void SnapshotService::stop() {
+  stopped_ = true;
+  // Their threads wake the loop through the handle, so they end first.
+  load_.reset();
+  install_.reset();
+  uv_close(reinterpret_cast<uv_handle_t*>(&progress_timer_), nullptr);
+  uv_close(reinterpret_cast<uv_handle_t*>(&async_), nullptr);
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,93 @@
+// The server's part of snapshots: their files, the threads that write and load them, and how they
+// travel between nodes. Loop thread only. Slow work happens in other threads.
+#pragma once
+
+#include <uv.h>
+
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "raft/node.h"
+#include "server/peer/snapshot/snapshot_io.h"
+#include "server/peer/transport.h"
+#include "server/replica/replica.h"
+#include "storage/log/log_store.h"
+#include "storage/snapshot/snapshot_directory.h"
+#include "storage/snapshot/snapshot_loader.h"
+
+namespace raftkv::server {
+
+class SnapshotService {
+ public:
+  explicit SnapshotService(uv_loop_t* loop);
+  ~SnapshotService();
+  SnapshotService(const SnapshotService&) = delete;
+  SnapshotService& operator=(const SnapshotService&) = delete;
+
+  // Opens `<data_dir>/snapshots`, and chooses what this node starts from (start_point.h): the
+  // newest recorded snapshot whose file exists, if the log goes on after it. `restored` is changed
+  // to say so. If there is no such snapshot, the log is useless and is discarded, and the others
+  // repair this node. Returns a problem that the operator should know of, or an empty text. The
+  // error is one line for the operator.
+  std::expected<std::string, std::string> open(const std::string& data_dir, storage::LogStore& log,
+                                               const raft::Options& options,
+                                               raft::RecoveredState& restored);
+  storage::SnapshotStore& store() { return *directory_; }
+  // Wakes the loop, because a thread has made progress. May be called from any thread.
+  void wake() { uv_async_send(&async_); }
+
+  // Called when the snapshot from which this node should start can't be used. `damaged`: its file
+  // has another name now, so that the next start does without it. Else the file is unchanged: it
+  // can't be opened, or this release does not understand it.
+  using Lost = std::function<void(const std::string& why, bool damaged)>;
+  // Both must outlive the service. Begins to load the snapshot that open() has chosen, if any, in
+  // another thread.
+  void start(Replica& replica, PeerTransport& peers, Lost lost);
+  // The progress while the first snapshot is being loaded, for INFO.
+  std::optional<LoadFacts> load_facts() const;
+
+  // --- to and from other nodes -----------------------------------------------------------------
+
+  void send(raft::NodeId to, const raft::SnapshotMeta& meta);
+  std::expected<std::unique_ptr<SnapshotSink>, std::string> offered(uint64_t from,
+                                                                    const SnapshotOffer& offer);
+  void received(uint64_t from, const SnapshotOffer& offer, std::unique_ptr<SnapshotSink> sink,
+                std::function<void(SnapshotResult)> respond);
+
+  // No more callbacks after this. The handles close with the loop's next iteration.
+  void stop();
+
+ private:
+  class Load;
+  struct Install;
+
+  void progressed();
+  void finish_load();
+  void give_up_start(const std::string& why);
+  void finish_install();
+  void name_install();
+  void install_loaded();
+  void fail_install(const std::string& why);
+  std::string path_of(storage::SnapshotId id) const { return directory_->path_of(id); }
+
+  uv_loop_t* loop_;
+  uv_async_t async_{};
+  bool stopped_ = false;
+
+  std::unique_ptr<storage::SnapshotDirectory> directory_;
+  storage::SnapshotId start_;  // index 0: from an empty dataset
+  Replica* replica_ = nullptr;
+  PeerTransport* peers_ = nullptr;
+  Lost lost_;
+
+  std::unique_ptr<Load> load_;  // loads start_
+  uint64_t load_began_us_ = 0;
+  uv_timer_t progress_timer_{};
+  std::unique_ptr<Install> install_;
+};
+
+}  // namespace raftkv::server

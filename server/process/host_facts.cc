@@ -1,0 +1,136 @@
+// Facts about the process, for commands and for the monitor.
+#include <sys/resource.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <fstream>
+#include <memory>
+#include <optional>
+#include <system_error>
+#include <utility>
+
+#include "server/command/info/process_memory.h"
+#include "server/net/fd_limit.h"
+#include "server/net/loopback_name.h"
+#include "server/net/on_pool.h"
+#include "server/process/server.h"
+#include "server/settings/machine_memory.h"
+
+namespace raftkv::server {
+
+DiskFacts Server::disk() const {
+  DiskFacts facts;
+  facts.full = writer_->disk_full();
+  const storage::LogStoreStats log = store_->stats();
+  facts.log_bytes = log.bytes_on_disk;
+  facts.first_index = log.first_index;
+  const storage::LogWriterStats writer = writer_->stats();
+  facts.syncs = writer.syncs;
+  facts.persists = writer.persists;
+  facts.synced_bytes = writer.bytes;
+  facts.last_sync_us = writer.last_sync_us;
+  facts.sync_histogram = writer.sync_histogram;
+  return facts;
+}
+
+std::expected<SnapshotFileFacts, std::string> Server::snapshot_file() {
+  const raft::SnapshotMeta& newest = replica_->dataset().snapshots().newest();
+  if (newest.index == 0) return SnapshotFileFacts{};
+  const auto file = snapshots_->store().open({.term = newest.term, .index = newest.index});
+  if (!file) return std::unexpected(file.error());
+  return SnapshotFileFacts{.index = newest.index,
+                           .term = newest.term,
+                           .time_us = newest.time_us,
+                           .bytes = (*file)->size()};
+}
+
+SessionFacts Server::sessions() const {
+  return replica_->lender().state_facts().sessions;
+}
+
+MemoryFacts Server::memory() const {
+  const MemoryBudget& memory = replica_->memory();
+  return {.counted = memory.used(), .smallest_limit = memory.limits().smallest()};
+}
+
+void Server::release_memory() {
+  on_pool(&loop_, release_free_memory, [] {});
+}
+
+void Server::for_each_client(const std::function<void(const ClientState&)>& visit) const {
+  clients_->for_each(visit);
+}
+
+namespace {
+
+// The memory of the process, as the kernel counts it.
+uint64_t resident_bytes() {
+  uint64_t total_pages = 0;
+  uint64_t resident_pages = 0;
+  std::ifstream("/proc/self/statm") >> total_pages >> resident_pages;
+  return resident_pages * static_cast<uint64_t>(sysconf(_SC_PAGESIZE));
+}
+
+}  // namespace
+
+// Collects the facts that do not change.
+void Server::know_process() {
+  process_.usable_bytes = usable_memory();
+  // Containers share the kernel of their machine, so this id is the same in all of them.
+  std::ifstream("/proc/sys/kernel/random/boot_id") >> process_.machine;
+  struct stat file {};
+  const std::string record = config_.data_dir + "/" + DifferenceRecord::kFile;
+  if (differences_.count != 0 && stat(record.c_str(), &file) == 0) {
+    process_.differed_s = static_cast<uint64_t>(file.st_mtime);
+  }
+}
+
+// Asks in another thread, because a file system on a network may not answer.
+void Server::measure_disk() {
+  if (std::exchange(measures_disk_, true)) return;
+  auto free_bytes = std::make_shared<std::optional<uint64_t>>();
+  on_pool(
+      &loop_,
+      [free_bytes, directory = config_.data_dir] {
+        std::error_code unknown;
+        const auto space = std::filesystem::space(directory, unknown);
+        if (!unknown) *free_bytes = space.available;
+      },
+      [this, free_bytes] {
+        measures_disk_ = false;
+        if (*free_bytes) process_.disk_free_bytes = **free_bytes;
+      });
+}
+
+// Collects facts that are too expensive to find out at each request.
+void Server::watch_process() {
+  measure_disk();
+  process_.sync_us = writer_->stats().sync_us;
+  command_timing().see_event(kSyncEvent, writer_->take_longest_sync_us());
+  process_.replies = clients_->reply_times();
+  process_.resident_bytes = resident_bytes();
+  rlimit files{};
+  if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
+    process_.clients_fit = clients_that_fit(files.rlim_cur, !config_.single_host.empty());
+  }
+  const bool in_network = !names_loopback(config_.listen_host) ||
+                          (!config_.single_host.empty() && !names_loopback(config_.single_host));
+  process_.open_to_network =
+      in_network && !clients_->options().protected_mode && !passwords_.required();
+  process_.links.clear();
+  for (PeerLinkStatus& link : peers_->status()) {
+    if (!link.member) continue;
+    process_.links.push_back({.id = link.id,
+                              .connected = link.connected,
+                              .round_trip_us = link.round_trip_us,
+                              .last_error = std::move(link.last_error)});
+  }
+}
+
+std::optional<PeerTraffic> Server::peer_traffic() const {
+  return PeerTraffic{messages_sent_, messages_received_};
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,49 @@
+#include "server/process/restart_process.h"
+
+#include <unistd.h>
+
+#include <cstdlib>
+#include <fstream>
+#include <iterator>
+#include <string_view>
+#include <vector>
+
+namespace raftkv::server {
+
+namespace {
+
+constexpr char kReasonVariable[] = "RAFTKV_RESTARTED_BECAUSE";
+// The kernel refuses a variable of 128 KiB.
+constexpr size_t kReasonBytesMax = 4096;
+
+}  // namespace
+
+// The reason is in the environment of the new process only. To change the environment of this one
+// would not be safe, because other threads may be reading it.
+void restart_process(const std::string& why) {
+  std::ifstream file("/proc/self/cmdline", std::ios::binary);
+  std::string text((std::istreambuf_iterator<char>(file)), {});
+  std::vector<char*> arguments;
+  for (size_t at = 0; at < text.size(); at = text.find('\0', at) + 1) {
+    arguments.push_back(&text[at]);
+    if (text.find('\0', at) == std::string::npos) break;
+  }
+  if (arguments.empty()) return;
+  arguments.push_back(nullptr);
+  const std::string name = std::string(kReasonVariable) + "=";
+  std::string reason = name + why.substr(0, kReasonBytesMax);
+  std::vector<char*> environment{reason.data()};
+  for (char** variable = environ; *variable != nullptr; ++variable) {
+    if (!std::string_view(*variable).starts_with(name)) environment.push_back(*variable);
+  }
+  environment.push_back(nullptr);
+  // All open files are closed by this, because they were opened with O_CLOEXEC.
+  execve("/proc/self/exe", arguments.data(), environment.data());
+}
+
+std::string why_restarted() {
+  const char* const why = std::getenv(kReasonVariable);
+  return why == nullptr ? "" : why;
+}
+
+}  // namespace raftkv::server

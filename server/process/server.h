@@ -1,0 +1,247 @@
+// The process: it connects event loop, listeners, log writer and replica. Everything here runs on
+// the loop's thread, except that the log writer's thread wakes the loop.
+#pragma once
+
+#include <uv.h>
+
+#include <cstdint>
+#include <expected>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "server/auth/cluster_secrets.h"
+#include "server/auth/passwords.h"
+#include "server/command/info/dataset_facts.h"
+#include "server/command/table/host.h"
+#include "server/health/event_watch.h"
+#include "server/health/monitor.h"
+#include "server/health/process_facts.h"
+#include "server/http/http_server.h"
+#include "server/http/routes.h"
+#include "server/net/listener.h"
+#include "server/net/on_pool.h"
+#include "server/node/snapshot_reads.h"
+#include "server/node/snapshot_service.h"
+#include "server/node/turn_loop.h"
+#include "server/peer/known_peers.h"
+#include "server/peer/transport.h"
+#include "server/proxy/single_port.h"
+#include "server/recovery/apply_record.h"
+#include "server/recovery/difference_record.h"
+#include "server/replica/replica.h"
+#include "server/settings/config.h"
+#include "server/settings/encoding_limits.h"
+#include "server/stats/event_log.h"
+#include "storage/log/identity.h"
+#include "storage/log/log_writer.h"
+#include "storage/log/rocksdb/rocks_log_store.h"
+
+namespace raftkv::server {
+
+class Server final : public LendingHost,
+                     public EventSource,
+                     public FindingSource,
+                     public ScriptFactsSource,
+                     public ReplicaPorts {
+ public:
+  explicit Server(Config config);
+  ~Server() override;
+  Server(const Server&) = delete;
+  Server& operator=(const Server&) = delete;
+
+  // Call this before start(). Reads the files of passwords and secrets that the settings name. The
+  // error is one line for the operator, who has to change a setting or such a file.
+  std::expected<void, std::string> read_secret_files();
+  // Binds the ports, opens the data directory and recovers the log. The error is one line for the
+  // operator: what is wrong and what to do.
+  std::expected<void, std::string> start();
+  // Serves until SIGTERM, SIGINT or SHUTDOWN; returns after a clean end.
+  void run();
+
+  // --- Host (host_facts.cc, server_settings.cc) --------------------------------------------------
+  raft::Status raft_status() const override { return replica_->node().status(); }
+  uint64_t self_id() const override { return config_.node_id; }
+  const std::vector<Member>& members() const override { return replica_->members().all(); }
+  MembershipFacts membership() const override { return replica_->members().facts(); }
+  const std::string& cluster_id() const override { return config_.cluster_id; }
+  const std::string& run_id() const override { return run_id_; }
+  const data::Databases& databases() const override { return replica_->state().databases(); }
+  uint32_t database_count() const override { return replica_->state().database_count(); }
+  DatasetFacts dataset_facts() const override { return replica_->lender().state_facts().dataset; }
+  Tracking& tracking() override { return replica_->effects().tracking(); }
+  TrackingFacts tracking_facts() const override { return replica_->effects().tracking().facts(); }
+  EventClasses notified_events() const override { return replica_->state().settings().events; }
+  uint64_t applied_index() const override { return replica_->state().applied_index(); }
+  uint64_t log_time_us() const override { return replica_->state().log_time_us(); }
+  uint64_t snapshot_index() const override { return replica_->snapshot_status().index; }
+  SnapshotStatus snapshot_status() const override { return replica_->snapshot_status(); }
+  std::optional<LoadFacts> load_facts() const override { return snapshots_->load_facts(); }
+  DigestStatus digest_status() const override;
+  bool request_snapshot() override { return replica_->dataset().request_snapshot(); }
+  std::expected<SnapshotFileFacts, std::string> snapshot_file() override;
+  std::expected<std::string, std::string> read_snapshot(uint64_t index, uint64_t term,
+                                                        uint64_t offset, uint64_t count) override {
+    return snapshot_reads_->read({.term = term, .index = index}, offset, count, now_monotonic_us());
+  }
+  bool loading() const override { return replica_->dataset().loading(); }
+  Stats& stats() override { return stats_; }
+  DiskFacts disk() const override;
+  SessionFacts sessions() const override;
+  Subscriptions& subscriptions() override { return replica_->effects().subscriptions(); }
+  MemoryFacts memory() const override;
+  ScriptFacts script_facts() const override { return replica_->lender().state_facts().scripts; }
+  void release_memory() override;
+  CommandTiming& command_timing() override { return replica_->state().timing(); }
+  uint64_t wall_us() const override;
+  uint64_t monotonic_us() const override { return replica_->monotonic_us(); }
+  uint64_t started_monotonic_us() const override { return started_us_; }
+  void for_each_client(const std::function<void(const ClientState&)>& visit) const override;
+  const ClientState* find_client(uint64_t id) const override { return clients_->find(id); }
+  size_t client_count() const override { return clients_->size(); }
+  size_t blocked_client_count() const override { return replica_->blocked_count(); }
+  size_t relayed_client_count() const override { return single_->relayed(); }
+  bool kill_client(uint64_t id) override { return clients_->kill(id); }
+  ClientPause& client_pause() override { return replica_->pause(); }
+  const RunningScript* running_script() const override {
+    return replica_->scripts().running_script();
+  }
+  void kill_script() override { replica_->scripts().kill_script(); }
+  Monitors& monitors() override { return replica_->monitors(); }
+  bool password_required() const override { return passwords_.required(); }
+  bool accepts_password(std::string_view given) const override { return passwords_.accept(given); }
+  std::vector<Setting> settings() const override;
+  std::expected<void, SettingRefusal> change_settings(
+      std::span<const SettingChange> changes) override;
+  std::expected<void, std::string> rewrite_settings() override;
+  void set_active_expiry(bool on) override { replica_->proposer().set_active_expiry(on); }
+  bool transfer_leadership(uint64_t target) override {
+    return replica_->leadership().transfer(target);
+  }
+  bool handing_over() const override { return replica_->leadership().transferring(); }
+  void request_shutdown() override;
+  std::optional<PeerTraffic> peer_traffic() const override;
+  const EventLog& events() const override { return process_.events; }
+  std::vector<Finding> cluster_findings() const override { return findings(monitor_->cluster()); }
+
+ private:
+  enum class Phase : uint8_t { kServing, kHandingOver, kRedirecting, kDraining };
+
+  // ReplicaPorts
+  void send(raft::Message message) override;
+  void persist(raft::DiskWrite persist) override { writer_->submit(std::move(persist)); }
+  void run_beside(std::function<void()> work, std::function<void()> then) override {
+    on_pool(&loop_, std::move(work), std::move(then));
+  }
+  std::string refusal_by_members() const override;
+  // Without a writer, before the start and after the end, nothing is written.
+  bool disk_full() const override { return writer_ != nullptr && writer_->disk_full(); }
+  raft::MonotonicUs now_monotonic_us() override;
+  uint64_t now_wall_us() override;
+  void leadership_changed(const raft::Status& status) override;
+  void membership_changed(const MembershipFacts& facts,
+                          const std::vector<Member>& members) override;
+
+  void send_snapshot(raft::NodeId to, const raft::SnapshotMeta& meta) override {
+    snapshots_->send(to, meta);
+  }
+  void dataset_differs(const DigestDifference& difference) override;
+  void digests_undecided(raft::Index index) override;
+  void tell_skipping(const std::string& what) override;
+  void log_script_message(int level, std::string_view text) override;
+  void keys_deleted(const CommandSpec& by, const ClientState& client) override;
+
+  std::expected<void, std::string> import_dump(const storage::Identity& identity);
+  std::expected<void, std::string> open_log(raft::RecoveredState& restored);
+  std::expected<void, std::string> watch_applying(const raft::RecoveredState& restored);
+  void start_over(const std::string& why);
+  std::expected<void, std::string> open_secrets();
+  std::expected<void, std::string> start_peers();
+  std::expected<void, std::string> start_http();
+  std::expected<void, std::string> read_passwords();
+  void reload();
+  bool reload_settings();
+  void apply_settings();
+  void watch_loop();
+  TurnLoop::Rest turn();
+  SinglePort::Leader leader_now();
+  void compare_with_flags() const;
+  void tell_belonging(MembershipState now);
+  void keep_known(uint64_t id, const std::optional<KnownPeer>& peer);
+  void write_known_peers();
+  // Writes the event into the log file, and keeps it for those who ask for events later.
+  void tell(Severity severity, std::string_view kind, const std::string& text);
+  void sample_rates();
+  void know_process();
+  void watch_process();
+  void measure_disk();
+  void tell_disk_full();
+  void continue_shutdown();
+  void wait_for_quiet();
+  void drain_clients();
+  void close_handles();
+
+  Config config_;
+  std::string run_id_;
+  uint64_t started_us_ = 0;
+  Stats stats_;
+  Passwords passwords_;
+  EncodingLimits encoding_limits_;
+
+  uv_loop_t loop_{};
+  std::optional<TurnLoop> turns_;  // set by start()
+  uv_timer_t rates_timer_{};
+  uv_async_t durable_async_{};  // the log writer's thread wakes the loop by it
+  uv_signal_t sigterm_{};
+  uv_signal_t sigint_{};
+  uv_signal_t sighup_{};
+
+  storage::OpenedDirectory directory_;
+  std::optional<ClusterSecrets> secrets_;  // set by read_secret_files()
+  // Set by start(). Later, only one thread of the pool at a time changes them.
+  std::optional<KnownPeers> known_peers_;
+  std::vector<std::pair<uint64_t, std::optional<KnownPeer>>> known_changes_;  // not written yet
+  bool writes_known_peers_ = false;
+  DifferenceRecord differences_;
+  std::optional<ApplyRecord> apply_record_;  // set by start()
+  std::unique_ptr<storage::RocksLogStore> store_;
+  std::unique_ptr<SnapshotService> snapshots_;
+  std::unique_ptr<SnapshotReads> snapshot_reads_;  // set by start()
+  std::unique_ptr<storage::LogWriter> writer_;
+  std::unique_ptr<Replica> replica_;
+  std::unique_ptr<PeerTransport> peers_;
+  std::unique_ptr<ClientListener> clients_;
+  std::unique_ptr<SinglePort> single_;
+  ProcessFacts process_;
+  EventWatch watch_{[this](Severity severity, std::string_view kind, const std::string& text) {
+    tell(severity, kind, text);
+  }};
+  std::unique_ptr<Monitor> monitor_;
+  std::unique_ptr<Routes> routes_;
+  std::unique_ptr<HttpServer> http_;
+
+  Phase phase_ = Phase::kServing;
+  bool shutdown_requested_ = false;
+  int client_ports_ = 0;  // during shutdown: ports that still have connections
+  MembershipState belonging_ = MembershipState::kVoter;  // as last told in the log
+  bool compared_with_flags_ = false;
+  bool told_disk_full_ = false;
+  bool measures_disk_ = false;
+  bool handing_over_ = false;
+  uint64_t handover_deadline_us_ = 0;
+  uint64_t quiet_since_us_ = 0;
+  uint64_t quiet_commands_ = 0;
+  uint64_t redirect_deadline_us_ = 0;
+  uint64_t messages_sent_ = 0;
+  uint64_t messages_received_ = 0;
+  // The values from which the rates were computed last.
+  uint64_t sampled_us_ = 0;
+  uint64_t sampled_commands_ = 0;
+  uint64_t sampled_input_ = 0;
+  uint64_t sampled_output_ = 0;
+  uint64_t sampled_resets_ = 0;
+};
+
+}  // namespace raftkv::server

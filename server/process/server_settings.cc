@@ -1,0 +1,208 @@
+// CONFIG GET, SET and REWRITE, and SIGHUP: how settings are read and changed while the process
+// runs.
+#include <fmt/format.h>
+#include <glog/logging.h>
+
+#include <optional>
+#include <utility>
+
+#include "server/command/args/local_text.h"
+#include "server/process/server.h"
+#include "server/settings/setting_table.h"
+#include "server/settings/settings_file.h"
+
+namespace raftkv::server {
+
+namespace {
+
+constexpr std::string_view kRequirepass = "requirepass";
+
+const SettingSpec* find_by_config_name(std::string_view name) {
+  for (const SettingSpec& spec : setting_table()) {
+    if (spec.config_name() == name || (!name.empty() && spec.old_name == name)) return &spec;
+  }
+  return nullptr;
+}
+
+// The error texts of Redis.
+std::string_view what_redis_wants(SettingSpec::Kind kind) {
+  switch (kind) {
+    case SettingSpec::Kind::kSwitch:
+      return "argument must be 'yes' or 'no'";
+    case SettingSpec::Kind::kBytes:
+    case SettingSpec::Kind::kMemory:
+      return "argument must be a memory value";
+    default:
+      return "argument couldn't be parsed into an integer";
+  }
+}
+
+std::expected<SettingValue, std::string> parse_for_redis(const SettingSpec& spec,
+                                                         std::string_view text) {
+  auto value = parse_setting(spec, text);
+  if (spec.kind == SettingSpec::Kind::kPercentiles) return value;
+  // A negative number is a number, but out of range.
+  if (!value && (spec.kind != SettingSpec::Kind::kNumber || !parse_integer(text))) {
+    return std::unexpected(std::string(what_redis_wants(spec.kind)));
+  }
+  if (!value || !within_limits(spec, *value)) {
+    return std::unexpected(
+        fmt::format("argument must be between {} and {} inclusive", spec.min, spec.max));
+  }
+  return value;
+}
+
+std::expected<void, std::string> change_in(Config& config, const SettingChange& change) {
+  const SettingSpec* const spec = find_by_config_name(change.name);
+  if (spec == nullptr || spec->change != SettingSpec::Change::kAtOnce) {
+    return std::unexpected("can't set immutable config");
+  }
+  const auto value = parse_for_redis(*spec, change.value);
+  if (!value) return std::unexpected(value.error());
+  set_setting(*spec, *value, config);
+  return {};
+}
+
+// Tools set an empty password to be sure that there is none.
+std::expected<void, std::string> keep_passwords(std::string_view text, bool required) {
+  if (text.empty() && !required) return {};
+  return std::unexpected(
+      "passwords come from the files of --requirepass_file and --config: change them on each "
+      "node, and send the node SIGHUP");
+}
+
+}  // namespace
+
+std::vector<Setting> Server::settings() const {
+  std::vector<Setting> settings;
+  for (const SettingSpec& spec : setting_table()) {
+    if (spec.kind == SettingSpec::Kind::kSecret) continue;  // see below
+    for (const std::string_view name : {spec.config_name(), spec.old_name}) {
+      if (name.empty()) continue;
+      settings.push_back({std::string(name), setting_text(spec, current_value(spec, config_)),
+                          spec.change == SettingSpec::Change::kAtOnce});
+    }
+  }
+  encoding_limits_.add_to(settings);
+  const SharedValues& shared = replica_->state().settings();
+  for (const std::string_view name : SharedValues::names()) {
+    settings.push_back({std::string(name), shared.text(name), true});
+  }
+  settings.push_back({std::string(kRequirepass), passwords_.required() ? "(not shown)" : "", true});
+  settings.push_back({"port", std::to_string(config_.listen_port), false});
+  settings.push_back({"bind", config_.listen_host, false});
+  settings.push_back({"peer_port", std::to_string(config_.peer_port), false});
+  settings.push_back({"http_port", std::to_string(http_->port()), false});
+  return settings;
+}
+
+std::expected<void, SettingRefusal> Server::change_settings(
+    std::span<const SettingChange> changes) {
+  Config wanted = config_;
+  EncodingLimits limits = encoding_limits_;
+  std::string_view suspect;  // the change with which a conflict began
+  for (const SettingChange& change : changes) {
+    std::expected<void, std::string> changed;
+    if (change.name == kRequirepass) {
+      changed = keep_passwords(change.value, passwords_.required());
+    } else if (EncodingLimits::has(change.name)) {
+      changed = limits.change(change.name, change.value);
+    } else {
+      changed = change_in(wanted, change);
+    }
+    if (!changed) return std::unexpected(SettingRefusal{change.name, changed.error()});
+    if (suspect.empty() && conflict_in(wanted)) suspect = change.name;
+  }
+  if (const auto conflict = conflict_in(wanted)) {
+    return std::unexpected(SettingRefusal{std::string(suspect), *conflict});
+  }
+  encoding_limits_ = std::move(limits);
+  const Config before = std::exchange(config_, std::move(wanted));
+  bool any_changed = false;
+  for (const SettingSpec& spec : setting_table()) {
+    const SettingValue value = current_value(spec, config_);
+    if (value == current_value(spec, before)) continue;
+    any_changed = true;
+    // The client's own text may have any length.
+    tell(Severity::kNote, "settings",
+         fmt::format("{} is {} from now on", spec.config_name(), setting_text(spec, value)));
+  }
+  if (any_changed) apply_settings();
+  return {};
+}
+
+// Passes on the settings that may change while the server runs.
+void Server::apply_settings() {
+  clients_->options() = config_.clients;
+  replica_->effects().tracking().set_keys_max(config_.clients.tracked_keys_max);
+  replica_->memory().limits().set_own(config_.replica.maxmemory);
+  command_timing().configure(config_.replica.timing);
+  replica_->set_busy_reply_ms(config_.replica.busy_reply_ms);
+}
+
+// Reads the file of --config again, and applies the settings that may change while the server runs.
+// False if the file is refused.
+bool Server::reload_settings() {
+  if (config_.given.file().empty()) return true;
+  const auto refuse = [](const std::string& error) {
+    LOG(ERROR) << "SIGHUP: " << error << ". The node keeps its current settings";
+    return false;
+  };
+  auto given = config_.given.read_again();
+  if (!given) return refuse(given.error());
+  const auto wanted = make_config(*given);
+  if (!wanted) return refuse(given->with_place(wanted.error()));
+  const std::vector<std::string> changed = given->changed_since(config_.given);
+  // The file is valid by itself, but the node also keeps the values from CONFIG SET.
+  Config merged = config_;
+  for (const std::string& name : changed) {
+    const SettingSpec& spec = *find_setting(name);
+    if (spec.change != SettingSpec::Change::kAtOnce) continue;
+    set_setting(spec, current_value(spec, *wanted), merged);
+  }
+  if (const auto conflict = conflict_in(merged)) {
+    return refuse(given->with_place(*conflict) + ". One of these values comes from CONFIG SET");
+  }
+  if (changed.empty()) LOG(INFO) << "SIGHUP: no setting has changed in " << given->file();
+  for (const std::string& name : changed) {
+    const bool at_once = find_setting(name)->change == SettingSpec::Change::kAtOnce;
+    LOG(INFO) << "SIGHUP: " << name << " has changed in " << given->file()
+              << (at_once ? " and counts from now on" : ", which counts from the next start on");
+  }
+  config_ = std::move(merged);
+  config_.given = std::move(*given);
+  apply_settings();
+  return true;
+}
+
+// Writes the settings that CONFIG SET has changed into that file.
+std::expected<void, std::string> Server::rewrite_settings() {
+  const std::string& file = config_.given.file();
+  if (file.empty()) return std::unexpected("The server is running without a config file");
+  auto given = config_.given.read_again();
+  if (!given) return std::unexpected("Rewriting config file: " + given.error());
+  std::map<std::string, std::string> changed;
+  for (const SettingSpec& spec : setting_table()) {
+    if (spec.change != SettingSpec::Change::kAtOnce || spec.kind == SettingSpec::Kind::kSecret) {
+      continue;
+    }
+    const SettingValue now = current_value(spec, config_);
+    if (parse_setting(spec, config_.given.text(spec)) == now) continue;
+    changed.emplace(spec.name, setting_text(spec, now));
+  }
+  if (changed.empty()) return {};
+  // The next start also takes the command line, and the lines that somebody has edited meanwhile.
+  if (const auto next = make_config(given->with_lines(changed)); !next) {
+    return std::unexpected(
+        "Rewriting config file: the node would not start with this file and its command line: " +
+        next.error());
+  }
+  if (auto written = rewrite_settings_file(file, changed); !written) {
+    return std::unexpected("Rewriting config file: " + written.error());
+  }
+  // Lines that somebody has edited meanwhile are not in force: the next SIGHUP must find them new.
+  config_.given = config_.given.with_lines(changed);
+  return {};
+}
+
+}  // namespace raftkv::server

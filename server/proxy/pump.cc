@@ -1,0 +1,51 @@
+#include "server/proxy/pump.h"
+
+namespace raftkv::server {
+
+void Pump::start(std::string_view received) {
+  moved_ms_ = uv_now(from_.loop());
+  if (!received.empty()) forward(received);
+  from_.set_reading(!busy_ && !paused_);
+}
+
+void Pump::pause() {
+  paused_ = true;
+  from_.set_reading(false);
+}
+
+void Pump::drop_rest() {
+  dropping_ = true;
+  from_.set_reading(true);
+}
+
+void Pump::received(size_t bytes) {
+  moved_ms_ = uv_now(from_.loop());
+  if (!dropping_) forward({buffer_.data(), bytes});
+}
+
+void Pump::forward(std::string_view bytes) {
+  ByteStream::Piece piece = ByteStream::piece(bytes);
+  const int sent = to_.try_write({&piece, 1});
+  if (sent < 0) return owner_.target_failed(*this);
+  bytes.remove_prefix(static_cast<size_t>(sent));
+  if (bytes.empty()) return;
+  kept_ = bytes;
+  piece = ByteStream::piece(kept_);
+  if (to_.write({&piece, 1}) != 0) return owner_.target_failed(*this);
+  busy_ = true;
+  from_.set_reading(false);
+}
+
+void Pump::written(int status) {
+  busy_ = false;
+  // An idle connection takes no memory for what it may keep.
+  std::string().swap(kept_);
+  if (status != 0) {
+    if (!dropping_) owner_.target_failed(*this);
+    return;
+  }
+  moved_ms_ = uv_now(from_.loop());
+  if (!paused_) from_.set_reading(true);
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,263 @@
+#include "server/proxy/single_port.h"
+
+#include <glog/logging.h>
+
+#include <algorithm>
+#include <utility>
+
+namespace raftkv::server {
+namespace {
+
+constexpr uint64_t kTickMs = 20;
+// The interval while all relays only carry bytes.
+constexpr uint64_t kSlowTickMs = 1000;
+// How long a new connection waits while no leader takes it: so many election timeouts, because an
+// election must take less, but at least so long.
+constexpr uint64_t kWaitElectionTimeouts = 5;
+constexpr uint64_t kWaitMsMin = 2000;
+// A leader that was replaced ends the conversations itself. One that is silent is dead.
+constexpr uint64_t kFarewellMs = 250;
+// After this time without a leader, the connections to the last leader are closed.
+constexpr uint64_t kLeaderlessMs = 1000;
+// Each call counts as an unauthenticated connection at the leader's peer port until its handshake
+// is over. After a change of leaders, all other nodes call at the same time.
+constexpr size_t kCallsMax = 16;
+
+}  // namespace
+
+SinglePort::SinglePort(uv_loop_t* loop, ClientListener& clients, PeerTransport& peers,
+                       uint64_t election_timeout_ms)
+    : loop_(loop),
+      wait_ms_(std::max(kWaitMsMin, kWaitElectionTimeouts * election_timeout_ms)),
+      clients_(clients),
+      peers_(peers),
+      buffer_(std::make_unique_for_overwrite<char[]>(Pump::kBufferBytes)) {}
+
+SinglePort::~SinglePort() {
+  CHECK(handles_ == 0 && relays_.empty())
+      << "the port that is one Redis was destroyed before stop() was done";
+}
+
+std::expected<void, std::string> SinglePort::start(const std::string& host, uint16_t port) {
+  if (!host.empty()) {
+    const ListenRequest request{.host = host,
+                                .port = port,
+                                .purpose = "clients of one address",
+                                .flag = "--single_listen",
+                                .backlog = kClientBacklog};
+    auto opened = listener_.open(loop_, request, [this](int status) { accept(status); });
+    if (!opened) return opened;
+    ++handles_;
+    clients_.prepare_to_lend();
+  }
+  CHECK_EQ(uv_timer_init(loop_, &timer_), 0);
+  timer_.data = this;
+  ++handles_;
+  return {};
+}
+
+void SinglePort::accept(int status) {
+  if (status != 0) {
+    LOG_EVERY_N(WARNING, 1000) << "can't accept a client: " << uv_strerror(status);
+    return;
+  }
+  auto made = std::make_unique<Relay>(loop_, std::span(buffer_.get(), Pump::kBufferBytes), *this);
+  Relay& relay = *made;
+  Held& held = relays_[&relay];
+  held.relay = std::move(made);
+  if (relay.accept(listener_) != 0) return relay.close();
+  watch();
+  // Here it needs one descriptor, and not the two of a client that is passed on.
+  if (leader_.here)
+    return clients_.serve_standalone(relay.take_client(), relay.source(), ClientRoute::kDirect);
+  const std::string_view why = clients_.lend(relay.source().from_loopback);
+  if (!why.empty()) return relay.refuse(why);
+  held.has_place = true;
+  waiting_.push_back(&relay);
+  tend_waiting();
+}
+
+// --- the leader -------------------------------------------------------------------------------
+
+void SinglePort::follow(const Leader& leader) {
+  if (leader == leader_) return;
+  const Leader before = std::exchange(leader_, leader);
+  if (before.here) clients_.send_off_standalone();
+  if (leader.id == 0) {
+    if (before.id != 0) leaderless_since_ms_ = uv_now(loop_);
+    if (!relays_.empty()) watch();
+    return;
+  }
+  for (auto& [relay, held] : relays_) {
+    if (!relay->belongs_to(leader.id, leader.term)) relay->end(kFarewellMs);
+  }
+  call_again_ms_ = 0;
+  if (!relays_.empty()) watch();
+  tend_waiting();
+}
+
+void SinglePort::tend_waiting() {
+  if (stopping_ || leader_.id == 0) return;
+  if (leader_.here) {
+    serve_here();
+  } else {
+    call_leader();
+  }
+}
+
+void SinglePort::serve_here() {
+  while (!waiting_.empty()) {
+    Relay& relay = *waiting_.front();
+    waiting_.pop_front();
+    give_back_place(relays_.at(&relay));
+    clients_.serve_standalone(relay.take_client(), relay.source(), ClientRoute::kDirect);
+  }
+}
+
+void SinglePort::call_leader() {
+  while (!waiting_.empty() && calls_ < kCallsMax && uv_now(loop_) >= call_again_ms_) {
+    Relay& relay = *waiting_.front();
+    ClientSource source = relay.source();
+    source.password_required = clients_.password_required();
+    auto leader = peers_.introduction(leader_.id, std::move(source));
+    if (!leader) return;  // the next tick asks again
+    waiting_.pop_front();
+    ++calls_;
+    relay.call(std::move(*leader), leader_.term);
+  }
+}
+
+void SinglePort::called(Relay& relay, const std::expected<void, std::string>& result) {
+  --calls_;
+  if (result) {
+    reached_ms_ = uv_now(loop_);
+    failures_.reset();
+  } else if (stopping_) {
+    relay.part();
+  } else {
+    waiting_.push_front(&relay);
+    if (!result.error().empty()) call_failed(result.error());
+  }
+  tend_waiting();
+}
+
+void SinglePort::call_failed(const std::string& reason) {
+  call_again_ms_ = uv_now(loop_) + kTickMs;
+  if (!failures_.passes(reason, uv_now(loop_))) return;
+  LOG(WARNING) << "clients can't be passed on to the leader, node " << leader_.id << ": " << reason
+               << failures_.suffix();
+}
+
+std::expected<void, std::string> SinglePort::serves_clients() const {
+  if (leader_.here && !stopping_) return {};
+  return std::unexpected(std::string("this node does not lead"));
+}
+
+void SinglePort::serve(OpenSocket socket, const ClientSource& source) {
+  clients_.serve_standalone(std::move(socket), source, ClientRoute::kRelayed);
+}
+
+// --- time -------------------------------------------------------------------------------------
+
+void SinglePort::watch() {
+  auto* timer = reinterpret_cast<uv_handle_t*>(&timer_);
+  if (uv_is_closing(timer) != 0) return;
+  if (uv_is_active(timer) != 0 && uv_timer_get_repeat(&timer_) == kTickMs) return;
+  uv_timer_start(
+      &timer_, [](uv_timer_t* t) { static_cast<SinglePort*>(t->data)->check(); }, kTickMs, kTickMs);
+}
+
+void SinglePort::check() {
+  const uint64_t now = uv_now(loop_);
+  bool more = leader_.id == 0 && !relays_.empty();
+  const bool abandoned = leader_.id == 0 && now - leaderless_since_ms_ >= kLeaderlessMs;
+  // Closing only begins here, so nothing leaves the map while it is walked.
+  for (auto& [relay, held] : relays_) {
+    if (abandoned) relay->end(kFarewellMs);
+    if (stopping_ && now >= stop_deadline_ms_) relay->close();
+    more |= relay->check();
+  }
+  give_up_waiting();
+  drop_hung_up();
+  tend_waiting();
+  if (more || !waiting_.empty()) return;
+  if (relays_.empty()) {
+    uv_timer_stop(&timer_);
+  } else {
+    uv_timer_set_repeat(&timer_, kSlowTickMs);
+  }
+}
+
+// Closes without an error reply. Then a library connects again and keeps its commands. It would
+// take an error for the reply to its first command.
+void SinglePort::give_up_waiting() {
+  const uint64_t now = uv_now(loop_);
+  while (!waiting_.empty()) {
+    Relay& relay = *waiting_.front();
+    if (now - std::max(relay.accepted_ms(), reached_ms_) < wait_ms_) return;
+    waiting_.pop_front();
+    relay.part();
+    LOG_EVERY_T(WARNING, 10) << "clients of one address are disconnected: for " << wait_ms_ / 1000
+                             << " s there was no leader that took them";
+  }
+}
+
+// A waiting client is not read, so its end is not reported, and it would keep its place among
+// maxclients. A client that has only ended its input looks the same, and gets the shortest wait.
+void SinglePort::drop_hung_up() {
+  const uint64_t now = uv_now(loop_);
+  if (now - probed_ms_ < kSlowTickMs) return;
+  probed_ms_ = now;
+  for (Relay* relay : std::exchange(waiting_, {})) {
+    if (now - relay->accepted_ms() >= kWaitMsMin && relay->client_has_hung_up()) {
+      relay->part();
+    } else {
+      waiting_.push_back(relay);
+    }
+  }
+}
+
+// --- the end ----------------------------------------------------------------------------------
+
+void SinglePort::give_back_place(Held& held) {
+  if (std::exchange(held.has_place, false)) clients_.take_back();
+}
+
+void SinglePort::gone(Relay& relay) {
+  const auto held = relays_.find(&relay);
+  give_back_place(held->second);
+  relays_.erase(held);
+  finish_if_stopped();
+}
+
+void SinglePort::stop(uint64_t grace_ms, std::function<void()> done) {
+  CHECK(handles_ != 0 && !stopping_) << "stop() without start(), or twice";
+  stopping_ = true;
+  done_ = std::move(done);
+  stop_deadline_ms_ = uv_now(loop_) + grace_ms;
+  if (listener_.is_open()) {
+    listener_.close([this] {
+      --handles_;
+      finish_if_stopped();
+    });
+  }
+  for (Relay* relay : std::exchange(waiting_, {})) relay->part();
+  for (auto& [relay, held] : relays_) relay->end(grace_ms);
+  watch();
+  finish_if_stopped();
+}
+
+// The timer goes last: until then it checks the grace period.
+void SinglePort::finish_if_stopped() {
+  auto* timer = reinterpret_cast<uv_handle_t*>(&timer_);
+  if (!stopping_ || !relays_.empty() || handles_ != 1 || uv_is_closing(timer) != 0) return;
+  uv_close(timer, [](uv_handle_t* handle) {
+    auto* port = static_cast<SinglePort*>(handle->data);
+    --port->handles_;
+    // `done` may destroy the port.
+    const auto done = std::move(port->done_);
+    done();
+  });
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,119 @@
+// The single port (--single_listen), for clients that know only one address. There the cluster
+// looks like one Redis, whichever node leads.
+//
+// On the leader, a connection to this port is an ordinary session that says
+// `redis_mode:standalone`. Any other node passes the bytes on to the leader (relay.h), which serves
+// the client as its own. When the leader changes, all these connections end after their pending
+// replies. To a client library this looks like a restart of Redis, so it connects again. The new
+// connection waits here for the new leader.
+//
+// Protected mode is checked twice: by the node that accepts the connection and by the leader, each
+// with its own settings. Only the leader checks passwords, because only it parses the commands. A
+// leader without a password refuses the clients of a node with one.
+//
+// Each node serves relayed clients, even if it has no single port itself. Loop thread only.
+#pragma once
+
+#include <uv.h>
+
+#include <cstdint>
+#include <deque>
+#include <expected>
+#include <functional>
+#include <memory>
+#include <string>
+#include <unordered_map>
+
+#include "base/log_throttle.h"
+#include "server/net/byte_stream.h"
+#include "server/net/listener.h"
+#include "server/peer/transport.h"
+#include "server/proxy/relay.h"
+
+namespace raftkv::server {
+
+class SinglePort final : public Relay::Port {
+ public:
+  // The leader, as this node knows it.
+  struct Leader {
+    uint64_t id = 0;  // 0: no leader is known
+    uint64_t term = 0;
+    bool here = false;  // this node, and it takes commands
+
+    friend bool operator==(const Leader&, const Leader&) = default;
+  };
+
+  // The references must outlive it.
+  SinglePort(uv_loop_t* loop, ClientListener& clients, PeerTransport& peers,
+             uint64_t election_timeout_ms);
+  // Before start(), after a failed start(), or after stop() is done.
+  ~SinglePort() override;
+
+  // Without a host there is no port, and only other nodes' clients are served. The error is one
+  // line for the operator.
+  std::expected<void, std::string> start(const std::string& host, uint16_t port);
+  // Accepts no more, and closes each connection once its replies have passed or `grace_ms` is over;
+  // then `done`.
+  void stop(uint64_t grace_ms, std::function<void()> done);
+
+  // Called in each turn, before the replies of the turn are written.
+  void follow(const Leader& leader);
+
+  // A client whose bytes another member passes on: whether it is served here, and its connection.
+  std::expected<void, std::string> serves_clients() const;
+  void serve(OpenSocket socket, const ClientSource& source);
+
+  // The clients whose bytes this node passes on, or is about to pass on.
+  size_t relayed() const { return relays_.size(); }
+  uint16_t port() const { return listener_.port(); }
+
+ private:
+  struct Held {
+    std::unique_ptr<Relay> relay;
+    bool has_place = false;  // of ClientListener::lend()
+  };
+
+  std::expected<void, std::string> judge_answer(const Hello& welcome, uint64_t dialled) override {
+    return peers_.judge_answer(welcome, dialled);
+  }
+  void called(Relay& relay, const std::expected<void, std::string>& result) override;
+  void watch() override;
+  void gone(Relay& relay) override;
+
+  void accept(int status);
+  void tend_waiting();
+  void call_leader();
+  void call_failed(const std::string& reason);
+  void serve_here();
+  void give_up_waiting();
+  void drop_hung_up();
+  void give_back_place(Held& held);
+  void check();
+  void finish_if_stopped();
+
+  uv_loop_t* loop_;
+  const uint64_t wait_ms_;  // how long a new connection waits for a leader
+  ClientListener& clients_;
+  PeerTransport& peers_;
+  std::unique_ptr<char[]> buffer_;
+
+  ListeningSocket listener_;
+  uv_timer_t timer_{};  // runs while a timeout is possible
+  int handles_ = 0;     // of these two, open or closing
+
+  Leader leader_;
+  uint64_t leaderless_since_ms_ = 0;
+  std::unordered_map<Relay*, Held> relays_;
+  std::deque<Relay*> waiting_;  // for a leader, or to be passed on to it; the oldest first
+  size_t calls_ = 0;            // on their way to the leader
+  uint64_t call_again_ms_ = 0;  // after one that failed
+  uint64_t reached_ms_ = 0;     // when the leader took the last client
+  uint64_t probed_ms_ = 0;      // when drop_hung_up() last looked at the waiting clients
+  LogThrottle failures_;
+
+  bool stopping_ = false;
+  uint64_t stop_deadline_ms_ = 0;
+  std::function<void()> done_;
+};
+
+}  // namespace raftkv::server

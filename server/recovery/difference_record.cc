@@ -1,0 +1,120 @@
+#include "server/recovery/difference_record.h"
+
+#include <fmt/format.h>
+#include <glog/logging.h>
+#include <xxhash.h>
+
+#include <algorithm>
+#include <charconv>
+#include <filesystem>
+#include <fstream>
+#include <iterator>
+#include <optional>
+#include <string_view>
+#include <system_error>
+#include <utility>
+
+#include "server/replica/dataset/recover_log.h"
+#include "storage/snapshot/snapshot_output.h"
+
+namespace raftkv::server {
+namespace {
+
+constexpr std::string_view kDifferencesTitle = "raftkv differences 1\n";
+constexpr size_t kSinkStepBytes = 1 << 16;
+
+std::string path_of(const std::string& data_dir) {
+  return data_dir + "/" + DifferenceRecord::kFile;
+}
+
+// The checksum in the last line covers all lines before it.
+std::string encode_differences(const DifferenceRecord& record) {
+  std::string last = record.last;
+  std::ranges::replace(last, '\n', ' ');
+  std::string text = fmt::format("{}discard {}\ncount {}\nlast {}\n", kDifferencesTitle,
+                                 record.discard ? "yes" : "no", record.count, last);
+  text += fmt::format("checksum {:016x}\n", XXH3_64bits(text.data(), text.size()));
+  return text;
+}
+
+std::optional<std::string_view> take_line(std::string_view& text, std::string_view name) {
+  const size_t end = text.find('\n');
+  if (end == std::string_view::npos || !text.starts_with(name)) return std::nullopt;
+  const std::string_view value = text.substr(name.size(), end - name.size());
+  text.remove_prefix(end + 1);
+  return value;
+}
+
+// Nothing if `text` is not exactly what encode_differences() makes.
+std::optional<DifferenceRecord> decode_differences(std::string_view text) {
+  std::string_view rest = text;
+  if (!rest.starts_with(kDifferencesTitle)) return std::nullopt;
+  rest.remove_prefix(kDifferencesTitle.size());
+  const auto discard = take_line(rest, "discard ");
+  const auto count = take_line(rest, "count ");
+  const auto last = take_line(rest, "last ");
+  if (!discard || !count || !last) return std::nullopt;
+  DifferenceRecord record{.discard = *discard == "yes", .last = std::string(*last)};
+  std::from_chars(count->data(), count->data() + count->size(), record.count);
+  if (encode_differences(record) != text) return std::nullopt;
+  return record;
+}
+
+}  // namespace
+
+std::expected<DifferenceRecord, std::string> read_differences(const std::string& data_dir) {
+  const std::string path = path_of(data_dir);
+  std::error_code error;
+  const bool there = std::filesystem::exists(path, error);
+  if (!there && !error) return DifferenceRecord{};
+  std::ifstream file(path, std::ios::binary);
+  const std::string text((std::istreambuf_iterator<char>(file)), {});
+  if (!file.is_open() || file.bad()) {
+    return std::unexpected(
+        path +
+        " can't be read; give its rights to the user that runs this server, or mend the disk");
+  }
+  auto record = decode_differences(text);
+  if (!record) {
+    return std::unexpected(
+        path +
+        " is damaged or of another release. It says whether the data of this directory were found "
+        "to differ from the other members': if this node's log speaks of that, remove the node "
+        "from "
+        "the cluster (raftkv-cli members replace) and add it with an empty directory; if not, "
+        "delete the file");
+  }
+  return *std::move(record);
+}
+
+std::expected<void, std::string> write_differences(const std::string& data_dir,
+                                                   const DifferenceRecord& record) {
+  storage::SnapshotOutput sink(data_dir, path_of(data_dir), kSinkStepBytes);
+  auto done = sink.open();
+  if (done) done = sink.append(encode_differences(record));
+  if (done) done = sink.commit();
+  return done;
+}
+
+std::expected<DifferenceRecord, std::string> discard_what_differs(const std::string& data_dir,
+                                                                  storage::LogStore& log,
+                                                                  const raft::Options& options,
+                                                                  raft::RecoveredState& restored) {
+  auto record = read_differences(data_dir);
+  if (!record || !record->discard) return record;
+  const std::string wrong =
+      fmt::format("the data of {} are known to be wrong: {}", data_dir, record->last);
+  if (auto left = leave_to_others(log, options, wrong, restored); !left) {
+    return std::unexpected(left.error());
+  }
+  LOG(ERROR) << wrong
+             << "; its log and snapshots are given up, and it can't lead until it has again from "
+                "the others what it may have acknowledged";
+  record->discard = false;
+  if (auto written = write_differences(data_dir, *record); !written) {
+    return std::unexpected(written.error());
+  }
+  return record;
+}
+
+}  // namespace raftkv::server

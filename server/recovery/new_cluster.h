@@ -1,0 +1,36 @@
+// The way out when a majority is lost for ever: the data of one node become a cluster of that node
+// alone. This breaks the promise of consensus: acknowledged writes that only the lost nodes had are
+// gone.
+#pragma once
+
+#include <cstdint>
+#include <expected>
+#include <optional>
+#include <string>
+
+#include "server/command/table/host.h"
+
+namespace raftkv::server {
+
+struct NewClusterOptions {
+  std::string data_dir;
+  uint64_t node_id = 0;
+  // Where the node will be reached. Nothing: at the address that the log has.
+  std::optional<Member> addresses;
+  // If false, nothing is changed, and the report says what would be done.
+  bool write = false;
+  // For the command line in the report: flags that name secrets, each with a space in front.
+  std::string access_flags{};
+};
+
+// The directory must not be in use. It is refused if its log is empty, or if its data were found to
+// differ from the other nodes'. From a damaged log, everything is kept that can be read
+// (salvage.h). The report is for the operator, in several lines; the error is one line.
+//
+// It makes these changes, in this order. The peers that the node had met are forgotten. The
+// directory gets a new cluster id and incarnation, so that no node of the old cluster talks to it
+// any more. A new last entry in the log makes the node the only voter. After a crash in between,
+// call it again.
+std::expected<std::string, std::string> force_new_cluster(const NewClusterOptions& options);
+
+}  // namespace raftkv::server

@@ -1,0 +1,110 @@
+#include "server/recovery/salvage_directory.h"
+
+#include <fmt/format.h>
+
+#include <filesystem>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+#include "storage/log/rocksdb/directory_log.h"
+#include "storage/log/rocksdb/rocks_replace.h"
+#include "storage/log/rocksdb/salvage.h"
+#include "storage/snapshot/snapshot_directory.h"
+#include "storage/snapshot/snapshot_loader.h"
+
+namespace raftkv::server {
+namespace {
+
+namespace fs = std::filesystem;
+
+// The newest snapshot with an undamaged file; index 0 if there is none.
+std::expected<raft::SnapshotMeta, std::string> newest_whole_snapshot(const std::string& data_dir) {
+  const auto directory = storage::SnapshotDirectory::open(data_dir + "/snapshots");
+  if (!directory) return std::unexpected(directory.error());
+  const auto files = (*directory)->list();
+  if (!files) return std::unexpected(files.error());
+  for (const storage::SnapshotInfo& info : *files) {
+    const auto file = (*directory)->open(info.id);
+    if (!file) return std::unexpected(file.error());
+    if (const auto facts = storage::verify_snapshot(**file, info.id, "")) return facts->meta;
+  }
+  return raft::SnapshotMeta{};
+}
+
+// Where entries can be: in the log, and in an older log that was discarded and is not completely
+// replaced yet. If both have an entry, that of the newer log is right, because a leader has sent
+// it.
+std::vector<storage::LogPart> parts_of(const std::string& path,
+                                       const raft::RecoveredState* repairing) {
+  const std::string given_up = storage::kept_path(path);
+  if (repairing == nullptr) return {{.path = path}};
+  if (!fs::exists(given_up)) return {};
+  return {{.path = given_up, .last = repairing->first_index - 1},
+          {.path = path},
+          {.path = given_up, .first = repairing->last_index + 1}};
+}
+
+std::string describe(const storage::Salvaged& salvaged) {
+  std::string text = storage::describe(salvaged.lost);
+  if (salvaged.open_end != 0) {
+    if (!text.empty()) text += ", and ";
+    text += fmt::format("what may have come after entry {}", salvaged.open_end);
+  }
+  return text.empty() ? "nothing" : text;
+}
+
+}  // namespace
+
+std::expected<LogToKeep, std::string> open_or_salvage(const std::string& data_dir) {
+  const std::string path = data_dir + "/log";
+  std::string why;
+  std::vector<storage::LogPart> parts;
+  {
+    auto log = storage::open_log(data_dir);
+    auto restored = log ? (*log)->recover() : std::unexpected(log.error());
+    if (restored && restored->repair_until == 0) {
+      return LogToKeep{.log = *std::move(log), .restored = *std::move(restored)};
+    }
+    parts = parts_of(path, restored ? &*restored : nullptr);
+    why = restored
+              ? fmt::format(
+                    "the other nodes had not finished the repair of {}, which must reach entry {}",
+                    path, restored->repair_until)
+              : restored.error();
+  }
+  if (parts.empty()) return std::unexpected(why + "; use the directory of another node");
+  const auto base = newest_whole_snapshot(data_dir);
+  if (!base) return std::unexpected(base.error());
+  const std::string salvaged = storage::salvaged_path(path);
+  const auto lost = storage::salvage_log(parts, *base, salvaged);
+  if (!lost) {
+    std::error_code ignored;
+    fs::remove_all(salvaged, ignored);
+    return std::unexpected(
+        fmt::format("{}. Nor can a new log be made of it: {}", why, lost.error()));
+  }
+  auto log = storage::RocksLogStore::open(salvaged, {.spare_wal_files = 0});
+  if (!log) return std::unexpected(log.error());
+  auto restored = (*log)->recover();
+  if (!restored) return std::unexpected(restored.error());
+  return LogToKeep{.log = *std::move(log),
+                   .restored = *std::move(restored),
+                   .damage = why,
+                   .lost = describe(*lost)};
+}
+
+std::expected<void, std::string> settle(LogToKeep kept, const std::string& data_dir, bool keep,
+                                        const std::string& old_name) {
+  kept.log.reset();
+  if (kept.damage.empty()) return {};
+  const std::string path = data_dir + "/log";
+  if (!keep) {
+    std::error_code ignored;  // the next start removes it
+    fs::remove_all(storage::salvaged_path(path), ignored);
+    return {};
+  }
+  return storage::adopt_salvaged(path, data_dir + "/" + old_name);
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,28 @@
+// What an operator should know about the state of the cluster, with advice.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/stats/event_log.h"
+
+namespace raftkv::server {
+
+struct Finding {
+  Severity severity = Severity::kGood;
+  std::string_view rule{};  // a word for programs, the same in all releases: "silent"
+  uint64_t node = 0;        // the member that it is about, 0: the cluster
+  std::string what{};
+  std::string advice{};  // what to do, empty if there is nothing to be done
+};
+
+// A host that judges its cluster. The server is one, simulated nodes are not.
+class FindingSource {
+ public:
+  virtual ~FindingSource() = default;
+  virtual std::vector<Finding> cluster_findings() const = 0;
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,70 @@
+// Shared by the scenarios: the address, a deadline, and how to lose the leader.
+'use strict';
+
+const assert = require('node:assert/strict');
+const readline = require('node:readline');
+const {setTimeout: sleep} = require('node:timers/promises');
+
+const url = process.env.REDIS_URL;
+const {hostname: host, port} = new URL(url);
+const DEADLINE_S = 90;
+const CALLS_BEFORE = 50;
+const CALLS_AFTERWARDS = 20;
+
+const answers = readline.createInterface({input: process.stdin})[Symbol.asyncIterator]();
+
+// tests/compat/apps/apps.py reads this line, kills the leader, and answers once another node leads.
+async function loseLeader() {
+  console.log('lose the leader');
+  const {done} = await answers.next();
+  assert.ok(!done, 'nobody answered');
+}
+
+// Calls work(0), work(1) and so on, one after the other. Meanwhile the leader is killed. Ends after
+// some calls have succeeded under the next leader. Returns the results of all successful calls:
+// only these are acknowledged.
+async function whileLeaderIsLost(work) {
+  let over = false;
+  let lost;
+  const results = [];
+  let failed = 0;
+  for (let call = 0, afterwards = 0; afterwards < CALLS_AFTERWARDS; call++) {
+    if (call === CALLS_BEFORE) lost = loseLeader().then(() => (over = true));
+    const late = over;
+    try {
+      results.push(await work(call));
+      if (late) afterwards++;
+    } catch (error) {
+      failed++;
+    }
+    await sleep(5);
+  }
+  await lost;
+  console.log(`${results.length} acknowledged and ${failed} failed across the end of the leader`);
+  return results;
+}
+
+// Returns the first true value of condition(). If there is none, the scenario's deadline ends the
+// wait.
+async function until(condition) {
+  for (;;) {
+    const value = await condition();
+    if (value) return value;
+    await sleep(20);
+  }
+}
+
+function run(scenario) {
+  setTimeout(() => {
+    console.error(`not done within ${DEADLINE_S} seconds`);
+    process.exit(2);
+  }, DEADLINE_S * 1000);
+  scenario().then(
+      () => process.exit(0),
+      (error) => {
+        console.error(error);
+        process.exit(1);
+      });
+}
+
+module.exports = {assert, sleep, until, run, whileLeaderIsLost, address: {host, port: Number(port)}, url};

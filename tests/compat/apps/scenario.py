@@ -1,0 +1,48 @@
+"""Shared by the scenarios in Python: the server's address, and how to lose the leader."""
+
+import os
+import sys
+import threading
+import time
+
+URL = os.environ["REDIS_URL"]
+DEADLINE_S = 90
+CALLS_BEFORE = 50
+CALLS_AFTERWARDS = 20
+
+
+def lose_leader():
+    """tests/compat/apps/apps.py reads this line, kills the leader, and answers once another node leads."""
+    print("lose the leader", flush=True)
+    assert sys.stdin.readline(), "nobody answered"
+
+
+def while_leader_is_lost(work, errors):
+    """Calls work(0), work(1) and so on, one after the other. Meanwhile the leader is killed. Ends after some
+    calls have succeeded under the next leader. Returns the results of all successful calls: only these are
+    acknowledged."""
+    lost = threading.Thread(target=lose_leader)
+    results = []
+    failed = call = afterwards = 0
+    while afterwards < CALLS_AFTERWARDS:
+        if call == CALLS_BEFORE:
+            lost.start()
+        late = call > CALLS_BEFORE and not lost.is_alive()
+        try:
+            results.append(work(call))
+            afterwards += late
+        except errors:
+            failed += 1
+        call += 1
+        time.sleep(0.005)
+    lost.join()
+    print(f"{len(results)} acknowledged and {failed} failed across the end of the leader", flush=True)
+    return results
+
+
+def until(condition, what, seconds=DEADLINE_S):
+    end = time.monotonic() + seconds
+    while not condition():
+        if time.monotonic() > end:
+            raise TimeoutError(f"not within {seconds} s: {what}")
+        time.sleep(0.05)

@@ -1,0 +1,204 @@
+"""Runs the tests of Redis itself against a cluster. For usage: scripts/dev/redis_suite.sh --help."""
+
+import argparse
+import contextlib
+import os
+import re
+import shutil
+import subprocess
+import sys
+import time
+
+from tests.harness.cluster import ONE_LEADER, Cluster, free_port_base
+from tests.compat.redis_suite.expectations import Expectations
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+UNITS = """
+unit/type/string unit/type/incr unit/type/hash unit/type/list unit/type/list-2 unit/type/list-3 unit/type/set
+unit/type/zset unit/type/stream unit/type/stream-cgroups unit/keyspace unit/expire unit/sort unit/bitops
+unit/bitfield unit/geo unit/hyperloglog unit/dump unit/scan unit/multi unit/scripting unit/functions unit/pubsub
+unit/pubsubshard unit/introspection unit/introspection-2 unit/info unit/info-command unit/querybuf unit/protocol
+unit/acl unit/acl-v2 unit/other unit/quit unit/limits unit/slowlog unit/latency-monitor unit/tracking
+unit/pause unit/lazyfree
+""".split()
+
+# A test without output for this long counts as hanging. The slowest one takes 20 s on an idle machine, and minutes
+# on a busy one.
+SILENCE_S = 1200
+RESULT = re.compile(r"^\[(ok|err|ignore|exception|TIMEOUT)\]: (.*)$")
+COLOUR = re.compile(r"\x1b\[[0-9;]*m")
+# After the name of a failed test comes the name of its file.
+FAILED = re.compile(r"^(.*) in tests/\S+\.tcl$")
+# A test that ends with such an error counts as not run. It needs a subcommand of DEBUG that works on Redis's own
+# structures and files, or it begins to act as a replica of Redis.
+ONLY_FOR_REDIS = re.compile(r"Try DEBUG HELP\.|CONFIG SET - 'repl-ping-replica-period'")
+
+# Without these changes, one refused command would hide the tests after it: file, old text, new text.
+CHANGES = (
+    # This command is outside of any test, at the beginning of each part of a unit.
+    ("support/server.tcl", "        r config set $param $val\n", "        catch {r config set $param $val}\n"),
+    # A failed test may have left its connection in MULTI, no memory for the next test, a pause, or no expiry.
+    (
+        "support/test.tcl",
+        "            incr ::num_failed\n",
+        "            incr ::num_failed\n            catch {reconnect; r client unpause; r config set maxmemory 0; "
+        "r config set maxmemory-policy noeviction; r debug set-active-expire 1}\n",
+    ),
+    # These tests can run on an existing server, because their settings can be changed at run time.
+    (
+        "unit/pubsubshard.tcl",
+        'external:skip"}} {\n    test "SPUBLISH/SSUBSCRIBE basics"',
+        '"}} {\n    test "SPUBLISH/SSUBSCRIBE basics"',
+    ),
+    ("unit/limits.tcl", " external:skip", ""),
+    ("unit/info.tcl", ' "external:skip"', ""),
+    # These parts load an append-only file, or call DEBUG from scripts.
+    ("unit/type/stream.tcl", '{"stream needs:debug"}', '{"stream external:skip"}'),
+    ("unit/scripting.tcl", '{"scripting needs:debug"}', '{"scripting external:skip"}'),
+)
+
+
+def prepare(source, home):
+    """Makes a copy of the tests with these changes."""
+    shutil.rmtree(home, ignore_errors=True)
+    shutil.copytree(os.path.join(source, "tests"), os.path.join(home, "tests"))
+    for name, line, instead in CHANGES:
+        path = os.path.join(home, "tests", name)
+        with open(path) as file:
+            text = file.read()
+        if line not in text:
+            raise SystemExit(f"{path} is not what this script knows: no line '{line.strip()}'")
+        with open(path, "w") as file:
+            file.write(text.replace(line, instead))
+
+
+class Outcome:
+    """The results in the output of one run of a unit."""
+
+    def __init__(self, text):
+        self.passed = []
+        self.failed = {}  # by name of the test: the output about it
+        self.ignored = 0
+        self.hanging = None
+        self.finished = re.search(r"\d+ seconds - unit/", text) is not None
+        details = None
+        lines = COLOUR.sub("", text).splitlines()
+        for line, next_line in zip(lines, [*lines[1:], ""]):
+            found = RESULT.match(line)
+            if not found:
+                if line.startswith("["):
+                    details = None
+                elif "(IN PROGRESS)" in line:
+                    self.hanging = line.split("(IN PROGRESS) ", 1)[1]
+                elif details is not None:
+                    details.append(line)
+                continue
+            details = None
+            kind, rest = found.groups()
+            if kind == "ok":
+                self.passed.append(re.sub(r" \(\d+ ms\)$", "", rest))
+            elif kind == "ignore":
+                self.ignored += 1
+            elif kind == "err" and FAILED.match(rest) and ONLY_FOR_REDIS.search(next_line):
+                self.ignored += 1
+            elif kind in ("err", "exception"):
+                named = FAILED.match(rest)
+                details = [rest]
+                self.failed[named.group(1) if named else f"outside of a test: {rest[:100]}"] = details
+
+
+def run_once(home, address, unit, skipped, log):
+    command = ["tclsh", "tests/test_helper.tcl", "--host", address[0], "--port", str(address[1]), "--durable"]
+    command += ["--ignore-encoding", "--ignore-digest", "--tags", "-needs:repl", "--timeout", str(SILENCE_S)]
+    # The suite listens 32 ports below --baseport, and ends if that port is in use.
+    command += ["--clients", "1", "--baseport", str(free_port_base(1) + 32)]
+    for name in skipped:
+        command += ["--skiptest", name]
+    printed = subprocess.run(
+        [*command, "--single", unit], cwd=home, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=7200
+    ).stdout.decode(errors="replace")
+    with open(log, "a") as file:
+        file.write(printed)
+    return Outcome(printed)
+
+
+@contextlib.contextmanager
+def server(options):
+    """The address for one run. Each run has a new cluster, because a failed test leaves its settings behind."""
+    if options.port:
+        yield options.host, options.port
+        return
+    # After a change of the leader the connections to the single port end. That should not happen because the
+    # machine is busy.
+    with Cluster(options.nodes, [*ONE_LEADER, "--enable_debug_command=local", *options.flags], single=True) as cluster:
+        leader = cluster.wait_leader()
+        yield leader.host, leader.single_port
+
+
+def run_unit(options, home, unit, expected, log):
+    """Runs a unit. A test that hangs hides the ones after it, so then the unit runs again without that test."""
+    skipped = expected.skipped(unit)
+    hanging = {}
+    while True:
+        with server(options) as address:
+            outcome = run_once(home, address, unit, [*skipped, *hanging], log)
+        if outcome.hanging is None or outcome.hanging in hanging:
+            break
+        hanging[outcome.hanging] = [f"not over after {SILENCE_S} s"]
+    outcome.failed.update(hanging)
+    if not outcome.finished:
+        outcome.failed["the unit did not reach its end"] = [f"see {log}"]
+    return outcome
+
+
+def run_all(options, home, expected):
+    bad = passed = failed = 0
+    for unit in options.unit or UNITS:
+        reason = expected.left_out(unit)
+        if reason and not options.unit:
+            print(f"{unit}: left out: {reason}")
+            continue
+        begin = time.monotonic()
+        log = os.path.join(home, unit.replace("/", "_") + ".log")
+        outcome = run_unit(options, home, unit, expected, log)
+        surprises = expected.compare(unit, outcome)
+        bad += len(surprises)
+        passed += len(outcome.passed)
+        failed += len(outcome.failed)
+        print(
+            f"{unit}: {len(outcome.passed)} passed, {len(outcome.failed)} failed, {outcome.ignored} not run;"
+            f" {time.monotonic() - begin:.0f} s",
+            flush=True,
+        )
+        for name, details in surprises.items():
+            print(f"  {name}")
+            print("".join(f"      {line[:300]}\n" for line in details[:12]), end="", flush=True)
+        if options.verbose:
+            for name in sorted(set(outcome.failed) - set(surprises)):
+                print(f"  as expected: {name}")
+    print(f"all units: {passed} passed, {failed} failed")
+    print(f"{'FAIL' if bad else 'PASS'}: {bad} surprise(s); the whole output is in {home}")
+    return bad == 0
+
+
+def main():
+    parser = argparse.ArgumentParser()
+    parser.add_argument("--source", required=True)
+    parser.add_argument("--unit", action="append")
+    parser.add_argument("--host", default="127.0.0.1")
+    parser.add_argument("--port", type=int)
+    parser.add_argument("--nodes", type=int, default=3)
+    parser.add_argument("--verbose", action="store_true")
+    parser.add_argument("flags", nargs="*")
+    options = parser.parse_args()
+    expected = Expectations(os.path.join(HERE, "expected_failures.txt"))
+    home = os.path.join(os.environ["RAFTKV_BUILD_DIR"], "redis_suite", "run")
+    prepare(options.source, home)
+    # The tests send many single writes. Each of them would wait for the disk, which is not what they test.
+    if os.access("/dev/shm", os.W_OK):
+        os.environ.setdefault("RAFTKV_TEST_DIR", "/dev/shm")
+    sys.exit(0 if run_all(options, home, expected) else 1)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,61 @@
+"""A cluster and a stock redis-server, which get the same commands."""
+
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+
+from tests.harness.cluster import HOST, TIME_FACTOR, ClusterTestCase, die_with_parent, free_port_base, until
+from tests.harness.wire import Connection
+
+
+def seeds():
+    """A fixed seed. When run by hand without a sanitizer, also a new one. CI must not fail at random."""
+    return (1,) if os.environ.get("CI") or TIME_FACTOR > 1 else (1, int(time.time()))
+
+
+def rounds(usual):
+    """Fewer for a server with a sanitizer, so that the test takes about as long."""
+    return max(1, round(usual / TIME_FACTOR))
+
+
+class BesideRedis(ClusterTestCase):
+    NODES = 3
+    REDIS_ARGUMENTS = []
+
+    def setUp(self):
+        super().setUp()
+        folder = tempfile.TemporaryDirectory()
+        self.addCleanup(folder.cleanup)
+        self.redis_port = free_port_base(1)
+        # Debian's redis-check-rdb is the server under another name, in a package that does not start a service.
+        redis = subprocess.Popen(
+            ["redis-server", "--port", str(self.redis_port), "--bind", HOST, "--save", "", "--dir", folder.name]
+            + self.REDIS_ARGUMENTS,
+            executable=shutil.which("redis-server") or shutil.which("redis-check-rdb"),
+            stdout=subprocess.DEVNULL,
+            preexec_fn=die_with_parent,
+        )
+        self.addCleanup(redis.wait)
+        self.addCleanup(redis.kill)
+        until(self.redis_answers, 20, "Redis answers")
+
+    def redis_answers(self):
+        try:
+            with Connection((HOST, self.redis_port), timeout=1) as connection:
+                return connection.call("PING") == "PONG"
+        except OSError:
+            return False
+
+    def compare(self, module, leader, *arguments):
+        """Runs a module of tests/compat/differential, whose exit code is 1 if the replies differ."""
+        result = subprocess.run(
+            [sys.executable, "-B", "-m", f"tests.compat.differential.{module}"]
+            + ["--redis-port", str(self.redis_port), "--node-port", str(leader.port), *map(str, arguments)],
+            capture_output=True,
+            text=True,
+            timeout=400 * TIME_FACTOR,
+        )
+        self.assertEqual(result.returncode, 0, result.stdout[-4000:] + result.stderr[-2000:])

@@ -1,0 +1,36 @@
+"""Unmodified Node.js packages from npm, in the versions of a lock file."""
+
+import os
+import shutil
+import subprocess
+
+from tests.harness.cluster import BUILD_DIR, TIME_FACTOR
+
+NODE_SOURCES = os.path.join(os.path.dirname(os.path.abspath(__file__)), "node")
+
+
+def install_node_clients():
+    """Returns the folder with the packages and our scripts."""
+    return install_node_packages(NODE_SOURCES, "node")
+
+
+def install_node_packages(sources, name, seconds=240):
+    """Installs the packages of the lock file in `sources`, and copies the other files of that folder. Returns the
+    new folder. It is in the build folder, so that the source tree stays clean and a second run can use it again."""
+    home = os.path.join(BUILD_DIR, "integration", name)
+    os.makedirs(home, exist_ok=True)
+    for file_name in os.listdir(sources):
+        if file_name != "node_modules":
+            shutil.copy(os.path.join(sources, file_name), home)
+    with open(os.path.join(sources, "package-lock.json")) as file:
+        wanted = file.read()
+    stamp = os.path.join(home, "node_modules", ".installed")
+    if not os.path.exists(stamp) or open(stamp).read() != wanted:
+        result = subprocess.run(
+            ["npm", "ci", "--ignore-scripts"], capture_output=True, timeout=seconds * TIME_FACTOR, cwd=home
+        )
+        if result.returncode != 0:
+            raise AssertionError(f"npm ci failed: {result.stderr.decode()}")
+        with open(stamp, "w") as file:
+            file.write(wanted)
+    return home

@@ -1,0 +1,21 @@
+"""Runs the hostile client for a minute with fixed seeds. hostile_client.py runs for any time, with new seeds."""
+
+import unittest
+
+from tests.harness.cluster import main
+from tests.harness.hostile_client import run_round
+
+SEEDS = (1, 2)
+SECONDS = 15
+
+
+class EveryCommand(unittest.TestCase):
+    def test_no_call_ends_a_node_or_parts_the_replicas(self):
+        rounds = [run_round(seed, SECONDS) for seed in SEEDS]
+        for how in ("sent", "in scripts"):
+            never = set.intersection(*(trial.never[how] for trial in rounds))
+            self.assertEqual(never, set(), f"commands that were never {how}")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,96 @@
+"""A cluster as a cache. Memory is always full and leaders die, but all replicas must have the same keys."""
+
+import threading
+import time
+import unittest
+
+from tests.harness.cluster import Cluster, ClusterTestCase, LeaderClient, main, until
+from tests.harness.wire import ConnectionLost, ErrorReply
+
+MIB = 1 << 20
+LIMIT = 16 * MIB
+VALUE = "v" * 1000
+
+
+class Writer(threading.Thread):
+    """Writes new keys. Counts the acknowledged ones, and keeps unexpected errors."""
+
+    def __init__(self, cluster, name):
+        super().__init__(daemon=True)
+        self.client = LeaderClient(cluster.addresses)
+        self.prefix = name
+        self.written = 0
+        self.wrong = []
+        self.stopped = False
+
+    def run(self):
+        number = 0
+        while not self.stopped:
+            number += 1
+            try:
+                reply = self.client.call("MSET", *[x for i in range(20) for x in (f"{self.prefix}:{number}:{i}", VALUE)])
+            except (ConnectionLost, TimeoutError):
+                continue
+            if reply == "OK":
+                self.written += 20
+            elif not (isinstance(reply, ErrorReply) and str(reply).startswith("UNKNOWN")):
+                self.wrong.append(reply)
+        self.client.close()
+
+
+class Eviction(unittest.TestCase):
+    def test_replicas_hold_the_same_while_leaders_die_and_keys_go(self):
+        with Cluster(nodes=3, flags=[f"--maxmemory={LIMIT}", "--digest_interval=1"]) as cluster:
+            self.assertEqual(cluster.call("CONFIG", "SET", "maxmemory-policy", "allkeys-lru"), "OK")
+            writers = [Writer(cluster, f"w{i}") for i in range(3)]
+            for writer in writers:
+                writer.start()
+            for _ in range(2):
+                leader = cluster.wait_leader(agreed=True)
+                until(lambda node=leader: int(node.info("stats")["evicted_keys"]) > 3000, 60, f"{leader} evicts")
+                leader.kill()
+                written = sum(writer.written for writer in writers)
+                until(lambda least=written + 3000: sum(w.written for w in writers) > least, 30, "writes go on")
+                leader.start()
+                until(leader.answers, 20, f"{leader} answers after its restart")
+            for writer in writers:
+                writer.stopped = True
+            for writer in writers:
+                writer.join(timeout=30)
+                self.assertEqual(writer.wrong, [])
+            for node in cluster.nodes:
+                cluster.wait_caught_up(node)
+                self.assertEqual(node.call("CONFIG", "GET", "maxmemory-policy"), [b"maxmemory-policy", b"allkeys-lru"])
+                checks = int(node.raft()["raft_digest_checks"])
+
+                # A node skips a check while it is busy with the one before, and only a write brings a new check.
+                def has_compared(node=node, checks=checks):
+                    cluster.call("SET", "changed", str(time.time()))
+                    return int(node.raft()["raft_digest_checks"]) > checks
+
+                until(has_compared, 30, f"{node} compares")
+                self.assertEqual(node.raft()["raft_digest_mismatches"], "0")
+
+
+class Paused(ClusterTestCase):
+    NODES = 1
+    FLAGS = ["--maxmemory=4000000"]
+
+    def test_a_write_that_waits_for_the_end_of_a_pause_evicts_nothing(self):
+        node = self.cluster.wait_leader()
+        node.call("CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
+        for key in range(25):
+            node.call("SET", key, "v" * 100_000)
+        node.call("CLIENT", "PAUSE", 600_000, "WRITE")
+        with node.connect() as writer:
+            writer.send("SET", "large", "v" * 2_000_000)
+            until(lambda: b"blocked_clients:1" in node.call("INFO", "clients"), 10, "the write waits")
+            fields = node.raft()
+            self.assertEqual(fields["raft_applied_index"], fields["raft_last_index"])
+            self.assertEqual(node.call("DBSIZE"), 25)
+            node.call("CLIENT", "UNPAUSE")
+            self.assertEqual(writer.read(), "OK")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,105 @@
+"""Large values. Every reply must arrive, whatever its size. Replies that are read late or never, and snapshots,
+must not slow down other clients."""
+
+import time
+
+from tests.harness.cluster import TIME_FACTOR, ClusterTestCase, main, until
+from tests.harness.wire import encode
+
+MB = 1_000_000
+
+
+class OneNode(ClusterTestCase):
+    NODES = 1
+
+    def setUp(self):
+        super().setUp()
+        self.node = self.cluster.wait_leader()
+        self.node.call("FLUSHALL")
+
+    def grow(self, key, size):
+        """Makes a value of this size without sending its bytes."""
+        with self.node.connect(30) as connection:
+            self.assertEqual(connection.call("SETRANGE", key, size - 1, "x"), size)
+
+
+class UnreadReplies(OneNode):
+    def test_replies_that_nobody_reads_take_no_memory(self):
+        self.grow("big", MB)
+        before = self.node.resident_bytes()
+        commands = {
+            "reads": [("GET", "big")],
+            "writes": [("GETEX", "big", "EX", "1000")],
+            "transactions": [("MULTI",), ("GET", "big"), ("DUMP", "big"), ("EXEC",)],
+            "parts": [("GETRANGE", "big", "1", "-2")],
+        }
+        for name, some in commands.items():
+            with self.subTest(name), self.node.connect(30) as connection:
+                connection.send_raw(b"".join(encode(*command) for command in some) * 200)
+                time.sleep(0.3)
+                self.assertEqual(self.node.call("STRLEN", "big"), MB)
+                self.assertLess(self.node.resident_bytes() - before, 60 * MB)
+
+
+class LargeValues(OneNode):
+    # Far less than the size of all replies in these tests.
+    FLAGS = ("--client_output_hard_bytes=4194304",)
+
+    def test_no_value_that_is_taken_out_is_lost_on_its_way(self):
+        for at in range(40):
+            self.grow(f"job:{at}", MB)
+        with self.node.connect(30) as connection:
+            replies = connection.pipeline([("GETDEL", f"job:{at}") for at in range(40)])
+        self.assertEqual([len(reply) for reply in replies], [MB] * 40)
+        self.grow("one", 60 * MB)
+        with self.node.connect(30) as connection:
+            self.assertEqual(len(connection.call("GETDEL", "one")), 60 * MB)
+        self.assertEqual(self.node.call("DBSIZE"), 0)
+
+    def test_a_client_may_send_its_whole_pipeline_before_it_reads(self):
+        count = 300_000
+        self.node.call("SET", "small", "v" * 100)
+        reply = b"$100\r\n" + b"v" * 100 + b"\r\n"
+        with self.node.connect(30) as connection:
+            connection.send_raw(encode("GET", "small") * count)
+            received = 0
+            while received < count * len(reply):
+                received += len(connection.socket.recv(1 << 20))
+        self.assertEqual(received, count * len(reply))
+
+    def test_idle_connections_give_their_memory_back(self):
+        def used():
+            return int(self.node.info("memory")["used_memory"])
+
+        self.grow("big", MB)
+        before = used()
+        connections = [self.node.connect(30) for _ in range(20)]
+        try:
+            for connection in connections:
+                connection.pipeline([("MULTI",)] + [("PING",)] * 20_000 + [("DISCARD",)])
+                self.assertEqual(len(connection.call("ECHO", "e" * MB)), MB)
+            until(lambda: used() - before < 2 * MB, 15, "idle connections are small again", pause=0.5)
+        finally:
+            for connection in connections:
+                connection.close()
+
+    def test_writes_to_large_values_do_not_wait_for_a_snapshot(self):
+        """The snapshot must have the old state of all values, and its file is written at a limited rate."""
+        count, size = 12, 12 * MB
+        for at in range(count):
+            self.grow(f"big:{at}", size)
+        taken = int(self.node.raft()["raft_snapshots_taken"])
+        self.assertFalse(isinstance(self.node.call("BGSAVE"), Exception))
+        begun = time.monotonic()
+        with self.node.connect(60) as connection:
+            lengths = connection.pipeline([("APPEND", f"big:{at}", "y") for at in range(count)])
+        took = time.monotonic() - begun
+        self.assertEqual(lengths, [size + 1] * count)
+        until(lambda: int(self.node.raft()["raft_snapshots_taken"]) > taken, 60, "the snapshot is written")
+        # Writes that wait go on as soon as their value is in the file. For the last one that is shortly before the
+        # file's end.
+        self.assertLess(took, 0.7 * (time.monotonic() - begun))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,131 @@
+"""Commands that take seconds. The leader must stay the leader, other clients must wait no longer than the command
+takes, and commands that need no data must be answered meanwhile.
+
+With RAFTKV_LONG_ELEMENTS=5000000 they take as long as in a large dataset. That is for runs by hand: it takes minutes."""
+
+import os
+import threading
+import time
+
+from tests.harness.cluster import TIME_FACTOR, ClusterTestCase, main, until
+from tests.harness.wire import encode
+
+# A server with a sanitizer takes as long for less data.
+ELEMENTS = int(os.environ.get("RAFTKV_LONG_ELEMENTS", 600_000 // TIME_FACTOR))
+BIG_BYTES = int(50_000_000 // TIME_FACTOR)
+IN_ONE_CALL = 1_000
+# How long the machine may stand still.
+PAUSE = 1.0 * TIME_FACTOR
+
+
+class Asker(threading.Thread):
+    """Sends the command every 10 ms until it is stopped, at least once, and remembers the longest wait."""
+
+    def __init__(self, node, *command):
+        super().__init__()
+        self.connection = node.connect(120)
+        self.command = command
+        self.stopped = threading.Event()
+        self.longest = 0
+        self.replies = []
+
+    def run(self):
+        while not self.stopped.wait(0.01) or not self.replies:
+            began = time.monotonic()
+            self.replies.append(self.connection.call(*self.command))
+            self.longest = max(self.longest, time.monotonic() - began)
+
+    def __enter__(self):
+        self.start()
+        return self
+
+    def __exit__(self, *_):
+        self.stopped.set()
+        self.join()
+        self.connection.close()
+
+
+class LongCommands(ClusterTestCase):
+    NODES = 5
+
+    def setUp(self):
+        super().setUp()
+        self.leader = self.cluster.wait_leader()
+        self.leader.call("FLUSHALL")
+
+    def fill(self, *command):
+        """Sends `command` with `ELEMENTS` numbers as arguments, divided into several calls."""
+        with self.leader.connect(60) as connection:
+            for first in range(0, ELEMENTS, IN_ONE_CALL):
+                numbers = [str(number) for number in range(first, first + IN_ONE_CALL)]
+                self.assertEqual(connection.call(*command, *numbers), IN_ONE_CALL)
+
+    def run_beside_others(self, *commands):
+        """Sends all commands in one packet. Returns how long they took, and the last reply."""
+        term = self.leader.raft()["raft_term"]
+        with self.leader.connect(300) as connection:
+            with Asker(self.leader, "SET", "beside", "1") as writer, Asker(self.leader, "PING") as pinger:
+                began = time.monotonic()
+                connection.send_raw(b"".join(encode(*command) for command in commands))
+                replies = [connection.read() for _ in commands]
+                took = time.monotonic() - began
+        self.assertEqual(set(writer.replies), {"OK"})
+        self.assertEqual(set(pinger.replies), {"PONG"})
+        self.assertEqual(self.leader.raft()["raft_term"], term, "the leader lost its office")
+        print(f"{commands[0][0]}: {took:.2f} s, SET beside it {writer.longest:.2f} s, PING {pinger.longest:.2f} s")
+        # A transaction runs without interruption.
+        parts = 1 if commands[0] == ("MULTI",) else len(commands)
+        self.assertLess(writer.longest, took / parts + PAUSE)
+        self.assertLess(pinger.longest, PAUSE)
+        return replies[-1]
+
+    def test_writes_that_all_nodes_apply(self):
+        self.fill("SADD", "numbers")
+        stored = self.run_beside_others(("SUNIONSTORE", "copy", "numbers", "numbers"))
+        self.assertEqual(stored, ELEMENTS)
+        self.assertEqual(self.run_beside_others(("SORT", "numbers", "BY", "nosort", "STORE", "list")), ELEMENTS)
+
+    def test_reads(self):
+        self.fill("SADD", "numbers")
+        self.assertEqual(len(self.run_beside_others(("SORT", "numbers", "ALPHA", "LIMIT", "0", "10"))), 10)
+        transaction = [("MULTI",), *[("SINTERCARD", "2", "numbers", "numbers")] * 20, ("EXEC",)]
+        self.assertEqual(self.run_beside_others(*transaction), [ELEMENTS] * 20)
+        self.run_beside_others(*[("SSCAN", "numbers", "0", "COUNT", "1000000")] * 20)
+
+    def test_short_requests_that_once_held_the_loop(self):
+        self.assertEqual(self.leader.call("MSET", "a", "ab" * 5_780, "b", "ba" * 5_780), "OK")
+        self.assertEqual(self.run_beside_others(("LCS", "a", "b", "LEN")), 11_559)
+        self.assertEqual(self.leader.call("SETRANGE", "big", BIG_BYTES, "x"), BIG_BYTES + 1)
+        self.assertEqual(self.run_beside_others(*[("COPY", "big", "copy", "REPLACE")] * 500), 1)
+
+
+class Ending(ClusterTestCase):
+    NODES = 1
+
+    def test_sigterm_does_not_blame_the_write_that_runs(self):
+        node = self.cluster.wait_leader()
+
+        def applies_after_a_start():
+            with open(os.path.join(node.data_dir, "applying"), "rb") as record:
+                return any(record.read(8))
+
+        node.call("RPUSH", "list", *["element"] * 200_000)
+        committed = node.raft()["raft_commit_index"]
+        # This would take minutes. Nobody waits for its end.
+        transaction = [("MULTI",), *[("LREM", "list", "0", "absent")] * 50_000, ("EXEC",)]
+        with node.connect() as connection:
+            connection.send_raw(b"".join(encode(*command) for command in transaction))
+            until(lambda: node.raft()["raft_commit_index"] != committed, 20, "the commit")
+            node.kill()
+        for _ in range(2):
+            node.start()
+            until(node.answers, 20, "the start")
+            until(applies_after_a_start, 20, "the transaction")
+            self.assertEqual(node.terminate(), 0)
+        log = node.log_tail(1000)
+        self.assertIn("ends in the middle of a long command", log)
+        self.assertNotIn("ended while it applied", log)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,141 @@
+"""Scripts that libraries send. Locks, limits and queues must work without changes, also across a failover."""
+
+import threading
+
+import redis
+from tests.harness.cluster import HOST, ClusterTestCase, main, until
+from tests.harness.wire import ErrorReply
+
+
+class Lua(ClusterTestCase):
+    NODES = 3
+
+    def setUp(self):
+        super().setUp()
+        self.leader = self.cluster.wait_leader(agreed=True)
+        self.client = self.connect(self.leader)
+        self.client.flushall()
+
+    def connect(self, node):
+        client = redis.Redis(host=HOST, port=node.port, decode_responses=True)
+        self.addCleanup(client.close)
+        return client
+
+    def test_a_lock_is_held_by_one_at_a_time(self):
+        inside, most, entered = [], [], []
+
+        def work():
+            client = redis.Redis(host=HOST, port=self.leader.port)
+            for _ in range(10):
+                with client.lock("lock", timeout=10, sleep=0.002):
+                    inside.append(1)
+                    most.append(len(inside))
+                    entered.append(1)
+                    inside.pop()
+            client.close()
+
+        threads = [threading.Thread(target=work) for _ in range(5)]
+        for thread in threads:
+            thread.start()
+        for thread in threads:
+            thread.join()
+        self.assertEqual((max(most), len(entered)), (1, 50))
+        lock = self.client.lock("lock", timeout=0.2)
+        self.assertTrue(lock.acquire())
+        self.assertFalse(self.client.lock("lock").acquire(blocking=False))
+        self.assertTrue(lock.extend(10))
+        self.assertTrue(lock.owned())
+        self.client.set("lock", "another's")
+        self.assertRaises(redis.exceptions.LockNotOwnedError, lock.release)
+
+    def test_a_registered_script_limits_a_rate(self):
+        limit = self.client.register_script("""
+            local now = redis.call('TIME')
+            local ms = now[1] * 1000 + math.floor(now[2] / 1000)
+            redis.call('ZREMRANGEBYSCORE', KEYS[1], 0, ms - ARGV[1])
+            if redis.call('ZCARD', KEYS[1]) >= tonumber(ARGV[2]) then return 0 end
+            redis.call('ZADD', KEYS[1], ms, ms .. '-' .. redis.call('INCR', KEYS[1] .. ':n'))
+            redis.call('PEXPIRE', KEYS[1], ARGV[1])
+            return 1
+        """)
+        with self.client.pipeline(transaction=False) as pipeline:
+            for _ in range(20):
+                limit(keys=["rate"], args=[60000, 7], client=pipeline)
+            self.assertEqual(sum(pipeline.execute()), 7)
+        self.assertEqual(limit(keys=["rate"], args=[60000, 7]), 0)
+
+    def test_a_script_is_known_to_the_next_leader(self):
+        sha = self.client.script_load("return redis.call('INCR', KEYS[1])")
+        self.assertEqual(self.client.evalsha(sha, 1, "n"), 1)
+        old = self.leader
+        old.kill()
+        self.addCleanup(self.cluster.wait_all)
+        self.addCleanup(old.start)
+        leader = self.cluster.wait_leader(besides=old)
+        self.assertEqual(self.connect(leader).evalsha(sha, 1, "n"), 2)
+
+    def kill_when_it_runs(self):
+        """Ends the running script, as soon as there is one."""
+        with self.leader.connect() as connection:
+            until(lambda: connection.call("SCRIPT", "KILL") == "OK", 30, "a script runs")
+
+    def test_endless_scripts_cost_nobody_the_leader(self):
+        term = self.leader.raft()["raft_term"]
+        for script in (
+            "while true do end",
+            "redis.call('SET', 'k', 1) while true do pcall(redis.call, 'INCR', 'k') end",
+            "while true do string.rep('a', 1000):find(('.-'):rep(20) .. 'b') end",
+        ):
+            killer = threading.Thread(target=self.kill_when_it_runs)
+            killer.start()
+            with self.assertRaisesRegex(redis.ResponseError, "Script killed by user"):
+                self.client.eval(script, 0)
+            killer.join()
+        self.assertEqual(self.client.exists("k"), 0)
+        self.assertEqual(self.leader.raft()["raft_term"], term)
+
+    def test_a_long_script_is_answered_and_others_hear_of_it(self):
+        term = self.leader.raft()["raft_term"]
+        self.client.config_set("busy-reply-threshold", 100)
+        self.addCleanup(self.client.config_set, "busy-reply-threshold", 5000)
+        replies = []
+        script = "local n = 0 for i = 1, 200000000 do n = n + 1 end return redis.call('INCR', 'n')"
+        runner = threading.Thread(target=lambda: replies.append(self.connect(self.leader).eval(script, 0)))
+        runner.start()
+        with self.leader.connect() as connection:
+
+            def is_busy():
+                reply = connection.call("PING")
+                return isinstance(reply, ErrorReply) and str(reply).startswith("BUSY ")
+
+            until(is_busy, 30, "the node says that a script runs")
+            self.assertIn("raft_term", self.leader.raft())
+        runner.join()
+        self.assertEqual(replies, [1])
+        self.assertEqual(self.leader.raft()["raft_term"], term)
+
+    def test_nodes_agree_after_many_scripts(self):
+        script = self.client.register_script("""
+            local member = redis.call('SPOP', KEYS[1])
+            redis.call('SADD', KEYS[1], ARGV[1], ARGV[1] * 2)
+            redis.call('HINCRBY', KEYS[2], member or 'none', math.random(10))
+            if ARGV[1] % 7 == 0 then error('in the middle') end
+            return redis.call('LPUSH', KEYS[3], member or '')
+        """)
+        with self.client.pipeline(transaction=False) as pipeline:
+            for number in range(1000):
+                script(keys=["s", "h", "l"], args=[number], client=pipeline)
+            pipeline.execute(raise_on_error=False)
+        index = self.leader.raft()["raft_applied_index"]
+        values = set()
+        for node in self.cluster.nodes:
+            until(lambda node=node: node.raft()["raft_applied_index"] >= index, 10, "the node has caught up")
+            client = redis.Redis(host=HOST, port=node.port)
+            self.addCleanup(client.close)
+            client.execute_command("READONLY")
+            values.add(tuple(client.dump(key) for key in ("s", "h", "l")))
+        self.assertEqual(len(values), 1)
+
+
+if __name__ == "__main__":
+    main()

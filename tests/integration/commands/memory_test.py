@@ -1,0 +1,65 @@
+"""Memory is short. The leader must only let commands into the log whose results fit into every node's memory."""
+
+import resource
+import unittest
+
+from tests.harness.cluster import ONE_LEADER, TIME_FACTOR, Cluster, die_with_parent, main, until
+
+MIB = 1 << 20
+OUT_OF_MEMORY = "OOM command not allowed when used memory > 'maxmemory'."
+
+
+class Memory(unittest.TestCase):
+    def test_a_few_small_requests_can_not_fill_the_memory_of_all_nodes(self):
+        with Cluster(nodes=3, flags=[*ONE_LEADER, "--maxmemory=40mb"]) as cluster:
+            with cluster.wait_leader().connect() as leader:
+                replies = [leader.call("SETRANGE", f"k{i}", 20_000_000, "x") for i in range(8)]
+                self.assertEqual(replies[0], 20_000_001)
+                self.assertEqual([str(reply) for reply in replies[2:]], [OUT_OF_MEMORY] * 6)
+                self.assertEqual(leader.call("SET", "small", "value"), "OK")
+                # The copies come after the writes that they copy. The leader does not know the size of those values
+                # yet.
+                leader.call("FLUSHALL")
+                copies = [("COPY", "k", f"copy{i}") for i in range(20)]
+                replies = leader.pipeline([("SETRANGE", "k", 10_000_000, "x"), *copies])
+                self.assertEqual(replies[:3], [10_000_001, 1, 1])
+                self.assertEqual(str(replies[-1]), OUT_OF_MEMORY)
+            for node in cluster.nodes:
+                cluster.wait_caught_up(node)
+                self.assertLess(node.resident_bytes(), 400 * MIB)
+
+    @unittest.skipIf(TIME_FACTOR > 1, "sanitizers need more address space")
+    def test_without_a_flag_the_limit_follows_what_the_process_may_use(self):
+        allowed = 1024 * MIB
+
+        def at_birth():
+            die_with_parent()
+            resource.setrlimit(resource.RLIMIT_AS, (allowed, allowed))
+
+        with Cluster(nodes=1) as cluster:
+            node = cluster.nodes[0]
+            node.terminate()
+            node.at_birth = at_birth
+            node.start()
+            cluster.wait_all()
+            self.assertAlmostEqual(int(node.info("memory")["maxmemory"]), 0.4 * allowed, delta=MIB)
+            self.assertEqual(str(node.call("SETRANGE", "k", 500 * MIB, "x")), OUT_OF_MEMORY)
+
+    def test_the_leader_keeps_to_the_node_that_has_least(self):
+        with Cluster(nodes=3, flags=[*ONE_LEADER, "--maxmemory=1gb"]) as cluster:
+            leader = cluster.wait_leader()
+            small = cluster.followers()[0]
+            self.assertEqual(small.call("CONFIG", "SET", "maxmemory", "50mb"), "OK")
+            self.assertEqual(small.call("CONFIG", "GET", "maxmemory"), [b"maxmemory", str(50 * MIB).encode()])
+            until(lambda: leader.info("memory")["maxmemory_of_members"] == str(50 * MIB), 10, "the leader knows")
+            self.assertEqual(leader.info("memory")["maxmemory_human"], "1.00G")
+            self.assertEqual(str(leader.call("SETRANGE", "k", 60_000_000, "x")), OUT_OF_MEMORY)
+            self.assertEqual(small.call("CONFIG", "SET", "maxmemory", "0"), "OK")
+            until(lambda: leader.info("memory")["maxmemory_of_members"] == str(1 << 30), 10, "the leader knows")
+            self.assertEqual(leader.call("SETRANGE", "k", 60_000_000, "x"), 60_000_001)
+            refused = leader.call("CONFIG", "SET", "maxmemory", "much")
+            self.assertIn("argument must be a memory value", str(refused))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,116 @@
+"""Channels: a message that is published on any node must reach the subscribers of all nodes."""
+
+import time
+
+import redis
+from tests.harness.cluster import HOST, MEMORY_FACTOR, ClusterTestCase, main, until
+
+
+def client(node, **options):
+    return redis.Redis(host=HOST, port=node.port, decode_responses=True, **options)
+
+
+class PubSub(ClusterTestCase):
+    NODES = 3
+
+    def setUp(self):
+        super().setUp()
+        self.leader = self.cluster.wait_leader(agreed=True)
+        self.followers = [node for node in self.cluster.nodes if node is not self.leader]
+
+    def listen(self, node, *channels, patterns=(), **options):
+        connection = client(node, **options)
+        self.addCleanup(connection.close)
+        listener = connection.pubsub(ignore_subscribe_messages=True)
+        if channels:
+            listener.subscribe(*channels)
+        if patterns:
+            listener.psubscribe(*patterns)
+        numbers = lambda: sum(number for _, number in connection.pubsub_numsub(*channels)) if channels else 1
+        until(lambda: listener.get_message(timeout=0.01) is None and numbers(), 5, "the node knows the subscriber")
+        return listener
+
+    def messages(self, listener, count):
+        found = []
+        until(lambda: self.take(listener, found) >= count, 10, f"{count} messages, of which came {found}")
+        return found
+
+    @staticmethod
+    def take(listener, found):
+        message = listener.get_message(timeout=0.05)
+        if message:
+            found.append((message["channel"], message["data"]))
+        return len(found)
+
+    def test_a_message_reaches_the_subscribers_of_all_nodes_in_its_order(self):
+        listeners = [self.listen(node, "news") for node in self.cluster.nodes]
+        listeners.append(self.listen(self.followers[0], patterns=["n?ws"]))
+        publisher = client(self.followers[1])
+        self.assertEqual(publisher.publish("news", "0"), 1)
+        with publisher.pipeline(transaction=False) as pipeline:
+            for number in range(1, 200):
+                pipeline.publish("news", number)
+            pipeline.execute()
+        for listener in listeners:
+            self.assertEqual(self.messages(listener, 200), [("news", str(number)) for number in range(200)])
+
+    def test_a_message_of_a_transaction_comes_after_its_effects(self):
+        listener = self.listen(self.followers[0], "changed")
+        leader = client(self.leader)
+        for number in range(100):
+            with leader.pipeline(transaction=True) as pipeline:
+                pipeline.publish("changed", number)
+                pipeline.set("k", number)
+                pipeline.execute()
+            self.assertEqual(self.messages(listener, 1), [("changed", str(number))])
+            self.assertEqual(leader.get("k"), str(number))
+
+    def test_a_discarded_transaction_publishes_nothing(self):
+        listener = self.listen(self.leader, "c")
+        leader = client(self.leader)
+        with leader.pipeline(transaction=True) as pipeline:
+            pipeline.watch("k")
+            pipeline.multi()
+            pipeline.publish("c", "lost")
+            pipeline.set("k", 1)
+            client(self.leader).set("k", 2)
+            with self.assertRaises(redis.WatchError):
+                pipeline.execute()
+        leader.publish("c", "next")
+        self.assertEqual(self.messages(listener, 1), [("c", "next")])
+
+    def test_a_subscriber_that_never_reads_costs_a_bounded_amount_of_memory(self):
+        import socket
+
+        silent = socket.create_connection((HOST, self.leader.port))
+        self.addCleanup(silent.close)
+        silent.sendall(b"SUBSCRIBE flood\r\n")
+        leader = client(self.leader)
+        until(lambda: leader.pubsub_numsub("flood")[0][1] == 1, 5, "it listens")
+        before = leader.info("memory")["used_memory_rss"]
+        message = "x" * (1 << 20)
+        for _ in range(200):
+            leader.publish("flood", message)
+        self.assertLess(leader.info("memory")["used_memory_rss"] - before, (100 << 20) * MEMORY_FACTOR)
+
+
+class Listeners(ClusterTestCase):
+    NODES = 1
+    FLAGS = ["--timeout=1"]
+
+    def test_a_silent_subscriber_stays_until_it_has_too_much_unread(self):
+        node = self.cluster.wait_leader()
+        with node.connect() as subscriber:
+            subscriber.call("SUBSCRIBE", "channel")
+            with node.connect() as idle:
+                self.assertEqual(idle.socket.recv(1), b"")
+            self.assertEqual(node.call("PUBLISH", "channel", "x"), 1)
+            counts = [node.call("PUBLISH", "channel", "x" * 1_000_000) for _ in range(60)]
+            self.assertEqual(counts[-1], 0)
+
+    def test_a_long_pattern_is_refused(self):
+        self.assertIn("256 bytes", self.cluster.wait_leader().call("PSUBSCRIBE", "*a" * 200))
+
+
+if __name__ == "__main__":
+    main()

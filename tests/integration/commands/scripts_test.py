@@ -1,0 +1,341 @@
+"""The scripts that new users run first, and the command line client."""
+
+import json
+import os
+import re
+import signal
+import socket
+import subprocess
+import tempfile
+import unittest
+
+from tests.harness.cluster import BUILD_DIR, CLI, HOST, SCRIPTS, SERVER, SINGLE_OFFSET, TIME_FACTOR
+from tests.harness.cluster import Cluster, die_with_parent, free_port_base, main, until
+from tests.harness.wire import Connection
+
+
+class Scripts(unittest.TestCase):
+    def setUp(self):
+        root = os.path.join(BUILD_DIR, "integration")
+        os.makedirs(root, exist_ok=True)
+        self.folder = tempfile.TemporaryDirectory(prefix="scripts-", dir=root)
+        self.addCleanup(self.folder.cleanup)
+        self.dir = os.path.join(self.folder.name, "run")
+        self.port = free_port_base(5)
+
+    def script(self, name, *args, seconds=60, user=None):
+        result = subprocess.run(
+            [os.path.join(SCRIPTS, name), *map(str, args)],
+            capture_output=True,
+            text=True,
+            stdin=subprocess.DEVNULL,
+            timeout=seconds * TIME_FACTOR,
+            env={**os.environ, "RAFTKV_BUILD_DIR": BUILD_DIR},
+            user=user,
+        )
+        return result.returncode, result.stdout, result.stderr
+
+    def start(self, *args):
+        self.addCleanup(self.script, "stop_cluster.sh", "--dir", self.dir)
+        return self.script("start_cluster.sh", "--port", self.port, "--dir", self.dir, *args)
+
+    def stop(self):
+        return self.script("stop_cluster.sh", "--dir", self.dir)
+
+    def pids(self):
+        pids = []
+        for i in range(1, 10):
+            path = os.path.join(self.dir, f"n{i}", "server.pid")
+            if os.path.exists(path):
+                with open(path) as file:
+                    pids.append(int(file.read()))
+        return pids
+
+    @staticmethod
+    def runs(pid):
+        """Whether the process runs. If it has ended, process 1 may not have noticed that yet."""
+        try:
+            with open(f"/proc/{pid}/stat") as stat:
+                return stat.read().rsplit(")", 1)[1].split()[0] != "Z"
+        except FileNotFoundError:
+            return False
+
+    def test_a_cluster_starts_serves_stops_and_keeps_its_data(self):
+        code, out, err = self.start()
+        self.assertEqual((code, err), (0, ""), out)
+        for i in range(5):
+            self.assertIn(f"{HOST}:{self.port + i}", out)
+        rows = [line for line in out.splitlines() if f"{HOST}:" in line and " term" not in line]
+        self.assertEqual(sum(" leader " in line for line in rows), 1, out)
+        self.assertEqual(sum(" follower " in line for line in rows), 4, out)
+        self.assertEqual(len(self.pids()), 5)
+        nodes = ",".join(f"{HOST}:{self.port + i}" for i in range(5))
+        put = subprocess.run([CLI, "put", "--nodes", nodes, "--key", "x", "--value", "42"], timeout=20)
+        self.assertEqual(put.returncode, 0)
+
+        code, out, err = self.start()
+        self.assertEqual(code, 1)
+        self.assertIn("already runs", err)
+        code, out, err = self.script(
+            "start_cluster.sh", "--port", self.port, "--dir", os.path.join(self.folder.name, "other")
+        )
+        self.assertEqual(code, 1)
+        self.assertIn(f"occupied by raftkv-server (pid {self.pids()[0]})", err)
+
+        pids = self.pids()
+        code, out, err = self.stop()
+        self.assertEqual((code, err), (0, ""), out)
+        self.assertIn("Stopped 5 node(s)", out)
+        for pid in pids:
+            self.assertFalse(self.runs(pid))
+        self.assertEqual(self.pids(), [])
+
+        code, out, err = self.start()
+        self.assertEqual((code, err), (0, ""), out)
+        get = subprocess.run([CLI, "get", "--nodes", nodes, "--key", "x"], capture_output=True, text=True, timeout=20)
+        self.assertEqual(get.stdout.strip(), "42")
+        self.assertEqual(self.stop()[0], 0)
+        self.assertIn("No cluster runs", self.stop()[1])
+
+    def test_each_node_has_a_port_that_is_one_redis_unless_that_is_in_use(self):
+        single = self.port + SINGLE_OFFSET
+        with socket.create_server((HOST, single + 1)):
+            code, out, err = self.start("--nodes", 3, "--single", single)
+        self.assertEqual((code, err), (0, ""), out)
+        self.assertIn(f"Port {single + 1} is in use: node 2 does without", out)
+        self.assertIn(f"redis-cli -p {single} talks to it", out)
+        for port in (single, single + 2):
+            with Connection((HOST, port)) as client:
+                self.assertEqual(client.call("INCR", "one"), 1 if port == single else 2)
+
+    def test_server_flags_are_passed_on(self):
+        code, out, err = self.start("--nodes", 1, "--", "--maxclients=123")
+        self.assertEqual((code, err), (0, ""), out)
+        with Connection((HOST, self.port)) as connection:
+            self.assertEqual(connection.call("CONFIG", "GET", "maxclients"), [b"maxclients", b"123"])
+        self.assertEqual(self.stop()[0], 0)
+
+    def test_they_know_the_password_of_their_cluster(self):
+        file = os.path.join(self.folder.name, "password")
+        with open(file, "w") as out:
+            out.write('back\\slash "and quote"\r\n')
+        code, out, err = self.start("--nodes", 3, "--", f"--requirepass_file={file}")
+        self.assertEqual((code, err), (0, ""), out)
+        self.assertEqual(sum(" follower " in line for line in out.splitlines()), 2, out)
+        with Connection((HOST, self.port)) as stranger:
+            self.assertEqual(stranger.call("PING"), "NOAUTH Authentication required.")
+        code, out, err = self.script("rolling_restart.sh", "--dir", self.dir)
+        self.assertEqual((code, err), (0, ""), out)
+        self.assertEqual(self.stop()[0], 0)
+
+    def test_they_find_the_password_in_a_file_of_settings(self):
+        password, config = (os.path.join(self.folder.name, name) for name in ("password", "conf"))
+        with open(password, "w") as out:
+            out.write("sesame\n")
+        for line in ("requirepass = open#sesame  # a comment", f" requirepass_file={password}"):
+            with open(config, "w") as out:
+                out.write(f"# requirepass = old\n{line}\n")
+            code, out, err = self.start("--nodes", 1, "--", f"--config={config}")
+            self.assertEqual((code, err), (0, ""), out)
+            self.assertEqual(self.stop()[0], 0)
+
+    def test_the_flags_of_a_rolling_restart_are_not_lost_in_silence(self):
+        self.assertEqual(self.start("--nodes", 3)[0], 0)
+        code, out, err = self.script("rolling_restart.sh", "--dir", self.dir, "--", "--maxclients=123")
+        self.assertEqual((code, err), (0, ""), out)
+        first = self.pids()[0]
+        os.kill(first, signal.SIGKILL)
+        until(lambda: not self.runs(first), 10, "the node has ended")
+        until(lambda: self.start()[0] == 0, 30, "the node is started again")
+        with Connection((HOST, self.port)) as connection:
+            self.assertEqual(connection.call("CONFIG", "GET", "maxclients"), [b"maxclients", b"123"])
+        self.assertEqual(self.stop()[0], 0)
+        self.assertIn("left out now: --maxclients=123", self.start()[1])
+
+    def test_a_node_that_ends_at_start_shows_its_last_words(self):
+        code, out, err = self.start("--nodes", 3, "--", "--no_such_flag")
+        self.assertEqual(code, 1)
+        self.assertIn("no_such_flag", err)
+        self.assertIn("ended at start", err)
+        self.assertFalse([name for name in os.listdir(self.dir) if name.startswith("n")], "nodes that never were")
+
+    def test_wrong_arguments_are_refused_before_anything_happens(self):
+        for arguments in (["--nodes", "x"], ["--nodes", "0"], ["--port", "99999"], ["--nope"], ["--nodes"]):
+            code, out, err = self.script("start_cluster.sh", "--dir", self.dir, *arguments)
+            self.assertEqual((code, out), (1, ""), arguments)
+            self.assertEqual(len(err.splitlines()), 1, err)
+        self.assertFalse(os.path.exists(self.dir))
+
+    def test_stop_ends_the_node_and_leaves_a_stranger_alone_whatever_the_pid_file_says(self):
+        self.assertEqual(self.start("--nodes", 1)[0], 0)
+        own = self.pids()[0]
+        with subprocess.Popen(["sleep", "60"]) as stranger:
+            with open(os.path.join(self.dir, "n1", "server.pid"), "w") as file:
+                file.write(f"{stranger.pid}\n")
+            code, out, err = self.stop()
+            self.assertEqual((code, err), (0, ""), out)
+            self.assertIn("Stopped 1 node(s)", out)
+            self.assertIsNone(stranger.poll(), "a process that is no raftkv-server was ended")
+            stranger.kill()
+        self.assertFalse(self.runs(own))
+
+    @unittest.skipIf(os.geteuid() != 0, "only root can become another user")
+    def test_stop_says_who_can_stop_the_nodes_of_another_user(self):
+        self.assertEqual(self.start("--nodes", 1)[0], 0)
+        os.chmod(self.folder.name, 0o755)
+        code, out, err = self.script("stop_cluster.sh", "--dir", self.dir, user="nobody")
+        self.assertEqual(code, 1, err)
+        self.assertIn(f"n1 (pid {self.pids()[0]}) belongs to the user root, who can stop it.", out)
+        self.assertTrue(self.runs(self.pids()[0]))
+
+    def test_peers_do_not_use_ports_that_linux_may_give_away(self):
+        self.port = 23_001  # 10000 above it, Linux takes ports for outgoing connections
+        self.assertEqual(self.start("--nodes", 1)[0], 0)
+        with open(os.path.join(self.dir, "cluster")) as cluster:
+            self.assertEqual(cluster.read(), f"1@{HOST}:23001@{HOST}:13001\n")
+
+    def test_a_folder_is_the_same_however_it_is_written(self):
+        self.dir = os.path.join(self.folder.name, "a [b] c")
+        self.assertEqual(self.start("--nodes", 1, "--dir", self.dir + "/")[0], 0)
+        own = self.pids()[0]
+        code, out, err = self.script("start_cluster.sh", "--nodes", 2, "--port", self.port + 2, "--dir", self.dir)
+        self.assertEqual((code, out), (1, ""))
+        self.assertIn("holds the data of another cluster, of 1 node(s)", err)
+        link = os.path.join(self.folder.name, "link")
+        os.symlink(self.dir, link)
+        self.assertIn("Stopped 1 node(s)", self.script("stop_cluster.sh", "--dir", link)[1])
+        self.assertFalse(self.runs(own))
+
+    def test_start_brings_back_who_is_missing_and_leaves_the_others_alone(self):
+        self.assertEqual(self.start("--nodes", 3, "--", "--maxclients=77")[0], 0)
+        one, two, three = self.pids()
+        os.kill(two, signal.SIGKILL)
+        until(lambda: not self.runs(two), 10, "node 2 has ended")
+        code, out, err = self.script("start_cluster.sh", "--dir", self.dir)
+        self.assertEqual((code, err), (0, ""), out)
+        self.assertIn("Starting 1 node(s)", out)
+        self.assertIn("3 of 3 members up", out)
+        self.assertTrue(self.runs(one) and self.runs(three))
+        with Connection((HOST, self.port + 1)) as connection:
+            self.assertEqual(connection.call("CONFIG", "GET", "maxclients"), [b"maxclients", b"77"])
+
+    def test_start_follows_the_members_of_today(self):
+        self.assertEqual(self.start("--nodes", 3)[0], 0)
+        nodes = f"{HOST}:{self.port}"
+        with Connection((HOST, self.port)) as connection:
+            info = connection.call("INFO", "raft").decode()
+        cluster_id = re.search(r"raft_cluster_id:(\w+)", info)[1]
+        # Adds a node by hand, with relative paths.
+        home = os.path.join(self.dir, "n6")
+        os.mkdir(home)
+        by_hand = subprocess.Popen(
+            [SERVER, "--join", "--node_id", "6", "--listen", f"{HOST}:{self.port + 4}", "--cluster_id", cluster_id,
+             "--cluster_secret_file", "../cluster.secret", "--data_dir", "data"],
+            cwd=home, stderr=subprocess.DEVNULL, preexec_fn=die_with_parent,
+        )  # fmt: skip
+        self.addCleanup(by_hand.kill)
+        replace = subprocess.run(
+            [CLI, "members", "replace", "--nodes", nodes, "--id", "3", "--new-id", "6",
+             "--client", f"{HOST}:{self.port + 4}", "--peer", f"{HOST}:{self.port + 10004}"],
+            capture_output=True, text=True, timeout=60 * TIME_FACTOR,
+        )  # fmt: skip
+        self.assertEqual(replace.returncode, 0, replace)
+        code, out, err = self.stop()
+        self.assertIn("Stopped 4 node(s)", out, err)
+        self.assertEqual(by_hand.wait(timeout=10), 0)
+        for known in (True, False):
+            if not known:  # as after a power failure
+                self.assertEqual(self.stop()[0], 0)
+                os.remove(os.path.join(self.dir, "members"))
+            code, out, err = self.script("start_cluster.sh", "--dir", self.dir)
+            self.assertEqual((code, err), (0, ""), out)
+            self.assertIn("3 of 3 members up", out)
+            self.assertIn(f"n6    {HOST}:{self.port + 4}", out)
+            self.assertEqual("Node 3 is not a member any more" in out, not known, out)
+            self.assertEqual(len(self.pids()), 3)
+
+    def test_the_demo_shows_a_cluster_and_cleans_up(self):
+        code, out, err = self.script("demo.sh", "--port", self.port, "--dir", self.dir)
+        self.assertEqual((code, err), (0, ""), out)
+        self.assertIn("active", out)
+        self.assertIn("writes=", out)
+        self.assertEqual(self.pids(), [])
+
+    def test_the_demo_passes_flags_on_and_its_snapshots_are_the_same_everywhere(self):
+        code, out, err = self.script("demo.sh", "--port", self.port, "--dir", self.dir, "--", "--snapshot_entries=30")
+        self.assertEqual((code, err), (0, ""), out)
+        state = out[out.index("The same state on every node:") :].splitlines()
+        self.assertEqual(state.count("snapshot_index: 30"), 5, out)
+        self.assertEqual(len({line for line in state if line.startswith("applied_index: ")}), 1, out)
+        self.assertEqual(self.pids(), [])
+
+    def test_the_demo_of_a_cluster_that_runs_takes_no_flags(self):
+        self.assertEqual(self.start("--nodes", 1)[0], 0)
+        code, out, err = self.script("demo.sh", "--dir", self.dir, "--", "--snapshot_entries=30")
+        self.assertEqual(code, 1)
+        self.assertIn("with flags of its own", err)
+        self.assertEqual(self.stop()[0], 0)
+
+    def test_the_demo_uses_a_cluster_that_runs(self):
+        self.assertEqual(self.start()[0], 0)
+        code, out, err = self.script("demo.sh", "--dir", self.dir)
+        self.assertEqual((code, err), (0, ""), out)
+        self.assertEqual(len(self.pids()), 5)
+        self.assertEqual(self.stop()[0], 0)
+
+    def test_each_script_explains_itself(self):
+        for name in sorted(os.listdir(SCRIPTS)):
+            if name.startswith(("bench_", "disk_")) or (name.endswith(".sh") and name != "lib.sh"):
+                code, out, err = self.script(name, "--help")
+                self.assertEqual((code, err), (0, ""), name)
+                self.assertIn(f"scripts/{name}", out)
+
+
+class CommandLineClient(unittest.TestCase):
+    def test_it_writes_reads_counts_and_deletes_through_any_node(self):
+        with Cluster(3) as cluster:
+            put = cluster.run_cli("put", "--key", "user:1", "--value", "active")
+            self.assertEqual(put.returncode, 0, put)
+            self.assertEqual(cluster.run_cli("get", "--key", "user:1").stdout.strip(), "active")
+            self.assertIn("2", cluster.run_cli("incr", "--key", "n").stdout + cluster.run_cli("incr", "--key", "n").stdout)
+            self.assertEqual(cluster.run_cli("del", "--key", "user:1").returncode, 0)
+            self.assertNotIn("active", cluster.run_cli("get", "--key", "user:1").stdout)
+            self.assertEqual(cluster.call("GET", "n"), b"2")
+
+    def test_its_status_is_a_table_and_json(self):
+        with Cluster(3) as cluster:
+            table = cluster.run_cli("status")
+            self.assertEqual(table.returncode, 0, table)
+            for node in cluster.nodes:
+                self.assertIn(f"{HOST}:{node.port}", table.stdout)
+            status = json.loads(cluster.run_cli("status", "--json").stdout)
+            leader = cluster.wait_leader()
+            self.assertEqual(status["leader_address"], f"{HOST}:{leader.port}")
+            self.assertEqual(sorted(n["role"] for n in status["nodes"]), ["follower", "follower", "leader"])
+            cluster.followers()[0].kill()
+            with_a_dead_node = json.loads(cluster.run_cli("status", "--json").stdout)
+            self.assertEqual(sorted(n["state"] for n in with_a_dead_node["nodes"]), ["unreachable", "up", "up"])
+
+    def test_it_survives_a_leader_change_and_ends_by_its_deadline(self):
+        with Cluster(3) as cluster:
+            leader = cluster.wait_leader()
+            leader.kill()
+            # With a sanitizer the election timeout is longer, too.
+            put = cluster.run_cli("put", "--key", "after", "--value", "kill", "--timeout_ms", f"{5000 * TIME_FACTOR:.0f}")
+            self.assertEqual(put.returncode, 0, put)
+            self.assertEqual(cluster.call("GET", "after"), b"kill")
+            cluster.wait_leader().kill()
+            lonely = cluster.run_cli("put", "--key", "alone", "--value", "x", seconds=60)
+            self.assertNotEqual(lonely.returncode, 0)
+            self.assertTrue(lonely.stderr.strip())
+
+    def test_its_bench_prints_one_line_of_figures(self):
+        with Cluster(3) as cluster:
+            bench = cluster.run_cli("bench", "--n", "50")
+            self.assertEqual(bench.returncode, 0, bench)
+            self.assertRegex(bench.stdout, r"writes=50 throughput=[0-9.]+ops/sec p50=[0-9.]+ms p99=[0-9.]+ms")
+            until(lambda: cluster.wait_leader().answers(), 5, "the leader answers")
+
+
+if __name__ == "__main__":
+    main()

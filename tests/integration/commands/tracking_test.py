@@ -1,0 +1,61 @@
+"""Clients that cache what they read (CLIENT TRACKING). They must be told about changes, whichever node they use."""
+
+
+from tests.harness.beside_redis import BesideRedis, rounds, seeds
+from tests.harness.cluster import HOST, TIME_FACTOR, main, until
+from tests.harness.wire import Connection
+
+
+class Tracking(BesideRedis):
+    SINGLE = True
+
+    def setUp(self):
+        super().setUp()
+        self.leader = self.cluster.wait_leader(agreed=True)
+
+    def keep(self, port, key, *first):
+        """Returns a client that has read the key and may cache it."""
+        connection = Connection((HOST, port), timeout=10 * TIME_FACTOR)
+        self.addCleanup(connection.close)
+        for command in (("HELLO", "3"), *first, ("CLIENT", "TRACKING", "ON")):
+            connection.call(*command)
+        self.assertEqual(connection.call("GET", key), self.cluster.call("GET", key))
+        return connection
+
+    def test_clients_are_told_what_redis_tells_them(self):
+        for seed in seeds():
+            with self.subTest(seed=seed):
+                self.compare("diff_tracking", self.leader, "--seed", seed, "--rounds", rounds(1000))
+
+    def test_each_node_tells_its_own_clients(self):
+        self.cluster.call("SET", "kept", "1")
+        kept = [self.keep(node.port, "kept", ("READONLY",)) for node in self.cluster.nodes]
+        kept += [self.keep(node.single_port, "kept") for node in self.cluster.nodes]
+        self.assertEqual(self.cluster.call("SET", "kept", "2"), "OK")
+        for connection in kept:
+            self.assertEqual(connection.read(), [b"invalidate", [b"kept"]])
+
+    def test_a_client_is_not_left_alone_with_what_it_keeps(self):
+        """The client's node does not hear from the other nodes any more."""
+        follower, other = self.cluster.followers()
+        connection = self.keep(follower.port, "kept", ("READONLY",))
+        other.pause()
+        self.addCleanup(other.resume)
+        self.leader.pause()
+        self.addCleanup(self.leader.resume)
+        self.assertEqual(connection.read(), [b"invalidate", None])
+
+    def test_the_memory_for_it_is_bounded(self):
+        limit = self.leader.call("CONFIG", "GET", "tracking-table-max-keys")
+        self.assertEqual(limit, [b"tracking-table-max-keys", b"1000000"])
+        self.assertEqual(self.leader.call("CONFIG", "SET", "tracking-table-max-keys", "100"), "OK")
+        self.addCleanup(self.leader.call, "CONFIG", "SET", "tracking-table-max-keys", "1000000")
+        connection = self.keep(self.leader.port, "first")
+        connection.send("MGET", *(f"k{i}" for i in range(100)))
+        until(lambda: self.leader.info("stats")["tracking_total_keys"] == "100", 10, "the table is full")
+        self.assertEqual(connection.read(), [None] * 100)
+        self.assertEqual(connection.read(), [b"invalidate", [b"first"]])
+
+
+if __name__ == "__main__":
+    main()

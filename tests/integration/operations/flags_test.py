@@ -1,0 +1,559 @@
+"""The command line. An error is one line of text, and a refused start changes no files."""
+
+import ctypes
+import fcntl
+import os
+import re
+import signal
+import socket
+import struct
+import subprocess
+import tempfile
+import time
+import unittest
+
+from tests.harness.cluster import HOST, SERVER, TIME_FACTOR, Cluster, ClusterTestCase, die_with_parent, free_port_base, main, until
+from tests.harness.ports import port_is_free
+from tests.harness.wire import Connection
+
+
+def run_server(*flags, seconds=20, **more):
+    """Runs a server that should end by itself."""
+    return subprocess.run(
+        [SERVER, *flags],
+        capture_output=True,
+        text=True,
+        stdin=subprocess.DEVNULL,
+        timeout=seconds * TIME_FACTOR,
+        preexec_fn=die_with_parent,
+        **more,
+    )
+
+
+class Refusals(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = Cluster(3)
+        cls.cluster.__enter__()
+        cls.scratch = tempfile.TemporaryDirectory()
+
+    @classmethod
+    def tearDownClass(cls):
+        cls.scratch.cleanup()
+        cls.cluster.__exit__(None)
+
+    def refused(self, flags, *words, code=os.EX_CONFIG):
+        """The server must end with this exit code, and with one line on stderr that contains these words."""
+        result = run_server(*flags, cwd=self.scratch.name)
+        self.assertEqual(result.returncode, code, result)
+        # Lines of the log are not errors: "I20260101 12:00:00.000000 ...".
+        lines = [line for line in result.stderr.splitlines() if not re.match(r"I\d{8} ", line)]
+        self.assertEqual(len(lines), 1, result.stderr)
+        for word in words:
+            self.assertIn(word.lower(), lines[0].lower())
+        self.assertEqual(result.stdout, "")
+        return lines[0]
+
+    def single(self, **changes):
+        """Flags for a one-node cluster with free ports and a new data folder. None as a value removes a flag."""
+        base = free_port_base(1)
+        flags = {
+            "node_id": "1",
+            "listen": f"{HOST}:{base}",
+            "peer_listen": f"{HOST}:{base + 10000}",
+            "cluster": f"1@{HOST}:{base}@{HOST}:{base + 10000}",
+            "data_dir": os.path.join(self.scratch.name, f"data-{base}"),
+        }
+        flags.update(changes)
+        return [f"--{name}={value}" for name, value in flags.items() if value is not None]
+
+    def test_a_flag_that_does_not_exist(self):
+        self.refused(self.single() + ["--no_such_flag=1"], "no_such_flag")
+
+    def test_a_flag_with_a_value_of_the_wrong_kind(self):
+        self.refused(self.single(heartbeat_ms="soon"), "heartbeat_ms")
+
+    def test_values_out_of_range(self):
+        for name, value in (
+            ("heartbeat_ms", "0"),
+            ("election_timeout_ms", "0"),
+            ("maxclients", "0"),
+            ("max_entry_bytes", "1"),
+            ("maxmemory", "much"),
+            ("read_mode", "psychic"),
+            ("node_id", "0"),
+            ("snapshot_write_bytes", "1000"),
+            ("snapshot_rate_bytes", "1000"),
+        ):
+            with self.subTest(flag=name, value=value):
+                self.refused(self.single(**{name: value}), name)
+
+    def test_an_election_timeout_shorter_than_the_heartbeat(self):
+        self.refused(self.single(heartbeat_ms="500", election_timeout_ms="100"), "election_timeout_ms")
+
+    def test_addresses_that_are_none(self):
+        for name in ("listen", "peer_listen"):
+            for value in ("nonsense", "127.0.0.1", "127.0.0.1:0x", "127.0.0.1:99999", ":"):
+                with self.subTest(flag=name, value=value):
+                    self.refused(self.single(**{name: value}), name)
+
+    def test_member_lists_that_are_none(self):
+        one = "1@127.0.0.1:7001@127.0.0.1:17001"
+        for value in (
+            "nonsense",
+            "1@127.0.0.1:7001",
+            "x@127.0.0.1:7001@127.0.0.1:17001",
+            one + "," + one,
+            one + ",,",
+            one + ",2@127.0.0.1:7001@127.0.0.1:17001",
+        ):
+            with self.subTest(value=value):
+                self.refused(self.single(cluster=value), "cluster")
+
+    def test_a_node_that_is_not_in_the_member_list(self):
+        self.refused(self.single(node_id="7"), "node_id", "7")
+
+    def test_a_node_that_joins_needs_to_be_told_where_and_what(self):
+        base = self.single()[1].split("=")[1]
+        cluster_id = "--cluster_id=" + "a" * 40
+        self.refused(["--join", f"--listen={base}"], "--join", "--cluster_id", "members list")
+        self.refused(["--join", cluster_id], "--join", "--listen")
+        self.refused(self.single() + ["--join", cluster_id], "--join", "--cluster")
+
+    def test_a_secret_that_is_missing_or_short(self):
+        path = os.path.join(self.scratch.name, "secret")
+        self.refused(self.single(cluster_secret_file=path), f"--cluster_secret_file={path}", "no such file", "make one")
+        with open(path, "w") as file:
+            file.write("hunter2\n")
+        self.refused(self.single(cluster_secret_file=path), "line 1 has 7 bytes", "at least 32")
+
+    def test_a_cluster_on_several_machines_needs_a_secret(self):
+        base = free_port_base(1)
+        members = f"1@{HOST}:{base}@{HOST}:{base + 10000},2@192.0.2.7:{base}@192.0.2.7:{base + 10000}"
+        data = os.path.join(self.scratch.name, "secretless")
+        self.refused(self.single(cluster=members, data_dir=data), f"192.0.2.7:{base + 10000}", "--cluster_secret_file")
+        self.assertFalse(os.path.exists(data))
+
+    def test_a_dump_begins_only_a_cluster_of_one_node_in_a_fresh_directory(self):
+        dump = os.path.join(self.scratch.name, "no-dump.rdb")
+        base = free_port_base(2)
+        data = os.path.join(self.scratch.name, "import-data")
+        single = self.single(data_dir=data)
+        self.refused(single + [f"--import_rdb={dump}"], f"--import_rdb={dump}", "no such file", code=1)
+        with open(dump, "wb") as file:
+            file.write(b"REDIS0009 and nothing right behind it")
+        self.refused(single + [f"--import_rdb={dump}"], f"--import_rdb={dump}", code=1)
+        two = ",".join(f"{i}@{HOST}:{base + i}@{HOST}:{base + i + 10000}" for i in (1, 2))
+        self.refused(self.single(cluster=two, data_dir=data) + [f"--import_rdb={dump}"], "one node", "--join")
+        self.refused(
+            ["--join", f"--listen={HOST}:{base}", "--cluster_id=" + "a" * 40, f"--import_rdb={dump}"],
+            "--import_rdb", "--join",
+        )  # fmt: skip
+        self.assertFalse(os.path.exists(data))
+
+    def test_a_way_of_reading_on_followers_that_does_not_exist(self):
+        self.refused(self.single() + ["--follower_reads=fast"], "follower_reads", "linearizable")
+
+    def test_a_password_file_without_a_password(self):
+        file = os.path.join(self.scratch.name, "password")
+        self.refused(self.single(requirepass_file=file), file, "No such file")
+        with open(file, "w") as empty:
+            empty.write("\n")
+        self.refused(self.single(requirepass_file=file), file, "there is no password in it")
+
+    def test_an_occupied_client_port(self):
+        node = self.cluster.nodes[0]
+        line = self.refused(
+            self.single(listen=f"{HOST}:{node.port}", cluster=f"1@{HOST}:{node.port}@{HOST}:40199", peer_listen=f"{HOST}:40199"),
+            str(node.port),
+            code=1,
+        )
+        self.assertRegex(line.lower(), "in use|occupied|taken")
+
+    def test_an_occupied_peer_port(self):
+        node = self.cluster.nodes[0]
+        base = free_port_base(1)
+        line = self.refused(
+            self.single(
+                listen=f"{HOST}:{base}",
+                peer_listen=f"{HOST}:{node.peer_port}",
+                cluster=f"1@{HOST}:{base}@{HOST}:{node.peer_port}",
+            ),
+            str(node.peer_port),
+            code=1,
+        )
+        self.assertRegex(line.lower(), "in use|occupied|taken")
+
+    def test_a_data_directory_that_a_running_node_holds(self):
+        node = self.cluster.nodes[1]
+        base = free_port_base(1)
+        flags = [
+            "--node_id=2",
+            f"--listen={HOST}:{base}",
+            f"--peer_listen={HOST}:{base + 10000}",
+            f"--cluster={self.cluster.members}",
+            f"--data_dir={node.data_dir}",
+        ]
+        self.refused(flags, "in use", node.data_dir, str(node.process.pid), code=1)
+        self.assertTrue(node.answers())
+
+    def stopped_follower(self):
+        node = self.cluster.followers()[0]
+        self.assertEqual(node.terminate(), 0)
+        return node
+
+    def test_a_data_directory_of_another_node(self):
+        node = self.stopped_follower()
+        other = next(n for n in self.cluster.nodes if n is not node)
+        flags = [
+            f"--node_id={other.id}",
+            f"--listen={HOST}:{node.port}",
+            f"--peer_listen={HOST}:{node.peer_port}",
+            f"--cluster={self.cluster.members}",
+            f"--data_dir={node.data_dir}",
+        ]
+        self.refused(flags, "node", str(node.id), node.data_dir, code=1)
+        node.start()
+        self.cluster.wait_all()
+
+    def test_a_data_directory_of_another_cluster(self):
+        node = self.stopped_follower()
+        base = free_port_base(1)
+        flags = [
+            f"--node_id={node.id}",
+            f"--listen={HOST}:{base}",
+            f"--peer_listen={HOST}:{base + 10000}",
+            f"--cluster={node.id}@{HOST}:{base}@{HOST}:{base + 10000}",
+            f"--data_dir={node.data_dir}",
+        ]
+        self.refused(flags, "cluster", node.data_dir, code=1)
+        node.start()
+        self.cluster.wait_all()
+
+    def test_a_data_directory_that_is_something_else(self):
+        with tempfile.TemporaryDirectory() as folder:
+            with open(os.path.join(folder, "holiday.jpg"), "w") as file:
+                file.write("not ours")
+            self.refused(self.single(data_dir=folder), folder, code=1)
+            self.assertEqual(os.listdir(folder), ["holiday.jpg"])
+            self.refused(self.single(data_dir=os.path.join(folder, "holiday.jpg")), folder, code=1)
+
+    def test_help_and_version_end_well(self):
+        for flag, words in (
+            ("--help", ("data_dir", "read_mode")),
+            ("-h", ("data_dir", "read_mode")),
+            ("--version", ("raftkv", "peer protocol ")),
+        ):
+            result = run_server(flag)
+            self.assertEqual(result.returncode, 0)
+            for word in words:
+                self.assertIn(word, result.stdout.lower())
+
+
+HARD = "client-output-hard-bytes"
+SOFT = "client-output-soft-bytes"
+
+
+def values_of(client, *names):
+    return [int(client.call("CONFIG", "GET", name)[1]) for name in names]
+
+
+class Settings(ClusterTestCase):
+    NODES = 1
+
+    def test_config_set_checks_the_result_of_all_pairs(self):
+        with self.cluster.nodes[0].connect() as client:
+            self.assertEqual(client.call("CONFIG", "SET", HARD, "2GiB", SOFT, "1GiB"), "OK")
+            self.assertEqual(client.call("CONFIG", "SET", HARD, "256MiB", SOFT, "1MiB"), "OK")
+            self.assertEqual(values_of(client, HARD, SOFT), [256 << 20, 1 << 20])
+
+    def test_a_refused_config_set_changes_nothing(self):
+        with self.cluster.nodes[0].connect() as client:
+            names = ("maxclients", "set-max-intset-entries", SOFT, "timeout")
+            before = values_of(client, *names)
+            for name, value in ((SOFT, "4GiB"), ("timeout", "soon")):
+                reply = client.call("CONFIG", "SET", "maxclients", "55", name, value, "set-max-intset-entries", "7")
+                self.assertIn(f"related to argument '{name}'", reply)
+                self.assertEqual(values_of(client, *names), before)
+
+    def test_config_set_answers_in_the_words_of_redis(self):
+        with self.cluster.nodes[0].connect() as client:
+            for name, value, reason in (
+                ("maxclients", "many", "argument couldn't be parsed into an integer"),
+                ("maxclients", "0", "argument must be between 1 and 1000000 inclusive"),
+                ("timeout", "-1", "argument must be between 0 and 2147483647 inclusive"),
+                ("timeout", "99999999999999999999", "argument couldn't be parsed into an integer"),
+                ("busy-reply-threshold", str(2**64 // 1000), "argument must be between 0 and 31536000000 inclusive"),
+                ("client-query-buffer-limit", "1tb", "argument must be a memory value"),
+                ("client-query-buffer-limit", "1kb", "argument must be between 1048576 and 4294967296 inclusive"),
+                ("protected-mode", "maybe", "argument must be 'yes' or 'no'"),
+                ("databases", "3", "can't set immutable config"),
+            ):
+                reply = client.call("CONFIG", "SET", name, value)
+                self.assertEqual(
+                    reply, f"ERR CONFIG SET failed (possibly related to argument '{name}') - {reason}", (name, value)
+                )
+            self.assertEqual(client.call("CONFIG", "SET", "client-query-buffer-limit", "64mb", "timeout", "5"), "OK")
+            self.assertEqual(
+                client.call("CONFIG", "GET", "client-query-buffer-limit"), [b"client-query-buffer-limit", b"67108864"]
+            )
+
+
+class SettingsFile(unittest.TestCase):
+    def setUp(self):
+        folder = tempfile.TemporaryDirectory()
+        self.addCleanup(folder.cleanup)
+        self.folder = folder.name
+        self.path = os.path.join(self.folder, "raftkv.conf")
+        self.base = free_port_base(1)
+
+    def write(self, *lines):
+        with open(self.path, "w") as file:
+            file.write(f"listen = {HOST}:{self.base}\ndata_dir = {self.folder}/data\n" + "\n".join(lines) + "\n")
+
+    def start(self, *flags):
+        """Returns the process, and a function that reads its log."""
+        log_path = os.path.join(self.folder, "log")
+        with open(log_path, "w") as log:
+            process = subprocess.Popen(
+                [SERVER, f"--config={self.path}", *flags], stderr=log, preexec_fn=die_with_parent
+            )
+        self.addCleanup(process.kill)
+
+        def said():
+            with open(log_path) as log:
+                return log.read()
+
+        until(lambda: not port_is_free(self.base), 10, "the server listens")
+        return process, said
+
+    def test_a_password_in_it_counts(self):
+        self.write("requirepass = first")
+        os.chmod(self.path, 0o600)
+        process, said = self.start()
+        with Connection((HOST, self.base)) as client:
+            self.assertEqual(client.call("PING"), "NOAUTH Authentication required.")
+            self.assertEqual(client.call("AUTH", "first"), "OK")
+            self.assertEqual(client.call("CONFIG", "GET", "requirepass"), [b"requirepass", b"(not shown)"])
+            self.assertNotIn("can read it", said())
+            self.write("requirepass = second")
+            os.chmod(self.path, 0o644)
+            process.send_signal(signal.SIGHUP)
+            until(lambda: "can read it: chmod o-r" in said(), 10, "it warns of the file's mode")
+            self.assertTrue(client.call("AUTH", "first").startswith("WRONGPASS"))
+            self.assertEqual(client.call("AUTH", "second"), "OK")
+        self.assertNotIn("second", said())
+
+    def test_a_node_runs_by_it_and_reads_it_again(self):
+        self.write("maxclients = 77", "timeout = 100", "maxmemory = 64MiB", "heartbeat_ms = 40")
+        process, said = self.start("--timeout=200")
+        with Connection((HOST, self.base)) as client:
+
+            def settings():
+                return [client.call("CONFIG", "GET", name)[1] for name in ("maxclients", "timeout", "maxmemory")]
+
+            self.assertEqual(settings(), [b"77", b"200", b"67108864"])
+            self.write("maxclients = 78", "timeout = 101", "maxmemory = 65MiB", "heartbeat_ms = 41")
+            process.send_signal(signal.SIGHUP)
+            until(lambda: "maxmemory has changed" in said(), 10, "the file is read again")
+            self.assertEqual(settings(), [b"78", b"200", b"68157440"])
+            self.assertIn(f"heartbeat_ms has changed in {self.path}, which counts from the next start on", said())
+            for mistake, words in (("maxclient = 5", "did you mean maxclients"), ("maxclients = 0", "out of range")):
+                self.write(mistake)
+                process.send_signal(signal.SIGHUP)
+                until(lambda words=words: words in said(), 10, "the mistake is named")
+                self.assertIn(f"{self.path}:3: ", said())
+            self.assertEqual(settings(), [b"78", b"200", b"68157440"])
+            self.write("maxclients = 78  # enough", "heartbeat_ms = 41")
+            self.assertEqual(client.call("CONFIG", "SET", "maxclients", "79", "maxmemory", "1gb"), "OK")
+            self.assertEqual(client.call("CONFIG", "REWRITE"), "OK")
+            with open(self.path) as file:
+                written = file.read().splitlines()[2:]
+            self.assertEqual(written, ["maxclients = 79  # enough", "heartbeat_ms = 41", "maxmemory = 1073741824"])
+        process.terminate()
+        self.assertEqual(process.wait(timeout=10 * TIME_FACTOR), 0)
+
+    def test_config_rewrite_leaves_edited_lines_for_the_next_sighup(self):
+        self.write("maxclients = 100")
+        process, said = self.start()
+        self.write("maxclients = 200", "requirepass = new")
+        with Connection((HOST, self.base)) as client:
+            self.assertEqual(client.call("CONFIG", "SET", "timeout", "500"), "OK")
+            self.assertEqual(client.call("CONFIG", "REWRITE"), "OK")
+            process.send_signal(signal.SIGHUP)
+            until(lambda: "SIGHUP" in said(), 10, "the file is read again")
+            self.assertEqual(client.call("AUTH", "new"), "OK")
+            self.assertEqual(values_of(client, "maxclients", "timeout"), [200, 500])
+
+    def test_a_refused_file_does_not_claim_that_its_password_counts(self):
+        self.write("requirepass = old")
+        process, said = self.start()
+        self.write("requirepass = new", "maxclients = 0")
+        process.send_signal(signal.SIGHUP)
+        until(lambda: "out of range" in said(), 10, "the mistake is named")
+        with Connection((HOST, self.base)) as client:
+            self.assertEqual(client.call("AUTH", "old"), "OK")
+        self.assertNotIn("from now on", said())
+
+    def test_sighup_refuses_a_file_that_conflicts_with_config_set(self):
+        self.write()
+        process, said = self.start()
+        with Connection((HOST, self.base)) as client:
+            self.assertEqual(client.call("CONFIG", "SET", SOFT, "200MiB"), "OK")
+            self.write("client_output_hard_bytes = 2MiB", "maxclients = 77")
+            process.send_signal(signal.SIGHUP)
+            until(lambda: "client_output_hard_bytes" in said(), 10, "the file is read again")
+            self.assertEqual(values_of(client, HARD, SOFT, "maxclients"), [256 << 20, 200 << 20, 10000])
+            self.assertIn(f"{self.path}:3: --client_output_hard_bytes=2097152 is less", said())
+            self.assertEqual(client.call("CONFIG", "SET", "timeout", "5"), "OK")
+
+    def test_config_rewrite_refuses_a_file_that_conflicts_with_the_command_line(self):
+        self.write()
+        self.start("--client_output_hard_bytes=2MiB")
+        with Connection((HOST, self.base)) as client:
+            self.assertEqual(client.call("CONFIG", "SET", HARD, "1GiB", SOFT, "200MiB"), "OK")
+            self.assertIn("--client_output_hard_bytes=2097152 is less", client.call("CONFIG", "REWRITE"))
+        with open(self.path) as file:
+            self.assertNotIn("client_output", file.read())
+
+    def test_a_line_that_is_not_understood_ends_the_start(self):
+        for line, words in (
+            ("requirepas_file = /etc/password", "did you mean requirepass_file?"),
+            ("maxclients = 0", "out of range"),
+            ("--maxclients = 5", "there is no setting"),
+            (f"listen = {HOST}:{self.base}", "is already set in line 1"),
+        ):
+            self.write(line)
+            result = run_server(f"--config={self.path}")
+            self.assertEqual(result.returncode, os.EX_CONFIG, result)
+            self.assertIn(f"raftkv-server: {self.path}:3: ", result.stderr)
+            self.assertIn(words, result.stderr)
+        self.assertFalse(os.path.exists(os.path.join(self.folder, "data")))
+
+
+class Ends(unittest.TestCase):
+    def test_sigterm_ends_a_loaded_node_cleanly_and_soon(self):
+        with Cluster(3) as cluster:
+            for node in [cluster.followers()[0], cluster.wait_leader()]:
+                with node.connect() as connection:
+                    connection.pipeline([("SET", f"k{i}", "x" * 100) for i in range(1000)])
+                    started = time.monotonic()
+                    self.assertEqual(node.terminate(), 0, node.log_tail())
+                    self.assertLess(time.monotonic() - started, 3 * TIME_FACTOR)
+                node.start()
+                cluster.wait_all()
+            self.assertEqual(cluster.call("GET", "k999"), b"x" * 100)
+
+    def test_sigint_ends_a_node_cleanly_too(self):
+        with Cluster(1) as cluster:
+            node = cluster.nodes[0]
+            node.expected_to_end = True
+            node.process.send_signal(signal.SIGINT)
+            self.assertEqual(node.process.wait(timeout=10 * TIME_FACTOR), 0)
+
+    def test_a_single_node_keeps_its_data_over_a_stop_and_over_a_kill(self):
+        with Cluster(1) as cluster:
+            node = cluster.nodes[0]
+            for end in (node.terminate, node.kill):
+                self.assertIn(cluster.call("APPEND", "log", "x"), (1, 2))
+                end()
+                node.start()
+                cluster.wait_all()
+            self.assertEqual(cluster.call("GET", "log"), b"xx")
+
+
+def raise_loopback():
+    """Starts the loopback device, which is down in a new network namespace."""
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as control:
+        request = struct.pack("16sH14x", b"lo", 0x1 | 0x40)  # IFF_UP | IFF_RUNNING
+        fcntl.ioctl(control, 0x8914, request)  # SIOCSIFFLAGS
+
+
+class WithoutFlags(unittest.TestCase):
+    """The default ports may be in use on this machine, so the test runs in a network namespace of its own."""
+
+    CLONE_NEWNET = 0x40000000
+    CLONE_NEWUSER = 0x10000000
+
+    def in_own_network(self, body):
+        """Runs body() in a child process with its own loopback device. If the machine forbids that, uses this
+        one's."""
+        pid = os.fork()
+        if pid == 0:
+            code = 1
+            try:
+                libc = ctypes.CDLL(None, use_errno=True)
+                flags = self.CLONE_NEWNET if os.geteuid() == 0 else self.CLONE_NEWNET | self.CLONE_NEWUSER
+                if libc.unshare(flags) == 0:
+                    raise_loopback()
+                elif not (port_is_free(7001) and port_is_free(17001)):
+                    raise RuntimeError("no network namespace to be had, and port 7001 or 17001 is occupied")
+                body()
+                code = 0
+            except BaseException as error:
+                os.write(2, f"{type(error).__name__}: {error}\n".encode())
+            finally:
+                os._exit(code)
+        end = time.monotonic() + 40 * TIME_FACTOR
+        while time.monotonic() < end:
+            done, status = os.waitpid(pid, os.WNOHANG)
+            if done:
+                return os.waitstatus_to_exitcode(status)
+            time.sleep(0.02)
+        os.kill(pid, signal.SIGKILL)
+        os.waitpid(pid, 0)
+        raise TimeoutError("the server without flags never served")
+
+    def test_it_is_a_cluster_of_one_on_port_7001(self):
+        def body():
+            with tempfile.TemporaryDirectory() as folder:
+                process = subprocess.Popen(
+                    [SERVER], cwd=folder, stderr=subprocess.DEVNULL, preexec_fn=die_with_parent
+                )
+                try:
+                    until(lambda: not port_is_free(7001), 10, "the server listens on 7001")
+
+                    def served():
+                        with Connection((HOST, 7001)) as connection:
+                            return connection.call("SET", "x", "42") == "OK"
+
+                    until(served, 10, "it takes writes")
+                    with Connection((HOST, 7001)) as connection:
+                        assert connection.call("GET", "x") == b"42"
+                        assert connection.call("CLUSTER", "LEADER")[:2] == [b"127.0.0.1", 7001]
+                    assert os.listdir(folder) == ["raftkv-data"], os.listdir(folder)
+                finally:
+                    process.terminate()
+                    code = process.wait(timeout=10 * TIME_FACTOR)
+                assert code == 0, code
+
+        self.assertEqual(self.in_own_network(body), 0)
+
+
+class Allocator(unittest.TestCase):
+    """server/allocator.cc. Without it the loop's thread would return memory to the system itself, one call after
+    the other."""
+
+    def test_freed_memory_goes_back_on_a_thread_of_its_own(self):
+        with Cluster(1) as cluster:
+            node = cluster.wait_leader()
+            with Connection((HOST, node.port)) as connection:
+                if b"mem_allocator:jemalloc" not in connection.call("INFO", "memory"):
+                    self.skipTest("a sanitizer's allocator")
+
+            def threads():
+                folder = f"/proc/{node.process.pid}/task"
+                names = []
+                for thread in os.listdir(folder):
+                    try:
+                        with open(f"{folder}/{thread}/comm") as file:
+                            names.append(file.read().strip())
+                    except (FileNotFoundError, ProcessLookupError):
+                        pass  # the thread has ended meanwhile
+                return names
+
+            until(lambda: "jemalloc_bg_thd" in threads(), 10, "jemalloc has a thread")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,192 @@
+"""The tools for operators: raftkv-cli, and commands that concern one node."""
+
+import ctypes
+import os
+import resource
+import signal
+import subprocess
+import time
+import unittest
+
+from tests.harness.cluster import CLI, HOST, TIME_FACTOR, Cluster, ClusterTestCase, die_with_parent, main, until
+from tests.harness.wire import Connection
+
+
+def single(node):
+    return Connection((HOST, node.single_port), 10 * TIME_FACTOR)
+
+
+class AtNight(ClusterTestCase):
+    NODES = 3
+    SINGLE = True
+
+    def events(self):
+        result = self.cluster.run_cli("events")
+        self.assertEqual(result.returncode, 0, result)
+        return result.stdout
+
+    def test_who_knows_one_address_ends_no_node(self):
+        leader = self.cluster.wait_leader(agreed=True)
+        for node in self.cluster.nodes:
+            with single(node) as client:
+                reply = client.call("SHUTDOWN", "NOSAVE")
+                self.assertIn("SHUTDOWN is for one node", reply)
+                self.assertIn(f"{HOST}:{leader.port}", reply)
+                self.assertIn("CONFIG REWRITE is for one node", client.call("CONFIG", "REWRITE"))
+                self.assertEqual(client.call("CONFIG", "SET", "timeout", "0"), "OK")
+        self.assertTrue(leader.answers())
+
+    def test_the_events_tell_who_has_deleted_all_keys(self):
+        with single(self.cluster.followers()[0]) as client:
+            address = "%s:%d" % client.socket.getsockname()
+            self.assertIn("ERR", client.call("FLUSHALL", "NOW"))
+            self.assertNotIn("All keys were deleted", self.events())
+            self.assertEqual(client.call("EVAL", "return redis.call('FLUSHALL')", 0), "OK")
+            until(lambda: f"All keys were deleted: FLUSHALL by the client {address}" in self.events(), 10, "the event", 0.2)
+
+    def test_a_client_that_takes_the_last_place_is_no_riddle(self):
+        node = self.cluster.followers()[0]
+        with node.connect() as last:
+            self.assertEqual(last.call("CONFIG", "SET", "maxclients", "1"), "OK")
+            try:
+                said = subprocess.run(
+                    [CLI, "doctor", "--nodes", f"localhost:{node.port}"], capture_output=True, text=True, timeout=30
+                )
+                self.assertEqual(said.returncode, 2, said)
+                self.assertIn("max number of clients reached", said.stderr)
+                self.assertIn("raise maxclients", said.stderr)
+                said = self.cluster.run_cli("doctor")
+                self.assertIn("raise maxclients in the settings file", said.stdout)
+                self.assertNotIn("firewall", said.stdout)
+                self.assertIn("refuses (ERR max number", self.cluster.run_cli("status").stdout)
+                rejected = int(last.call("INFO", "stats").decode().split("rejected_connections:")[1].split()[0])
+                with single(node) as another:
+                    self.assertIn("max number of clients", another.call("PING"))
+                self.assertIn(f"rejected_connections:{rejected + 1}\r\n", last.call("INFO", "stats").decode())
+            finally:
+                last.call("CONFIG", "SET", "maxclients", "10000")
+
+    def test_a_client_that_is_passed_on_is_one_connection(self):
+        node = self.cluster.followers()[0]
+        clients = [single(node) for _ in range(5)]
+        try:
+            self.assertEqual([client.call("PING") for client in clients], ["PONG"] * 5)
+            self.assertEqual(node.call("CONFIG", "SET", "maxclients", "5"), "OK")
+            words = f"n{node.id} has 5 connections of at most 5."
+            until(lambda: words in self.cluster.run_cli("doctor").stdout, 10, words, 0.3)
+        finally:
+            for client in clients:
+                client.close()
+            until(node.answers, 10, "there is room again")
+            self.assertEqual(node.call("CONFIG", "SET", "maxclients", "10000"), "OK")
+
+    def test_output_that_nobody_can_have_is_no_success(self):
+        command = [CLI, "status", "--nodes", self.cluster.node_list]
+        with open("/dev/full", "w") as full:
+            result = subprocess.run(command, stdout=full, stderr=subprocess.PIPE, text=True, timeout=30)
+        self.assertEqual(result.returncode, os.EX_IOERR)
+        self.assertIn("the output can't be written: No space left", result.stderr)
+        # Python and most services ignore SIGPIPE, so the program itself has to notice this.
+        for restore in (True, False):
+            reader, writer = os.pipe()
+            os.close(reader)
+            result = subprocess.run(
+                [CLI, "events", "--follow", "--nodes", self.cluster.node_list],
+                stdout=writer,
+                stderr=subprocess.PIPE,
+                text=True,
+                timeout=30,
+                restore_signals=restore,
+            )
+            os.close(writer)
+            self.assertEqual((result.returncode, result.stderr), (-signal.SIGPIPE, ""))
+
+
+class WhileItChanges(unittest.TestCase):
+    def test_events_are_followed_through_restarts_and_to_new_members(self):
+        with Cluster(3, spare=1) as cluster:
+            path = os.path.join(cluster.home, "events")
+            with open(path, "w") as file:
+                # With two addresses, of which the first is another name for a member.
+                nodes = f"localhost:{cluster.nodes[0].port},{cluster.nodes[1].host}:{cluster.nodes[1].port}"
+                follower = subprocess.Popen(
+                    [CLI, "events", "--follow", "--nodes", nodes], stdout=file, stderr=subprocess.DEVNULL, preexec_fn=die_with_parent
+                )
+
+            def lines(words):
+                with open(path) as written:
+                    return [line for line in written if words in line]
+
+            try:
+                until(lambda: len(lines("This node runs release")) == 3, 20, "each node has begun")
+                first = cluster.nodes[0]
+                first.kill()
+                first.start()
+                cluster.wait_all()
+                until(lambda: len(lines("n1   note     This node runs")) == 2, 20, "the new process is followed")
+                new = cluster.new_node(4)
+                until(new.answers, 20, f"{new} answers")
+                added = cluster.run_cli("members", "add", "--id", "4", "--client", f"{HOST}:{new.port}", "--peer", f"{HOST}:{new.peer_port}")
+                self.assertEqual(added.returncode, 0, added)
+                until(lambda: lines("n4   note     This node runs"), 20, "the new member is followed")
+                time.sleep(1.5)  # time for two more requests
+                told = lines("")
+                self.assertEqual(len(told), len(set(told)), "an event is told twice")
+            finally:
+                follower.kill()
+                follower.wait()
+
+    def test_a_new_node_at_the_address_of_one_that_runs_is_explained(self):
+        with Cluster(3) as cluster:
+            old = cluster.followers()[0]
+            flags = ["--client", f"{HOST}:{old.port}", "--peer", f"{HOST}:{old.peer_port}", "--deadline", "5"]
+            result = cluster.run_cli("members", "replace", "--id", str(old.id), "--new-id", "7", *flags)
+            self.assertEqual(result.returncode, 3, result)
+            self.assertIn(f"node {old.id} still runs: stop it, and start node 7 there", result.stderr)
+            self.assertIn("removed", cluster.run_cli("status").stdout)
+
+    def test_without_a_majority_a_hand_over_says_so_and_ends_soon(self):
+        with Cluster(3) as cluster:
+            for node in cluster.nodes[1:]:
+                node.kill()
+            alone = cluster.nodes[0]
+            until(lambda: alone.raft()["raft_leader_id"] == "0", 20, f"{alone} knows no leader")
+            began = time.monotonic()
+            result = cluster.run_cli("transfer")
+            self.assertLess(time.monotonic() - began, 30 * TIME_FACTOR)
+            self.assertEqual(result.returncode, 1, result)
+            self.assertIn("waiting for a leader", result.stderr)
+            self.assertIn("nothing was changed", result.stderr)
+
+
+class FewDescriptors(unittest.TestCase):
+    """The limit on open files can't be raised, so it limits the clients, and not --maxclients."""
+
+    CLIENTS = 5
+    RESERVED = 256  # server/net/fd_limit.h
+    DROP_FROM_BOUNDS = 24  # PR_CAPBSET_DROP
+    SYS_RESOURCE = 24
+
+    def at_birth(self):
+        die_with_parent()
+        ctypes.CDLL(None).prctl(self.DROP_FROM_BOUNDS, self.SYS_RESOURCE, 0, 0, 0)
+        limit = self.RESERVED + self.CLIENTS
+        resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
+
+    def test_a_leader_serves_as_many_at_the_port_that_is_one_redis(self):
+        cluster = Cluster(1, single=True)
+        node = cluster.nodes[0]
+        node.at_birth = self.at_birth
+        with cluster:
+            for connect in (node.connect, lambda: single(node)):
+                clients = [connect() for _ in range(self.CLIENTS)]
+                self.assertEqual([client.call("PING") for client in clients], ["PONG"] * self.CLIENTS)
+                with connect() as refused:
+                    self.assertIn("max number of clients", refused.call("PING"))
+                for client in clients:
+                    client.close()
+                until(node.answers, 10, "there is room again")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,133 @@
+"""A real Prometheus, configured as docs/operations.md says, with the alerts of packaging/prometheus."""
+
+import json
+import os
+import re
+import subprocess
+import unittest
+import urllib.error
+import urllib.parse
+import urllib.request
+
+from tests.harness.cluster import HOST, ROOT, TIME_FACTOR, ClusterTestCase, die_with_parent, main, until
+
+RULES = os.path.join(ROOT, "packaging", "prometheus", "raftkv.rules.yml")
+
+
+def read(path):
+    with open(path, encoding="utf-8") as file:
+        return file.read()
+
+
+def write(path, text):
+    with open(path, "w", encoding="utf-8") as file:
+        file.write(text)
+
+
+def documented_scrape():
+    """The lines that operators copy from the document."""
+    found = re.search(r"^scrape_configs:\n(?: .*\n)+", read(os.path.join(ROOT, "docs", "operations.md")), re.MULTILINE)
+    return found.group(0)
+
+
+class Prometheus(ClusterTestCase):
+    NODES = 3
+    PASSWORD = "open sesame"
+
+    def setUp(self):
+        super().setUp()
+        self.home = os.path.join(self.cluster.home, "prometheus")
+        os.makedirs(self.home)
+        self.log = os.path.join(self.home, "log")
+        self.configure()
+        with open(self.log, "wb") as log:
+            self.process = subprocess.Popen(
+                [
+                    "prometheus",
+                    f"--config.file={self.home}/prometheus.yml",
+                    f"--storage.tsdb.path={self.home}/data",
+                    f"--web.listen-address={HOST}:0",
+                ],
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                preexec_fn=die_with_parent,
+            )
+        self.addCleanup(self.end)
+        self.address = until(self.listens, 60, "Prometheus listens")
+        until(self.answers, 60, "Prometheus answers")
+
+    def configure(self):
+        """Uses the document's lines with this cluster's addresses, and the alerts with times divided by ten."""
+        targets = json.dumps([f"{HOST}:{node.http_port}" for node in self.cluster.nodes])
+        scrape = re.sub(r"targets: \[.*?\]", f"targets: {targets}", documented_scrape())
+        scrape = scrape.replace("/etc/prometheus/raftkv.password", self.cluster.password_file)
+        self.assertIn(self.cluster.password_file, scrape)
+        pace = "global: {scrape_interval: 500ms, evaluation_interval: 500ms}\nrule_files: [rules.yml]\n"
+        write(os.path.join(self.home, "prometheus.yml"), pace + scrape)
+        write(os.path.join(self.home, "rules.yml"), re.sub(r"for: (\d+)0s", r"for: \1s", read(RULES)))
+
+    def end(self):
+        self.process.terminate()
+        self.process.wait(timeout=20 * TIME_FACTOR)
+
+    def listens(self):
+        """The address in Prometheus's log, because the kernel has chosen the port."""
+        self.assertIsNone(self.process.poll(), f"Prometheus has ended: {read(self.log)}")
+        found = re.search(r'"Listening on" address=(\S+)', read(self.log))
+        return found and found.group(1)
+
+    def answers(self):
+        try:
+            with urllib.request.urlopen(f"http://{self.address}/-/ready", timeout=5 * TIME_FACTOR):
+                return True
+        except urllib.error.HTTPError:
+            return False
+
+    def ask(self, path, **parameters):
+        url = f"http://{self.address}/api/v1/{path}?{urllib.parse.urlencode(parameters)}"
+        with urllib.request.urlopen(url, timeout=10 * TIME_FACTOR) as response:
+            return json.load(response)["data"]
+
+    def told(self, words):
+        """Whether a firing alert contains these words."""
+        alerts = self.ask("alerts")["alerts"]
+        return any(words in alert["annotations"]["summary"] for alert in alerts if alert["state"] == "firing")
+
+    def test_it_scrapes_all_nodes_and_tells_when_they_fail(self):
+        def scraped():
+            return [target["health"] for target in self.ask("targets")["activeTargets"]] == ["up"] * 3
+
+        until(scraped, 60, "all nodes are scraped")
+        self.cluster.nodes[0].call("NONSENSE")  # errors have a metric once there was one
+        named = set(re.findall(r"raftkv_\w+", " ".join(re.findall(r"expr: (.*)", read(RULES)))))
+        self.assertGreater(len(named), 10)
+        until(lambda: named <= set(self.ask("label/__name__/values")), 30, "the nodes have all metrics of the alarms")
+
+        def judged():
+            rules = self.ask("rules")["groups"][0]["rules"]
+            self.assertEqual([rule["lastError"] for rule in rules if rule.get("lastError")], [])
+            return all(rule["health"] == "ok" for rule in rules)
+
+        until(judged, 60, "each alarm was judged")
+
+        first, second = self.cluster.followers()
+        without_first, without_leader = f"node {first.id} does not answer", "no node that answers knows a leader"
+        until(lambda: not self.told(without_first) and not self.told(without_leader), 60, "nothing is wrong")
+        first.kill()
+        until(lambda: self.told(without_first), 60, "an alarm for the node that is down")
+        second.kill()
+        until(lambda: self.told(without_leader), 60, "an alarm for want of a leader")
+        first.start()
+        second.start()
+        until(lambda: not self.told(without_first) and not self.told(without_leader), 60, "the alarms end")
+
+
+class Alarms(unittest.TestCase):
+    def test_each_fires_when_there_is_a_reason_and_only_then(self):
+        told = subprocess.run(["promtool", "test", "rules", RULES.replace(".yml", ".test.yml")], capture_output=True, text=True)
+        self.assertEqual(told.returncode, 0, told.stderr)
+
+
+if __name__ == "__main__":
+    main()

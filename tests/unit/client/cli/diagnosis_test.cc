@@ -1,0 +1,183 @@
+#include "client/cli/status/diagnosis.h"
+
+#include <fmt/format.h>
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <nlohmann/json.hpp>
+
+#include "tests/support/fake_node.h"
+#include "tests/unit/client/cli/cli_harness.h"
+
+namespace raftkv::client {
+namespace {
+
+using testing::ElementsAre;
+using testing::HasSubstr;
+using testing::IsEmpty;
+
+const Finding kWell = {"good", "well", 0, "All is well: n1 leads.", ""};
+const Finding kEven = {"note", "even-voters", 0, "4 voters.", "Add one."};
+const Finding kSlow = {"warning", "behind", 2, "n2 is 12 s behind.", "Wait."};
+const Finding kFull = {"error", "disk-full", 3, "The disk of n3 is full.", "Make room."};
+
+// Three members that answer, and have nothing to report. n1 leads.
+struct DiagnosisTest : testing::Test {
+  DiagnosisTest() {
+    MembersView view;
+    view.answered_by = view.leader = 1;
+    for (uint64_t id = 1; id <= 3; ++id) {
+      const Address address{"10.0.0." + std::to_string(id), 7001};
+      MemberView& member = view.members.emplace_back();
+      member.id = id;
+      member.client = address.to_string();
+      member.peer = "10.0.0." + std::to_string(id) + ":17001";
+      member.active = true;
+      NodeStatus node(address);
+      node.id = id;
+      node.role = id == 1 ? "leader" : "follower";
+      node.term = 5;
+      node.leader_id = 1;
+      node.findings = {kWell};
+      status.nodes.push_back(std::move(node));
+    }
+    status.nodes[0].membership = view;
+    status.leader_id = 1;
+  }
+  NodeStatus& node(size_t id) { return status.nodes[id - 1]; }
+  MemberView& seen(size_t id) { return status.nodes[0].membership->members[id - 1]; }
+  void lose(size_t id, const std::string& why) {
+    NodeStatus lost(node(id).address);
+    lost.trouble = why;
+    lost.id = id;  // which the other nodes tell
+    node(id) = std::move(lost);
+  }
+  std::vector<std::string> rules() {
+    std::vector<std::string> rules;
+    const auto diagnosis = diagnose(status);
+    for (const Finding& finding : diagnosis->findings) rules.push_back(finding.rule);
+    return rules;
+  }
+
+  ClusterStatus status;
+};
+
+TEST_F(DiagnosisTest, IsOneSentenceIfAllIsWell) {
+  EXPECT_EQ(diagnose(status)->summary, kWell.what);
+  EXPECT_THAT(diagnose(status)->findings, IsEmpty());
+}
+
+TEST_F(DiagnosisTest, BelievesTheLeaderAndEachNodeAboutItself) {
+  node(1).findings = {kWell, kEven, kSlow};
+  node(2).findings = {{"error", "majority", 0, "No majority.", ""}, kSlow};
+  node(3).findings = {kFull, {"warning", "silent", 2, "n2 is silent.", ""}};
+  EXPECT_THAT(diagnose(status)->findings, ElementsAre(kFull, kSlow, kEven));
+  EXPECT_EQ(diagnose(status)->summary, "");
+}
+
+TEST_F(DiagnosisTest, WithoutALeaderWhoeverFollowsOneKnowsMost) {
+  lose(1, "Connection refused");
+  node(2).leader_id = 0;
+  node(2).findings = {kEven};
+  node(3).findings = {kFull};
+  EXPECT_EQ(best_witness(status), &node(3));
+}
+
+TEST_F(DiagnosisTest, ANodeThatOnlyThisMachineMissesIsNamed) {
+  lose(3, "timed out");
+  EXPECT_THAT(rules(), ElementsAre("unreachable"));
+  seen(3).active = false;
+  EXPECT_THAT(rules(), IsEmpty()) << "the leader says so itself";
+}
+
+TEST_F(DiagnosisTest, ANodeThatOnlyTheLeaderMissesIsNamed) {
+  seen(2).active = false;
+  EXPECT_THAT(rules(), ElementsAre("cut-off"));
+  EXPECT_THAT(diagnose(status)->findings[0].advice, HasSubstr("10.0.0.2:17001"));
+}
+
+TEST_F(DiagnosisTest, AnotherPasswordAndAWrongAddressAreNamed) {
+  lose(2, "WRONGPASS invalid username-password pair or user is disabled.");
+  NodeStatus stranger({"10.0.0.9", 7001});
+  stranger.trouble = "timed out";
+  status.nodes.push_back(stranger);
+  EXPECT_THAT(rules(), ElementsAre("password", "address"));
+}
+
+TEST_F(DiagnosisTest, TheAdviceFollowsTheReasonOfARefusal) {
+  const auto advice = [this](const std::string& trouble) {
+    lose(2, trouble);
+    return diagnose(status)->findings.at(0).advice;
+  };
+  EXPECT_THAT(advice("ERR max number of clients reached"), HasSubstr("raise maxclients"));
+  EXPECT_THAT(advice("DENIED Redis is running in protected mode"), HasSubstr("no password"));
+  EXPECT_THAT(advice("WRONGPASS invalid username-password pair"), HasSubstr("SIGHUP"));
+  EXPECT_THAT(advice("not the Redis protocol: Protocol error, got \"\\x15\" as reply type byte"),
+              HasSubstr("TLS"));
+  EXPECT_THAT(advice("no answer in time"), HasSubstr("stopped"));
+  EXPECT_THAT(advice("timed out"), HasSubstr("firewall"));
+}
+
+TEST_F(DiagnosisTest, ANodeOfAnotherClusterIsNamed) {
+  node(1).info.add("raft_cluster_id:aaaa\r\n");
+  node(2).info.add("raft_cluster_id:aaaa\r\n");
+  node(3).info.add("raft_cluster_id:bbbb\r\n");
+  EXPECT_THAT(rules(), ElementsAre("other-cluster"));
+  EXPECT_EQ(diagnose(status)->summary, "");
+}
+
+TEST_F(DiagnosisTest, NeedsANodeThatJudges) {
+  for (size_t id = 1; id <= 3; ++id) node(id).findings.clear();
+  EXPECT_FALSE(diagnose(status));
+}
+
+std::string bulk_text(const std::string& value) {
+  return fmt::format("${}\r\n{}\r\n", value.size(), value);
+}
+
+// A cluster of one node that reports these findings about itself.
+FakeNode::Handler judging(const std::vector<Finding>& findings) {
+  return [=](const Args& args) {
+    if (args.at(0) == "INFO") {
+      return bulk("raft_node_id:1\r\nraft_role:leader\r\nraft_term:1\r\nraft_leader_id:1\r\n");
+    }
+    if (args.at(0) != "RAFT.FINDINGS") return text("-ERR unknown command");
+    std::string reply = fmt::format("*{}\r\n", findings.size());
+    for (const Finding& one : findings) {
+      reply += "*10\r\n" + bulk_text("severity") + bulk_text(one.severity) + bulk_text("rule") +
+               bulk_text(one.rule) + bulk_text("node") + fmt::format(":{}\r\n", one.node) +
+               bulk_text("what") + bulk_text(one.what) + bulk_text("advice") +
+               bulk_text(one.advice);
+    }
+    return Answer{.bytes = reply};
+  };
+}
+
+TEST(CliDoctor, TellsScriptsByItsExitCode) {
+  FakeNode node(judging({kWell}));
+  const std::string address = node.address().to_string();
+  CliRun run = cli({"doctor", "--nodes", address});
+  EXPECT_EQ(run.exit_code, 0);
+  EXPECT_EQ(run.out, "All is well: n1 leads.\n");
+  node.answer_with(judging({kSlow, kEven}));
+  run = cli({"doctor", "--nodes", address});
+  EXPECT_EQ(run.exit_code, 1);
+  EXPECT_EQ(run.out, "warning: n2 is 12 s behind.\nWait.\n\nnote: 4 voters.\nAdd one.\n");
+  const ClosedPort dead;
+  run = cli({"doctor", "--nodes", dead.address().to_string()});
+  EXPECT_EQ(run.exit_code, 2);
+  EXPECT_THAT(run.err, HasSubstr("no node could be asked"));
+  EXPECT_THAT(run.err, HasSubstr("Connection refused"));
+}
+
+TEST(CliDoctor, HasTheSameAsJson) {
+  const FakeNode node(judging({kWell, kEven}));
+  const CliRun run = cli({"doctor", "--json", "--nodes", node.address().to_string()});
+  const auto json = nlohmann::json::parse(run.out);
+  EXPECT_EQ(json["well"], false);
+  EXPECT_EQ(json["findings"].size(), 1);
+  EXPECT_EQ(json["findings"][0]["rule"], "even-voters");
+}
+
+}  // namespace
+}  // namespace raftkv::client

@@ -1,0 +1,93 @@
+#include "server/command/bitmap/bit_row.h"
+#include "server/command/growth.h"
+#include "tests/unit/server/command/data_world.h"
+
+namespace raftkv::test {
+namespace {
+
+using server::bitmap::BitRange;
+
+bool bit_of(const std::string& row, uint64_t place) {
+  return (static_cast<uint8_t>(row[place / 8]) >> (7 - place % 8) & 1) != 0;
+}
+
+TEST(BitRow, CountsAndFindsAsIfItLookedAtOneBitAfterTheOther) {
+  std::mt19937_64 random(1);
+  for (int round = 0; round < 2000; ++round) {
+    std::string row(1 + random() % 600, random() % 2 == 0 ? '\0' : '\xff');
+    for (uint64_t changes = random() % 4; changes > 0; --changes) {
+      row[random() % row.size()] = static_cast<char>(random());
+    }
+    BitRange range{random() % (row.size() * 8), random() % (row.size() * 8)};
+    if (range.first > range.last) std::swap(range.first, range.last);
+    uint64_t count = 0;
+    std::optional<uint64_t> first_set;
+    std::optional<uint64_t> first_clear;
+    for (uint64_t place = range.first; place <= range.last; ++place) {
+      const bool set = bit_of(row, place);
+      count += set ? 1 : 0;
+      if (set && !first_set) first_set = place;
+      if (!set && !first_clear) first_clear = place;
+    }
+    ASSERT_EQ(server::bitmap::count_bits(row, range), count);
+    ASSERT_EQ(server::bitmap::find_bit(row, range, true), first_set);
+    ASSERT_EQ(server::bitmap::find_bit(row, range, false), first_clear);
+  }
+}
+
+// Reading the string a million times would take hours, on every replica.
+TEST(Bitop, TakesNoLongerWhenOneStringIsNamedAMillionTimes) {
+  DataWorld world;
+  world.run("SETBIT long 80000000 1");
+  std::vector<std::string> words = {"BITOP", "XOR", "result"};
+  words.resize(words.size() + 1'000'000, "long");
+  EXPECT_EQ(world.call(words), "10000001");
+  EXPECT_EQ(world.run("BITCOUNT result"), "0");
+  words.emplace_back("long");
+  world.call(words);
+  EXPECT_EQ(world.run("BITCOUNT result"), "1");
+  words[1] = "AND";
+  world.call(words);
+  EXPECT_EQ(world.run("BITCOUNT result"), "1");
+}
+
+// Reading the long string again for each absent key would take hours.
+TEST(Bitmaps, AreCombinedWithManyAbsentKeysInNoTime) {
+  DataWorld world;
+  world.run("SETBIT long 80000007 1");
+  world.run("SETBIT short 7 1");
+  for (const auto& [operation, bits] :
+       std::vector<std::pair<std::string, std::string>>{{"OR", "2"}, {"XOR", "2"}, {"AND", "0"}}) {
+    std::vector<std::string> words = {"BITOP", operation, "result", "short", "long"};
+    for (int i = 0; i < 100'000; ++i) words.push_back("absent" + std::to_string(i));
+    EXPECT_EQ(world.call(words), "10000001");
+    EXPECT_EQ(world.run("BITCOUNT result"), bits) << operation;
+  }
+}
+
+TEST(Bitmaps, TellBeforeTheLogHowFarTheyWouldGrow) {
+  DataWorld world;
+  world.run("SETBIT long 80000000 1");
+  const auto bytes = [&](const std::string& line) {
+    const std::vector<std::string> words = split_words(line);
+    const std::vector<std::string_view> args(words.begin(), words.end());
+    const auto* spec = server::CommandTable::instance().resolve(args);
+    return server::growth_of(*spec, args, 100, {.databases = world.databases}).bytes;
+  };
+  constexpr size_t kHalfOfAGigabyte = 512 << 20;
+  EXPECT_GE(bytes("SETBIT k 4294967295 1"), kHalfOfAGigabyte);
+  EXPECT_LE(bytes("SETBIT k 4294967296 1"), 4096u);  // only an error, so it needs no memory
+  EXPECT_GE(bytes("BITFIELD k GET u8 0 SET u8 4294967288 1"), kHalfOfAGigabyte);
+  EXPECT_LE(bytes("BITFIELD k GET u8 4294967288"), 4096u);
+  EXPECT_GE(bytes("BITOP NOT k long"), 10'000'000u);
+}
+
+// BITFIELD may write a few bytes after the greatest length of a string, as in Redis.
+TEST(Bitfield, StaysWithinTheLongestString) {
+  DataWorld world;
+  EXPECT_THAT(world.run("BITFIELD k SET u8 4294967289 1"), testing::StartsWith("-ERR bit offset"));
+  EXPECT_EQ(world.run("BITFIELD k GET u8 4294967289"), "[0]");
+}
+
+}  // namespace
+}  // namespace raftkv::test

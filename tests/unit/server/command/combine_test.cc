@@ -1,0 +1,43 @@
+// How long it takes to combine sets. All replicas have to do it.
+#include "tests/unit/server/command/data_world.h"
+
+namespace raftkv::test {
+namespace {
+
+// Reading the set again each time would take hours.
+TEST(CombineSets, LooksAtASetOnceHoweverOftenItIsNamed) {
+  DataWorld world;
+  std::vector<std::string> add = {"SADD", "s"};
+  for (int i = 0; i < 100'000; ++i) add.push_back(std::to_string(i));
+  world.call(add);
+  for (const auto& [command, left] : std::vector<std::pair<std::string, std::string>>{
+           {"SINTERSTORE", "100000"}, {"SUNIONSTORE", "100000"}, {"SDIFFSTORE", "0"}}) {
+    std::vector<std::string> words = {command, "d"};
+    words.resize(100'000, "s");
+    EXPECT_EQ(world.call(words), left) << command;
+  }
+  std::vector<std::string> sorted = {"ZINTERSTORE", "d", "17"};
+  sorted.resize(3 + 17, "s");
+  EXPECT_EQ(world.call(sorted), "-ERR a call can combine the same set 16 times at most");
+}
+
+TEST(CombineSets, SubtractsManySmallSets) {
+  DataWorld world;
+  for (int i = 0; i < 1000; ++i) world.run("SADD s " + std::to_string(i));
+  std::vector<std::string> others;
+  for (int i = 0; i < 40; ++i) {
+    others.push_back("t" + std::to_string(i));
+    world.run("SADD " + others.back() + " x " + std::to_string(i));
+  }
+  std::vector<std::string> plain = {"SDIFFSTORE", "d", "s"};
+  std::vector<std::string> sorted = {"ZDIFFSTORE", "z", "41", "s"};
+  for (std::vector<std::string>* words : {&plain, &sorted}) {
+    words->insert(words->end(), others.begin(), others.end());
+    EXPECT_EQ(world.call(*words), "960");
+  }
+  EXPECT_EQ(world.run("SISMEMBER d 39"), "0");
+  EXPECT_EQ(world.run("ZSCORE z 40"), "'1'");
+}
+
+}  // namespace
+}  // namespace raftkv::test

@@ -1,0 +1,414 @@
+#include "server/health/findings.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+namespace raftkv::server {
+namespace {
+
+using testing::ElementsAre;
+using testing::Field;
+using testing::HasSubstr;
+using testing::SizeIs;
+
+// The facts about a cluster of so many voters, as its leader, node 1, sees them.
+ClusterFacts cluster_of(uint64_t nodes) {
+  ClusterFacts facts{.self = 1, .leader = 1};
+  for (uint64_t id = 1; id <= nodes; ++id) facts.members.push_back({.id = id, .told = NodeFacts{}});
+  return facts;
+}
+
+void silence(ClusterFacts& facts, std::initializer_list<uint64_t> ids, uint64_t seconds = 12) {
+  for (uint64_t id : ids) {
+    facts.members[id - 1].answers = false;
+    facts.members[id - 1].silent_us = seconds * 1'000'000;
+  }
+}
+
+Finding first(const ClusterFacts& facts) {
+  return findings(facts).front();
+}
+
+TEST(Findings, AQuietClusterIsToldInOneSentence) {
+  EXPECT_THAT(findings(cluster_of(3)), SizeIs(1));
+  EXPECT_EQ(first(cluster_of(3)).severity, Severity::kGood);
+  EXPECT_EQ(first(cluster_of(3)).what,
+            "All is well: n1 leads, 3 of 3 nodes answer. One may be taken down.");
+  EXPECT_EQ(first(cluster_of(5)).what,
+            "All is well: n1 leads, 5 of 5 nodes answer. Two may be taken down.");
+  EXPECT_EQ(first(cluster_of(1)).what, "All is well: n1 serves alone, and may not be taken down.");
+}
+
+TEST(Findings, ASilentNodeIsNamedAndWhatMayStillFail) {
+  ClusterFacts facts = cluster_of(3);
+  silence(facts, {3});
+  EXPECT_EQ(first(facts).severity, Severity::kWarning);
+  EXPECT_EQ(first(facts).what,
+            "n3 has not answered for 12 s. n1 leads, 2 of 3 nodes answer. No other node may be "
+            "taken down.");
+  EXPECT_THAT(first(facts).advice, HasSubstr("Start n3 again."));
+  facts = cluster_of(5);
+  silence(facts, {2}, 300);
+  EXPECT_EQ(first(facts).what,
+            "n2 has not answered for 5 min. n1 leads, 4 of 5 nodes answer. One more may be taken "
+            "down.");
+}
+
+TEST(Findings, WithoutAMajorityItSaysWhomToStart) {
+  ClusterFacts facts = cluster_of(3);
+  facts.leader = 0;
+  silence(facts, {2, 3});
+  EXPECT_EQ(first(facts).severity, Severity::kError);
+  EXPECT_EQ(
+      first(facts).what,
+      "No majority: n2 and n3 have not answered for 12 s. Nothing can be written through n1.");
+  EXPECT_THAT(first(facts).advice, HasSubstr("Start one of n2 and n3"));
+  // A leader that has not noticed this yet can't write either.
+  facts.leader = 1;
+  EXPECT_THAT(first(facts).what, HasSubstr("No majority"));
+  facts = cluster_of(2);
+  silence(facts, {2});
+  EXPECT_THAT(first(facts).advice, HasSubstr("Start n2,"));
+}
+
+TEST(Findings, AnElectionIsNoReasonToActUnlessItLasts) {
+  ClusterFacts facts = cluster_of(3);
+  facts.leader = 0;
+  facts.leaderless_us = 500'000;
+  EXPECT_EQ(first(facts).severity, Severity::kWarning);
+  EXPECT_THAT(first(facts).what, HasSubstr("electing"));
+  facts.leaderless_us = 7'000'000;
+  EXPECT_EQ(first(facts).severity, Severity::kError);
+  EXPECT_THAT(first(facts).what, HasSubstr("No leader for 7 s"));
+}
+
+TEST(Findings, ANodeThatAloneHearsNoLeaderDoesNotSpeakForTheOthers) {
+  ClusterFacts facts = cluster_of(3);
+  facts.leader = 0;
+  facts.leaderless_us = 7'000'000;
+  silence(facts, {2}, 7);
+  facts.members[2].told->leader = 2;
+  EXPECT_EQ(first(facts).severity, Severity::kWarning);
+  EXPECT_EQ(first(facts).what,
+            "n1 has not heard the leader, n2, for 7 s. Nothing can be written through n1.");
+  facts.members[2].told->leader = 0;
+  EXPECT_THAT(first(facts).what, HasSubstr("No leader for 7 s"));
+}
+
+TEST(Findings, ANodeThatOnlyTheLeaderMissesIsMissing) {
+  ClusterFacts facts = cluster_of(3);
+  facts.leader = 2;
+  silence(facts, {3}, 0);
+  EXPECT_EQ(first(facts).what,
+            "n3 does not answer the leader. n2 leads, 2 of 3 nodes answer. No other node may be "
+            "taken down.");
+  EXPECT_EQ(first(facts).advice, "Mend the network between n3 and n2.");
+}
+
+TEST(Findings, AllIsNotWellWhileWritesWait) {
+  ClusterFacts facts = cluster_of(3);
+  NodeFacts& leader = *facts.members[0].told;
+  leader.leader = 1;
+  leader.write_wait_us = 2'900'000;
+  EXPECT_EQ(first(facts).severity, Severity::kGood);
+  leader.write_wait_us = 22'000'000;
+  EXPECT_EQ(first(facts).severity, Severity::kError);
+  EXPECT_EQ(first(facts).what, "Writes do not get through: the oldest has waited for 22 s.");
+  EXPECT_THAT(first(facts).advice, HasSubstr("a long command"));
+  facts.members[1].behind = facts.members[2].behind = 1;
+  EXPECT_THAT(first(facts).advice, HasSubstr("n2 and n3 have not stored it"));
+  leader.pauses_writes = true;
+  EXPECT_THAT(first(facts).what, HasSubstr("n1 holds all writes back"));
+  leader.long_script = true;
+  EXPECT_THAT(first(facts).advice, HasSubstr("SCRIPT KILL"));
+  // What a node said of its writes before another one led.
+  facts.members[0].told->leader = 2;
+  EXPECT_EQ(first(facts).severity, Severity::kGood);
+}
+
+TEST(Findings, AllIsNotWellIfVotersDoNotHearEachOther) {
+  ClusterFacts facts = cluster_of(3);
+  facts.members[1].told->unheard = {3};
+  facts.members[2].told->unheard = {2};
+  EXPECT_EQ(first(facts).severity, Severity::kWarning);
+  EXPECT_THAT(first(facts).what, HasSubstr("n2 does not hear n3; n3 does not hear n2."));
+  facts.members[2].role = MemberRole::kLearner;
+  EXPECT_EQ(first(facts).severity, Severity::kGood) << "no election needs a learner";
+  facts.members[2].role = MemberRole::kVoter;
+  silence(facts, {3});
+  EXPECT_THAT(findings(facts), ElementsAre(Field(&Finding::what, HasSubstr("has not answered"))));
+}
+
+TEST(Findings, ANodeWithAFullDiskDoesNotMakeUpForAnother) {
+  ClusterFacts facts = cluster_of(5);
+  facts.members[2].told->disk_full = true;
+  EXPECT_THAT(first(facts).what, HasSubstr("One may be taken down."));
+  silence(facts, {2});
+  EXPECT_THAT(first(facts).what, HasSubstr("No other node may be taken down."));
+}
+
+TEST(Findings, AWarningAlsoSaysWhoLeadsAndWhetherANodeMayBeTakenDown) {
+  ClusterFacts facts = cluster_of(3);
+  facts.members[1].told->open_to_network = true;
+  EXPECT_THAT(first(facts).what,
+              HasSubstr("mode is off. n1 leads, 3 of 3 nodes answer. One may be taken down."));
+  facts.members[1].told->unheard = {3};
+  EXPECT_THAT(first(facts).what, HasSubstr("None may be taken down."));
+  facts = cluster_of(4);
+  facts.members[3].told->loading = true;
+  EXPECT_THAT(first(facts).what, HasSubstr("None may be taken down."));
+  facts.members[3].role = MemberRole::kLearner;
+  EXPECT_THAT(first(facts).what, HasSubstr("One may be taken down."));
+}
+
+TEST(Findings, LearnersDoNotCount) {
+  ClusterFacts facts = cluster_of(4);
+  facts.members[3].role = MemberRole::kLearner;
+  EXPECT_THAT(first(facts).what, HasSubstr("One may be taken down."));
+  silence(facts, {4});
+  EXPECT_THAT(first(facts).what, HasSubstr("One more may be taken down."));
+}
+
+TEST(Findings, WhoeverIsNoMemberHearsOnlyThat) {
+  ClusterFacts facts = cluster_of(0);
+  facts.belonging = MembershipState::kWaiting;
+  EXPECT_THAT(findings(facts), ElementsAre(Field(&Finding::what, HasSubstr("waits to be added"))));
+  facts.belonging = MembershipState::kRemoved;
+  EXPECT_THAT(findings(facts), ElementsAre(Field(&Finding::severity, Severity::kError)));
+}
+
+TEST(Findings, TheGravestComesFirst) {
+  ClusterFacts facts = cluster_of(3);
+  silence(facts, {2});
+  facts.members[2].told->loading = true;
+  facts.members[0].told->disk_full = true;
+  const auto all = findings(facts);
+  ASSERT_THAT(all, SizeIs(3));
+  EXPECT_THAT(all[0].what, HasSubstr("The disk of n1 is full or nearly so: writes are refused."));
+  EXPECT_THAT(all[1].what, HasSubstr("n2 has not answered"));
+  EXPECT_THAT(all[2].what, HasSubstr("n3 is loading"));
+}
+
+TEST(Findings, NotesDoNotDisturbThePeace) {
+  ClusterFacts facts = cluster_of(4);
+  facts.members[0].told->release = "0.1.0";
+  facts.members[1].told->release = "0.2.0";
+  const auto all = findings(facts);
+  ASSERT_THAT(all, SizeIs(3));
+  EXPECT_EQ(all[0].severity, Severity::kGood);
+  EXPECT_THAT(all[1].what, HasSubstr("4 voters survive"));
+  EXPECT_EQ(all[2].what, "n1 runs release 0.1.0, n2 runs 0.2.0.");
+}
+
+// The findings about a cluster of three, without those that say that all is well.
+struct FindingsOfThree : testing::Test {
+  FindingsOfThree() { facts.now_s = 1'700'000'000; }
+  NodeFacts& told(uint64_t id) { return *facts.members[id - 1].told; }
+  // The only finding, without the words on who leads.
+  Finding only() {
+    std::vector<Finding> all = findings(facts);
+    std::erase_if(all, [](const Finding& one) { return one.severity == Severity::kGood; });
+    EXPECT_THAT(all, SizeIs(1));
+    if (all.empty()) return {};
+    all[0].what = all[0].what.substr(0, all[0].what.find(" n1 leads, "));
+    return all[0];
+  }
+
+  ClusterFacts facts = cluster_of(3);
+};
+
+TEST_F(FindingsOfThree, ANodeThatStaysBehindIsNamedHoweverFewTheEntriesAre) {
+  facts.members[1].behind = 3;
+  facts.members[1].behind_s = 10;
+  EXPECT_THAT(findings(facts), SizeIs(1));
+  facts.members[1].behind_s = 42;
+  EXPECT_EQ(only().what, "n2 is 3 log entries and 42 s behind.");
+  EXPECT_EQ(only().rule, "behind");
+  EXPECT_EQ(only().node, 2);
+  facts.members[1] = {.id = 2, .behind = 200'000, .told = NodeFacts{}};
+  EXPECT_EQ(only().what, "n2 is 200000 log entries behind.");
+}
+
+TEST_F(FindingsOfThree, TheClockThatDiffersFromMostIsNamed) {
+  for (uint64_t id = 1; id <= 3; ++id) told(id).wall_us = 1;
+  facts.members[0].clock_us = 0;
+  facts.members[1].clock_us = 100'000;
+  facts.members[2].clock_us = 2'300'000;
+  EXPECT_EQ(only().what, "The clock of n3 is 2.2 s ahead of that of n2.");
+  // What n1 sees if its own clock is wrong.
+  facts.members[1].clock_us = 9'000'000;
+  facts.members[2].clock_us = 9'010'000;
+  EXPECT_EQ(only().what, "The clock of n1 is 9.0 s behind that of n2.");
+  // An older release does not send the time of its clock.
+  told(1).wall_us = 0;
+  EXPECT_THAT(findings(facts), SizeIs(1));
+}
+
+TEST_F(FindingsOfThree, SettingsThatDifferAreToldWithTheirValues) {
+  for (uint64_t id = 1; id <= 3; ++id) told(id).settings = {{"maxclients", "10000"}};
+  EXPECT_THAT(findings(facts), SizeIs(1));
+  told(2).settings["maxclients"] = "500";
+  EXPECT_EQ(only().what,
+            "The setting maxclients is not the same on all nodes: 10000 on n1 and n3, 500 on n2.");
+  EXPECT_EQ(only().severity, Severity::kNote);
+  EXPECT_THAT(only().advice, HasSubstr("each node goes by its own"));
+  told(2).settings = {{"maxclients", "10000"}, {"max_entry_bytes", "1"}};
+  told(3).settings["max_entry_bytes"] = "2";
+  EXPECT_THAT(only().advice, HasSubstr("the one of the node that leads counts"));
+  told(3).settings.erase("max_entry_bytes");
+  // A release that does not know a setting does not count as different.
+  told(2).settings.clear();
+  EXPECT_THAT(findings(facts), SizeIs(1));
+  for (uint64_t id = 1; id <= 3; ++id) {
+    told(id).settings = {{"requirepass", id == 3 ? "(none)" : "(not shown)"}};
+  }
+  EXPECT_EQ(only().severity, Severity::kWarning) << "a failover would lock clients out";
+}
+
+TEST_F(FindingsOfThree, MemoryIsJudgedByTheMemberThatHasLeast) {
+  told(1).memory_bytes = 950;
+  told(1).memory_max_bytes = 4000;
+  EXPECT_THAT(findings(facts), SizeIs(1));
+  told(3).memory_max_bytes = 1000;
+  EXPECT_EQ(only().what, "The data take 950B of the 1000B that n3 allows.");
+  EXPECT_EQ(only().severity, Severity::kWarning);
+  told(1).memory_bytes = 1000;
+  EXPECT_THAT(only().what, HasSubstr("writes that need memory are refused"));
+  EXPECT_EQ(only().severity, Severity::kError);
+  told(3).settings["maxmemory-policy"] = "allkeys-lru";
+  EXPECT_THAT(findings(facts), SizeIs(1)) << "a cache is meant to be full";
+}
+
+TEST_F(FindingsOfThree, ARefusedWriteIsAnErrorOnlyIfSmallWritesAreRefusedToo) {
+  told(1).memory_bytes = 500;
+  told(1).memory_max_bytes = 1000;
+  told(1).lacks_memory = true;
+  EXPECT_THAT(only().what, HasSubstr("500B of the 1000B that n1 allows. A write was just refused"));
+  EXPECT_EQ(only().severity, Severity::kWarning);
+  told(1).memory_bytes = 990;
+  EXPECT_EQ(only().severity, Severity::kError);
+  told(1).settings["maxmemory-policy"] = "allkeys-lru";
+  EXPECT_EQ(only().severity, Severity::kWarning);
+  told(1).settings["maxmemory-policy"] = "volatile-lru";
+  EXPECT_EQ(only().severity, Severity::kError);
+}
+
+TEST_F(FindingsOfThree, VotersThatShareAMachineFailTogether) {
+  told(1).machine = "a";
+  told(2).machine = "b";
+  told(3).machine = "c";
+  EXPECT_THAT(findings(facts), SizeIs(1));
+  told(3).machine = "b";
+  EXPECT_EQ(only().what, "n2 and n3 run on one machine: if it fails, nothing can be written.");
+  told(1).machine = "b";
+  EXPECT_THAT(only().what, HasSubstr("All voters run on one machine"));
+  // In a cluster of five, two voters may fail.
+  facts = cluster_of(5);
+  told(1).machine = told(2).machine = "a";
+  EXPECT_THAT(findings(facts), SizeIs(1));
+  told(3).machine = "a";
+  EXPECT_EQ(only().rule, "one-machine");
+}
+
+TEST_F(FindingsOfThree, NodesThatAreOpenToTheirNetworkAreToldInOneSentence) {
+  for (uint64_t id = 1; id <= 3; ++id) told(id).open_to_network = true;
+  EXPECT_THAT(only().what, HasSubstr("n1, n2 and n3 let everybody in their network read"));
+  EXPECT_EQ(only().severity, Severity::kWarning);
+}
+
+TEST_F(FindingsOfThree, EachTroubleOfANodeHasARule) {
+  const auto rule_of = [this](auto set) {
+    facts.members[1].told = NodeFacts{};
+    set(told(2));
+    const Finding finding = only();
+    EXPECT_EQ(finding.node, 2);
+    EXPECT_THAT(finding.what, HasSubstr("n2"));
+    EXPECT_NE(finding.advice, "");
+    return std::string(finding.rule);
+  };
+  EXPECT_EQ(rule_of([](NodeFacts& n2) { n2.disk_full = true; }), "disk-full");
+  EXPECT_EQ(rule_of([](NodeFacts& n2) { n2.free_bytes = 500 << 20; }), "disk-space");
+  EXPECT_EQ(rule_of([](NodeFacts& n2) { n2.sync_minute_p99_us = 30'000; }), "disk-slow");
+  EXPECT_EQ(rule_of([](NodeFacts& n2) { n2.snapshot_error = "no room"; }), "snapshot");
+  EXPECT_EQ(rule_of([](NodeFacts& n2) {
+              n2.log_bytes = uint64_t{5} << 30;
+              n2.snapshot_log_bytes = uint64_t{1} << 30;
+            }),
+            "snapshot");
+  EXPECT_EQ(rule_of([](NodeFacts& n2) {
+              n2.resident_bytes = 950;
+              n2.usable_bytes = 1000;
+            }),
+            "process-memory");
+  EXPECT_EQ(rule_of([](NodeFacts& n2) {
+              n2.clients = 95;
+              n2.settings["maxclients"] = "100";
+            }),
+            "clients");
+  EXPECT_EQ(rule_of([](NodeFacts& n2) { n2.open_to_network = true; }), "open");
+  EXPECT_EQ(rule_of([](NodeFacts& n2) {
+              n2.clients_fit = 768;
+              n2.settings["maxclients"] = "10000";
+            }),
+            "open-files");
+  EXPECT_EQ(rule_of([](NodeFacts& n2) { n2.repairing = true; }), "repairing");
+  EXPECT_EQ(rule_of([](NodeFacts& n2) { n2.differed_s = 1'699'990'000; }), "differed");
+  told(2) = {.differed_s = 1'600'000'000};
+  EXPECT_THAT(findings(facts), SizeIs(1)) << "that is long ago";
+}
+
+TEST(Findings, WhyANodeIsSilentIsToldIfItIsKnown) {
+  ClusterFacts facts = cluster_of(3);
+  silence(facts, {3});
+  facts.members[2].last_error = "connection refused";
+  EXPECT_THAT(first(facts).what,
+              HasSubstr("n3 has not answered for 12 s (connection refused). n1 leads"));
+  EXPECT_EQ(first(facts).node, 3);
+}
+
+TEST(NodeFacts, SurviveTheirJourney) {
+  const NodeFacts facts{.release = "0.1.0",
+                        .http = "127.0.0.1:8001",
+                        .uptime_s = 1,
+                        .applied = 2,
+                        .commit = 3,
+                        .free_bytes = 4,
+                        .memory_bytes = 5,
+                        .loading = true,
+                        .disk_full = true,
+                        .commands = 6,
+                        .median_us = 7,
+                        .p99_us = 8,
+                        .sync_p99_us = 9,
+                        .followers = {{2, 10}, {3, 11}},
+                        .wall_us = 12,
+                        .sync_minute_p99_us = 13,
+                        .memory_max_bytes = 14,
+                        .resident_bytes = 15,
+                        .usable_bytes = 16,
+                        .clients = 17,
+                        .log_bytes = 18,
+                        .snapshot_log_bytes = 19,
+                        .differed_s = 20,
+                        .open_to_network = true,
+                        .repairing = true,
+                        .machine = "0f8d",
+                        .snapshot_error = "no room",
+                        .clients_fit = 21,
+                        .settings = {{"read_mode", "lease"}, {"timeout", "0"}},
+                        .leader = 22,
+                        .write_wait_us = 23,
+                        .pauses_writes = true,
+                        .lacks_memory = true,
+                        .long_script = true,
+                        .unheard = {24, 25}};
+  const std::string note = encode_node_facts(facts);
+  EXPECT_EQ(decode_node_facts(note), facts);
+  // Another kind of message, and one that is cut off.
+  EXPECT_EQ(decode_node_facts("\x01" + note.substr(1)), std::nullopt);
+  EXPECT_EQ(decode_node_facts(std::string_view(note).substr(0, note.size() - 1)), std::nullopt);
+  EXPECT_EQ(decode_node_facts(""), std::nullopt);
+}
+
+}  // namespace
+}  // namespace raftkv::server

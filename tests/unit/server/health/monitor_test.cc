@@ -1,0 +1,372 @@
+#include "server/health/monitor.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "server/health/event_watch.h"
+#include "tests/support/fake_host.h"
+
+namespace raftkv::server {
+namespace {
+
+using testing::ElementsAre;
+using testing::HasSubstr;
+using testing::IsEmpty;
+using testing::SizeIs;
+
+constexpr uint64_t kSecond = 1'000'000;
+
+struct MonitorTest : testing::Test {
+  void pass(uint64_t us) {
+    host.monotonic_us_field += us;
+    host.wall_us_field += us;
+    monitor.tick(host.monotonic_us_field);
+  }
+  // Gives the monitor the facts that node `from` sends.
+  void hear(uint64_t from, const NodeFacts& facts) { monitor.hear(from, encode_node_facts(facts)); }
+
+  test::FakeHost host;
+  ProcessFacts process;
+  std::vector<std::pair<uint64_t, std::string>> sent;
+  Monitor monitor{host, process, "127.0.0.1:8001", [this](uint64_t to, std::string note) {
+                    sent.emplace_back(to, std::move(note));
+                  }};
+};
+
+TEST_F(MonitorTest, TellsEachOtherMemberTwiceASecond) {
+  pass(kSecond / 2);
+  sent.clear();
+  for (int i = 0; i < 4; ++i) pass(kSecond / 2);
+  EXPECT_THAT(sent, SizeIs(8));
+  EXPECT_EQ(sent[0].first, 2);
+  EXPECT_EQ(sent[1].first, 3);
+  EXPECT_EQ(decode_node_facts(sent[0].second)->http, "127.0.0.1:8001");
+}
+
+TEST_F(MonitorTest, CountsWhatTheLastSecondBrought) {
+  pass(kSecond);
+  host.stats_field.commands_processed += 500;
+  process.replies.add(3000);
+  pass(kSecond);
+  const Sample& sample = monitor.history().samples().back();
+  EXPECT_EQ(sample.commands, 500);
+  EXPECT_NEAR(static_cast<double>(sample.p99_us), 3000, 600);
+  // CONFIG RESETSTAT resets the counters.
+  host.stats_field.reset();
+  pass(kSecond);
+  EXPECT_EQ(monitor.history().samples().back().commands, 0);
+  EXPECT_EQ(monitor.history().samples().back().p99_us, 0);
+}
+
+TEST_F(MonitorTest, GoesOnMeasuringWhenTheClockIsSetBack) {
+  for (int i = 0; i < 5; ++i) pass(kSecond);
+  host.wall_us_field -= 3 * kSecond;
+  pass(kSecond);
+  EXPECT_THAT(monitor.history().samples(), SizeIs(3)) << "those of the future are forgotten";
+  EXPECT_EQ(monitor.history().samples().back().second, host.wall_us_field / kSecond);
+}
+
+TEST_F(MonitorTest, AFollowerShowsWhatTheLeaderMeasures) {
+  host.lead(2);
+  pass(kSecond);
+  hear(2, {.commands = 70, .median_us = 5, .p99_us = 9, .followers = {{1, 0}, {3, 44}}});
+  hear(3, {.commands = 30, .p99_us = 1000});
+  pass(kSecond);
+  const Sample& sample = monitor.history().samples().back();
+  EXPECT_EQ(sample.leader, 2);
+  EXPECT_EQ(sample.commands, 100);
+  EXPECT_EQ(sample.p99_us, 9);
+  EXPECT_EQ(sample.behind, 44);
+  EXPECT_EQ(monitor.cluster().members[2].behind, 44);
+}
+
+TEST_F(MonitorTest, WhoSaysNothingIsSilent) {
+  host.lead(2);
+  pass(kSecond);
+  hear(3, {});
+  EXPECT_TRUE(monitor.cluster().members[2].answers);
+  pass(kSecond);
+  EXPECT_TRUE(monitor.cluster().members[2].answers);
+  pass(kSecond);
+  EXPECT_FALSE(monitor.cluster().members[2].answers);
+  EXPECT_EQ(monitor.cluster().members[2].silent_us, 2 * kSecond);
+  EXPECT_TRUE(monitor.cluster().members[1].answers) << "this node hears it as its leader";
+}
+
+TEST_F(MonitorTest, ALateNoteDoesNotPutAClockBack) {
+  pass(kSecond);
+  const uint64_t now_us = host.wall_us_field;
+  hear(2, {.wall_us = now_us + 3 * kSecond});
+  hear(2, {.wall_us = now_us + kSecond});
+  EXPECT_EQ(monitor.cluster().members[1].clock_us, 3 * static_cast<int64_t>(kSecond));
+  for (int i = 0; i < 8; ++i) hear(2, {.wall_us = now_us - kSecond});
+  EXPECT_EQ(monitor.cluster().members[1].clock_us, -static_cast<int64_t>(kSecond))
+      << "it was set back";
+}
+
+TEST_F(MonitorTest, KnowsForHowLongAMemberHasBeenBehind) {
+  for (uint64_t commit = 100; commit <= 120; ++commit) {
+    host.status_field.commit = host.applied_field = commit;
+    pass(kSecond);
+  }
+  hear(2, {.applied = 120});
+  hear(3, {.applied = 105});
+  EXPECT_EQ(monitor.cluster().members[1].behind_s, 0);
+  EXPECT_EQ(monitor.cluster().members[2].behind_s, 14);
+}
+
+TEST_F(MonitorTest, TellsOfTheLastMinutesSyncs) {
+  host.disk_field.sync_histogram = std::vector<uint64_t>(18);
+  host.disk_field.sync_histogram[10] = 99;  // up to 102 ms
+  pass(kSecond);
+  EXPECT_EQ(monitor.own().sync_minute_p99_us, 0) << "one of a hundred is not known yet";
+  ++host.disk_field.sync_histogram[10];
+  pass(kSecond);
+  EXPECT_GT(monitor.own().sync_minute_p99_us, 50'000);
+  for (int i = 0; i < 61; ++i) pass(kSecond);
+  EXPECT_EQ(monitor.own().sync_minute_p99_us, 0);
+}
+
+TEST_F(MonitorTest, TellsTheSettingsThatOthersShouldHaveToo) {
+  host.settings_field = {{"maxclients", "77"}, {"dir", "/data"}, {"maxmemory", "5000"}};
+  pass(kSecond);
+  EXPECT_EQ(monitor.own().settings, (NodeFacts::Settings{{"maxclients", "77"}}));
+  EXPECT_EQ(monitor.own().memory_max_bytes, 5000);
+}
+
+TEST_F(MonitorTest, OnlyThoseWhoAnswerAreBehind) {
+  host.status_field.last = 1000;
+  host.status_field.peers[0].match = 990;
+  host.status_field.peers[1].active = false;
+  pass(kSecond);
+  EXPECT_EQ(monitor.history().samples().back().behind, 10);
+  EXPECT_EQ(monitor.cluster().members[1].behind, 10);
+  EXPECT_EQ(monitor.cluster().members[2].behind, std::nullopt);
+}
+
+TEST_F(MonitorTest, ALeaderAsksItsOwnBook) {
+  pass(kSecond);
+  host.status_field.peers[0].active = false;
+  hear(2, {});
+  EXPECT_FALSE(monitor.cluster().members[1].answers);
+  EXPECT_TRUE(monitor.cluster().members[2].answers);
+}
+
+TEST_F(MonitorTest, AFollowerAsksTheLeadersBookWhoAnswers) {
+  host.lead(2);
+  pass(kSecond);
+  hear(3, {});
+  hear(2, {.followers = {{1, 0}}});
+  EXPECT_TRUE(monitor.cluster().members[2].answers) << "n2 did not say that it leads";
+  hear(2, {.followers = {{1, 0}}, .leader = 2});
+  EXPECT_FALSE(monitor.cluster().members[2].answers);
+  hear(2, {.followers = {{1, 0}, {3, 0}}, .leader = 2});
+  EXPECT_TRUE(monitor.cluster().members[2].answers);
+  hear(2, {.followers = {{3, 0}}, .leader = 2});
+  EXPECT_FALSE(monitor.cluster().members[0].answers)
+      << "this node hears n2, but n2 does not hear it";
+}
+
+TEST_F(MonitorTest, AMemberThatOnlyThisNodeMissesAnswersAndIsNamedToTheOthers) {
+  host.lead(2);
+  const auto unheard_after = [this](int seconds) {
+    for (int i = 0; i < seconds; ++i) {
+      hear(2, {.followers = {{1, 0}, {3, 0}}, .leader = 2});
+      pass(kSecond);
+    }
+    return decode_node_facts(sent.back().second)->unheard;
+  };
+  // n3 was down for long, and has reached the leader first.
+  pass(60 * kSecond);
+  EXPECT_THAT(unheard_after(3), IsEmpty());
+  EXPECT_THAT(unheard_after(1), ElementsAre(3));
+  EXPECT_TRUE(monitor.cluster().members[2].answers);
+  hear(2, {.followers = {{1, 0}}, .leader = 2});
+  EXPECT_FALSE(monitor.cluster().members[2].answers) << "the leader misses it, too";
+  hear(3, {});
+  EXPECT_THAT(unheard_after(1), IsEmpty());
+}
+
+TEST_F(MonitorTest, ALeaderTellsForHowLongItsOldestWriteHasWaited) {
+  // Under load there always is an entry that is not applied yet.
+  for (uint64_t index = 1; index <= 10; ++index) {
+    host.status_field.last = index;
+    host.applied_field = index - 1;
+    pass(kSecond);
+    EXPECT_LE(monitor.own().write_wait_us, kSecond);
+  }
+  for (int i = 0; i < 5; ++i) pass(kSecond);
+  EXPECT_GE(monitor.own().write_wait_us, 5 * kSecond);
+  host.lead(2);
+  pass(kSecond);
+  EXPECT_EQ(monitor.own().write_wait_us, 0);
+  EXPECT_EQ(monitor.own().leader, 2);
+}
+
+TEST_F(MonitorTest, TellsThatWritesAreHeldBackOrRefused) {
+  pass(kSecond);
+  EXPECT_FALSE(monitor.own().pauses_writes || monitor.own().lacks_memory);
+  host.pause_field.hold_writes(host.monotonic_us_field + 5 * kSecond);
+  host.stats_field.errors["OOM"] = 1;
+  pass(kSecond);
+  EXPECT_TRUE(monitor.own().pauses_writes && monitor.own().lacks_memory);
+  for (int i = 0; i < 10; ++i) pass(kSecond);
+  EXPECT_FALSE(monitor.own().pauses_writes || monitor.own().lacks_memory);
+}
+
+TEST_F(MonitorTest, AFollowerHasCaughtUpOnceItHasWhatItsLeaderHad) {
+  host.lead(2);
+  host.applied_field = 50;
+  pass(kSecond);
+  EXPECT_FALSE(monitor.caught_up()) << "nobody knows how far the leader is";
+  hear(2, {.commit = 100});
+  pass(kSecond);
+  EXPECT_FALSE(monitor.caught_up());
+  host.applied_field = 100;
+  hear(2, {.commit = 200});
+  pass(kSecond);
+  EXPECT_TRUE(monitor.caught_up());
+  host.lead(0);
+  pass(kSecond);
+  EXPECT_TRUE(monitor.caught_up()) << "it stays so";
+}
+
+TEST_F(MonitorTest, StrangersAreNotBelieved) {
+  hear(9, {.commands = 5});
+  pass(kSecond);
+  EXPECT_EQ(monitor.history().samples().back().commands, 0);
+  EXPECT_FALSE(monitor.hear(2, "\x01"));
+}
+
+struct EventWatchTest : testing::Test {
+  void lead(uint64_t leader, uint64_t term) {
+    host.lead(leader);
+    host.status_field.term = term;
+    now_us += kSecond;
+    if (watch.led_otherwise(term, leader)) watch.see_leadership(host.status_field, now_us);
+  }
+
+  test::FakeHost host;
+  uint64_t now_us = kSecond;
+  std::vector<std::string> told;
+  EventWatch watch{
+      [this](Severity, std::string_view, const std::string& text) { told.push_back(text); }};
+};
+
+TEST_F(EventWatchTest, TellsWhoLeadsAndWhyNot) {
+  lead(2, 5);
+  lead(2, 5);
+  lead(0, 5);
+  lead(0, 6);
+  lead(1, 6);
+  EXPECT_THAT(told,
+              ElementsAre("n2 leads in term 5.", "n2, the leader, is silent: an election follows.",
+                          "n1, this node, leads in term 6, after 2.0 s without a leader."));
+  told.clear();
+  host.status_field.last = host.status_field.durable = 7;
+  lead(0, 6);
+  EXPECT_THAT(told, ElementsAre(HasSubstr("no majority of the voters answered")));
+  lead(1, 7);
+  told.clear();
+  host.status_field.last = 8;
+  lead(0, 7);
+  EXPECT_THAT(told, ElementsAre(HasSubstr("its disk did not finish a sync")));
+  lead(1, 8);
+  told.clear();
+  lead(3, 9);
+  EXPECT_THAT(told, ElementsAre(HasSubstr("another one stands for election in term 9"),
+                                "n3 leads in term 9."));
+}
+
+TEST_F(EventWatchTest, TellsThatAnElectionIsAHandover) {
+  const auto told_in = [this](uint64_t term, uint64_t next_leader) {
+    told.clear();
+    lead(0, term);
+    lead(next_leader, term);
+    return told.at(0);
+  };
+  lead(1, 5);
+  watch.see_message({.from = 2, .to = 1, .term = 6, .body = raft::VoteRequest{.transfer = true}});
+  EXPECT_THAT(told_in(6, 2), HasSubstr("n1, this node, hands over its leadership"));
+  watch.see_message({.from = 2, .to = 1, .term = 6, .body = raft::TimeoutNow{}});
+  EXPECT_THAT(told_in(7, 3), HasSubstr("n2 hands over its leadership"));
+  // This node declines, and later the leader fails.
+  watch.see_message({.from = 3, .to = 1, .term = 7, .body = raft::TimeoutNow{}});
+  watch.see_message({.from = 2, .to = 1, .term = 8, .body = raft::VoteRequest{}});
+  EXPECT_THAT(told_in(8, 2), HasSubstr("A node stands for election in term 8"));
+}
+
+TEST_F(EventWatchTest, ComplainsOfSlownessNowAndThen) {
+  host.disk_field.sync_histogram = std::vector<uint64_t>(18);
+  watch.see(host, now_us);
+  host.disk_field.sync_histogram[10] = 5;  // up to 102 ms
+  watch.see(host, now_us += kSecond);
+  EXPECT_THAT(told, IsEmpty());
+  host.disk_field.sync_histogram[11] = 1;
+  watch.see(host, now_us += kSecond);
+  EXPECT_THAT(told, ElementsAre(HasSubstr("1 of the log's syncs took over 100 ms")));
+  told.clear();
+  host.disk_field.sync_histogram[11] = 4;
+  watch.see(host, now_us += kSecond);
+  EXPECT_THAT(told, IsEmpty());
+  watch.see(host, now_us += 10 * kSecond);
+  EXPECT_THAT(told, ElementsAre(HasSubstr("3 of the log's syncs")));
+  told.clear();
+  watch.see_turn(99'999, now_us);
+  watch.see_turn(250'000, now_us);
+  watch.see_turn(250'000, now_us + kSecond);
+  EXPECT_THAT(told, ElementsAre(HasSubstr("For 250 ms")));
+}
+
+TEST_F(EventWatchTest, TellsOnceWhoseDataDiffered) {
+  ClusterFacts cluster{.self = 1};
+  for (uint64_t id = 1; id <= 3; ++id) cluster.members.push_back({.id = id});
+  watch.see_members(cluster);
+  cluster.members[0].told = {.differed_s = 0};
+  cluster.members[1].told = {.differed_s = 1'600'000'000};
+  cluster.members[2].told = {.differed_s = 0};
+  watch.see_members(cluster);
+  EXPECT_THAT(told, IsEmpty()) << "that of n2 is older than what this node knows of it";
+  cluster.members[0].told->differed_s = 1'700'000'000;
+  cluster.members[2].told->differed_s = 1'700'000'000;
+  watch.see_members(cluster);
+  EXPECT_THAT(told, ElementsAre(HasSubstr("The data of n3 differed from the others'")));
+  watch.see_members(cluster);
+  EXPECT_THAT(told, SizeIs(1));
+  cluster.members[2].told->differed_s += 60;
+  watch.see_members(cluster);
+  EXPECT_THAT(told, SizeIs(2)) << "it has happened again";
+}
+
+TEST_F(EventWatchTest, TellsWhoHasDeletedAllKeys) {
+  watch.see_emptied("FLUSHALL", "10.0.0.7:51234", now_us);
+  EXPECT_THAT(told, ElementsAre("All keys were deleted: FLUSHALL by the client 10.0.0.7:51234."));
+  told.clear();
+  for (int i = 0; i < 3; ++i) watch.see_emptied("FLUSHDB", "10.0.0.8:1", now_us += kSecond);
+  watch.see(host, now_us);
+  EXPECT_THAT(told, IsEmpty());
+  watch.see(host, now_us += 10 * kSecond);
+  EXPECT_THAT(
+      told, ElementsAre(
+                "All keys of one database were deleted: FLUSHDB by the client 10.0.0.8:1, the last "
+                "of 3."));
+}
+
+TEST(EventLog, CutsALongText) {
+  EventLog log;
+  log.add(7, Severity::kNote, "x", std::string(1 << 20, 'y'));
+  EXPECT_THAT(log.all().back().text, SizeIs(EventLog::kTextBytesMax));
+  EXPECT_LT(log.all().back().text.capacity(), 4 * EventLog::kTextBytesMax);
+}
+
+TEST(EventLog, GivesEachEventATimeOfItsOwnAndForgetsTheOldest) {
+  EventLog log;
+  for (size_t i = 0; i < EventLog::kEventsMax + 5; ++i) log.add(7, Severity::kNote, "x", "y");
+  EXPECT_EQ(log.all().size(), EventLog::kEventsMax);
+  EXPECT_EQ(log.all().front().time_us, 12);
+  EXPECT_EQ(log.after(log.all().back().time_us), log.all().end());
+  EXPECT_EQ(log.after(log.all().back().time_us - 2) + 2, log.all().end());
+}
+
+}  // namespace
+}  // namespace raftkv::server

@@ -1,0 +1,352 @@
+// What scripts may do, what stops them, and that a script leaves nothing for the next one.
+// (tests/compat/differential/diff_scripts.py compares their replies with those of Redis.)
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <chrono>
+#include <ctime>
+#include <string>
+#include <vector>
+
+#include "server/lua/interpreter.h"
+#include "tests/support/cpu_time.h"
+
+namespace raftkv::lua {
+namespace {
+
+using testing::HasSubstr;
+using testing::StartsWith;
+
+class Answers final : public Caller {
+ public:
+  void call(std::span<const std::string_view> args, resp::ReplyWriter& reply) override {
+    calls.emplace_back(args[0]);
+    if (args[0] == "FAIL") return reply.error("ERR it failed");
+    if (args[0] == "LARGE") return reply.bulk(std::string(33 << 20, 'x'));
+    if (args[0] == "ALIKE") {
+      reply.array(alike.size());
+      for (const std::string& one : alike) reply.bulk(one);
+      return;
+    }
+    reply.bulk(args.back());
+  }
+  bool knows(std::span<const std::string_view>) override { return true; }
+  void log(int, std::string_view text) override { logged = text; }
+
+  std::vector<std::string> calls;
+  std::string logged;
+  std::vector<std::string> alike;
+};
+
+class Scripts : public testing::Test {
+ protected:
+  std::string run(const std::string& source, std::vector<std::string_view> arguments = {}) {
+    return run_by(interpreter, source, arguments);
+  }
+  std::string run_by(Interpreter& by, const std::string& source,
+                     std::vector<std::string_view> arguments = {}) {
+    const std::string sha = sha1_hex(source);
+    resp::ReplyBuffer out;
+    resp::ReplyWriter reply(out);
+    done =
+        by.run({.sha = sha, .source = source, .keys = {}, .arguments = arguments, .random_seed = 1},
+               answers, reply);
+    return out.str();
+  }
+
+  static uint64_t clock_ns() {
+    return static_cast<uint64_t>(std::chrono::steady_clock::now().time_since_epoch().count());
+  }
+
+  Interpreter interpreter{
+      {.run_us = 20'000, .memory_bytes = size_t{32} << 20, .clock_ns = clock_ns}};
+  // With more time, for scripts that must end for another reason.
+  Interpreter patient{
+      {.run_us = 60'000'000, .memory_bytes = size_t{32} << 20, .clock_ns = clock_ns}};
+  Answers answers;
+  bool done = true;
+};
+
+TEST_F(Scripts, AskTheCallerAndReturnValues) {
+  EXPECT_EQ(run("return redis.call('GET', ARGV[1])", {"k"}), "$1\r\nk\r\n");
+  EXPECT_EQ(run("return {1, 'a', {ok = 'fine'}, false}"),
+            "*4\r\n:1\r\n$1\r\na\r\n+fine\r\n$-1\r\n");
+  EXPECT_THAT(run("redis.call('FAIL') redis.call('NEXT')"), StartsWith("-ERR it failed script: "));
+  EXPECT_THAT(answers.calls, testing::ElementsAre("GET", "FAIL"));
+  EXPECT_TRUE(done);
+}
+
+TEST_F(Scripts, ReadSharedMetatablesAndChangeOnlyTheirOwn) {
+  EXPECT_EQ(run("return getmetatable('').__index.len('abc')"), ":3\r\n");
+  EXPECT_EQ(run("return setmetatable({}, {__index = {x = 4}}).x"), ":4\r\n");
+  for (const char* attempt :
+       {"setmetatable(_G, {})", "setmetatable(redis, {})", "getmetatable(_G).__index = {}",
+        "getmetatable('').__index = {}", "rawget(getmetatable(''), '__index').len = 1"}) {
+    EXPECT_THAT(run(attempt), HasSubstr("Attempt to modify a readonly table")) << attempt;
+  }
+}
+
+TEST_F(Scripts, LeaveNothingForTheNextOne) {
+  // The effect of each attempt must be gone afterwards.
+  for (const char* attempt : {"x = 1",
+                              "rawset(_G, 'x', 1)",
+                              "_G.x = 1",
+                              "redis.x = 1",
+                              "string.x = 1",
+                              "rawset(string, 'x', 1)",
+                              "getmetatable('').__index = {}",
+                              "getmetatable('').__index.x = 1",
+                              "setmetatable(_G, {__index = {x = 1}})",
+                              "table.insert(_G, 1)",
+                              "table.insert(string, 1)",
+                              "getmetatable(_G).__index = {}",
+                              "getmetatable(_G).__index.x = 1",
+                              "KEYS = {1}",
+                              "loadstring('x = 1')()",
+                              "coroutine.wrap(function() x = 1 end)()",
+                              "KEYS[1] = 1",
+                              "cjson.encode_max_depth(1)",
+                              "redis.setresp(3)",
+                              "collectgarbage('stop')",
+                              "for name, library in pairs(_G) do if type(library) == 'table' then "
+                              "library.x = 1 end end"}) {
+    run(attempt);
+    EXPECT_THAT(run("return x"), HasSubstr("nonexistent global variable 'x'")) << attempt;
+    EXPECT_EQ(run("return {#_G, #KEYS, ('x'):len()}"), "*3\r\n:0\r\n:0\r\n:1\r\n") << attempt;
+    EXPECT_EQ(run("return {redis.x or string.x or cjson.x or 0}"), "*1\r\n:0\r\n") << attempt;
+    EXPECT_EQ(run("return cjson.encode({{{1}}})"), "$7\r\n[[[1]]]\r\n") << attempt;
+  }
+}
+
+TEST_F(Scripts, CanNotRunByteCode) {
+  EXPECT_THAT(run("return {loadstring(string.dump(function() end))}"), StartsWith("*0"));
+  EXPECT_THAT(run("local s = string.dump(function() end) "
+                  "return {load(function() local t = s s = nil return t end)}"),
+              StartsWith("*0"));
+  EXPECT_THAT(run("\x1bLuaQ"), HasSubstr("byte code"));
+}
+
+TEST_F(Scripts, AreStoppedWhenTheirTimeIsOver) {
+  for (const char* endless : {
+           "while true do end",
+           "while true do pcall(function() while true do end end) end",
+           "while true do coroutine.wrap(function() while true do end end)() end",
+           "local function again() return again() end again()",
+           "local s = string.rep('x', 1000000) while true do local t = s .. 'y' end",
+           "while true do redis.call('GET', 'k') end",
+           "return string.rep('a', 100000):find(('.-'):rep(20) .. 'b')",
+           "return string.rep(' ', 1000000):gsub('%s+$x', '')",
+           "local t = {} for i = 1, 200000 do t[i] = -i end while true do table.sort(t) end",
+           "local t = {'x'} for i = 1, 60 do t = {t, t} end return t",
+           "local t = {'x'} for i = 1, 60 do t = {t, t} end return cjson.encode(t)",
+       }) {
+    EXPECT_THAT(run(endless), StartsWith("-ERR the script was stopped after 20 ms, ")) << endless;
+    EXPECT_FALSE(done);
+    EXPECT_EQ(run("return 1"), ":1\r\n");
+    EXPECT_TRUE(done);
+  }
+}
+
+// If the interpreter only counted instructions, these scripts would run for many seconds or for
+// ever.
+TEST_F(Scripts, AreStoppedSoonWhateverTakesTheirTime) {
+  const auto used_ms = [] {
+    timespec time{};
+    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
+    return time.tv_sec * 1000 + time.tv_nsec / 1'000'000;
+  };
+  for (const char* endless : {
+           "xpcall(function() while true do end end, function() while true do end end)",
+           "coroutine.wrap(function() xpcall(function() while true do end end, function() while "
+           "true do end end) end)()",
+           "return ('('):rep(4000000):find('%b()')",
+           "return ('a'):rep(4000000):find('[' .. ('b'):rep(4000000) .. ']')",
+           "local s = ('1'):rep(4000000) while true do local n = s + 0 end",
+           "local s = ('x'):rep(4000000) while true do redis.sha1hex(s) end",
+           "local t = {} for i = 1, 20000 do t[i] = {} end while true do collectgarbage() end",
+           "local s = '\\221\\0\\61\\9\\0' .. ('\\192'):rep(4000000) "
+           "while true do cmsgpack.unpack(s) end",
+           "table.insert({}, -2147483648, 1)",
+           "local s = 'return {1, 2, 3, 4' for i = 0, 27 do s = s .. ', [' .. 5 * 2 ^ i .. '] = 1' "
+           "end table.remove(loadstring(s .. '}')(), 1)",
+           "local s, t = ('x'):rep(2000000), {} for i = 1, 10000 do t[i] = s end table.sort(t)",
+           "return ('a'):rep(100000):gsub('', ('%0'):rep(1000000))",
+       }) {
+    const auto before_ms = used_ms();
+    EXPECT_THAT(run(endless), StartsWith("-ERR the script was stopped after 20 ms, ")) << endless;
+    EXPECT_LT(used_ms() - before_ms, 500) << endless;
+  }
+}
+
+// Lua's compiler needs seconds for this text.
+TEST_F(Scripts, AreStoppedWhileTheyAreCompiled) {
+  std::string slow = "local a return a";
+  for (int i = 0; i < 60'000; ++i) slow += " and a";
+  for (const std::string& source :
+       {slow, std::string("return loadstring('local a return a' .. (' and a'):rep(60000))")}) {
+    const double ms = test::cpu_ms(
+        [&] { EXPECT_THAT(run(source), StartsWith("-ERR the script was stopped after 20 ms, ")); });
+    EXPECT_LT(ms, 500);
+    EXPECT_FALSE(done);
+    EXPECT_EQ(run("return loadstring('return 1')()"), ":1\r\n");
+  }
+}
+
+// Lua's hash function leaves out the bytes in which these strings differ.
+std::vector<std::string> strings_of_one_hash() {
+  std::vector<std::string> alike(30'000, std::string(64, 'x'));
+  for (size_t i = 0; i < alike.size(); ++i) {
+    size_t rest = i;
+    for (const size_t place : {58, 59, 61, 62}) {
+      alike[i][place] = static_cast<char>('a' + rest % 16);
+      rest /= 16;
+    }
+  }
+  return alike;
+}
+
+TEST_F(Scripts, AreStoppedWhileTheyGetTheirArguments) {
+  const std::vector<std::string> alike = strings_of_one_hash();
+  const double ms = test::cpu_ms([&] {
+    EXPECT_THAT(run("return 1", {alike.begin(), alike.end()}),
+                StartsWith("-ERR the script was stopped after 20 ms, "));
+  });
+  EXPECT_LT(ms, 500);
+  EXPECT_EQ(run("return #ARGV", {"a", "b"}), ":2\r\n");
+}
+
+TEST_F(Scripts, AreStoppedWhileTheyGetRepliesOrDecode) {
+  answers.alike = strings_of_one_hash();
+  std::string json = "[";
+  for (const std::string& one : answers.alike) json += '"' + one + "\",";
+  json += "0]";
+  for (const char* slow : {"return #redis.call('ALIKE')", "return #cjson.decode(ARGV[1])"}) {
+    const double ms = test::cpu_ms([&] {
+      EXPECT_THAT(run(slow, {json}), StartsWith("-ERR the script was stopped after 20 ms, "));
+    });
+    EXPECT_LT(ms, 500) << slow;
+  }
+}
+
+TEST_F(Scripts, DecodeJsonAsCjsonDoes) {
+  const auto decoded = [this](std::string_view json, const std::string& settings = "") {
+    return run_by(patient,
+                  settings +
+                      " local ok, value = pcall(cjson.decode, ARGV[1]) "
+                      "return {ok = ok and cjson.encode(value) or value}",
+                  {json});
+  };
+  const std::pair<const char*, std::string> kCases[] = {
+      {R"( [1, -2.5e1, true, false, null, {"a": {}}] )", R"([1,-25,true,false,null,{"a":{}}])"},
+      {R"("a\n\/\u0041\u00e9\u20ac\ud83d\ude00")", "\"a\\n\\/A\u00e9\u20ac\U0001F600\""},
+      {"[0x10, +1]", "[16,1]"},
+      {"", "Expected value but found T_END at character 1"},
+      {"[1,]", "Expected value but found T_ARR_END at character 4"},
+      {"[1 2]", "Expected comma or array end but found T_NUMBER at character 4"},
+      {"{1:2}", "Expected object key string but found T_NUMBER at character 2"},
+      {"1 x", "Expected the end but found invalid token at character 3"},
+      {"-", "Expected value but found invalid number at character 1"},
+      {R"("ab)", "Expected value but found unexpected end of string at character 4"},
+      {R"("\x")", "Expected value but found invalid escape code at character 2"},
+      {R"("\ud83d")", "Expected value but found invalid unicode escape code at character 2"}};
+  for (const auto& [json, result] : kCases) EXPECT_EQ(decoded(json), "+" + result + "\r\n");
+  EXPECT_THAT(decoded("0x10", "cjson.decode_invalid_numbers(false)"), HasSubstr("invalid number"));
+  EXPECT_THAT(decoded("[[[]]]", "cjson.decode_max_depth(2)"), HasSubstr("structures (3) at"));
+  EXPECT_THAT(decoded(std::string(100'000, '['), "cjson.decode_max_depth(1e9)"),
+              HasSubstr("too many nested"));
+}
+
+TEST_F(Scripts, ResumeCoroutinesWithoutFreeMemory) {
+  const std::string prepare =
+      "local t, u = {}, {} for i = 1, 3000 do t[i] = 0 end for i = 1, 1000 do u[i] = 0 end "
+      "local function fill() "
+      "  pcall(function() for i = 1, 3000 do t[i] = ('x'):rep(200000) .. i end end) "
+      "  pcall(function() while true do t = {t} end end) "
+      "end "
+      "local made, wrapped = coroutine.create(function() end), coroutine.wrap(function() end) ";
+  for (const std::string call : {"coroutine.resume(made, ...)", "wrapped(...)"}) {
+    // The arguments of deep() make room on the stack of the script itself.
+    const std::string source =
+        prepare + "local function go(...) fill() return " + call +
+        " end local function deep(...) go(unpack(u)) end pcall(deep, unpack(t)) return 1";
+    EXPECT_THAT(run_by(patient, source), testing::AnyOf(":1\r\n", HasSubstr("more than 32 MB")));
+  }
+  EXPECT_EQ(
+      run("local f = coroutine.wrap(function(a) return a + coroutine.yield(a) end) "
+          "return {f(1), f(2), coroutine.resume(coroutine.create(function(a) return a end), 4)}"),
+      "*4\r\n:1\r\n:3\r\n:1\r\n:4\r\n");
+}
+
+TEST_F(Scripts, HandleErrorsByTheirOwnFunctions) {
+  EXPECT_EQ(run("return {xpcall(function() error('no', 0) end, function(e) return e .. '!' end)}"),
+            "*2\r\n$-1\r\n$3\r\nno!\r\n");
+  EXPECT_EQ(run("return {xpcall(function() return 1, 2 end, 0)}"), "*3\r\n:1\r\n:1\r\n:2\r\n");
+}
+
+TEST_F(Scripts, UnpackNoMoreValuesThanThereIsRoomFor) {
+  for (const char* range : {"-2, 2147483647", "0, 2147483647", "-2147483648, -2",
+                            "-2147483648, 2147483647", "1, 2147483647", "1, 8000"}) {
+    EXPECT_THAT(run("return {unpack({1, 2, 3}, " + std::string(range) + ")}"),
+                HasSubstr("too many results to unpack"))
+        << range;
+  }
+  EXPECT_EQ(run("return {unpack({1, 2, 3})}"), "*3\r\n:1\r\n:2\r\n:3\r\n");
+  EXPECT_EQ(run("return {unpack({1, 2, 3}, 2)}"), "*2\r\n:2\r\n:3\r\n");
+  EXPECT_EQ(run("return {unpack({1, 2, 3}, 1, -1)}"), "*0\r\n");
+  EXPECT_EQ(run("return select('#', unpack({}, -2147483648, -2147483646))"), ":3\r\n");
+}
+
+TEST_F(Scripts, GetNoMoreDigitsThanANumberHas) {
+  EXPECT_EQ(run("return bit.tohex(65535)"), "$8\r\n0000ffff\r\n");
+  EXPECT_EQ(run("return bit.tohex(65535, 3)"), "$3\r\nfff\r\n");
+  EXPECT_EQ(run("return bit.tohex(65535, -9)"), "$8\r\n0000FFFF\r\n");
+  for (const char* lowest : {"-2147483648", "2147483648", "'-2147483648'", "6442450944"}) {
+    EXPECT_EQ(run("return bit.tohex(65535, " + std::string(lowest) + ")"), "$8\r\n0000FFFF\r\n");
+  }
+}
+
+TEST_F(Scripts, AreStoppedWhenTheyNeedTooMuchMemory) {
+  for (const char* greedy : {
+           "return string.rep('x', 100000000)",
+           "local t = {} for i = 1, 1e9 do t[i] = string.rep('x', 100000) .. i end",
+           "local s, t = ('x'):rep(3000000), {} for i = 1, 30 do t[i] = 0 end "
+           "for i = 1, 30 do t[i] = cmsgpack.pack(i, s) end",
+       }) {
+    EXPECT_THAT(run_by(patient, greedy), HasSubstr("more than 32 MB")) << greedy;
+    EXPECT_FALSE(done);
+  }
+  EXPECT_EQ(run_by(patient, "return {pcall(string.rep, 'x', 100000000)}"),
+            "*2\r\n$-1\r\n$17\r\nnot enough memory\r\n");
+  EXPECT_THAT(run_by(patient, "return #redis.call('LARGE')"), HasSubstr("more than 32 MB"));
+}
+
+TEST_F(Scripts, CanNotMakeLongRepliesOfShortTables) {
+  const std::string doubled =
+      "local t = {string.rep('x', 1000000)} for i = 1, 6 do t = {t, t} end return ";
+  EXPECT_THAT(run_by(patient, doubled + "t"), HasSubstr("its reply has more than 32 MB"));
+  EXPECT_FALSE(done);
+  EXPECT_THAT(run_by(patient, doubled + "cjson.encode(t)"), HasSubstr("Cannot serialise"));
+  EXPECT_THAT(run_by(patient, doubled + "cmsgpack.pack(t)"), HasSubstr("too long"));
+  EXPECT_THAT(run_by(patient,
+                     "local key, t = ('x'):rep(1000000), {} for i = 1, 100 do t[i] = {[key] = 1} "
+                     "end return cjson.encode(t)"),
+              HasSubstr("Cannot serialise"));
+  EXPECT_THAT(
+      run_by(patient, "cjson.encode_sparse_array(false, 0) return cjson.encode({[100000000] = 1})"),
+      HasSubstr("Cannot serialise"));
+  EXPECT_EQ(run_by(patient, "cjson.encode_sparse_array(true) return cjson.encode({[1e8] = 1})"),
+            "$15\r\n{\"100000000\":1}\r\n");
+  EXPECT_EQ(run_by(patient, "return cjson.encode({[3] = 1})"), "$13\r\n[null,null,1]\r\n");
+  EXPECT_THAT(run_by(patient, "local t = {} t[1] = t return t"),
+              HasSubstr("reached lua stack limit"));
+}
+
+TEST_F(Scripts, SayWhatIsWrongWithTheirSource) {
+  EXPECT_EQ(run("return ("),
+            "-ERR Error compiling script (new function): user_script:1: unexpected "
+            "symbol near '<eof>'\r\n");
+  EXPECT_TRUE(done);
+}
+
+}  // namespace
+}  // namespace raftkv::lua

@@ -1,0 +1,159 @@
+// What a library of functions may do while it is loaded, and what its functions can use when they
+// are called. (tests/compat/differential/diff_functions.py compares replies with those of Redis.)
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <chrono>
+#include <string>
+#include <vector>
+
+#include "server/lua/interpreter.h"
+
+namespace raftkv::lua {
+namespace {
+
+using testing::HasSubstr;
+
+class OkAnswers final : public Caller {
+ public:
+  void call(std::span<const std::string_view>, resp::ReplyWriter& reply) override { reply.ok(); }
+  bool knows(std::span<const std::string_view>) override { return true; }
+  void log(int, std::string_view text) override { logged.emplace_back(text); }
+
+  std::vector<std::string> logged;
+};
+
+class Libraries : public testing::Test {
+ protected:
+  // Loads a library. Returns the names of its functions in order, or the error.
+  std::string load(const std::string& code) {
+    const auto functions = interpreter.load(sha1_hex(code), code, answers);
+    if (!functions) return functions.error();
+    std::string names;
+    for (const auto& [key, function] : *functions) names += function.name + " ";
+    return names;
+  }
+  std::string call(const std::string& code, std::string_view function) {
+    const std::string sha = sha1_hex(code);
+    const std::string_view keys[] = {"k"};
+    const std::string_view arguments[] = {"a", "b"};
+    resp::ReplyBuffer out;
+    resp::ReplyWriter reply(out);
+    interpreter.run({.sha = sha,
+                     .source = code,
+                     .function = function,
+                     .keys = keys,
+                     .arguments = arguments,
+                     .random_seed = 1},
+                    answers, reply);
+    return out.str();
+  }
+  static uint64_t clock_ns() {
+    return static_cast<uint64_t>(std::chrono::steady_clock::now().time_since_epoch().count());
+  }
+
+  Interpreter interpreter{
+      {.run_us = 20'000, .load_us = 5'000, .memory_bytes = size_t{32} << 20, .clock_ns = clock_ns}};
+  OkAnswers answers;
+};
+
+constexpr char kCounter[] =
+    "local n = 0 redis.register_function('count', function() n = n + 1 return n end)";
+
+// Otherwise a reply would depend on which node leads.
+TEST_F(Libraries, KeepNothingFromOneCallToTheNext) {
+  for (int i = 0; i < 3; ++i) EXPECT_EQ(call(kCounter, "count"), ":1\r\n");
+}
+
+TEST_F(Libraries, GiveTheirFunctionsKeysAndArguments) {
+  EXPECT_EQ(
+      call("redis.register_function('f', function(keys, args) return {#keys, args[2]} end)", "f"),
+      "*2\r\n:1\r\n$1\r\nb\r\n");
+}
+
+TEST_F(Libraries, LogWhatTheySayOnce) {
+  const std::string code =
+      "redis.log(redis.LOG_NOTICE, 'loaded') "
+      "redis.register_function('f', function() redis.log(redis.LOG_NOTICE, 'called') end)";
+  EXPECT_EQ(load(code), "f ");
+  call(code, "f");
+  call(code, "f");
+  EXPECT_THAT(answers.logged, testing::ElementsAre("loaded", "called", "called"));
+}
+
+// Redis accepts both functions, but crashes when the library is removed.
+TEST_F(Libraries, HaveNoTwoFunctionsThatDifferInCaseAlone) {
+  EXPECT_THAT(load("redis.register_function('f', function() end) "
+                   "redis.register_function('F', function() end)"),
+              HasSubstr("Function already exists in the library"));
+}
+
+TEST_F(Libraries, AreStoppedWhenTheyTakeTooLongToLoad) {
+  for (const char* endless : {
+           "while true do end",
+           "local s = ('x'):rep(1000000) while true do local t = s .. 'y' end",
+           "return ('a'):rep(100000):find((('.-'):rep(20)) .. 'b')",
+       }) {
+    EXPECT_THAT(load(endless),
+                ::testing::MatchesRegex("ERR Error registering functions: ERR FUNCTION LOAD "
+                                        "timeout: a library may take [0-9]+ ms to load"))
+        << endless;
+    EXPECT_EQ(load(kCounter), "count ");
+  }
+}
+
+// Lua runs no instructions while the flags are read, so they can't be counted.
+TEST_F(Libraries, AreStoppedAmongTheFlagsOfAFunction) {
+  const auto loaded = [&](int flags) {
+    Interpreter counting{{.load_us = 5'000}};
+    const std::string code = "local f = {} for i = 1, " + std::to_string(flags) +
+                             " do f[i] = 'no-writes' end redis.register_function{"
+                             "function_name = 'f', callback = redis.log, flags = f}";
+    return counting.load(sha1_hex(code), code, answers).has_value();
+  };
+  EXPECT_TRUE(loaded(10'000));
+  EXPECT_FALSE(loaded(100'000));
+}
+
+// If loading could take as long as a whole call, no time would be left for the function.
+TEST_F(Libraries, MayTakeOnlyAPartOfACall) {
+  Interpreter counting{{.run_us = 1'000, .load_us = 250}};  // an instruction takes 10 ns
+  const auto loading = [&](int rounds) {
+    const std::string code = "for i = 1, " + std::to_string(rounds) + " do end " + kCounter;
+    return counting.load(sha1_hex(code), code, answers).has_value();
+  };
+  EXPECT_TRUE(loading(15'000));
+  EXPECT_FALSE(loading(50'000));
+}
+
+TEST_F(Libraries, HaveALimitOfFunctionsAndTheirText) {
+  // Without a clock, so that a slow machine does not reach the limit of time first.
+  Interpreter counting{Limits{}};
+  const std::string many = "for i = 1, 1001 do redis.register_function('f' .. i, redis.log) end";
+  const auto loaded = counting.load(sha1_hex(many), many, answers);
+  ASSERT_FALSE(loaded);
+  EXPECT_THAT(loaded.error(), HasSubstr("may have at most 1000 functions"));
+  EXPECT_THAT(load("redis.register_function{function_name = 'f', callback = redis.log, "
+                   "description = ('x'):rep(300000)}"),
+              HasSubstr("256 KB"));
+}
+
+TEST_F(Libraries, CanNotChangeWhatOthersFind) {
+  const char* code =
+      "local lib = redis redis.register_function('f', function() "
+      "local tries = 0 "
+      "for _, t in pairs({lib, redis, string, _G}) do "
+      "if pcall(function() t.x = 1 end) then tries = tries + 1 end end "
+      "cjson.encode_max_depth(1) return tries end)";
+  EXPECT_EQ(call(code, "f"), ":0\r\n");
+  EXPECT_EQ(call("redis.register_function('f', function() return cjson.encode({{{1}}}) end)", "f"),
+            "$7\r\n[[[1]]]\r\n");
+}
+
+// A library may register different functions in another release of the server.
+TEST_F(Libraries, MayHaveLostAFunction) {
+  EXPECT_THAT(call(kCounter, "other"), HasSubstr("ERR Function not found"));
+}
+
+}  // namespace
+}  // namespace raftkv::lua
