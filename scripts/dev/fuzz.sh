@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Fuzzes the parsers of untrusted bytes: the Redis protocol, the peer protocol and RDB files.
+# Fuzzes the parsers of untrusted bytes. Each tests/fuzz/fuzz_*.cc is a target, such as fuzz_http.
 #
 #   scripts/dev/fuzz.sh [seconds] [target ...]
 #
-# Builds tests/fuzz with clang and libFuzzer into build-fuzz/. Runs each target (default: all) for this many
+# Builds the targets (default: all) with clang and libFuzzer into build-fuzz/. Runs each of them for this many
 # seconds (default: 60). Inputs that reach new code are kept in build-fuzz/corpus/TARGET for the next run. If an
 # input finds a fault, it is kept in build-fuzz/, and the command that replays it is printed. Installs Debian's
 # clang 19 if there is no clang 19 or later.
@@ -14,13 +14,16 @@ source "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
 case "${1:-}" in
   -h | --help) usage; exit 0 ;;
 esac
-seconds="${1:-60}"
-need_number "seconds" "$seconds" 1 86400
-(($#)) && shift
-targets=("$@")
-((${#targets[@]})) || targets=(fuzz_resp fuzz_codec fuzz_rdb)
+seconds=60
+if [[ "${1:-fuzz_}" != fuzz_* ]]; then
+  need_number "seconds" "$1" 1 86400
+  seconds="$1"
+  shift
+fi
+mapfile -t known < <(basename -s .cc "$ROOT"/tests/fuzz/fuzz_*.cc)
+targets=("${@:-${known[@]}}")
 for target in "${targets[@]}"; do
-  [[ "$target" == fuzz_* && -f "$ROOT/tests/fuzz/$target.cc" ]] || die "no fuzz target '$target'"
+  [[ " ${known[*]} " == *" $target "* ]] || die "no fuzz target '$target'; there are: ${known[*]}"
 done
 
 # Prints the first clang++ of version 19 or later that has libFuzzer.

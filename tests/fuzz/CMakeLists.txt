@@ -9,28 +9,61 @@ if(NOT CMAKE_CXX_COMPILER_ID STREQUAL "Clang" OR CMAKE_CXX_COMPILER_VERSION VERS
     "fresh build folder with -DCMAKE_CXX_COMPILER=clang++-19")
 endif()
 
-function(raftkv_fuzz_target name)
-  add_executable(${name} ${name}.cc ${ARGN})
-  target_include_directories(${name} PRIVATE ${CMAKE_SOURCE_DIR})
-  target_compile_options(${name} PRIVATE -g -O1 -fno-omit-frame-pointer
-    -fsanitize=fuzzer,address,undefined -fno-sanitize-recover=all)
-  target_link_options(${name} PRIVATE -fsanitize=fuzzer,address,undefined)
+add_compile_options(-g1 -O1 -fno-omit-frame-pointer -ffunction-sections -fdata-sections
+  -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all)
+# Functions that a target does not reach are dropped, so what only they need is not compiled.
+add_link_options(-fsanitize=fuzzer,address,undefined -Wl,--gc-sections -Wl,-z,start-stop-gc)
+include_directories(${CMAKE_SOURCE_DIR})
+link_libraries(fmt::fmt)
+
+# Adds the files that match the patterns to a target. They are relative to the root of the project.
+function(raftkv_fuzz_sources name)
+  foreach(pattern IN LISTS ARGN)
+    cmake_path(ABSOLUTE_PATH pattern BASE_DIRECTORY ${CMAKE_SOURCE_DIR})
+    file(GLOB sources CONFIGURE_DEPENDS ${pattern})
+    target_sources(${name} PRIVATE ${sources})
+  endforeach()
+  raftkv_unite(${name} 30)
 endfunction()
 
-file(GLOB resp_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/resp/*.cc)
-raftkv_fuzz_target(fuzz_resp ${resp_sources})
+# raftkv_fuzz_target(fuzz_x PATTERN...): a program from fuzz_x.cc and these sources.
+function(raftkv_fuzz_target name)
+  add_executable(${name} ${name}.cc)
+  set_source_files_properties(${name}.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+  raftkv_fuzz_sources(${name} ${ARGN})
+endfunction()
 
-file(GLOB codec_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/raft/codec*.cc
-  ${CMAKE_SOURCE_DIR}/raft/membership.cc)
-raftkv_fuzz_target(fuzz_codec ${codec_sources})
+raftkv_fuzz_target(fuzz_resp resp/*.cc)
 
-# With all types of values.
-file(GLOB value_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/storage/data/*.cc
-  ${CMAKE_SOURCE_DIR}/storage/data/pages/*.cc ${CMAKE_SOURCE_DIR}/storage/data/type/*.cc
-  ${CMAKE_SOURCE_DIR}/storage/snapshot/type/*.cc)
-raftkv_fuzz_target(fuzz_rdb ${value_sources} ${CMAKE_SOURCE_DIR}/storage/snapshot/rdb_reader.cc
-  ${CMAKE_SOURCE_DIR}/storage/snapshot/rdb_input.cc ${CMAKE_SOURCE_DIR}/storage/snapshot/crc64.cc
-  ${CMAKE_SOURCE_DIR}/storage/snapshot/rdb_encoder.cc ${CMAKE_SOURCE_DIR}/storage/snapshot/payload_walk.cc
-  ${CMAKE_SOURCE_DIR}/storage/snapshot/rdb_packer.cc)
-target_link_libraries(fuzz_rdb PRIVATE PkgConfig::isal PkgConfig::lzf PkgConfig::xxhash absl::btree
-  fmt::fmt)
+raftkv_fuzz_target(fuzz_codec raft/codec*.cc raft/membership.cc)
+
+raftkv_fuzz_target(fuzz_http server/http/http_request_parser.cc server/http/access.cc
+  server/command/args/local_text.cc server/net/sockets.cc)
+set_target_properties(fuzz_http PROPERTIES UNITY_BUILD OFF) # names of two modules would collide
+target_link_libraries(fuzz_http PRIVATE http_parser PkgConfig::crypto PkgConfig::libuv)
+
+add_library(fuzzed_peer STATIC)
+raftkv_fuzz_sources(fuzzed_peer server/peer/frame.cc server/peer/greeting.cc server/peer/hello.cc
+  server/peer/tagged_fields.cc server/peer/snapshot/snapshot_frames.cc)
+target_link_libraries(fuzzed_peer PUBLIC PkgConfig::crypto PkgConfig::glog PkgConfig::xxhash)
+foreach(name fuzz_frames fuzz_hello)
+  raftkv_fuzz_target(${name})
+  target_link_libraries(${name} PRIVATE fuzzed_peer)
+endforeach()
+
+# All types of values, and their forms in RDB files.
+add_library(fuzzed_values STATIC)
+raftkv_fuzz_sources(fuzzed_values storage/data/*.cc storage/data/*/*.cc storage/snapshot/type/*.cc
+  storage/snapshot/crc64.cc storage/snapshot/payload_walk.cc storage/snapshot/rdb_encoder.cc
+  storage/snapshot/rdb_input.cc storage/snapshot/rdb_packer.cc storage/snapshot/rdb_payload.cc
+  storage/snapshot/rdb_reader.cc)
+target_link_libraries(fuzzed_values PUBLIC PkgConfig::isal PkgConfig::lzf PkgConfig::xxhash absl::btree)
+
+raftkv_fuzz_target(fuzz_rdb)
+target_link_libraries(fuzz_rdb PRIVATE fuzzed_values)
+
+raftkv_fuzz_target(fuzz_restore resp/reply_*.cc server/command/args/*.cc server/command/growth.cc
+  server/command/hash/*.cc server/command/hyperloglog/*.cc server/command/list/*.cc
+  server/command/set/*.cc server/command/sorted_set/*.cc server/command/stream/*.cc
+  server/command/table/keys.cc)
+target_link_libraries(fuzz_restore PRIVATE fuzzed_values)
