@@ -64,16 +64,19 @@ uint64_t Pages::scan(uint64_t cursor, uint64_t count,
     return 0;
   }
   RAFTKV_CHECK(form().order == Order::kHash, "a cursor is a hash");
-  at.go_to_key(Probe("", cursor));  // no key comes before the empty one
+  // Clients keep a cursor in a double, a signed integer or a Lua string of 14 digits, because
+  // Redis's cursors are small. So a cursor has only the upper 31 bits of a hash.
+  constexpr int kDroppedBits = 64 - 31;
+  at.go_to_key(Probe("", cursor << kDroppedBits));  // no key comes before the empty one
   at.settle();
-  // Keys with the same hash are visited together, because a cursor can't tell them apart.
+  // Keys with the same cursor are visited together.
   for (uint64_t before = cursor; at; at.next()) {
     const Record record = at.record();
-    const uint64_t hash = guide_of(Order::kHash, record.key);
-    if (count == 0 && hash != before) return hash;
+    const uint64_t own = guide_of(Order::kHash, record.key) >> kDroppedBits;
+    if (count == 0 && own != before) return own;
     visit(record);
     count -= count == 0 ? 0 : 1;
-    before = hash;
+    before = own;
   }
   return 0;
 }

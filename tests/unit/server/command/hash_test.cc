@@ -3,6 +3,8 @@
 #include <gtest/gtest.h>
 
 #include <set>
+#include <sstream>
+#include <utility>
 
 #include "tests/unit/server/command/data_world.h"
 
@@ -168,6 +170,28 @@ TEST_F(HashCommands, AScanMeetsEachFieldOnceAndEnds) {
   } while (cursor != "0" && calls < 100);
   EXPECT_EQ(seen.size(), 2000u);
   EXPECT_GE(calls, 39u);
+}
+
+// Among so many fields, some have the same cursor.
+TEST_F(HashCommands, AScanIsCompleteIfItsClientKeepsTheCursorInAnInt) {
+  constexpr int kFields = 150'000;
+  fill("h", kFields);
+  int cursor = 0;
+  int found = 0;
+  int calls = 0;
+  do {
+    const std::string reply = world.run_bytes({"HSCAN", "h", std::to_string(cursor), "COUNT", "1"});
+    int elements = 0;
+    uint64_t next = 0;
+    std::istringstream lines(reply);
+    lines.ignore(100, '$').ignore(100, '\n') >> next;
+    lines.ignore(100, '*') >> elements;
+    ASSERT_TRUE(std::in_range<int>(next)) << next;
+    cursor = static_cast<int>(next);
+    found += elements / 2;
+  } while (++calls <= kFields && cursor != 0);
+  EXPECT_EQ(found, kFields);
+  EXPECT_LT(calls, kFields);
 }
 
 TEST_F(HashCommands, AScanOfASmallOneReturnsAll) {
