@@ -157,12 +157,13 @@ std::expected<void, std::string> make_directory(const std::string& path) {
 }
 
 // The name of a file because of which `path` does not count as empty. Files that an interrupted
-// first start may have left do not matter, nor does the lost+found of a new file system. Nothing if
-// there is no other file.
+// first start may have left do not matter, nor do the lost+found of a new file system and the
+// hidden files of tools and volumes (.keep, .snapshot). Nothing if there is no other file.
 std::expected<std::optional<std::string>, std::string> find_foreign_file(const std::string& path) {
   std::error_code error;
   for (fs::directory_iterator it(path, error), end; !error && it != end; it.increment(error)) {
     const std::string name = it->path().filename();
+    if (name.starts_with('.')) continue;
     if (name != kLockFile && name != kDraftFile && name != "lost+found") return name;
   }
   if (error) {

@@ -84,6 +84,13 @@ TEST_F(DataDirectory, AnEmptyOneIsTaken) {
   EXPECT_TRUE(open_once().created);
 }
 
+TEST_F(DataDirectory, OneWithOnlyHiddenFilesIsTaken) {
+  fs::create_directories(path_ + "/.snapshot");
+  std::ofstream(path_ + "/.keep").close();
+  EXPECT_TRUE(open_once().created);
+  EXPECT_TRUE(fs::exists(path_ + "/.keep"));
+}
+
 TEST_F(DataDirectory, OpensAgainWithTheIncarnationItWasMadeWith) {
   open_once(identity(1, kClusterA, 77));
   const OpenedDirectory again = open_once(identity(1, kClusterA, 99));
