@@ -149,7 +149,11 @@ bool read_head(ValueInput& input, Stream::Editor& stream) {
   uint64_t entries = 0;
   Stream::Head head;
   if (!in.length(entries, "the number of entries") || !read_lengths(in, head.last_id)) return false;
-  head.entries_added = entries;
+  // Redis has written lengths that are too high, and loads them. The entries tell the true one.
+  if (entries != stream.size() && input.exact) {
+    return input.refuse("a stream has another number of entries");
+  }
+  entries = head.entries_added = stream.size();
   if (input.code != kFirst) {
     StreamId first_id;  // not needed: the entries tell it
     if (!read_lengths(in, first_id) || !read_lengths(in, head.max_deleted_id) ||
@@ -157,7 +161,6 @@ bool read_head(ValueInput& input, Stream::Editor& stream) {
       return false;
     }
   }
-  if (entries != stream.size()) return input.refuse("a stream has another number of entries");
   if (entries != 0 && stream.at(entries - 1).id() > head.last_id) {
     return input.refuse("an entry has a higher ID than the last one");
   }

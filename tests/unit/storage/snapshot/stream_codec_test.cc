@@ -100,6 +100,18 @@ TEST(StreamCodec, ReadsTheThreeFormsOfRedis) {
   }
 }
 
+TEST(StreamCodec, CountsTheEntriesIfRedisHasStoredAWrongLength) {
+  for (const Form form : {kRedis5, kRedis70}) {
+    std::string body = stream_of(form);
+    body[1 + kNodes.size()] = 5;
+    const auto value = restore(body);
+    ASSERT_TRUE(value.has_value()) << value.error().text;
+    const auto stream = data::view_of<Stream>(*value);
+    EXPECT_EQ(stream.size(), 3u);
+    EXPECT_EQ(stream.head().entries_added, form == kRedis5 ? 3u : 4u);
+  }
+}
+
 // Whatever the bytes are, the result must be an error or a valid stream.
 TEST(StreamCodec, SurvivesEveryChangedByte) {
   size_t accepted = 0;
