@@ -1,4 +1,4 @@
-// ACL: there is one user, "default", who has no password and may do everything.
+// ACL: there is one user, "default", who may do everything.
 
 #include <fmt/format.h>
 
@@ -20,9 +20,12 @@ void acl_users(LocalContext& context) {
   context.reply.bulk(kDefaultUser);
 }
 
+// Redis also lists the SHA-256 of each password. That would let a client guess the other passwords
+// offline, and no command here shows them.
 void acl_list(LocalContext& context) {
   context.reply.array(1);
-  context.reply.bulk("user default on nopass ~* &* +@all");
+  context.reply.bulk(fmt::format("user default on {}~* &* +@all",
+                                 context.host.password_required() ? "" : "nopass "));
 }
 
 // All categories of Redis, including those without commands here: a tool may ask for any of them.
@@ -101,7 +104,8 @@ std::span<const CommandSpec> acl_subcommands() {
        .summary = "Lists the rules of the users.",
        .since = "6.0.0",
        .complexity = "O(1)",
-       .remark = "There is one user, `default`, who may do everything."},
+       .remark = "There is one user, `default`, who may do everything. The hashes of passwords are "
+                 "not shown."},
       {.name = "cat",
        .arity = -2,
        .flags = kAnybody,

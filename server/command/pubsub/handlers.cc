@@ -66,7 +66,7 @@ void reply_names(LocalContext& context, ChannelKind kind) {
 
 void reply_numbers(LocalContext& context, ChannelKind kind) {
   const Args names = context.args.subspan(2);
-  context.reply.map(names.size());
+  context.reply.array(2 * names.size());  // not a map, in RESP3 either
   for (const std::string_view name : names) {
     context.reply.bulk(name);
     const size_t listeners = context.host.subscriptions().listeners_of(kind, name);

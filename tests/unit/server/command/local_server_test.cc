@@ -58,6 +58,20 @@ TEST(Bgsave, AsksForASnapshotUnlessOneIsOnItsWay) {
   EXPECT_EQ(world.run({"BGSAVE"}), "+Nothing new to save since the snapshot at index 9\r\n");
 }
 
+TEST(AclList, SaysNopassOnlyWithoutAPassword) {
+  LocalWorld world;
+  world.host.password_field = "secret";
+  EXPECT_EQ(world.run({"ACL", "LIST"}), "*1\r\n$27\r\nuser default on ~* &* +@all\r\n");
+}
+
+TEST(PubsubNumsub, IsAFlatArrayInResp3) {
+  LocalWorld world;
+  world.client.protocol = resp::Protocol::kResp3;
+  for (const std::string_view subcommand : {"NUMSUB", "SHARDNUMSUB"}) {
+    EXPECT_EQ(world.run({"PUBSUB", subcommand, "a"}), "*2\r\n$1\r\na\r\n:0\r\n");
+  }
+}
+
 TEST(Lastsave, IsTheLastSnapshotOrTheStart) {
   LocalWorld world;
   EXPECT_EQ(world.run({"LASTSAVE"}), ":1699999600\r\n");
