@@ -14,6 +14,7 @@ void append_library(std::string& payload, std::string_view code) {
 }
 
 std::expected<std::vector<std::string>, std::string> restore_libraries(std::string_view payload,
+                                                                       size_t count_max,
                                                                        size_t bytes_max) {
   const auto wrong = [](const char* text) { return std::unexpected(std::string(text)); };
   if (!footer_problem(payload).empty()) {
@@ -32,7 +33,9 @@ std::expected<std::vector<std::string>, std::string> restore_libraries(std::stri
     if (!input.string(code, memory, "a library"))
       return wrong("ERR Failed loading library payload");
     bytes += code.size();
-    if (bytes > bytes_max) return wrong("ERR the payload holds more than libraries may take");
+    if (codes.size() == count_max || bytes > bytes_max) {
+      return wrong("ERR the payload holds more than libraries may take");
+    }
     codes.emplace_back(code);
   }
   return codes;

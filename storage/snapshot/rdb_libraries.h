@@ -13,10 +13,9 @@ namespace raftkv::storage {
 // Appends the record of one library. It is not compressed, like dumped values.
 void append_library(std::string& payload, std::string_view code);
 
-// Returns the code of each library, in their order. `bytes_max` limits the size of all together,
-// even if they are compressed in the payload. The error is the one that a client gets, in Redis's
-// words.
+// Returns the code of each library, in their order. There may be `count_max`, with `bytes_max`
+// together, even if they are compressed in the payload. The error is the one that a client gets.
 [[nodiscard]] std::expected<std::vector<std::string>, std::string> restore_libraries(
-    std::string_view payload, size_t bytes_max);
+    std::string_view payload, size_t count_max, size_t bytes_max);
 
 }  // namespace raftkv::storage

@@ -94,7 +94,8 @@ std::expected<std::vector<LibraryLoader::Command>, std::string> LibraryLoader::r
     return Wrong(
         "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.");
   }
-  const auto codes = storage::restore_libraries(args[2], LibrarySet::kBytesMax);
+  const auto codes =
+      storage::restore_libraries(args[2], LibrarySet::kCountMax, LibrarySet::kBytesMax);
   if (!codes) return Wrong(codes.error());
   const auto restored = run_all(*codes);
   if (!restored) return Wrong(restored.error());

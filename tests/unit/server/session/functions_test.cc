@@ -204,6 +204,11 @@ TEST_F(Functions, ArePutBackByNoBrokenPayload) {
   bomb += std::string("\x00\x10\x00\x00\x80\x05\x00\x00\x00", 9) + std::string(0x100000, '\0');
   storage::append_footer(bomb);
   EXPECT_THAT(call({"FUNCTION", "RESTORE", bomb}), HasSubstr("Failed loading library payload"));
+  // An empty library has two bytes in the payload, but 32 in memory.
+  std::string many;
+  for (int i = 0; i < 100'000; ++i) many.append("\xf5\x00", 2);
+  storage::append_footer(many);
+  EXPECT_THAT(call({"FUNCTION", "RESTORE", many}), HasSubstr("more than libraries may take"));
 }
 
 // A transaction can delete a thousand libraries, and all nodes do it in one turn.
