@@ -147,11 +147,11 @@ pkg_check_modules(isal REQUIRED IMPORTED_TARGET libisal)
 pkg_check_modules(lzf REQUIRED IMPORTED_TARGET liblzf)
 pkg_check_modules(crypto REQUIRED IMPORTED_TARGET libcrypto)
 pkg_check_modules(jemalloc REQUIRED IMPORTED_TARGET jemalloc)
-# Lua 5.1 with its libraries cjson and bit. Their packages have one archive for each version of Lua.
+# Lua 5.1 with its library bit. Their packages have one archive for each version of Lua.
 find_path(LUA_INCLUDE_DIR lua.hpp PATH_SUFFIXES lua5.1 REQUIRED)
 add_library(lua_libraries INTERFACE)
 target_include_directories(lua_libraries SYSTEM INTERFACE ${LUA_INCLUDE_DIR})
-foreach(library lua5.1-cjson lua5.1-bitop lua5.1)
+foreach(library lua5.1-bitop lua5.1)
   find_library(${library}_ARCHIVE lib${library}.a REQUIRED)
   target_link_libraries(lua_libraries INTERFACE ${${library}_ARCHIVE})
 endforeach()

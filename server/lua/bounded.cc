@@ -2,23 +2,17 @@
 
 #include <algorithm>
 #include <bit>
+#include <cctype>
 #include <climits>
 #include <cstring>
 
 #include "server/lua/pattern.h"
+#include "server/lua/string_builder.h"
 
 extern "C" int luaopen_bit(lua_State* lua);
 
 namespace raftkv::lua {
 namespace {
-
-void spend(lua_State* lua, uint64_t ns) {
-  if (!context_of(lua).spend_ns(ns)) luaL_error(lua, "the time is over");
-}
-
-void spend_on_string(lua_State* lua) {
-  if (!context_of(lua).count_string()) luaL_error(lua, "the time is over");
-}
 
 // --- string -------------------------------------------------------------------------------------
 
@@ -117,7 +111,7 @@ void add_text(lua_State* lua, luaL_Buffer& out, Matcher& matcher, const char* fr
     } else if (c == '0') {
       luaL_addlstring(&out, from, static_cast<size_t>(to - from));
     } else {
-      spend_on_string(lua);
+      spend_on_lookup(lua);
       matcher.push_capture(c - '1', from, to);
       luaL_addvalue(&out);
     }
@@ -132,7 +126,7 @@ void add_replacement(lua_State* lua, luaL_Buffer& out, Matcher& matcher, const c
       lua_call(lua, matcher.push_captures(from, to), 1);
       break;
     case LUA_TTABLE:
-      spend_on_string(lua);
+      spend_on_lookup(lua);
       matcher.push_capture(0, from, to);
       lua_gettable(lua, 3);
       break;
@@ -186,35 +180,56 @@ int gsub(lua_State* lua) {
   return 2;
 }
 
-// Allocates the whole result at first, so that a result above the memory limit fails at once. Then
-// fills it by copying what it has, which doubles each time.
+// Copies what it has so far, which doubles each time.
 int rep(lua_State* lua) {
-  size_t size = 0;
-  const char* text = luaL_checklstring(lua, 1, &size);
-  const lua_Integer count = luaL_checkinteger(lua, 2);
-  if (count <= 0 || size == 0) {
-    lua_pushliteral(lua, "");
-    return 1;
+  luaL_checkstring(lua, 1);
+  const std::string_view text = string_at(lua, 1);
+  const auto count = static_cast<size_t>(std::max<lua_Integer>(luaL_checkinteger(lua, 2), 0));
+  if (!text.empty() && count > context_of(lua).limits().memory_bytes / text.size()) {
+    raise_no_memory(lua);
   }
-  const size_t most = context_of(lua).limits().memory_bytes;
-  // If the result is larger than the memory limit, the allocation below fails.
-  const bool fits = static_cast<size_t>(count) <= most / size;
-  const size_t whole = fits ? size * static_cast<size_t>(count) : most + 1;
-  char* bytes = static_cast<char*>(lua_newuserdata(lua, whole));
-  std::memcpy(bytes, text, size);
-  for (size_t done = size; done < whole;) {
-    const size_t step = std::min(done, whole - done);
-    std::memcpy(bytes + done, bytes, step);
-    done += step;
-  }
-  lua_pushlstring(lua, bytes, whole);
+  const size_t whole = text.size() * count;
+  StringBuilder out(lua);
+  out.reserve(whole);
+  out.add(text.substr(0, whole));
+  while (out.view().size() < whole) out.add(out.view().substr(0, whole - out.view().size()));
+  out.push();
   return 1;
 }
 
-// --- functions of Lua that are called after their time was counted ------------------------------
+// The result is as long as the argument, and has byte_at(text, place) at each place.
+int map_bytes(lua_State* lua, auto byte_at) {
+  luaL_checkstring(lua, 1);
+  const std::string_view text = string_at(lua, 1);
+  StringBuilder out(lua);
+  out.reserve(text.size());
+  for (size_t place = 0; place < text.size();) {
+    const size_t end = std::min(text.size(), place + StringBuilder::kPieceBytes);
+    for (char* to = out.extend(end - place); place < end; ++place) {
+      *to++ = static_cast<char>(byte_at(text, place));
+    }
+  }
+  out.push();
+  return 1;
+}
 
+template <int (*kChange)(int)>
+int change_case(lua_State* lua) {
+  return map_bytes(lua, [](std::string_view text, size_t place) {
+    return kChange(static_cast<unsigned char>(text[place]));
+  });
+}
+
+int reverse(lua_State* lua) {
+  return map_bytes(
+      lua, [](std::string_view text, size_t place) { return text[text.size() - 1 - place]; });
+}
+
+// --- table and bit ------------------------------------------------------------------------------
+
+// Functions of Lua that are called with arguments that make them safe.
 struct Originals {
-  lua_CFunction upper, lower, reverse, insert, concat, maxn, sort, to_hex;
+  lua_CFunction insert, sort, to_hex;
 };
 
 const Originals& originals() {
@@ -228,12 +243,7 @@ const Originals& originals() {
       lua_getfield(lua, -1, name);
       return lua_tocfunction(lua, -1);
     };
-    const Originals all{.upper = get("string", "upper"),
-                        .lower = get("string", "lower"),
-                        .reverse = get("string", "reverse"),
-                        .insert = get("table", "insert"),
-                        .concat = get("table", "concat"),
-                        .maxn = get("table", "maxn"),
+    const Originals all{.insert = get("table", "insert"),
                         .sort = get("table", "sort"),
                         .to_hex = get("bit", "tohex")};
     lua_close(lua);
@@ -242,11 +252,37 @@ const Originals& originals() {
   return kAll;
 }
 
-// Counts the time that the original function takes for an argument of this length.
-template <lua_CFunction Originals::*kOriginal, unsigned kNsPerElement>
-int priced(lua_State* lua) {
-  if (lua_gettop(lua) > 0) spend(lua, lua_objlen(lua, 1) * kNsPerElement);
-  return (originals().*kOriginal)(lua);
+int concat(lua_State* lua) {
+  size_t separator_size = 0;
+  const char* separator = luaL_optlstring(lua, 2, "", &separator_size);
+  luaL_checktype(lua, 1, LUA_TTABLE);
+  const int64_t first = luaL_optint(lua, 3, 1);
+  const int64_t last = luaL_opt(lua, luaL_checkint, 4, static_cast<int>(lua_objlen(lua, 1)));
+  StringBuilder out(lua);
+  for (int64_t at = first; at <= last; ++at) {
+    spend_on_lookup(lua);
+    lua_rawgeti(lua, 1, static_cast<int>(at));
+    if (lua_isstring(lua, -1) == 0) {
+      return luaL_error(lua, "invalid value (%s) at index %d in table for 'concat'",
+                        luaL_typename(lua, -1), static_cast<int>(at));
+    }
+    if (at > first) out.add({separator, separator_size});
+    out.add(string_at(lua, -1));
+    lua_pop(lua, 1);
+  }
+  out.push();
+  return 1;
+}
+
+int maxn(lua_State* lua) {
+  luaL_checktype(lua, 1, LUA_TTABLE);
+  lua_settop(lua, 1);
+  lua_Number largest = 0;
+  for (lua_pushnil(lua); next_pair(lua); lua_pop(lua, 1)) {
+    if (lua_type(lua, -2) == LUA_TNUMBER) largest = std::max(largest, lua_tonumber(lua, -2));
+  }
+  lua_pushnumber(lua, largest);
+  return 1;
 }
 
 constexpr int kMovesPerLook = 1000;
@@ -360,20 +396,17 @@ void bound_string_library(lua_State* lua) {
                                      {"gfind", gmatch},
                                      {"gsub", gsub},
                                      {"rep", rep},
-                                     {"upper", priced<&Originals::upper, 2>},
-                                     {"lower", priced<&Originals::lower, 2>},
-                                     {"reverse", priced<&Originals::reverse, 2>},
+                                     {"upper", change_case<toupper>},
+                                     {"lower", change_case<tolower>},
+                                     {"reverse", reverse},
                                      {nullptr, nullptr}};
   luaL_register(lua, nullptr, kFunctions);
 }
 
 void bound_table_library(lua_State* lua) {
-  constexpr luaL_Reg kFunctions[] = {{"insert", insert},
-                                     {"remove", remove_value},
-                                     {"concat", priced<&Originals::concat, 30>},
-                                     {"maxn", priced<&Originals::maxn, 10>},
-                                     {"sort", sort},
-                                     {nullptr, nullptr}};
+  constexpr luaL_Reg kFunctions[] = {{"insert", insert}, {"remove", remove_value},
+                                     {"concat", concat}, {"maxn", maxn},
+                                     {"sort", sort},     {nullptr, nullptr}};
   luaL_register(lua, nullptr, kFunctions);
 }
 

@@ -6,9 +6,9 @@
 #include <algorithm>
 #include <cmath>
 #include <cstring>
-#include <string>
 
 #include "server/lua/context.h"
+#include "server/lua/string_builder.h"
 
 namespace raftkv::lua {
 namespace {
@@ -20,12 +20,11 @@ constexpr size_t kUnpackedLevelsMax = 1000;
 
 class Packer {
  public:
-  Packer(lua_State* lua, size_t bytes_max) : lua_(lua), bytes_max_(bytes_max) {}
+  explicit Packer(lua_State* lua) : lua_(lua), out_(lua) {}
 
   // Adds the value at the top of the stack, and leaves it there.
   void add(int level) {
-    constexpr uint64_t kNsPerValue = 50;
-    context_of(lua_).spend_ns(kNsPerValue);
+    spend_on_lookup(lua_);
     switch (lua_type(lua_, -1)) {
       case LUA_TSTRING:
         return add_string();
@@ -40,11 +39,10 @@ class Packer {
         return add_byte(0xC0);
     }
   }
-  bool too_long() const { return out_.size() > bytes_max_ || context_of(lua_).late(); }
-  const std::string& bytes() const { return out_; }
+  void push() { out_.push(); }
 
  private:
-  void add_byte(unsigned byte) { out_.push_back(static_cast<char>(byte)); }
+  void add_byte(unsigned byte) { out_.add(static_cast<char>(byte)); }
   void add_big_endian(uint64_t value, size_t size) {
     for (size_t i = size; i > 0; --i) add_byte((value >> (8 * (i - 1))) & 0xFF);
   }
@@ -65,7 +63,7 @@ class Packer {
     } else {
       add_length(size, 0xD9, 0xDA, 0xDB);
     }
-    out_.append(text, size);
+    out_.add({text, size});
   }
 
   void add_number(lua_Number number) {
@@ -104,7 +102,7 @@ class Packer {
     size_t count = 0;
     lua_Number largest = 0;
     bool is_array = true;
-    for (lua_pushnil(lua_); lua_next(lua_, -2) != 0; lua_pop(lua_, 1)) {
+    for (lua_pushnil(lua_); next_pair(lua_); lua_pop(lua_, 1)) {
       ++count;
       const lua_Number key = lua_type(lua_, -2) == LUA_TNUMBER ? lua_tonumber(lua_, -2) : 0;
       is_array = is_array && key > 0 && std::floor(key) == key;
@@ -116,7 +114,7 @@ class Packer {
     } else {
       add_length(count, 0, 0xDE, 0xDF);
     }
-    for (lua_pushnil(lua_); !too_long() && lua_next(lua_, -2) != 0; lua_pop(lua_, 1)) {
+    for (lua_pushnil(lua_); next_pair(lua_); lua_pop(lua_, 1)) {
       lua_pushvalue(lua_, -2);
       add(level + 1);
       lua_pop(lua_, 1);
@@ -130,7 +128,7 @@ class Packer {
     } else {
       add_length(count, 0, 0xDC, 0xDD);
     }
-    for (size_t i = 1; i <= count && !too_long(); ++i) {
+    for (size_t i = 1; i <= count; ++i) {
       lua_rawgeti(lua_, -1, static_cast<int>(i));
       add(level + 1);
       lua_pop(lua_, 1);
@@ -138,30 +136,21 @@ class Packer {
   }
 
   lua_State* lua_;
-  const size_t bytes_max_;
-  std::string out_;
+  StringBuilder out_;
 };
 
-// Pushes a string with all arguments in MessagePack, one after the other. False if it is too long.
-bool pack_arguments(lua_State* lua) {
-  Context& context = context_of(lua);
-  const Context::Guest guest(context);
-  Packer packer(lua, context.limits().memory_bytes / 4);
+// The result has all arguments, one after the other.
+int cmsgpack_pack(lua_State* lua) {
   const int count = lua_gettop(lua);
+  if (count == 0) return luaL_argerror(lua, 0, "MessagePack pack needs input.");
+  Packer packer(lua);
   for (int i = 1; i <= count; ++i) {
     lua_pushvalue(lua, i);
     packer.add(0);
-    const bool too_long = packer.too_long();
-    lua_settop(lua, count);
-    if (too_long) return false;
+    lua_pop(lua, 1);
   }
-  lua_pushlstring(lua, packer.bytes().data(), packer.bytes().size());
-  return true;
-}
-
-int cmsgpack_pack(lua_State* lua) {
-  if (lua_gettop(lua) == 0) return luaL_argerror(lua, 0, "MessagePack pack needs input.");
-  return pack_arguments(lua) ? 1 : luaL_error(lua, "the result is too long");
+  packer.push();
+  return 1;
 }
 
 // --- unpack -------------------------------------------------------------------------------------
@@ -179,7 +168,7 @@ class Unpacker {
   // Pushes the next value.
   void push(size_t level = 0) {
     constexpr uint64_t kNsPerValue = 20;
-    if (!context_of(lua_).spend_ns(kNsPerValue)) luaL_error(lua_, "the time is over");
+    spend(lua_, kNsPerValue);
     if (level > kUnpackedLevelsMax) luaL_error(lua_, kDamaged);
     luaL_checkstack(lua_, 4, "too many values");
     const auto mark = static_cast<unsigned>(number(1));
@@ -241,15 +230,9 @@ class Unpacker {
     return value;
   }
 
-  // Strings, and keys of any type, can be chosen so that they have the same hash.
-  void count_hashed() {
-    if (!context_of(lua_).count_string()) luaL_error(lua_, "the time is over");
-  }
-
   void push_string(uint64_t size) {
-    count_hashed();
-    const char* bytes = take(size);
-    lua_pushlstring(lua_, bytes, size);
+    spend_on_lookup(lua_);
+    lua::push_string(lua_, {take(size), size});
   }
   void push_float() {
     const auto bits = static_cast<uint32_t>(number(4));
@@ -276,7 +259,7 @@ class Unpacker {
       push(level + 1);
       push(level + 1);
       if (lua_isnil(lua_, -2) || lua_rawequal(lua_, -2, -2) == 0) luaL_error(lua_, kDamaged);
-      count_hashed();
+      spend_on_lookup(lua_);
       lua_rawset(lua_, -3);
     }
   }

@@ -3,24 +3,31 @@
 #include <algorithm>
 #include <cstdlib>
 
+#include "base/split_mix.h"
+
 namespace raftkv::lua {
 
 namespace {
 
-// The estimated work between two looks at the clock.
-constexpr uint64_t kUnseenNsMax = 20'000;
 // When a block of this size or more is allocated, the time to copy, fill or search it is counted.
 constexpr size_t kLargeBytes = 4096;
 constexpr size_t kBytesPerNs = 4;
-// A single block may take 1/8 of the memory limit, because functions that work on a block can't be
-// stopped.
-constexpr size_t kShareOfBlock = 8;
+constexpr uint64_t kNsPerFree = 10;
 // Between two looks at the clock: the instructions, and the bytes of text that they may convert to
-// numbers.
+// numbers or concatenate.
 constexpr size_t kInstructionsPerLook = 100;
 constexpr size_t kBytesPerLook = size_t{16} << 20;
+// These parts of the memory limit may be allocated between two looks, and at least between two
+// collections of make_room().
+constexpr size_t kShareBetweenLooks = 16;
+constexpr size_t kShareBetweenCollections = 64;
+constexpr size_t kKeptScratchBytes = size_t{16} << 10;
 
 }  // namespace
+
+Context::~Context() {
+  std::free(scratch_.data());
+}
 
 void Context::begin(Caller& caller, uint64_t random_seed, lua_State* lua, uint64_t run_us,
                     bool may_go_on) {
@@ -28,7 +35,10 @@ void Context::begin(Caller& caller, uint64_t random_seed, lua_State* lua, uint64
   longest_ = 0;
   caller_ = &caller;
   protocol = resp::Protocol::kResp2;
-  random_state = random_seed;
+  random_state = mix_bits(random_seed);
+  json = {};
+  ceiling_ = bytes_ + limits_.memory_bytes;
+  collect_at_ = bytes_ + limits_.memory_bytes / 2;
   late_ = false;
   unseen_ns_ = 0;
   run_ns_ = run_us * 1000;
@@ -36,11 +46,14 @@ void Context::begin(Caller& caller, uint64_t random_seed, lua_State* lua, uint64
   deadline_ns_ = now_ns() + run_ns_;
 }
 
-bool Context::spend_ns(uint64_t ns) {
-  spent_ns_ += ns;
-  unseen_ns_ += ns;
-  return unseen_ns_ < kUnseenNsMax ? !late_ : look();
+void Context::end() {
+  caller_ = nullptr;
+  ceiling_ = kNoCeiling;
+  reply.clear();
+  trim_scratch();
 }
+
+// --- time ---------------------------------------------------------------------------------------
 
 bool Context::look() {
   unseen_ns_ = 0;
@@ -50,28 +63,31 @@ bool Context::look() {
   return !late_;
 }
 
-bool Context::count_string() {
-  constexpr uint64_t kNsPerString = 100;
-  constexpr uint32_t kStringsPerLook = 16;
-  const bool in_time = spend_ns(kNsPerString);
-  return ++strings_ % kStringsPerLook == 0 ? look() : in_time;
+bool Context::count_lookup() {
+  constexpr uint64_t kNsPerLookup = 100;
+  constexpr uint32_t kLookupsPerLook = 16;
+  const bool in_time = spend_ns(kNsPerLookup);
+  return ++lookups_ % kLookupsPerLook == 0 ? look() : in_time;
 }
 
 int Context::instructions_per_look() const {
+  const size_t bytes = std::min(kBytesPerLook, limits_.memory_bytes / kShareBetweenLooks);
   return static_cast<int>(
-      std::clamp<size_t>(kBytesPerLook / std::max<size_t>(longest_, 1), 1, kInstructionsPerLook));
+      std::clamp<size_t>(bytes / std::max<size_t>(longest_, 1), 1, kInstructionsPerLook));
 }
+
+// --- memory -------------------------------------------------------------------------------------
 
 void* Context::allocate(void* context, void* old, size_t old_bytes, size_t bytes) {
   Context& own = *static_cast<Context*>(context);
   if (bytes == 0) {
     std::free(old);
     own.bytes_ -= old_bytes;
+    own.spend_ns(kNsPerFree);  // lets the collector pause
     return nullptr;
   }
-  if (bytes > old_bytes && own.guests_ == 0) {
-    const size_t most = own.limits_.memory_bytes;
-    if (bytes > most / kShareOfBlock || own.bytes_ + bytes - old_bytes > most) return nullptr;
+  if (bytes > old_bytes && own.ceiling_ != kNoCeiling) {
+    if (bytes - old_bytes > own.room()) return nullptr;
     if (bytes >= kLargeBytes && !own.spend_ns(bytes / kBytesPerNs)) return nullptr;
   }
   if (bytes > own.longest_) {
@@ -86,24 +102,65 @@ void* Context::allocate(void* context, void* old, size_t old_bytes, size_t bytes
   return memory;
 }
 
-int Context::call_as_guest(lua_State* lua, int args) {
-  const int before = lua_gettop(lua) - args - 1;
-  Context& context = context_of(lua);
-  ++context.guests_;
-  const int status = lua_pcall(lua, args, LUA_MULTRET, 0);
-  --context.guests_;
-  if (status == 0) return lua_gettop(lua) - before;
-  luaL_where(lua, 1);
-  lua_insert(lua, -2);
-  lua_concat(lua, 2);
-  return lua_error(lua);
+// The cycle that is under way keeps what has become garbage since it began. So a second one
+// follows.
+void Context::collect_garbage(lua_State* lua) {
+  constexpr int kStepKb = 16;
+  for (int cycles = 0; cycles < 2 && spend_ns(kUnseenNsMax);) {
+    cycles += lua_gc(lua, LUA_GCSTEP, kStepKb);
+  }
+  collect_at_ = bytes_ + std::max(room() / 2, limits_.memory_bytes / kShareBetweenCollections);
 }
+
+void Context::grow_stack(lua_State* lua, lua_State* coroutine, int slots) {
+  if (room() > 0) {
+    const size_t ceiling = std::exchange(ceiling_, kNoCeiling);
+    lua_checkstack(coroutine, slots);  // only allocates: it runs no script and no collector
+    ceiling_ = ceiling;
+  }
+  if (room() == 0) raise_no_memory(lua);
+}
+
+bool Context::resize_scratch(size_t bytes) {
+  void* memory = allocate(this, scratch_.data(), scratch_.size(), bytes);
+  if (memory == nullptr && bytes != 0) return false;
+  scratch_ = {static_cast<char*>(memory), bytes};
+  return true;
+}
+
+void Context::trim_scratch() {
+  if (scratch_.size() > kKeptScratchBytes) resize_scratch(0);
+}
+
+// --- for functions that Lua calls ---------------------------------------------------------------
 
 int raise(lua_State* lua, const char* text) {
   lua_createtable(lua, 0, 1);
   lua_pushstring(lua, text);
   lua_setfield(lua, -2, "err");
   return lua_error(lua);
+}
+
+void raise_late(lua_State* lua) {
+  luaL_error(lua, "the time is over");
+}
+
+// Only an allocation that fails can raise an error with the status LUA_ERRMEM.
+void raise_no_memory(lua_State* lua) {
+  lua_newuserdata(lua, SIZE_MAX / 2);
+}
+
+// The step to the end may pass millions of empty places, and a table may be visited many times.
+bool next_pair(lua_State* lua) {
+  spend_on_lookup(lua);
+  if (lua_next(lua, -2) != 0) return true;
+  if (!context_of(lua).look()) raise_late(lua);
+  return false;
+}
+
+void push_string(lua_State* lua, std::string_view text) {
+  context_of(lua).make_room(lua, text.size());
+  lua_pushlstring(lua, text.data(), text.size());
 }
 
 }  // namespace raftkv::lua

@@ -1,22 +1,23 @@
 // The state that all functions of a running script share: its limits, its caller, its settings.
 // Functions that Lua calls get it with context_of().
 //
-// Lua reports errors by longjmp(), which runs no destructors. Hence two rules for functions that
-// Lua calls:
-//   * an error is raised only where no object with a destructor lives;
-//   * server code that has such objects while it makes Lua values creates a Guest. As long as that
-//     exists, the memory limit does not hold, so that Lua raises no error.
+// Lua reports errors by longjmp(), which runs no destructors, and each call of its API that
+// allocates may raise one. So while a script runs, no object with a destructor may be alive during
+// such a call.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <string>
+#include <span>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include <lua.hpp>
 
 #include "server/lua/interpreter.h"
+#include "server/lua/json.h"
 #include "server/lua/library.h"
 
 namespace raftkv::lua {
@@ -25,61 +26,74 @@ namespace raftkv::lua {
 struct Registrations {
   Functions* functions = nullptr;  // FUNCTION LOAD: all functions are added here
   size_t text_bytes = 0;           // of their names and descriptions
-  // FCALL: the function that is called. Its callback is stored in Lua's registry.
+  // FCALL: the function that is called. If it is found, Lua's registry has it as kCallback.
   std::string_view wanted{};
-  int callback = LUA_NOREF;
+  bool found = false;
+  static constexpr char kCallback[] = "callback";
 };
 
 class Context {
  public:
   explicit Context(const Limits& limits) : limits_(limits) {}
+  ~Context();
+  Context(const Context&) = delete;
+  Context& operator=(const Context&) = delete;
 
   // Begins a run of at most `run_us`. With `may_go_on` the caller decides after that time whether
-  // the run continues. While long strings exist in `lua`, its hook is called more often: see
-  // instructions_per_look().
+  // the run continues. The run may allocate Limits::memory_bytes more than `lua` has now.
   void begin(Caller& caller, uint64_t random_seed, lua_State* lua, uint64_t run_us, bool may_go_on);
-  void end() { caller_ = nullptr; }
+  // Between runs there are no limits, and no code of a script runs: no value has a finalizer.
+  void end();
+  const Limits& limits() const { return limits_; }
 
-  // --- limits
-  static void* allocate(void* context, void* old, size_t old_bytes, size_t bytes);
+  // --- time
   // Counts work that takes about `ns`, and looks at the clock from time to time. False: the time of
   // the run is over.
-  bool spend_ns(uint64_t ns);
+  bool spend_ns(uint64_t ns) {
+    spent_ns_ += ns;
+    unseen_ns_ += ns;
+    return unseen_ns_ < kUnseenNsMax ? !late_ : look();
+  }
   // Looks at the clock now. False: the time of the run is over.
   bool look();
-  // Call this for each of many strings that are given to Lua. Lua's hash function leaves out most
-  // bytes of a long string, and Lua compares a new string with all others of the same hash. So a
-  // client can make each string take as long as all earlier ones. False: the time is over.
-  bool count_string();
+  // Call this for each of many strings that are given to Lua, and keys that are looked up. Lua's
+  // hash function leaves out most bytes of a long string, and Lua compares a value with all others
+  // of the same hash. So a client can make each one take as long as all earlier ones. False: the
+  // time is over.
+  bool count_lookup();
   uint64_t now_ns() const { return limits_.clock_ns != nullptr ? limits_.clock_ns() : spent_ns_; }
   bool late() const { return late_; }
   // How many instructions may run between two looks at the clock. Arithmetic converts strings to
   // numbers without calling a function of ours, so one instruction can take as long as reading the
   // longest string. The longer that is, the fewer instructions.
   int instructions_per_look() const;
+
+  // --- memory
+  static void* allocate(void* context, void* old, size_t old_bytes, size_t bytes);
   size_t bytes() const { return bytes_; }
-  const Limits& limits() const { return limits_; }
-
-  // The memory limit does not hold while a Guest exists: see the top of this file.
-  class Guest {
-   public:
-    explicit Guest(Context& context) : context_(context) { ++context_.guests_; }
-    ~Guest() { --context_.guests_; }
-    Guest(const Guest&) = delete;
-    Guest& operator=(const Guest&) = delete;
-
-   private:
-    Context& context_;
-  };
-  // Calls a Lua function without the memory limit. The function and its `args` are at the top of
-  // the stack. Returns the number of results, or raises the function's error.
-  static int call_as_guest(lua_State* lua, int args);
+  // How much the run may still allocate.
+  size_t room() const { return ceiling_ - std::min(bytes_, ceiling_); }
+  // Lua 5.1 can't collect garbage when an allocation fails. So this collects in advance, if `bytes`
+  // more would use up half of the room that the last collection has left.
+  void make_room(lua_State* lua, size_t bytes) {
+    if (bytes_ + bytes > collect_at_) collect_garbage(lua);
+  }
+  // Can pause, and gives up when the time is over.
+  void collect_garbage(lua_State* lua);
+  // Gives `slots` free places to a coroutine that does not run. Lua would end the process if this
+  // allocation failed, because nothing can catch the error there. So the limit is checked before
+  // and after it, and the error is raised in `lua`.
+  void grow_stack(lua_State* lua, lua_State* coroutine, int slots);
+  // The block of StringBuilder. resize_scratch() keeps its content, or returns false at a limit.
+  std::span<char> scratch() const { return scratch_; }
+  bool resize_scratch(size_t bytes);
+  void trim_scratch();
 
   // --- of the script that runs
   Caller& caller() { return *caller_; }
   resp::Protocol protocol = resp::Protocol::kResp2;  // for redis.call(): see redis.setresp()
   uint64_t random_state = 0;
-  bool cjson_is_set = false;               // the script has changed settings of the library cjson
+  JsonSettings json;                       // of the global cjson
   Registrations* registrations = nullptr;  // not null while the code of a library runs
 
   // The buffers of redis.call(). They are kept, so that most calls allocate no memory.
@@ -87,19 +101,24 @@ class Context {
   resp::ReplyBuffer reply;
 
  private:
+  static constexpr uint64_t kUnseenNsMax = 20'000;  // estimated work between two looks at the clock
+  static constexpr size_t kNoCeiling = SIZE_MAX;
+
   const Limits limits_;
   Caller* caller_ = nullptr;
   lua_State* lua_ = nullptr;
   size_t longest_ = 0;  // the largest block of memory that the run has allocated
   size_t bytes_ = 0;
-  int guests_ = 0;
+  size_t ceiling_ = kNoCeiling;  // for bytes_
+  size_t collect_at_ = kNoCeiling;
+  std::span<char> scratch_;
   bool late_ = false;
   uint64_t deadline_ns_ = UINT64_MAX;
   uint64_t run_ns_ = 0;
   bool may_go_on_ = false;
   uint64_t spent_ns_ = 0;   // by estimate
   uint64_t unseen_ns_ = 0;  // since the last look at the clock
-  uint32_t strings_ = 0;
+  uint32_t lookups_ = 0;
 };
 
 inline Context& context_of(lua_State* lua) {
@@ -110,16 +129,41 @@ inline Context& context_of(lua_State* lua) {
 
 // Raises the table {err = text}, as redis.call() does. `text` begins with an error code.
 int raise(lua_State* lua, const char* text);
+void raise_late(lua_State* lua);
+void raise_no_memory(lua_State* lua);
+
+// As Context::spend_ns() and count_lookup(), but they raise an error if the time is over.
+inline void spend(lua_State* lua, uint64_t ns) {
+  if (!context_of(lua).spend_ns(ns)) raise_late(lua);
+}
+inline void spend_on_lookup(lua_State* lua) {
+  if (!context_of(lua).count_lookup()) raise_late(lua);
+}
+// As lua_next() for the table below the key, but its time is counted.
+bool next_pair(lua_State* lua);
+
+// Collects garbage first, if memory is short.
+void push_string(lua_State* lua, std::string_view text);
+// A number is converted in its place. Empty for other types.
+inline std::string_view string_at(lua_State* lua, int index) {
+  size_t size = 0;
+  const char* text = lua_tolstring(lua, index, &size);
+  return {text, size};
+}
+// Numbers that don't fit become the smallest integer, as the processor converts them in Redis.
+inline int64_t to_integer(lua_Number value) {
+  constexpr lua_Number kBound = 9223372036854775808.0;
+  return value >= -kBound && value < kBound ? static_cast<int64_t>(value) : INT64_MIN;
+}
 
 // --- convert.cc ---------------------------------------------------------------------------------
 
-// Pushes the first reply in `bytes` as a Lua value, and removes it from `bytes`. True if it is an
-// error.
-bool push_reply(lua_State* lua, std::string_view& bytes);
+// Pushes the reply as a Lua value, and clears `reply`. True if it is an error.
+bool push_reply(lua_State* lua, resp::ReplyBuffer& reply);
 // Pushes {err = text}.
 void push_error(lua_State* lua, std::string_view text);
-// Writes the value at the top of the stack as a reply. Writes nothing and returns false if the
-// reply has more than `bytes_max`, or if the time is over.
+// Writes the value at the top of the stack as a reply. Returns false if that has more than
+// `bytes_max`. Then, and after an error, a part of the reply has been written.
 bool write_value(lua_State* lua, resp::ReplyWriter& reply, size_t bytes_max);
 
 // Compiles `text`, which must not be byte code, and pushes the function. Returns Lua's status; if

@@ -1,34 +1,19 @@
 // Converts replies to Lua values and Lua values to replies, by Redis's rules.
 
 #include <charconv>
-#include <limits>
+#include <string>
 
 #include "server/lua/context.h"
+#include "server/lua/string_builder.h"
 
 namespace raftkv::lua {
 namespace {
 
-std::string_view take_line(std::string_view& bytes) {
-  const size_t end = bytes.find("\r\n");
-  const std::string_view line = bytes.substr(0, end);
-  bytes.remove_prefix(line.size() + 2);
-  return line;
-}
-
-int64_t number_in(std::string_view line) {
-  int64_t value = 0;
+template <typename Number>
+Number number_in(std::string_view line) {
+  Number value = 0;
   std::from_chars(line.data(), line.data() + line.size(), value);
   return value;
-}
-
-std::string_view take_bytes(std::string_view& bytes, int64_t size) {
-  const std::string_view taken = bytes.substr(0, static_cast<size_t>(size));
-  bytes.remove_prefix(taken.size() + 2);
-  return taken;
-}
-
-void push_string(lua_State* lua, std::string_view text) {
-  lua_pushlstring(lua, text.data(), text.size());
 }
 
 // Replaces the value at the top by a table {name = value}.
@@ -38,117 +23,120 @@ void wrap(lua_State* lua, const char* name) {
   lua_setfield(lua, -2, name);
 }
 
-// If the time of the run ends meanwhile, this and the next function leave the table incomplete.
-void push_array(lua_State* lua, std::string_view& bytes, int64_t count) {
-  lua_createtable(lua, static_cast<int>(count), 0);
-  for (int i = 1; i <= count && context_of(lua).count_string(); ++i) {
-    push_reply(lua, bytes);
-    lua_rawseti(lua, -2, i);
-  }
-}
+// Reads the buffer piece by piece, so that the long strings that it holds are not copied twice. A
+// line never spans two pieces.
+class ReplyReader {
+ public:
+  ReplyReader(lua_State* lua, resp::ReplyBuffer& reply) : lua_(lua), reply_(reply) {}
 
-// Pushes {map = {key = value}} or {set = {member = true}}.
-void push_pairs(lua_State* lua, std::string_view& bytes, int64_t count, bool is_map) {
-  lua_createtable(lua, 0, static_cast<int>(count));
-  for (int64_t i = 0; i < count && context_of(lua).count_string(); ++i) {
-    push_reply(lua, bytes);
-    if (is_map) {
-      push_reply(lua, bytes);
+  // Pushes the next reply. The result of lua_checkstack() is ignored, because no command's reply is
+  // nested deeply.
+  void push() {
+    lua_checkstack(lua_, 8);
+    const char mark = piece().front();
+    const std::string_view line = take_line().substr(1);
+    switch (mark) {
+      case '-':
+        push_error(lua_, line);
+        lua_pushboolean(lua_, 1);
+        return lua_setfield(lua_, -2, "ignore_error_stats_update");
+      case '+':
+        push_string(lua_, line);
+        return wrap(lua_, "ok");
+      case ':':
+        return lua_pushnumber(lua_, static_cast<lua_Number>(number_in<int64_t>(line)));
+      case '$':
+      case '*':
+        if (line.starts_with('-')) return lua_pushboolean(lua_, 0);
+        return mark == '$' ? push_bulk(number_in<size_t>(line)) : push_array(number_in<int>(line));
+      case '%':
+      case '~':
+        return push_pairs(number_in<int>(line), mark == '%');
+      case '=':
+        return push_verbatim(number_in<size_t>(line));
+      case '#':
+        return lua_pushboolean(lua_, line == "t");
+      case ',':
+        lua_pushnumber(lua_, number_in<double>(line));
+        return wrap(lua_, "double");
+      case '(':
+        push_string(lua_, line);
+        return wrap(lua_, "big_number");
+      default:  // '_'
+        return lua_pushnil(lua_);
+    }
+  }
+
+ private:
+  // What is left of the current piece, or else the next one.
+  std::string_view piece() {
+    if (piece_.empty()) {
+      reply_.drop_front(piece_bytes_);
+      piece_ = reply_.front();
+      piece_bytes_ = piece_.size();
+    }
+    return piece_;
+  }
+  // Takes up to `bytes`, but not more than one piece.
+  std::string_view take(size_t bytes) {
+    const std::string_view taken = piece().substr(0, bytes);
+    piece_.remove_prefix(taken.size());
+    return taken;
+  }
+  std::string_view take_line() {
+    const std::string_view line = take(piece().find(resp::kCrlf));
+    take(resp::kCrlf.size());
+    return line;
+  }
+
+  void push_bulk(size_t bytes) {
+    if (piece().size() >= bytes) {
+      push_string(lua_, take(bytes));
     } else {
-      lua_pushboolean(lua, 1);
+      StringBuilder whole(lua_);
+      whole.reserve(bytes);
+      while (whole.view().size() < bytes) whole.add(take(bytes - whole.view().size()));
+      whole.push();
     }
-    lua_rawset(lua, -3);
+    take(resp::kCrlf.size());
   }
-  wrap(lua, is_map ? "map" : "set");
-}
 
-void push_verbatim(lua_State* lua, std::string_view text) {
-  lua_createtable(lua, 0, 2);
-  push_string(lua, text.substr(0, 3));
-  lua_setfield(lua, -2, "format");
-  push_string(lua, text.substr(4));
-  lua_setfield(lua, -2, "string");
-  wrap(lua, "verbatim_string");
-}
-
-}  // namespace
-
-void push_error(lua_State* lua, std::string_view text) {
-  push_string(lua, text);
-  wrap(lua, "err");
-}
-
-// The result of lua_checkstack() is ignored, because no command's reply is nested deeply.
-bool push_reply(lua_State* lua, std::string_view& bytes) {
-  lua_checkstack(lua, 8);
-  const char mark = bytes.front();
-  const std::string_view line = take_line(bytes).substr(1);
-  switch (mark) {
-    case '-':
-      push_error(lua, line);
-      lua_pushboolean(lua, 1);
-      lua_setfield(lua, -2, "ignore_error_stats_update");
-      return true;
-    case '+':
-      push_string(lua, line);
-      wrap(lua, "ok");
-      return false;
-    case ':':
-      lua_pushnumber(lua, static_cast<lua_Number>(number_in(line)));
-      return false;
-    case '$':
-    case '*': {
-      const int64_t size = number_in(line);
-      if (size < 0) {
-        lua_pushboolean(lua, 0);
-      } else if (mark == '$') {
-        push_string(lua, take_bytes(bytes, size));
-      } else {
-        push_array(lua, bytes, size);
-      }
-      return false;
+  void push_array(int count) {
+    lua_createtable(lua_, count, 0);
+    for (int i = 1; i <= count; ++i) {
+      spend_on_lookup(lua_);
+      push();
+      lua_rawseti(lua_, -2, i);
     }
-    case '%':
-    case '~':
-      push_pairs(lua, bytes, number_in(line), mark == '%');
-      return false;
-    case '=':
-      push_verbatim(lua, take_bytes(bytes, number_in(line)));
-      return false;
-    case '#':
-      lua_pushboolean(lua, line == "t");
-      return false;
-    case ',': {
-      double value = 0;
-      std::from_chars(line.data(), line.data() + line.size(), value);
-      lua_pushnumber(lua, value);
-      wrap(lua, "double");
-      return false;
-    }
-    case '(':
-      push_string(lua, line);
-      wrap(lua, "big_number");
-      return false;
-    default:  // '_'
-      lua_pushnil(lua);
-      return false;
   }
-}
 
-namespace {
+  // Pushes {map = {key = value}} or {set = {member = true}}.
+  void push_pairs(int count, bool is_map) {
+    lua_createtable(lua_, 0, count);
+    for (int i = 0; i < count; ++i) {
+      spend_on_lookup(lua_);
+      push();
+      is_map ? push() : lua_pushboolean(lua_, 1);
+      lua_rawset(lua_, -3);
+    }
+    wrap(lua_, is_map ? "map" : "set");
+  }
 
-std::string_view string_at(lua_State* lua, int index) {
-  size_t size = 0;
-  const char* text = lua_tolstring(lua, index, &size);
-  return {text, size};
-}
+  void push_verbatim(size_t bytes) {
+    constexpr size_t kFormatBytes = 3;  // a colon follows
+    lua_createtable(lua_, 0, 2);
+    push_string(lua_, take(kFormatBytes + 1).substr(0, kFormatBytes));
+    lua_setfield(lua_, -2, "format");
+    push_bulk(bytes - kFormatBytes - 1);
+    lua_setfield(lua_, -2, "string");
+    wrap(lua_, "verbatim_string");
+  }
 
-// Numbers that don't fit become the smallest integer, as the processor converts them in Redis.
-int64_t to_integer(lua_Number value) {
-  constexpr lua_Number kBound = 9223372036854775808.0;
-  return value >= -kBound && value < kBound ? static_cast<int64_t>(value)
-                                            : std::numeric_limits<int64_t>::min();
-}
+  lua_State* const lua_;
+  resp::ReplyBuffer& reply_;
+  std::string_view piece_;
+  size_t piece_bytes_ = 0;  // of the whole piece, which is still at the front of the buffer
+};
 
 // CR and LF become spaces.
 std::string one_line(std::string_view text) {
@@ -164,14 +152,12 @@ class ValueWriter {
   ValueWriter(lua_State* lua, resp::ReplyWriter& reply, size_t bytes_max)
       : lua_(lua), reply_(reply), bytes_max_(reply.buffer().size() + bytes_max) {}
 
-  // True if the reply is too long or the time is over. A few tables that each hold the next one
-  // twice need little memory, but have a huge reply.
-  bool must_end() const { return reply_.buffer().size() > bytes_max_ || context_of(lua_).late(); }
+  // A few tables that each hold the next one twice need little memory, but have a huge reply.
+  bool too_long() const { return reply_.buffer().size() > bytes_max_; }
 
   // Writes the value at the top of the stack, and leaves it there.
   void write() {
-    constexpr uint64_t kNsPerValue = 100;
-    context_of(lua_).spend_ns(kNsPerValue);
+    spend_on_lookup(lua_);
     switch (lua_type(lua_, -1)) {
       case LUA_TSTRING:
         return reply_.bulk(string_at(lua_, -1));
@@ -239,9 +225,9 @@ class ValueWriter {
 
   void write_pairs(bool is_map) {
     size_t count = 0;
-    for (lua_pushnil(lua_); lua_next(lua_, -2) != 0; lua_pop(lua_, 1)) ++count;
+    for (lua_pushnil(lua_); next_pair(lua_); lua_pop(lua_, 1)) ++count;
     is_map ? reply_.map(count) : reply_.set(count);
-    for (lua_pushnil(lua_); !must_end() && lua_next(lua_, -2) != 0; lua_pop(lua_, 1)) {
+    for (lua_pushnil(lua_); !too_long() && next_pair(lua_); lua_pop(lua_, 1)) {
       lua_pushvalue(lua_, -2);
       write();
       lua_pop(lua_, 1);
@@ -253,12 +239,13 @@ class ValueWriter {
   void write_array() {
     int count = 0;
     for (bool more = true; more; lua_pop(lua_, 1)) {
+      spend_on_lookup(lua_);
       lua_rawgeti(lua_, -1, count + 1);
       more = !lua_isnil(lua_, -1);
       if (more) ++count;
     }
     reply_.array(static_cast<size_t>(count));
-    for (int i = 1; i <= count && !must_end(); ++i) {
+    for (int i = 1; i <= count && !too_long(); ++i) {
       lua_rawgeti(lua_, -1, i);
       write();
       lua_pop(lua_, 1);
@@ -272,13 +259,22 @@ class ValueWriter {
 
 }  // namespace
 
+void push_error(lua_State* lua, std::string_view text) {
+  push_string(lua, text);
+  wrap(lua, "err");
+}
+
+bool push_reply(lua_State* lua, resp::ReplyBuffer& reply) {
+  const bool is_error = reply.front().starts_with('-');
+  ReplyReader(lua, reply).push();
+  reply.clear();
+  return is_error;
+}
+
 bool write_value(lua_State* lua, resp::ReplyWriter& reply, size_t bytes_max) {
-  const resp::ReplyBuffer::Place before = reply.buffer().end();
   ValueWriter writer(lua, reply, bytes_max);
   writer.write();
-  if (!writer.must_end()) return true;
-  reply.buffer().cut_back(before);
-  return false;
+  return !writer.too_long();
 }
 
 }  // namespace raftkv::lua

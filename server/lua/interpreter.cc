@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <openssl/sha.h>
 
+#include <algorithm>
 #include <array>
 #include <cstring>
 #include <functional>
@@ -15,9 +16,11 @@ namespace raftkv::lua {
 namespace {
 
 constexpr uint64_t kNsPerInstruction = 10;
-// If Lua has more memory than this after a run, garbage is collected. If that does not help, the
-// next run gets a new Lua state.
-constexpr size_t kIdleBytes = size_t{8} << 20;
+// What Lua may keep between runs, beside the limit: compiled scripts and garbage.
+constexpr size_t kIdleBytesMax = size_t{8} << 20;
+constexpr size_t kShareOfIdle = 16;  // of the memory limit
+// To collect or free more than this would hold up the loop.
+constexpr size_t kCollectedBytesMax = 2 * kIdleBytesMax;
 constexpr size_t kCompiledMax = 1000;
 constexpr size_t kSourceBytesMax = size_t{1} << 20;
 
@@ -25,21 +28,10 @@ constexpr size_t kSourceBytesMax = size_t{1} << 20;
 // was called before may have taken long.
 constexpr int kWhenToLook = LUA_MASKCALL | LUA_MASKCOUNT;
 
-// The memory limit does not hold for values that a Guest makes, such as the reply of a command. A
-// script that keeps such values, and makes none itself, is stopped here.
-void keep_memory_limit(lua_State* lua, Context& context) {
-  if (context.bytes() <= context.limits().memory_bytes) return;
-  {
-    const Context::Guest guest(context);
-    lua_gc(lua, LUA_GCCOLLECT, 0);
-  }
-  lua_newuserdata(lua, 0);  // raises Lua's error if there is still too much
-  lua_pop(lua, 1);
-}
-
 void look_at_clock(lua_State* lua, lua_Debug* event) {
   Context& context = context_of(lua);
-  keep_memory_limit(lua, context);
+  context.trim_scratch();  // an error may have ended its use
+  context.make_room(lua, 0);
   const int count = context.instructions_per_look();
   if (event->event == LUA_HOOKCOUNT) {
     context.spend_ns(static_cast<uint64_t>(lua_gethookcount(lua)) * kNsPerInstruction);
@@ -51,7 +43,7 @@ void look_at_clock(lua_State* lua, lua_Debug* event) {
   }
   // If the script catches this error, its next instruction raises it again.
   lua_sethook(lua, look_at_clock, kWhenToLook, 1);
-  luaL_error(lua, "the time is over");
+  raise_late(lua);
 }
 
 void push_as_text(lua_State* lua, int index) {
@@ -103,6 +95,23 @@ std::string too_late(const Limits& limits) {
   return stopped(fmt::format("after {} ms, the longest that one may take", limits.run_us / 1000));
 }
 
+std::string memory_limit(const Limits& limits) {
+  return fmt::format("{:.4g} MB (--script_memory)",
+                     static_cast<double>(limits.memory_bytes) / (1 << 20));
+}
+
+std::string too_large(const Limits& limits) {
+  return stopped("because it needs more than " + memory_limit(limits));
+}
+
+// The last argument points to a std::function. The results are the stack that it leaves.
+int run_step(lua_State* lua) {
+  const auto& step = *static_cast<const std::function<void()>*>(lua_touserdata(lua, -1));
+  lua_pop(lua, 1);
+  step();
+  return lua_gettop(lua);
+}
+
 std::string field(lua_State* lua, const char* name) {
   lua_pushstring(lua, name);
   lua_rawget(lua, -2);
@@ -132,7 +141,7 @@ class Interpreter::Machine {
  public:
   explicit Machine(const Limits& limits)
       : context_(limits), lua_(lua_newstate(Context::allocate, &context_)) {
-    const Context::Guest guest(context_);
+    lua_checkstack(lua_, 2 * LUA_MINSTACK);  // guarded() copies the stack
     // These values stay on the stack, in the places that kDescribeError and kGlobals etc. name.
     lua_pushcfunction(lua_, describe_error);
     push_globals(lua_);
@@ -141,54 +150,57 @@ class Interpreter::Machine {
     push_access(kFunctionGlobals);
     push_library_globals(lua_);
     push_access(kLibraryGlobals);
+    lua_pushcfunction(lua_, run_step);
   }
-  ~Machine() {
-    const Context::Guest guest(context_);
-    lua_close(lua_);
-  }
+  ~Machine() { lua_close(lua_); }
   Machine(const Machine&) = delete;
   Machine& operator=(const Machine&) = delete;
 
   bool knows(std::string_view sha) const { return functions_.contains(sha); }
 
+  // Returns an empty string, or the error for the client.
   std::string compile(std::string_view sha, std::string_view source, Caller& caller, bool library) {
-    const Context::Guest guest(context_);
     if (source.size() > kSourceBytesMax) {
       return fmt::format("ERR the {} has {} bytes, more than the {} that one may have",
                          library ? "library" : "script", source.size(), kSourceBytesMax);
     }
+    const std::string refused =
+        library ? "ERR Error compiling function: " : "ERR Error compiling script (new function): ";
     // Byte code could do anything to the process.
-    const bool is_text = !source.starts_with(LUA_SIGNATURE[0]);
-    const char* name = library ? "@user_function" : "@user_script";
+    if (source.starts_with(LUA_SIGNATURE[0])) return refused + "byte code is not accepted";
     context_.begin(caller, 0, lua_, context_.limits().run_us, /*may_go_on=*/true);
-    const bool compiled = is_text && load_text(lua_, source, name) == 0;
+    const int status = load_text(lua_, source, library ? "@user_function" : "@user_script");
     context_.end();
-    if (!compiled) {
-      std::string error = library ? "ERR Error compiling function: "
-                                  : "ERR Error compiling script (new function): ";
-      error += is_text ? lua_tostring(lua_, -1) : "byte code is not accepted";
-      lua_settop(lua_, kKept);
-      return context_.late() ? too_late(context_.limits()) : error;
+    if (status == 0) {
+      functions_.emplace(sha, luaL_ref(lua_, LUA_REGISTRYINDEX));
+      return {};
     }
-    functions_.emplace(sha, luaL_ref(lua_, LUA_REGISTRYINDEX));
-    return {};
+    const std::string error = refused + lua_tostring(lua_, -1);
+    lua_settop(lua_, kKept);
+    if (context_.late()) return too_late(context_.limits());
+    return status == LUA_ERRMEM ? too_large(context_.limits()) : error;
   }
 
   bool run(const Run& run, Caller& caller, resp::ReplyWriter& reply) {
-    begin(caller, run.random_seed, context_.limits().run_us, /*may_go_on=*/true);
-    int arguments = 0;
-    int status = 0;
-    if (run.function.empty()) {
-      push_script(run);
-    } else {
-      status = push_function(run);
-      arguments = 2;
-    }
-    if (status == 0) status = lua_pcall(lua_, arguments, 1, kDescribeError);
-    const Context::Guest guest(context_);
-    lua_sethook(lua_, nullptr, 0, 0);
-    const bool done = answer(status, run.function.empty() ? run.sha : run.function, reply);
+    const Limits& limits = context_.limits();
+    const resp::ReplyBuffer::Place before = reply.buffer().end();
+    begin(caller, run.random_seed, limits.run_us, /*may_go_on=*/true);
+    int status = run.function.empty() ? guarded([&] { push_script(run); }) : push_function(run);
+    if (status == 0) status = lua_pcall(lua_, lua_gettop(lua_) - kKept - 1, 1, kDescribeError);
+    bool fits = true;
+    if (status == 0)
+      status = guarded([&] { fits = write_value(lua_, reply, limits.memory_bytes); });
     end();
+    const bool done = fits && status != LUA_ERRMEM && !context_.late();
+    if (!done) {
+      reply.buffer().cut_back(before);
+      reply.error(context_.late() ? too_late(limits)
+                  : fits          ? too_large(limits)
+                         : stopped("because its reply has more than " + memory_limit(limits)));
+    } else if (status != 0) {
+      reply_error(run.function.empty() ? run.sha : run.function, reply);
+    }
+    clear_stack();
     return done;
   }
 
@@ -198,33 +210,32 @@ class Interpreter::Machine {
     Registrations registrations{.functions = &functions};
     begin(caller, 0, context_.limits().load_us, /*may_go_on=*/false);
     const int status = run_library(sha, registrations);
-    const Context::Guest guest(context_);
-    lua_sethook(lua_, nullptr, 0, 0);
+    end();
     std::string why;
     if (context_.late()) {
       why = "ERR FUNCTION LOAD timeout: a library may take " +
             std::to_string(context_.limits().load_us / 1000) + " ms to load";
     } else if (status == LUA_ERRMEM) {
-      why = "ERR the library needs too much memory";
+      why = "ERR the library needs more than " + memory_limit(context_.limits());
     } else if (status != 0) {
       why = lua_istable(lua_, -1) ? field(lua_, "err") : "ERR the library can't be run";
     }
     done = !context_.late() && status != LUA_ERRMEM;
-    end();
+    clear_stack();
     if (!why.empty()) return std::unexpected("ERR Error registering functions: " + why);
     if (functions.empty()) return std::unexpected(std::string("ERR No functions registered"));
     return functions;
   }
 
-  // Frees memory after a run. False if this machine should not be used again.
+  // Frees memory between runs. False if this machine should not be used again.
   bool tidy_up() {
-    if (functions_.size() > kCompiledMax) return false;
-    if (context_.bytes() < kIdleBytes) return true;
-    const Context::Guest guest(context_);
-    lua_gc(lua_, LUA_GCCOLLECT, 0);
-    return context_.bytes() < kIdleBytes;
+    if (functions_.size() > kCompiledMax || bytes() > kCollectedBytesMax) return false;
+    const size_t most = std::min(kIdleBytesMax, context_.limits().memory_bytes / kShareOfIdle);
+    if (bytes() > most) lua_gc(lua_, LUA_GCCOLLECT, 0);
+    return bytes() <= most;
   }
 
+  size_t bytes() const { return context_.bytes(); }
   uint64_t now_ns() const { return context_.now_ns(); }
   // Whether the last run, or the compiler, was stopped because its time was over.
   bool late() const { return context_.late(); }
@@ -232,12 +243,13 @@ class Interpreter::Machine {
  private:
   // Places on the stack that are never popped: the error handler, and the globals of scripts, of
   // functions, and of libraries while their code runs. The place after each table of globals has
-  // the metatable through which the own globals of a run read that table.
+  // the metatable through which the own globals of a run read that table. Then comes run_step().
   static constexpr int kDescribeError = 1;
   static constexpr int kGlobals = 2;
   static constexpr int kFunctionGlobals = 4;
   static constexpr int kLibraryGlobals = 6;
-  static constexpr int kKept = 7;
+  static constexpr int kRunStep = 8;
+  static constexpr int kKept = 8;
 
   void push_access(int globals) {
     lua_createtable(lua_, 0, 3);
@@ -256,7 +268,23 @@ class Interpreter::Machine {
   }
 
   void end() {
+    lua_sethook(lua_, nullptr, 0, 0);
     context_.end();
+  }
+
+  // Calls `step`, which may use the stack as it is, and catches its errors: during a run each
+  // allocation may fail. Returns Lua's status; if that is not 0, the error is at the top.
+  int guarded(std::function<void()> step) {
+    const int count = lua_gettop(lua_);
+    lua_pushvalue(lua_, kRunStep);
+    for (int i = 1; i <= count; ++i) lua_pushvalue(lua_, i);
+    lua_pushlightuserdata(lua_, &step);
+    const int status = lua_pcall(lua_, count + 1, LUA_MULTRET, 0);
+    for (int i = 0; status == 0 && i < count; ++i) lua_remove(lua_, kKept + 1);
+    return status;
+  }
+
+  void clear_stack() {
     lua_settop(lua_, kKept);
     for (const char* name : {"KEYS", "ARGV", "_G"}) {
       lua_pushnil(lua_);
@@ -264,21 +292,15 @@ class Interpreter::Machine {
     }
     lua_pushnil(lua_);
     lua_setfield(lua_, kFunctionGlobals, "_G");
-    if (std::exchange(context_.cjson_is_set, false)) {
-      open_cjson(lua_);
-      protect(lua_);
-      lua_pushvalue(lua_, -1);
-      lua_setfield(lua_, kGlobals, "cjson");
-      lua_setfield(lua_, kFunctionGlobals, "cjson");
-    }
+    lua_pushnil(lua_);
+    lua_setfield(lua_, LUA_REGISTRYINDEX, Registrations::kCallback);
   }
 
-  // If the time of the run ends meanwhile, the list is left incomplete. Then the run ends at its
-  // first instruction.
   void push_list(std::span<const std::string_view> values) {
     lua_createtable(lua_, static_cast<int>(values.size()), 0);
-    for (size_t i = 0; i < values.size() && context_.count_string(); ++i) {
-      lua_pushlstring(lua_, values[i].data(), values[i].size());
+    for (size_t i = 0; i < values.size(); ++i) {
+      spend_on_lookup(lua_);
+      push_string(lua_, values[i]);
       lua_rawseti(lua_, -2, static_cast<int>(i + 1));
     }
   }
@@ -296,7 +318,6 @@ class Interpreter::Machine {
   }
 
   void push_script(const Run& run) {
-    const Context::Guest guest(context_);
     push_list(run.keys);
     lua_setfield(lua_, kGlobals, "KEYS");
     push_list(run.arguments);
@@ -308,10 +329,7 @@ class Interpreter::Machine {
 
   // Runs the code of a library. Returns Lua's status; if that is not 0, the error is at the top.
   int run_library(std::string_view sha, Registrations& registrations) {
-    {
-      const Context::Guest guest(context_);
-      push_code(sha, kLibraryGlobals);
-    }
+    if (const int status = guarded([&] { push_code(sha, kLibraryGlobals); })) return status;
     context_.registrations = &registrations;
     const int status = lua_pcall(lua_, 0, 0, kDescribeError);
     context_.registrations = nullptr;
@@ -322,43 +340,20 @@ class Interpreter::Machine {
   // Lua's status; if that is not 0, the error is at the top instead.
   int push_function(const Run& run) {
     Registrations registrations{.wanted = run.function};
-    const int status = run_library(run.sha, registrations);
-    const Context::Guest guest(context_);
-    if (status != 0) {
-      luaL_unref(lua_, LUA_REGISTRYINDEX, registrations.callback);
-      return status;
+    if (const int status = run_library(run.sha, registrations)) return status;
+    if (!registrations.found) {  // the code may register it in some runs only
+      const int status = guarded([&] { push_error(lua_, "ERR Function not found"); });
+      return status != 0 ? status : LUA_ERRRUN;
     }
-    if (registrations.callback == LUA_NOREF) {  // the code may register it in some runs only
-      push_error(lua_, "ERR Function not found");
-      return LUA_ERRRUN;
-    }
-    lua_pushvalue(lua_, LUA_GLOBALSINDEX);
-    lua_pushvalue(lua_, kFunctionGlobals + 1);
-    lua_setmetatable(lua_, -2);
-    lua_setfield(lua_, kFunctionGlobals, "_G");
-    lua_rawgeti(lua_, LUA_REGISTRYINDEX, registrations.callback);
-    luaL_unref(lua_, LUA_REGISTRYINDEX, registrations.callback);
-    push_list(run.keys);
-    push_list(run.arguments);
-    return 0;
-  }
-
-  bool answer(int status, std::string_view name, resp::ReplyWriter& reply) {
-    const Limits& limits = context_.limits();
-    const size_t megabytes = limits.memory_bytes >> 20;
-    if (status != 0 && status != LUA_ERRMEM && !context_.late()) {
-      reply_error(name, reply);
-      return true;
-    }
-    if (status == 0 && write_value(lua_, reply, limits.memory_bytes)) return true;
-    if (context_.late()) {
-      reply.error(too_late(limits));
-    } else if (status == LUA_ERRMEM) {
-      reply.error(stopped(fmt::format("because it needs more than {} MB of memory", megabytes)));
-    } else {
-      reply.error(stopped(fmt::format("because its reply has more than {} MB", megabytes)));
-    }
-    return false;
+    return guarded([&] {
+      lua_pushvalue(lua_, LUA_GLOBALSINDEX);
+      lua_pushvalue(lua_, kFunctionGlobals + 1);
+      lua_setmetatable(lua_, -2);
+      lua_setfield(lua_, kFunctionGlobals, "_G");
+      lua_getfield(lua_, LUA_REGISTRYINDEX, Registrations::kCallback);
+      push_list(run.keys);
+      push_list(run.arguments);
+    });
   }
 
   void reply_error(std::string_view name, resp::ReplyWriter& reply) {
@@ -393,12 +388,11 @@ std::string Interpreter::compile(std::string_view sha, std::string_view source, 
 
 std::string Interpreter::compile(std::string_view sha, std::string_view source, Caller& caller,
                                  bool library) {
-  return machine().knows(sha) ? std::string() : machine_->compile(sha, source, caller, library);
-}
-
-Interpreter::Machine& Interpreter::machine() {
+  if (machine_ != nullptr && machine_->knows(sha)) return {};
+  // Scripts may be compiled without ever being run.
+  if (machine_ != nullptr && !machine_->tidy_up()) drop_machine();
   if (machine_ == nullptr) machine_ = std::make_unique<Machine>(limits_);
-  return *machine_;
+  return machine_->compile(sha, source, caller, library);
 }
 
 bool Interpreter::run(const Run& run, Caller& caller, resp::ReplyWriter& reply) {
@@ -427,7 +421,20 @@ std::expected<Functions, std::string> Interpreter::load(std::string_view sha,
 
 void Interpreter::count_run(uint64_t began_ns, bool done) {
   busy_ns_ += machine_->now_ns() - began_ns;
-  if (!done || !machine_->tidy_up()) machine_.reset();
+  if (!done || !machine_->tidy_up()) drop_machine();
+}
+
+// Freeing millions of values would hold up the loop, so a thread does it. If the previous one has
+// not ended yet, this waits for it.
+void Interpreter::drop_machine() {
+  if (machine_->bytes() <= kCollectedBytesMax) return machine_.reset();
+  freeing_ = std::async([machine = std::move(machine_)]() mutable { machine.reset(); });
+}
+
+uint64_t Interpreter::next_time_us(uint64_t clock_us) {
+  if (clock_us < std::exchange(clock_us_, clock_us)) next_time_us_ = 0;
+  next_time_us_ = std::max(next_time_us_, clock_us);
+  return next_time_us_++;
 }
 
 uint64_t Interpreter::busy_ns() const {

@@ -9,6 +9,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <future>
 #include <memory>
 #include <span>
 #include <string>
@@ -34,9 +35,15 @@ class Caller {
   ~Caller() = default;
 };
 
+inline constexpr size_t kMemoryBytesMin = size_t{1} << 20;
+// Lua 5.1 counts the bytes of some strings in an int, and overruns its buffers from 2 GiB on.
+inline constexpr size_t kMemoryBytesMax = size_t{1} << 30;
+
 struct Limits {
   uint64_t run_us = 100'000;  // after this time the caller decides whether the run goes on
   uint64_t load_us = 25'000;  // load() stops after this time
+  // For all values of a run, with its arguments. Each reply that it gets or gives may have that
+  // size, too. From kMemoryBytesMin to kMemoryBytesMax.
   size_t memory_bytes = size_t{64} << 20;
   // The clock that measures these times. Null: they are estimated, with 10 ns for an instruction.
   uint64_t (*clock_ns)() = nullptr;
@@ -52,7 +59,7 @@ struct Run {
   std::string_view function = {};
   std::span<const std::string_view> keys;
   std::span<const std::string_view> arguments;
-  uint64_t random_seed = 0;
+  uint64_t random_seed = 0;  // neighboring seeds give unrelated numbers
 };
 
 class Interpreter {
@@ -72,19 +79,26 @@ class Interpreter {
   // Runs a script or function and writes one reply. False if it was stopped at a limit: then the
   // reply names the limit, and the caller must discard all that the script has written.
   bool run(const Run& run, Caller& caller, resp::ReplyWriter& reply);
+  // The time for the next script, given that of the clock. Many scripts run for one reading of the
+  // clock, but programs make unique names of TIME. So each script gets a later microsecond than the
+  // one before, unless the clock was set back.
+  uint64_t next_time_us(uint64_t clock_us);
   // How long all calls of run() and load() have taken together.
   uint64_t busy_ns() const;
   const Limits& limits() const { return limits_; }
 
  private:
   class Machine;
-  Machine& machine();
   std::string compile(std::string_view sha, std::string_view source, Caller& caller, bool library);
   void count_run(uint64_t began_ns, bool done);
+  void drop_machine();
 
   const Limits limits_;
   std::unique_ptr<Machine> machine_;
+  std::future<void> freeing_;  // of the last machine that was dropped with much memory
   uint64_t busy_ns_ = 0;
+  uint64_t clock_us_ = 0;      // of the last call of next_time_us()
+  uint64_t next_time_us_ = 0;  // the least that the next call returns
 };
 
 // 40 hexadecimal digits in lower case.

@@ -1,5 +1,3 @@
-#include "server/lua/json_decode.h"
-
 #include <strings.h>
 
 #include <charconv>
@@ -7,7 +5,8 @@
 #include <cstdlib>
 #include <cstring>
 
-#include "server/lua/context.h"
+#include "server/lua/json.h"
+#include "server/lua/string_builder.h"
 
 namespace raftkv::lua {
 namespace {
@@ -39,7 +38,8 @@ class JsonReader {
   void push_value(Token token, int depth) {
     if (token >= kString) return;
     if (token != kObject && token != kArray) return refuse(token);
-    if (++depth > settings_.depth_max || lua_checkstack(lua_, LUA_MINSTACK) == 0) {
+    const int slots = token == kObject ? 3 : 2;  // the table, perhaps a key, and a value
+    if (++depth > settings_.decode_depth_max || lua_checkstack(lua_, slots) == 0) {
       luaL_error(lua_, "Found too many nested data structures (%d) at character %d", depth,
                  static_cast<int>(next_ - text_));
     }
@@ -90,7 +90,7 @@ class JsonReader {
   // Pushes the value of the token, if it has one. `expected` is for errors.
   Token read(const char* expected) {
     constexpr uint64_t kNsPerToken = 30;
-    if (!context_of(lua_).spend_ns(kNsPerToken)) luaL_error(lua_, "the time is over");
+    spend(lua_, kNsPerToken);
     expected_ = expected;
     while (*next_ == ' ' || *next_ == '\t' || *next_ == '\n' || *next_ == '\r') ++next_;
     token_ = next_;
@@ -133,7 +133,7 @@ class JsonReader {
 
   void push_number() {
     const bool invalid = is_invalid_number(next_);
-    const bool allowed = !invalid || settings_.invalid_numbers;
+    const bool allowed = !invalid || settings_.decode_invalid_numbers != 0;
     if (*next_ != '-' && !is_digit(*next_) && !(invalid && allowed)) fail("invalid token", next_);
     char* end = nullptr;
     lua_pushnumber(lua_, std::strtod(next_, &end));
@@ -150,30 +150,22 @@ class JsonReader {
   }
 
   void push_text() {
-    if (!context_of(lua_).count_string()) luaL_error(lua_, "the time is over");
-    const std::string_view plain = take_plain();
-    if (take("\"")) return lua_pushlstring(lua_, plain.data(), plain.size());
-    push_escaped(plain);
-  }
-
-  // Not inlined, because the buffer would take 8 KB of stack for each level of nesting.
-  [[gnu::noinline]] void push_escaped(std::string_view plain) {
-    luaL_Buffer out;
-    luaL_buffinit(lua_, &out);
-    for (;; plain = take_plain()) {
-      luaL_addlstring(&out, plain.data(), plain.size());
-      if (take("\"")) return luaL_pushresult(&out);
+    spend_on_lookup(lua_);
+    std::string_view plain = take_plain();
+    if (take("\"")) return push_string(lua_, plain);
+    for (StringBuilder out(lua_);; plain = take_plain()) {
+      out.add(plain);
+      if (take("\"")) return out.push();
       if (*next_ == '\0') fail("unexpected end of string", next_);
       add_escape(out);
     }
   }
 
-  void add_escape(luaL_Buffer& out) {
+  void add_escape(StringBuilder& out) {
     if (next_[1] == 'u') return add_utf8(out, take_code_point());
-    constexpr std::string_view kLetters = "\"\\/btnfr";
-    const size_t letter = kLetters.find(next_[1]);
-    if (letter == kLetters.npos) return fail("invalid escape code", next_);
-    luaL_addchar(&out, "\"\\/\b\t\n\f\r"[letter]);
+    const size_t letter = kJsonEscapeLetters.find(next_[1]);
+    if (letter == std::string_view::npos) return fail("invalid escape code", next_);
+    out.add(kJsonEscaped[letter]);
     next_ += 2;
   }
 
@@ -196,11 +188,11 @@ class JsonReader {
     return 0x10000 + ((first & 0x3FF) << 10 | (second & 0x3FF));
   }
 
-  static void add_utf8(luaL_Buffer& out, uint32_t code) {
+  static void add_utf8(StringBuilder& out, uint32_t code) {
     constexpr uint32_t kLeads[] = {0, 0xC0, 0xE0, 0xF0};
     int more = code < 0x80 ? 0 : code < 0x800 ? 1 : code < 0x10000 ? 2 : 3;
-    luaL_addchar(&out, kLeads[more] | code >> (6 * more));
-    while (more-- > 0) luaL_addchar(&out, 0x80 | (code >> (6 * more) & 0x3F));
+    out.add(static_cast<char>(kLeads[more] | code >> (6 * more)));
+    while (more-- > 0) out.add(static_cast<char>(0x80 | (code >> (6 * more) & 0x3F)));
   }
 
   lua_State* lua_;
@@ -213,7 +205,7 @@ class JsonReader {
 
 }  // namespace
 
-void push_json(lua_State* lua, const JsonSettings& settings) {
+void decode_json(lua_State* lua, const JsonSettings& settings) {
   size_t size = 0;
   const char* text = luaL_checklstring(lua, 1, &size);
   if (size >= 2 && (text[0] == '\0' || text[1] == '\0')) {

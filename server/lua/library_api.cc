@@ -18,12 +18,6 @@ constexpr int kDescription = 2;
 constexpr int kCallback = 3;
 constexpr int kNamed = 4;  // the table that had the arguments by name
 
-std::string_view text_at(lua_State* lua, int index) {
-  size_t size = 0;
-  const char* text = lua_tolstring(lua, index, &size);
-  return {text, text == nullptr ? 0 : size};
-}
-
 // The next functions return an error for the client, or null.
 
 // Reads the flags in the table at the top.
@@ -116,8 +110,8 @@ const char* read_positional(lua_State* lua) {
 // Adds a function while its library is loaded. A name that differs from another one only in case is
 // refused, because calls ignore case. (Redis accepts such names, and crashes when it removes them.)
 const char* note(lua_State* lua, Registrations& all, uint32_t flags) {
-  const std::string_view name = text_at(lua, kName);
-  const std::string_view description = text_at(lua, kDescription);
+  const std::string_view name = string_at(lua, kName);
+  const std::string_view description = string_at(lua, kDescription);
   if (!is_library_name(name)) return kBadLibraryName;
   Functions& functions = *all.functions;
   std::string key = lower_name(name);
@@ -133,7 +127,7 @@ const char* note(lua_State* lua, Registrations& all, uint32_t flags) {
 }
 
 bool is_wanted(lua_State* lua, const Registrations& all) {
-  return all.functions == nullptr && all.callback == LUA_NOREF && text_at(lua, kName) == all.wanted;
+  return all.functions == nullptr && !all.found && string_at(lua, kName) == all.wanted;
 }
 
 int register_function(lua_State* lua) {
@@ -151,7 +145,8 @@ int register_function(lua_State* lua) {
   if (wrong != nullptr) return raise(lua, wrong);
   if (is_wanted(lua, *all)) {
     lua_pushvalue(lua, kCallback);
-    all->callback = luaL_ref(lua, LUA_REGISTRYINDEX);
+    lua_setfield(lua, LUA_REGISTRYINDEX, Registrations::kCallback);
+    all->found = true;
   }
   return 0;
 }

@@ -8,13 +8,14 @@
 namespace raftkv::lua {
 namespace {
 
+// The collector must not run here: the parser has not anchored the name of the chunk yet.
 const char* next_piece(lua_State* lua, void* text, size_t* size) {
   constexpr size_t kPieceBytes = 32;
   constexpr uint64_t kPieceNs = 1'000;
   auto& left = *static_cast<std::string_view*>(text);
   Context& context = context_of(lua);
   context.spend_ns(kPieceNs);
-  if (!context.look()) luaL_error(lua, "the time is over");
+  if (!context.look()) raise_late(lua);
   const std::string_view piece = left.substr(0, kPieceBytes);
   left.remove_prefix(piece.size());
   *size = piece.size();

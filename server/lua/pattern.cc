@@ -77,8 +77,7 @@ void Matcher::count_steps(ptrdiff_t steps) {
   constexpr ptrdiff_t kNsPerStep = 4;
   steps_ += steps;
   if (steps_ < kUnpaidMax) return;
-  const auto ns = static_cast<uint64_t>(std::exchange(steps_, 0) * kNsPerStep);
-  if (!context_of(lua_).spend_ns(ns)) luaL_error(lua_, "the time is over");
+  spend(lua_, static_cast<uint64_t>(std::exchange(steps_, 0) * kNsPerStep));
 }
 
 const char* Matcher::match(const char* at) {

@@ -4,6 +4,7 @@
 #include <cstring>
 
 #include "server/lua/context.h"
+#include "server/lua/string_builder.h"
 
 namespace raftkv::lua {
 namespace {
@@ -19,34 +20,22 @@ void make_string_of_number(lua_State* lua, int index) {
   lua_replace(lua, index);
 }
 
+// One string may be given thousands of times, and commands may copy their arguments. So together
+// they must be within the memory limit.
 void collect_arguments(lua_State* lua, Context& context) {
   context.args.clear();
+  size_t bytes = 0;
   for (int i = 1; i <= lua_gettop(lua); ++i) {
-    size_t size = 0;
-    const char* text = lua_tolstring(lua, i, &size);
-    context.args.emplace_back(text, size);
+    bytes += context.args.emplace_back(string_at(lua, i)).size();
   }
+  if (bytes > context.limits().memory_bytes) raise_no_memory(lua);
 }
 
 void ask(lua_State* lua, Context& context) {
-  const Context::Guest guest(context);
   collect_arguments(lua, context);
   context.reply.clear();
   resp::ReplyWriter writer(context.reply, context.protocol);
   context.caller().call(context.args, writer);
-}
-
-// Pushes the reply as a Lua value. True if it is an error.
-bool push_answer(lua_State* lua, Context& context) {
-  const Context::Guest guest(context);
-  const std::string& text = context.reply.text();
-  if (text.size() == context.reply.size()) {
-    std::string_view bytes = text;
-    return push_reply(lua, bytes);
-  }
-  const std::string all = context.reply.str();
-  std::string_view bytes = all;
-  return push_reply(lua, bytes);
 }
 
 // The error if the values on the stack can't be the arguments of a command, else null.
@@ -73,11 +62,11 @@ bool call_command(lua_State* lua) {
   Context& context = context_of(lua);
   const uint64_t before = context.now_ns();
   ask(lua, context);
-  if (const size_t most = context.limits().memory_bytes; context.reply.size() > most) {
+  if (context.reply.size() > context.limits().memory_bytes) {
     context.reply.clear();
-    lua_newuserdata(lua, most + 1);  // always fails: raises Lua's error for too much memory
+    raise_no_memory(lua);
   }
-  const bool failed = push_answer(lua, context);
+  const bool failed = push_reply(lua, context.reply);
   // A clock that only counts instructions does not see how long the command took.
   context.spend_ns(context.now_ns() - before + 500);
   return failed;
@@ -135,11 +124,10 @@ int acl_check_cmd(lua_State* lua) {
 
 int sha1hex(lua_State* lua) {
   if (lua_gettop(lua) != 1) return raise(lua, "ERR wrong number of arguments");
-  size_t size = 0;
-  const char* text = lua_tolstring(lua, 1, &size);
-  const Context::Guest guest(context_of(lua));
-  const std::string digest = sha1_hex({text, text == nullptr ? 0 : size});
-  lua_pushlstring(lua, digest.data(), digest.size());
+  const std::string_view text = string_at(lua, 1);
+  char digest[40];
+  sha1_hex(text).copy(digest, sizeof digest);
+  lua_pushlstring(lua, digest, sizeof digest);
   return 1;
 }
 
@@ -149,22 +137,19 @@ int log(lua_State* lua) {
   if (!lua_isnumber(lua, 1)) {
     return raise(lua, "ERR First argument must be a number (log level).");
   }
-  const auto level = static_cast<int>(lua_tonumber(lua, 1));
+  const int64_t level = to_integer(lua_tonumber(lua, 1));
   if (level < 0 || level >= kLogLevels) return raise(lua, "ERR Invalid debug level.");
   // The code of a library runs again for each call of its functions. Its messages are logged only
   // when it is loaded.
   const Registrations* registrations = context_of(lua).registrations;
   if (registrations != nullptr && registrations->functions == nullptr) return 0;
-  const Context::Guest guest(context_of(lua));
-  std::string line;
+  StringBuilder line(lua);
   for (int i = 2; i <= count; ++i) {
-    size_t size = 0;
-    const char* text = lua_tolstring(lua, i, &size);
-    if (text == nullptr) continue;
-    if (!line.empty()) line.push_back(' ');
-    line.append(text, size);
+    if (lua_isstring(lua, i) == 0) continue;
+    if (!line.view().empty()) line.add(' ');
+    line.add(string_at(lua, i));
   }
-  context_of(lua).caller().log(level, line);
+  context_of(lua).caller().log(static_cast<int>(level), line.view());
   return 0;
 }
 
@@ -185,7 +170,7 @@ int replicate_commands(lua_State* lua) {
 // Checks the arguments, but changes nothing: writes are always replicated to all nodes.
 int set_repl(lua_State* lua) {
   if (lua_gettop(lua) != 1) return raise(lua, "ERR redis.set_repl() requires two arguments.");
-  const auto flags = static_cast<int>(lua_tonumber(lua, 1));
+  const int64_t flags = to_integer(lua_tonumber(lua, 1));
   if ((flags & ~kReplicateAll) != 0) {
     return raise(
         lua, "ERR Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.");

@@ -122,20 +122,18 @@ int xpcall(lua_State* lua) {
 
 // --- coroutines ---------------------------------------------------------------------------------
 // Lua ends the process if it gets no memory for a coroutine that does not run, because nothing can
-// catch the error there. That memory is needed for the arguments, and for the text of one error.
-
-constexpr char kNestedTooDeeply[] = "C stack overflow";
+// catch the error there. That memory is needed for the arguments, and for the texts of these
+// errors, which are therefore kept for good.
+constexpr const char* kErrorsOfResume[] = {"C stack overflow", "error in error handling"};
 
 // Upvalue 2 is Lua's own function, which resumes the coroutine at `index`.
 int resume_with_room(lua_State* lua, int index) {
   if (lua_State* coroutine = lua_tothread(lua, index)) {
-    const Context::Guest guest(context_of(lua));
-    lua_checkstack(coroutine, lua_gettop(lua) + 1);
+    context_of(lua).grow_stack(lua, coroutine, lua_gettop(lua) + 1);
   }
   return lua_tocfunction(lua, lua_upvalueindex(2))(lua);
 }
 
-// Upvalue 1 is kNestedTooDeeply, so that this string always exists.
 int resume(lua_State* lua) {
   return resume_with_room(lua, 1);
 }
@@ -156,7 +154,11 @@ int wrap_coroutine(lua_State* lua) {
 
 // Replaces functions in the library at the top of the stack.
 void guard_coroutines(lua_State* lua) {
-  lua_pushstring(lua, kNestedTooDeeply);
+  for (const char* error : kErrorsOfResume) {
+    lua_pushboolean(lua, 1);
+    lua_setfield(lua, LUA_REGISTRYINDEX, error);
+  }
+  lua_pushnil(lua);  // resume() has no upvalue 1
   lua_getfield(lua, -2, "resume");
   lua_pushcclosure(lua, resume, 2);
   lua_setfield(lua, -2, "resume");
@@ -211,7 +213,8 @@ int collectgarbage(lua_State* lua) {
   switch (luaL_checkoption(lua, 1, "collect", kOptions)) {
     case 0:
     case 2:
-      lua_pushinteger(lua, lua_gc(lua, LUA_GCCOLLECT, 0));
+      context_of(lua).collect_garbage(lua);
+      lua_pushinteger(lua, 0);
       return 1;
     case 1:
       lua_pushnumber(lua, static_cast<lua_Number>(context_of(lua).bytes()) / 1024);

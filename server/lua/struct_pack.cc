@@ -13,12 +13,12 @@
 #include <cstring>
 
 #include "server/lua/context.h"
+#include "server/lua/string_builder.h"
 
 namespace raftkv::lua {
 namespace {
 
 constexpr int kIntegerBytesMax = 32;
-constexpr size_t kBytesMax = size_t{16} << 20;
 
 struct Format {
   const char* next;
@@ -68,6 +68,8 @@ size_t integer_size(lua_State* lua, Format& format, char letter) {
 }
 
 Item read_item(lua_State* lua, Format& format) {
+  constexpr uint64_t kNsPerItem = 20;
+  spend(lua, kNsPerItem);
   const char letter = *format.next++;
   switch (letter) {
     case 'b':
@@ -126,52 +128,54 @@ bool is_integer(char letter) {
 
 // --- pack
 
-void add_integer(luaL_Buffer& out, lua_Number number, size_t size, bool big_endian) {
-  const uint64_t value = number < 0 ? static_cast<uint64_t>(static_cast<int64_t>(number))
-                                    : static_cast<uint64_t>(number);
+// As the processor converts the number in Redis: one of 2^64 or more becomes 0.
+uint64_t to_unsigned(lua_Number number) {
+  constexpr uint64_t kHighBit = uint64_t{1} << 63;
+  constexpr auto kHigh = static_cast<lua_Number>(kHighBit);
+  return number >= kHigh ? static_cast<uint64_t>(to_integer(number - kHigh)) ^ kHighBit
+                         : static_cast<uint64_t>(to_integer(number));
+}
+
+void add_integer(StringBuilder& out, lua_Number number, size_t size, bool big_endian) {
+  const uint64_t value = to_unsigned(number);
   char bytes[kIntegerBytesMax];
   for (size_t i = 0; i < size; ++i) {
     const char byte = i < sizeof value ? static_cast<char>(value >> (8 * i)) : '\0';
     bytes[big_endian ? size - 1 - i : i] = byte;
   }
-  luaL_addlstring(&out, bytes, size);
+  out.add({bytes, size});
 }
 
 template <typename Float>
-void add_float(luaL_Buffer& out, lua_Number number, bool big_endian) {
+void add_float(StringBuilder& out, lua_Number number, bool big_endian) {
   const auto value = static_cast<Float>(number);
   char bytes[sizeof value];
   std::memcpy(bytes, &value, sizeof value);
   if (big_endian) std::reverse(bytes, bytes + sizeof value);
-  luaL_addlstring(&out, bytes, sizeof value);
+  out.add({bytes, sizeof value});
 }
 
-// Adds a string argument. Returns how many bytes it has added.
-size_t add_string(lua_State* lua, luaL_Buffer& out, const Item& item, int argument) {
+void add_string(lua_State* lua, StringBuilder& out, const Item& item, int argument) {
   size_t length = 0;
   const char* text = luaL_checklstring(lua, argument, &length);
   const size_t size = item.size == 0 ? length : item.size;
   luaL_argcheck(lua, length >= size, argument, "string too short");
-  luaL_addlstring(&out, text, size);
-  if (item.letter == 's') luaL_addchar(&out, '\0');
-  return size + (item.letter == 's' ? 1 : 0);
+  out.add({text, size});
+  if (item.letter == 's') out.add('\0');
 }
 
 int struct_pack(lua_State* lua) {
   Format format{.next = luaL_checkstring(lua, 1)};
   int argument = 2;
-  size_t at = 0;
-  lua_pushnil(lua);  // a missing argument reads this, and not the buffer's own values on the stack
-  luaL_Buffer out;
-  luaL_buffinit(lua, &out);
+  lua_pushnil(lua);  // as in Redis, the error for a missing argument calls it nil
+  StringBuilder out(lua);
   while (!format.done()) {
     const Item item = read_item(lua, format);
-    for (size_t i = padding(format, item, at); i > 0; --i, ++at) luaL_addchar(&out, '\0');
+    for (size_t i = padding(format, item, out.view().size()); i > 0; --i) out.add('\0');
     if (item.letter == 'x') {
-      luaL_addchar(&out, '\0');
+      out.add('\0');
     } else if (item.letter == 'c' || item.letter == 's') {
-      at += add_string(lua, out, item, argument++);
-      continue;
+      add_string(lua, out, item, argument++);
     } else if (item.letter == 'f') {
       add_float<float>(out, luaL_checknumber(lua, argument++), format.big_endian);
     } else if (item.letter == 'd') {
@@ -179,10 +183,8 @@ int struct_pack(lua_State* lua) {
     } else if (is_integer(item.letter)) {
       add_integer(out, luaL_checknumber(lua, argument++), item.size, format.big_endian);
     }
-    at += item.size;
-    if (at > kBytesMax) return luaL_error(lua, "the result is too long");
   }
-  luaL_pushresult(&out);
+  out.push();
   return 1;
 }
 
@@ -225,7 +227,7 @@ int struct_unpack(lua_State* lua) {
     at += padding(format, item, at);
     luaL_argcheck(lua, at <= length && item.size <= length - at, 2, "data string too short");
     luaL_checkstack(lua, 2, "too many results");
-    if (!context_of(lua).count_string()) return luaL_error(lua, "the time is over");
+    spend_on_lookup(lua);
     if (item.letter == 'c') {
       if (item.size == 0) {  // the number before it is the length, and no result itself
         if (lua_gettop(lua) == 2 || !lua_isnumber(lua, -1)) {
@@ -237,12 +239,12 @@ int struct_unpack(lua_State* lua) {
                       "data string too short");
         item.size = static_cast<size_t>(size);
       }
-      lua_pushlstring(lua, data + at, item.size);
+      push_string(lua, {data + at, item.size});
     } else if (item.letter == 's') {
       const void* end = std::memchr(data + at, '\0', length - at);
       if (end == nullptr) return luaL_error(lua, "unfinished string in data");
       const auto size = static_cast<size_t>(static_cast<const char*>(end) - (data + at));
-      lua_pushlstring(lua, data + at, size);
+      push_string(lua, {data + at, size});
       at += size + 1;
     } else if (item.letter == 'f') {
       lua_pushnumber(lua, float_at<float>(data + at, format.big_endian));

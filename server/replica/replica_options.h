@@ -75,6 +75,7 @@ struct ReplicaOptions {
   // After a script has run for this time, other clients get the error BUSY instead of waiting for
   // its end. 0: they always wait.
   uint64_t busy_reply_ms = 5'000;
+  size_t script_memory_bytes = size_t{64} << 20;  // see lua::Limits
   uint64_t (*precise_clock_ns)() = nullptr;
   // Commands in the log of this node that must not be applied (skip_command.h).
   std::vector<CommandPlace> skip_commands;

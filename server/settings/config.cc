@@ -10,7 +10,9 @@
 #include "base/parse_number.h"
 #include "server/cluster/cluster_identity.h"
 #include "server/command/cluster/member_context.h"
+#include "server/lua/interpreter.h"
 #include "server/node/stagger.h"
+#include "server/settings/machine_memory.h"
 #include "server/settings/setting_table.h"
 
 namespace raftkv::server {
@@ -180,6 +182,16 @@ std::expected<void, std::string> set_cluster_id(Config& config) {
   return {};
 }
 
+// A script, the reply of a command that it calls and its own reply may each have this size. They
+// must fit beside the data, which by default may take 40 %. And the longest step that can't pause
+// grows with this size: see "Scripts" in docs/design.md.
+size_t usual_script_memory() {
+  constexpr uint64_t kMiB = 1 << 20;
+  constexpr uint64_t kShare = 8;
+  return std::clamp<uint64_t>(usable_memory() / kShare / kMiB * kMiB, lua::kMemoryBytesMin,
+                              128 * kMiB);
+}
+
 // Sets the options that follow from several settings, and the random seeds.
 void derive_options(Config& config) {
   std::random_device random;
@@ -189,6 +201,7 @@ void derive_options(Config& config) {
   replica.raft.bootstrap = bootstrap_membership(config.members);
   replica.raft.random_seed = draw();
   replica.hash_seed = draw();
+  if (replica.script_memory_bytes == 0) replica.script_memory_bytes = usual_script_memory();
   SnapshotLimits& snapshots = replica.snapshots.limits;
   snapshots.first_log_bytes = staggered(config.node_id, snapshots.log_bytes);
   config.clients.listen_host = config.listen_host;

@@ -4,6 +4,7 @@
 #include <type_traits>
 
 #include "server/command/transaction/once_command.h"
+#include "server/lua/interpreter.h"
 #include "server/peer/peer_options.h"
 #include "server/settings/config.h"
 #include "storage/data/databases.h"
@@ -382,6 +383,18 @@ constexpr SettingSpec kSettingSpecs[] = {
      .field = FIELD(replica.busy_reply_ms),
      .meaning = "Once a script has run for this time, other clients get `BUSY` instead of waiting "
                 "for its end. 0: never."},
+    {.name = "script_memory",
+     .kind = Kind::kBytes,
+     .usual = "0",
+     .unit = "bytes",
+     .min = lua::kMemoryBytesMin,
+     .max = lua::kMemoryBytesMax,
+     .or_zero = true,
+     .field = FIELD(replica.script_memory_bytes),
+     .meaning = "The memory that a script or function may use. One that needs more is stopped, and "
+                "has changed nothing. 0: 128MiB, but at most an eighth of the memory that the "
+                "process may use. The leader's value counts. With a larger one, increase "
+                "`--election_timeout_ms` in proportion."},
     {.name = "slowlog_log_slower_than",
      .usual = "10000",
      .unit = "µs",

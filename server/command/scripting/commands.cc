@@ -36,9 +36,8 @@ constexpr ArgDoc kDebuggerArguments[] = {
 constexpr uint32_t kRun = kNoScript | kStale | kSkipMonitor | kNoMandatoryKeys | kMovableKeys |
                           kStateMachine | kRunsScript;
 constexpr char kOnLeader[] =
-    "The leader runs the script, and what it writes is logged. One that needs more than 64 MB, or "
-    "is "
-    "killed, has changed nothing.";
+    "The leader runs the script, and what it writes is logged. One that needs more than "
+    "`--script_memory`, or is killed, has changed nothing.";
 
 constexpr CommandSpec evaluating(const char* name, Scripting scripting, uint32_t flags,
                                  uint32_t access, const char* summary, const char* since,

@@ -269,6 +269,7 @@ ScriptOutcome RehearsalRun::run_script(const CommandSpec& spec, Args args,
   const size_t before = commands_.count();
   publications_.clear();
   last_error_.clear();
+  script_time_us_ = interpreter_.next_time_us(time_us_);
   resp::ReplyBuffer out;
   resp::ReplyWriter reply(out, protocol);
   const resp::ReplyBuffer::Place begin = out.end();
@@ -370,7 +371,7 @@ void RehearsalRun::evaluate(const CommandSpec& spec, Args args, resp::ReplyWrite
                      .source = body,
                      .keys = call->keys,
                      .arguments = call->arguments,
-                     .random_seed = time_us_ + writes_};
+                     .random_seed = script_time_us_};
   stopped_ = !interpreter_.run(run, *this, reply);
 }
 
@@ -437,7 +438,7 @@ void RehearsalRun::call_function(const CommandSpec& spec, Args args, resp::Reply
                      .function = callee.function->name,
                      .keys = call->keys,
                      .arguments = call->arguments,
-                     .random_seed = time_us_ + writes_};
+                     .random_seed = script_time_us_};
   stopped_ = !interpreter_.run(run, *this, reply);
 }
 

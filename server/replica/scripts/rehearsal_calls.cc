@@ -129,10 +129,10 @@ void RehearsalRun::answer_besides(const CommandSpec& spec, Args args, resp::Repl
         publications_.emplace_back(!spec.keys.empty(), std::string(args[1]), std::string(args[2]));
     return reply.integer(static_cast<int64_t>(context_.effects.subscriptions().listeners_of(one)));
   }
-  if (spec.flags & kTellsTime) {  // the time of the entry, also if the script runs for long
+  if (spec.flags & kTellsTime) {  // stands still, also if the script runs for long
     reply.array(2);
-    reply.bulk_integer(static_cast<int64_t>(time_us_ / 1'000'000));
-    return reply.bulk_integer(static_cast<int64_t>(time_us_ % 1'000'000));
+    reply.bulk_integer(static_cast<int64_t>(script_time_us_ / 1'000'000));
+    return reply.bulk_integer(static_cast<int64_t>(script_time_us_ % 1'000'000));
   }
   if (spec.flags & kSelectsDatabase) {  // for the rest of the script, and not for its client
     const auto number = parse_database(args[1], context_.state.databases().count());

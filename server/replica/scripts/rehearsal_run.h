@@ -135,6 +135,7 @@ class RehearsalRun final : public lua::Caller {
 
   // Of the script that runs now.
   const ReplyTo* origin_ = nullptr;
+  uint64_t script_time_us_ = 0;  // what TIME replies, and the seed of its random numbers
   bool read_only_ = false;
   // The script has the flag allow-oom, or has written: an error now would leave its work half done.
   bool may_exceed_memory_ = false;

@@ -53,6 +53,7 @@ ScriptBatches::ScriptBatches(const ScriptContext& context, Lender& lender, const
       share_(share),
       interpreter_({.run_us = consensus_.options().rehearsal_slice_us,
                     .load_us = consensus_.options().raft.election_timeout_us / kLoadShare,
+                    .memory_bytes = consensus_.options().script_memory_bytes,
                     .clock_ns = consensus_.options().precise_clock_ns}) {}
 
 ScriptBatches::~ScriptBatches() = default;

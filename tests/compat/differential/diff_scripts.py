@@ -181,6 +181,38 @@ return cjson.decode('x')
 return cjson.decode('[1,')
 return cjson.decode('"\\u00e9\\n"')
 return cjson.encode({{{1}}})
+local t = {} for i = 0, 255 do t[i + 1] = string.char(i) end return cjson.encode(table.concat(t))
+return cjson.encode(('x'):rep(65536) .. '/' .. ('y'):rep(70000))
+return cjson.encode({0, -1 * 0, 1/3, 1e14, 99999999999999.5, 123456789012345, 1e-4, 1e-5, 5e-324, 1.7976931348623e308})
+local j, t = cjson.new(), {} for p = 1, 14 do j.encode_number_precision(p) t[p] = j.encode({2.5, 1e6 / 7, 95, 1e-7 / 3}) end return t
+return {cjson.encode(nil), cjson.encode({[10] = 1}), cjson.encode({[0] = 1}), cjson.encode({[1.5] = 1}), cjson.encode({1, a = 2})}
+return {cjson.encode({[1700000000000] = 1}), cjson.encode({1, 2, [2^31] = 3}), cjson.encode({[2^40] = 1, [3] = 2})}
+return cjson.encode({[2^31 - 1] = 1})
+return cjson.encode({[1/0] = 1})
+return cjson.encode({[{}] = 1})
+return cjson.encode({a = coroutine.create(function() end)})
+return cjson.encode()
+return cjson.encode(1, 2)
+return cjson.decode('1', 2)
+return cjson.decode({})
+return cjson.decode(12)
+local t = {} t.t = t return cjson.encode(t)
+local j, t = cjson.new(), {} t[1] = t j.encode_max_depth(1e6) return j.encode(t)
+local j, t = cjson.new(), {} t.t = t j.encode_max_depth(1e6) return j.encode(t)
+local j = cjson.new() j.decode_max_depth(1e6) return j.decode(('['):rep(10000))
+local j = cjson.new() j.decode_max_depth(1e6) return j.decode(('{"":'):rep(10000))
+local j = cjson.new() j.encode_sparse_array('on', 1, 0) return {j.encode({[2] = 1}), j.encode_sparse_array()}
+local j = cjson.new() j.encode_sparse_array(nil, 0) return j.encode({[30] = 1})
+local j = cjson.new() j.encode_sparse_array(false, 2^31 - 1) return j.encode({1, [30] = 1})
+local j = cjson.new() return {j.encode_invalid_numbers('null'), j.encode({1/0, 0/0}), j.encode_invalid_numbers(true), j.encode({1/0, -1/0, 0/0})}
+return {cjson._NAME, cjson._VERSION, cjson.encode_max_depth(), cjson.decode_max_depth(), cjson.encode_number_precision(), cjson.encode_keep_buffer(), cjson.encode_invalid_numbers(), cjson.decode_invalid_numbers()}
+return cjson.encode_number_precision(15)
+return cjson.encode_max_depth(0)
+return cjson.encode_max_depth('x')
+return cjson.encode_max_depth(1, 2)
+return cjson.new().encode_sparse_array(true, -1)
+return cjson.encode_keep_buffer('null')
+return cjson.decode_invalid_numbers({})
 return {bit.band(5, 3), bit.bor(5, 3), bit.bxor(5, 3), bit.lshift(1, 31), bit.tohex(255), bit.bnot(0), bit.rol(1, 33)}
 return cmsgpack.pack({1, 2, {a = 'b'}})
 return cmsgpack.pack(0, 127, 128, 255, 256, 65535, 65536, 4294967295, 4294967296, -1, -32, -33, -128, -129, -32769, -2147483649)
@@ -211,6 +243,7 @@ return struct.size('>i4bh')
 return struct.size('s')
 return struct.pack('y', 1)
 return struct.pack('i4')
+return struct.pack('LLLLLL', 2^63, 2^64, 1e300, -1e300, 0/0, -1.5)
 return string.rep('ab', 3) .. string.rep('x', 0) .. string.rep('x', -1)
 return {('hello world'):find('o w'), ('hello'):find('l', 1, true), ('hello'):find('xyz'), ('hello'):find('')}
 return {('hello'):find('l', -2), ('hello'):find('h', -10), ('hello'):find('', 10), ('a.b'):find('.', 1, true)}
@@ -236,6 +269,12 @@ return {('AbC'):upper(), ('AbC'):lower(), ('abc'):reverse(), ('abc'):sub(-2), ('
 local t = {3, 1, 2} table.sort(t) table.insert(t, 4) table.insert(t, 1, 0) return {t, table.remove(t), table.remove(t, 1), table.concat(t, ',')}
 local t = {3, 1, 2} table.sort(t, function(a, b) return a > b end) return t
 return {unpack({1, 2, 3})}
+return {table.concat({1, 'a', 2.5}), table.concat({1, 2, 3}, ', ', 2), table.concat({1, 2, 3}, 0, 1, 2), table.concat({}, 'x')}
+return table.concat({1, {}})
+return table.concat({1}, '', 1, 2)
+return table.concat('x')
+return {table.maxn({}), table.maxn({1, [7.5] = 1, a = 1, [-9] = 1}), string.upper(1e100), (''):reverse(), string.rep(12, 2)}
+return string.lower({})
 #!lua
 return redis.call('set', KEYS[1], 1)
 #!lua flags=no-writes

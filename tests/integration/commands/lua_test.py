@@ -1,5 +1,6 @@
 """Scripts that libraries send. Locks, limits and queues must work without changes, also across a failover."""
 
+import random
 import threading
 
 import redis
@@ -135,6 +136,29 @@ class Lua(ClusterTestCase):
             client.execute_command("READONLY")
             values.add(tuple(client.dump(key) for key in ("s", "h", "l")))
         self.assertEqual(len(values), 1)
+
+
+class UsualMemory(ClusterTestCase):
+    NODES = 1
+
+    def test_a_script_gets_long_strings_and_a_million_elements(self):
+        with self.cluster.wait_leader().connect(timeout=120) as client:
+            size = 9 << 20
+            self.assertEqual(client.call("EVAL", "return #struct.pack('c0', ARGV[1])", 0, "x" * size), size)
+            draw = random.Random(1)
+            for _ in range(100):
+                client.call("RPUSH", "ids", *(draw.randbytes(18).hex() for _ in range(10_000)))
+            self.assertEqual(client.call("EVAL", "return #redis.call('LRANGE', 'ids', 0, -1)", 0), 1_000_000)
+
+
+class GivenMemory(ClusterTestCase):
+    NODES = 1
+    FLAGS = ("--script_memory=2MiB",)
+
+    def test_the_error_names_the_limit_and_its_flag(self):
+        with self.cluster.wait_leader().connect() as client:
+            self.assertEqual(client.call("EVAL", "return #ARGV[1]", 0, "x" * 2_000_000), 2_000_000)
+            self.assertIn("more than 2 MB (--script_memory)", client.call("EVAL", "return 1", 0, "x" * 2_200_000))
 
 
 if __name__ == "__main__":

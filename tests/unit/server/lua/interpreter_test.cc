@@ -5,6 +5,8 @@
 
 #include <chrono>
 #include <ctime>
+#include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -23,6 +25,13 @@ class Answers final : public Caller {
     calls.emplace_back(args[0]);
     if (args[0] == "FAIL") return reply.error("ERR it failed");
     if (args[0] == "LARGE") return reply.bulk(std::string(33 << 20, 'x'));
+    if (args[0] == "HELD") {
+      const auto held = std::make_shared<const std::string>("held");
+      reply.array(3);
+      reply.bulk(held, *held);
+      reply.bulk("<", held, *held, ">");
+      return reply.bulk("");
+    }
     if (args[0] == "ALIKE") {
       reply.array(alike.size());
       for (const std::string& one : alike) reply.bulk(one);
@@ -48,9 +57,9 @@ class Scripts : public testing::Test {
     const std::string sha = sha1_hex(source);
     resp::ReplyBuffer out;
     resp::ReplyWriter reply(out);
-    done =
-        by.run({.sha = sha, .source = source, .keys = {}, .arguments = arguments, .random_seed = 1},
-               answers, reply);
+    done = by.run(
+        {.sha = sha, .source = source, .keys = {}, .arguments = arguments, .random_seed = ++seed},
+        answers, reply);
     return out.str();
   }
 
@@ -64,6 +73,7 @@ class Scripts : public testing::Test {
   Interpreter patient{
       {.run_us = 60'000'000, .memory_bytes = size_t{32} << 20, .clock_ns = clock_ns}};
   Answers answers;
+  uint64_t seed = 0;
   bool done = true;
 };
 
@@ -74,6 +84,24 @@ TEST_F(Scripts, AskTheCallerAndReturnValues) {
   EXPECT_THAT(run("redis.call('FAIL') redis.call('NEXT')"), StartsWith("-ERR it failed script: "));
   EXPECT_THAT(answers.calls, testing::ElementsAre("GET", "FAIL"));
   EXPECT_TRUE(done);
+}
+
+TEST_F(Scripts, GetStringsThatAReplyOnlyRefersTo) {
+  EXPECT_EQ(run("return table.concat(redis.call('HELD'), '|')"), "$12\r\nheld|<held>|\r\n");
+}
+
+TEST_F(Scripts, DrawUnrelatedNumbersFromNeighboringSeeds) {
+  std::set<std::string> drawn;
+  for (int i = 0; i < 200; ++i) drawn.insert(run_by(patient, "return math.random(16)"));
+  EXPECT_EQ(drawn.size(), 16u);
+}
+
+TEST_F(Scripts, GetALaterMicrosecondEachUnlessTheClockIsSetBack) {
+  std::vector<uint64_t> times;
+  for (const uint64_t clock : {100, 100, 100, 101, 200, 50, 50}) {
+    times.push_back(interpreter.next_time_us(clock));
+  }
+  EXPECT_THAT(times, testing::ElementsAre(100, 101, 102, 103, 200, 50, 51));
 }
 
 TEST_F(Scripts, ReadSharedMetatablesAndChangeOnlyTheirOwn) {
@@ -171,10 +199,36 @@ TEST_F(Scripts, AreStoppedSoonWhateverTakesTheirTime) {
            "end table.remove(loadstring(s .. '}')(), 1)",
            "local s, t = ('x'):rep(2000000), {} for i = 1, 10000 do t[i] = s end table.sort(t)",
            "return ('a'):rep(100000):gsub('', ('%0'):rep(1000000))",
+           "cjson.encode_sparse_array(false, 0) while true do pcall(cjson.encode, {[2^30] = 1}) "
+           "end",
+           "local row, all = {}, {} for i = 1, 4000 do row[i] = -1e300 / 7 all[i] = row end "
+           "return cjson.encode(all)",
        }) {
     const auto before_ms = used_ms();
     EXPECT_THAT(run(endless), StartsWith("-ERR the script was stopped after 20 ms, ")) << endless;
     EXPECT_LT(used_ms() - before_ms, 500) << endless;
+  }
+}
+
+// Such a table has no values, but each visit passes all its places.
+TEST_F(Scripts, AreStoppedWhileTheyVisitAnEmptiedTable) {
+  const std::string prepare =
+      "local empty, all = {}, {} for i = 1, 1e6 do empty[i] = 1 end "
+      "for i = 1, 1e6 do empty[i] = nil end for i = 1, 1e5 do all[i] = {map = empty} end "
+      "redis.log(0, 'prepared') ";
+  // The time is over once the script is prepared, and has been for some readings of the clock.
+  static const std::string* logged;
+  static uint64_t readings;
+  logged = &answers.logged;
+  Interpreter limited{{.run_us = 100, .clock_ns = [] {
+                         return logged->empty() ? readings = 0 : readings += 1000;
+                       }}};
+  for (const char* visit : {"return all", "cjson.encode(all)", "cmsgpack.pack(all)"}) {
+    answers.logged.clear();
+    const double ms = test::cpu_ms([&] {
+      EXPECT_THAT(run_by(limited, prepare + visit), HasSubstr("the longest that one may take"));
+    });
+    EXPECT_LT(ms, 2000) << visit;
   }
 }
 
@@ -256,6 +310,30 @@ TEST_F(Scripts, DecodeJsonAsCjsonDoes) {
               HasSubstr("too many nested"));
 }
 
+TEST_F(Scripts, EncodeJsonAsCjsonDoes) {
+  const std::pair<std::string, std::string> kCases[] = {
+      {R"(v = {1, -0.5, 1e15, 1/3, true, cjson.null, {}})",
+       "[1,-0.5,1e+15,0.33333333333333,true,null,{}]"},
+      {R"(v = {['a/"\\\n\0\127\200'] = false})", "{\"a\\/\\\"\\\\\\n\\u0000\\u007f\310\":false}"},
+      {"v = {[3] = 1}", "[null,null,1]"},
+      {"v = {[1700000000000] = 1}", R"({"1700000000000":1})"},
+      {"v = {[11] = 1}", "Cannot serialise table: excessively sparse array"},
+      {"cjson.encode_sparse_array(true) v = {[1e8] = 1}", R"({"100000000":1})"},
+      {"v = {[true] = 1}", "Cannot serialise boolean: table key must be a number or string"},
+      {"v = type", "Cannot serialise function: type not supported"},
+      {"v = 1/0", "Cannot serialise number: must not be NaN or Inf"},
+      {"cjson.encode_invalid_numbers(true) v = {-1/0, 0/0}", "[-inf,nan]"},
+      {"cjson.new().encode_number_precision(1) v = 1.25", "1.25"},
+      {"v = {} v[1] = v", "Cannot serialise, excessive nesting (1001)"},
+      {"cjson.encode_max_depth(1e9) v = {} v[1] = v",
+       "Cannot serialise, excessive nesting (7998)"}};
+  for (const auto& [code, text] : kCases) {
+    EXPECT_EQ(
+        run_by(patient, "local v " + code + " return {ok = select(2, pcall(cjson.encode, v))}"),
+        "+" + text + "\r\n");
+  }
+}
+
 TEST_F(Scripts, ResumeCoroutinesWithoutFreeMemory) {
   const std::string prepare =
       "local t, u = {}, {} for i = 1, 3000 do t[i] = 0 end for i = 1, 1000 do u[i] = 0 end "
@@ -311,8 +389,25 @@ TEST_F(Scripts, AreStoppedWhenTheyNeedTooMuchMemory) {
            "local t = {} for i = 1, 1e9 do t[i] = string.rep('x', 100000) .. i end",
            "local s, t = ('x'):rep(3000000), {} for i = 1, 30 do t[i] = 0 end "
            "for i = 1, 30 do t[i] = cmsgpack.pack(i, s) end",
+           "local s, t = ('x'):rep(1e6), {} for i = 1, 40 do t[i] = s end redis.log(0, unpack(t))",
+           "local s, t = ('x'):rep(1e6), {} for i = 1, 40 do t[i] = s end redis.call(unpack(t))",
+           "local t = {('x'):rep(1e6)} for i = 1, 6 do t = {t, t} end return cmsgpack.pack(t)",
+           "local key, t = ('x'):rep(1e6), {} for i = 1, 100 do t[i] = {[key] = 1} end "
+           "return cjson.encode(t)",
+           "cjson.encode_sparse_array(false, 0) return cjson.encode({[1e9] = 1})",
+           "cjson.encode_max_depth(10000) local t = {('x'):rep(1e6)} for i = 1, 13 do t = {t, t} "
+           "end "
+           "for i = 1, 4100 do t = {t} end return cjson.encode(t)",
+           // The collector runs where no C function can be called, so a finalizer would fail.
+           "local tried local function deep() pcall(deep) if tried then return end tried = true "
+           "local s = '' for i = 1, 1e4 do s = redis.sha1hex(s) end end "
+           "for i = 1, 20 do cjson.new() end deep() "
+           "local t = {} for i = 1, 9 do t[i] = string.rep(i, 1e7) end",
        }) {
-    EXPECT_THAT(run_by(patient, greedy), HasSubstr("more than 32 MB")) << greedy;
+    EXPECT_EQ(run_by(patient, greedy),
+              "-ERR the script was stopped because it needs more than 32 MB (--script_memory). It "
+              "has changed nothing\r\n")
+        << greedy;
     EXPECT_FALSE(done);
   }
   EXPECT_EQ(run_by(patient, "return {pcall(string.rep, 'x', 100000000)}"),
@@ -320,23 +415,71 @@ TEST_F(Scripts, AreStoppedWhenTheyNeedTooMuchMemory) {
   EXPECT_THAT(run_by(patient, "return #redis.call('LARGE')"), HasSubstr("more than 32 MB"));
 }
 
-TEST_F(Scripts, CanNotMakeLongRepliesOfShortTables) {
-  const std::string doubled =
-      "local t = {string.rep('x', 1000000)} for i = 1, 6 do t = {t, t} end return ";
-  EXPECT_THAT(run_by(patient, doubled + "t"), HasSubstr("its reply has more than 32 MB"));
+TEST_F(Scripts, HaveTheirArgumentsCountedAsTheirMemory) {
+  EXPECT_THAT(run_by(patient, "return 1", {std::string(33 << 20, 'x')}),
+              HasSubstr("more than 32 MB"));
   EXPECT_FALSE(done);
-  EXPECT_THAT(run_by(patient, doubled + "cjson.encode(t)"), HasSubstr("Cannot serialise"));
-  EXPECT_THAT(run_by(patient, doubled + "cmsgpack.pack(t)"), HasSubstr("too long"));
-  EXPECT_THAT(run_by(patient,
-                     "local key, t = ('x'):rep(1000000), {} for i = 1, 100 do t[i] = {[key] = 1} "
-                     "end return cjson.encode(t)"),
-              HasSubstr("Cannot serialise"));
+}
+
+// Wherever an allocation fails, the error is caught, and the state is fit for the next script.
+TEST_F(Scripts, MayRunOutOfMemoryAtAnyPoint) {
+  const std::string source =
+      "local co = coroutine.wrap(function(digest) return redis.call('HELD', digest) end) "
+      "local t = cjson.decode(cjson.encode({co(redis.sha1hex(ARGV[1]), unpack({}, 1, 100))})) "
+      "return {map = cmsgpack.unpack(cmsgpack.pack(t))}";
+  int completed = 0;
+  for (size_t bytes = 0; bytes < 16'000; bytes += 16) {
+    Interpreter tight{{.memory_bytes = bytes}};
+    const std::string reply = run_by(tight, source, {"a"});
+    if (reply.starts_with("*2\r\n")) {
+      ++completed;
+    } else {
+      EXPECT_THAT(reply, HasSubstr("memory")) << bytes;
+    }
+  }
+  EXPECT_GT(completed, 0);
+}
+
+TEST_F(Scripts, MayUseTheirMemoryForOneTableOrString) {
+  EXPECT_EQ(run_by(patient, "local t = {} for i = 1, 132000 do t['k' .. i] = true end return 1"),
+            ":1\r\n");
+  EXPECT_EQ(run_by(patient, "local t = {} for i = 1, 1e6 do t[i] = i end return #t"),
+            ":1000000\r\n");
+  const std::string text(9 << 20, 'x');
+  for (const char* copy : {"struct.pack('c0', ARGV[1])", "cjson.decode(cjson.encode(ARGV[1]))",
+                           "cmsgpack.unpack(cmsgpack.pack(ARGV[1]))", "ARGV[1]:upper()",
+                           "table.concat(ARGV)", "redis.call('ECHO', ARGV[1])"}) {
+    EXPECT_EQ(run_by(patient, std::string("return #") + copy, {text}), ":9437184\r\n") << copy;
+  }
+}
+
+// Left to itself, Lua begins to collect when its memory has doubled.
+TEST_F(Scripts, AreNotStoppedForTheirGarbage) {
+  const std::string hold = "local t = {} for i = 1, 26 do t[i] = ('x'):rep(1e6) .. i end ";
+  for (const char* waste :
+       {"for i = 1, 200 do local s = t[1] .. i end", "for i = 1, 5e5 do local s = {i} end",
+        "for i = 1, 100 do cjson.new().encode(t[1] .. i) end",
+        "for i = 1, 9 do pcall(cjson.encode, t) local s = t[1] .. i end"}) {
+    EXPECT_EQ(run_by(patient, hold + waste + " return #t"), ":26\r\n") << waste;
+  }
+}
+
+TEST_F(Scripts, AreNotStoppedForTheMemoryOfOthersThatWereOnlyCompiled) {
+  const std::string greedy = "return #('x'):rep(15e6)";
+  for (int i = 0; i < 40; ++i) {
+    const std::string source = "return '" + std::to_string(i) + std::string(900'000, 'x') + "'";
+    ASSERT_EQ(patient.compile(sha1_hex(source), source, answers), "");
+  }
+  EXPECT_EQ(run_by(patient, "return collectgarbage('count') < 10 * 1024"), ":1\r\n");
+  EXPECT_EQ(run_by(patient, greedy), ":15000000\r\n");
+}
+
+TEST_F(Scripts, CanNotMakeLongRepliesOfShortTables) {
   EXPECT_THAT(
-      run_by(patient, "cjson.encode_sparse_array(false, 0) return cjson.encode({[100000000] = 1})"),
-      HasSubstr("Cannot serialise"));
-  EXPECT_EQ(run_by(patient, "cjson.encode_sparse_array(true) return cjson.encode({[1e8] = 1})"),
-            "$15\r\n{\"100000000\":1}\r\n");
-  EXPECT_EQ(run_by(patient, "return cjson.encode({[3] = 1})"), "$13\r\n[null,null,1]\r\n");
+      run_by(patient,
+             "local t = {string.rep('x', 1000000)} for i = 1, 6 do t = {t, t} end return t"),
+      HasSubstr("its reply has more than 32 MB"));
+  EXPECT_FALSE(done);
   EXPECT_THAT(run_by(patient, "local t = {} t[1] = t return t"),
               HasSubstr("reached lua stack limit"));
 }

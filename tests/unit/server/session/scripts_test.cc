@@ -4,6 +4,8 @@
 #include <gtest/gtest.h>
 
 #include <functional>
+#include <set>
+#include <sstream>
 
 #include "server/lua/interpreter.h"
 #include "tests/support/one_node.h"
@@ -133,6 +135,24 @@ TEST_F(ScriptsInTheLog, AreCommandsOfATransaction) {
   call({"PING"});
   call({"EVAL", "return {redis.call('GET', 'k'), redis.call('TIME')[1] ~= nil}", "0"});
   EXPECT_EQ(call({"EXEC"}), "*5\r\n+OK\r\n:2\r\n$1\r\n2\r\n+PONG\r\n*2\r\n$1\r\n2\r\n:1\r\n");
+}
+
+// Rate limiters make the members of a sorted set from these. The node's clock stands still here.
+TEST_F(ScriptsInTheLog, HaveTheirOwnTimeAndRandomNumbers) {
+  call({"FUNCTION", "LOAD",
+        "#!lua name=lib\nredis.register_function('draw', function() return math.random(1e9) end)"});
+  for (const Words& words :
+       {Words{"EVAL", "return tonumber(redis.call('TIME')[2])", "0"},
+        Words{"EVAL", "return math.random(1e9)", "0"}, Words{"FCALL", "draw", "0"}}) {
+    std::set<std::string> replies;
+    for (int batch = 0; batch < 2; ++batch) {
+      for (int i = 0; i < 50; ++i) ASSERT_EQ(send(client, words), server::Execution::kDone);
+      node.settle();
+      std::istringstream lines(client.take());
+      for (std::string line; lines >> line;) replies.insert(line);
+    }
+    EXPECT_EQ(replies.size(), 100u) << words[1];
+  }
 }
 
 // The random choice of a script must be the same when the entry is applied.
