@@ -67,3 +67,11 @@ raftkv_fuzz_target(fuzz_restore resp/reply_*.cc server/command/args/*.cc server/
   server/command/set/*.cc server/command/sorted_set/*.cc server/command/stream/*.cc
   server/command/table/keys.cc)
 target_link_libraries(fuzz_restore PRIVATE fuzzed_values)
+
+add_library(fuzzed_lua STATIC)
+raftkv_fuzz_sources(fuzzed_lua server/lua/*.cc resp/reply_*.cc resp/inline_request.cc)
+target_link_libraries(fuzzed_lua PUBLIC lua_libraries PkgConfig::crypto)
+foreach(name fuzz_lua_json fuzz_lua_msgpack fuzz_lua_struct fuzz_lua_pattern)
+  raftkv_fuzz_target(${name})
+  target_link_libraries(${name} PRIVATE fuzzed_lua)
+endforeach()

@@ -65,7 +65,7 @@ LIBRARY_HOMES = {
     "uv.h": ("server", "tests"),
     "rocksdb/": ("storage/log/rocksdb", "tests"),
     "hiredis": ("client", "tests"),
-    "lua.hpp": ("server/lua",),
+    "lua.hpp": ("server/lua", "tests/fuzz"),
     "gflags/": ("server", "client", "tests"),
 }
 # The simulator runs these folders. So they must use neither the loop nor the disk, whatever the rules above allow.
