@@ -10,7 +10,7 @@
 namespace raftkv::resp {
 namespace {
 
-// The parser keeps its vectors between requests if they have at most this capacity. Larger ones are
+// The parser keeps its buffers between requests if they have at most this capacity. Larger ones are
 // freed: otherwise a connection that sent one huge request would keep that memory until it closes.
 constexpr size_t kKeptArgs = 1024;
 constexpr size_t kKeptUnquotedBytes = 4096;
@@ -55,33 +55,27 @@ size_t parse_short(std::string_view request, const ParserLimits& limits,
 ParseStatus RequestParser::parse(std::string_view buffer) {
   if (stage_ == Stage::kFailed) return ParseStatus::kError;
   consumed_ = 0;
-  for (;;) {
-    const std::string_view request = buffer.substr(consumed_);
-    if (stage_ == Stage::kStart) {
-      if (request.empty()) {
-        bytes_needed_ = 1;
-        return ParseStatus::kNeedMore;
-      }
-      begin_request(request.front());
-      if (const size_t size = unauthenticated_ ? 0 : parse_short(request, limits_, args_)) {
-        consumed_ += size;
-        stage_ = Stage::kStart;
-        return ParseStatus::kRequest;
-      }
+  if (stage_ == Stage::kStart) {
+    if (buffer.empty()) {
+      bytes_needed_ = 1;
+      return ParseStatus::kNeedMore;
     }
-    const ParseStatus status =
-        stage_ == Stage::kInline ? parse_inline(request) : parse_multibulk(request);
-    if (status != ParseStatus::kRequest) return status;
-    consumed_ += cursor_;
-    stage_ = Stage::kStart;
-    if (!args_.empty()) return ParseStatus::kRequest;
+    begin_request(buffer.front());
+    if (!unauthenticated_) consumed_ = parse_short(buffer, limits_, args_);
   }
+  if (consumed_ == 0) {
+    const ParseStatus status =
+        stage_ == Stage::kInline ? parse_inline(buffer) : parse_multibulk(buffer);
+    if (status != ParseStatus::kRequest) return status;
+    consumed_ = cursor_;
+  }
+  stage_ = Stage::kStart;
+  return args_.empty() ? ParseStatus::kEmpty : ParseStatus::kRequest;
 }
 
 void RequestParser::begin_request(char first) {
   release_large_buffers();
   args_.clear();
-  spans_.clear();
   line_start_ = 0;
   if (first == '*') {
     stage_ = Stage::kCount;
@@ -95,7 +89,6 @@ void RequestParser::begin_request(char first) {
 
 void RequestParser::release_large_buffers() {
   if (args_.capacity() > kKeptArgs) std::vector<std::string_view>().swap(args_);
-  if (spans_.capacity() > kKeptArgs) std::vector<Span>().swap(spans_);
   if (unquoted_.capacity() > kKeptUnquotedBytes) std::string().swap(unquoted_);
 }
 
@@ -136,7 +129,6 @@ ParseStatus RequestParser::parse_multibulk(std::string_view request) {
     }
     // Like Redis, the parser skips the two bytes after an argument without checking that they are
     // CR and LF.
-    spans_.push_back({.offset = cursor_, .size = bulk_size_});
     cursor_ += bulk_size_ + kCrlfBytes;
     --args_left_;
     stage_ = Stage::kBulkMark;
@@ -153,7 +145,8 @@ ParseStatus RequestParser::read_count(std::string_view request) {
   if (unauthenticated_ && *count > kUnauthenticatedArgsMax) {
     return fail("unauthenticated multibulk length");
   }
-  args_left_ = *count;
+  args_left_ = args_count_ = static_cast<size_t>(std::max<int64_t>(*count, 0));
+  first_arg_ = cursor_;
   stage_ = Stage::kBulkMark;
   return ParseStatus::kRequest;
 }
@@ -224,11 +217,15 @@ ParseStatus RequestParser::fail_request_too_large() {
               " bytes, send it as several smaller requests");
 }
 
+// Reads the headers a second time. They are known to be valid, so each length consists of digits.
 void RequestParser::lend_args(std::string_view request) {
-  args_.resize(spans_.size());
-  std::transform(spans_.begin(), spans_.end(), args_.begin(), [request](Span span) {
-    return std::string_view(request.data() + span.offset, span.size);
-  });
+  args_.reserve(args_count_);
+  for (size_t at = first_arg_; args_.size() < args_count_;) {
+    size_t size = 0;
+    for (++at; request[at] != '\r'; ++at) size = size * 10 + static_cast<size_t>(request[at] - '0');
+    args_.push_back(request.substr(at + kCrlfBytes, size));
+    at += kCrlfBytes + size + kCrlfBytes;
+  }
 }
 
 }  // namespace raftkv::resp

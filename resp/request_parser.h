@@ -12,25 +12,25 @@
 
 namespace raftkv::resp {
 
-// Redis's limits with their defaults. Only args_max is stricter: Redis 7 allows 2147483647
-// arguments. Here each one needs 32 bytes in addition to its own, so that many would need 64 GB.
+// Redis's limits with their defaults.
 struct ParserLimits {
   size_t inline_bytes_max = 64 * 1024;           // an inline request, and a line of a header
-  int64_t args_max = 1024 * 1024;                // arguments in one request
+  int64_t args_max = INT32_MAX;                  // arguments in one request
   int64_t bulk_bytes_max = 512LL * 1024 * 1024;  // one argument (proto-max-bulk-len)
   size_t request_bytes_max = size_t{1} << 30;    // a whole multibulk request
 };
 
 enum class ParseStatus : uint8_t {
   kNeedMore,  // the request is not complete
-  kRequest,   // args() has a request. The parser skips empty ones (an empty line, "*0")
+  kRequest,   // args() has a request
+  kEmpty,     // a request without arguments (an empty line, "*0"), which gets no reply
   kError,     // error() is the reply without '-' and CRLF. The connection must be closed
 };
 
 // The caller keeps the bytes that are not consumed yet, appends those that arrive, and calls
-// parse() again. No byte is scanned twice, and the result does not depend on the size of the
-// pieces. The parser allocates no memory for arguments that a client has only announced. Not
-// thread-safe.
+// parse() again. One call parses at most one request, so the caller can limit its work. Neither the
+// result nor the total work depends on the size of the pieces. A multibulk request takes no memory
+// in the parser until it is complete, and then 16 bytes for each argument. Not thread-safe.
 class RequestParser {
  public:
   explicit RequestParser(ParserLimits limits = {}) : limits_(limits) {}
@@ -44,7 +44,7 @@ class RequestParser {
   // has quotes. Valid until the next call, until the buffer changes or the parser is moved.
   const std::vector<std::string_view>& args() const { return args_; }
   // How many bytes the caller must remove from the front of `buffer` before the next call: those of
-  // the request, and of empty ones before it. After kNeedMore only empty requests are included.
+  // the request. 0 after kNeedMore.
   size_t consumed() const { return consumed_; }
   // After kNeedMore: at least so many more bytes are needed (1 or more), so that the caller can
   // make room for a large argument at once. The client has only announced these bytes, up to
@@ -70,11 +70,6 @@ class RequestParser {
     kFailed
   };
 
-  struct Span {
-    size_t offset;  // from the first byte of the request: the buffer's address may change
-    size_t size;
-  };
-
   void begin_request(char first);
   void release_large_buffers();
   ParseStatus parse_inline(std::string_view request);
@@ -94,9 +89,10 @@ class RequestParser {
   size_t cursor_ = 0;      // everything before this is parsed
   size_t line_start_ = 0;  // where the present header line begins
   LineNumber number_;      // the number in that line, as far as it has arrived
-  int64_t args_left_ = 0;
+  size_t first_arg_ = 0;   // where the header of the first argument begins
+  size_t args_count_ = 0;
+  size_t args_left_ = 0;
   size_t bulk_size_ = 0;
-  std::vector<Span> spans_;
 
   std::vector<std::string_view> args_;
   std::string unquoted_;  // the arguments of an inline request with quotes

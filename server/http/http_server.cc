@@ -7,8 +7,6 @@
 #include <utility>
 #include <vector>
 
-#include "server/http/places.h"
-
 namespace raftkv::server {
 
 namespace {
@@ -70,20 +68,21 @@ std::string http_response_text(const HttpResponse& response, bool head_only, boo
 
 class HttpServer::Connection final : private ByteStream::Owner {
  public:
-  explicit Connection(HttpServer& server) : server_(server), stream_(server.loop_, *this) {
-    wait();
-  }
+  explicit Connection(HttpServer& server) : server_(server), stream_(server.loop_, *this) {}
 
   void start(ListeningSocket& listener) {
     if (stream_.accept(listener) != 0) return close();
     stream_.set_tcp_options(kHttpKeepaliveS);
     source_ = source_of(stream_.remote_end());
+    wait();
     stream_.set_reading(true);
   }
 
-  void close() { stream_.close(); }
+  void close() {
+    server_.open_.remove(*this);
+    stream_.close();
+  }
   bool is_closing() const { return stream_.is_closing(); }
-  HttpPlace place() const { return {.source = source_, .progress = progress_}; }
 
   void answer() {
     HttpRequest& request = parser_.request();
@@ -99,7 +98,7 @@ class HttpServer::Connection final : private ByteStream::Owner {
  private:
   void wait() {
     deadline_ms_ = uv_now(server_.loop_) + kPatienceMs;
-    progress_ = ++server_.progress_;
+    server_.open_.push(*this, source_);
   }
 
   std::span<char> space() override { return space_; }
@@ -152,7 +151,6 @@ class HttpServer::Connection final : private ByteStream::Owner {
   std::string input_;  // not parsed yet
   std::string output_;
   uint64_t source_ = 0;
-  uint64_t progress_ = 0;  // HttpPlace::progress
   uint64_t deadline_ms_ = 0;
   bool last_ = false;  // the connection ends with this response
 };
@@ -184,21 +182,9 @@ void HttpServer::accept(int status) {
   Connection& connection = *made;
   connections_.emplace(&connection, std::move(made));
   connection.start(listener_);
-  make_room();
-}
-
-// A new connection is never refused, because it may ask for /livez: a supervisor that gets no reply
-// would end a healthy node.
-void HttpServer::make_room() {
-  if (connections_.size() <= kConnectionsMax) return;
-  std::vector<Connection*> open;
-  std::vector<HttpPlace> places;
-  for (const auto& [connection, owned] : connections_) {
-    if (connection->is_closing()) continue;
-    open.push_back(connection);
-    places.push_back(connection->place());
-  }
-  if (open.size() > kConnectionsMax) open[place_to_free(places)]->close();
+  // A new connection is never refused, because it may ask for /livez: a supervisor that gets no
+  // reply would end a healthy node.
+  if (open_.size() > kConnectionsMax) open_.pop().close();
 }
 
 bool HttpServer::answer() {

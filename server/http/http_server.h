@@ -18,6 +18,7 @@
 
 #include "server/http/http_request_parser.h"
 #include "server/net/byte_stream.h"
+#include "server/net/shed_queue.h"
 
 namespace raftkv::server {
 
@@ -61,7 +62,6 @@ class HttpServer {
   class Connection;
 
   void accept(int status);
-  void make_room();
   void closed(Connection& connection);
   void end_the_slow();
   void handle_closed();
@@ -72,7 +72,7 @@ class HttpServer {
   uv_timer_t timer_{};
   std::map<Connection*, std::unique_ptr<Connection>> connections_;
   std::deque<Connection*> asking_;  // connections with a request that waits for answer()
-  uint64_t progress_ = 0;           // counts the steps of all connections: see HttpPlace::progress
+  ShedQueue<Connection> open_;      // the age of a connection counts from its last step
   int handles_ = 0;                 // of listener_ and timer_: open or closing
   std::function<void()> done_;
 };

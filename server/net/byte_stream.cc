@@ -231,26 +231,42 @@ std::expected<void, std::string> ListeningSocket::open(uv_loop_t* loop,
   port_ = std::make_unique<Port>();
   port_->on_connection = std::move(on_connection);
   CHECK_EQ(uv_tcp_init(loop, &port_->tcp), 0) << "a handle without a socket can't fail";
-  port_->tcp.data = port_.get();
+  CHECK_EQ(uv_idle_init(loop, &port_->next_turn), 0);
+  port_->tcp.data = port_->next_turn.data = port_.get();
   int error = uv_tcp_bind(&port_->tcp, plain(*address), 0);
   if (error == 0) {
-    error = uv_listen(reinterpret_cast<uv_stream_t*>(&port_->tcp), request.backlog,
-                      [](uv_stream_t* handle, int status) {
-                        static_cast<Port*>(handle->data)->on_connection(status);
-                      });
+    error = uv_listen(
+        reinterpret_cast<uv_stream_t*>(&port_->tcp), request.backlog,
+        [](uv_stream_t* handle, int status) { static_cast<Port*>(handle->data)->offer(status); });
   }
   if (error == 0) return {};
   close([] {});
   return std::unexpected(listen_error(request, error));
 }
 
+// libuv stops listening while a connection that it has offered is not accepted.
+void ListeningSocket::Port::offer(int status) {
+  if (status != 0) return on_connection(status);
+  uv_idle_start(&next_turn, [](uv_idle_t* idle) { static_cast<Port*>(idle->data)->begin_turn(); });
+  if (++offered <= kAcceptsPerTurn) on_connection(0);
+}
+
+void ListeningSocket::Port::begin_turn() {
+  uv_idle_stop(&next_turn);
+  if (std::exchange(offered, 0) > kAcceptsPerTurn) offer(0);
+}
+
 void ListeningSocket::close(std::function<void()> closed) {
   CHECK(is_open());
   port_->closed = std::move(closed);
-  uv_close(reinterpret_cast<uv_handle_t*>(&port_.release()->tcp), [](uv_handle_t* handle) {
-    const std::unique_ptr<Port> port(static_cast<Port*>(handle->data));
-    port->closed();
-  });
+  Port& port = *port_.release();
+  for (auto* each : {reinterpret_cast<uv_handle_t*>(&port.tcp),
+                     reinterpret_cast<uv_handle_t*>(&port.next_turn)}) {
+    uv_close(each, [](uv_handle_t* handle) {
+      auto* closing = static_cast<Port*>(handle->data);
+      if (--closing->handles == 0) std::unique_ptr<Port>(closing)->closed();
+    });
+  }
 }
 
 uint16_t ListeningSocket::port() const {

@@ -166,6 +166,10 @@ class ByteStream {
 // A port that accepts connections.
 class ListeningSocket {
  public:
+  // Further connections wait in the kernel for the next turn of the loop. libuv alone would accept
+  // for as long as new ones come.
+  static constexpr size_t kAcceptsPerTurn = 64;
+
   ListeningSocket() = default;
   // After close() or a failed open().
   ~ListeningSocket();
@@ -185,9 +189,15 @@ class ListeningSocket {
  private:
   friend class ByteStream;
 
-  // What libuv refers to until it has closed the handle.
+  // What libuv refers to until it has closed the handles.
   struct Port {
+    void offer(int status);
+    void begin_turn();
+
     uv_tcp_t tcp{};
+    uv_idle_t next_turn{};
+    size_t offered = 0;  // in this turn; if over the limit, the last one is not accepted yet
+    int handles = 2;
     std::function<void(int)> on_connection;
     std::function<void()> closed;
   };

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "base/prefetch.h"
+#include "server/command/args/local_text.h"
 
 namespace raftkv::server {
 namespace {
@@ -18,6 +19,14 @@ constexpr size_t kJoinBytesMax = size_t{16} << 10;
 static_assert(kJoinBytesMax < ConnectionContext::kReadBufferBytes / 2);
 // A connection reads about so much in one turn at most, so that the others get their share.
 constexpr size_t kTurnBytesMax = size_t{1} << 20;
+// The limit once the turn's time is over. It is not 0, because sockets are reported in the same
+// order in each turn, and the last ones would never be read.
+constexpr size_t kLateTurnBytesMax = size_t{16} << 10;
+// For connections that have not logged in: one read, and what is parsed for all of them in a turn.
+// Each also counts with kLoginOverheadBytes, for its system calls.
+constexpr size_t kLoginReadBytes = size_t{4} << 10;
+constexpr size_t kLoginTurnBytes = size_t{32} << 10;
+constexpr size_t kLoginOverheadBytes = 128;
 // Commands that need no data, such as INFO, run at once. So a pipeline of them could take any time.
 constexpr uint64_t kTurnMs = 5;
 // An empty input buffer up to this size is kept until the client has sent nothing for a while.
@@ -34,6 +43,12 @@ resp::ParserLimits parser_limits(const ClientOptions& options) {
   resp::ParserLimits limits;
   limits.request_bytes_max = options.query_buffer_bytes_max;
   return limits;
+}
+
+// By the address of the client itself, also if another node passes it on.
+uint64_t source_of_client(const ClientState& client) {
+  const auto address = numeric_address(std::string(split_address(client.address).host), 0);
+  return address ? source_of(*address) : 0;
 }
 
 // Asked after each command. The exact clock would take longer than some commands.
@@ -94,7 +109,9 @@ ClientState ClientConnection::describe() const {
 void ClientConnection::start(RequestSink* sink) {
   CHECK(sink_ == nullptr && sink != nullptr);
   sink_ = sink;
-  active_ms_ = uv_now(context_.loop);
+  started_ms_ = active_ms_ = uv_now(context_.loop);
+  logged_in_ = sink->state().authenticated;
+  if (!logged_in_) context_.not_logged_in.push(*this, source_of_client(sink->state()));
   stream_.set_reading(true);
 }
 
@@ -107,7 +124,7 @@ void ClientConnection::prefetch() const {
 
 std::span<char> ClientConnection::space() {
   const std::span<char> shared(context_.read_buffer.get(), ConnectionContext::kReadBufferBytes);
-  if (phase_ != Phase::kOpen) return shared;
+  if (phase_ != Phase::kOpen) return shared.first(std::min(shared.size(), read_allowance()));
   prefetch();  // while the system call reads
   if (stopped() && !reads_ahead()) {
     // Reading stops here, and not already when the command began to wait: most waits end before the
@@ -115,37 +132,53 @@ std::span<char> ClientConnection::space() {
     stream_.set_reading(false);
     return {};
   }
-  if (turn_ != context_.turn) {
-    turn_ = context_.turn;
-    turn_bytes_ = 0;
-  }
-  if (turn_bytes_ >= kTurnBytesMax) return {};  // reading goes on in the next turn
-
-  if (!stopped() && input_.size() <= kJoinBytesMax) {
+  const size_t allowance = read_allowance();
+  if (allowance == 0) return {};  // reading goes on in the next turn
+  std::span<char> room;
+  if (reads_into_shared()) {
     if (!input_.empty()) std::memcpy(shared.data(), input_.view().data(), input_.size());
-    return shared.subspan(input_.size());
+    room = shared.subspan(input_.size());
+  } else {
+    room = input_.prepare(logged_in_ ? input_.room_for(parser_.bytes_needed(), kJoinBytesMax)
+                                     : allowance);
   }
-  const std::span<char> room =
-      input_.prepare(input_.room_for(parser_.bytes_needed(), kJoinBytesMax));
-  return room.first(std::min(room.size(), kTurnBytesMax));
+  return room.first(std::min(room.size(), allowance));
+}
+
+// How many more bytes this connection may read in this turn.
+size_t ClientConnection::read_allowance() {
+  if (std::exchange(turn_, context_.turn) != context_.turn) turn_bytes_ = 0;
+  size_t limit = kTurnBytesMax;
+  if (!logged_in_) {
+    limit = kLoginReadBytes;
+  } else if (context_.turn_is_over()) {
+    // The bytes of a long argument are not parsed, so they cost little.
+    limit = std::clamp(parser_.bytes_needed(), kLateTurnBytesMax, kTurnBytesMax);
+  }
+  return limit - std::min(limit, turn_bytes_);
+}
+
+bool ClientConnection::reads_into_shared() const {
+  return logged_in_ && !stopped() && input_.size() <= kJoinBytesMax;
 }
 
 void ClientConnection::on_received(size_t bytes) {
   context_.stats->input_bytes += bytes;
   sink_->state().total_input_bytes += bytes;
   active_ms_ = uv_now(context_.loop);
+  turn_bytes_ += bytes;
   if (phase_ != Phase::kOpen || killed_) return;
   if (sink_->state().close_after_reply) return no_more_requests();
-  turn_bytes_ += bytes;
-  if (stopped()) {
-    input_.commit(bytes);
-    sink_->state().input_bytes = input_.size();
-  } else if (input_.size() <= kJoinBytesMax) {
-    execute_from({context_.read_buffer.get(), input_.size() + bytes}, true);
-  } else {
-    input_.commit(bytes);
-    execute_from(input_.view(), false);
+  if (reads_into_shared()) {
+    return execute_from({context_.read_buffer.get(), input_.size() + bytes}, true);
   }
+  input_.commit(bytes);
+  if (!logged_in_) {
+    held_ = true;
+    need_attention();
+  }
+  if (!stopped()) return execute_from(input_.view(), false);
+  sink_->state().input_bytes = input_.size();
 }
 
 void ClientConnection::on_input_end(int status) {
@@ -163,9 +196,10 @@ void ClientConnection::on_input_end(int status) {
 // `input` is a suffix of input_. Or, if `shared`, it is in the shared buffer and begins with a copy
 // of input_.
 void ClientConnection::execute_from(std::string_view input, bool shared) {
-  // Each connection may execute one command in each turn, so none waits for ever.
+  // Each connection may execute one command in each turn, so none waits for ever. One that has not
+  // logged in executes all of its short input, so that it goes to the end of the attention list.
   bool turn_over = false;
-  while (!turn_over && execute_next(input)) turn_over = context_.turn_is_over();
+  while (!turn_over && execute_next(input)) turn_over = logged_in_ && context_.turn_is_over();
   held_ |= turn_over && !input.empty();
   keep(input, shared);
   sink_->state().input_bytes = input_.size();
@@ -185,10 +219,14 @@ bool ClientConnection::execute_next(std::string_view& input) {
     return false;
   }
   parser_.set_unauthenticated(!sink_->state().authenticated);
-  switch (parser_.parse(input)) {
+  const resp::ParseStatus status = parser_.parse(input);
+  if (!logged_in_) context_.login_bytes += parser_.consumed();
+  switch (status) {
     case resp::ParseStatus::kNeedMore:
-      input.remove_prefix(parser_.consumed());
       return false;
+    case resp::ParseStatus::kEmpty:
+      input.remove_prefix(parser_.consumed());
+      return true;
     case resp::ParseStatus::kError:
       input.remove_prefix(input.size());
       sink_->protocol_error(parser_.error());
@@ -206,6 +244,7 @@ bool ClientConnection::execute_next(std::string_view& input) {
     return false;
   }
   if (execution == Execution::kHangUp) hang_up();
+  if (!logged_in_) note_login();
   if (asked_ns_ == 0 && sink_->state().outstanding != 0) {
     asked_ns_ = uv_hrtime();
     asked_later_ = 0;
@@ -213,6 +252,11 @@ bool ClientConnection::execute_next(std::string_view& input) {
   input.remove_prefix(parser_.consumed());
   if (sink_->state().close_after_reply) no_more_requests();
   return phase_ == Phase::kOpen && !killed_;
+}
+
+void ClientConnection::note_login() {
+  logged_in_ = sink_->state().authenticated;
+  if (logged_in_) context_.not_logged_in.remove(*this);
 }
 
 // A web page can make its reader's browser send an HTTP request to any address that the browser
@@ -248,6 +292,10 @@ bool ClientConnection::can_proceed() const {
 
 void ClientConnection::proceed() {
   if (!can_proceed()) return;
+  if (!logged_in_) {
+    if (context_.login_bytes >= kLoginTurnBytes) return;
+    context_.login_bytes += kLoginOverheadBytes;
+  }
   blocked_ = resume_ = held_ = false;
   execute_from(input_.view(), false);
   if (input_over_ && sink_->awaits_element()) return close();
@@ -373,7 +421,8 @@ void ClientConnection::finish() {
   sink_->stop_listening();
   deadline_ms_ = uv_now(context_.loop) + kLingerMs;
   stream_.end_output();
-  stream_.set_reading(true);
+  // Without a login the input stays in the socket: even dropping it would take time.
+  stream_.set_reading(logged_in_);
 }
 
 void ClientConnection::kill() {
@@ -385,6 +434,7 @@ void ClientConnection::close() {
   if (phase_ == Phase::kClosed) return;
   phase_ = Phase::kClosed;
   if (attention_slot_ != DirtyConnections::kNone) context_.attention.remove(attention_slot_);
+  if (!logged_in_) context_.not_logged_in.remove(*this);
   if (sink_ != nullptr) std::exchange(sink_, nullptr)->close();
   // The side that ends a connection first keeps its port for a minute (TIME_WAIT), unless it gets a
   // reset. A node that passes on many short connections would have no port left. Linux lets that
@@ -401,6 +451,10 @@ void ClientConnection::close() {
 void ClientConnection::housekeep() {
   const uint64_t now = uv_now(context_.loop);
   account_sent();
+  if (!logged_in_ && now - started_ms_ >= context_.options.login_timeout_ms) {
+    VLOG(1) << "client " << name() << " closed: it has not logged in";
+    return close();
+  }
   if (input_over_ || phase_ == Phase::kLingering) {
     // A client that still takes bytes of its replies has not crashed.
     if (now >= deadline_ms_ && now - taken_ms_ >= kHalfClosedMs) close();

@@ -10,6 +10,9 @@
 // All connections read into one shared buffer. Only input that can't be executed yet (the beginning
 // of a request, or commands that must wait) is copied into the connection's own buffer, so an idle
 // connection needs none.
+//
+// Anybody may have opened a connection that has not logged in yet. So it gets one small read at a
+// time, and then waits in the attention list for its share of ConnectionContext::login_bytes.
 #pragma once
 
 #include <uv.h>
@@ -30,6 +33,7 @@
 #include "server/net/client_options.h"
 #include "server/net/client_source.h"
 #include "server/net/output_writer.h"
+#include "server/net/shed_queue.h"
 #include "server/replica/session/request_sink.h"
 
 namespace raftkv::server {
@@ -61,8 +65,8 @@ class DirtyConnections {
 struct ConnectionContext {
   static constexpr size_t kReadBufferBytes = size_t{256} << 10;
 
-  // Whether the commands of this turn have taken their time. The others wait for the next turn,
-  // because a leader that does not send its heartbeats in time loses its leadership.
+  // True if reading, parsing and executing have used up this turn's time. The rest waits for the
+  // next turn, because a leader that does not send its heartbeats in time loses its leadership.
   bool turn_is_over();
 
   DurationHistogram reply_times;  // ClientListener::reply_times()
@@ -76,8 +80,10 @@ struct ConnectionContext {
   std::unique_ptr<char[]> read_buffer = std::make_unique_for_overwrite<char[]>(kReadBufferBytes);
   uint64_t turn = 1;  // grows with each flush
   uint64_t timed_turn = 0;
-  uint64_t turn_began_ms = 0;  // of timed_turn: after its first command
+  uint64_t turn_began_ms = 0;  // of timed_turn: at its first read, or after its first command
+  size_t login_bytes = 0;      // parsed in this turn for connections that have not logged in
   DirtyConnections attention;
+  ShedQueue<ClientConnection> not_logged_in;
 };
 
 class ClientConnection final : public SessionOwner, private ByteStream::Owner {
@@ -92,7 +98,7 @@ class ClientConnection final : public SessionOwner, private ByteStream::Owner {
   int accept(ListeningSocket& listener);
   // The same for a connection that was accepted elsewhere and has its TCP options already.
   int open(OpenSocket& socket, ClientRoute route);
-  // Tries once to send `reply` to a client that gets no session. The caller must call close() next.
+  // Tries once to send `reply` to a client that is not served. The caller must call close() next.
   void refuse(std::string_view reply);
   bool from_loopback() const { return is_loopback(stream_.remote_end()); }
   // The id, the addresses and the descriptor, for the new session.
@@ -120,8 +126,8 @@ class ClientConnection final : public SessionOwner, private ByteStream::Owner {
   // Closes at once; unsent replies are lost. The sink must not call this.
   void close();
 
-  // Called about once a second. Closes the connection if it was idle or has lingered for too long,
-  // and frees buffers that it has not used lately.
+  // Called about once a second. Closes the connection if it has not logged in, was idle or has
+  // lingered for too long, and frees buffers that it has not used lately.
   void housekeep();
 
   uint64_t id() const { return id_; }
@@ -144,10 +150,13 @@ class ClientConnection final : public SessionOwner, private ByteStream::Owner {
   std::span<char> space() override;
   void on_received(size_t bytes) override;
   void on_input_end(int status) override;
+  size_t read_allowance();
+  bool reads_into_shared() const;
 
   // Requests.
   void execute_from(std::string_view input, bool shared);
   bool execute_next(std::string_view& input);
+  void note_login();
   void hang_up();
   void keep(std::string_view input, bool shared);
   void no_more_requests();
@@ -182,9 +191,10 @@ class ClientConnection final : public SessionOwner, private ByteStream::Owner {
 
   Phase phase_ = Phase::kOpen;
   ClientRoute route_ = ClientRoute::kDirect;
-  bool blocked_ = false;  // the request at the front of input_ said kWait
-  bool resume_ = false;   // may_resume() was called after that
-  bool held_ = false;     // execution stopped at a limit, with input left
+  bool blocked_ = false;    // the request at the front of input_ said kWait
+  bool resume_ = false;     // may_resume() was called after that
+  bool held_ = false;       // execution stopped at a limit, with input left
+  bool logged_in_ = false;  // or needs no password. Stays true after RESET
   bool killed_ = false;
   bool hung_up_ = false;     // killed, and the output is not sent
   bool input_over_ = false;  // the client sends no more
@@ -195,6 +205,7 @@ class ClientConnection final : public SessionOwner, private ByteStream::Owner {
   uint64_t active_ms_ = 0;    // loop time of the last byte either way
   uint64_t taken_ms_ = 0;     // when the socket last took bytes, or was offered new ones
   uint64_t deadline_ms_ = 0;  // when to close, if input_over_ or while lingering
+  uint64_t started_ms_ = 0;
 };
 
 }  // namespace raftkv::server

@@ -17,6 +17,10 @@ namespace {
 // Every connection is housekept once in kHousekeepingSlices ticks.
 constexpr uint64_t kHousekeepingTickMs = 100;
 constexpr size_t kHousekeepingSlices = 10;
+// Connections that have not logged in may have half of maxclients, and at least this many: after a
+// failover, a whole backlog of good clients may be accepted before the first of them is read.
+constexpr size_t kNotLoggedInLimitMin = kClientBacklog;
+constexpr std::string_view kTooManyClients = "-ERR max number of clients reached\r\n";
 constexpr std::string_view kProtectedMode =
     "-DENIED Redis is running in protected mode because protected mode is enabled and no password "
     "is set for the default user. In this mode connections are only accepted from the loopback "
@@ -71,6 +75,7 @@ class ClientListener::Impl {
  private:
   void accept(int status);
   bool has_room(size_t descriptors);
+  void shed_one();
   std::string_view refusal(bool from_loopback, size_t descriptors, bool relay_has_password);
   void welcome(std::unique_ptr<ClientConnection> made, int error, const ClientSource* source);
   void closing(ClientConnection& connection);
@@ -133,12 +138,23 @@ bool ClientListener::Impl::has_room(size_t descriptors) {
   return clients_.size() + lent_ < clients_max && taken + descriptors <= descriptors_;
 }
 
+// Closes a connection that has not logged in, in favour of a new one.
+void ClientListener::Impl::shed_one() {
+  ClientConnection& connection = context_.not_logged_in.pop();
+  LOG_EVERY_T(WARNING, 60) << "too many connections have not logged in; some are closed, such as "
+                           << "that of " << connection.state().address;
+  ++context_.stats->connections_rejected;
+  connection.refuse(kTooManyClients);
+  connection.close();
+}
+
 // The error reply if the client may not be served, else an empty string. Counts refused clients.
 std::string_view ClientListener::Impl::refusal(bool from_loopback, size_t descriptors,
                                                bool relay_has_password) {
+  while (!has_room(descriptors) && !context_.not_logged_in.empty()) shed_one();
   std::string_view why;
   if (!has_room(descriptors)) {
-    why = "-ERR max number of clients reached\r\n";
+    why = kTooManyClients;
   } else if (relay_has_password && !host_.password_required()) {
     why = kLeaderLacksPassword;
   } else if (!from_loopback && !host_.password_required() && context_.options.protected_mode) {
@@ -200,6 +216,10 @@ void ClientListener::Impl::welcome(std::unique_ptr<ClientConnection> made, int e
   state.from_loopback = from_loopback;
   clients_.emplace_hint(clients_.end(), connection.id(), std::move(made));
   connection.start(open_session_(connection, std::move(state)));
+  // This limit also keeps places free on the nodes that pass clients on. Those can't tell which of
+  // their clients have logged in.
+  const size_t limit = std::max(kNotLoggedInLimitMin, context_.options.clients_max / 2);
+  if (context_.not_logged_in.size() > limit) shed_one();
 }
 
 void ClientListener::Impl::send_off_standalone() {
@@ -225,6 +245,7 @@ void ClientListener::Impl::flush() {
   }
   if (count != 0) context_.attention.drop_front(count);
   ++context_.turn;
+  context_.login_bytes = 0;
 }
 
 bool ClientListener::Impl::kill(uint64_t client_id) {

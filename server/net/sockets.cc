@@ -73,6 +73,22 @@ bool is_loopback(const sockaddr_storage& address) {
   return IN6_IS_ADDR_LOOPBACK(&v6) || (IN6_IS_ADDR_V4MAPPED(&v6) && v6.s6_addr[12] == kLoopbackNet);
 }
 
+uint64_t source_of(const sockaddr_storage& address) {
+  // This prefix keeps IPv4 addresses apart from IPv6 networks, none of which begins with it.
+  constexpr uint64_t kIpv4 = uint64_t{0xffff} << 32;
+  if (address.ss_family == AF_INET) {
+    return kIpv4 | ntohl(reinterpret_cast<const sockaddr_in&>(address).sin_addr.s_addr);
+  }
+  if (address.ss_family != AF_INET6) return 0;
+  const in6_addr& ip = reinterpret_cast<const sockaddr_in6&>(address).sin6_addr;
+  const auto number = [&ip](size_t first, size_t count) {
+    uint64_t value = 0;
+    for (size_t i = first; i < first + count; ++i) value = value << 8 | ip.s6_addr[i];
+    return value;
+  };
+  return IN6_IS_ADDR_V4MAPPED(&ip) ? kIpv4 | number(12, 4) : number(0, 8);
+}
+
 std::optional<sockaddr_storage> numeric_address(const std::string& host, uint16_t port) {
   sockaddr_storage address{};
   if (uv_ip4_addr(host.c_str(), port, reinterpret_cast<sockaddr_in*>(&address)) == 0) {

@@ -16,6 +16,9 @@ std::string format_host_port(const std::string& host, uint16_t port);
 uint16_t port_of(const sockaddr_storage& address);  // 0 if it is neither IPv4 nor IPv6
 // Whether an address belongs to the loopback interface, which other machines can't reach.
 bool is_loopback(const sockaddr_storage& address);
+// A number for the origin of a connection: the IPv4 address, or the first 64 bits of an IPv6
+// address. (A machine can choose the other 64 bits freely, so they don't tell clients apart.)
+uint64_t source_of(const sockaddr_storage& address);
 
 // An address given in numbers ("10.0.0.1", "::1"); nothing if it is a name.
 std::optional<sockaddr_storage> numeric_address(const std::string& host, uint16_t port);

@@ -56,7 +56,11 @@ void FrameStream::on_input_end(int status) {
 }
 
 void FrameStream::on_received(size_t bytes) {
-  if (ending_) return;  // the reader does not get the bytes, so they are dropped
+  if (ending_) {  // the reader does not get the bytes, so they are dropped
+    if (bytes > discard_bytes_left_) return stream_.close();
+    discard_bytes_left_ -= bytes;
+    return;
+  }
   received_ += bytes;
   received_ms_ = uv_now(loop_);
   reader_.received(bytes);
@@ -122,9 +126,10 @@ void FrameStream::on_written(int status) {
   if (ending_) finish_ending();
 }
 
-void FrameStream::close_after_sending(std::string reason) {
+void FrameStream::close_after_sending(std::string reason, size_t discard_bytes_max) {
   if (is_closing() || ending_) return;
   ending_ = true;
+  discard_bytes_left_ = discard_bytes_max;
   reason_ = std::move(reason);
   finish_ending();
 }

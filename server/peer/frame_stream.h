@@ -69,8 +69,9 @@ class FrameStream final : private ByteStream::Owner {
   void close(std::string reason);
   // Sends what is queued, shuts down the sending side, and closes once the other side has closed
   // too. To close while bytes still arrive would cause a reset, which could destroy the sent data.
-  // No more frames are read. There is no timeout here: the owner may call close().
-  void close_after_sending(std::string reason);
+  // No more frames are read, and after `discard_bytes_max` further bytes the stream closes. There
+  // is no timeout here: the owner may call close().
+  void close_after_sending(std::string reason, size_t discard_bytes_max = SIZE_MAX);
 
   // Gives the socket to another owner, which uses it without frames. Closes the stream.
   struct Rest {
@@ -117,6 +118,7 @@ class FrameStream final : private ByteStream::Owner {
   uint64_t received_ms_ = 0;
   std::vector<std::string> sending_;  // chunks that the socket had no room for
   bool ending_ = false;               // close_after_sending()
+  size_t discard_bytes_left_ = 0;     // while ending_
   std::string reason_;
 };
 

@@ -9,19 +9,20 @@
 
 namespace raftkv::server {
 Inbound::Inbound(uv_loop_t* loop, const PeerOptions& options, const PeerBook& book,
-                 InboundOwner& owner, uint64_t number)
+                 InboundOwner& owner)
     : loop_(loop),
       options_(options),
       book_(book),
       owner_(owner),
       stream_(loop, *this, kHandshakeBytesMax),
-      number_(number),
       opened_ms_(uv_now(loop)) {}
 
 void Inbound::accept(ListeningSocket& listener) {
   stream_.accept(listener);
   stream_.set_timeouts(kPeerKeepaliveS, options_.silence_max_ms);
-  remote_ = format_address(stream_.remote_end());
+  const sockaddr_storage remote = stream_.remote_end();
+  remote_ = format_address(remote);
+  source_ = source_of(remote);
 }
 
 std::expected<void, std::string> Inbound::on_frame(const Frame& frame) {
@@ -113,7 +114,7 @@ void Inbound::refuse(const std::string& reason) {
 // A dialler that has not proved that it knows the secret gets no reason for the refusal.
 void Inbound::refuse_without_words(const std::string& reason) {
   stream_.send(FrameType::kRefusal, "");
-  stream_.close_after_sending(reason);
+  stream_.close_after_sending(reason, kHandshakeBytesMax);
 }
 
 std::expected<void, std::string> Inbound::deliver(std::string_view payload) {

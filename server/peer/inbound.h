@@ -46,8 +46,7 @@ class InboundOwner {
 
 class Inbound final : public FrameStream::Owner {
  public:
-  Inbound(uv_loop_t* loop, const PeerOptions& options, const PeerBook& book, InboundOwner& owner,
-          uint64_t number);
+  Inbound(uv_loop_t* loop, const PeerOptions& options, const PeerBook& book, InboundOwner& owner);
 
   void accept(ListeningSocket& listener);
   void close(std::string reason) { stream_.close(std::move(reason)); }
@@ -62,7 +61,7 @@ class Inbound final : public FrameStream::Owner {
   bool was_for_client() const { return handed_over_; }
   uint64_t received_bytes() const { return stream_.received_total(); }
   const std::string& remote() const { return remote_; }
-  uint64_t number() const { return number_; }  // in the order in which they came
+  uint64_t source() const { return source_; }  // see source_of()
 
  private:
   std::expected<void, std::string> on_frame(const Frame& frame) override;
@@ -82,11 +81,11 @@ class Inbound final : public FrameStream::Owner {
   const PeerBook& book_;
   InboundOwner& owner_;
   FrameStream stream_;
-  const uint64_t number_;
   const uint64_t opened_ms_;
   std::optional<IncomingGreeting> greeting_;  // from the hello to the welcome
   Hello hello_;                               // once the handshake is over
   std::string remote_ = "?";
+  uint64_t source_ = 0;
   std::unique_ptr<SnapshotReceiver> snapshot_;
   bool handed_over_ = false;
 };

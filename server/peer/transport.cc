@@ -109,23 +109,14 @@ void PeerTransport::Impl::accept(int status) {
     }
     return;
   }
-  auto made = std::make_unique<Inbound>(loop_, options_, book_, *this, ++accepted_);
+  auto made = std::make_unique<Inbound>(loop_, options_, book_, *this);
   Inbound& connection = *made;
   inbound_.emplace(&connection, std::move(made));
-  ++unauthenticated_;
   connection.accept(listener_);
-  if (unauthenticated_ > kUnauthenticatedMax) close_oldest_unauthenticated();
-}
-
-// A member finishes its handshake quickly. So the oldest connection is least likely to be a
-// member's.
-void PeerTransport::Impl::close_oldest_unauthenticated() {
-  Inbound* oldest = nullptr;
-  for (const auto& [connection, owned] : inbound_) {
-    if (connection->is_established() || connection->is_closing()) continue;
-    if (oldest == nullptr || connection->number() < oldest->number()) oldest = connection;
+  unauthenticated_.push(connection, connection.source());
+  if (unauthenticated_.size() > kUnauthenticatedMax) {
+    unauthenticated_.pop().close("too many connections without a handshake");
   }
-  if (oldest != nullptr) oldest->close("too many connections without a handshake");
 }
 
 // --- sending ----------------------------------------------------------------------------------

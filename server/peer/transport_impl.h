@@ -16,6 +16,7 @@
 
 #include "base/log_throttle.h"
 #include "server/net/byte_stream.h"
+#include "server/net/shed_queue.h"
 #include "server/peer/inbound.h"
 #include "server/peer/link.h"
 #include "server/peer/peer_book.h"
@@ -83,7 +84,6 @@ class PeerTransport::Impl final : public InboundOwner {
   void gone(Inbound& connection, const std::string& reason) override;
 
   void accept(int status);
-  void close_oldest_unauthenticated();
   void check();
   void closed_one();
 
@@ -106,8 +106,7 @@ class PeerTransport::Impl final : public InboundOwner {
   std::map<uint64_t, Contact> contacts_;
   std::list<std::unique_ptr<Link>> retired_;  // until what they had queued is sent
   std::unordered_map<Inbound*, std::unique_ptr<Inbound>> inbound_;
-  size_t unauthenticated_ = 0;  // of them, before the handshake
-  uint64_t accepted_ = 0;       // ever
+  ShedQueue<Inbound> unauthenticated_;  // of them, before the handshake
   LogThrottle refusals_;
 
   size_t open_ = 0;  // listener, timer, links and the snapshots: open or closing

@@ -129,7 +129,7 @@ void PeerTransport::Impl::check() {
 // --- accepted connections ---------------------------------------------------------------------
 
 void PeerTransport::Impl::established(Inbound& connection, const Hello& hello) {
-  --unauthenticated_;
+  unauthenticated_.remove(connection);
   if (connection.is_for_snapshot()) return;
   book_.arrived(hello);
   follow_book();
@@ -161,11 +161,9 @@ std::expected<void, std::string> PeerTransport::Impl::judge_client() {
 
 void PeerTransport::Impl::gone(Inbound& connection, const std::string& reason) {
   const auto found = contacts_.find(connection.peer_id());
-  if (connection.was_for_client()) {
-    --unauthenticated_;
-  } else if (!connection.is_established()) {
-    --unauthenticated_;
-    if (!stopping_ && refusals_.passes(reason, uv_now(loop_))) {
+  if (!connection.is_established()) {
+    unauthenticated_.remove(connection);
+    if (!stopping_ && !connection.was_for_client() && refusals_.passes(reason, uv_now(loop_))) {
       LOG(WARNING) << "refused a peer connection from " << connection.remote() << ": " << reason
                    << refusals_.suffix();
     }

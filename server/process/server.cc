@@ -2,7 +2,6 @@
 
 #include <fmt/format.h>
 #include <glog/logging.h>
-#include <sys/stat.h>
 #include <sysexits.h>
 #include <time.h>
 #include <unistd.h>
@@ -38,11 +37,6 @@ uint64_t precise_clock_ns() {
   timespec time{};
   clock_gettime(CLOCK_MONOTONIC, &time);
   return static_cast<uint64_t>(time.tv_sec) * 1'000'000'000 + static_cast<uint64_t>(time.tv_nsec);
-}
-
-bool others_can_read(const std::string& file) {
-  struct stat facts = {};
-  return ::stat(file.c_str(), &facts) == 0 && (facts.st_mode & S_IROTH) != 0;
 }
 
 // How often the operations per second of INFO are sampled.
@@ -193,7 +187,8 @@ std::expected<void, std::string> Server::start() {
     _exit(1);
   });
   know_process();
-  return {};
+  // The log may have members that the flags do not name.
+  return check_secret_for(passwords_);
 }
 
 // If the default port can't be used, and the operator has not asked for it, the node runs without
@@ -224,7 +219,7 @@ std::expected<void, std::string> Server::start_http() {
 
 std::expected<void, std::string> Server::start_peers() {
   PeerOptions options;
-  options.secrets = [this] { return secrets_->current(); };
+  options.secrets = [this] { return peer_secrets(); };
   options.cluster_id = config_.cluster_id;
   options.self_id = config_.node_id;
   options.listen_host = config_.peer_host;
@@ -289,32 +284,6 @@ void Server::watch_loop() {
   uv_signal_start(
       &sighup_, [](uv_signal_t* signal, int) { static_cast<Server*>(signal->data)->reload(); },
       SIGHUP);
-}
-
-std::expected<void, std::string> Server::read_secret_files() {
-  if (auto read = read_passwords(); !read) return read;
-  return open_secrets();
-}
-
-std::expected<void, std::string> Server::read_passwords() {
-  Passwords passwords;
-  if (!config_.requirepass_file.empty()) {
-    auto read = Passwords::read(config_.requirepass_file);
-    if (!read) return std::unexpected(read.error());
-    passwords = std::move(*read);
-  }
-  if (!config_.requirepass.empty()) {
-    const std::string& file = config_.given.file();
-    if (const auto added = passwords.add(config_.requirepass); !added) {
-      return std::unexpected(fmt::format("{}: requirepass: {}", file, added.error()));
-    }
-    if (others_can_read(file)) {
-      LOG(WARNING) << file << " has a password, and all users of this machine can read it: chmod "
-                   << "o-r " << file;
-    }
-  }
-  passwords_ = std::move(passwords);
-  return {};
 }
 
 // Handles SIGHUP, which would end the process otherwise. A terminal sends it, too, when it closes.

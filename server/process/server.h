@@ -161,6 +161,8 @@ class Server final : public LendingHost,
   std::expected<void, std::string> start_peers();
   std::expected<void, std::string> start_http();
   std::expected<void, std::string> read_passwords();
+  std::expected<void, std::string> check_secret_for(const Passwords& passwords) const;
+  std::vector<std::string> peer_secrets();
   void reload();
   bool reload_settings();
   void apply_settings();

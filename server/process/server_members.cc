@@ -50,8 +50,8 @@ std::expected<void, std::string> Server::open_secrets() {
         peer_endpoint(member).to_string(), kSecretAdvice));
   }
   LOG(INFO)
-      << "this node has no cluster secret, and takes peers from its own machine only. For nodes "
-         "on several machines "
+      << "this node has no cluster secret, and takes peers from its own machine only, or none "
+         "if it has a password. For nodes on several machines or with a password "
       << kSecretAdvice;
   return {};
 }

@@ -81,7 +81,7 @@ extern "C" int LLVMFuzzerInitialize(int* argc, char*** argv) {
           "\x03SET \"a b\" 'c d' \"\\x41\\n\\\"\" e\"f\"\r\nPING\n\r\n",
           "\x02*0\r\n*-1\r\n\r\n*1\r\n$4\r\nPING\r\n",
           "\x01*1\r\n$-1\r\n",
-          "\x01*1048577\r\n",
+          "\x01*2147483648\r\n",
           "\x81GET \"a\r\n",
       });
   return 0;

@@ -58,8 +58,14 @@ class Socket {
   Socket(const Socket&) = delete;
   Socket& operator=(const Socket&) = delete;
 
-  static Socket connect(uint16_t port, int receive_buffer = 0) {
+  // The connection comes from the address 127.0.0.`source`.
+  static Socket connect(uint16_t port, int receive_buffer = 0, uint8_t source = 1) {
     const int fd = ::socket(AF_INET, SOCK_STREAM, 0);
+    if (source != 1) {
+      sockaddr_in own = loopback(0);
+      own.sin_addr.s_addr = htonl(INADDR_LOOPBACK - 1 + source);
+      EXPECT_EQ(::bind(fd, reinterpret_cast<const sockaddr*>(&own), sizeof own), 0);
+    }
     if (receive_buffer != 0) {
       setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &receive_buffer, sizeof receive_buffer);
     }

@@ -22,6 +22,7 @@ namespace raftkv::server::test {
 //   WAIT     is not taken before the test allows it
 //   POP      the same, and waits for an element
 //   QUIT     replies OK and ends the conversation
+//   AUTH     logs the client in
 //   POST     is what a web browser sends
 //   SPIN n   takes n milliseconds, and gets no reply
 class ScriptedSink final : public RequestSink {
@@ -48,6 +49,7 @@ class ScriptedSink final : public RequestSink {
     if (!waits_for_.empty()) return Execution::kWait;
     if (args[0] == "POST") return Execution::kHangUp;
     world_.executed.emplace_back(args.begin(), args.end());
+    if (args[0] == "AUTH") state_.authenticated = true;
     if (args[0] == "SPIN") {
       const uint64_t end = uv_hrtime() + std::stoul(std::string(args[1])) * 1'000'000;
       while (uv_hrtime() < end) {
@@ -157,8 +159,8 @@ class ListenerTest : public testing::Test {
     EXPECT_TRUE(until([&] { return world_.sinks.size() == before + 1; }));
     return *sockets_.back();
   }
-  Socket& connect_unseen() {
-    sockets_.push_back(std::make_unique<Socket>(Socket::connect(listener_->port())));
+  Socket& connect_unseen(uint8_t source = 1) {
+    sockets_.push_back(std::make_unique<Socket>(Socket::connect(listener_->port(), 0, source)));
     return *sockets_.back();
   }
   // Runs the loop, and moves the bytes of all clients.

@@ -5,6 +5,7 @@ import re
 import signal
 import socket
 import subprocess
+import tempfile
 import unittest
 
 import redis
@@ -227,6 +228,40 @@ class PeerPort(unittest.TestCase):
                 cluster.wait_all()
                 self.assertEqual(self.answer_at("127.0.0.1", port), self.CHALLENGE)
                 self.assertEqual(self.answer_at(outside, port), expected)
+
+
+class PasswordWithoutSecret(unittest.TestCase):
+    """Peers can write. So the empty secret, which anybody can prove, must not get past a password."""
+
+    NO_SECRET = "--cluster_secret_file="
+    ADVICE = "needs a cluster secret"
+
+    def test_a_node_with_peers_does_not_start(self):
+        cluster = Cluster(3, [self.NO_SECRET], password="x")
+        self.addCleanup(cluster.close)
+        node = cluster.nodes[0].start()
+        self.assertEqual(node.process.wait(20 * TIME_FACTOR), os.EX_CONFIG)
+        self.assertIn(self.ADVICE, node.log_tail())
+
+    def test_a_node_with_peers_takes_no_password_later(self):
+        with tempfile.NamedTemporaryFile("w") as settings:
+            with Cluster(2, [self.NO_SECRET, f"--config={settings.name}"]) as cluster:
+                node = cluster.nodes[0]
+                print("requirepass = x", file=settings, flush=True)
+                node.process.send_signal(signal.SIGHUP)
+                until(lambda: self.ADVICE in node.log_tail(), 10, "the password is refused")
+
+    def test_a_node_alone_accepts_no_peer(self):
+        with Cluster(1, [self.NO_SECRET], password="x") as guarded:
+            node = guarded.nodes[0]
+            # It dials the guarded node as its peer.
+            other = Cluster(1, [self.NO_SECRET])
+            self.addCleanup(other.close)
+            other.members += f",2@{node.host}:{node.port}@{node.host}:{node.peer_port}"
+            other.nodes[0].start()
+            until(lambda: "refused a peer connection" in node.log_tail(), 20, "the handshake ends")
+            self.assertIn("it does not know the cluster's secret", node.log_tail())
+            self.assertEqual(node.call("SET", "x", "1"), "OK")
 
 
 class HangUp(ClusterTestCase):

@@ -89,7 +89,7 @@ class Hostile(ClusterTestCase):
     def test_breaches_of_the_protocol_get_the_texts_of_redis_and_end_the_connection(self):
         cases = [
             (b"*abc\r\n", "ERR Protocol error: invalid multibulk length"),
-            (b"*1048577\r\n", "ERR Protocol error: invalid multibulk length"),
+            (b"*2147483648\r\n", "ERR Protocol error: invalid multibulk length"),
             (b"*99999999999999999999\r\n", "ERR Protocol error: invalid multibulk length"),
             (b"*1\r\n#3\r\n", "ERR Protocol error: expected '$', got '#'"),
             (b"*2\r\n$3\r\nGET\r\n:1\r\n", "ERR Protocol error: expected '$', got ':'"),

@@ -67,6 +67,14 @@ class LargeValues(OneNode):
                 received += len(connection.socket.recv(1 << 20))
         self.assertEqual(received, count * len(reply))
 
+    def test_a_command_may_have_more_than_a_million_arguments(self):
+        many = [b"k"] * (2**20 + 1)
+        with self.node.connect(60) as connection:
+            self.assertEqual(connection.call("RPUSH", "k", *many), len(many))
+            self.assertEqual(connection.call("EXISTS", *many), len(many))
+            self.assertEqual(connection.call("EVAL", "return #ARGV", 0, *many), len(many))
+            self.assertEqual(connection.call("DEL", *many), 1)
+
     def test_idle_connections_give_their_memory_back(self):
         def used():
             return int(self.node.info("memory")["used_memory"])

@@ -87,8 +87,8 @@ TEST(ParserLimitsTest, ALengthLineMayHave64KiBAndNotAByteMore) {
 }
 
 TEST(ParserLimitsTest, ArgumentsAreCountedBeforeTheyArrive) {
-  EXPECT_EQ(parse_whole("*1048576\r\n").error, "");
-  EXPECT_EQ(error_of("*1048577\r\n"), "ERR Protocol error: invalid multibulk length");
+  EXPECT_EQ(parse_whole("*2147483647\r\n").error, "");
+  EXPECT_EQ(error_of("*2147483648\r\n"), "ERR Protocol error: invalid multibulk length");
   EXPECT_EQ(error_of("*3\r\n", {.args_max = 2}), "ERR Protocol error: invalid multibulk length");
 }
 
@@ -116,8 +116,21 @@ TEST(ParserLimitsTest, TheSizeOfARequestStartsAnewWithEachOfAPipeline) {
 
 TEST(ParserLimitsTest, AnnouncedSizesReserveNothing) {
   RequestParser parser;
-  ASSERT_EQ(parser.parse("*1048576\r\n$536870912\r\nabc"), ParseStatus::kNeedMore);
+  ASSERT_EQ(parser.parse("*2147483647\r\n$536870912\r\nabc"), ParseStatus::kNeedMore);
   EXPECT_LT(parser.args().capacity(), 16U);
+}
+
+TEST(ParserLimitsTest, MillionsOfArgumentsTakeMemoryOnlyWhenAllHaveArrived) {
+  constexpr size_t kCount = 1'500'000;
+  std::string request = "*" + std::to_string(kCount) + "\r\n";
+  for (size_t i = 1; i < kCount; ++i) request += "$0\r\n\r\n";
+  RequestParser parser;
+  ASSERT_EQ(parser.parse(request), ParseStatus::kNeedMore);
+  EXPECT_LT(parser.args().capacity(), 2048U);
+  request += "$4\r\nlast\r\n";
+  ASSERT_EQ(parser.parse(request), ParseStatus::kRequest);
+  EXPECT_EQ(parser.args().capacity(), kCount);
+  EXPECT_EQ(parser.args().back(), "last");
 }
 
 TEST(ParserLimitsTest, ManyArgumentsLeaveNoLargeBufferBehind) {

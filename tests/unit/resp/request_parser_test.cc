@@ -52,11 +52,13 @@ TEST(RequestParser, SkipsEmptyLines) {
   EXPECT_EQ(parsed.leftover, 3U) << "the empty lines are consumed, the line begun is kept";
 }
 
-TEST(RequestParser, ConsumesEmptyRequestsBeforeAnIncompleteOne) {
+TEST(RequestParser, ReturnsAfterEachEmptyRequest) {
   RequestParser parser;
-  ASSERT_EQ(parser.parse("*0\r\n\r\n*1\r\n$4\r\nPI"), ParseStatus::kNeedMore);
-  EXPECT_EQ(parser.consumed(), 6U);
-  ASSERT_EQ(parser.parse("*1\r\n$4\r\nPING\r\n"), ParseStatus::kRequest);
+  ASSERT_EQ(parser.parse("*0\r\n\r\nPING\r\n"), ParseStatus::kEmpty);
+  EXPECT_EQ(parser.consumed(), 4U);
+  ASSERT_EQ(parser.parse("\r\nPING\r\n"), ParseStatus::kEmpty);
+  EXPECT_EQ(parser.consumed(), 2U);
+  ASSERT_EQ(parser.parse("PING\r\n"), ParseStatus::kRequest);
   EXPECT_THAT(parser.args(), ElementsAre("PING"));
 }
 

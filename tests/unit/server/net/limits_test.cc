@@ -89,6 +89,22 @@ TEST_F(ListenerLimitsTest, APipelineOfSlowCommandsTakesManyTurns) {
   EXPECT_LE(most, 4u);
 }
 
+TEST_F(ListenerLimitsTest, OnceTheTurnIsOverEachClientReadsLittleAndParsesOneRequest) {
+  start();
+  for (int i = 0; i < 5; ++i) connect();
+  for (const auto& socket : sockets_) {
+    socket->send(request({"SPIN", "20"}) + std::string(200'000, '\n'));
+    socket->step();
+  }
+  ASSERT_TRUE(loop_.until([&] { return !world_.executed.empty(); }));
+  size_t read_much = 0;
+  for (const ScriptedSink* sink : world_.sinks) {
+    read_much += sink->state().total_input_bytes > (16 << 10) ? 1 : 0;
+    EXPECT_GT(sink->state().input_bytes, 16'000U) << "its empty lines wait";
+  }
+  EXPECT_LE(read_much, 1U);
+}
+
 TEST_F(ListenerLimitsTest, APipelineIsReadAheadUpToTheQueryBufferOnly) {
   options_.query_buffer_bytes_max = 4 << 20;
   start();

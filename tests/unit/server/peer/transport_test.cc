@@ -337,6 +337,19 @@ TEST_F(PeerTransportTest, StrangersThatTakeAllPlacesKeepNoMemberOut) {
   ASSERT_TRUE(until(member, [&] { return one->received.size() == 1; }));
 }
 
+TEST_F(PeerTransportTest, AFloodFromAnotherAddressDoesNotEndTheHandshakeOfADistantMember) {
+  PeerOptions patient = options(1);
+  patient.handshake_timeout_ms = 600'000;
+  const auto one = start(std::move(patient));
+  Socket member = dial(1, hello_from(3, 1));  // its proof is still on the way
+  std::vector<Socket> crowd;
+  for (int i = 0; i < 200; ++i) crowd.push_back(Socket::connect(port(1), 0, /*source=*/2));
+  ASSERT_TRUE(until(crowd.front(), [&] { return crowd.front().ended; }));
+  member.send(message_bytes(heartbeat(3, 1, 7)));
+  ASSERT_TRUE(until(member, [&] { return member.ended || one->received.size() == 1; }));
+  EXPECT_FALSE(member.ended);
+}
+
 TEST_F(PeerTransportTest, ManyStrangersAtOnceAreBounded) {
   const auto one = start(1);
   std::vector<Socket> crowd;
@@ -406,6 +419,20 @@ TEST_F(PeerSecretTest, AStrangerLearnsNothingAndDoesNothing) {
   }
   EXPECT_TRUE(learnt.empty());
   EXPECT_TRUE(one->received.empty());
+}
+
+TEST_F(PeerSecretTest, ARefusedStrangerThatGoesOnSendingIsCutOff) {
+  PeerOptions patient = knowing(1, {secret_});
+  patient.handshake_timeout_ms = 600'000;
+  const auto one = start(std::move(patient));
+  Socket stranger = dial(1, hello_from(3, 1));
+  ASSERT_TRUE(until(stranger, [&] { return stranger.ended; }));
+  stranger.send(std::string(32 << 20, 'x'));
+  for (int turn = 0; turn < 200; ++turn) {
+    stranger.step();
+    loop_.turns(1);
+  }
+  EXPECT_FALSE(stranger.all_sent());
 }
 
 TEST_F(PeerSecretTest, WhatAMemberOnceSaidCanNotBeSaidAgain) {

@@ -1,0 +1,82 @@
+// Chooses the connection to close when a port has too many that anybody could have opened.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <set>
+#include <unordered_map>
+
+#include "base/check.h"
+
+namespace raftkv::server {
+
+// The next to close is the oldest connection of the source (see source_of()) with the most
+// connections. So whoever opens too many loses their own. An attacker with as many addresses as
+// there are places would have to open connections faster than others finish with theirs.
+// Each operation takes logarithmic time. The queue does not own the connections.
+template <typename Connection>
+class ShedQueue {
+ public:
+  // Adds the connection as the youngest. If it is in the queue already, it becomes the youngest.
+  void push(Connection& connection, uint64_t source) {
+    remove(connection);
+    const Position position{.source = source, .number = ++pushed_};
+    positions_.emplace(&connection, position);
+    change(source, [&](ByAge& connections) { connections.emplace(position.number, &connection); });
+  }
+  // Does nothing if the connection is not in the queue.
+  void remove(Connection& connection) {
+    const auto found = positions_.extract(&connection);
+    if (found.empty()) return;
+    const Position position = found.mapped();
+    change(position.source, [&](ByAge& connections) { connections.erase(position.number); });
+  }
+
+  size_t size() const { return positions_.size(); }
+  bool empty() const { return positions_.empty(); }
+  // Removes the next connection to close, and returns it. The queue must not be empty.
+  Connection& pop() {
+    RAFTKV_CHECK(!empty(), "there is a connection to close");
+    Connection& connection = *sources_.at(ranks_.begin()->source).begin()->second;
+    remove(connection);
+    return connection;
+  }
+
+ private:
+  using ByAge = std::map<uint64_t, Connection*>;  // by Position::number
+  struct Position {
+    uint64_t source;
+    uint64_t number;
+  };
+  struct Rank {
+    size_t connections;
+    uint64_t oldest;
+    uint64_t source;
+
+    bool operator<(const Rank& other) const {
+      return connections != other.connections ? connections > other.connections
+                                              : oldest < other.oldest;
+    }
+  };
+
+  template <typename Edit>
+  void change(uint64_t source, Edit edit) {
+    ByAge& connections = sources_[source];
+    const auto rank = [&] { return Rank{connections.size(), connections.begin()->first, source}; };
+    if (!connections.empty()) ranks_.erase(rank());
+    edit(connections);
+    if (connections.empty()) {
+      sources_.erase(source);
+    } else {
+      ranks_.insert(rank());
+    }
+  }
+
+  std::unordered_map<const Connection*, Position> positions_;
+  std::map<uint64_t, ByAge> sources_;  // not hashed, because an attacker chooses the keys
+  std::set<Rank> ranks_;
+  uint64_t pushed_ = 0;
+};
+
+}  // namespace raftkv::server
