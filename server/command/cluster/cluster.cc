@@ -173,10 +173,10 @@ void cluster_replicas(LocalContext& context) {
   const ClusterView view = view_cluster(context.host, context.client);
   const ViewedNode* node = node_or_reply(context, view);
   if (node == nullptr) return;
-  if (!node->leader) return context.reply.error("ERR The specified node is not a master");
+  if (!node->master) return context.reply.error("ERR The specified node is not a master");
   context.reply.array(view.nodes.size() - 1);
   for (const ViewedNode& other : view.nodes) {
-    if (!other.leader) context.reply.bulk(node_text(view, other));
+    if (!other.master) context.reply.bulk(node_text(view, other));
   }
 }
 
@@ -295,7 +295,7 @@ std::span<const CommandSpec> cluster_subcommands() {
        .summary = "Tells which nodes serve which slots.",
        .since = "3.0.0",
        .complexity = "O(N) where N is the number of members",
-       .remark = "One range of all slots, the leader first; empty while no leader is known.",
+       .remark = "One range of all slots, the leader first, or this node if it knows none.",
        .tips = "nondeterministic_output"},
       {.name = "shards",
        .arity = 2,
@@ -306,7 +306,7 @@ std::span<const CommandSpec> cluster_subcommands() {
        .summary = "Tells the shards with their slots and nodes.",
        .since = "7.0.0",
        .complexity = "O(N) where N is the number of members",
-       .remark = "One shard, which has no slots while no leader is known.",
+       .remark = "One shard with all slots, also while no leader is known.",
        .tips = "nondeterministic_output"},
       {.name = "nodes",
        .arity = 2,

@@ -44,6 +44,21 @@ ViewedNode view_member(const Member& member, const Host& host, const raft::Statu
   return node;
 }
 
+// A node that waits to be added knows no member, not even itself.
+Member self_as_member(const Host& host, const ClientState& client) {
+  const std::optional<int64_t> port = parse_integer(split_address(client.local_address).port);
+  return {.id = host.self_id(), .client_port = static_cast<uint16_t>(port.value_or(0))};
+}
+
+// Without a leader this node is the best master: it is up, which the last leader may not be, and it
+// redirects its clients as soon as there is a leader. A removed node names another one.
+void put_master_first(std::vector<ViewedNode>& nodes) {
+  auto master = std::ranges::find_if(nodes, &ViewedNode::leader);
+  if (master == nodes.end()) master = std::ranges::find_if(nodes, &ViewedNode::self);
+  if (master != nodes.end()) std::rotate(nodes.begin(), master, master + 1);
+  nodes.front().master = true;
+}
+
 void reply_slot_owner(const ViewedNode& node, resp::ReplyWriter& reply) {
   reply.array(4);
   reply.bulk(node.host);
@@ -63,7 +78,7 @@ void reply_shard_node(const ViewedNode& node, resp::ReplyWriter& reply) {
   reply.bulk("endpoint");
   reply.bulk(node.host);
   reply.bulk("role");
-  reply.bulk(node.leader ? "master" : "replica");
+  reply.bulk(node.master ? "master" : "replica");
   reply.bulk("replication-offset");
   reply.integer(static_cast<int64_t>(node.offset));
   reply.bulk("health");
@@ -72,7 +87,7 @@ void reply_shard_node(const ViewedNode& node, resp::ReplyWriter& reply) {
 
 std::string node_flags(const ViewedNode& node) {
   std::string flags = node.self ? "myself," : "";
-  flags += node.leader ? "master" : "slave";
+  flags += node.master ? "master" : "slave";
   if (!node.reachable) flags += ",fail?";
   return flags;
 }
@@ -88,11 +103,13 @@ ClusterView view_cluster(const Host& host, const ClientState& client) {
   for (const Member& member : host.members()) {
     view.nodes.push_back(view_member(member, host, status, client));
   }
-  const auto leader = std::ranges::find_if(view.nodes, &ViewedNode::leader);
+  if (view.nodes.empty()) {
+    view.nodes.push_back(view_member(self_as_member(host, client), host, status, client));
+  }
+  put_master_first(view.nodes);
   // A leader does not reply to nodes outside of the membership.
-  view.has_leader = leader != view.nodes.end() && self != MembershipState::kWaiting &&
+  view.has_leader = view.nodes.front().leader && self != MembershipState::kWaiting &&
                     self != MembershipState::kRemoved;
-  if (view.has_leader) std::rotate(view.nodes.begin(), leader, leader + 1);
   return view;
 }
 
@@ -101,8 +118,6 @@ std::string client_address(const ViewedNode& node) {
 }
 
 void reply_slots(const ClusterView& view, resp::ReplyWriter& reply) {
-  // Without a leader no node owns a slot. The client then asks again, or asks another node.
-  if (!view.has_leader) return reply.array(0);
   reply.array(1);
   reply.array(2 + view.nodes.size());
   reply.integer(0);
@@ -114,23 +129,21 @@ void reply_shards(const ClusterView& view, resp::ReplyWriter& reply) {
   reply.array(1);
   reply.map(2);
   reply.bulk("slots");
-  reply.array(view.has_leader ? 2 : 0);
-  if (view.has_leader) {
-    reply.integer(0);
-    reply.integer(kClusterSlots - 1);
-  }
+  reply.array(2);
+  reply.integer(0);
+  reply.integer(kClusterSlots - 1);
   reply.bulk("nodes");
   reply.array(view.nodes.size());
   for (const ViewedNode& node : view.nodes) reply_shard_node(node, reply);
 }
 
 std::string node_text(const ClusterView& view, const ViewedNode& node) {
-  const std::string_view master = view.has_leader ? std::string_view(view.leader()->name) : "-";
+  const std::string_view master = view.nodes.front().name;
   std::string text =
       fmt::format("{} {}@{} {} {} 0 {} {} {}", node.name, client_address(node), node.peer_port,
-                  node_flags(node), node.leader ? "-" : master, node.self ? 0 : node.heard_ms,
+                  node_flags(node), node.master ? "-" : master, node.self ? 0 : node.heard_ms,
                   view.term, node.reachable ? "connected" : "disconnected");
-  if (node.leader) text += fmt::format(" 0-{}", kClusterSlots - 1);
+  if (node.master) text += fmt::format(" 0-{}", kClusterSlots - 1);
   return text;
 }
 

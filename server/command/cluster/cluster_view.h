@@ -1,5 +1,8 @@
 // The cluster as Redis's cluster clients see it: one shard that owns all slots, with the leader as
 // the master and all other members as its replicas.
+//
+// There is a master also while no leader is known. Some client libraries never recover from a table
+// without slots, while all of them handle CLUSTERDOWN and then MOVED.
 #pragma once
 
 #include <cstdint>
@@ -19,6 +22,7 @@ struct ViewedNode {
   uint16_t port = 0;
   uint16_t peer_port = 0;
   bool leader = false;
+  bool master = false;  // it is shown as the owner of the slots
   bool self = false;
   bool reachable = true;  // false: the leader has not heard from it for an election timeout
   uint64_t offset = 0;    // last log index it is known to have
@@ -29,7 +33,7 @@ struct ClusterView {
   uint64_t term = 0;
   uint64_t commit = 0;
   bool has_leader = false;
-  std::vector<ViewedNode> nodes;  // the leader first if it is known, then by id
+  std::vector<ViewedNode> nodes;  // never empty: the master first, then by id
 
   const ViewedNode* leader() const { return has_leader ? &nodes.front() : nullptr; }
 };

@@ -92,10 +92,22 @@ TEST(ClusterSlots, IsOneRangeWithTheLeaderFirst) {
             "*1\r\n*5\r\n:0\r\n:16383\r\n" + node(3) + node(1) + node(2));
 }
 
-TEST(ClusterSlots, IsEmptyWithoutALeader) {
+TEST(ClusterSlots, NamesThisNodeAsTheMasterWithoutALeader) {
+  LocalWorld world;
+  world.host.status_field.id = 2;
+  world.host.lead(2);
+  const std::string as_leader = world.run({"CLUSTER", "SLOTS"});
+  world.host.lead(0);
+  EXPECT_EQ(world.run({"CLUSTER", "SLOTS"}), as_leader);
+}
+
+TEST(ClusterSlots, NamesANodeThatKnowsNoMemberUnderTheAddressItWasReachedAt) {
   LocalWorld world;
   world.host.lead(0);
-  EXPECT_EQ(world.run({"CLUSTER", "SLOTS"}), "*0\r\n");
+  world.host.members_field.clear();
+  world.client.local_address = "10.1.2.3:7009";
+  EXPECT_THAT(world.run({"CLUSTER", "SLOTS"}),
+              testing::StartsWith("*1\r\n*3\r\n:0\r\n:16383\r\n*4\r\n$8\r\n10.1.2.3\r\n:7009\r\n"));
 }
 
 TEST(ClusterSlots, EndsEachNodeWithAnEmptyMapInResp3) {
@@ -132,11 +144,11 @@ TEST(ClusterShards, HasSlotsAndTheNodesInRedisFields) {
                 node(3, "replica", 40, "online"));
 }
 
-TEST(ClusterShards, HasNoSlotsWithoutALeader) {
+TEST(ClusterShards, HasAllSlotsWithoutALeader) {
   LocalWorld world;
   world.host.lead(0);
   EXPECT_THAT(world.run({"CLUSTER", "SHARDS"}),
-              testing::StartsWith("*1\r\n*4\r\n$5\r\nslots\r\n*0\r\n$5\r\nnodes\r\n*3\r\n"));
+              testing::StartsWith("*1\r\n*4\r\n$5\r\nslots\r\n*2\r\n:0\r\n:16383\r\n"));
 }
 
 TEST(ClusterNodes, WritesRedisLinesOnTheLeader) {
@@ -165,13 +177,13 @@ TEST(ClusterNodes, WritesRedisLinesOnAFollower) {
                       " 0 0 5 connected"));
 }
 
-TEST(ClusterNodes, GivesNobodySlotsWithoutALeader) {
+TEST(ClusterNodes, GivesThisNodeTheSlotsWithoutALeader) {
   LocalWorld world;
   world.host.lead(0);
-  for (const std::string& line : lines_of(reply_body(world.run({"CLUSTER", "NODES"})))) {
-    EXPECT_THAT(line, testing::EndsWith(" - 0 0 5 connected"));
-    EXPECT_THAT(line, testing::Not(HasSubstr("master")));
-  }
+  const auto replica = HasSubstr(" slave " + name_of(world, 1));
+  EXPECT_THAT(
+      lines_of(reply_body(world.run({"CLUSTER", "NODES"}))),
+      ElementsAre(testing::EndsWith(" myself,master - 0 0 5 connected 0-16383"), replica, replica));
 }
 
 TEST(ClusterMyshardid, IsTheSameOnAllNodesAndNoNodesName) {

@@ -102,7 +102,8 @@ TEST(ClusterView, WhoIsNoMemberKnowsNoLeader) {
     LocalWorld world;
     world.host.lead(2);
     world.host.membership_field.self = self;
-    EXPECT_EQ(world.run({"CLUSTER", "SLOTS"}), "*0\r\n");
+    EXPECT_THAT(world.run({"CLUSTER", "LEADER"}), HasSubstr("CLUSTERDOWN"));
+    EXPECT_THAT(world.run({"CLUSTER", "SLOTS"}), HasSubstr(":0\r\n:16383\r\n"));
     EXPECT_THAT(reply_body(world.run({"CLUSTER", "INFO"})), HasSubstr("cluster_state:fail"));
     EXPECT_THAT(reply_body(world.run({"INFO", "raft"})),
                 HasSubstr(self == MembershipState::kRemoved ? "raft_membership:removed"
