@@ -113,6 +113,7 @@ int main(int argc, char** argv) {
   if (FLAGS_force_new_cluster) return make_new_cluster(*config);
   raftkv::server::Server server(std::move(*config));
   if (auto read = server.read_secret_files(); !read) end_start(read.error(), EX_CONFIG);
+  if (auto resolved = server.resolve_hosts(); !resolved) end_start(resolved.error(), EX_CONFIG);
   if (auto started = server.start(); !started) end_start(started.error(), 1);
   server.run();
   return 0;

@@ -149,6 +149,29 @@ void compare_clocks(const Members& members, std::vector<Finding>& all) {
   }
 }
 
+// The cause is usually at the leader, and then the same for all. So one finding names them all.
+void judge_proxies(const ClusterFacts& facts, const Members& members, std::vector<Finding>& all) {
+  std::vector<uint64_t> failing;
+  std::string reason;
+  for (const MemberFacts* member : members) {
+    if (member->told->proxy_error.empty() || member->told->leader != facts.leader) continue;
+    failing.push_back(member->id);
+    reason = member->told->proxy_error;
+  }
+  if (failing.empty() || facts.leader == 0) return;
+  const std::string leader = node_name(facts.leader);
+  all.push_back(
+      {Severity::kError, "proxy", failing.size() == 1 ? failing[0] : 0,
+       fmt::format("{} can't pass new clients of the single port on to the leader, {} ({}).",
+                   node_names(failing), leader, reason),
+       reason.contains("secret")
+           ? "Give all nodes the same --cluster_secret_file (compare with sha256sum). No restart "
+             "is needed."
+           : fmt::format("Let new connections through to the peer port of {}: look at firewalls, "
+                         "and at its log.",
+                         leader)});
+}
+
 // If one node is open, usually all are. So one finding names them all.
 void judge_access(const Members& members, std::vector<Finding>& all) {
   std::vector<uint64_t> open;
@@ -210,6 +233,7 @@ void compare_members(const ClusterFacts& facts, std::vector<Finding>& all) {
                    "See *When data differ* in docs/operations.md."});
   }
   judge_links(facts, members, all);
+  judge_proxies(facts, members, all);
   judge_memory(facts, members, all);
   judge_access(members, all);
   compare_clocks(members, all);

@@ -142,6 +142,7 @@ NodeFacts Monitor::measure() {
       .repairing = status.repairing,
       .machine = process_.machine,
       .snapshot_error = host_.snapshot_status().error,
+      .proxy_error = process_.proxy_error,
       .clients_fit = process_.clients_fit,
       .write_wait_us = write_wait_us(status),
       .pauses_writes = host_.client_pause().holds_writes(host_.monotonic_us()),

@@ -49,6 +49,7 @@ enum FactTag : uint8_t {
   kLacksMemory,
   kLongScript,
   kUnheard,
+  kProxyError,
 };
 
 struct NumberField {
@@ -164,6 +165,7 @@ std::string encode_node_facts(const NodeFacts& facts) {
   put_field(note, kLacksMemory, static_cast<uint8_t>(facts.lacks_memory));
   put_field(note, kLongScript, static_cast<uint8_t>(facts.long_script));
   if (!facts.unheard.empty()) put_field(note, kUnheard, encode_ids(facts.unheard));
+  if (!facts.proxy_error.empty()) put_field(note, kProxyError, shortened(facts.proxy_error));
   return note;
 }
 
@@ -194,6 +196,7 @@ std::optional<NodeFacts> decode_node_facts(std::string_view note) {
   facts.unheard = decode_ids(unheard);
   fields->get(kMachine, kTextMax, facts.machine);
   fields->get(kSnapshotError, kTextMax, facts.snapshot_error);
+  fields->get(kProxyError, kTextMax, facts.proxy_error);
   std::string settings;
   fields->get(kSettings, kSettingsBytesMax, settings);
   facts.settings = decode_settings(settings);

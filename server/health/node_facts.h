@@ -50,6 +50,7 @@ struct NodeFacts {
   bool repairing = false;           // it gets back what it has lost, and can't lead
   std::string machine{};            // the same for all nodes on one machine
   std::string snapshot_error{};     // why its last snapshot failed; empty: it did not
+  std::string proxy_error{};        // why it can't pass clients on to its leader; empty: it can
   uint64_t clients_fit = 0;         // connections for which it may open enough files
   Settings settings{};              // those that are to be the same on all nodes
   uint64_t leader = 0;              // the member that it follows, or itself; 0: it knows none

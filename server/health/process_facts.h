@@ -31,6 +31,7 @@ struct ProcessFacts {
   uint64_t clients_fit = 0;      // connections for which it may open enough files
   std::string machine{};         // the same for all nodes on one machine
   bool open_to_network = false;  // no password keeps other machines out
+  std::string proxy_error{};     // SinglePort::proxy_error()
   std::vector<PeerLink> links{};
   EventLog events;
 };

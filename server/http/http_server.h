@@ -1,6 +1,6 @@
 // A small HTTP/1 server, for people and programs that watch a node. It runs on the loop that serves
 // the clients. To protect them, it allows few connections and small requests, and each has a
-// deadline. When there are too many connections, a new one replaces an old one (places.h).
+// deadline. When there are too many connections, a new one replaces an old one (shed_queue.h).
 // Loop thread only.
 #pragma once
 

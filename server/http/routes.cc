@@ -52,6 +52,7 @@ std::vector<ReadyCheck> ready_checks(const Host& host, const ProcessFacts& proce
       {"leader", host.raft_status().leader != 0, "it knows no leader"},
       {"caught up", monitor.caught_up(),
        "it still lacks entries that were committed when it started"},
+      {"proxy", process.proxy_error.empty(), "it can't pass its clients on to the leader"},
       {"running", !process.stopping, "it is shutting down"},
   };
 }

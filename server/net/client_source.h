@@ -12,6 +12,9 @@ struct ClientSource {
   std::string local_address{};     // of the node: where the client has connected
   bool from_loopback = false;      // the client runs on the same machine as that node
   bool password_required = false;  // by that node, if it passes the client on
+
+  // There is no client: the node only checks that it could pass one on.
+  bool is_probe() const { return address.empty(); }
 };
 
 // Whether the other end of a connection is the client, or a node that passes its bytes on.

@@ -9,6 +9,8 @@
 #include <csignal>
 #include <cstring>
 
+#include "base/descriptor.h"
+
 namespace raftkv::server {
 namespace {
 
@@ -100,24 +102,49 @@ std::optional<sockaddr_storage> numeric_address(const std::string& host, uint16_
   return std::nullopt;
 }
 
+std::string numeric_host(const sockaddr_storage& address) {
+  std::array<char, NI_MAXHOST> text{};
+  getnameinfo(reinterpret_cast<const sockaddr*>(&address), sizeof address, text.data(), text.size(),
+              nullptr, 0, NI_NUMERICHOST);
+  return text.data();
+}
+
+bool is_local(const sockaddr_storage& address) {
+  const Descriptor probe(::socket(address.ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0));
+  const sockaddr_storage any_port = with_port(address, 0);
+  return ::bind(probe.get(), reinterpret_cast<const sockaddr*>(&any_port), sizeof any_port) == 0;
+}
+
+sockaddr_storage with_port(sockaddr_storage address, uint16_t port) {
+  if (address.ss_family == AF_INET) reinterpret_cast<sockaddr_in&>(address).sin_port = htons(port);
+  if (address.ss_family == AF_INET6) {
+    reinterpret_cast<sockaddr_in6&>(address).sin6_port = htons(port);
+  }
+  return address;
+}
+
+LookupResult look_up(const std::string& host) {
+  addrinfo hints{};
+  hints.ai_socktype = SOCK_STREAM;
+  hints.ai_flags = AI_NUMERICSERV;
+  addrinfo* found = nullptr;
+  const int error = getaddrinfo(host.empty() ? nullptr : host.c_str(), "0", &hints, &found);
+  if (error != 0) return std::unexpected(error);
+  std::vector<sockaddr_storage> addresses;
+  for (const addrinfo* each = found; each != nullptr; each = each->ai_next) {
+    std::memcpy(&addresses.emplace_back(), each->ai_addr, each->ai_addrlen);
+  }
+  freeaddrinfo(found);
+  return addresses;
+}
+
 std::expected<sockaddr_storage, std::string> listen_address(const ListenRequest& request) {
   const bool any = request.host.empty() || request.host == "*";
-  addrinfo hints{};
-  hints.ai_family = any ? AF_INET : AF_UNSPEC;
-  hints.ai_socktype = SOCK_STREAM;
-  hints.ai_flags = AI_PASSIVE | AI_NUMERICSERV;
-  addrinfo* found = nullptr;
-  const std::string port = std::to_string(request.port);
-  const int error = getaddrinfo(any ? nullptr : request.host.c_str(), port.c_str(), &hints, &found);
-  if (error != 0) {
-    return std::unexpected(fmt::format("can't listen for {} on {}: {}; check {}", request.purpose,
-                                       format_host_port(request.host, request.port),
-                                       gai_strerror(error), request.flag));
-  }
-  sockaddr_storage address{};
-  std::memcpy(&address, found->ai_addr, found->ai_addrlen);
-  freeaddrinfo(found);
-  return address;
+  const LookupResult found = look_up(any ? "0.0.0.0" : request.host);
+  if (found) return with_port(found->front(), request.port);
+  return std::unexpected(fmt::format("can't listen for {} on {}: {}; check {}", request.purpose,
+                                     format_host_port(request.host, request.port),
+                                     gai_strerror(found.error()), request.flag));
 }
 
 std::string listen_error(const ListenRequest& request, int error) {

@@ -7,6 +7,7 @@
 #include <expected>
 #include <optional>
 #include <string>
+#include <vector>
 
 namespace raftkv::server {
 
@@ -22,6 +23,18 @@ uint64_t source_of(const sockaddr_storage& address);
 
 // An address given in numbers ("10.0.0.1", "::1"); nothing if it is a name.
 std::optional<sockaddr_storage> numeric_address(const std::string& host, uint16_t port);
+
+// The host of an address in numbers, as numeric_address() reads it.
+std::string numeric_host(const sockaddr_storage& address);
+// True if the address belongs to an interface of this machine.
+bool is_local(const sockaddr_storage& address);
+sockaddr_storage with_port(sockaddr_storage address, uint16_t port);
+
+// The addresses of a host, at least one and the best first, or an error code of getaddrinfo().
+using LookupResult = std::expected<std::vector<sockaddr_storage>, int>;
+// Blocks, for many seconds if a name server is silent. An empty host has the loopback addresses.
+// Any thread may call this.
+LookupResult look_up(const std::string& host);
 
 struct ListenRequest {
   std::string host;     // a name or an address; empty or "*": every interface

@@ -17,7 +17,7 @@ constexpr size_t kKeptChunkBytes = size_t{4} << 20;
 
 FrameStream::FrameStream(uv_loop_t* loop, Owner& owner, size_t payload_bytes_max)
     : loop_(loop),
-      owner_(owner),
+      owner_(&owner),
       stream_(loop, *this),
       reader_(payload_bytes_max),
       received_ms_(uv_now(loop)) {}
@@ -30,7 +30,7 @@ void FrameStream::connect(const sockaddr_storage& address) {
 void FrameStream::on_connected(int status) {
   if (status != 0) return close(uv_strerror(status));
   start_reading();
-  owner_.on_connected();
+  owner_->on_connected();
 }
 
 void FrameStream::accept(ListeningSocket& listener) {
@@ -68,10 +68,10 @@ void FrameStream::on_received(size_t bytes) {
     const auto frame = reader_.next();
     if (!frame) return close(frame.error());
     if (!*frame) {
-      if (reader_.is_inside_frame()) owner_.on_part_of_frame();
+      if (reader_.is_inside_frame()) owner_->on_part_of_frame();
       return;
     }
-    const auto handled = owner_.on_frame(**frame);
+    const auto handled = owner_->on_frame(**frame);
     if (!handled) return close(handled.error());
   }
 }
@@ -157,7 +157,7 @@ void FrameStream::close(std::string reason) {
 void FrameStream::on_closed() {
   // The stream, and with it reason_, may be gone before on_closed() returns.
   const std::string why = std::move(reason_);
-  owner_.on_closed(why);
+  owner_->on_closed(why);
 }
 
 }  // namespace raftkv::server

@@ -81,6 +81,8 @@ class FrameStream final : private ByteStream::Owner {
   // Call this only when all queued bytes are sent.
   Rest hand_over(std::string reason);
 
+  // All further calls go to `owner`. May be called from Owner::on_frame().
+  void set_owner(Owner& owner) { owner_ = &owner; }
   void set_payload_bytes_max(size_t bytes) { reader_.set_payload_bytes_max(bytes); }
   bool is_closing() const { return stream_.is_closing(); }
   // Queued and not yet taken by the kernel.
@@ -107,7 +109,7 @@ class FrameStream final : private ByteStream::Owner {
   void recycle();
 
   uv_loop_t* loop_;
-  Owner& owner_;
+  Owner* owner_;
   ByteStream stream_;
   FrameReader reader_;
   // Small messages share a chunk, so that the messages of a turn are one piece.

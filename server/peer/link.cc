@@ -13,9 +13,9 @@
 #include "server/peer/fault.h"
 
 namespace raftkv::server {
-Link::Link(uv_loop_t* loop, const PeerOptions& options, PeerBook& book, const Member& peer,
-           std::mt19937_64& random)
-    : loop_(loop), options_(options), book_(book), peer_(peer), random_(random), resolver_(loop) {}
+Link::Link(uv_loop_t* loop, const PeerOptions& options, PeerBook& book, Dialer& dialer,
+           const Member& peer, std::mt19937_64& random)
+    : loop_(loop), options_(options), book_(book), dialer_(dialer), peer_(peer), random_(random) {}
 
 Link::~Link() {
   CHECK(!timer_open_ && stream_ == nullptr) << "a link ends by stop()";
@@ -32,7 +32,7 @@ void Link::start() {
 void Link::stop(std::function<void()> stopped) {
   stopped_ = std::move(stopped);
   state_ = State::kStopped;
-  resolver_.cancel();
+  dialer_.cancel(dial_);
   if (stream_ != nullptr) stream_->close("this node stops");
   close_timer();
 }
@@ -73,17 +73,11 @@ void Link::timer_fired() {
   switch (state_) {
     case State::kWaiting:
       return dial();
-    case State::kResolving:
-      resolver_.cancel();
-      return lost(fmt::format("can't resolve {} in time", peer_.peer_host));
-    case State::kConnecting:
-      return drop("no connection in time");
-    case State::kGreeting:
-      return drop("no answer to the handshake in time");
     case State::kEstablished:
       return ping();
     case State::kDraining:
       return stream_->close("it did not take what was queued");
+    case State::kDialling:
     case State::kClosing:
     case State::kStopped:
       return;
@@ -91,75 +85,36 @@ void Link::timer_fired() {
 }
 
 void Link::dial() {
-  ++attempts_;
-  set_timer(options_.handshake_timeout_ms);
-  if (const auto address = numeric_address(peer_.peer_host, peer_.peer_port)) {
-    return connect(*address);
-  }
-  resolve();
+  state_ = State::kDialling;
+  uv_timer_stop(&timer_);
+  dial_ = dialer_.dial({.peer_id = peer_.id,
+                        .purpose = Purpose::kMessages,
+                        .host = peer_.peer_host,
+                        .port = peer_.peer_port,
+                        .attempt = ++attempts_},
+                       [this](const Dialer::Result& result) { dialled(result); });
 }
 
-// Resolves the name for each attempt, because a member may come back with another address.
-void Link::resolve() {
-  state_ = State::kResolving;
-  resolver_.start(peer_.peer_host, peer_.peer_port, attempts_,
-                  [this](const std::expected<sockaddr_storage, std::string>& address) {
-                    if (!address) return lost(address.error());
-                    connect(*address);
-                  });
-}
-
-void Link::connect(const sockaddr_storage& address) {
-  state_ = State::kConnecting;
-  stream_ = std::make_unique<FrameStream>(loop_, *this, kHandshakeBytesMax);
-  stream_->connect(address);
-}
-
-void Link::on_connected() {
-  state_ = State::kGreeting;
-  stream_->set_timeouts(kPeerKeepaliveS, options_.silence_max_ms);
-  greeting_.emplace(book_.hello(peer_.id, Purpose::kMessages), options_.current_secrets());
-  stream_->send(FrameType::kHello, greeting_->hello());
-  stream_->flush();
+void Link::dialled(const Dialer::Result& result) {
+  refused_ = !result && result.error().refused;
+  if (!result) return lost(result.error().reason);
+  state_ = State::kEstablished;
+  stream_ = std::move(result->stream);
+  stream_->set_owner(*this);
+  welcome_ = result->welcome;
+  established_ms_ = uv_now(loop_);
+  last_error_.clear();
+  ping_number_ = 0;
+  ping();
+  LOG(INFO) << name() << ": connected";
 }
 
 // --- the conversation -------------------------------------------------------------------------
 
 std::expected<void, std::string> Link::on_frame(const Frame& frame) {
-  if (state_ == State::kGreeting) return greet(frame);
-  if (state_ == State::kEstablished && frame.type == FrameType::kPong) return pong(frame.payload);
+  if (frame.type == FrameType::kPong) return pong(frame.payload);
   return fault(
       fmt::format("it sent a frame of type {} out of place", static_cast<unsigned>(frame.type)));
-}
-
-std::expected<void, std::string> Link::greet(const Frame& frame) {
-  const auto step = greeting_->on_frame(frame);
-  if (!step) {
-    refused_ = greeting_->refused();
-    return fault(step.error());
-  }
-  if (step->welcome) return welcomed(*step->welcome);
-  stream_->send(FrameType::kProof, step->proof);
-  stream_->flush();
-  return {};
-}
-
-std::expected<void, std::string> Link::welcomed(const Hello& welcome) {
-  const auto verdict = book_.judge_answer(welcome, peer_.id);
-  if (!verdict) {
-    refused_ = true;
-    return fault("we refuse it: " + verdict.error());
-  }
-  state_ = State::kEstablished;
-  greeting_.reset();
-  welcome_ = welcome;
-  established_ms_ = uv_now(loop_);
-  refused_ = false;
-  last_error_.clear();
-  ping_number_ = 0;
-  ping();
-  LOG(INFO) << name() << ": connected";
-  return {};
 }
 
 // Sends a ping once per interval. The reply proves that the other process is alive. A missing reply

@@ -1,4 +1,4 @@
-// The outgoing connection to one member: dials, shakes hands, sends, measures the round trip, and
+// The outgoing connection to one member: dials, sends, measures the round trip, and
 // dials again when it is lost. Loop thread only.
 #pragma once
 
@@ -7,25 +7,23 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <optional>
 #include <random>
 #include <string>
 
 #include "base/log_throttle.h"
 #include "raft/types.h"
+#include "server/peer/dialer.h"
 #include "server/peer/frame_stream.h"
-#include "server/peer/greeting.h"
 #include "server/peer/peer_book.h"
 #include "server/peer/peer_options.h"
-#include "server/peer/resolver.h"
 
 namespace raftkv::server {
 
 class Link final : public FrameStream::Owner {
  public:
   // All of these must outlive the link.
-  Link(uv_loop_t* loop, const PeerOptions& options, PeerBook& book, const Member& peer,
-       std::mt19937_64& random);
+  Link(uv_loop_t* loop, const PeerOptions& options, PeerBook& book, Dialer& dialer,
+       const Member& peer, std::mt19937_64& random);
   ~Link() override;
   Link(const Link&) = delete;
   Link& operator=(const Link&) = delete;
@@ -63,24 +61,18 @@ class Link final : public FrameStream::Owner {
 
  private:
   enum class State : uint8_t {
-    kWaiting,     // until the timer says to dial
-    kResolving,   // the peer's host name
-    kConnecting,  // TCP
-    kGreeting,    // the handshake
+    kWaiting,  // until the timer says to dial
+    kDialling,
     kEstablished,
     kClosing,   // until on_closed()
     kDraining,  // drain(): until on_closed() or the timer
     kStopped,
   };
-  void on_connected() override;
   std::expected<void, std::string> on_frame(const Frame& frame) override;
   void on_closed(const std::string& reason) override;
 
   void dial();
-  void resolve();
-  void connect(const sockaddr_storage& address);
-  std::expected<void, std::string> greet(const Frame& frame);
-  std::expected<void, std::string> welcomed(const Hello& welcome);
+  void dialled(const Dialer::Result& result);
   std::expected<void, std::string> pong(std::string_view payload);
   void lost(const std::string& reason);
   void wait_before_dialling();
@@ -95,6 +87,7 @@ class Link final : public FrameStream::Owner {
   uv_loop_t* loop_;
   const PeerOptions& options_;
   PeerBook& book_;
+  Dialer& dialer_;
   const Member peer_;
   std::mt19937_64& random_;
 
@@ -102,9 +95,8 @@ class Link final : public FrameStream::Owner {
   uv_timer_t timer_{};  // its meaning depends on the state
   bool timer_open_ = false;
   std::unique_ptr<FrameStream> stream_;
-  std::optional<OutgoingGreeting> greeting_;  // in kGreeting
-  Hello welcome_;                             // in kEstablished
-  Resolver resolver_;
+  Dialer::Id dial_ = 0;  // in kDialling
+  Hello welcome_;        // in kEstablished
   std::function<void()> stopped_;
 
   uint64_t delay_ms_ = 0;  // before the next attempt, without jitter

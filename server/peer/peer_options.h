@@ -54,6 +54,8 @@ struct PeerOptions {
   uint64_t reconnect_min_ms = 20;  // doubles up to the maximum, with jitter
   uint64_t reconnect_max_ms = 1000;
   uint64_t handshake_timeout_ms = 2000;  // for connecting and the handshake together
+  // Resolves the name of a peer. Tests replace it.
+  std::function<LookupResult(const std::string& host)> look_up = server::look_up;
   uint64_t ping_interval_ms = 1000;
   // A connection is closed if no bytes are acknowledged, or no ping is answered, for this time.
   uint64_t silence_max_ms = 5000;

@@ -4,71 +4,96 @@
 #include <glog/logging.h>
 #include <netdb.h>
 
-#include <cstring>
-#include <memory>
+#include <mutex>
+#include <system_error>
+#include <thread>
 #include <utility>
 
 namespace raftkv::server {
 namespace {
 
-sockaddr_storage pick(const addrinfo* found, uint64_t attempt) {
-  uint64_t count = 0;
-  for (const addrinfo* each = found; each != nullptr; each = each->ai_next) ++count;
-  for (uint64_t skip = attempt % count; skip > 0; --skip) found = found->ai_next;
-  sockaddr_storage address{};
-  std::memcpy(&address, found->ai_addr, found->ai_addrlen);
-  return address;
-}
+// Far more names than a cluster has. Only those of former members can fill the table.
+constexpr size_t kAnswersMax = 256;
 
 }  // namespace
 
+// Shared by the loop and the thread.
 struct Resolver::Lookup {
-  uv_getaddrinfo_t request{};
-  Resolver* resolver = nullptr;  // null: nobody waits for it any more
+  // Any thread.
+  void answer(LookupResult found) {
+    const std::lock_guard lock(mutex);
+    if (closed) return;
+    result = std::move(found);
+    uv_async_send(&wake);
+  }
+  // Loop thread. After this, the other thread touches neither the handle nor the result.
+  void close() {
+    const std::lock_guard lock(mutex);
+    closed = true;
+    uv_close(reinterpret_cast<uv_handle_t*>(&wake), [](uv_handle_t* handle) {
+      const auto last = std::move(static_cast<Lookup*>(handle->data)->self);
+    });
+  }
+
+  Resolver* resolver = nullptr;
   std::string host;
-  uint64_t attempt = 0;
-  Done done;
+  uv_async_t wake{};
+  std::shared_ptr<Lookup> self;
+  std::mutex mutex;
+  bool closed = false;
+  LookupResult result;
 };
 
-void Resolver::start(const std::string& host, uint16_t port, uint64_t attempt, Done done) {
-  CHECK(lookup_ == nullptr) << "one look-up at a time";
-  addrinfo hints{};
-  hints.ai_family = AF_UNSPEC;
-  hints.ai_socktype = SOCK_STREAM;
-  auto lookup = std::make_unique<Lookup>();
-  lookup->request.data = lookup.get();
-  lookup->resolver = this;
-  lookup->host = host;
-  lookup->attempt = attempt;
-  lookup->done = std::move(done);
-  // RFC 6761, 6.3: localhost is this machine, also where no file or server says so. A look-up
-  // without a name finds the loopback addresses.
-  const char* const name = host == "localhost" ? nullptr : host.c_str();
-  const int error = uv_getaddrinfo(
-      loop_, &lookup->request,
-      [](uv_getaddrinfo_t* request, int status, addrinfo* found) {
-        const std::unique_ptr<Lookup> over(static_cast<Lookup*>(request->data));
-        if (over->resolver != nullptr) {
-          over->resolver->lookup_ = nullptr;
-          // The callback may destroy the resolver.
-          if (status == 0) {
-            over->done(pick(found, over->attempt));
-          } else {
-            over->done(std::unexpected(
-                fmt::format("can't resolve {}: {}", over->host, uv_strerror(status))));
-          }
-        }
-        uv_freeaddrinfo(found);
-      },
-      name, std::to_string(port).c_str(), &hints);
-  if (error != 0) return lookup->done(std::unexpected(std::string(uv_strerror(error))));
-  lookup_ = lookup.release();
+Resolver::Resolver(uv_loop_t* loop, LookUp look_up, Answered answered)
+    : loop_(loop), look_up_(std::move(look_up)), answered_(std::move(answered)) {}
+
+Resolver::~Resolver() {
+  CHECK(in_flight_.empty()) << "a resolver ends by stop()";
 }
 
-void Resolver::cancel() {
-  if (lookup_ == nullptr) return;
-  uv_cancel(reinterpret_cast<uv_req_t*>(&lookup_->request));
-  std::exchange(lookup_, nullptr)->resolver = nullptr;
+void Resolver::refresh(const std::string& host) {
+  if (in_flight_.contains(host)) return;
+  const auto lookup = std::make_shared<Lookup>();
+  lookup->resolver = this;
+  lookup->host = host;
+  lookup->self = lookup;
+  const int error = uv_async_init(loop_, &lookup->wake, [](uv_async_t* wake) {
+    Lookup& answered = *static_cast<Lookup*>(wake->data);
+    answered.resolver->finish(answered);
+  });
+  CHECK_EQ(error, 0) << uv_strerror(error);
+  lookup->wake.data = lookup.get();
+  in_flight_.emplace(host, lookup.get());
+  // RFC 6761, 6.3: localhost is this machine, also where no file or server says so.
+  const std::string name = host == "localhost" ? "" : host;
+  try {
+    std::thread([lookup, name, look_up = look_up_] { lookup->answer(look_up(name)); }).detach();
+  } catch (const std::system_error&) {
+    lookup->answer(std::unexpected(EAI_MEMORY));
+  }
+}
+
+void Resolver::finish(Lookup& lookup) {
+  lookup.close();
+  in_flight_.erase(lookup.host);
+  if (lookup.result) {
+    if (answers_.size() >= kAnswersMax) answers_.clear();
+    answers_[lookup.host] = std::move(*lookup.result);
+    return answered_(lookup.host, "");
+  }
+  const int error = lookup.result.error();
+  if (error == EAI_NONAME || error == EAI_NODATA) answers_.erase(lookup.host);
+  answered_(lookup.host, fmt::format("can't resolve {}: {}", lookup.host, gai_strerror(error)));
+}
+
+std::span<const sockaddr_storage> Resolver::addresses(const std::string& host) const {
+  const auto found = answers_.find(host);
+  if (found == answers_.end()) return {};
+  return found->second;
+}
+
+void Resolver::stop() {
+  for (const auto& [host, lookup] : std::exchange(in_flight_, {})) lookup->close();
 }
 
 }  // namespace raftkv::server

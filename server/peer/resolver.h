@@ -1,36 +1,53 @@
-// Looks up the address of a host's name on libuv's thread pool. Loop thread only.
+// Looks up the names of peers, and remembers the last answer for each. A lookup belongs to no
+// connection attempt. So however slow it is, its answer is used. Loop thread only.
+//
+// Each lookup has a thread of its own, because getaddrinfo() can't be interrupted. On libuv's pool
+// a silent name server would delay other names, disk work, and the end of the process.
 #pragma once
 
-#include <sys/socket.h>
 #include <uv.h>
 
-#include <cstdint>
-#include <expected>
 #include <functional>
+#include <map>
+#include <memory>
+#include <span>
 #include <string>
+#include <vector>
+
+#include "server/net/sockets.h"
 
 namespace raftkv::server {
 
 class Resolver {
  public:
-  using Done = std::function<void(const std::expected<sockaddr_storage, std::string>&)>;
+  // Runs in the thread of a lookup, which may outlive the resolver.
+  using LookUp = std::function<LookupResult(const std::string& host)>;
+  // Called from the loop at the end of each lookup. `error` is empty after a success.
+  using Answered = std::function<void(const std::string& host, const std::string& error)>;
 
-  explicit Resolver(uv_loop_t* loop) : loop_(loop) {}
-  ~Resolver() { cancel(); }
+  Resolver(uv_loop_t* loop, LookUp look_up, Answered answered);
+  // After stop(), if refresh() was ever called.
+  ~Resolver();
   Resolver(const Resolver&) = delete;
   Resolver& operator=(const Resolver&) = delete;
 
-  // One look-up at a time. `done` is called from the loop, or at once if the look-up can't begin.
-  // After cancel() it is not called. If the name has several addresses, `attempt` says which one to
-  // take: a caller that adds one for each attempt tries them all.
-  void start(const std::string& host, uint16_t port, uint64_t attempt, Done done);
-  // Safe at any time.
-  void cancel();
+  // Starts a lookup, unless one for this host is in flight.
+  void refresh(const std::string& host);
+  // The last answer, without ports. It stays while no name server can be reached, and is forgotten
+  // when one denies the name. Valid until the next call of refresh() or `answered`.
+  std::span<const sockaddr_storage> addresses(const std::string& host) const;
+  // Abandons the lookups in flight. The loop must run once more, to close their handles.
+  void stop();
 
  private:
   struct Lookup;
+  void finish(Lookup& lookup);
+
   uv_loop_t* loop_;
-  Lookup* lookup_ = nullptr;  // owned by its callback
+  const LookUp look_up_;
+  const Answered answered_;
+  std::map<std::string, Lookup*> in_flight_;  // each owns itself until its handle is closed
+  std::map<std::string, std::vector<sockaddr_storage>> answers_;
 };
 
 }  // namespace raftkv::server

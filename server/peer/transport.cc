@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "server/net/sockets.h"
+#include "server/peer/fault.h"
 #include "server/peer/transport_impl.h"
 
 namespace raftkv::server {
@@ -41,7 +42,8 @@ PeerTransport::Impl::Impl(uv_loop_t* loop, PeerOptions options,
       on_message_(std::move(on_message)),
       book_(book_options(options_)),
       random_(std::random_device{}()),
-      snapshots_(loop, options_, book_) {}
+      dialer_(loop, options_, book_),
+      snapshots_(loop, options_, book_, dialer_) {}
 
 PeerTransport::Impl::~Impl() {
   CHECK(open_ == 0 && inbound_.empty())
@@ -71,7 +73,7 @@ std::expected<void, std::string> PeerTransport::Impl::start() {
   uv_timer_start(
       &timer_, [](uv_timer_t* timer) { static_cast<Impl*>(timer->data)->check(); }, interval_ms,
       interval_ms);
-  open_ = 3;  // and the snapshots
+  open_ = 4;  // and the dialer and the snapshots
   follow_book();
   return {};
 }
@@ -90,6 +92,7 @@ void PeerTransport::Impl::stop(std::function<void()> done) {
   for (auto& link : retired_) link->stop([this] { closed_one(); });
   for (auto& [connection, owned] : inbound_) connection->close("this node stops");
   snapshots_.stop([this] { closed_one(); });
+  dialer_.stop([this] { closed_one(); });
 }
 
 void PeerTransport::Impl::closed_one() {
@@ -134,17 +137,21 @@ void PeerTransport::Impl::flush() {
   snapshots_.flush();
 }
 
-std::optional<Introduction> PeerTransport::Impl::introduction(uint64_t to,
-                                                              ClientSource client) const {
+std::expected<Dialer::Request, std::string> PeerTransport::Impl::proxy_request(
+    uint64_t to, ClientSource client) const {
   const auto contact = contacts_.find(to);
-  if (stopping_ || contact == contacts_.end() || !contact->second.link->connected()) {
-    return std::nullopt;
+  if (stopping_ || contact == contacts_.end()) return fault("there is no link to it");
+  const Link& link = contact->second.in_use();
+  if (!link.connected()) {
+    return fault(link.last_error().empty() ? "the link to it is down" : link.last_error());
   }
-  Hello hello = book_.hello(to, Purpose::kClient);
-  hello.client = std::move(client);
-  return Introduction{.address = contact->second.link->remote_end(),
-                      .hello = std::move(hello),
-                      .secrets = options_.current_secrets()};
+  const sockaddr_storage address = link.remote_end();
+  if (address.ss_family == AF_UNSPEC) return fault("the link to it has just broken");
+  return Dialer::Request{.peer_id = to,
+                         .purpose = Purpose::kClient,
+                         .host = numeric_host(address),
+                         .port = port_of(address),
+                         .client = std::move(client)};
 }
 
 std::vector<PeerLinkStatus> PeerTransport::Impl::status() const {
@@ -197,12 +204,12 @@ std::vector<SnapshotProgress> PeerTransport::snapshots() const {
   return impl_->snapshots().progress();
 }
 
-std::optional<Introduction> PeerTransport::introduction(uint64_t to, ClientSource client) const {
-  return impl_->introduction(to, std::move(client));
+std::expected<Dialer::Request, std::string> PeerTransport::proxy_request(
+    uint64_t to, ClientSource client) const {
+  return impl_->proxy_request(to, std::move(client));
 }
-std::expected<void, std::string> PeerTransport::judge_answer(const Hello& welcome,
-                                                             uint64_t dialled) {
-  return impl_->judge_answer(welcome, dialled);
+Dialer& PeerTransport::dialer() {
+  return impl_->dialer();
 }
 
 void PeerTransport::send(const raft::Message& message) {

@@ -24,6 +24,7 @@
 #include <vector>
 
 #include "raft/types.h"
+#include "server/peer/dialer.h"
 #include "server/peer/hello.h"
 #include "server/peer/peer_options.h"
 
@@ -40,14 +41,6 @@ struct PeerLinkStatus {
   std::string last_error;      // why the link is down, empty while it is up
   bool refused = false;        // the link is down because one node refuses the other
   bool member = true;          // false: it leaves, or is not known as a member yet
-};
-
-// What a relay needs to open its own connection to a member: the address at which the link has
-// reached that member, and the greeting (server/peer/greeting.h).
-struct Introduction {
-  sockaddr_storage address{};
-  Hello hello;
-  std::vector<std::string> secrets;
 };
 
 class PeerTransport {
@@ -81,10 +74,10 @@ class PeerTransport {
                      std::function<void(SnapshotResult)> done);
   std::vector<SnapshotProgress> snapshots() const;
 
-  // To pass a client's bytes on to the member `to`; nothing while our link to it is down.
-  std::optional<Introduction> introduction(uint64_t to, ClientSource client) const;
-  // Whether the node that answered such a call is the member `dialled`.
-  std::expected<void, std::string> judge_answer(const Hello& welcome, uint64_t dialled);
+  // What to dial to pass a client's bytes on to the member `to`: the address at which our link has
+  // reached it. An error while that link is down.
+  std::expected<Dialer::Request, std::string> proxy_request(uint64_t to, ClientSource client) const;
+  Dialer& dialer();
 
   // Queues the message for its `to`. The message is dropped if that node is unknown, which happens
   // when members change. Nothing is written to a socket before flush().

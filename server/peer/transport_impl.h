@@ -43,10 +43,8 @@ class PeerTransport::Impl final : public InboundOwner {
   SnapshotChannel& snapshots() { return snapshots_; }
   const SnapshotChannel& snapshots() const { return snapshots_; }
 
-  std::optional<Introduction> introduction(uint64_t to, ClientSource client) const;
-  std::expected<void, std::string> judge_answer(const Hello& welcome, uint64_t dialled) {
-    return book_.judge_answer(welcome, dialled);
-  }
+  std::expected<Dialer::Request, std::string> proxy_request(uint64_t to, ClientSource client) const;
+  Dialer& dialer() { return dialer_; }
 
   // transport_members.cc
   void set_members(const std::vector<Member>& members, const MembershipFacts& facts);
@@ -99,6 +97,7 @@ class PeerTransport::Impl final : public InboundOwner {
   std::function<void(raft::Message)> on_message_;
   PeerBook book_;
   std::mt19937_64 random_;
+  Dialer dialer_;
   SnapshotChannel snapshots_;
 
   ListeningSocket listener_;
@@ -109,7 +108,7 @@ class PeerTransport::Impl final : public InboundOwner {
   ShedQueue<Inbound> unauthenticated_;  // of them, before the handshake
   LogThrottle refusals_;
 
-  size_t open_ = 0;  // listener, timer, links and the snapshots: open or closing
+  size_t open_ = 0;  // listener, timer, dialer, links and the snapshots: open or closing
   bool stopping_ = false;
   std::function<void()> done_;
 };

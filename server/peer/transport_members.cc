@@ -57,7 +57,7 @@ void PeerTransport::Impl::redirect(Contact& contact, const Member& where) {
   if (contact.earlier != nullptr && contact.earlier->leads_to(where)) {
     contact.link = std::move(contact.earlier);
   } else {
-    contact.link = std::make_unique<Link>(loop_, options_, book_, where, random_);
+    contact.link = std::make_unique<Link>(loop_, options_, book_, dialer_, where, random_);
     contact.dialling_since_ms = uv_now(loop_);
     ++open_;
     contact.link->start();
@@ -120,6 +120,7 @@ void PeerTransport::Impl::retire(std::unique_ptr<Link> link) {
 void PeerTransport::Impl::check() {
   // Closing only begins here, so nothing leaves the map while it is walked.
   for (auto& [connection, owned] : inbound_) connection->check_silence();
+  dialer_.check();
   leave_old_addresses();
   drop_removed_peers();
   try_other_addresses();

@@ -119,6 +119,7 @@ void Server::watch_process() {
                           (!config_.single_host.empty() && !names_loopback(config_.single_host));
   process_.open_to_network =
       in_network && !clients_->options().protected_mode && !passwords_.required();
+  process_.proxy_error = single_->proxy_error();
   process_.links.clear();
   for (PeerLinkStatus& link : peers_->status()) {
     if (!link.member) continue;

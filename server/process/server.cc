@@ -143,6 +143,14 @@ std::expected<void, std::string> Server::watch_applying(const raft::RecoveredSta
   return {};
 }
 
+std::expected<void, std::string> Server::resolve_hosts() {
+  auto hosts = find_bind_hosts(config_);
+  if (!hosts) return std::unexpected(hosts.error());
+  bind_hosts_ = std::move(*hosts);
+  config_.clients.listen_host = bind_hosts_.client;
+  return {};
+}
+
 // Binds the ports first, so that a node which can't have them does not leave a data directory
 // behind. No connection is accepted before the loop runs.
 std::expected<void, std::string> Server::start() {
@@ -159,7 +167,7 @@ std::expected<void, std::string> Server::start() {
   if (auto bound = start_peers(); !bound) return bound;
   single_ = std::make_unique<SinglePort>(&loop_, *clients_, *peers_,
                                          config_.replica.raft.election_timeout_us / 1000);
-  if (auto bound = single_->start(config_.single_host, config_.single_port); !bound) return bound;
+  if (auto bound = single_->start(bind_hosts_.single, config_.single_port); !bound) return bound;
   raft::RecoveredState restored;
   if (auto opened = open_log(restored); !opened) return opened;
   peers_->set_incarnation(directory_.identity.incarnation);
@@ -198,7 +206,7 @@ std::expected<void, std::string> Server::start_http() {
       &loop_, [this](const HttpRequest& request) { return routes_->answer(request); });
   std::string where;
   if (config_.http_port != 0) {
-    const auto bound = http_->start({.host = config_.http_host,
+    const auto bound = http_->start({.host = bind_hosts_.http,
                                      .port = config_.http_port,
                                      .purpose = "HTTP",
                                      .flag = "--http_listen"});
@@ -222,7 +230,7 @@ std::expected<void, std::string> Server::start_peers() {
   options.secrets = [this] { return peer_secrets(); };
   options.cluster_id = config_.cluster_id;
   options.self_id = config_.node_id;
-  options.listen_host = config_.peer_host;
+  options.listen_host = bind_hosts_.peer;
   options.listen_port = config_.peer_port;
   options.members = config_.members;
   options.joining = config_.join;
@@ -307,9 +315,7 @@ void Server::reload() {
 }
 
 void Server::run() {
-  LOG(INFO) << "node " << config_.node_id << " of " << members().size() << " serves clients on "
-            << config_.listen_host << ":" << config_.listen_port << ", peers on "
-            << config_.peer_host << ":" << config_.peer_port;
+  log_bind_hosts(config_, bind_hosts_, members().size());
   if (http_->port() != 0) {
     LOG(INFO) << "metrics, health and a page for people: http://"
               << format_host_port(config_.http_host, http_->port()) << "/";
@@ -318,7 +324,7 @@ void Server::run() {
     LOG(WARNING) << "protected mode is off and no password is required: everybody who reaches "
                  << config_.listen_host << ":" << config_.listen_port
                  << " can read and change all data. --requirepass_file sets a password";
-  } else if (!passwords_.required() && !listens_on_loopback(config_.listen_host)) {
+  } else if (!passwords_.required() && !listens_on_loopback(bind_hosts_.client)) {
     LOG(WARNING) << "without a password only clients of the loopback interface are served, but "
                  << "this node listens on " << config_.listen_host
                  << ". All other clients get DENIED. --requirepass_file sets a password";

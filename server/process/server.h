@@ -28,6 +28,7 @@
 #include "server/node/turn_loop.h"
 #include "server/peer/known_peers.h"
 #include "server/peer/transport.h"
+#include "server/process/bind_hosts.h"
 #include "server/proxy/single_port.h"
 #include "server/recovery/apply_record.h"
 #include "server/recovery/difference_record.h"
@@ -55,6 +56,9 @@ class Server final : public LendingHost,
   // Call this before start(). Reads the files of passwords and secrets that the settings name. The
   // error is one line for the operator, who has to change a setting or such a file.
   std::expected<void, std::string> read_secret_files();
+  // Call this before start(), too. Resolves the hosts to listen on (bind_hosts.h). The error is one
+  // line for the operator, who has to change a setting.
+  std::expected<void, std::string> resolve_hosts();
   // Binds the ports, opens the data directory and recovers the log. The error is one line for the
   // operator: what is wrong and what to do.
   std::expected<void, std::string> start();
@@ -186,6 +190,7 @@ class Server final : public LendingHost,
   void close_handles();
 
   Config config_;
+  BindHosts bind_hosts_;  // set by resolve_hosts()
   std::string run_id_;
   uint64_t started_us_ = 0;
   Stats stats_;

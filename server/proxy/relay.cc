@@ -1,6 +1,5 @@
 #include "server/proxy/relay.h"
 
-#include <fmt/format.h>
 #include <glog/logging.h>
 
 #include <algorithm>
@@ -12,15 +11,15 @@
 namespace raftkv::server {
 namespace {
 
-constexpr uint64_t kCallMs = 2000;
 constexpr uint64_t kRelayLingerMs = 1000;
 // A client loses its last replies if it reads nothing for this time.
 constexpr uint64_t kPatienceMs = 10'000;
 
 }  // namespace
 
-Relay::Relay(uv_loop_t* loop, std::span<char> buffer, Port& port)
+Relay::Relay(uv_loop_t* loop, std::span<char> buffer, Dialer& dialer, Port& port)
     : loop_(loop),
+      dialer_(dialer),
       port_(port),
       accepted_ms_(uv_now(loop)),
       client_(loop, *this, up_, down_),
@@ -29,7 +28,7 @@ Relay::Relay(uv_loop_t* loop, std::span<char> buffer, Port& port)
       down_(leader_.stream, client_.stream, buffer, *this) {}
 
 Relay::~Relay() {
-  CHECK(sides_ == 0 && stream_ == nullptr) << "a relay ends by gone()";
+  CHECK(sides_ == 0) << "a relay ends by gone()";
 }
 
 int Relay::accept(ListeningSocket& listener) {
@@ -58,56 +57,30 @@ void Relay::refuse(std::string_view words) {
 
 // --- the call ---------------------------------------------------------------------------------
 
-void Relay::call(Introduction leader, uint64_t term) {
-  CHECK(waits() && stream_ == nullptr);
+void Relay::call(Dialer::Request leader, uint64_t term) {
+  CHECK(waits());
   state_ = State::kCalling;
-  since_ms_ = uv_now(loop_);
-  leader_id_ = leader.hello.target_id;
+  leader_id_ = leader.peer_id;
   term_ = term;
-  greeting_.emplace(std::move(leader.hello), leader.secrets);
-  stream_ = std::make_unique<FrameStream>(loop_, *this, kHandshakeBytesMax);
-  stream_->connect(leader.address);
+  dial_ =
+      dialer_.dial(std::move(leader), [this](const Dialer::Result& result) { dialled(result); });
 }
 
-void Relay::on_connected() {
-  stream_->send(FrameType::kHello, greeting_->hello());
-  stream_->flush();
-}
-
-std::expected<void, std::string> Relay::on_frame(const Frame& frame) {
-  const auto step = greeting_->on_frame(frame);
-  if (!step) return fault(step.error());
-  if (!step->welcome) {
-    stream_->send(FrameType::kProof, step->proof);
-    stream_->flush();
-    return {};
+void Relay::dialled(const Dialer::Result& result) {
+  if (!result) return wait_again(result.error().reason);
+  FrameStream::Rest rest = result->stream->hand_over("it is a client's connection now");
+  if (leader_.stream.attach(rest.socket) != 0) {
+    return wait_again("this process has no descriptor left");
   }
-  if (const auto verdict = port_.judge_answer(*step->welcome, leader_id_); !verdict) {
-    return fault("we refuse it: " + verdict.error());
-  }
-  return carry();
-}
-
-std::expected<void, std::string> Relay::carry() {
-  FrameStream::Rest rest = stream_->hand_over("this process has no descriptor left");
-  const int error = leader_.stream.attach(rest.socket);
-  // The stream closes already, and on_closed() tells the port.
-  if (error != 0) return {};
   state_ = State::kCarrying;
-  greeting_.reset();
   down_.start(rest.received);
   if (state_ == State::kCarrying) up_.start();
   port_.called(*this, {});
-  return {};
 }
 
-void Relay::on_closed(const std::string& reason) {
-  stream_.reset();
-  if (state_ == State::kClosed) return closed_one();
-  if (state_ != State::kCalling) return;
+void Relay::wait_again(const std::string& reason) {
   state_ = State::kWaiting;
   leader_id_ = 0;
-  greeting_.reset();
   port_.called(*this, fault(reason));
 }
 
@@ -131,7 +104,10 @@ void Relay::target_failed(Pump& pump) {
 }
 
 void Relay::end(uint64_t quiet_ms) {
-  if (state_ == State::kCalling) return stream_->close("");
+  if (state_ == State::kCalling) {
+    dialer_.cancel(dial_);
+    return wait_again("");
+  }
   if (state_ != State::kCarrying) return;
   state_ = State::kEnding;
   since_ms_ = uv_now(loop_);
@@ -162,9 +138,6 @@ bool Relay::check() {
   const uint64_t now = uv_now(loop_);
   const uint64_t lasted_ms = now - since_ms_;
   switch (state_) {
-    case State::kCalling:
-      if (lasted_ms >= kCallMs) stream_->close("no answer to the handshake in time");
-      return true;
     case State::kEnding:
       // While the client reads slowly, the leader may have more replies.
       if (!down_.busy() && now - std::max(since_ms_, down_.moved_ms()) >= quiet_ms_) {
@@ -179,6 +152,7 @@ bool Relay::check() {
       }
       return true;
     case State::kWaiting:
+    case State::kCalling:
       return true;
     case State::kCarrying:
       // The leader is not read while the client takes nothing, so its end is not reported.
@@ -197,7 +171,7 @@ bool Relay::check() {
 void Relay::close() {
   if (state_ == State::kClosed) return;
   state_ = State::kClosed;
-  if (stream_ != nullptr) stream_->close("");
+  dialer_.cancel(dial_);
   client_.stream.close();
   leader_.stream.close();
 }
@@ -209,12 +183,7 @@ void Relay::Side::on_received(size_t bytes) {
 }
 
 void Relay::Side::on_closed() {
-  --relay_.sides_;
-  relay_.closed_one();
-}
-
-void Relay::closed_one() {
-  if (sides_ == 0 && stream_ == nullptr) port_.gone(*this);
+  if (--relay_.sides_ == 0) relay_.port_.gone(relay_);
 }
 
 }  // namespace raftkv::server

@@ -10,28 +10,22 @@
 
 #include <cstdint>
 #include <expected>
-#include <memory>
-#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
 
 #include "server/net/byte_stream.h"
 #include "server/net/client_source.h"
-#include "server/peer/frame_stream.h"
-#include "server/peer/greeting.h"
-#include "server/peer/transport.h"
+#include "server/peer/dialer.h"
 #include "server/proxy/pump.h"
 
 namespace raftkv::server {
 
-class Relay final : public Pump::Owner, public FrameStream::Owner {
+class Relay final : public Pump::Owner {
  public:
   class Port {
    public:
     virtual ~Port() = default;
-    virtual std::expected<void, std::string> judge_answer(const Hello& welcome,
-                                                          uint64_t dialled) = 0;
     // A call of the leader is over. Without success the client waits again. An empty error: end()
     // was called.
     virtual void called(Relay& relay, const std::expected<void, std::string>& result) = 0;
@@ -42,7 +36,7 @@ class Relay final : public Pump::Owner, public FrameStream::Owner {
   };
 
   // `buffer`: Pump::kBufferBytes, shared by all relays.
-  Relay(uv_loop_t* loop, std::span<char> buffer, Port& port);
+  Relay(uv_loop_t* loop, std::span<char> buffer, Dialer& dialer, Port& port);
   ~Relay() override;
   Relay(const Relay&) = delete;
   Relay& operator=(const Relay&) = delete;
@@ -58,7 +52,7 @@ class Relay final : public Pump::Owner, public FrameStream::Owner {
   // Whether the client has closed its connection, or at least its sending direction.
   bool client_has_hung_up() const { return client_.stream.has_hung_up(); }
   // Calls the leader of `term`.
-  void call(Introduction leader, uint64_t term);
+  void call(Dialer::Request leader, uint64_t term);
   // This node leads now, and serves the client itself. Closes the relay.
   OpenSocket take_client();
   // Tries once to send the text, and closes the relay. It does not wait, because many clients may
@@ -111,15 +105,13 @@ class Relay final : public Pump::Owner, public FrameStream::Owner {
 
   void source_over(Pump& pump, int status) override;
   void target_failed(Pump& pump) override;
-  void on_connected() override;
-  std::expected<void, std::string> on_frame(const Frame& frame) override;
-  void on_closed(const std::string& reason) override;
 
-  std::expected<void, std::string> carry();
+  void dialled(const Dialer::Result& result);
+  void wait_again(const std::string& reason);
   void end_requests();
-  void closed_one();
 
   uv_loop_t* loop_;
+  Dialer& dialer_;
   Port& port_;
   State state_ = State::kWaiting;
   ClientSource source_;
@@ -131,8 +123,7 @@ class Relay final : public Pump::Owner, public FrameStream::Owner {
 
   uint64_t leader_id_ = 0;
   uint64_t term_ = 0;
-  std::unique_ptr<FrameStream> stream_;  // of a call, until it is closed
-  std::optional<OutgoingGreeting> greeting_;
+  Dialer::Id dial_ = 0;  // in kCalling
 
   Side client_;
   Side leader_;

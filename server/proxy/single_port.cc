@@ -22,6 +22,8 @@ constexpr uint64_t kLeaderlessMs = 1000;
 // Each call counts as an unauthenticated connection at the leader's peer port until its handshake
 // is over. After a change of leaders, all other nodes call at the same time.
 constexpr size_t kCallsMax = 16;
+// Calls fail for a moment at each change of leaders. Failures that last this long are reported.
+constexpr uint64_t kFailingMs = 1000;
 
 }  // namespace
 
@@ -53,6 +55,7 @@ std::expected<void, std::string> SinglePort::start(const std::string& host, uint
   CHECK_EQ(uv_timer_init(loop_, &timer_), 0);
   timer_.data = this;
   ++handles_;
+  if (listener_.is_open()) watch();
   return {};
 }
 
@@ -61,7 +64,8 @@ void SinglePort::accept(int status) {
     LOG_EVERY_N(WARNING, 1000) << "can't accept a client: " << uv_strerror(status);
     return;
   }
-  auto made = std::make_unique<Relay>(loop_, std::span(buffer_.get(), Pump::kBufferBytes), *this);
+  auto made = std::make_unique<Relay>(loop_, std::span(buffer_.get(), Pump::kBufferBytes),
+                                      peers_.dialer(), *this);
   Relay& relay = *made;
   Held& held = relays_[&relay];
   held.relay = std::move(made);
@@ -82,6 +86,8 @@ void SinglePort::accept(int status) {
 void SinglePort::follow(const Leader& leader) {
   if (leader == leader_) return;
   const Leader before = std::exchange(leader_, leader);
+  peers_.dialer().cancel(std::exchange(probe_, 0));
+  clear_failures();
   if (before.here) clients_.send_off_standalone();
   if (leader.id == 0) {
     if (before.id != 0) leaderless_since_ms_ = uv_now(loop_);
@@ -119,8 +125,8 @@ void SinglePort::call_leader() {
     Relay& relay = *waiting_.front();
     ClientSource source = relay.source();
     source.password_required = clients_.password_required();
-    auto leader = peers_.introduction(leader_.id, std::move(source));
-    if (!leader) return;  // the next tick asks again
+    auto leader = peers_.proxy_request(leader_.id, std::move(source));
+    if (!leader) return call_failed(leader.error());
     waiting_.pop_front();
     ++calls_;
     relay.call(std::move(*leader), leader_.term);
@@ -131,7 +137,7 @@ void SinglePort::called(Relay& relay, const std::expected<void, std::string>& re
   --calls_;
   if (result) {
     reached_ms_ = uv_now(loop_);
-    failures_.reset();
+    clear_failures();
   } else if (stopping_) {
     relay.part();
   } else {
@@ -141,11 +147,33 @@ void SinglePort::called(Relay& relay, const std::expected<void, std::string>& re
   tend_waiting();
 }
 
+void SinglePort::probe_leader() {
+  if (!listener_.is_open() || leader_.id == 0 || leader_.here || probe_ != 0) return;
+  auto leader = peers_.proxy_request(leader_.id, ClientSource{});
+  if (!leader) return call_failed(leader.error());
+  probe_ = peers_.dialer().dial(std::move(*leader), [this](const Dialer::Result& result) {
+    probe_ = 0;
+    return result ? clear_failures() : call_failed(result.error().reason);
+  });
+}
+
 void SinglePort::call_failed(const std::string& reason) {
-  call_again_ms_ = uv_now(loop_) + kTickMs;
-  if (!failures_.passes(reason, uv_now(loop_))) return;
+  const uint64_t now = uv_now(loop_);
+  call_again_ms_ = now + kTickMs;
+  // Without a leader the call was to the previous one, and its failure says nothing new.
+  if (leader_.id == 0) return;
+  if (!failing_since_ms_) failing_since_ms_ = now;
+  if (now - *failing_since_ms_ < kFailingMs) return;
+  proxy_error_ = reason;
+  if (!failures_.passes(reason, now)) return;
   LOG(WARNING) << "clients can't be passed on to the leader, node " << leader_.id << ": " << reason
                << failures_.suffix();
+}
+
+void SinglePort::clear_failures() {
+  failing_since_ms_.reset();
+  proxy_error_.clear();
+  failures_.reset();
 }
 
 std::expected<void, std::string> SinglePort::serves_clients() const {
@@ -154,6 +182,7 @@ std::expected<void, std::string> SinglePort::serves_clients() const {
 }
 
 void SinglePort::serve(OpenSocket socket, const ClientSource& source) {
+  if (source.is_probe()) return;
   clients_.serve_standalone(std::move(socket), source, ClientRoute::kRelayed);
 }
 
@@ -178,10 +207,14 @@ void SinglePort::check() {
     more |= relay->check();
   }
   give_up_waiting();
-  drop_hung_up();
+  if (now - slow_tick_ms_ >= kSlowTickMs) {
+    slow_tick_ms_ = now;
+    drop_hung_up();
+    probe_leader();
+  }
   tend_waiting();
   if (more || !waiting_.empty()) return;
-  if (relays_.empty()) {
+  if (relays_.empty() && !listener_.is_open()) {
     uv_timer_stop(&timer_);
   } else {
     uv_timer_set_repeat(&timer_, kSlowTickMs);
@@ -206,8 +239,6 @@ void SinglePort::give_up_waiting() {
 // maxclients. A client that has only ended its input looks the same, and gets the shortest wait.
 void SinglePort::drop_hung_up() {
   const uint64_t now = uv_now(loop_);
-  if (now - probed_ms_ < kSlowTickMs) return;
-  probed_ms_ = now;
   for (Relay* relay : std::exchange(waiting_, {})) {
     if (now - relay->accepted_ms() >= kWaitMsMin && relay->client_has_hung_up()) {
       relay->part();
@@ -235,6 +266,7 @@ void SinglePort::stop(uint64_t grace_ms, std::function<void()> done) {
   stopping_ = true;
   done_ = std::move(done);
   stop_deadline_ms_ = uv_now(loop_) + grace_ms;
+  peers_.dialer().cancel(std::exchange(probe_, 0));
   if (listener_.is_open()) {
     listener_.close([this] {
       --handles_;

@@ -11,6 +11,9 @@
 // with its own settings. Only the leader checks passwords, because only it parses the commands. A
 // leader without a password refuses the clients of a node with one.
 //
+// Once a second, a node with this port checks that the leader would take a client. So a fault shows
+// before a client meets it, and its end shows although a load balancer sends no clients any more.
+//
 // Each node serves relayed clients, even if it has no single port itself. Loop thread only.
 #pragma once
 
@@ -21,6 +24,7 @@
 #include <expected>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <unordered_map>
 
@@ -65,6 +69,9 @@ class SinglePort final : public Relay::Port {
 
   // The clients whose bytes this node passes on, or is about to pass on.
   size_t relayed() const { return relays_.size(); }
+  // Why this node has been unable to pass clients on to the present leader for a second or more.
+  // Empty if it can, if it leads, if it knows no leader, or if it has no single port.
+  const std::string& proxy_error() const { return proxy_error_; }
   uint16_t port() const { return listener_.port(); }
 
  private:
@@ -73,9 +80,6 @@ class SinglePort final : public Relay::Port {
     bool has_place = false;  // of ClientListener::lend()
   };
 
-  std::expected<void, std::string> judge_answer(const Hello& welcome, uint64_t dialled) override {
-    return peers_.judge_answer(welcome, dialled);
-  }
   void called(Relay& relay, const std::expected<void, std::string>& result) override;
   void watch() override;
   void gone(Relay& relay) override;
@@ -83,7 +87,9 @@ class SinglePort final : public Relay::Port {
   void accept(int status);
   void tend_waiting();
   void call_leader();
+  void probe_leader();
   void call_failed(const std::string& reason);
+  void clear_failures();
   void serve_here();
   void give_up_waiting();
   void drop_hung_up();
@@ -98,7 +104,7 @@ class SinglePort final : public Relay::Port {
   std::unique_ptr<char[]> buffer_;
 
   ListeningSocket listener_;
-  uv_timer_t timer_{};  // runs while a timeout is possible
+  uv_timer_t timer_{};  // runs while the port is open or a timeout is possible
   int handles_ = 0;     // of these two, open or closing
 
   Leader leader_;
@@ -108,7 +114,10 @@ class SinglePort final : public Relay::Port {
   size_t calls_ = 0;            // on their way to the leader
   uint64_t call_again_ms_ = 0;  // after one that failed
   uint64_t reached_ms_ = 0;     // when the leader took the last client
-  uint64_t probed_ms_ = 0;      // when drop_hung_up() last looked at the waiting clients
+  uint64_t slow_tick_ms_ = 0;   // when the work of once a second was done last
+  Dialer::Id probe_ = 0;        // 0: none is in flight
+  std::optional<uint64_t> failing_since_ms_;  // the first failed call since the last good one
+  std::string proxy_error_;
   LogThrottle failures_;
 
   bool stopping_ = false;

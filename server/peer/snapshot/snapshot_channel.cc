@@ -14,13 +14,14 @@ constexpr size_t kReceiversMax = 16;
 
 }  // namespace
 
-SnapshotChannel::SnapshotChannel(uv_loop_t* loop, const PeerOptions& options, PeerBook& book)
+SnapshotChannel::SnapshotChannel(uv_loop_t* loop, const PeerOptions& options, PeerBook& book,
+                                 Dialer& dialer)
     : loop_(loop),
       options_(options),
       book_(book),
       shared_{.loop = loop,
               .options = options,
-              .book = book,
+              .dialer = dialer,
               .pacer = RateLimiter(options.snapshots.rate_bytes_per_s)},
       alive_(std::make_shared<SnapshotChannel*>(this)) {}
 

@@ -18,7 +18,6 @@ SnapshotSender::SnapshotSender(Shared& shared, Member peer, std::shared_ptr<Snap
       peer_(std::move(peer)),
       source_(std::move(source)),
       finished_(std::move(finished)),
-      resolver_(shared.loop),
       self_(std::make_shared<SnapshotSender*>(this)) {}
 
 SnapshotSender::~SnapshotSender() {
@@ -43,7 +42,7 @@ void SnapshotSender::stop(std::string reason) {
 }
 
 void SnapshotSender::flush() {
-  if (stream_ != nullptr && state_ != State::kConnecting) stream_->flush();
+  if (stream_ != nullptr) stream_->flush();
 }
 
 // --- connecting -------------------------------------------------------------------------------
@@ -58,16 +57,10 @@ void SnapshotSender::timer_fired() {
   switch (state_) {
     case State::kWaiting:
       return dial();
-    case State::kResolving:
-      resolver_.cancel();
-      return lost(fmt::format("can't resolve {} in time", peer_.peer_host));
-    case State::kConnecting:
-      return lose("no connection in time");
-    case State::kGreeting:
-      return lose("no answer to the handshake in time");
     case State::kOffering:
     case State::kSending:
       return tick();
+    case State::kDialling:
     case State::kLosing:
     case State::kEnding:
       return;
@@ -75,41 +68,36 @@ void SnapshotSender::timer_fired() {
 }
 
 void SnapshotSender::dial() {
-  ++attempts_;
-  set_timer(shared_.options.handshake_timeout_ms);
-  if (const auto address = numeric_address(peer_.peer_host, peer_.peer_port)) {
-    return connect(*address);
+  state_ = State::kDialling;
+  dial_ = shared_.dialer.dial({.peer_id = peer_.id,
+                               .purpose = Purpose::kSnapshot,
+                               .host = peer_.peer_host,
+                               .port = peer_.peer_port,
+                               .attempt = ++attempts_},
+                              [this](const Dialer::Result& result) { dialled(result); });
+}
+
+void SnapshotSender::dialled(const Dialer::Result& result) {
+  if (!result) {
+    const Dialer::Failure& failure = result.error();
+    return failure.refused ? conclude(fault(failure.reason)) : lost(failure.reason);
   }
-  state_ = State::kResolving;
-  resolver_.start(peer_.peer_host, peer_.peer_port, attempts_,
-                  [this](const std::expected<sockaddr_storage, std::string>& address) {
-                    if (!address) return lost(address.error());
-                    connect(*address);
-                  });
-}
-
-void SnapshotSender::connect(const sockaddr_storage& address) {
-  state_ = State::kConnecting;
+  state_ = State::kOffering;
   ++connection_;
-  // All that the receiver sends is small.
-  stream_ = std::make_unique<FrameStream>(shared_.loop, *this, kHandshakeBytesMax);
-  stream_->connect(address);
-}
-
-void SnapshotSender::on_connected() {
-  state_ = State::kGreeting;
-  stream_->set_timeouts(kPeerKeepaliveS, shared_.options.silence_max_ms);
-  greeting_.emplace(shared_.book.hello(peer_.id, Purpose::kSnapshot),
-                    shared_.options.current_secrets());
-  stream_->send(FrameType::kHello, greeting_->hello());
+  stream_ = std::move(result->stream);
+  stream_->set_owner(*this);
+  moved_ms_ = uv_now(shared_.loop);
+  taken_ = 0;
+  stream_->send_encoded(FrameType::kOffer, kSnapshotMetaBytesMax + 16,
+                        [&](std::string& out) { encode_offer(source_->offer(), out); });
   stream_->flush();
+  set_timer(shared_.options.ping_interval_ms);
 }
 
 // --- the conversation -------------------------------------------------------------------------
 
 std::expected<void, std::string> SnapshotSender::on_frame(const Frame& frame) {
   moved_ms_ = uv_now(shared_.loop);
-  if (state_ == State::kGreeting) return greet(frame);
   if (frame.type == FrameType::kRefusal && state_ == State::kOffering) {
     // Does not retry, because the same offer would be refused again.
     conclude(fault("it refuses: " + printable(frame.payload)));
@@ -131,35 +119,6 @@ std::expected<void, std::string> SnapshotSender::on_frame(const Frame& frame) {
   }
   return fault(
       fmt::format("it sent a frame of type {} out of place", static_cast<unsigned>(frame.type)));
-}
-
-std::expected<void, std::string> SnapshotSender::greet(const Frame& frame) {
-  const auto step = greeting_->on_frame(frame);
-  if (!step) {
-    if (!greeting_->refused()) return fault(step.error());
-    conclude(fault(step.error()));
-    return {};
-  }
-  if (step->welcome) return welcomed(*step->welcome);
-  stream_->send(FrameType::kProof, step->proof);
-  stream_->flush();
-  return {};
-}
-
-std::expected<void, std::string> SnapshotSender::welcomed(const Hello& welcome) {
-  const auto verdict = shared_.book.judge_answer(welcome, peer_.id);
-  if (!verdict) {
-    conclude(fault("we refuse it: " + verdict.error()));
-    return {};
-  }
-  greeting_.reset();
-  state_ = State::kOffering;
-  taken_ = 0;
-  stream_->send_encoded(FrameType::kOffer, kSnapshotMetaBytesMax + 16,
-                        [&](std::string& out) { encode_offer(source_->offer(), out); });
-  stream_->flush();
-  set_timer(shared_.options.ping_interval_ms);
-  return {};
 }
 
 std::expected<void, std::string> SnapshotSender::accepted(std::string_view payload) {
@@ -303,7 +262,7 @@ void SnapshotSender::conclude(SnapshotResult result) {
   }
   result_ = std::move(result);
   state_ = State::kEnding;
-  resolver_.cancel();
+  shared_.dialer.cancel(dial_);
   if (stream_ != nullptr) stream_->close("the transfer is over");
   for (uv_timer_t* timer : {&timer_, &pace_timer_}) {
     uv_close(reinterpret_cast<uv_handle_t*>(timer), [](uv_handle_t* handle) {

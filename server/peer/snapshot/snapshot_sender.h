@@ -12,11 +12,9 @@
 #include <string>
 
 #include "base/rate_limiter.h"
+#include "server/peer/dialer.h"
 #include "server/peer/frame_stream.h"
-#include "server/peer/greeting.h"
-#include "server/peer/peer_book.h"
 #include "server/peer/peer_options.h"
-#include "server/peer/resolver.h"
 #include "server/peer/snapshot/snapshot_io.h"
 
 namespace raftkv::server {
@@ -27,7 +25,7 @@ class SnapshotSender final : public FrameStream::Owner {
   struct Shared {
     uv_loop_t* loop;
     const PeerOptions& options;
-    PeerBook& book;
+    Dialer& dialer;
     RateLimiter pacer;
   };
 
@@ -51,23 +49,18 @@ class SnapshotSender final : public FrameStream::Owner {
  private:
   enum class State : uint8_t {
     kWaiting,  // until the timer says to dial
-    kResolving,
-    kConnecting,
-    kGreeting,  // the handshake
+    kDialling,
     kOffering,  // offer sent
     kSending,   // or, with all acknowledged, waiting for the result
     kLosing,    // until on_closed(), then dials again
     kEnding,    // until no handle is left
   };
 
-  void on_connected() override;
   std::expected<void, std::string> on_frame(const Frame& frame) override;
   void on_closed(const std::string& reason) override;
 
   void dial();
-  void connect(const sockaddr_storage& address);
-  std::expected<void, std::string> greet(const Frame& frame);
-  std::expected<void, std::string> welcomed(const Hello& welcome);
+  void dialled(const Dialer::Result& result);
   std::expected<void, std::string> accepted(std::string_view payload);
   std::expected<void, std::string> acknowledged(std::string_view payload);
   void pump();
@@ -92,9 +85,8 @@ class SnapshotSender final : public FrameStream::Owner {
   uv_timer_t timer_{};       // its meaning depends on the state
   uv_timer_t pace_timer_{};  // until the next chunk may leave
   int timers_open_ = 0;
-  Resolver resolver_;
+  Dialer::Id dial_ = 0;  // in kDialling
   std::unique_ptr<FrameStream> stream_;
-  std::optional<OutgoingGreeting> greeting_;  // in kGreeting
   std::optional<SnapshotResult> result_;
 
   uint64_t attempts_ = 0;

@@ -1,12 +1,15 @@
 """Clusters that are broken on purpose. `raftkv-cli doctor`, which asks one node, must say what is wrong."""
 
+import contextlib
+import http.client
 import json
 import os
 import secrets
+import shutil
 import subprocess
 import unittest
 
-from tests.harness.cluster import CLI, TIME_FACTOR, Cluster, main, until
+from tests.harness.cluster import CLI, ONE_LEADER, TIME_FACTOR, Cluster, main, until
 from tests.integration.storage.disk_full_test import SmallDisks, fill
 
 # All nodes of a test run on one machine, whose disk may be slow.
@@ -80,6 +83,28 @@ class Doctor(unittest.TestCase):
             wanted = {("silent", lost.id), ("cut-off", lost.id)}
             for asked in (leader, lost):
                 until(lambda asked=asked: set(verdict(asked)) == wanted, 20, f"{asked} names {lost}", 0.2)
+
+    def test_followers_that_the_leader_refuses_for_their_clients_are_found_and_not_ready(self):
+        def ready(node):
+            with contextlib.closing(http.client.HTTPConnection(node.host, node.http_port, timeout=10)) as connection:
+                connection.request("GET", "/readyz")
+                return connection.getresponse().status == 200
+
+        cluster = Cluster(nodes=3, flags=[*ONE_LEADER, "--maxclients=100"], single=True)
+        for node in cluster.nodes:
+            node.secret_file = shutil.copy(cluster.secret_file, f"{cluster.secret_file}.{node.id}")
+            node.arguments = lambda node=node, usual=node.arguments: [*usual(), f"--cluster_secret_file={node.secret_file}"]
+        with cluster:
+            leader = cluster.wait_leader(agreed=True)
+            followers = cluster.followers()
+            until(lambda: all(map(ready, cluster.nodes)), 20, "all nodes are ready")
+            with open(leader.secret_file, "w") as file:
+                file.write(secrets.token_hex(32) + "\n")
+            self.assertIn("no secret in common", self.await_finding(leader, "proxy"))
+            self.assertEqual([ready(node) for node in (leader, *followers)], [True, False, False])
+            shutil.copy(cluster.secret_file, leader.secret_file)
+            until(lambda: all(map(ready, followers)), 20, "they are ready again, without a client")
+            self.await_peace(leader)
 
     def test_a_full_disk_is_found(self):
         with SmallDisks(nodes=3) as cluster:

@@ -394,6 +394,7 @@ TEST(NodeFacts, SurviveTheirJourney) {
                         .repairing = true,
                         .machine = "0f8d",
                         .snapshot_error = "no room",
+                        .proxy_error = "it refuses us",
                         .clients_fit = 21,
                         .settings = {{"read_mode", "lease"}, {"timeout", "0"}},
                         .leader = 22,

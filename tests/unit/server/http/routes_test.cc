@@ -45,6 +45,9 @@ TEST_F(RoutesTest, ANodeIsReadyUnlessSomethingSpeaksAgainstIt) {
   not_ready_for("[-] running");
   EXPECT_EQ(get("/leader").status, 503);
   process.stopping = false;
+  process.proxy_error = "it refuses us";
+  not_ready_for("[-] proxy");
+  process.proxy_error.clear();
   host.loading_field = true;
   not_ready_for("[-] loaded");
   host.loading_field = false;

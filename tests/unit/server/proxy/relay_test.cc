@@ -19,6 +19,7 @@ struct Place {
   ScriptedSink::World world;
   Stats stats;
   ::raftkv::test::FakeHost host;
+  std::vector<std::string> secrets;
   std::unique_ptr<ClientListener> clients;
   std::unique_ptr<Node> node;
   std::unique_ptr<SinglePort> single;
@@ -58,6 +59,7 @@ class RelayTest : public PeerTransportTest {
         });
     EXPECT_TRUE(place.clients->start());
     PeerOptions peers = options(id);
+    peers.secrets = [&place] { return place.secrets; };
     peers.serves_clients = [&place] { return place.single->serves_clients(); };
     peers.on_client = [&place](OpenSocket socket, const ClientSource& source) {
       place.single->serve(std::move(socket), source);
@@ -104,6 +106,25 @@ TEST_F(RelayTest, AClientOfAnyNodeIsOneOfTheLeader) {
     EXPECT_EQ(state.local_address, "127.0.0.1:" + std::to_string(places_[id].single->port()));
   }
   EXPECT_EQ(places_[1].world.sinks.size(), 3u);
+}
+
+TEST_F(RelayTest, ANodeFindsOutWithoutClientsWhetherTheLeaderWouldTakeThem) {
+  lead(1, 5);
+  const auto error = [this] { return places_[2].single->proxy_error(); };
+  places_[1].secrets = {std::string(32, 'x')};
+  ASSERT_TRUE(until([&] { return error().contains("no secret in common"); }));
+  EXPECT_TRUE(places_[2].node->status(1).connected) << "the existing link shows nothing";
+  places_[1].secrets.clear();
+  EXPECT_TRUE(until([&] { return error().empty(); }));
+  EXPECT_EQ(places_[1].stats.connections_received, 0u) << "a probe is not a client";
+}
+
+TEST_F(RelayTest, ALeaderWithoutALinkIsReportedUntilAnotherLeads) {
+  lead(1, 5);
+  places_[1].node->stop();
+  ASSERT_TRUE(until([&] { return !places_[2].single->proxy_error().empty(); }));
+  lead(3, 6);
+  EXPECT_EQ(places_[2].single->proxy_error(), "");
 }
 
 TEST_F(RelayTest, RepliesThatNobodyTakesStayWithTheLeader) {

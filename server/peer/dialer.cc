@@ -1,0 +1,171 @@
+#include "server/peer/dialer.h"
+
+#include <fmt/format.h>
+#include <glog/logging.h>
+
+#include <utility>
+#include <vector>
+
+#include "server/peer/fault.h"
+#include "server/peer/greeting.h"
+#include "server/peer/peer_book.h"
+
+namespace raftkv::server {
+namespace {
+
+// Each attempt asks for the name again, because a member may come back with another address. After
+// this time it uses the previous answer, if there is one.
+constexpr uint64_t kFreshAnswerMs = 100;
+
+}  // namespace
+
+// An attempt removes itself when it has no stream any more. So each public function may destroy it.
+class Dialer::Attempt final : public FrameStream::Owner {
+ public:
+  Attempt(Dialer& dialer, Id id, Request request, Done done)
+      : dialer_(dialer), id_(id), request_(std::move(request)), done_(std::move(done)) {}
+
+  void start() {
+    since_ms_ = uv_now(dialer_.loop_);
+    if (const auto address = numeric_address(request_.host, 0)) return connect(*address);
+    dialer_.resolver_.refresh(request_.host);
+  }
+
+  void on_lookup(const std::string& host, const std::string& error) {
+    if (stream_ == nullptr && host == request_.host && !connect_by_name()) end(error);
+  }
+
+  void check() {
+    const uint64_t waited_ms = uv_now(dialer_.loop_) - since_ms_;
+    if (stream_ == nullptr && waited_ms >= kFreshAnswerMs && connect_by_name()) return;
+    if (waited_ms < dialer_.options_.handshake_timeout_ms) return;
+    if (stream_ == nullptr) {
+      return end(fmt::format("the name server has not answered for {} yet", request_.host));
+    }
+    stream_->close(greeting_ ? "no answer to the handshake in time" : "no connection in time");
+  }
+
+  void cancel() {
+    if (std::exchange(done_, nullptr) == nullptr) return;
+    if (stream_ == nullptr) return dialer_.remove(id_);
+    stream_->close("");
+  }
+
+ private:
+  // False if no address is known.
+  bool connect_by_name() {
+    const auto addresses = dialer_.resolver_.addresses(request_.host);
+    if (addresses.empty()) return false;
+    connect(addresses[request_.attempt % addresses.size()]);
+    return true;
+  }
+
+  void connect(const sockaddr_storage& address) {
+    since_ms_ = uv_now(dialer_.loop_);
+    stream_ = std::make_unique<FrameStream>(dialer_.loop_, *this, kHandshakeBytesMax);
+    stream_->connect(with_port(address, request_.port));
+  }
+
+  void on_connected() override {
+    stream_->set_timeouts(kPeerKeepaliveS, dialer_.options_.silence_max_ms);
+    Hello hello = dialer_.book_.hello(request_.peer_id, request_.purpose);
+    hello.client = request_.client;
+    greeting_.emplace(std::move(hello), dialer_.options_.current_secrets());
+    stream_->send(FrameType::kHello, greeting_->hello());
+    stream_->flush();
+  }
+
+  std::expected<void, std::string> on_frame(const Frame& frame) override {
+    const auto step = greeting_->on_frame(frame);
+    if (!step) {
+      refused_ = greeting_->refused();
+      return fault(step.error());
+    }
+    if (step->welcome) return welcomed(*step->welcome);
+    stream_->send(FrameType::kProof, step->proof);
+    stream_->flush();
+    return {};
+  }
+
+  std::expected<void, std::string> welcomed(const Hello& welcome) {
+    if (const auto verdict = dialer_.book_.judge_answer(welcome, request_.peer_id); !verdict) {
+      refused_ = true;
+      return fault("we refuse it: " + verdict.error());
+    }
+    std::exchange(done_, nullptr)(Connection{.stream = stream_, .welcome = welcome});
+    if (stream_ == nullptr) {
+      dialer_.remove(id_);
+    } else {
+      stream_->close("");
+    }
+    return {};
+  }
+
+  void on_closed(const std::string& reason) override { end(reason); }
+
+  void end(const std::string& reason) {
+    const Done done = std::move(done_);
+    const Result failure = std::unexpected(Failure{.reason = reason, .refused = refused_});
+    dialer_.remove(id_);
+    if (done) done(failure);
+  }
+
+  Dialer& dialer_;
+  const Id id_;
+  const Request request_;
+  Done done_;                            // empty once it was called or cancelled
+  uint64_t since_ms_ = 0;                // loop time at which the lookup or the connection began
+  std::unique_ptr<FrameStream> stream_;  // null during the lookup
+  std::optional<OutgoingGreeting> greeting_;  // once TCP is connected
+  bool refused_ = false;
+};
+
+Dialer::Dialer(uv_loop_t* loop, const PeerOptions& options, PeerBook& book)
+    : loop_(loop),
+      options_(options),
+      book_(book),
+      resolver_(loop, options.look_up, [this](const std::string& host, const std::string& error) {
+        for_each_attempt([&](Attempt& attempt) { attempt.on_lookup(host, error); });
+      }) {}
+
+Dialer::~Dialer() {
+  CHECK(attempts_.empty()) << "a dialer ends by stop()";
+}
+
+Dialer::Id Dialer::dial(Request request, Done done) {
+  const Id id = ++last_id_;
+  auto attempt = std::make_unique<Attempt>(*this, id, std::move(request), std::move(done));
+  attempts_.emplace(id, std::move(attempt)).first->second->start();
+  return id;
+}
+
+void Dialer::cancel(Id id) {
+  if (const auto found = attempts_.find(id); found != attempts_.end()) found->second->cancel();
+}
+
+void Dialer::check() {
+  for_each_attempt([](Attempt& attempt) { attempt.check(); });
+}
+
+void Dialer::stop(std::function<void()> stopped) {
+  resolver_.stop();
+  for_each_attempt([](Attempt& attempt) { attempt.cancel(); });
+  if (attempts_.empty()) return stopped();
+  stopped_ = std::move(stopped);
+}
+
+void Dialer::for_each_attempt(const std::function<void(Attempt&)>& visit) {
+  std::vector<Id> ids;
+  for (const auto& [id, attempt] : attempts_) ids.push_back(id);
+  for (const Id id : ids) {
+    if (const auto found = attempts_.find(id); found != attempts_.end()) visit(*found->second);
+  }
+}
+
+void Dialer::remove(Id id) {
+  attempts_.erase(id);
+  // The callback may destroy this object.
+  if (attempts_.empty() && stopped_) std::exchange(stopped_, nullptr)();
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,83 @@
+// Opens all connections to the peer ports of other nodes: for messages, snapshots and clients. It
+// resolves the name, connects, shakes hands (greeting.h), and checks who has answered. Callers
+// decide when to try again. Loop thread only.
+#pragma once
+
+#include <uv.h>
+
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "server/peer/frame_stream.h"
+#include "server/peer/hello.h"
+#include "server/peer/peer_options.h"
+#include "server/peer/resolver.h"
+
+namespace raftkv::server {
+
+class PeerBook;
+
+class Dialer {
+ public:
+  struct Request {
+    uint64_t peer_id = 0;
+    Purpose purpose = Purpose::kMessages;
+    std::string host{};  // a name, or an address in numbers
+    uint16_t port = 0;
+    // Selects one of the name's addresses: a caller that adds one for each attempt tries them all.
+    uint64_t attempt = 0;
+    std::optional<ClientSource> client{};  // for Purpose::kClient
+  };
+  // Valid during the call of Done. To keep the stream, move it out and call set_owner(). Otherwise
+  // the dialer closes it.
+  struct Connection {
+    std::unique_ptr<FrameStream>& stream;
+    const Hello& welcome;
+  };
+  struct Failure {
+    std::string reason;
+    bool refused = false;  // by one of the two nodes, so dialling again soon won't help
+  };
+  using Result = std::expected<Connection, Failure>;
+  using Done = std::function<void(const Result&)>;
+  using Id = uint64_t;  // never 0
+
+  // The references must outlive the dialer.
+  Dialer(uv_loop_t* loop, const PeerOptions& options, PeerBook& book);
+  // After stop() is done, if dial() was ever called.
+  ~Dialer();
+  Dialer(const Dialer&) = delete;
+  Dialer& operator=(const Dialer&) = delete;
+
+  // `done` is called once, from the loop and never from within this call. The lookup and the rest
+  // each get PeerOptions::handshake_timeout_ms. A lookup that takes longer serves the next attempt.
+  Id dial(Request request, Done done);
+  // `done` will not be called. Does nothing if it was called already, or if `id` is 0.
+  void cancel(Id id);
+  // Checks the timeouts. Call this several times within PeerOptions::handshake_timeout_ms.
+  void check();
+  // Cancels all attempts. Calls `stopped` when none has a connection left, which may be at once.
+  void stop(std::function<void()> stopped);
+
+ private:
+  class Attempt;
+
+  // `visit` may start and end attempts.
+  void for_each_attempt(const std::function<void(Attempt&)>& visit);
+  void remove(Id id);
+
+  uv_loop_t* loop_;
+  const PeerOptions& options_;
+  PeerBook& book_;
+  Resolver resolver_;
+  std::map<Id, std::unique_ptr<Attempt>> attempts_;
+  Id last_id_ = 0;
+  std::function<void()> stopped_;
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,99 @@
+#include "server/process/bind_hosts.h"
+
+#include <fmt/format.h>
+#include <glog/logging.h>
+
+#include <algorithm>
+#include <future>
+#include <map>
+#include <vector>
+
+#include "server/net/loopback_name.h"
+#include "server/net/sockets.h"
+
+namespace raftkv::server {
+namespace {
+
+constexpr char kLoopbackAdvice[] =
+    "Listen on an address that they reach (--listen and --peer_listen; 0.0.0.0 is every one)";
+
+// Hosts that can't be resolved are left out.
+std::map<std::string, std::vector<sockaddr_storage>> look_up_all(
+    const std::vector<std::string>& hosts) {
+  std::map<std::string, std::future<LookupResult>> lookups;
+  for (const std::string& host : hosts) {
+    if (host.empty() || host == "*" || lookups.contains(host)) continue;
+    const auto policy = numeric_address(host, 0) ? std::launch::deferred : std::launch::async;
+    lookups.emplace(host, std::async(policy, look_up, host));
+  }
+  std::map<std::string, std::vector<sockaddr_storage>> found;
+  for (auto& [host, lookup] : lookups) {
+    if (LookupResult addresses = lookup.get()) found.emplace(host, std::move(*addresses));
+  }
+  return found;
+}
+
+// Null if no other member is known to be on another machine.
+const Member* remote_member(const Config& config) {
+  std::vector<std::string> hosts;
+  for (const Member& member : config.members) {
+    if (member.id != config.node_id) hosts.push_back(member.peer_host);
+  }
+  for (const auto& [host, addresses] : look_up_all(hosts)) {
+    if (std::ranges::any_of(addresses, is_loopback)) continue;
+    if (std::ranges::any_of(addresses, is_local)) continue;
+    return &*std::ranges::find(config.members, host, &Member::peer_host);
+  }
+  return nullptr;
+}
+
+// "10.0.0.1:7001", or "10.0.0.1:7001 (kv1)".
+std::string describe(const std::string& given, const std::string& bound, uint16_t port) {
+  return format_host_port(bound, port) + (given == bound ? "" : fmt::format(" ({})", given));
+}
+
+// Debian, for one, writes "127.0.1.1 NAME" into the hosts file of a machine called NAME.
+std::string advice_for(const std::string& given) {
+  if (names_loopback(given)) return kLoopbackAdvice;
+  return fmt::format("{}, or correct the line for {} in /etc/hosts", kLoopbackAdvice, given);
+}
+
+}  // namespace
+
+std::expected<BindHosts, std::string> find_bind_hosts(const Config& config) {
+  BindHosts hosts{.client = config.listen_host,
+                  .single = config.single_host,
+                  .peer = config.peer_host,
+                  .http = config.http_host};
+  const auto found = look_up_all({hosts.client, hosts.single, hosts.peer, hosts.http});
+  for (std::string* host : {&hosts.client, &hosts.single, &hosts.peer, &hosts.http}) {
+    if (found.contains(*host)) *host = numeric_host(found.at(*host).front());
+  }
+  const Member* const remote = names_loopback(hosts.peer) ? remote_member(config) : nullptr;
+  if (remote == nullptr) return hosts;
+  return std::unexpected(fmt::format(
+      "this node would listen for peers on {}, a loopback address, but node {} at {} is on "
+      "another machine. Other machines can't connect. {}",
+      describe(config.peer_host, hosts.peer, config.peer_port), remote->id, remote->peer_host,
+      advice_for(config.peer_host)));
+}
+
+void log_bind_hosts(const Config& config, const BindHosts& bound, size_t members) {
+  LOG(INFO) << "node " << config.node_id << " of " << members << " serves clients on "
+            << describe(config.listen_host, bound.client, config.listen_port) << ", peers on "
+            << describe(config.peer_host, bound.peer, config.peer_port);
+  if (!bound.single.empty()) {
+    LOG(INFO) << "clients of one address are served on "
+              << describe(config.single_host, bound.single, config.single_port);
+  }
+  const std::map<std::string, std::string> by_name = {{config.listen_host, bound.client},
+                                                      {config.single_host, bound.single},
+                                                      {config.peer_host, bound.peer}};
+  for (const auto& [name, address] : by_name) {
+    if (names_loopback(name) || !names_loopback(address)) continue;
+    LOG(WARNING) << name << " is the loopback address " << address
+                 << " here. Other machines can't connect. " << advice_for(name);
+  }
+}
+
+}  // namespace raftkv::server

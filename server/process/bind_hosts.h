@@ -1,0 +1,26 @@
+// The addresses on which a node listens, found once at its start.
+#pragma once
+
+#include <expected>
+#include <string>
+
+#include "server/settings/config.h"
+
+namespace raftkv::server {
+
+// In numbers. A host that is empty or can't be resolved stays as it is, for its port to deal with.
+struct BindHosts {
+  std::string client;
+  std::string single;
+  std::string peer;
+  std::string http;
+};
+
+// Blocks for the lookups, which run in parallel. Fails if the peer port would be on the loopback
+// interface although a member is on another machine. The error is one line for the operator.
+std::expected<BindHosts, std::string> find_bind_hosts(const Config& config);
+
+// Logs where the node listens, and warns if a host name has led to the loopback interface.
+void log_bind_hosts(const Config& config, const BindHosts& bound, size_t members);
+
+}  // namespace raftkv::server
