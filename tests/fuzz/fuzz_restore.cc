@@ -95,6 +95,8 @@ const std::map<Type, Family> kFamilies = {
        "XCLAIM k g d 1 1-1 2-0",
        "XCLAIM k g d 0 3-0 FORCE",
        "XAUTOCLAIM k g d 1 0",
+       "XGROUP SETID k g 3 ENTRIESREAD 9223372036854775807",
+       "XSETID k 18446744073709551615-0 ENTRIESADDED 9223372036854775807",
        "XGROUP DELCONSUMER k g c",
        "XGROUP DESTROY k g"}}},
 };
@@ -186,6 +188,17 @@ std::vector<std::string> seeds() {
         if (!dump.empty()) payloads.push_back(dump.substr(0, dump.size() - storage::kFooterBytes));
       }
     }
+  }
+  // Times that no command can store.
+  const auto bytes_of = [](int64_t number) {
+    return std::string(reinterpret_cast<const char*>(&number), sizeof number);
+  };
+  for (std::string payload : std::vector(payloads)) {
+    if (!payload.contains(bytes_of(kNow))) continue;
+    for (size_t at; (at = payload.find(bytes_of(kNow))) != std::string::npos;) {
+      payload.replace(at, sizeof kNow, bytes_of(INT64_MIN));
+    }
+    payloads.push_back(payload);
   }
   char choice = 0;
   for (std::string& payload : payloads) {

@@ -112,22 +112,16 @@ bool repeats_too_much(const Stream& stream, std::vector<StreamId> ids) {
   return repeats.too_many();
 }
 
-bool is_idle(const StreamGroups::Delivery& delivery, data::TimeMs now, uint64_t min_idle_ms) {
-  return min_idle_ms == 0 ||
-         (now >= delivery.time_ms && static_cast<uint64_t>(now - delivery.time_ms) >= min_idle_ms);
-}
-
 // Gives the entry to the consumer args[3], if the terms allow it.
 void claim_entry(DataContext& context, Stream::Editor& stream, uint64_t group, StreamId id,
                  const Terms& terms, Outcome& outcome) {
-  const data::TimeMs now = context.clock.now;
   StreamGroups::Editor groups = stream.groups();
   const auto delivery = groups.delivery(group, id);
   if (!stream.find(id)) {
     if (groups.acknowledge(group, id)) outcome.deleted.push_back(id);
     return;
   }
-  if (delivery ? !is_idle(*delivery, now, terms.min_idle_ms) : !terms.force) return;
+  if (delivery ? !is_idle(context, *delivery, terms.min_idle_ms) : !terms.force) return;
   // An entry that was not pending counts as delivered once before, as in Redis.
   const uint64_t before = delivery ? delivery->count : 1;
   const uint64_t count = terms.count.value_or(before + (terms.only_ids ? 0 : 1));

@@ -44,7 +44,8 @@ uint64_t see_consumer(DataContext& context, StreamGroups::Editor& groups, uint64
 }
 
 int64_t idle_ms(const DataContext& context, int64_t since_ms) {
-  return std::max<int64_t>(context.clock.now - since_ms, 0);
+  // RESTORE accepts any time, so the plain difference could overflow.
+  return context.clock.now - std::clamp<int64_t>(since_ms, 0, context.clock.now);
 }
 
 Growth growth_of_delivering(const GrowthFacts& facts, std::string_view key, uint64_t entries) {

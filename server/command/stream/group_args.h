@@ -37,6 +37,10 @@ uint64_t see_consumer(DataContext& context, StreamGroups::Editor& groups, uint64
 
 // The time that has passed since `since_ms`, by the log's clock; never negative.
 int64_t idle_ms(const DataContext& context, int64_t since_ms);
+inline bool is_idle(const DataContext& context, const StreamGroups::Delivery& delivery,
+                    uint64_t min_idle_ms) {
+  return static_cast<uint64_t>(idle_ms(context, delivery.time_ms)) >= min_idle_ms;
+}
 
 // The memory that an entry takes at most when it becomes pending or is delivered again.
 inline constexpr size_t kPendingBytes = 192;

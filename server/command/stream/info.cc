@@ -30,11 +30,12 @@ void reply_entries_read(DataContext& context, const StreamGroups::Group& group) 
 // How many entries the group has not read yet, if that is known.
 std::optional<int64_t> lag_of(const Stream& stream, const StreamGroups::Group& group) {
   const Stream::Extent extent = stream.extent();
-  const auto added = static_cast<int64_t>(extent.head.entries_added);
+  const uint64_t added = extent.head.entries_added;
   if (added == 0) return 0;
   const bool known = group.entries_read != -1 && !extent.is_fragmented_from(group.last_id);
   const int64_t read = known ? group.entries_read : extent.entries_added_at(group.last_id);
-  return read == -1 ? std::nullopt : std::optional(added - read);
+  if (read == -1) return std::nullopt;
+  return static_cast<int64_t>(added - static_cast<uint64_t>(read));
 }
 
 void reply_lag(DataContext& context, const Stream& stream, const StreamGroups::Group& group) {

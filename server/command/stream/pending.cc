@@ -80,8 +80,7 @@ void reply_pending_range(DataContext& context, const StreamGroups& groups, uint6
   std::vector<std::pair<StreamId, StreamGroups::Delivery>> found;
   for (; found.size() != range.count && entry && entry.id() <= range.last; entry.next()) {
     const StreamGroups::Delivery delivery = entry.delivery();
-    const int64_t idle = context.clock.now - delivery.time_ms;
-    if (range.min_idle_ms != 0 && idle < static_cast<int64_t>(range.min_idle_ms)) continue;
+    if (!is_idle(context, delivery, range.min_idle_ms)) continue;
     found.emplace_back(entry.id(), delivery);
   }
   const resp::ReplyBuffer::Place before = context.reply.buffer().end();

@@ -120,7 +120,8 @@ std::optional<std::vector<Part>> parts_or_reply(DataContext& context, const Read
 // Updates the group after it has read one more entry.
 void advance(const Stream::Extent& stream, StreamGroups::Group& group, StreamId id) {
   if (group.entries_read != -1 && !stream.is_fragmented_from(id)) {
-    ++group.entries_read;
+    // Clients can set the counter to any value. It wraps around, as in Redis.
+    group.entries_read = static_cast<int64_t>(static_cast<uint64_t>(group.entries_read) + 1);
   } else if (stream.head.entries_added != 0) {
     group.entries_read = stream.entries_added_at(id);
   }

@@ -61,7 +61,7 @@ int64_t Stream::Extent::entries_added_at(StreamId id) const {
   const auto added = static_cast<int64_t>(head.entries_added);
   if (added == 0 || (size == 0 && id <= head.last_id) || id == head.last_id) return added;
   if (id > head.last_id || id > first_id || is_fragmented_from(first_id)) return -1;
-  return added - static_cast<int64_t>(size) + (id == first_id ? 1 : 0);
+  return static_cast<int64_t>(head.entries_added - size + (id == first_id ? 1 : 0));
 }
 
 // --- writing -----------------------------------------------------------------------------------
