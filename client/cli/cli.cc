@@ -28,8 +28,8 @@ constexpr std::array kCommands = {
           "--watch shows what happens as it happens.",
           make_status_command},
     Entry{"doctor", "what is wrong with the cluster, and what to do",
-          "Asks every node. Ends with 0 if all is well, with 1 if there are findings, and\n"
-          "with 2 if no node could be asked.",
+          "Asks every node. Exits with 0 if all is well or there are only notes, with 1 if\n"
+          "there is a warning or an error, and with 2 if no node could be asked.",
           make_doctor_command},
     Entry{"events", "what has happened to the nodes lately",
           "Elections, members, snapshots, slow disks and the like, of all nodes in one list.",

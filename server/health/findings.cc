@@ -16,8 +16,6 @@ namespace {
 constexpr uint64_t kElectionUs = 3'000'000;
 // A write that waits for this long has met more than a slow disk or a short pause.
 constexpr uint64_t kWriteWaitUs = 3'000'000;
-// Members say something twice a second. One that was silent for less time is heard by this node.
-constexpr uint64_t kHeardUs = 1'500'000;
 
 std::string names(const std::vector<const MemberFacts*>& members) {
   std::vector<uint64_t> ids;
@@ -30,6 +28,11 @@ std::string count(size_t number, bool first_word) {
   std::string word = number < kWords.size() ? kWords[number] : std::to_string(number);
   if (first_word && word[0] >= 'a') word[0] = static_cast<char>(word[0] - 'a' + 'A');
   return word;
+}
+
+bool votes(const ClusterFacts& facts, uint64_t id) {
+  const auto member = std::ranges::find(facts.members, id, &MemberFacts::id);
+  return member != facts.members.end() && member->role != MemberRole::kLearner;
 }
 
 // The voters, and which of them answer.
@@ -56,33 +59,19 @@ struct Quorum {
 // How many nodes may be taken down, whichever they are. `found`: the findings about the members.
 size_t spare_nodes(const ClusterFacts& facts, const Quorum& quorum,
                    const std::vector<Finding>& found) {
-  constexpr std::array<std::string_view, 4> kWaitFor = {"loading", "repairing", "behind", "link"};
+  constexpr std::array<std::string_view, 5> kWaitFor = {"disk-hangs", "loading", "repairing",
+                                                        "behind", "link"};
   for (const Finding& finding : found) {
-    const auto member = std::ranges::find(facts.members, finding.node, &MemberFacts::id);
-    if (member != facts.members.end() && member->role == MemberRole::kLearner) continue;
+    if (finding.node != 0 && !votes(facts, finding.node)) continue;
     if (std::ranges::find(kWaitFor, finding.rule) != kWaitFor.end()) return 0;
   }
   return quorum.storing - std::min(quorum.storing, quorum.majority());
 }
 
-uint64_t shortest_silence_us(const std::vector<const MemberFacts*>& silent) {
+// "n3 has not answered for 12 s": the time is that of the member that was heard last.
+std::string silence(const std::vector<const MemberFacts*>& silent) {
   uint64_t shortest_us = UINT64_MAX;
   for (const MemberFacts* member : silent) shortest_us = std::min(shortest_us, member->silent_us);
-  return shortest_us;
-}
-
-// This node hears one of these members, or is one. The leader does not hear it.
-bool only_leader_misses(const ClusterFacts& facts, const std::vector<const MemberFacts*>& silent) {
-  return facts.leader != 0 && facts.leader != facts.self && shortest_silence_us(silent) < kHeardUs;
-}
-
-// "n3 has not answered for 12 s": the time is that of the member that was heard last.
-std::string silence(const ClusterFacts& facts, const std::vector<const MemberFacts*>& silent) {
-  if (only_leader_misses(facts, silent)) {
-    return fmt::format("{} {} not answer the leader", names(silent),
-                       silent.size() == 1 ? "does" : "do");
-  }
-  const uint64_t shortest_us = shortest_silence_us(silent);
   const std::string error = silent.size() == 1 ? silent[0]->last_error : "";
   return fmt::format("{} {} not answered for {}{}", names(silent),
                      silent.size() == 1 ? "has" : "have", duration_text(shortest_us),
@@ -90,16 +79,28 @@ std::string silence(const ClusterFacts& facts, const std::vector<const MemberFac
 }
 
 Finding no_majority(const ClusterFacts& facts, const Quorum& quorum) {
+  const std::string effect =
+      fmt::format("Nothing can be read or written through {}.", node_name(facts.self));
   const size_t missing = quorum.majority() - quorum.answering;
   std::vector<const MemberFacts*> voters = quorum.silent;
   std::erase_if(voters, [](const MemberFacts* m) { return m->role == MemberRole::kLearner; });
+  // A voter that runs has to be repaired. A forced new cluster beside it would split the data.
+  for (const MemberFacts* voter : voters) {
+    if (auto cause = known_cause(*voter)) {
+      cause->severity = Severity::kError;
+      cause->what = fmt::format("No majority: {} {}", cause->what, effect);
+      return *cause;
+    }
+  }
   const std::string who = missing == voters.size()
                               ? names(voters)
                               : fmt::format("{} of {}", count(missing, false), names(voters));
   return {Severity::kError, "majority", 0,
-          fmt::format("No majority: {}. Nothing can be written through {}.", silence(facts, voters),
-                      node_name(facts.self)),
-          fmt::format("Start {}, or mend the network between the nodes.", who)};
+          fmt::format("No majority: {}. {}", silence(voters), effect),
+          fmt::format("Start {}, or fix the network between the nodes. Only if a majority is "
+                      "permanently lost: raftkv-server --force_new_cluster, which can lose "
+                      "acknowledged writes (docs/operations.md).",
+                      who)};
 }
 
 // Other members follow a leader that this node does not hear. Nothing if there is none.
@@ -114,10 +115,10 @@ std::optional<Finding> cut_off(const ClusterFacts& facts) {
   const std::string leader = node_name(follower->told->leader);
   return Finding{
       Severity::kWarning, "cut-off", facts.self,
-      fmt::format("{} has not heard the leader, {}, for {}. Nothing can be written "
-                  "through {}.",
+      fmt::format("{} has not heard the leader, {}, for {}. Nothing can be read or "
+                  "written through {}.",
                   self, leader, duration_text(facts.leaderless_us), self),
-      fmt::format("Mend the network between {} and {}. The other nodes go on.", self, leader)};
+      fmt::format("Fix the network between {} and {}. The other nodes go on.", self, leader)};
 }
 
 // The leader answers, and its writes do not get through.
@@ -154,16 +155,39 @@ std::optional<Finding> waiting_writes(const ClusterFacts& facts) {
                         node_names(behind), behind.size() == 1 ? "has" : "have")};
 }
 
-Finding no_leader(const ClusterFacts& facts) {
-  if (facts.leaderless_us < kElectionUs) {
+// Removes the finding that explains why the voters elect nobody from `found`, and returns it.
+std::optional<Finding> take_cause_of_no_leader(const ClusterFacts& facts, const Quorum& quorum,
+                                               std::vector<Finding>& found) {
+  const auto of_voter = [&facts](std::string_view rule) {
+    return
+        [&facts, rule](const Finding& one) { return one.rule == rule && votes(facts, one.node); };
+  };
+  const auto loading = static_cast<size_t>(std::ranges::count_if(found, of_voter("loading")));
+  const bool all_load = loading == quorum.answering;
+  const auto at = std::ranges::find_if(found, of_voter(all_load ? "loading" : "disk-hangs"));
+  if (at == found.end()) return std::nullopt;
+  Finding cause = std::move(*at);
+  found.erase(at);
+  if (all_load) cause.advice = "Wait: INFO persistence on that node shows the progress.";
+  return cause;
+}
+
+Finding no_leader(const ClusterFacts& facts, const Quorum& quorum, std::vector<Finding>& found) {
+  const bool lasts = facts.leaderless_us >= kElectionUs;
+  if (auto cause = take_cause_of_no_leader(facts, quorum, found)) {
+    if (lasts) cause->severity = Severity::kError;
+    cause->what += " There is no leader, so nothing can be read or written.";
+    return *cause;
+  }
+  if (!lasts) {
     return {Severity::kWarning, "leader", 0, "The nodes are electing a leader.",
             "Nothing is to be done: that takes about a second."};
   }
-  return {Severity::kError, "leader", 0,
-          fmt::format("No leader for {}, although a majority answers. Nothing can be written.",
-                      duration_text(facts.leaderless_us)),
-          "Look at the events and logs of the nodes: a disk may hang, or the network may lose what "
-          "they send."};
+  return {
+      Severity::kError, "leader", 0,
+      fmt::format("No leader for {}, although a majority answers. Nothing can be read or written.",
+                  duration_text(facts.leaderless_us)),
+      "Look at the events and logs of the nodes: the network may lose what they send."};
 }
 
 std::string may_fail(size_t spare) {
@@ -171,36 +195,37 @@ std::string may_fail(size_t spare) {
   return fmt::format("{} more may be taken down.", count(spare, true));
 }
 
-Finding silent_members(const ClusterFacts& facts, const Quorum& quorum, size_t spare) {
-  const bool heard = only_leader_misses(facts, quorum.silent);
-  const std::string start = quorum.silent.size() == 1 ? node_name(quorum.silent[0]->id) : "them";
-  return {Severity::kWarning, "silent", quorum.silent.size() == 1 ? quorum.silent[0]->id : 0,
-          fmt::format("{}. {} leads, {} of {} nodes answer. {}", silence(facts, quorum.silent),
-                      node_name(facts.leader), facts.members.size() - quorum.silent.size(),
-                      facts.members.size(), may_fail(spare)),
-          heard ? fmt::format("Mend the network between {} and {}.", names(quorum.silent),
-                              node_name(facts.leader))
-                : fmt::format(
-                      "Start {} again. A node that is lost for ever: raftkv-cli members replace.",
-                      start)};
-}
-
-// Of a cluster that has a leader, and whose members all answer.
-std::string standing(const ClusterFacts& facts, size_t spare) {
+// Of a cluster that has a leader and a quorum.
+std::string standing(const ClusterFacts& facts, const Quorum& quorum, size_t spare) {
   if (facts.members.size() == 1) {
     return fmt::format("{} serves alone, and may not be taken down.", node_name(facts.self));
   }
-  return fmt::format("{} leads, {} of {} nodes answer. {} may be taken down.",
-                     node_name(facts.leader), facts.members.size(), facts.members.size(),
-                     count(spare, true));
+  return fmt::format("{} leads, {} of {} {} answer. {}", node_name(facts.leader), quorum.answering,
+                     quorum.voters, quorum.voters == facts.members.size() ? "nodes" : "voters",
+                     quorum.answering < quorum.voters
+                         ? may_fail(spare)
+                         : fmt::format("{} may be taken down.", count(spare, true)));
 }
 
-// Nothing if there is a leader, and all members answer.
-std::optional<Finding> missing(const ClusterFacts& facts, const Quorum& quorum, size_t spare) {
+// One finding for each member that does not answer. Learners come first, because a voter that is
+// being replaced is expected to be down, and the replacement waits for the learner.
+std::vector<Finding> missing_members(const ClusterFacts& facts, const Quorum& quorum) {
+  std::vector<Finding> found;
+  for (const MemberFacts* member : quorum.silent) {
+    found.push_back(known_cause(*member).value_or(silent_member(facts, *member)));
+  }
+  std::ranges::stable_sort(found, {}, [&facts](const Finding& one) {
+    return std::pair(one.rule == "silent", votes(facts, one.node));
+  });
+  return found;
+}
+
+// Nothing if this node has a leader, and that has a quorum.
+std::optional<Finding> outage(const ClusterFacts& facts, const Quorum& quorum,
+                              std::vector<Finding>& found) {
   if (auto self = cut_off(facts)) return self;
   if (!quorum.there()) return no_majority(facts, quorum);
-  if (facts.leader == 0) return no_leader(facts);
-  if (!quorum.silent.empty()) return silent_members(facts, quorum, spare);
+  if (facts.leader == 0) return no_leader(facts, quorum, found);
   return std::nullopt;
 }
 
@@ -209,7 +234,8 @@ std::optional<Finding> outside_of_cluster(const ClusterFacts& facts) {
   if (facts.belonging == MembershipState::kWaiting) {
     return Finding{Severity::kWarning, "waiting", facts.self,
                    fmt::format("{} waits to be added to a cluster.", node_name(facts.self)),
-                   "Run raftkv-cli members add; this node's log has the whole line."};
+                   "Run raftkv-cli members add; this node's log has the whole line. If that was "
+                   "done, the leader can't reach this node's peer port."};
   }
   if (facts.belonging == MembershipState::kRemoved) {
     return Finding{
@@ -230,14 +256,16 @@ std::vector<Finding> findings(const ClusterFacts& facts) {
   compare_members(facts, all);
   const Quorum quorum(facts);
   const size_t spare = spare_nodes(facts, quorum, all);
-  const std::optional<Finding> lack = missing(facts, quorum, spare);
-  if (lack) all.insert(all.begin(), *lack);
+  const std::optional<Finding> lack = outage(facts, quorum, all);
+  const std::vector<Finding> first = lack ? std::vector{*lack} : missing_members(facts, quorum);
+  all.insert(all.begin(), first.begin(), first.end());
   std::ranges::stable_sort(all, std::ranges::greater(), &Finding::severity);
   if (all.empty() || all.front().severity < Severity::kWarning) {
-    all.insert(all.begin(), {Severity::kGood, "well", 0, "All is well: " + standing(facts, spare)});
+    all.insert(all.begin(),
+               {Severity::kGood, "well", 0, "All is well: " + standing(facts, quorum, spare)});
   } else if (!lack && all.front().severity == Severity::kWarning) {
     // A warning may stay for months. After an error, the text must not suggest taking a node down.
-    all.front().what += " " + standing(facts, spare);
+    all.front().what += " " + standing(facts, quorum, spare);
   }
   return all;
 }

@@ -40,8 +40,8 @@ struct ClusterFacts {
 };
 
 // The most severe finding comes first, and there is always at least one. The first says whether all
-// is well. Unless it is an error, it also names the leader and the missing nodes, and says whether
-// a node may be taken down.
+// is well. Unless it is an error, it also names the leader, and says whether a node may be taken
+// down. Where the cause of a problem is known, its symptoms have no findings of their own.
 std::vector<Finding> findings(const ClusterFacts& facts);
 
 }  // namespace raftkv::server

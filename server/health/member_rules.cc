@@ -107,7 +107,9 @@ std::string distance_text(const MemberFacts& member) {
 void judge_member(const ClusterFacts& facts, const MemberFacts& member, std::vector<Finding>& all) {
   if (!member.answers) return;
   const std::string who = node_name(member.id);
-  if (member.told && member.told->loading) {
+  if (auto disk = hanging_disk(member)) {
+    all.push_back(std::move(*disk));
+  } else if (member.told && member.told->loading) {
     all.push_back({Severity::kWarning, "loading", member.id,
                    fmt::format("{} is loading its data.", who),
                    "Wait with other nodes until it is done."});

@@ -90,7 +90,7 @@ Monitor::Monitor(Host& host, const ProcessFacts& process, std::string http, Send
     : host_(host), process_(process), http_(std::move(http)), send_(std::move(send)) {}
 
 void Monitor::tick(uint64_t now_us) {
-  if (now_us_ == 0) led_us_ = now_us;
+  if (now_us_ == 0) led_us_ = disk_progress_us_ = now_us;
   now_us_ = now_us;
   look_for_leader();
   const uint64_t second = host_.wall_us() / 1'000'000;
@@ -98,6 +98,7 @@ void Monitor::tick(uint64_t now_us) {
   if (!again) own_ = measure();
   note_followers();
   note_unheard();
+  note_disk_wait();
   tell_others();
   if (again) return;
   // A clock that was set back would have the page draw lines to the left.
@@ -195,6 +196,13 @@ void Monitor::note_unheard() {
     missed_since_us_[follower.id] = since_us;
     if (now_us_ - since_us >= kUnheardUs) own_.unheard.push_back(follower.id);
   }
+}
+
+void Monitor::note_disk_wait() {
+  const raft::Status status = host_.raft_status();
+  const bool progressed = std::exchange(durable_index_, status.durable) != status.durable;
+  if (progressed || status.durable >= status.last) disk_progress_us_ = now_us_;
+  own_.disk_wait_us = now_us_ - disk_progress_us_;
 }
 
 // For how long the leader's oldest write has waited to be applied. It may be a second more, because
@@ -305,6 +313,7 @@ MemberFacts Monitor::member_facts(const Member& member, const raft::Status& stat
   }
   if (member.id == host_.self_id()) {
     facts.told = own_;
+    facts.told->loading = host_.loading();  // also before the first measurement
     // Messages may get through in one direction only.
     facts.answers = heard_by_leader || member.id == status.leader;
     facts.behind_s = behind_s(own_.applied);

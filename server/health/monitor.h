@@ -48,6 +48,7 @@ class Monitor {
   NodeFacts measure();
   void note_followers();
   void note_unheard();
+  void note_disk_wait();
   uint64_t write_wait_us(const raft::Status& status);
   bool lacks_memory();
   void tell_others();
@@ -79,6 +80,8 @@ class Monitor {
   // The last entry of the log at `awaited_since_us_`. Once it is applied, the next one is chosen.
   uint64_t awaited_index_ = 0;
   uint64_t awaited_since_us_ = 0;
+  uint64_t durable_index_ = 0;
+  uint64_t disk_progress_us_ = 0;  // when the disk last finished a write, or had none to do
   uint64_t memory_errors_ = 0;     // errors with the code OOM
   uint64_t memory_lacked_us_ = 0;  // when there was a new one, 0: never
 

@@ -50,6 +50,7 @@ enum FactTag : uint8_t {
   kLongScript,
   kUnheard,
   kProxyError,
+  kDiskWait,
 };
 
 struct NumberField {
@@ -79,6 +80,7 @@ constexpr NumberField kNumbers[] = {
     {kClientsFit, &NodeFacts::clients_fit},
     {kLeader, &NodeFacts::leader},
     {kWriteWait, &NodeFacts::write_wait_us},
+    {kDiskWait, &NodeFacts::disk_wait_us},
 };
 
 std::string encode_followers(const std::vector<NodeFacts::Follower>& followers) {
@@ -166,6 +168,7 @@ std::string encode_node_facts(const NodeFacts& facts) {
   put_field(note, kLongScript, static_cast<uint8_t>(facts.long_script));
   if (!facts.unheard.empty()) put_field(note, kUnheard, encode_ids(facts.unheard));
   if (!facts.proxy_error.empty()) put_field(note, kProxyError, shortened(facts.proxy_error));
+  put_numbers(kDiskWait, kDiskWait);
   return note;
 }
 

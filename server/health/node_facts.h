@@ -59,6 +59,7 @@ struct NodeFacts {
   bool lacks_memory = false;        // it has just refused commands with the error OOM
   bool long_script = false;         // a script has run for seconds
   std::vector<uint64_t> unheard{};  // members that answer its leader, and that it does not hear
+  uint64_t disk_wait_us = 0;        // for how long its disk has had writes and finished none
 
   friend bool operator==(const NodeFacts&, const NodeFacts&) = default;
 };

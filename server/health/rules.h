@@ -1,8 +1,8 @@
-// The rules of findings(), except those about silent members and the leader. Each rule adds its
-// findings to the list.
+// The rules of findings(), except those about the quorum and the leader.
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -14,6 +14,13 @@ namespace raftkv::server {
 void judge_member(const ClusterFacts& facts, const MemberFacts& member, std::vector<Finding>& all);
 // What shows only when the members are looked at together.
 void compare_members(const ClusterFacts& facts, std::vector<Finding>& all);
+
+// Nothing unless the member reports that its disk finishes no write.
+std::optional<Finding> hanging_disk(const MemberFacts& member);
+// Why a member does not answer; nothing if this node can't tell.
+std::optional<Finding> known_cause(const MemberFacts& member);
+// For a member that does not answer, without a known cause.
+Finding silent_member(const ClusterFacts& facts, const MemberFacts& member);
 
 // "n3"
 std::string node_name(uint64_t id);

@@ -24,9 +24,8 @@ constexpr std::string_view kWelcomes = "welcome";
 constexpr std::string_view kRefuses = "refusal";
 
 constexpr std::string_view kNoWords =
-    "it refuses us and does not say why, as two nodes do that have no secret in common: give both "
-    "the "
-    "same --cluster_secret_file (without one, a node takes peers from its own machine only)";
+    "it refuses us and does not say why, as two nodes do that have no secret in common; give both "
+    "the same --cluster_secret_file (without one, a node takes peers from its own machine only)";
 
 std::string new_nonce() {
   std::string nonce(kNonceBytes, '\0');

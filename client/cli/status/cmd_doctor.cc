@@ -38,7 +38,7 @@ std::string json_of(const Diagnosis& diagnosis) {
                         {"what", finding.what},
                         {"advice", finding.advice}});
   }
-  const Json object = {{"well", diagnosis.findings.empty()},
+  const Json object = {{"well", diagnosis.well()},
                        {"summary", diagnosis.summary},
                        {"findings", std::move(findings)}};
   return object.dump(2, ' ', false, Json::error_handler_t::replace) + "\n";
@@ -68,7 +68,7 @@ class DoctorCommand : public CliCommand {
       return kExitNotAsked;
     }
     console.out(common.json ? json_of(*diagnosis) : text_of(*diagnosis));
-    return diagnosis->findings.empty() ? kExitOk : kExitFailed;
+    return diagnosis->well() ? kExitOk : kExitFailed;
   }
 };
 

@@ -54,10 +54,43 @@ std::optional<Finding> cut_off(const NodeStatus& node, const MembersView& view) 
   const MemberView* member = view.find(node.id);
   if (member == nullptr || member->active.value_or(true)) return std::nullopt;
   return Finding{"warning", "cut-off", member->id,
-                 fmt::format("n{} runs and answers clients, but not the leader.", member->id),
-                 fmt::format("Look whether the nodes reach each other's peer ports ({}) and have "
-                             "the same --cluster_secret_file. Its log says why.",
-                             member->peer)};
+                 fmt::format("n{} runs, but is cut off from the leader.", member->id),
+                 fmt::format("Fix the network or the firewall: n{} and the other nodes must reach "
+                             "each other's peer ports (its own is {}).",
+                             member->id, member->peer)};
+}
+
+// The rules that explain why a node is missing. The later one knows more.
+constexpr std::array<std::string_view, 6> kCauses = {"silent", "cut-off",    "hangs",
+                                                     "paused", "disk-hangs", "refused"};
+
+// Its place in kCauses; -1 if it is not there.
+ptrdiff_t insight(const Finding& finding) {
+  const auto* const at = std::ranges::find(kCauses, finding.rule);
+  return at == kCauses.end() ? -1 : at - kCauses.begin();
+}
+
+// Adds a finding unless it is known. A node that is missing keeps one finding, that with the best
+// cause: whatever else is said of it is a symptom, and would come with a contradicting advice.
+void add(std::vector<Finding>& all, Finding finding) {
+  const auto known = std::ranges::find_if(all, [&finding](const Finding& one) {
+    return one.node == finding.node && (one.rule == finding.rule || insight(one) >= 0);
+  });
+  if (known == all.end()) return all.push_back(std::move(finding));
+  if (insight(finding) <= insight(*known)) return;
+  // The leader's text also says how many nodes are left.
+  if (known->rule == "silent") finding.what += " " + known->what;
+  *known = std::move(finding);
+}
+
+// A node without a quorum can't tell whether the others are down. This client can.
+void recognize_partition(const ClusterStatus& status, std::vector<Finding>& all) {
+  const auto majority = std::ranges::find(all, "majority", &Finding::rule);
+  if (majority == all.end() || status.up <= status.members / 2) return;
+  majority->what = fmt::format("{} of {} voters run, but they are cut off from each other. {}",
+                               status.up, status.members, majority->what);
+  majority->advice =
+      "Fix the network or the firewall: the nodes must reach each other's peer ports.";
 }
 
 }  // namespace
@@ -80,29 +113,22 @@ std::optional<Diagnosis> diagnose(const ClusterStatus& status) {
   const NodeStatus* witness = best_witness(status);
   if (witness == nullptr) return std::nullopt;
   std::vector<Finding> all = witness->findings;
-  const auto add = [&all](Finding finding) {
-    const bool known = std::ranges::any_of(all, [&finding](const Finding& one) {
-      return one.rule == finding.rule && one.node == finding.node;
-    });
-    if (!known) all.push_back(std::move(finding));
-  };
+  recognize_partition(status, all);
   if (auto mixed = status.mixed()) all.insert(all.begin(), *std::move(mixed));
   for (const NodeStatus& node : status.nodes) {
+    if (witness->membership) {
+      const MembersView& view = *witness->membership;
+      if (auto seen = node.up() ? cut_off(node, view) : unreachable(node, view)) {
+        add(all, *std::move(seen));
+      }
+    }
     // A node knows more about itself than the others do, above all if they can't hear it.
     for (const Finding& finding : node.findings) {
-      if (finding.node != 0 && finding.node == node.id) add(finding);
+      if (finding.node != 0 && finding.node == node.id) add(all, finding);
     }
-    // CLIENT PAUSE explains why a node does not answer.
-    const bool paused = std::ranges::any_of(
-        all, [&node](const Finding& one) { return one.rule == "paused" && one.node == node.id; });
-    if (!witness->membership || (paused && !node.up())) continue;
-    auto seen =
-        node.up() ? cut_off(node, *witness->membership) : unreachable(node, *witness->membership);
-    if (seen) add(*std::move(seen));
   }
   std::ranges::stable_sort(all, {}, gravity);
   Diagnosis diagnosis;
-  // Notes alone do not make a cluster unwell.
   const auto first =
       std::ranges::find_if(all, [](const Finding& finding) { return finding.severity != "note"; });
   if (first != all.end() && first->severity == "good") diagnosis.summary = first->what;

@@ -13,8 +13,11 @@
 namespace raftkv::client {
 
 struct Diagnosis {
-  std::string summary;            // "All is well: ...", empty if there are findings
-  std::vector<Finding> findings;  // the gravest first
+  std::string summary;            // "All is well: ...", empty unless well()
+  std::vector<Finding> findings;  // the most severe first
+
+  // Notes alone do not make a cluster unwell.
+  bool well() const { return findings.empty() || findings.front().severity == "note"; }
 };
 
 // The node that knows most about the cluster: the leader, else a follower of the newest leader.

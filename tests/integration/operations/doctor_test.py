@@ -1,15 +1,19 @@
 """Clusters that are broken on purpose. `raftkv-cli doctor`, which asks one node, must say what is wrong."""
 
 import contextlib
+import glob
 import http.client
 import json
 import os
+import re
 import secrets
 import shutil
+import signal
+import socket
 import subprocess
 import unittest
 
-from tests.harness.cluster import CLI, ONE_LEADER, TIME_FACTOR, Cluster, main, until
+from tests.harness.cluster import CLI, ONE_LEADER, TIME_FACTOR, Cluster, die_with_parent, main, until
 from tests.integration.storage.disk_full_test import SmallDisks, fill
 
 # All nodes of a test run on one machine, whose disk may be slow.
@@ -22,21 +26,43 @@ def doctor(node, *more):
 
 
 def verdict(node):
-    """By rule and node: the text of each finding, without those that every test has."""
+    """By rule and node: the text and advice of each finding, in order, without those that every test has."""
     result = doctor(node, "--json")
     if result.returncode not in (0, 1):
         raise AssertionError(result.stderr)
     findings = json.loads(result.stdout)["findings"]
-    return {(one["rule"], one["node"]): one["what"] for one in findings if one["rule"] not in USUAL}
+    unusual = [one for one in findings if one["rule"] not in USUAL]
+    return {(one["rule"], one["node"]): f"{one['what']}\n{one['advice']}" for one in unusual}
+
+
+def hang(calls):
+    """The arguments with which strace makes these system calls hang."""
+    return "-e", f"trace={calls}", "-e", f"inject={calls}:delay_enter=120s", "-o", os.devnull
+
+
+def end_tracer(node):
+    with open(f"/proc/{node.process.pid}/status") as status:
+        os.kill(int(re.search(r"TracerPid:\s*([1-9]\d*)", status.read())[1]), signal.SIGKILL)
+
+
+@contextlib.contextmanager
+def background(*command):
+    process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, preexec_fn=die_with_parent)
+    with process:
+        try:
+            yield process
+        finally:
+            process.terminate()
 
 
 class Doctor(unittest.TestCase):
-    def await_finding(self, asked, rule, node=0, seconds=20):
-        """Returns the text of the finding, once that is the only one."""
+    def await_finding(self, asked, rule, node=0, words="", seconds=20):
+        """Returns the text of the finding, once that is the only one and has these words."""
 
         def only():
             found = verdict(asked)
-            return found.get((rule, node)) if len(found) == 1 else None
+            text = found.get((rule, node))
+            return text if text and words in text and len(found) == 1 else None
 
         return until(only, seconds, rule, 0.2)
 
@@ -48,9 +74,10 @@ class Doctor(unittest.TestCase):
             one, other = cluster.followers()
             self.await_peace(other)
             until(lambda: "All voters run on one machine" in doctor(other).stdout, 10, "they share a machine", 0.2)
+            self.assertEqual(doctor(other).returncode, 0, "a note is no alert")
 
             one.kill()
-            self.assertIn("2 of 3 nodes answer", self.await_finding(other, "silent", one.id))
+            self.assertIn("2 of 3 nodes answer", self.await_finding(other, "silent", one.id, f"Start n{one.id} again."))
             self.assertEqual(doctor(other).returncode, 1)
 
             cluster.flags.append("--maxclients=500")
@@ -80,9 +107,73 @@ class Doctor(unittest.TestCase):
                 file.write(secrets.token_hex(32) + "\n")
             lost.start()
             cluster.secret_file = common
-            wanted = {("silent", lost.id), ("cut-off", lost.id)}
             for asked in (leader, lost):
-                until(lambda asked=asked: set(verdict(asked)) == wanted, 20, f"{asked} names {lost}", 0.2)
+                said = self.await_finding(asked, "refused", lost.id)
+                self.assertIn("\nGive both the same --cluster_secret_file", said)
+
+    def test_an_empty_directory_under_an_old_id_is_to_be_replaced(self):
+        with Cluster(nodes=3) as cluster:
+            wiped, other = cluster.followers()
+            self.await_peace(other)
+            wiped.kill()
+            shutil.rmtree(wiped.data_dir)
+            wiped.start()
+            cause, advice = self.await_finding(other, "refused", wiped.id).splitlines()
+            self.assertIn("its data directory was replaced", cause)
+            self.assertIn(f"members replace --id {wiped.id}", advice)
+
+    def test_a_leader_whose_disk_hangs_is_neither_down_nor_cut_off(self):
+        with Cluster(nodes=3) as cluster:
+            leader = cluster.wait_leader()
+            with background("strace", "-f", "-p", str(leader.process.pid), *hang("fdatasync")) as strace:
+                if b"attached" not in strace.stderr.readline():
+                    self.skipTest("this user may not trace processes")
+                with leader.connect() as client:
+                    client.send("SET", "k", "v")
+                    successor = cluster.wait_leader(30, besides=leader)
+                for asked in (successor, leader):
+                    self.await_finding(asked, "disk-hangs", leader.id, f"n{successor.id} leads")
+            self.await_peace(leader)
+
+    def test_a_learner_behind_a_firewall_is_what_keeps_a_replacement_waiting(self):
+        # Like a firewall that drops packets, this port never answers.
+        with Cluster(nodes=3, spare=1) as cluster, socket.create_server(("127.0.0.1", 0)) as firewall:
+            lost, other = cluster.followers()
+            new = cluster.new_node(4)
+            lost.kill()
+            where = ("--client", f"{new.host}:{new.port}", "--peer", "%s:%d" % firewall.getsockname())
+            which = ("--id", str(lost.id), "--new-id", "4")
+            with background(CLI, "members", "replace", "--nodes", cluster.node_list, *which, *where):
+                wanted = [("cut-off", new.id), ("silent", lost.id)]
+                found = until(lambda: list(found := verdict(other)) == wanted and found, 20, "the learner", 0.2)
+            self.assertIn("2 of 3 voters answer", found[wanted[0]])
+            self.assertIn("\nFix the network or the firewall", found[wanted[0]])
+            self.assertIn("unless n4 is replacing it", found[wanted[1]])
+
+    def test_the_only_node_is_not_electing_while_it_loads(self):
+        with Cluster(nodes=1) as cluster:
+            node = cluster.nodes[0]
+            self.assertEqual(cluster.call("SET", "k", "v"), "OK")
+            self.assertEqual(cluster.run_cli("snapshot").returncode, 0)
+            node.terminate()
+            (snapshot,) = glob.glob(f"{node.data_dir}/snapshots/*.rdb")
+            slowly = ["strace", "-D", "-f", "-P", snapshot, *hang("read,pread64"), *node.arguments()]
+            node.arguments = lambda: slowly
+            until(node.start().answers, 20, "it answers")
+            try:
+                self.assertIn("\nWait: INFO persistence", self.await_finding(node, "loading", node.id))
+            finally:
+                end_tracer(node)
+            self.await_peace(node)
+
+    def test_without_a_majority_the_last_resort_is_named(self):
+        with Cluster(nodes=3) as cluster:
+            survivor = cluster.wait_leader()
+            for node in cluster.followers():
+                node.kill()
+            said = self.await_finding(survivor, "majority")
+            self.assertIn("Nothing can be read or written", said)
+            self.assertRegex(said, "\nStart one of .* permanently lost: raftkv-server --force_new_cluster")
 
     def test_followers_that_the_leader_refuses_for_their_clients_are_found_and_not_ready(self):
         def ready(node):

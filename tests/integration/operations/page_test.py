@@ -237,7 +237,7 @@ class Page(PageTestCase):
         # The connections of a paused node stay open, so only its silence shows the failure.
         paused = self.now()
         other.pause()
-        self.await_sentence("error", "No majority", "Nothing can be written", since=paused)
+        self.await_sentence("error", "No majority", "Nothing can be read or written", since=paused)
         self.picture("no-majority")
         self.picture("no-majority-phone", PHONE)
 

@@ -15,11 +15,14 @@ namespace {
 using testing::ElementsAre;
 using testing::HasSubstr;
 using testing::IsEmpty;
+using testing::Not;
+using testing::StartsWith;
 
 const Finding kWell = {"good", "well", 0, "All is well: n1 leads.", ""};
 const Finding kEven = {"note", "even-voters", 0, "4 voters.", "Add one."};
 const Finding kSlow = {"warning", "behind", 2, "n2 is 12 s behind.", "Wait."};
 const Finding kFull = {"error", "disk-full", 3, "The disk of n3 is full.", "Make room."};
+const Finding kSilent = {"warning", "silent", 2, "n2 has not answered.", "Start n2 again."};
 
 // Three members that answer, and have nothing to report. n1 leads.
 struct DiagnosisTest : testing::Test {
@@ -96,6 +99,49 @@ TEST_F(DiagnosisTest, ANodeThatOnlyTheLeaderMissesIsNamed) {
   EXPECT_THAT(diagnose(status)->findings[0].advice, HasSubstr("10.0.0.2:17001"));
 }
 
+TEST_F(DiagnosisTest, ANodeThatRunsIsNotToBeStarted) {
+  node(1).findings = {kSilent};
+  seen(2).active = false;
+  EXPECT_THAT(rules(), ElementsAre("cut-off"));
+  const Finding finding = diagnose(status)->findings.at(0);
+  EXPECT_EQ(finding.what, "n2 runs, but is cut off from the leader. n2 has not answered.");
+  EXPECT_THAT(finding.advice, StartsWith("Fix the network"));
+  lose(2, "no answer in time");
+  EXPECT_THAT(rules(), ElementsAre("hangs"));
+}
+
+TEST_F(DiagnosisTest, ALearnerThatIsCutOffIsNotToBeAddedAgain) {
+  node(1).findings = {kSilent};
+  seen(2).active = false;
+  node(2).findings = {{"warning", "waiting", 2, "n2 waits to be added.", "Run members add."}};
+  EXPECT_THAT(rules(), ElementsAre("cut-off"));
+}
+
+TEST_F(DiagnosisTest, ACauseThatANodeKnowsIsNotBlamedOnTheNetwork) {
+  seen(2).active = false;
+  for (const char* rule : {"disk-hangs", "refused"}) {
+    const Finding cause = {"warning", rule, 2, "The cause.", "The advice."};
+    node(1).findings = {cause};
+    EXPECT_THAT(diagnose(status)->findings, ElementsAre(cause));
+  }
+  node(1).findings = {kSilent};
+  node(2).findings = {{"warning", "disk-hangs", 2, "The disk of n2 hangs.", "Look at it."}};
+  EXPECT_THAT(rules(), ElementsAre("disk-hangs"));
+}
+
+TEST_F(DiagnosisTest, NobodyIsToldToForceANewClusterWhileAMajorityRuns) {
+  node(1).findings = {
+      {"error", "majority", 0, "No majority.", "Start n2, or --force_new_cluster."}};
+  summarize(status);
+  EXPECT_THAT(diagnose(status)->findings.at(0).what, StartsWith("3 of 3 voters run, but"));
+  EXPECT_THAT(diagnose(status)->findings.at(0).advice, Not(HasSubstr("force")));
+  lose(2, "Connection refused");
+  lose(3, "Connection refused");
+  seen(2).active = seen(3).active = false;
+  summarize(status);
+  EXPECT_EQ(diagnose(status)->findings, node(1).findings);
+}
+
 TEST_F(DiagnosisTest, AnotherPasswordAndAWrongAddressAreNamed) {
   lose(2, "WRONGPASS invalid username-password pair or user is disabled.");
   NodeStatus stranger({"10.0.0.9", 7001});
@@ -159,6 +205,10 @@ TEST(CliDoctor, TellsScriptsByItsExitCode) {
   CliRun run = cli({"doctor", "--nodes", address});
   EXPECT_EQ(run.exit_code, 0);
   EXPECT_EQ(run.out, "All is well: n1 leads.\n");
+  node.answer_with(judging({kWell, kEven}));
+  run = cli({"doctor", "--nodes", address});
+  EXPECT_EQ(run.exit_code, 0);
+  EXPECT_EQ(run.out, "All is well: n1 leads.\n\nnote: 4 voters.\nAdd one.\n");
   node.answer_with(judging({kSlow, kEven}));
   run = cli({"doctor", "--nodes", address});
   EXPECT_EQ(run.exit_code, 1);
@@ -174,7 +224,7 @@ TEST(CliDoctor, HasTheSameAsJson) {
   const FakeNode node(judging({kWell, kEven}));
   const CliRun run = cli({"doctor", "--json", "--nodes", node.address().to_string()});
   const auto json = nlohmann::json::parse(run.out);
-  EXPECT_EQ(json["well"], false);
+  EXPECT_EQ(json["well"], true);
   EXPECT_EQ(json["findings"].size(), 1);
   EXPECT_EQ(json["findings"][0]["rule"], "even-voters");
 }

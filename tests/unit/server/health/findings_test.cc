@@ -10,6 +10,7 @@ using testing::ElementsAre;
 using testing::Field;
 using testing::HasSubstr;
 using testing::SizeIs;
+using testing::StartsWith;
 
 // The facts about a cluster of so many voters, as its leader, node 1, sees them.
 ClusterFacts cluster_of(uint64_t nodes) {
@@ -46,7 +47,6 @@ TEST(Findings, ASilentNodeIsNamedAndWhatMayStillFail) {
   EXPECT_EQ(first(facts).what,
             "n3 has not answered for 12 s. n1 leads, 2 of 3 nodes answer. No other node may be "
             "taken down.");
-  EXPECT_THAT(first(facts).advice, HasSubstr("Start n3 again."));
   facts = cluster_of(5);
   silence(facts, {2}, 300);
   EXPECT_EQ(first(facts).what,
@@ -59,10 +59,11 @@ TEST(Findings, WithoutAMajorityItSaysWhomToStart) {
   facts.leader = 0;
   silence(facts, {2, 3});
   EXPECT_EQ(first(facts).severity, Severity::kError);
-  EXPECT_EQ(
-      first(facts).what,
-      "No majority: n2 and n3 have not answered for 12 s. Nothing can be written through n1.");
-  EXPECT_THAT(first(facts).advice, HasSubstr("Start one of n2 and n3"));
+  EXPECT_EQ(first(facts).what,
+            "No majority: n2 and n3 have not answered for 12 s. Nothing can be read or written "
+            "through n1.");
+  EXPECT_THAT(first(facts).advice, StartsWith("Start one of n2 and n3"));
+  EXPECT_THAT(first(facts).advice, HasSubstr("--force_new_cluster"));
   // A leader that has not noticed this yet can't write either.
   facts.leader = 1;
   EXPECT_THAT(first(facts).what, HasSubstr("No majority"));
@@ -90,7 +91,7 @@ TEST(Findings, ANodeThatAloneHearsNoLeaderDoesNotSpeakForTheOthers) {
   facts.members[2].told->leader = 2;
   EXPECT_EQ(first(facts).severity, Severity::kWarning);
   EXPECT_EQ(first(facts).what,
-            "n1 has not heard the leader, n2, for 7 s. Nothing can be written through n1.");
+            "n1 has not heard the leader, n2, for 7 s. Nothing can be read or written through n1.");
   facts.members[2].told->leader = 0;
   EXPECT_THAT(first(facts).what, HasSubstr("No leader for 7 s"));
 }
@@ -102,7 +103,7 @@ TEST(Findings, ANodeThatOnlyTheLeaderMissesIsMissing) {
   EXPECT_EQ(first(facts).what,
             "n3 does not answer the leader. n2 leads, 2 of 3 nodes answer. No other node may be "
             "taken down.");
-  EXPECT_EQ(first(facts).advice, "Mend the network between n3 and n2.");
+  EXPECT_EQ(first(facts).advice, "Fix the network between n3 and n2.");
 }
 
 TEST(Findings, AllIsNotWellWhileWritesWait) {
@@ -166,7 +167,80 @@ TEST(Findings, LearnersDoNotCount) {
   facts.members[3].role = MemberRole::kLearner;
   EXPECT_THAT(first(facts).what, HasSubstr("One may be taken down."));
   silence(facts, {4});
-  EXPECT_THAT(first(facts).what, HasSubstr("One more may be taken down."));
+  EXPECT_EQ(first(facts).what,
+            "n4, a learner, has not answered for 12 s. n1 leads, 3 of 3 voters answer. One may be "
+            "taken down.");
+}
+
+TEST(Findings, AReplacementWaitsForTheLearnerAndNotForTheOldVoter) {
+  ClusterFacts facts = cluster_of(4);
+  facts.members[3].role = MemberRole::kLearner;
+  silence(facts, {3, 4});
+  facts.members[2].last_error = "connection refused";
+  const auto all = findings(facts);
+  ASSERT_THAT(all, SizeIs(2));
+  EXPECT_THAT(all[0].what,
+              StartsWith("n4, a learner, has not answered for 12 s. n1 leads, 2 of 3"));
+  EXPECT_EQ(all[1].advice, "Start n3 again, unless n4 is replacing it.");
+}
+
+TEST(Findings, OnlyANodeThatIsKnownToBeDownIsSimplyStarted) {
+  ClusterFacts facts = cluster_of(3);
+  silence(facts, {3});
+  facts.members[2].last_error = "connection refused";
+  EXPECT_THAT(first(facts).advice, StartsWith("Start n3 again."));
+  facts.members[2].last_error = "no connection in time";
+  EXPECT_THAT(first(facts).advice, StartsWith("If n3 runs, fix the network"));
+}
+
+TEST(Findings, ADiskThatHangsIsTheCauseWhateverFollowsFromIt) {
+  ClusterFacts facts = cluster_of(3);
+  facts.members[2].told->disk_wait_us = 6'000'000;
+  const auto only_the_disk = ElementsAre(
+      Field(&Finding::what, HasSubstr("The disk of n3 hangs: it has finished no write for 6 s.")));
+  facts.members[2].behind_s = 42;
+  EXPECT_THAT(findings(facts), only_the_disk);
+  EXPECT_THAT(first(facts).what, HasSubstr("None may be taken down."));
+  facts.leader = 0;
+  EXPECT_THAT(findings(facts), only_the_disk) << "it has stepped down";
+  facts.leader = 1;
+  silence(facts, {3}, 0);
+  EXPECT_THAT(findings(facts), only_the_disk)
+      << "it can't store the new term, so it does not reply";
+  silence(facts, {3}, 12);
+  EXPECT_EQ(first(facts).rule, "silent") << "its last report is out of date";
+}
+
+TEST(Findings, AFailedHandshakeHasItsOwnAdvice) {
+  ClusterFacts facts = cluster_of(3);
+  silence(facts, {3});
+  facts.members[2].last_error = "we refuse it: its data directory was replaced. Replace the node";
+  EXPECT_THAT(first(facts).what, StartsWith("n3 runs, but the handshake with it fails (we refuse "
+                                            "it: its data directory was replaced). n1 leads"));
+  EXPECT_EQ(first(facts).advice, "Replace the node.");
+  facts.members[2].last_error = "it refuses us: two nodes claim the id 1";
+  EXPECT_THAT(first(facts).advice, StartsWith("Correct that"));
+  facts.members[2].last_error = "it refuses us: another secret; give both the same";
+  silence(facts, {2});
+  EXPECT_THAT(first(facts).what, StartsWith("No majority: n3 runs, but"));
+  EXPECT_EQ(first(facts).advice, "Give both the same.");
+}
+
+TEST(Findings, ANodeThatLoadsIsNotElecting) {
+  ClusterFacts facts = cluster_of(1);
+  facts.leader = 0;
+  facts.members[0].told->loading = true;
+  for (const uint64_t seconds : {0, 40}) {
+    facts.leaderless_us = seconds * 1'000'000;
+    EXPECT_THAT(findings(facts), SizeIs(1));
+    EXPECT_EQ(first(facts).what,
+              "n1 is loading its data. There is no leader, so nothing can be read or written.");
+    EXPECT_THAT(first(facts).advice, StartsWith("Wait: INFO persistence"));
+  }
+  facts = cluster_of(3);
+  facts.leader = 0;
+  facts.members[0].told->loading = true;
+  EXPECT_EQ(first(facts).rule, "leader") << "the others can be elected";
 }
 
 TEST(Findings, WhoeverIsNoMemberHearsOnlyThat) {
@@ -402,7 +476,8 @@ TEST(NodeFacts, SurviveTheirJourney) {
                         .pauses_writes = true,
                         .lacks_memory = true,
                         .long_script = true,
-                        .unheard = {24, 25}};
+                        .unheard = {24, 25},
+                        .disk_wait_us = 26};
   const std::string note = encode_node_facts(facts);
   EXPECT_EQ(decode_node_facts(note), facts);
   // Another kind of message, and one that is cut off.

@@ -1,0 +1,89 @@
+// Why a member does not answer. A crash, a partition, a refused handshake and a disk that hangs all
+// look the same to Raft, but each needs another action.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cctype>
+
+#include "server/health/rules.h"
+
+namespace raftkv::server {
+
+namespace {
+
+// Members send their facts twice a second. One that was silent for less time is heard by this node.
+constexpr uint64_t kHeardUs = 1'500'000;
+// Below the default of --disk_stall_ms, so that the cause is known when a leader steps down.
+constexpr uint64_t kDiskHangsUs = 1'500'000;
+
+// The link's error has the reason, and most have an advice after it (server/peer/peer_book.cc).
+std::optional<Finding> failed_handshake(const MemberFacts& member) {
+  const std::string_view error = member.last_error;
+  if (!error.starts_with("we refuse it") && !error.starts_with("it refuses us")) {
+    return std::nullopt;
+  }
+  const size_t end = std::min({error.find(". "), error.find("; "), error.size()});
+  std::string advice = end + 2 < error.size()
+                           ? fmt::format("{}.", error.substr(end + 2))
+                           : "Correct that; the nodes then connect by themselves.";
+  advice[0] = static_cast<char>(std::toupper(static_cast<unsigned char>(advice[0])));
+  return Finding{Severity::kWarning, "refused", member.id,
+                 fmt::format("{} runs, but the handshake with it fails ({}).", node_name(member.id),
+                             error.substr(0, end)),
+                 std::move(advice)};
+}
+
+// A machine refuses connections to a port on which no process listens.
+bool is_down(const MemberFacts& member) {
+  return member.last_error == "connection refused";
+}
+
+std::string advice_on_silence(const ClusterFacts& facts, const MemberFacts& member) {
+  const std::string who = node_name(member.id);
+  const bool only_leader_misses =
+      facts.leader != 0 && facts.leader != facts.self && member.silent_us < kHeardUs;
+  if (only_leader_misses && !is_down(member)) {
+    return fmt::format("Fix the network between {} and {}.", who, node_name(facts.leader));
+  }
+  const std::string action =
+      is_down(member)
+          ? fmt::format("Start {} again", who)
+          : fmt::format("If {} runs, fix the network to its peer port; otherwise start it", who);
+  if (member.role == MemberRole::kLearner) return action + ".";
+  const auto learner = std::ranges::find(facts.members, MemberRole::kLearner, &MemberFacts::role);
+  if (learner != facts.members.end()) {
+    return fmt::format("{}, unless {} is replacing it.", action, node_name(learner->id));
+  }
+  return action + ". If it is permanently lost: raftkv-cli members replace.";
+}
+
+}  // namespace
+
+std::optional<Finding> hanging_disk(const MemberFacts& member) {
+  if (!member.told || member.silent_us >= kHeardUs) return std::nullopt;
+  // A full disk finishes no write either, and has its own finding.
+  if (member.told->disk_wait_us < kDiskHangsUs || member.told->disk_full) return std::nullopt;
+  return Finding{Severity::kWarning, "disk-hangs", member.id,
+                 fmt::format("The disk of {} hangs: it has finished no write for {}.",
+                             node_name(member.id), duration_text(member.told->disk_wait_us)),
+                 "Look at that disk (dmesg, iostat). The node continues by itself when the write "
+                 "finishes."};
+}
+
+std::optional<Finding> known_cause(const MemberFacts& member) {
+  if (auto disk = hanging_disk(member)) return disk;
+  return failed_handshake(member);
+}
+
+Finding silent_member(const ClusterFacts& facts, const MemberFacts& member) {
+  const std::string who =
+      node_name(member.id) + (member.role == MemberRole::kLearner ? ", a learner," : "");
+  const std::string error = member.last_error.empty() ? "" : " (" + member.last_error + ")";
+  const std::string what = member.silent_us < kHeardUs && !is_down(member)
+                               ? "does not answer the leader"
+                               : "has not answered for " + duration_text(member.silent_us);
+  return {Severity::kWarning, "silent", member.id, fmt::format("{} {}{}.", who, what, error),
+          advice_on_silence(facts, member)};
+}
+
+}  // namespace raftkv::server
