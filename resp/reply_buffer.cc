@@ -18,7 +18,8 @@ void ReplyBuffer::hold(Owner owner, std::string_view bytes) {
 
 void ReplyBuffer::append(ReplyBuffer& other) {
   // A long text is not copied if this buffer can take over the memory of the other one.
-  if (text_.empty() && held_.empty() && other.text_.size() > kKeptTextBytes) {
+  if (text_.empty() && held_.empty() && other.text_.size() > kKeptTextBytes &&
+      kept_max_ == other.kept_max_) {
     std::swap(*this, other);
   }
   if (other.held_.empty()) {
@@ -53,13 +54,14 @@ void ReplyBuffer::clear() {
   if (text_.capacity() > kKeptTextBytes) std::string().swap(text_);
   held_.clear();
   if (held_.capacity() > kKeptHeld) std::vector<Held>().swap(held_);
-  taken_ = first_ = held_bytes_ = 0;
+  taken_ = first_ = held_bytes_ = dropped_ = 0;
 }
 
 void ReplyBuffer::cut_back(Place end) {
   for (size_t i = end.held; i < held_.size(); ++i) held_bytes_ -= held_[i].bytes.size();
   held_.resize(end.held);
   text_.resize(end.text);
+  dropped_ = end.dropped;
 }
 
 void ReplyBuffer::drop_front(size_t bytes) {

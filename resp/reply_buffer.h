@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -13,8 +14,28 @@ namespace raftkv::resp {
 
 class ReplyBuffer {
  public:
+  // A buffer for replies that nobody reads. It keeps enough to tell whether one is an error.
+  static ReplyBuffer unread() {
+    ReplyBuffer buffer;
+    buffer.keep_at_most(256);
+    return buffer;
+  }
+
   // As long as this exists, the bytes of a held string exist and do not change.
   using Owner = std::shared_ptr<const void>;
+
+  // For replies that nobody reads, or that are kept only if they are short: a ReplyWriter drops the
+  // text after the first `bytes`. size() still counts it. Nothing may be taken from such a buffer
+  // once it is truncated(). The limit stays after clear().
+  void keep_at_most(size_t bytes) { kept_max_ = bytes; }
+  bool keeps_all() const { return kept_max_ == SIZE_MAX; }
+  bool truncated() const { return dropped_ != 0; }
+  void drop_excess() {
+    if (text_.size() <= kept_max_) [[likely]]
+      return;
+    dropped_ += text_.size() - kept_max_;
+    text_.resize(kept_max_);
+  }
 
   // The text, without the held strings. Append to it: the new bytes are sent after everything that
   // the buffer has already.
@@ -26,7 +47,7 @@ class ReplyBuffer {
   void append(ReplyBuffer& other);
 
   bool empty() const { return size() == 0; }
-  size_t size() const { return text_.size() - taken_ + held_bytes_; }
+  size_t size() const { return text_.size() - taken_ + held_bytes_ + dropped_; }
   // A copy of the whole content.
   std::string str() const;
   // Empties the buffer. Its memory is kept for the next replies, unless it is large.
@@ -37,8 +58,9 @@ class ReplyBuffer {
   struct Place {
     size_t text = 0;
     size_t held = 0;
+    size_t dropped = 0;
   };
-  Place end() const { return {text_.size(), held_.size()}; }
+  Place end() const { return {text_.size(), held_.size(), dropped_}; }
   void cut_back(Place end);
 
   // --- taking
@@ -68,6 +90,8 @@ class ReplyBuffer {
   std::vector<Held> held_;
   size_t first_ = 0;  // the first held string that is not taken yet
   size_t held_bytes_ = 0;
+  size_t kept_max_ = SIZE_MAX;
+  size_t dropped_ = 0;
 };
 
 template <typename Visit>

@@ -76,16 +76,17 @@ void ReplyWriter::bulk(std::string_view bytes) {
   // Most elements are short, and one resize is faster than three appends.
   constexpr size_t kShortBytes = 99;
   if (bytes.size() <= kShortBytes) {
-    const size_t before = text().size();
-    text().resize_and_overwrite(before + sizeof "$99\r\n\r\n" + bytes.size(),
-                                [&](char* begin, size_t) {
-                                  char* end = begin + before;
-                                  *end++ = '$';
-                                  end = std::to_chars(end, end + 2, bytes.size()).ptr;
-                                  end = std::copy_n("\r\n", 2, end);
-                                  end = std::ranges::copy(bytes, end).out;
-                                  return static_cast<size_t>(std::copy_n("\r\n", 2, end) - begin);
-                                });
+    std::string& out = text();
+    const size_t before = out.size();
+    out.resize_and_overwrite(before + sizeof "$99\r\n\r\n" + bytes.size(),
+                             [&](char* begin, size_t) {
+                               char* end = begin + before;
+                               *end++ = '$';
+                               end = std::to_chars(end, end + 2, bytes.size()).ptr;
+                               end = std::copy_n("\r\n", 2, end);
+                               end = std::ranges::copy(bytes, end).out;
+                               return static_cast<size_t>(std::copy_n("\r\n", 2, end) - begin);
+                             });
     return;
   }
   header('$', static_cast<int64_t>(bytes.size()));

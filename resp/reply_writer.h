@@ -52,7 +52,10 @@ class ReplyWriter {
                 std::string_view bytes);  // format has 3 characters ("txt")
 
  private:
-  std::string& text() { return out_->text(); }
+  std::string& text() {
+    out_->drop_excess();
+    return out_->text();
+  }
   void header(char mark, int64_t number);
 
   ReplyBuffer* out_;

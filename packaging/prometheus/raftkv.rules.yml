@@ -51,6 +51,14 @@ groups:
           summary: "node {{ $labels.peer }} is {{ $value }} log entries behind"
           description: "It is slower than the writes. Look at its disk and its processor."
 
+      - alert: RaftkvClockSkew
+        expr: abs(raftkv_raft_clock_skew_seconds) > 5
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the cluster's time is {{ $value | humanizeDuration }} away from the clock of {{ $labels.instance }}"
+          description: "raftkv-cli doctor tells which of the two is wrong, and what to do."
+
       - alert: RaftkvSlowSyncs
         expr: histogram_quantile(0.99, rate(raftkv_raft_sync_duration_seconds_bucket[5m])) > 0.1
         for: 5m

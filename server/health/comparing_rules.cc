@@ -14,9 +14,10 @@ namespace raftkv::server {
 
 namespace {
 
-// Deadlines follow the leader's clock. After a failover, keys would live longer or shorter by the
-// difference of the clocks. Clocks that NTP sets differ by some milliseconds.
+// Clocks that NTP sets differ by some milliseconds.
 constexpr int64_t kClocksApartUs = 500'000;
+// Steering removes a smaller error of the cluster's time within a minute.
+constexpr int64_t kClusterTimeOffUs = 5'000'000;
 
 // For these settings the leader's value counts: the leader applies it before a command enters the
 // log, or writes it into the log. For all other settings each node uses its own value.
@@ -141,11 +142,12 @@ void compare_clocks(const Members& members, std::vector<Finding>& all) {
   for (const MemberFacts* member : by_clock) {
     const int64_t ahead_us = member->clock_us - right.clock_us;
     if (std::abs(ahead_us) < kClocksApartUs) continue;
-    all.push_back({Severity::kWarning, "clock", member->id,
-                   fmt::format("The clock of {} is {:.1f} s {} that of {}.", node_name(member->id),
-                               static_cast<double>(std::abs(ahead_us)) / 1e6,
-                               ahead_us > 0 ? "ahead of" : "behind", node_name(right.id)),
-                   "Have NTP set the clocks (timedatectl): keys expire by the leader's."});
+    all.push_back(
+        {Severity::kWarning, "clock", member->id,
+         fmt::format("The clock of {} is {:.1f} s {} that of {}.", node_name(member->id),
+                     static_cast<double>(std::abs(ahead_us)) / 1e6,
+                     ahead_us > 0 ? "ahead of" : "behind", node_name(right.id)),
+         "Have NTP set the clocks (timedatectl). The cluster's time follows those of a quorum."});
   }
 }
 
@@ -226,6 +228,33 @@ void judge_memory(const ClusterFacts& facts, const Members& members, std::vector
 
 }  // namespace
 
+// The cluster's time is wrong if a quorum of the voters' wall clocks is far from it, on one side.
+void judge_cluster_time(const ClusterFacts& facts, const Members& members,
+                        std::vector<Finding>& all) {
+  if (facts.clock_skew_us == 0) return;
+  const int64_t sign = facts.clock_skew_us > 0 ? 1 : -1;
+  std::vector<int64_t> distances_us;
+  for (const MemberFacts* member : members) {
+    if (member->role == MemberRole::kVoter && member->told->wall_us != 0)
+      distances_us.push_back(sign * (facts.clock_skew_us - member->clock_us));
+  }
+  const auto quorum = static_cast<size_t>(std::ranges::count(facts.members, MemberRole::kVoter,
+                                                             &MemberFacts::role)) /
+                          2 +
+                      1;
+  if (distances_us.size() < quorum) return;
+  std::ranges::sort(distances_us, std::greater());
+  if (distances_us[quorum - 1] < kClusterTimeOffUs) return;
+  const double off_s = static_cast<double>(distances_us[quorum - 1]) / 1e6;
+  all.push_back({Severity::kWarning, "cluster_time", 0,
+                 fmt::format("The cluster's time is {:.0f} s {} the voters' clocks: EXPIREAT and "
+                             "new stream IDs are off by that much.",
+                             off_s, sign > 0 ? "ahead of" : "behind"),
+                 fmt::format("If these clocks are right, send RAFT.RESETCLOCK CONFIRM to the "
+                             "leader. Otherwise the time catches up within {:.0f} s.",
+                             10 * off_s)});
+}
+
 void compare_members(const ClusterFacts& facts, std::vector<Finding>& all) {
   const Members members = telling(facts);
   if (facts.data_undecided != 0) {
@@ -237,6 +266,7 @@ void compare_members(const ClusterFacts& facts, std::vector<Finding>& all) {
   judge_memory(facts, members, all);
   judge_access(members, all);
   compare_clocks(members, all);
+  judge_cluster_time(facts, members, all);
   compare_settings(members, all);
   judge_voters(facts, all);
   compare_releases(members, all);

@@ -36,6 +36,7 @@ struct ClusterFacts {
   bool changing = false;               // the members are being changed
   uint64_t data_undecided = 0;         // DigestStatus::undecided
   uint64_t now_s = 0;                  // Unix time
+  int64_t clock_skew_us = 0;           // how far the cluster's time is ahead of this node's clock
   std::vector<MemberFacts> members{};  // by id, this node included
 };
 

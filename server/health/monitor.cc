@@ -360,7 +360,8 @@ ClusterFacts Monitor::cluster() const {
                      .leaderless_us = status.leader != 0 ? 0 : now_us_ - led_us_,
                      .changing = membership.joint || !membership.committed,
                      .data_undecided = host_.digest_status().undecided,
-                     .now_s = host_.wall_us() / 1'000'000};
+                     .now_s = host_.wall_us() / 1'000'000,
+                     .clock_skew_us = host_.clock_skew_us()};
   for (const Member& member : host_.members()) {
     facts.members.push_back(member_facts(member, status));
   }

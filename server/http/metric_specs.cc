@@ -121,6 +121,8 @@ constexpr MetricSpec kSpecs[] = {
      "1 if a member answers. Only the leader has this metric.", 1, "peer"},
     // Disk
     {"raft_log_bytes", "raft_log_bytes", kGauge, "Size of the log on the disk."},
+    {"raft_clock_skew_ms", "raft_clock_skew_seconds", kGauge,
+     "How far the cluster's time is ahead of this node's wall clock.", 1e3},
     {"raft_disk_full", "disk_full", kGauge, "1 if the disk has no room for writes."},
     // Digests
     {"raft_digest_checks", "digest_checks_total", kCounter,

@@ -40,10 +40,11 @@ std::expected<SnapshotFileFacts, std::string> Server::snapshot_file() {
   if (newest.index == 0) return SnapshotFileFacts{};
   const auto file = snapshots_->store().open({.term = newest.term, .index = newest.index});
   if (!file) return std::unexpected(file.error());
-  return SnapshotFileFacts{.index = newest.index,
-                           .term = newest.term,
-                           .time_us = newest.time_us,
-                           .bytes = (*file)->size()};
+  return SnapshotFileFacts{
+      .index = newest.index,
+      .term = newest.term,
+      .time_us = newest.time_us - static_cast<uint64_t>(replica_->state().unix_epoch() * 1000),
+      .bytes = (*file)->size()};
 }
 
 SessionFacts Server::sessions() const {

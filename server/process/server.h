@@ -80,6 +80,7 @@ class Server final : public LendingHost,
   EventClasses notified_events() const override { return replica_->state().settings().events; }
   uint64_t applied_index() const override { return replica_->state().applied_index(); }
   uint64_t log_time_us() const override { return replica_->state().log_time_us(); }
+  int64_t clock_skew_us() const override { return replica_->clock_sync().skew_us(); }
   uint64_t snapshot_index() const override { return replica_->snapshot_status().index; }
   SnapshotStatus snapshot_status() const override { return replica_->snapshot_status(); }
   std::optional<LoadFacts> load_facts() const override { return snapshots_->load_facts(); }

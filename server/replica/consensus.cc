@@ -31,7 +31,12 @@ Consensus::Consensus(const ReplicaOptions& options, const raft::RecoveredState& 
 
 void Consensus::set_leading_term(raft::Term term) {
   leading_term_ = term;
-  if (leading()) clock_.advance(monotonic_us_, ports_.now_wall_us(), node_.last_time_us(), true);
+  clock_.steer_by(0);
+  advance_clock();
+}
+
+void Consensus::advance_clock() {
+  clock_.advance(monotonic_us_, node_.last_time_us());
 }
 
 void Consensus::tick_core() {
@@ -41,7 +46,7 @@ void Consensus::tick_core() {
 
 void Consensus::tick() {
   tick_core();
-  clock_.advance(monotonic_us_, ports_.now_wall_us(), node_.last_time_us(), leading());
+  advance_clock();
 }
 
 void Consensus::step(raft::Message message) {
@@ -61,12 +66,12 @@ void Consensus::step(raft::Message message) {
 // Learns the log's time from the leader. As long as this node does not know the time, it accepts
 // that of any node. So a node that has just started learns it from the nodes that elect it.
 void Consensus::hear_time(raft::NodeId from, raft::Term term, uint64_t time_us) {
-  if (time_us == 0 || leading()) return;
-  clock_.advance(monotonic_us_, ports_.now_wall_us(), node_.last_time_us(), false);
+  if (time_us == 0 || (leading() && clock_.known())) return;
+  advance_clock();
   if (from == node_.leader() && term == node_.term()) {
     clock_.hear(time_us, std::exchange(heard_time_in_, term) != term);
   } else if (!clock_.known()) {
-    clock_.hear(time_us, true);
+    clock_.hear(std::max(time_us, node_.last_time_us()), true);
   }
 }
 

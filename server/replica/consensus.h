@@ -8,8 +8,8 @@
 #include <utility>
 
 #include "raft/node.h"
+#include "server/replica/clock/log_clock.h"
 #include "server/replica/digest/digest_codec.h"
-#include "server/replica/log_clock.h"
 #include "server/replica/replica_options.h"
 #include "server/replica/replica_ports.h"
 
@@ -39,11 +39,12 @@ class Consensus {
   }
   void end_turn() { in_turn_ = false; }
   bool in_turn() const { return in_turn_; }
-  // Reads both clocks again.
+  // Reads the monotonic clock again, and advances the log's clock.
   void tick();
   // Gives the core the present monotonic time. This does not advance the log's clock.
   void tick_core();
   raft::MonotonicUs monotonic_us() const { return monotonic_us_; }
+  LogClock& clock() { return clock_; }
   const LogClock& clock() const { return clock_; }
   // The time that this node's entries get when it leads.
   uint64_t log_now_us() const { return clock_.now_us(); }
@@ -59,6 +60,7 @@ class Consensus {
   size_t replicas_with(raft::Index index) const;
 
  private:
+  void advance_clock();
   void hear_time(raft::NodeId from, raft::Term term, uint64_t time_us);
 
   const ReplicaOptions& options_;

@@ -18,6 +18,7 @@ Replica::Replica(ReplicaOptions options, const raft::RecoveredState& recovered,
       skip_(options_.skip_commands),
       consensus_(options_, recovered, reader, ports),
       state_(options_.hash_seed, stats, options_.precise_clock_ns),
+      clock_sync_(consensus_, state_),
       memory_(state_, options_.maxmemory),
       lender_(consensus_, state_, memory_, shares_,
               [this](uint64_t us) { reads_.stood_still(us); }),
@@ -68,6 +69,7 @@ void Replica::follow_election() {
 // A note of an unknown kind comes from a later release. Ignoring it does no harm.
 void Replica::on_side_message(raft::NodeId from, std::string_view note) {
   if (effects_.on_side_message(note) || digests_.on_side_message(from, note)) return;
+  if (clock_sync_.on_side_message(from, note)) return;
   if (const auto skipping = SkipCommand::decode(note)) return skipping_.on_note(from, *skipping);
   const auto limit = MemoryLimits::decode(note);
   if (limit && members_.find(from) != nullptr) memory_.limits().learn(from, *limit);

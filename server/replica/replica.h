@@ -16,6 +16,7 @@
 #include "server/command/inspection/monitors.h"
 #include "server/replica/apply/applier.h"
 #include "server/replica/apply/skipping.h"
+#include "server/replica/clock/clock_sync.h"
 #include "server/replica/session/replication_waits.h"
 #include "server/replica/session/turn_waits.h"
 #include "server/replica/write/proposer.h"
@@ -56,9 +57,11 @@ class Replica {
 
   // Whether this node leads, as far as it knows, and takes commands.
   bool is_leader() const { return consensus_.leading() && node().is_leader(); }
-  // Whether the queues of writes and of reads have room. If not, the session waits.
+  // True if the queues of writes and of reads have room, and the leader has started the log's
+  // clock. If not, the session waits.
   bool accepts_commands() const {
-    return std::max(batches_.waiting_bytes(), reads_.bytes()) < options_.queue_bytes_max;
+    return std::max(batches_.waiting_bytes(), reads_.bytes()) < options_.queue_bytes_max &&
+           (consensus_.clock().known() || node().leader() == 0);
   }
   size_t queued_bytes() const { return batches_.waiting_bytes() + reads_.bytes(); }
   // `arguments` is one payload item. `read_only` transactions don't enter the log. `watched`: the
@@ -74,9 +77,11 @@ class Replica {
   // --- the parts ----------------------------------------------------------------------------
 
   const ReplicaOptions& options() const { return options_; }
+  Consensus& consensus() { return consensus_; }
   const Consensus& consensus() const { return consensus_; }
   StateMachine& state() { return state_; }
   const StateMachine& state() const { return state_; }
+  const ClockSync& clock_sync() const { return clock_sync_; }
   MemoryBudget& memory() { return memory_; }
   const MemoryBudget& memory() const { return memory_; }
   Lender& lender() { return lender_; }
@@ -126,6 +131,7 @@ class Replica {
   SkipCommand skip_;
   Consensus consensus_;
   StateMachine state_;
+  ClockSync clock_sync_;
   MemoryBudget memory_;
   Lender lender_;
   Dataset dataset_;

@@ -30,8 +30,9 @@ bool Replica::end_turn() {
       evictions_.evict_excess();
     proposer_.propose();
   } while (carry_out_ready());
+  clock_sync_.advance();
   const bool more_in_background = work_in_background();
-  effects_.send_invalidations();
+  effects_.end_turn();
   resume_waiting();
   consensus_.end_turn();
   return more_in_background || applier_.more() || reads_.more() || scripts_.more();
@@ -60,6 +61,7 @@ void Replica::begin_leading(raft::Term term) {
   RAFTKV_CHECK(!batches_.pending(), "a new leader has commands of an earlier term waiting");
   leadership_.begin(term);
   memory_.lead_from(node().last_index());
+  clock_sync_.begin_leading();
   // Reads that came before may still wait for the last leader. The commit of this entry confirms
   // them instead.
   if (!reads_.empty()) batches_.force_open();

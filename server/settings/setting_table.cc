@@ -502,6 +502,15 @@ constexpr SettingSpec kSettingSpecs[] = {
      .field = FIELD(replica.snapshots.limits.log_entries),
      .meaning = "Once so many entries were applied since the last snapshot, the node takes the "
                 "next one. 0: only their size matters."},
+    {.name = "snapshot_apply_s",
+     .usual = "30",
+     .unit = "s",
+     .max = 86'400,
+     .scale = 1'000'000,
+     .field = FIELD(replica.snapshots.limits.apply_us),
+     .meaning = "Once the entries since the last snapshot have taken this long to apply, the node "
+                "takes the next one. This bounds the replay at a start. 0, or both settings above "
+                "0: the time does not matter."},
     {.name = "log_tail_entries",
      .usual = "100000",
      .unit = "entries",

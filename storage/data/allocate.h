@@ -3,6 +3,7 @@
 
 #include <bit>
 #include <cstddef>
+#include <cstdint>
 
 namespace raftkv::data {
 
@@ -18,5 +19,8 @@ constexpr size_t good_size(size_t bytes) {
 void* allocate(size_t bytes);
 void* reallocate(void* old, size_t bytes);
 void* allocate_zeroed_lines(size_t bytes);  // aligned to 64 bytes; freed with std::free()
+
+// The bytes that the calling thread has asked these functions for, since it began.
+uint64_t bytes_allocated();
 
 }  // namespace raftkv::data

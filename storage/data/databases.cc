@@ -42,6 +42,7 @@ void Databases::clear() {
 void Databases::replace_contents(Databases&& loaded) {
   hash_seed_ = loaded.hash_seed_;
   count_ = loaded.count_;
+  unix_epoch_ = loaded.unix_epoch_;
   const auto numbers = static_cast<uint32_t>(std::max(all_.size(), loaded.all_.size()));
   for (uint32_t number = 0; number < numbers; ++number) {
     const bool here = number < all_.size() && all_[number] != nullptr;
@@ -60,6 +61,12 @@ void Databases::set_hash_seed(uint64_t hash_seed) {
 size_t Databases::size() const {
   size_t keys = 0;
   for_each([&](uint32_t, const Keyspace& keyspace) { keys += keyspace.size(); });
+  return keys;
+}
+
+size_t Databases::size_with_expiry() const {
+  size_t keys = 0;
+  for_each([&](uint32_t, const Keyspace& keyspace) { keys += keyspace.size_with_expiry(); });
   return keys;
 }
 
@@ -133,6 +140,13 @@ bool Databases::work_slice(size_t steps) {
   return std::ranges::any_of(all_, [steps](const auto& keyspace) {
     return keyspace != nullptr && keyspace->work_slice(steps);
   });
+}
+
+void Databases::free_owed_garbage() {
+  size_t owed = std::exchange(garbage_owed_, 0);
+  for (const auto& keyspace : all_) {
+    if (keyspace != nullptr) owed -= std::min(owed, keyspace->free_garbage(owed));
+  }
 }
 
 void Databases::begin_trial() {

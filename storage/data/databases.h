@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "storage/data/allocate.h"
 #include "storage/data/keyspace.h"
 
 namespace raftkv::data {
@@ -42,14 +43,21 @@ class Databases {
   // Exchanges the contents of two databases. O(1). A cut continues over the keys it began with.
   void swap(uint32_t one, uint32_t other);
   void clear();
-  // See Keyspace::replace_contents(). Also takes over the count.
+  // See Keyspace::replace_contents(). Also takes over the count and the epoch.
   void replace_contents(Databases&& loaded);
+
+  // All times in the dataset are those of the log's clock, which never jumps. This is the time of
+  // that clock at which Unix time is 0: add it to a time from outside, subtract it from a time that
+  // goes out. It is 0 until an operator resets the clock.
+  TimeMs unix_epoch() const { return unix_epoch_; }
+  void set_unix_epoch(TimeMs epoch) { unix_epoch_ = epoch; }
 
   uint64_t hash_seed() const { return hash_seed_; }
   void set_hash_seed(uint64_t hash_seed);  // all must be empty
 
   // --- the sums of all, as Keyspace has them ----------------------------------------------------
   size_t size() const;
+  size_t size_with_expiry() const;
   size_t live_memory() const;
   size_t memory_used() const;
   TimeMs earliest_expiry() const;
@@ -66,6 +74,16 @@ class Databases {
   void abandon_cut(CutKind kind);
   bool cut_may_begin(CutKind kind) const;
   bool work_slice(size_t steps);
+  // Runs write(), and then frees as many bytes of garbage as that has allocated, in any database.
+  // So deleted values never make the process grow, even if there is no time for work_slice(), as in
+  // a replay or within a script.
+  template <typename Write>
+  void run_write(Write write) {
+    const uint64_t before = bytes_allocated();
+    write();
+    garbage_owed_ += bytes_allocated() - before;
+    if (garbage_owed_ >= kGarbageOwedMax) free_owed_garbage();
+  }
 
   // --- trials, as Keyspace has them; swap() is undone as well ------------------------------------
   void begin_trial();
@@ -81,9 +99,15 @@ class Databases {
     return make(number);
   }
   Keyspace& make(uint32_t number) const;
+  void free_owed_garbage();
 
+  // Small writes share one pass over the databases.
+  static constexpr size_t kGarbageOwedMax = size_t{16} << 10;
+
+  size_t garbage_owed_ = 0;
   uint64_t hash_seed_;
   uint32_t count_;
+  TimeMs unix_epoch_ = 0;
   // By number; null: not created yet.
   mutable std::vector<std::unique_ptr<Keyspace>> all_;
   bool trial_runs_ = false;

@@ -48,11 +48,6 @@ class Keyspace::Impl {
 
   // All changes of the contents go through these functions: table, index and byte count agree.
   void add(Entry* entry, uint64_t hash) {
-    // Each insertion also frees a little of what was cleared, for example by FLUSHALL. So a client
-    // can't fill memory faster than the old entries are freed, even if there is no time for that
-    // between turns.
-    if (!cleared.empty()) [[unlikely]]
-      free_cleared(1);
     live->entry_bytes += entry->memory();
     live->expiry.add(entry->expiry(), entry, hash);
     if (watched) [[unlikely]]
@@ -628,6 +623,21 @@ bool Keyspace::work_slice(size_t steps) {
   }
   const bool more = impl_->free_cleared(steps);
   return more || std::ranges::any_of(impl_->cuts, [](const Cut& cut) { return cut.cleans(); });
+}
+
+size_t Keyspace::free_garbage(size_t bytes) {
+  // No more than a step frees: a bucket and its entries, or an inner page.
+  constexpr size_t kStepBytes = 128;
+  size_t freed = 0;
+  while (freed < bytes) {
+    if (!impl_->trash.empty()) {
+      freed += impl_->trash.free_some(1);
+    } else if (!impl_->free_cleared(1)) {
+      break;
+    }
+    freed += kStepBytes;
+  }
+  return freed;
 }
 
 Keyspace::Digest Keyspace::digest(TimeMs now) const {

@@ -20,7 +20,7 @@
 
 namespace raftkv::data {
 
-// Milliseconds since 1970 by the log's clock.
+// Milliseconds by the log's clock; see Databases::unix_epoch().
 using TimeMs = int64_t;
 inline constexpr TimeMs kNoExpiry = -1;
 
@@ -220,6 +220,8 @@ class Keyspace {
   // abandoned cuts. True while there is more to do. (The table needs no such work: it grows and
   // shrinks with the writes, a bucket at a time.)
   bool work_slice(size_t steps);
+  // Frees at least `bytes` of that garbage, or all of it. Returns a lower bound of the bytes freed.
+  size_t free_garbage(size_t bytes);
 
   // A digest of all keys, values and deadlines that are live at `now`. It does not depend on the
   // order of the keys or on the hash seed. The digests of two replicas are equal if and only if

@@ -131,7 +131,7 @@ void RdbEncoder::database(uint64_t number, uint64_t keys, uint64_t keys_with_exp
 void RdbEncoder::expiry(data::TimeMs expiry_ms) {
   if (expiry_ms == data::kNoExpiry) return;
   byte(rdb::kExpireTimeMs);
-  little_endian(static_cast<uint64_t>(expiry_ms), sizeof(expiry_ms));
+  time(expiry_ms);
 }
 
 void RdbEncoder::entry(const data::Entry& entry) {

@@ -37,6 +37,7 @@ struct RdbBlock {
   std::vector<LongString> long_strings;     // in order; only those that may be worth compressing
   std::vector<HeldValue> held_values = {};  // in order
   size_t held_bytes = 0;                    // about the size of these values when they are encoded
+  data::TimeMs unix_epoch = 0;              // of the dataset, because a file has Unix times
 
   size_t size() const { return bytes.size() + held_bytes; }
 };
@@ -68,6 +69,10 @@ class RdbEncoder {
   void string(std::string_view text);
   void length(uint64_t value);
   void little_endian(uint64_t value, size_t bytes);
+  // Converts modulo 2^64, so that a reader gets every time back exactly.
+  void time(data::TimeMs time_ms) {
+    little_endian(static_cast<uint64_t>(time_ms) - static_cast<uint64_t>(block_.unix_epoch), 8);
+  }
   // Call this between two parts of a large value.
   void pause() {
     if (on_pause_) on_pause_();

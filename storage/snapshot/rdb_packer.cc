@@ -43,7 +43,7 @@ void RdbPacker::pack(const RdbBlock& block, std::string& out, const OnPiece& on_
   Pieces pieces(on_piece);
   for (const RdbBlock::HeldValue& held : block.held_values) {
     pack_up_to(held.offset, rest, out);
-    pack_value(held.value, out, pieces);
+    pack_value(held.value, block.unix_epoch, out, pieces);
   }
   pieces.end();
   pack_up_to(block.bytes.size(), rest, out);
@@ -67,9 +67,11 @@ void RdbPacker::pack_up_to(size_t end, Rest& rest, std::string& out) {
   copy_up_to(end);
 }
 
-void RdbPacker::pack_value(const data::Version& value, std::string& out, Pieces& pieces) {
+void RdbPacker::pack_value(const data::Version& value, data::TimeMs unix_epoch, std::string& out,
+                           Pieces& pieces) {
   if (value.type() == data::Type::kString) return pack_string(value.string(), out, pieces);
   RdbBlock piece;
+  piece.unix_epoch = unix_epoch;
   const auto pack_piece = [&] {
     Rest rest{.block = piece};
     pack_up_to(piece.bytes.size(), rest, out);

@@ -31,7 +31,7 @@ void append(std::string& out, uint64_t value, size_t bytes) {
 }
 
 // False if the input has failed.
-bool read_value(uint8_t type, RdbInput& input, data::Version& value) {
+bool read_value(uint8_t type, RdbInput& input, data::TimeMs unix_epoch, data::Version& value) {
   if (type == rdb::kTypeString) {
     std::string memory;
     std::string_view text;
@@ -41,7 +41,7 @@ bool read_value(uint8_t type, RdbInput& input, data::Version& value) {
   }
   const TypeCodec* codec = codec_for(type);
   if (codec != nullptr) {
-    ValueInput bytes{.code = type, .bytes = input, .exact = false};
+    ValueInput bytes{.code = type, .bytes = input, .exact = false, .unix_epoch = unix_epoch};
     return codec->decode(bytes, value);
   }
   const char* name = rdb::type_name(type);
@@ -68,8 +68,9 @@ void append_footer(std::string& payload) {
   append(payload, crc64(0, payload), kChecksumBytes);
 }
 
-ValueDump dump_value(const data::Version& value) {
+ValueDump dump_value(const data::Version& value, int64_t unix_epoch) {
   RdbBlock block;
+  block.unix_epoch = unix_epoch;
   RdbEncoder encoder(block);
   ValueDump dump;
   if (value.string().size() >= data::Keyspace::kLargeBytes) {
@@ -88,7 +89,8 @@ ValueDump dump_value(const data::Version& value) {
   return dump;
 }
 
-std::expected<data::Version, PayloadError> restore_value(std::string_view payload) {
+std::expected<data::Version, PayloadError> restore_value(std::string_view payload,
+                                                         int64_t unix_epoch) {
   if (std::string problem = footer_problem(payload); !problem.empty()) {
     return std::unexpected(PayloadError{PayloadError::Kind::kFooter, std::move(problem)});
   }
@@ -96,7 +98,8 @@ std::expected<data::Version, PayloadError> restore_value(std::string_view payloa
   RdbInput input(source);
   data::Version value;
   uint8_t type = 0;
-  if (input.byte(type, "the type") && read_value(type, input, value) && !input.at_end()) {
+  if (input.byte(type, "the type") && read_value(type, input, unix_epoch, value) &&
+      !input.at_end()) {
     input.fail(input.offset(), "bytes follow behind the value");
   }
   if (!input.failed()) return value;

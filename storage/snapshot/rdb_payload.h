@@ -22,7 +22,8 @@ struct ValueDump {
 };
 
 // Depends on the value alone, so the result is the same on every replica.
-ValueDump dump_value(const data::Version& value);
+// `unix_epoch`, here and below: see data::Databases. A payload has Unix times.
+ValueDump dump_value(const data::Version& value, int64_t unix_epoch = 0);
 
 // The footer of such a payload: version and checksum. footer_problem() says what is wrong with it,
 // and returns an empty text if nothing is.
@@ -40,7 +41,8 @@ struct PayloadError {
 };
 
 // The value in the payload.
-[[nodiscard]] std::expected<data::Version, PayloadError> restore_value(std::string_view payload);
+[[nodiscard]] std::expected<data::Version, PayloadError> restore_value(std::string_view payload,
+                                                                       int64_t unix_epoch = 0);
 
 // The most memory that the payload needs beyond its own size: for its compressed strings, and for
 // names that a stream has only once for many entries. So a leader can tell in advance how much

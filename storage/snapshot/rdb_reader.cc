@@ -143,7 +143,7 @@ bool RdbReader::record(uint8_t opcode, std::optional<Item>& found) {
       return true;
     case rdb::kExpireTimeMs:
       if (!input_.integer(time, 8, "a deadline")) return false;
-      expiry_ms_ = static_cast<int64_t>(time);
+      expiry_ms_ = static_cast<int64_t>(time + static_cast<uint64_t>(unix_epoch_));
       return true;
     case rdb::kIdle:
       return input_.length(ignored, "an idle time");
@@ -215,8 +215,11 @@ bool RdbReader::key_of_type(uint8_t type) {
     return input_.fail(at, fmt::format("key {} is a {}, a type that does not exist here",
                                        printable_key(key_), type_name));
   }
-  ValueInput value{
-      .code = type, .bytes = input_, .exact = options_.own, .may_be_empty = !options_.own};
+  ValueInput value{.code = type,
+                   .bytes = input_,
+                   .exact = options_.own,
+                   .may_be_empty = !options_.own,
+                   .unix_epoch = unix_epoch_};
   return codec->decode(value, container_);
 }
 

@@ -45,6 +45,9 @@ class RdbReader {
   // the offset in the file. What the accessors return is valid until the next call.
   [[nodiscard]] std::expected<Item, std::string> next();
 
+  // From now on times are converted for a dataset with this epoch (data::Databases::unix_epoch).
+  void set_unix_epoch(data::TimeMs epoch) { unix_epoch_ = epoch; }
+
   std::string_view name() const { return key_; }
   uint32_t database() const { return database_; }  // below data::Databases::kMax
   std::string_view key() const { return key_; }
@@ -89,6 +92,7 @@ class RdbReader {
   std::string_view value_;
   data::Version container_;
   int64_t expiry_ms_ = kNoExpiry;
+  data::TimeMs unix_epoch_ = 0;
   uint64_t keys_announced_ = 0;
   uint64_t keys_with_expiry_announced_ = 0;
   std::map<std::string, uint64_t> passed_over_;

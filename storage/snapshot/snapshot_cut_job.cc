@@ -18,6 +18,7 @@ SnapshotCutJob::SnapshotCutJob(data::Databases& databases, SnapshotStore& store,
       id_{facts.meta.term, facts.meta.index},
       keys_total_(databases.size()),
       writer_(store.write(id_, options_.writer)) {
+  block_.unix_epoch = facts.unix_epoch;
   RdbEncoder encoder(block_);
   encoder.header();
   encode_facts(facts, databases.memory_used(), encoder);
@@ -81,7 +82,9 @@ void SnapshotCutJob::end_piece(PartCut& cut) {
 void SnapshotCutJob::hand_over() {
   bytes_made_ += block_.size();
   const size_t capacity = std::min(block_.bytes.capacity(), 2 * options_.block_bytes);
+  const data::TimeMs unix_epoch = block_.unix_epoch;
   writer_->submit(std::exchange(block_, {}));
+  block_.unix_epoch = unix_epoch;
   block_.bytes.reserve(capacity);
 }
 

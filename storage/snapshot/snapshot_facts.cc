@@ -24,6 +24,7 @@ constexpr std::string_view kTermField = "raftkv-term";
 constexpr std::string_view kTimeField = "raftkv-time-us";
 constexpr std::string_view kHashSeedField = "raftkv-hash-seed";
 constexpr std::string_view kDatabasesField = "raftkv-databases";
+constexpr std::string_view kUnixEpochField = "raftkv-unix-epoch-ms";
 constexpr std::string_view kMembershipField = "raftkv-membership";
 constexpr std::string_view kPartPrefix = "raftkv-part-";
 
@@ -74,7 +75,7 @@ void encode_facts(const SnapshotFacts& facts, size_t memory, RdbEncoder& out) {
   };
   out.aux("redis-ver", kRedisVersion);
   put("redis-bits", 64);
-  put("ctime", facts.meta.time_us / 1'000'000);
+  put("ctime", (facts.meta.time_us / 1000 - static_cast<uint64_t>(facts.unix_epoch)) / 1000);
   put("used-mem", memory);
   put("aof-base", 0);
 
@@ -85,6 +86,7 @@ void encode_facts(const SnapshotFacts& facts, size_t memory, RdbEncoder& out) {
   put(kTimeField, facts.meta.time_us);
   put(kHashSeedField, facts.hash_seed);
   put(kDatabasesField, facts.databases);
+  if (facts.unix_epoch != 0) out.aux(kUnixEpochField, fmt::to_string(facts.unix_epoch));
   if (!facts.meta.membership.voters.empty()) {
     std::string membership;
     raft::encode_membership(facts.meta.membership, membership);
@@ -129,6 +131,10 @@ std::expected<void, std::string> SnapshotFactsReader::take(std::string_view name
     }
     facts_.databases = static_cast<uint32_t>(*count);
     return {};
+  }
+  if (name == kUnixEpochField) {
+    if (parse_number(value, facts_.unix_epoch)) return {};
+    return std::unexpected(fmt::format("the field {} is not a number", name));
   }
   if (name == kMembershipField) {
     std::string bytes;

@@ -22,6 +22,7 @@ struct SnapshotFacts {
   std::string cluster_id;  // 40 hexadecimal characters
   uint64_t hash_seed = 0;  // of the dataset, so that a SCAN can continue on another node
   uint32_t databases = data::Databases::kUsual;  // the number that clients may select
+  data::TimeMs unix_epoch = 0;                   // see data::Databases
 
   friend bool operator==(const SnapshotFacts&, const SnapshotFacts&) = default;
 };
@@ -40,7 +41,8 @@ class SnapshotFactsReader {
   // Skips fields that are not ours. The error names the field and what is wrong with it.
   [[nodiscard]] std::expected<void, std::string> take(std::string_view name,
                                                       std::string_view value);
-  // 0 until its field was read. In a file of ours, that is before the first key.
+  // 0 until their fields were read. In a file of ours, that is before the first key.
+  data::TimeMs unix_epoch() const { return facts_.unix_epoch; }
   uint64_t hash_seed() const { return facts_.hash_seed; }
   // After the last field. Fails if one is missing: a dump of a stock Redis is not a snapshot.
   [[nodiscard]] std::expected<SnapshotFacts, std::string> finish();

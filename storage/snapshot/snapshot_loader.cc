@@ -63,6 +63,7 @@ std::expected<SnapshotFacts, std::string> read_snapshot(const SnapshotFile& file
       if (auto taken = facts_reader.take(reader.name(), reader.value()); !taken) {
         return Failure(taken.error());
       }
+      reader.set_unix_epoch(facts_reader.unix_epoch());
     }
   }
   auto facts = facts_reader.finish();
@@ -118,6 +119,7 @@ std::expected<LoadedSnapshot, std::string> load_snapshot(const SnapshotFile& fil
   if (databases.size() == 0) databases.set_hash_seed(facts->hash_seed);
   if (databases.hash_seed() != facts->hash_seed) return named(id, "its keys come before its facts");
   databases.set_count(facts->databases);
+  databases.set_unix_epoch(facts->unix_epoch);
   shown.keys = databases.size();
   shown.bytes = file.size();
   return LoadedSnapshot{std::move(databases), std::move(*facts), std::move(beside.parts),

@@ -174,6 +174,7 @@ class OneNode final : public server::ReplicaPorts {
   }
   // Whether node 2 answers this follower's read requests with its commit index.
   void answer_reads(bool yes) { reads_answered_ = yes; }
+  bool followers_know_time = true;         // false: they have just started, too
   size_t read_requests = 0;                // that this node has sent
   std::vector<raft::NodeId> told_to_lead;  // by this node, as their leader
 
@@ -202,7 +203,7 @@ class OneNode final : public server::ReplicaPorts {
     raft::Message answer{.from = message.to,
                          .to = 1,
                          .term = message.term,
-                         .time_us = kEpochUs + monotonic_us_,
+                         .time_us = followers_know_time ? kEpochUs + monotonic_us_ : 0,
                          .body = {}};
     if (const auto* vote = std::get_if<raft::VoteRequest>(&message.body)) {
       answer.body = raft::VoteReply{.pre = vote->pre, .granted = true};

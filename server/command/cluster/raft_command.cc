@@ -134,6 +134,8 @@ constexpr ArgDoc kVoterArguments[] = {
     {.name = "force", .type = "pure-token", .token = "FORCE", .flags = ArgDoc::kOptional}};
 constexpr ArgDoc kTransferArguments[] = {
     {.name = "id", .type = "integer", .flags = ArgDoc::kOptional}};
+constexpr ArgDoc kResetClockArguments[] = {
+    {.name = "confirm", .type = "pure-token", .token = "CONFIRM", .flags = ArgDoc::kOptional}};
 
 constexpr uint32_t kChange = kAdmin | kNoScript | kNoMulti | kBlocking | kLeaderOnly;
 
@@ -278,6 +280,19 @@ std::span<const CommandSpec> raft_commands() {
        .remark = "RaftKV's own. What a leader writes into the log by `maxmemory-policy`. "
                  "`VOLATILE` spares a key without a time to live.",
        .refusal = refuse_eviction},
+      {.name = "raft.resetclock",
+       .arity = -1,
+       .flags = kChange,
+       .keys = {},
+       .session = &SessionCommands::reset_clock,
+       .group = "raft",
+       .summary = "Sets the cluster's time to the wall clocks of the voters.",
+       .since = "7.0.0",
+       .complexity = "O(1)",
+       .arguments = kResetClockArguments,
+       .remark = "RaftKV's own. Remaining TTLs are kept, and expired keys stay expired. Without "
+                 "`CONFIRM` the error tells how far the time would move. Refused unless a quorum "
+                 "of the voters' clocks agrees with the leader's."},
       {.name = "raft.transfer",
        .arity = -1,
        .flags = kChange,

@@ -78,7 +78,8 @@ constexpr char kInvalidTtl[] = "ERR Invalid TTL value, must be >= 0";
 void dump(DataContext& context) {
   const data::Entry* entry = lookup_read(context, context.args[1]);
   if (!entry) return context.reply.null();
-  storage::ValueDump dump = storage::dump_value(data::Keyspace::hold(*entry));
+  storage::ValueDump dump =
+      storage::dump_value(data::Keyspace::hold(*entry), context.databases.unix_epoch());
   if (!dump.held) return context.reply.bulk(dump.head + dump.tail);
   const auto value = std::make_shared<const data::Version>(std::move(dump.held));
   context.reply.bulk(dump.head, value, value->string(), dump.tail);
@@ -95,7 +96,7 @@ void restore(DataContext& context) {
   const std::optional<int64_t> ttl = integer_or_reply(context, context.args[2]);
   if (!ttl) return;
   if (*ttl < 0) return context.reply.error(kInvalidTtl);
-  auto value = storage::restore_value(context.args[3]);
+  auto value = storage::restore_value(context.args[3], context.databases.unix_epoch());
   if (!value) {
     const bool footer = value.error().kind == PayloadError::Kind::kFooter;
     return context.reply.error(footer ? "ERR DUMP payload version or checksum are wrong"
@@ -104,7 +105,9 @@ void restore(DataContext& context) {
   const TimeMs from = options->absolute ? 0 : context.clock.now;
   if (*ttl > std::numeric_limits<TimeMs>::max() - from) return context.reply.error(kInvalidTtl);
   // If the deadline has passed already, the old value is removed, and the new one is not stored.
-  const TimeMs expiry = *ttl == 0 ? data::kNoExpiry : from + *ttl;
+  const TimeMs expiry = *ttl == 0           ? data::kNoExpiry
+                        : options->absolute ? context.from_unix(*ttl)
+                                            : from + *ttl;
   if (data::is_due(expiry, context.clock.now)) {
     erase_live(context, key);
   } else {

@@ -73,14 +73,19 @@ std::optional<TimeMs> deadline_of(int64_t given, Unit unit, TimeMs base) {
   return given + base;
 }
 
-void expire_with(DataContext& context, Unit unit, TimeMs base, std::string_view command) {
+// What a time in an argument or a reply counts from.
+enum class Since : uint8_t { kNow, kUnixEpoch };
+
+void expire_with(DataContext& context, Unit unit, Since since, std::string_view command) {
   const std::string_view key = context.args[1];
   const std::optional<Condition> condition = condition_or_reply(context);
   if (!condition) return;
   const std::optional<int64_t> given = integer_or_reply(context, context.args[2]);
   if (!given) return;
-  const std::optional<TimeMs> deadline = deadline_of(*given, unit, base);
+  std::optional<TimeMs> deadline =
+      deadline_of(*given, unit, since == Since::kNow ? context.clock.now : 0);
   if (!deadline) return context.reply.error(invalid_expire_time(command));
+  if (since == Since::kUnixEpoch) deadline = context.from_unix(*deadline);
   const data::Entry* entry = lookup_write(context, key);
   if (!entry || !holds(*condition, Keyspace::expiry_of(*entry), *deadline)) {
     return context.reply.integer(0);
@@ -99,45 +104,46 @@ int64_t rounded_seconds(TimeMs time) {
   return time / 1000 + (time % 1000 >= 500 ? 1 : 0);
 }
 
-// Replies with the time from `base` to the deadline; -2 without the key, -1 without a deadline.
-void reply_deadline(DataContext& context, Unit unit, TimeMs base) {
+// Replies with the key's expiry; -2 without the key, -1 without a deadline.
+void reply_deadline(DataContext& context, Unit unit, Since since) {
   const data::AccessScope only_asks(/*lookups=*/false);
   const data::Entry* entry = lookup_read(context, context.args[1]);
   if (!entry) return context.reply.integer(-2);
   const TimeMs deadline = Keyspace::expiry_of(*entry);
   if (deadline == kNoExpiry) return context.reply.integer(-1);
-  const TimeMs time = deadline - base;  // positive: the entry is live
+  const TimeMs time =
+      since == Since::kNow ? deadline - context.clock.now : context.to_unix(deadline);
   context.reply.integer(unit == Unit::kSeconds ? rounded_seconds(time) : time);
 }
 
 }  // namespace
 
 void expire(DataContext& context) {
-  expire_with(context, Unit::kSeconds, context.clock.now, "expire");
+  expire_with(context, Unit::kSeconds, Since::kNow, "expire");
 }
 
 void pexpire(DataContext& context) {
-  expire_with(context, Unit::kMilliseconds, context.clock.now, "pexpire");
+  expire_with(context, Unit::kMilliseconds, Since::kNow, "pexpire");
 }
 
 void expireat(DataContext& context) {
-  expire_with(context, Unit::kSeconds, 0, "expireat");
+  expire_with(context, Unit::kSeconds, Since::kUnixEpoch, "expireat");
 }
 void pexpireat(DataContext& context) {
-  expire_with(context, Unit::kMilliseconds, 0, "pexpireat");
+  expire_with(context, Unit::kMilliseconds, Since::kUnixEpoch, "pexpireat");
 }
 
 void ttl(DataContext& context) {
-  reply_deadline(context, Unit::kSeconds, context.clock.now);
+  reply_deadline(context, Unit::kSeconds, Since::kNow);
 }
 void pttl(DataContext& context) {
-  reply_deadline(context, Unit::kMilliseconds, context.clock.now);
+  reply_deadline(context, Unit::kMilliseconds, Since::kNow);
 }
 void expiretime(DataContext& context) {
-  reply_deadline(context, Unit::kSeconds, 0);
+  reply_deadline(context, Unit::kSeconds, Since::kUnixEpoch);
 }
 void pexpiretime(DataContext& context) {
-  reply_deadline(context, Unit::kMilliseconds, 0);
+  reply_deadline(context, Unit::kMilliseconds, Since::kUnixEpoch);
 }
 
 void persist(DataContext& context) {

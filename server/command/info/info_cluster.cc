@@ -219,6 +219,7 @@ void write_info_raft(const InfoSource& source, InfoText& text) {
   text.field("raft_log_bytes", disk.log_bytes);
   text.field("raft_disk_full", disk.full ? 1 : 0);
   text.field("raft_log_time_ms", host.log_time_us() / 1000);
+  text.field("raft_clock_skew_ms", host.clock_skew_us() / 1000);
   text.field("raft_syncs", disk.syncs);
   text.field("raft_sync_us_last", disk.last_sync_us);
   text.field("raft_sync_histogram", histogram_text(disk.sync_histogram));

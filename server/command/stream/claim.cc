@@ -59,7 +59,7 @@ bool take_option(DataContext& context, size_t& place, Claim& claim) {
   } else if (takes_argument("TIME")) {
     const auto time_ms = option_or_reply(context, "TIME", context.args[++place]);
     if (!time_ms) return false;
-    claim.terms.time_ms = *time_ms;
+    claim.terms.time_ms = *time_ms < 0 ? -1 : context.from_unix(*time_ms);
   } else if (takes_argument("RETRYCOUNT")) {
     const auto count = option_or_reply(context, "RETRYCOUNT", context.args[++place]);
     if (!count) return false;

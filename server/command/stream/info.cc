@@ -84,7 +84,7 @@ void reply_consumer_in_full(DataContext& context, const StreamGroups& groups, ui
   context.reply.map(4);
   context.reply.bulk("name");
   context.reply.bulk(name);
-  reply_number(context, "seen-time", static_cast<uint64_t>(consumer.seen_ms));
+  reply_number(context, "seen-time", static_cast<uint64_t>(context.to_unix(consumer.seen_ms)));
   reply_number(context, "pel-count", pending);
   context.reply.bulk("pending");
   uint64_t left = at_most(count, pending);
@@ -93,7 +93,7 @@ void reply_consumer_in_full(DataContext& context, const StreamGroups& groups, ui
     const StreamGroups::Delivery delivery = entry.delivery();
     context.reply.array(3);
     stream::reply_id(context, entry.id());
-    context.reply.integer(delivery.time_ms);
+    context.reply.integer(context.to_unix(delivery.time_ms));
     context.reply.integer(static_cast<int64_t>(delivery.count));
   }
 }
@@ -121,7 +121,7 @@ void reply_group_in_full(DataContext& context, const Stream& stream, std::string
     context.reply.array(4);
     stream::reply_id(context, entry.id());
     context.reply.bulk(consumer);
-    context.reply.integer(delivery.time_ms);
+    context.reply.integer(context.to_unix(delivery.time_ms));
     context.reply.integer(static_cast<int64_t>(delivery.count));
   }
   const auto consumers = groups.consumers(group.number);

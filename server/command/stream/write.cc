@@ -188,7 +188,7 @@ void xadd(DataContext& context) {
   if (!type_or_reply(context, entry, Stream::kType)) return;
   if (entry == nullptr && options->only_existing) return context.reply.null();
   const StreamId last = data::view_of<Stream>(entry).head().last_id;
-  const auto id = next_id(*options, last, context.clock.now);
+  const auto id = next_id(*options, last, context.to_unix(context.clock.now));
   if (const char* problem = problem_of_add(last, id, fields)) return context.reply.error(problem);
   tell_value(context, EventClass::kStream, "xadd", args[1], entry);
   auto stream = context.keyspace.edit<Stream>(args[1]);

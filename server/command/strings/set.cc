@@ -84,7 +84,7 @@ std::optional<Options> parse_options(Args words, Family family) {
   return options;
 }
 
-// The deadline in milliseconds since 1970. Empty after an error reply.
+// The expiry by the log's clock. Empty after an error reply.
 std::optional<TimeMs> deadline_or_reply(DataContext& context, Deadline kind, std::string_view text,
                                         std::string_view command) {
   constexpr TimeMs kMax = std::numeric_limits<TimeMs>::max();
@@ -99,6 +99,8 @@ std::optional<TimeMs> deadline_or_reply(DataContext& context, Deadline kind, std
   if (fits && (kind == Deadline::kSeconds || kind == Deadline::kMilliseconds)) {
     fits = time <= kMax - context.clock.now;
     if (fits) time += context.clock.now;
+  } else {
+    time = context.from_unix(time);
   }
   if (fits) return time;
   context.reply.error(invalid_expire_time(command));

@@ -2,6 +2,7 @@
 // and its subcommands, arity and key checks, routing, docs/commands.md.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <span>
@@ -37,6 +38,15 @@ struct DataContext {
   uint64_t keyspace_misses = 0;
   data::Keyspace& keyspace = databases.at(database);  // the keys of `database`
   KeyListener* listener = nullptr;                    // null: nobody wants events about keys
+
+  // Convert between Unix time, which clients use, and the log's clock. Both saturate, and a time
+  // before the log's clock began becomes 0.
+  data::TimeMs from_unix(int64_t unix_ms) const { return shifted(unix_ms, databases.unix_epoch()); }
+  int64_t to_unix(data::TimeMs time) const { return shifted(time, -databases.unix_epoch()); }
+  static int64_t shifted(int64_t time, int64_t by) {
+    if (by == 0) return time;
+    return by > 0 && time > INT64_MAX - by ? INT64_MAX : std::max(time, -by) + by;
+  }
 
   // Tells the listener what the command does to a key. Several events come in Redis's order.
   void tell(EventClass event_class, std::string_view event, std::string_view key) {

@@ -240,6 +240,8 @@ class Host {
   virtual uint32_t database_count() const = 0;  // may be called at any time
   virtual uint64_t applied_index() const = 0;   // of the last entry that the dataset includes
   virtual uint64_t log_time_us() const = 0;     // of the last applied entry
+  // How far the cluster's Unix time is ahead of this node's wall clock; 0 while it is unknown.
+  virtual int64_t clock_skew_us() const { return 0; }
   virtual uint64_t snapshot_index() const = 0;  // 0: none yet
   virtual bool loading() const = 0;
 

@@ -38,6 +38,7 @@ class SessionCommands {
   virtual Execution promote_member(const CommandSpec& spec, Args args) = 0;
   virtual Execution update_member(const CommandSpec& spec, Args args) = 0;
   virtual Execution transfer_leadership(const CommandSpec& spec, Args args) = 0;
+  virtual Execution reset_clock(const CommandSpec& spec, Args args) = 0;
 
   // The same commands in a transaction. EXEC calls these functions, which must not wait.
   virtual void unwatch_in_exec(Args args, resp::ReplyWriter& reply) = 0;

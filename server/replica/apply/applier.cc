@@ -109,7 +109,7 @@ void Applier::end_entry(const raft::Entry& entry) {
     effects_.key_expired({database, key});
   });
   SnapshotKeeper& snapshots = dataset_.snapshots();
-  snapshots.entry_applied(entry);
+  snapshots.entry_applied(entry, state_.apply_ns() / 1000);
   if (entry.kind == raft::EntryKind::kInternal) {
     apply_internal(entry);
   } else {
@@ -127,6 +127,8 @@ void Applier::apply_internal(const raft::Entry& entry) {
     digests_.apply(entry.index, *check);
   } else if (const auto* verdict = std::get_if<DigestVerdict>(&what)) {
     digests_.apply(*verdict);
+  } else if (const auto* reset = std::get_if<ClockReset>(&what)) {
+    state_.databases().set_unix_epoch(reset->unix_epoch);
   } else {
     // A command was skipped. From now on a follower that lacks it gets a snapshot instead. The next
     // digest check finds a member that has applied the command.

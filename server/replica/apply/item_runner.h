@@ -45,7 +45,7 @@ class ItemRunner {
   EntryProgress progress_;
   ApplyProgress* record_;  // may be null
   const raft::Index record_until_;
-  resp::ReplyBuffer scratch_;  // for replies that nobody reads
+  resp::ReplyBuffer scratch_ = resp::ReplyBuffer::unread();
 };
 
 }  // namespace raftkv::server

@@ -58,7 +58,8 @@ bool SnapshotKeeper::begin(const raft::Node& node, StateMachine& state, uint64_t
   const storage::SnapshotFacts facts{.meta = meta_,
                                      .cluster_id = options_.cluster_id,
                                      .hash_seed = state.databases().hash_seed(),
-                                     .databases = state.databases().count()};
+                                     .databases = state.databases().count(),
+                                     .unix_epoch = state.unix_epoch()};
   storage::SnapshotCutOptions cut = options_.cut;
   cut.writer.bytes_per_second_max =
       write_rate(state.databases().memory_used(), options_.cut.writer.bytes_per_second_max);

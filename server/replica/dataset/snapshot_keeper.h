@@ -43,7 +43,9 @@ class SnapshotKeeper {
   SnapshotKeeper(SnapshotKeeperOptions options, storage::SnapshotStore& store,
                  const raft::SnapshotMeta& newest, raft::Index lost, Clock clock);
 
-  void entry_applied(const raft::Entry& entry) { pace_.applied(entry); }
+  void entry_applied(const raft::Entry& entry, uint64_t total_us) {
+    pace_.applied(entry, total_us);
+  }
   // Whether to call begin() now. True only between two entries.
   bool wants_to_begin(const StateMachine& state) const;
   // Begins a snapshot. False if none can be taken yet.

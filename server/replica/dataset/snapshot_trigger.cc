@@ -14,7 +14,8 @@ SnapshotTrigger::SnapshotTrigger(SnapshotLimits limits, raft::Index snapshot)
       first_(snapshot == 0),
       marks_{{snapshot, 0}} {}
 
-void SnapshotTrigger::applied(const raft::Entry& entry) {
+void SnapshotTrigger::applied(const raft::Entry& entry, uint64_t total_us) {
+  us_total_ = total_us;
   applied_ = entry.index;
   bytes_total_ += entry.bytes();
   if (bytes_total_ - marks_.back().bytes_end >= kMarkBytes) {
@@ -31,11 +32,14 @@ void SnapshotTrigger::restored(raft::Index index) {
   applied_ = snapshot_ = before_snapshot_ = index;
   first_ = true;
   bytes_at_snapshot_ = bytes_before_snapshot_ = bytes_total_;
+  us_at_snapshot_ = us_before_snapshot_ = us_total_;
   marks_ = {{index, bytes_total_}};
 }
 
 bool SnapshotTrigger::due() const {
-  return (limits_.log_entries != 0 && entries_since() >= limits_.log_entries) ||
+  if (limits_.log_entries == 0 && limits_.log_bytes == 0) return false;
+  return (limits_.apply_us != 0 && us_total_ - us_at_snapshot_ >= limits_.apply_us) ||
+         (limits_.log_entries != 0 && entries_since() >= limits_.log_entries) ||
          (limits_.log_bytes != 0 && bytes_since() >= log_bytes());
 }
 
@@ -45,12 +49,14 @@ void SnapshotTrigger::begun() {
   bytes_before_snapshot_ = bytes_at_snapshot_;
   snapshot_ = applied_;
   bytes_at_snapshot_ = bytes_total_;
+  us_before_snapshot_ = std::exchange(us_at_snapshot_, us_total_);
 }
 
 void SnapshotTrigger::failed() {
   snapshot_ = before_snapshot_;
   first_ = before_first_;
   bytes_at_snapshot_ = bytes_before_snapshot_;
+  us_at_snapshot_ = us_before_snapshot_;
 }
 
 raft::Index SnapshotTrigger::first_kept(raft::Index snapshot) const {

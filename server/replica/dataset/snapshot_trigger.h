@@ -14,6 +14,9 @@ struct SnapshotLimits {
   // many of them. 0: this limit does not count. Both 0: snapshots are taken only on request.
   uint64_t log_bytes = uint64_t{1} << 30;
   uint64_t log_entries = 0;
+  // It is also due when these entries have taken this long to apply, which bounds the time of a
+  // replay: a short command may take seconds. 0, or both limits above 0: the time does not count.
+  uint64_t apply_us = 30'000'000;
   // The limit for the first snapshot of a node, and for the first after one from another node. If
   // it differs between the nodes, they don't all take their snapshots at the same time. 0: as
   // log_bytes.
@@ -34,7 +37,8 @@ class SnapshotTrigger {
   // `snapshot`: the index of the snapshot from which this process starts.
   SnapshotTrigger(SnapshotLimits limits, raft::Index snapshot);
 
-  void applied(const raft::Entry& entry);
+  // `total_us`: the time that all entries of this process have taken to apply.
+  void applied(const raft::Entry& entry, uint64_t total_us = 0);
   // The state was replaced by a snapshot from another node.
   void restored(raft::Index index);
 
@@ -79,6 +83,9 @@ class SnapshotTrigger {
   uint64_t bytes_total_ = 0;
   uint64_t bytes_at_snapshot_ = 0;
   uint64_t bytes_before_snapshot_ = 0;
+  uint64_t us_total_ = 0;
+  uint64_t us_at_snapshot_ = 0;
+  uint64_t us_before_snapshot_ = 0;
   std::deque<Mark> marks_;  // never empty
 };
 

@@ -7,7 +7,7 @@ namespace raftkv::server {
 
 namespace {
 
-enum class EntryType : uint8_t { kCheck = 1, kVerdict = 2, kSkip = 3 };
+enum class EntryType : uint8_t { kCheck = 1, kVerdict = 2, kSkip = 3, kClock = 4 };
 enum class NoteType : uint8_t { kReport = 1 };
 
 constexpr size_t kHalfBytes = 8;
@@ -50,6 +50,8 @@ InternalEntry take_entry(WireReader& in) {
       skip.command.place = in.varint("its place");
       return skip;
     }
+    case EntryType::kClock:
+      return ClockReset{.unix_epoch = static_cast<data::TimeMs>(take_half(in))};
   }
   in.fail("is of an unknown ", "type");
   return DigestCheck{};
@@ -68,6 +70,11 @@ std::string encode_internal_entry(const InternalEntry& entry) {
     put_byte(out, static_cast<uint8_t>(EntryType::kSkip));
     put_varint(out, skip->command.index);
     put_varint(out, skip->command.place);
+    return out;
+  }
+  if (const auto* reset = std::get_if<ClockReset>(&entry)) {
+    put_byte(out, static_cast<uint8_t>(EntryType::kClock));
+    put_half(out, static_cast<uint64_t>(reset->unix_epoch));
     return out;
   }
   const auto& verdict = std::get<DigestVerdict>(entry);

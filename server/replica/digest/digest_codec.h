@@ -5,8 +5,10 @@
 //   entry   1 check     flags (1 with sessions)
 //           2 verdict   index, flags (1 has a digest), digest if it has one
 //           3 skip      index, place: skip_command.h
+//           4 clock     the Unix epoch, 8 bytes
 //   note    1 report    index, digest
-//           (other notes: 2 memory_limits.h, 3 to 5 skip_command.h, 6 publishing.cc, 7 monitor)
+//           (other notes: 2 memory_limits.h, 3 to 5 skip_command.h, 6 publishing.cc, 7 monitor,
+//           20 clock_sync.cc)
 //
 // An entry that can't be parsed, or is of an unknown kind, ends the process: otherwise this node
 // would miss a decision that the others follow. A note like that is an error that the receiver may
@@ -52,7 +54,14 @@ struct SkipDecision {
   friend bool operator==(const SkipDecision&, const SkipDecision&) = default;
 };
 
-using InternalEntry = std::variant<DigestCheck, DigestVerdict, SkipDecision>;
+// Begins a new epoch of the clock: see data::Databases::unix_epoch().
+struct ClockReset {
+  data::TimeMs unix_epoch = 0;
+
+  friend bool operator==(const ClockReset&, const ClockReset&) = default;
+};
+
+using InternalEntry = std::variant<DigestCheck, DigestVerdict, SkipDecision, ClockReset>;
 
 // The digest that a replica has computed for the check at `index`.
 struct DigestReport {

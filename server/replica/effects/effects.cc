@@ -166,13 +166,19 @@ void Effects::remember_keys(const Session& session, const std::vector<std::strin
   for (const std::string& key : keys) tracking_.remember(*tracker, key);
 }
 
-// Without a leader this node does not learn what changes, so its clients must forget what they
-// cache.
-void Effects::send_invalidations() {
-  if (!tracking_.active()) return;
-  tracking_.broadcast();
+// Without a leader this node does not learn what changes. So its clients must forget what they
+// cache. If that lasts longer than an election, blocked readers get an error.
+void Effects::end_turn() {
+  if (tracking_.active()) tracking_.broadcast();
+  const raft::MonotonicUs now_us = consensus_.monotonic_us();
   const bool knows_leader = consensus_.node().leader() != 0;
-  if (std::exchange(knows_leader_, knows_leader) && !knows_leader) tracking_.all_changed();
+  if (std::exchange(knows_leader_, knows_leader) && !knows_leader) {
+    tracking_.all_changed();
+    cut_off_at_us_ = now_us + 2 * consensus_.options().raft.election_timeout_us;
+  }
+  if (knows_leader || now_us < cut_off_at_us_) return;
+  cut_off_at_us_ = UINT64_MAX;
+  key_waits_.wake_all({.all = true});
 }
 
 // --- published messages -------------------------------------------------------------------------

@@ -65,7 +65,7 @@ class Effects {
                              raft::Index applied);
   void remember_keys(const Session& session, const std::vector<std::string>& keys);
   // Call this at the end of each turn.
-  void send_invalidations();
+  void end_turn();
 
   // Sends the message to the subscribers of all members; returns how many of this node get it.
   size_t publish(const Publication& publication);
@@ -93,6 +93,7 @@ class Effects {
   Tracking tracking_;
   KeyNotifier notifier_;
   bool knows_leader_ = false;
+  raft::MonotonicUs cut_off_at_us_ = UINT64_MAX;  // if there is still no leader by then
 };
 
 }  // namespace raftkv::server

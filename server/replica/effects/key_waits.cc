@@ -29,26 +29,24 @@ const KeyWaits::Line* KeyWaits::find(const PlacedKeyView& key, data::Type type) 
   return line == lines->second.end() ? nullptr : &line->second;
 }
 
-KeyWaits::Wait KeyWaits::take(uint64_t order) {
-  Wait wait = std::move(waits_.extract(order).mapped());
+void KeyWaits::leave_lines(uint64_t order, const Wait& wait) {
   Lines& lines = lines_[wait.type];
   for (const PlacedKey& key : wait.keys) {
     const auto at = lines.find(key);
-    if (at == lines.end()) continue;  // the client named the key twice
+    if (at == lines.end()) continue;  // the client named the key twice, or has left already
     at->second.asleep.erase(order);
     at->second.awake.erase(order);
     if (at->second.asleep.empty() && at->second.awake.empty()) lines.erase(at);
   }
-  deadlines_.erase({wait.deadline_us, order});
-  return wait;
 }
 
 void KeyWaits::remove(uint64_t order) {
   woken_.erase(order);
   const auto at = waits_.find(order);
   if (at == waits_.end()) return;
-  const bool slept = deadlines_.contains({at->second.deadline_us, order});
-  const Wait wait = take(order);
+  const Wait wait = std::move(waits_.extract(at).mapped());
+  leave_lines(order, wait);
+  const bool slept = deadlines_.erase({wait.deadline_us, order}) != 0;
   if (slept) return;
   for (const PlacedKey& key : wait.keys) {
     const Line* line = find(key, wait.type);
@@ -60,10 +58,8 @@ void KeyWaits::wake(uint64_t order) {
   const Wait& wait = waits_.at(order);
   if (deadlines_.erase({wait.deadline_us, order}) == 0) return;
   woken_.emplace(order, wait.session);
-  if (wait.type == data::Type::kStream) {
-    take(order);
-    return;
-  }
+  // Readers of a stream keep no place: each try may take any number of entries.
+  if (wait.type == data::Type::kStream) return leave_lines(order, wait);
   for (const PlacedKey& key : wait.keys) {
     Line& line = lines_[wait.type][key];
     line.awake.insert(line.asleep.extract(order));

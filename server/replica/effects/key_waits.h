@@ -80,7 +80,7 @@ class KeyWaits {
   using Lines = std::map<PlacedKey, Line, PlacedKeyLess>;
 
   void wake(uint64_t order);
-  Wait take(uint64_t order);
+  void leave_lines(uint64_t order, const Wait& wait);
   const Line* find(const PlacedKeyView& key, data::Type type) const;
 
   uint64_t last_order_ = 0;

@@ -24,6 +24,10 @@ bool can_be_had(size_t bytes) {
 
 Growth MemoryBudget::growth_of(const CommandSpec& spec, Args args, uint32_t database,
                                size_t bytes) const {
+  if (spec.wrapped_at != nullptr && !state_.lent()) {
+    const OnceCall call = read_once(args);
+    if (state_.once().is_duplicate(call.session, call.sequence)) return {};
+  }
   static const data::Databases kNotLookedAt(0);
   return server::growth_of(
       spec, args, bytes,
@@ -44,6 +48,12 @@ MemoryBudget::Room MemoryBudget::room_for(const Growth& growth) const {
   }
   const bool certain = known() || (growth.bytes > left && growth.holds != Growth::Holds::kNow);
   return certain ? Room::kNone : Room::kUnclear;
+}
+
+bool MemoryBudget::fits_script(const Growth& growth) const {
+  const Room room = room_for(growth);
+  if (room != Room::kUnclear) return room == Room::kFits;
+  return kept() + growth.bytes <= limits_.smallest() && bears(growth);
 }
 
 bool MemoryBudget::overflows(const Growth& growth, size_t taken, size_t batch_bytes) const {

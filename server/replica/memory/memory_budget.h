@@ -58,6 +58,9 @@ class MemoryBudget {
   // dataset is lent, call this only for writes that can be judged without it.
   Growth growth_of(const CommandSpec& spec, Args args, uint32_t database, size_t bytes) const;
   Room room_for(const Growth& growth) const;
+  // For a write of a script, which can't wait until the writes in flight are applied. Their bounds
+  // count only against the quarter by which all writes together may exceed the limit.
+  bool fits_script(const Growth& growth) const;
   // Whether a write must be left out of a rehearsal, where the dataset has the effects of all
   // earlier writes. `taken`: the memory after the write. `batch_bytes`: what was added for its
   // batch.

@@ -52,9 +52,9 @@ bool changes_nothing(StateMachine& state, const PlannedWrite& write, data::TimeM
   if (!may_try) return fails_by_type(databases, write);
   if (steps_of(write.spec, write.args, databases, write.database) > kStepsMax) return false;
   databases.begin_trial();
-  resp::ReplyBuffer unread;
+  auto unread = resp::ReplyBuffer::unread();
   resp::ReplyWriter reply(unread);
-  state.try_write(write.spec, write.args, write.database, now, /*writes=*/0, reply);
+  (void)state.try_write(write.spec, write.args, write.database, now, /*writes=*/0, reply);
   const bool changes = databases.trial_changes() != 0;
   databases.undo_trial();
   return !changes;

@@ -72,7 +72,12 @@ class Reads {
   // The clock for reads that do not involve the leader. The log's time stops when nobody writes, or
   // when the leader can't be reached. With that time alone, keys would not expire.
   data::Clock local_clock() const {
-    return data::Clock::at(std::max(consensus_.log_now_ms(), state_.log_time_ms()));
+    const data::TimeMs now =
+        consensus_.clock().known()
+            ? consensus_.log_now_ms()
+            : static_cast<data::TimeMs>(consensus_.ports().now_wall_us() / 1000) +
+                  state_.unix_epoch();
+    return data::Clock::at(std::max(now, state_.log_time_ms()));
   }
   // If such a read takes long, begins to run it in another thread. Else returns null.
   std::shared_ptr<RunBeside> lend_stale_read(const CommandSpec& spec, Args args,

@@ -172,10 +172,10 @@ void RehearsalRun::run_item(const BatchItem& item, PayloadReader& reader) {
 
 void RehearsalRun::run_plain(const CommandSpec& spec, Args args) {
   if (spec.data != nullptr) {
-    resp::ReplyBuffer unread;
+    auto unread = resp::ReplyBuffer::unread();
     resp::ReplyWriter reply(unread);
     run_command(spec, args, reply, [&] {
-      context_.state.try_write(spec, args, database_, time_ms(), writes_, reply);
+      (void)context_.state.try_write(spec, args, database_, time_ms(), writes_, reply);
     });
   } else if (spec.concerns_libraries()) {
     change_libraries(args);

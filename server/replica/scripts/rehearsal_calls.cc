@@ -89,7 +89,7 @@ std::string_view RehearsalRun::write_error(const CommandSpec& spec, Args args,
   if (context_.evictions.may_evict() || may_exceed_memory_) {
     growth.need = std::min(growth.need, Growth::Need::kLittle);
   }
-  if (context_.memory.room_for(growth) != MemoryBudget::Room::kFits) return kOutOfMemoryError;
+  if (!context_.memory.fits_script(growth)) return kOutOfMemoryError;
   if (commands_.bytes().size() + bytes > context_.consensus.options().command_bytes_max) {
     return kBeyondEntry;
   }
@@ -104,8 +104,9 @@ void RehearsalRun::write(const CommandSpec& spec, Args args, resp::ReplyWriter& 
   }
   const data::Databases& databases = context_.state.databases();
   const size_t before = databases.trial_changes();
-  run_command(spec, args, reply,
-              [&] { context_.state.try_write(spec, args, database_, time_ms(), writes_, reply); });
+  run_command(spec, args, reply, [&] {
+    done_.unsettled |= !context_.state.try_write(spec, args, database_, time_ms(), writes_, reply);
+  });
   // A command that enters the log is counted when it is applied.
   if (databases.trial_changes() == before) return count_call(spec, reply);
   may_exceed_memory_ = true;
@@ -130,9 +131,11 @@ void RehearsalRun::answer_besides(const CommandSpec& spec, Args args, resp::Repl
     return reply.integer(static_cast<int64_t>(context_.effects.subscriptions().listeners_of(one)));
   }
   if (spec.flags & kTellsTime) {  // stands still, also if the script runs for long
+    const int64_t unix_us =
+        static_cast<int64_t>(script_time_us_) - context_.state.unix_epoch() * 1000;
     reply.array(2);
-    reply.bulk_integer(static_cast<int64_t>(script_time_us_ / 1'000'000));
-    return reply.bulk_integer(static_cast<int64_t>(script_time_us_ % 1'000'000));
+    reply.bulk_integer(unix_us / 1'000'000);
+    return reply.bulk_integer(unix_us % 1'000'000);
   }
   if (spec.flags & kSelectsDatabase) {  // for the rest of the script, and not for its client
     const auto number = parse_database(args[1], context_.state.databases().count());

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cmath>
 #include <utility>
 #include <vector>
 
@@ -274,6 +275,31 @@ BegunAdmin begin_transfer(Replica& replica, Args args) {
   return std::make_unique<AdminWait>(replica, target);
 }
 
+BegunAdmin begin_clock_reset(Replica& replica, Args args) {
+  if (args.size() > 2 || (args.size() == 2 && !same_word(args[1], "CONFIRM")))
+    return wrong("ERR syntax error; RAFT.RESETCLOCK takes only CONFIRM");
+  const std::optional<ClockReset> reset = replica.clock_sync().reset();
+  if (!reset) {
+    return wrong(
+        "ERR no quorum of the voters' wall clocks agrees with the leader's; set the clocks first "
+        "(timedatectl), and try again a second later");
+  }
+  if (args.size() == 1) {
+    const double ahead_s = static_cast<double>(replica.clock_sync().skew_us()) / 1e6;
+    return wrong(
+        fmt::format("ERR nothing was changed: this would set the cluster's time {} by {:.1f} s, "
+                    "and keep the remaining TTLs; send RAFT.RESETCLOCK CONFIRM to do so",
+                    ahead_s > 0 ? "back" : "forward", std::abs(ahead_s)));
+  }
+  if (replica.leadership().transferring()) return wrong(std::string(kTransferring));
+  const raft::Index index = replica.consensus().propose(*reset);
+  if (index == 0) return wrong("TRYAGAIN the log has no room for another entry now");
+  return std::make_unique<AdminWait>(replica, *reset, index);
+}
+
+AdminWait::AdminWait(const Replica& replica, const ClockReset&, raft::Index index)
+    : index_(index), term_(replica.consensus().leading_term()) {}
+
 AdminWait::AdminWait(const Replica& replica, raft::MemberChange change, raft::Index index)
     : change_(std::move(change)), index_(index), term_(replica.consensus().leading_term()) {}
 
@@ -282,7 +308,9 @@ AdminWait::AdminWait(const Replica& replica, raft::NodeId target, bool then_ther
 
 bool AdminWait::over(Replica& replica) {
   if (over_) return true;
-  auto judged = change_ ? judge_change(replica) : judge_transfer(replica);
+  auto judged = change_       ? judge_change(replica)
+                : index_ != 0 ? judge_clock_reset(replica)
+                              : judge_transfer(replica);
   if (!judged) return false;
   over_ = true;
   outcome_ = std::move(*judged);
@@ -326,6 +354,14 @@ std::optional<std::string> AdminWait::judge_change(Replica& replica) {
   if (at.index < index_ && node.commit_index() >= index_) return replica.leadership().redirect(0);
   if (!waited_long_enough(replica)) return std::nullopt;
   return std::string(kUnknownChange);
+}
+
+std::optional<std::string> AdminWait::judge_clock_reset(const Replica& replica) const {
+  if (replica.consensus().leading_term() != term_)
+    return "UNKNOWN leadership was lost while the clock was being reset; it is safe to send the "
+           "command again";
+  if (replica.state().applied_index() < index_) return std::nullopt;
+  return "";
 }
 
 std::optional<std::string> AdminWait::judge_transfer(Replica& replica) {

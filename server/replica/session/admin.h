@@ -1,5 +1,6 @@
-// RAFT.MEMBERS ADD, REMOVE, PROMOTE, UPDATE and RAFT.TRANSFER. They begin on the leader, and are
-// answered when the change is committed. Their connection waits meanwhile, as in WAIT.
+// RAFT.MEMBERS ADD, REMOVE, PROMOTE, UPDATE, RAFT.TRANSFER and RAFT.RESETCLOCK. They begin on the
+// leader, and are answered when the change is committed. Their connection waits meanwhile, as in
+// WAIT.
 #pragma once
 
 #include <cstdint>
@@ -14,6 +15,7 @@
 namespace raftkv::server {
 
 class Replica;
+struct ClockReset;
 
 class AdminWait {
  public:
@@ -22,6 +24,8 @@ class AdminWait {
   // Waits for a transfer to `target`, or to any node if that is 0. `then_there`: the client is then
   // redirected to the new leader, and must send its command again.
   AdminWait(const Replica& replica, raft::NodeId target, bool then_there = false);
+  // Waits until the reset of the clock at `index` is applied.
+  AdminWait(const Replica& replica, const ClockReset& reset, raft::Index index);
 
   // Call this in each turn. Once it is true, outcome() is empty for success, else the error.
   bool over(Replica& replica);
@@ -32,11 +36,12 @@ class AdminWait {
  private:
   std::optional<std::string> judge_change(Replica& replica);
   std::optional<std::string> judge_transfer(Replica& replica);
+  std::optional<std::string> judge_clock_reset(const Replica& replica) const;
   // Whether leadership was lost so long ago that this node will hardly learn the outcome any more.
   bool waited_long_enough(const Replica& replica);
 
-  std::optional<raft::MemberChange> change_;  // nothing: a transfer
-  raft::Index index_ = 0;
+  std::optional<raft::MemberChange> change_;  // nothing: a transfer, or a reset of the clock
+  raft::Index index_ = 0;                     // 0: a transfer
   raft::NodeId target_ = 0;
   bool then_there_ = false;
   raft::Term term_ = 0;
@@ -54,5 +59,6 @@ BegunAdmin begin_remove(Replica& replica, Args args);
 BegunAdmin begin_promote(Replica& replica, Args args);
 BegunAdmin begin_update(Replica& replica, Args args);
 BegunAdmin begin_transfer(Replica& replica, Args args);
+BegunAdmin begin_clock_reset(Replica& replica, Args args);
 
 }  // namespace raftkv::server

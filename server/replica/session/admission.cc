@@ -19,6 +19,16 @@ std::string too_large(size_t bytes, size_t limit) {
       bytes, limit);
 }
 
+// A refusal speaks of one attempt. For RAFT.ONCE, a client could take it for the outcome of all
+// attempts, and send the command again with a new number.
+std::string refusal_for_now(const CommandSpec& spec, std::string_view error) {
+  if (spec.wrapped_at == nullptr) return std::string(error);
+  return fmt::format(
+      "{} (If an earlier attempt got no reply, it may have been executed: retry with "
+      "the same number)",
+      error);
+}
+
 bool in_transaction(const ClientState& client) {
   return client.multi_queued >= 0;
 }
@@ -88,7 +98,7 @@ Verdict Admission::judge(const ClientState& client, Args args, size_t queued_byt
   const CommandSpec& spec = *verdict.spec;
   if (const RunningScript* script = replica_.scripts().running_script();
       script != nullptr && holds_up(*script, spec)) {
-    verdict.error = busy_error(*script);
+    verdict.error = refusal_for_now(spec, busy_error(*script));
     return verdict;
   }
   // RAFT.ONCE needs what the command needs that it carries.
@@ -112,10 +122,10 @@ Verdict Admission::judge(const ClientState& client, Args args, size_t queued_byt
   if (redirects(verdict.route)) {
     verdict.error = replica_.leadership().redirect(command_slot(spec, args));
   } else if (lacks_memory(verdict, &write) || (queued && queue_lacks_memory())) {
-    verdict.error = kOutOfMemoryError;
+    verdict.error = refusal_for_now(spec, kOutOfMemoryError);
   } else if (const std::string_view lack = node_error(verdict.route, verdict.needs);
              !lack.empty()) {
-    verdict.error = lack;
+    verdict.error = refusal_for_now(spec, lack);
   } else if (queued_bytes + bytes > replica_.options().command_bytes_max) {
     verdict.error = too_large(queued_bytes + bytes, replica_.options().command_bytes_max);
   }

@@ -91,6 +91,8 @@ bool Session::has_source(const CommandSpec& spec, Args args, Source wanted) cons
 
 // The command enters the log without the keys from which this client may not take an element.
 Execution Session::propose_pop(const CommandSpec& spec, Args args) {
+  if (pop_wait_ && !pop_wait_->refusal.empty())
+    return refuse(std::exchange(pop_wait_->refusal, {}), &spec);
   if (!replica_.accepts_commands()) return wait_for(Wait::kReplica);
   std::vector<bool> left_out(args.size());
   size_t kept = 0;
@@ -120,7 +122,7 @@ Execution Session::propose_pop(const CommandSpec& spec, Args args) {
 
 Execution Session::pop(const CommandSpec& spec, Args args) {
   if (issued_ != completed_) return wait_for(Wait::kDrained);
-  if (replica_.state().lent()) return wait_for(Wait::kDataset);
+  if (replica_.state().lent()) return wait_for_dataset(spec);
   const PopStep done = std::exchange(pop_step_, PopStep::kNone);
   if (done != PopStep::kNone) begun_ = nullptr;
   if (done == PopStep::kPopped) {
@@ -215,11 +217,11 @@ Execution Session::fail_pop(const CommandSpec& spec) {
   return answer_pop(spec);
 }
 
-// If this client was woken for an element that it does not take, another client may take it.
-void Session::pass_on_element() {
-  if (pop_wait_ && wait_ != Wait::kElement) {
-    replica_.effects().key_waits().wake_all({.first = state_.database, .second = state_.database});
-  }
+// While a script makes the node BUSY, a client whose timeout has ended gets that error.
+Execution Session::wait_for_dataset(const CommandSpec& spec) {
+  if (pop_wait_ && !pop_wait_->refusal.empty() && replica_.monotonic_us() >= pop_wait_->deadline_us)
+    return refuse(std::exchange(pop_wait_->refusal, {}), &spec);
+  return wait_for(Wait::kDataset);
 }
 
 }  // namespace raftkv::server

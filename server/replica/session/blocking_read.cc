@@ -13,7 +13,7 @@ namespace raftkv::server {
 
 Execution Session::read_stream(const CommandSpec& spec, Args args) {
   if (issued_ != completed_) return wait_for(Wait::kDrained);
-  if (replica_.state().lent()) return wait_for(Wait::kDataset);
+  if (replica_.state().lent()) return wait_for_dataset(spec);
   const data::Keyspace& keyspace = replica_.state().keyspace(state_.database);
   const data::TimeMs now = replica_.state().log_time_ms();
   const PopStep done = std::exchange(pop_step_, PopStep::kNone);
@@ -21,7 +21,6 @@ Execution Session::read_stream(const CommandSpec& spec, Args args) {
   if (done == PopStep::kPopped) {
     if (!found_nothing()) return answer_stream(spec, args);
     replica_.counter().take_back_call(spec);
-    if (pop_wait_->words.empty()) pop_wait_->words = stream::with_last_ids(keyspace, now, args);
     // execute() checks again whether the client may wait here.
     return execute(args);
   }
@@ -31,7 +30,10 @@ Execution Session::read_stream(const CommandSpec& spec, Args args) {
   const bool first = !pop_wait_ || looked;
   if (!pop_wait_) begin_element_wait(stream::timeout_us(args));
   // The first try of XREAD also proves that this node knows the last IDs, for which "$" stands.
-  if (!spec.is_write() && pop_wait_->words.empty()) return try_stream(spec, args);
+  if (!spec.is_write() && !pop_wait_->ids_fixed) {
+    pop_wait_->words.assign(args.begin(), args.end());
+    return try_stream(spec, args);
+  }
   const std::vector<std::string_view> fixed(pop_wait_->words.begin(), pop_wait_->words.end());
   if (!fixed.empty()) args = fixed;
   const char* end = first || !spec.is_write() ? nullptr : stream::end_of_wait(keyspace, now, args);
@@ -52,6 +54,7 @@ Execution Session::read_stream(const CommandSpec& spec, Args args) {
 }
 
 Execution Session::try_stream(const CommandSpec& spec, Args args) {
+  if (!pop_wait_->refusal.empty()) return refuse(std::exchange(pop_wait_->refusal, {}), &spec);
   const bool awaited = spec.is_write() && replica_.memory().awaited();
   if (awaited || !replica_.accepts_commands()) return wait_for(Wait::kReplica);
   const ReplyTo origin = begin_pop_step(spec, PopStep::kPopped);
@@ -64,6 +67,17 @@ Execution Session::try_stream(const CommandSpec& spec, Args args) {
     replica_.reads().add(origin, spec, args);
   }
   return wait_for(Wait::kDrained);
+}
+
+// Called when a try has just run, before any later entry is applied. An entry that is added after
+// it must count as new.
+void Session::fix_stream_ids() {
+  if (pop_wait_->ids_fixed || pop_wait_->words.empty() || !found_nothing()) return;
+  if (replica_.state().lent()) return;
+  const std::vector<std::string_view> args(pop_wait_->words.begin(), pop_wait_->words.end());
+  pop_wait_->words = stream::with_last_ids(replica_.state().keyspace(state_.database),
+                                           replica_.state().log_time_ms(), args);
+  pop_wait_->ids_fixed = true;
 }
 
 Execution Session::answer_stream(const CommandSpec& spec, Args args) {

@@ -65,7 +65,6 @@ void Session::close() {
   owner_ = nullptr;
   unwatch();
   stop_listening();
-  pass_on_element();
   end_wait();
   if (pop_wait_) replica_.effects().key_waits().remove(pop_wait_->order);
   admin_.reset();
@@ -95,6 +94,12 @@ Execution Session::execute(Args args) {
   const Verdict verdict = admission_.judge(state_, args, queued_bytes_.size());
   if (verdict.needs_dataset) return wait_for(Wait::kDataset);
   if (must_wait_for_memory(verdict)) return wait_for(Wait::kMemory);
+  // A blocked client is refused only when it has something to take. It may have been woken for
+  // nothing.
+  if (pop_wait_ && replica_.is_leader() && !replica_.dataset().loading()) {
+    pop_wait_->refusal = verdict.error;
+    if (!verdict.error.empty()) return run_own(*verdict.spec, args);
+  }
   if (!verdict.error.empty()) {
     if (begins_http_line(args[0])) return Execution::kHangUp;
     const bool exec = verdict.spec != nullptr && (verdict.spec->flags & kEndsMulti) != 0;
@@ -244,7 +249,6 @@ Session::ReadSize Session::measure_read(const CommandSpec& spec, Args args) cons
 }
 
 Execution Session::refuse(std::string_view error, const CommandSpec* spec) {
-  pass_on_element();
   if (state_.standalone && names_others(error)) return leave();
   begin_command(spec);
   if (spec != nullptr) ++replica_.counter().of(*spec).rejected;
@@ -324,7 +328,6 @@ bool Session::unblock(bool with_error) {
 }
 
 Execution Session::answer_unblocked(const CommandSpec& spec) {
-  pass_on_element();
   begin_own(spec);
   return fail(spec, "UNBLOCKED client unblocked via CLIENT UNBLOCK");
 }
@@ -361,7 +364,7 @@ bool Session::can_resume() {
     case Wait::kMemory:
       return replica_.memory().known();
     case Wait::kApplied:
-      return replica_.batches().applied() >= watch_after_ || watches_touched();
+      return watches_settled();
     case Wait::kScripts:
       return !replica_.batches().scripts_wait() || watches_touched();
     case Wait::kReplicated:
@@ -581,6 +584,7 @@ bool Session::passes_over(const ReplyTo& origin, std::string_view error) {
 
 void Session::end_reply(const ReplyTo& origin) {
   if (claim_ != 0) replica_.effects().key_waits().remove(std::exchange(claim_, 0));
+  if (origin.for_session && pop_wait_ && !closed()) fix_stream_ids();
   ++completed_;
   --state_.outstanding;
   send_pushed();

@@ -194,13 +194,14 @@ class Session final : public RequestSink, public Listener, private SessionComman
   ReplyTo begin_pop_step(const CommandSpec& spec, PopStep step);
   Execution answer_pop(const CommandSpec& spec);
   Execution fail_pop(const CommandSpec& spec);
-  void pass_on_element();
+  Execution wait_for_dataset(const CommandSpec& spec);
   bool found_nothing() const;
   void begin_element_wait(uint64_t timeout_us);
   Execution wait_for_element(const CommandSpec& spec, std::vector<PlacedKey> names);
   // blocking_read.cc
   Execution read_stream(const CommandSpec& spec, Args args) override;
   Execution try_stream(const CommandSpec& spec, Args args);
+  void fix_stream_ids();
   Execution answer_stream(const CommandSpec& spec, Args args);
   void publish_in_exec(Args args, resp::ReplyWriter& reply) override;
   void shard_publish_in_exec(Args args, resp::ReplyWriter& reply) override;
@@ -209,6 +210,7 @@ class Session final : public RequestSink, public Listener, private SessionComman
   Execution promote_member(const CommandSpec& spec, Args args) override;
   Execution update_member(const CommandSpec& spec, Args args) override;
   Execution transfer_leadership(const CommandSpec& spec, Args args) override;
+  Execution reset_clock(const CommandSpec& spec, Args args) override;
 
   Execution run_own(const CommandSpec& spec, Args args);
   void begin_own(const CommandSpec& spec);
@@ -222,6 +224,8 @@ class Session final : public RequestSink, public Listener, private SessionComman
   Growth queued_growth() const;
   void exec_replicated(const Growth& growth);
   void run_local_step(const CommandSpec& spec, Args args, resp::ReplyBuffer& reply);
+  void add_watches(Args keys);
+  bool watches_settled() const;
   bool watches_changed() const;
   bool watches_touched() const;
   void unwatch();
@@ -306,7 +310,9 @@ class Session final : public RequestSink, public Listener, private SessionComman
     uint64_t deadline_us = 0;
     bool sure = false;               // it is confirmed that there was nothing when it began
     std::vector<std::string> words;  // of XREAD: its arguments with IDs in place of "$"
+    bool ids_fixed = false;          // of XREAD: false while `words` still have "$"
     raft::Index applied = 0;         // of XREAD: the applied index when its last try began
+    std::string refusal{};           // the error with which the node refuses this command now
   };
   std::optional<PopWait> pop_wait_;
   uint64_t claim_ = 0;  // KeyWaits::claim(), while the first try of a pop is under way

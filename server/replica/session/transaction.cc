@@ -181,11 +181,6 @@ Execution Session::exec(const CommandSpec& spec, Args args) {
     if (!replica_.accepts_commands() || (writes && replica_.memory().awaited())) {
       return wait_for(Wait::kReplica);
     }
-    // The time of a batch that was proposed before WATCH may still end a watched key. So wait until
-    // that batch is applied.
-    if (!watched_.empty() && replica_.batches().applied() < watch_after_ && !watches_touched()) {
-      return wait_for(Wait::kApplied);
-    }
     // An earlier script may still write to a watched key. That is known once the script has run.
     if (!watched_.empty() && replica_.batches().scripts_wait() && !watches_touched()) {
       if (++waits_for_scripts_ <= kWaitsForScriptsMax) return wait_for(Wait::kScripts);
@@ -358,24 +353,39 @@ void Session::run_local_step(const CommandSpec& spec, Args args, resp::ReplyBuff
 
 // --- WATCH ---------------------------------------------------------------------------------------
 
+// Writes that were accepted before WATCH do not count as changes. So WATCH is answered only when
+// they are applied: then every later read sees them, on whichever connection or node it runs.
 Execution Session::watch(const CommandSpec& spec, Args args) {
+  if (in_multi_) {
+    begin_own(spec);
+    return fail(spec, "ERR WATCH inside MULTI is not allowed");
+  }
+  if (begun_ == nullptr) add_watches(args.subspan(1));
+  if (!watches_settled()) {
+    begun_ = &spec;
+    return wait_for(Wait::kApplied);
+  }
+  begun_ = nullptr;
   begin_own(spec);
-  if (in_multi_) return fail(spec, "ERR WATCH inside MULTI is not allowed");
-  const bool first = watched_.empty();
+  answer(kOk);
+  return Execution::kDone;
+}
+
+void Session::add_watches(Args keys) {
   // If the term has changed since the first WATCH, another leader may have written meanwhile.
-  if (!first && watch_term_ != replica_.consensus().leading_term()) watch_dirty_ = true;
+  if (!watched_.empty() && watches_touched()) watch_dirty_ = true;
   watch_term_ = replica_.consensus().leading_term();
-  for (std::string_view key : args.subspan(1)) {
+  for (std::string_view key : keys) {
     if (const auto* watched = replica_.effects().watches().add({state_.database, key}, this))
       watched_.push_back(watched);
   }
   state_.watched = watched_.size();
-  // Writes that were proposed before this moment don't count as changes. So this connection's later
-  // reads must see them.
   watch_after_ = replica_.batches().newest();
-  reads_after_ = std::max(reads_after_, watch_after_);
-  answer(kOk);
-  return Execution::kDone;
+}
+
+// True if the writes before WATCH are applied, or if EXEC will fail anyway.
+bool Session::watches_settled() const {
+  return replica_.batches().applied() >= watch_after_ || watches_touched();
 }
 
 // True also if leadership has changed since WATCH: then this node can't know what was written.
@@ -431,6 +441,9 @@ Execution Session::update_member(const CommandSpec& spec, Args args) {
 }
 Execution Session::transfer_leadership(const CommandSpec& spec, Args args) {
   return administer(spec, args, begin_transfer);
+}
+Execution Session::reset_clock(const CommandSpec& spec, Args args) {
+  return administer(spec, args, begin_clock_reset);
 }
 
 // The first call begins the change. When the change is over, the command is executed again and

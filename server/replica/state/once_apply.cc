@@ -1,6 +1,7 @@
 // Executes RAFT.SESSION and RAFT.ONCE, on every replica.
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <optional>
 #include <string>
 #include <utility>
@@ -132,6 +133,8 @@ bool StateMachine::run_once(DataContext& context, const ClientState* client) {
   // The reply is replicated state, so all replicas write it in the session's protocol, and not in
   // that of the present client.
   resp::ReplyWriter reply(once_reply_, answer.protocol);
+  const bool awaited = context.reply.buffer().keeps_all();
+  once_reply_.keep_at_most(awaited ? SIZE_MAX : std::max<size_t>(answer.reply_bytes_max, 256));
   if (spec->runs_script()) {
     apply_outcome(call.command.args, reply);
   } else {
@@ -144,14 +147,19 @@ bool StateMachine::run_once(DataContext& context, const ClientState* client) {
   std::optional<std::string> kept;
   if (once_reply_.size() <= answer.reply_bytes_max) kept = once_reply_.str();
   once_.executed(call.session, call.sequence, std::move(kept));
-  resp::translate_reply(once_reply_, answer.protocol, context.reply);
+  if (once_reply_.truncated()) {
+    once_reply_.clear();
+    context.reply.null();
+  } else {
+    resp::translate_reply(once_reply_, answer.protocol, context.reply);
+  }
   return true;
 }
 
 // Applies the outcome of a script that ran before its batch entered the log.
 void StateMachine::apply_outcome(Args outcome, resp::ReplyWriter& reply) {
   PayloadReader written(written_of_outcome(outcome));
-  resp::ReplyBuffer unread;
+  auto unread = resp::ReplyBuffer::unread();
   while (!written.done()) {
     written.next_item();
     const Args args = written.next_command();

@@ -105,6 +105,12 @@ bool OnceTable::make_room(size_t more) {
 
 // --- commands ------------------------------------------------------------------------------------
 
+bool OnceTable::is_duplicate(uint64_t id, uint64_t sequence) const {
+  const auto at = sessions_.find(id);
+  if (at == sessions_.end()) return false;
+  return sequence < at->second.acked || was_executed(at->second, sequence);
+}
+
 OnceTable::Answer OnceTable::arrived(uint64_t id, uint64_t sequence, uint64_t lowest_needed,
                                      uint64_t now_us) {
   const auto at = find_open(id, now_us);

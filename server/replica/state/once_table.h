@@ -74,6 +74,8 @@ class OnceTable final : public storage::SnapshotPart {
     uint64_t acked = 0;                                // of kAcked: the lowest number that is known
     uint64_t reply_bytes_max = 0;                      // of kFresh: a longer reply is not kept
   };
+  // True if the command can never be executed again: it was executed or acknowledged.
+  bool is_duplicate(uint64_t id, uint64_t sequence) const;
   // A command has arrived. Its client needs nothing below `lowest_needed` any more (0: it did not
   // say).
   Answer arrived(uint64_t id, uint64_t sequence, uint64_t lowest_needed, uint64_t now_us);

@@ -108,7 +108,7 @@ void run_unanswered(const CommandSpec& spec, DataContext& context) {
     return context.reply.error(
         "ERR the replies before this one have more than 1 GB; ask for less at a time");
   }
-  resp::ReplyBuffer unread;
+  auto unread = resp::ReplyBuffer::unread();
   resp::ReplyWriter writer(unread);
   DataContext unanswered{context.databases, context.database, context.clock,
                          context.args,      writer,           context.random_state};
@@ -124,6 +124,7 @@ void StateMachine::begin_entry(const raft::Entry& entry) {
   RAFTKV_CHECK(entry.time_us >= log_time_us_, "the log's clock ran backwards");
   log_time_us_ = entry.time_us;
   writes_in_entry_ = 0;
+  ttls_before_entry_ = databases_.size_with_expiry();
   in_entry_ = true;
   emptying_ = nullptr;
   if (entry.kind == raft::EntryKind::kNoop && entry.payload) open_term(entry);
@@ -140,8 +141,10 @@ void StateMachine::end_entry(const raft::Entry& entry,
 
 void StateMachine::expire_due(const data::Databases::OnExpired& on_expired) {
   KeyListener* told = listener();
-  counter_.stats().expired_keys += databases_.expire_due(
-      log_time_ms(), kExpirePerEntry, [&](uint32_t database, std::string_view key) {
+  const size_t ttls = databases_.size_with_expiry();
+  const size_t limit = kExpirePerEntry + (ttls - std::min(ttls, ttls_before_entry_));
+  counter_.stats().expired_keys +=
+      databases_.expire_due(log_time_ms(), limit, [&](uint32_t database, std::string_view key) {
         if (on_expired) on_expired(database, key);
         if (told) told->happened(database, EventClass::kExpired, "expired", key);
       });
@@ -192,15 +195,18 @@ void StateMachine::run_write(const CommandSpec& spec, Args args, uint32_t databa
                              : random_state_of_read();
   // For a write, only the keys that it changes count as accessed.
   const data::AccessScope uses(access_meter_, log_time_ms(), !spec.is_write());
-  run(spec, context, client);
+  const auto [busy_before, apply_before] = std::pair(busy_ns_, apply_ns_);
+  databases_.run_write([&] { run(spec, context, client); });
+  apply_ns_ = apply_before + (busy_ns_ - busy_before);  // RAFT.ONCE may have come here, too
   ++running_->stats().commands_applied;
 }
 
-void StateMachine::try_write(const CommandSpec& spec, Args args, uint32_t database,
+bool StateMachine::try_write(const CommandSpec& spec, Args args, uint32_t database,
                              data::TimeMs time, uint64_t writes, resp::ReplyWriter& reply) {
-  DataContext context{databases_, database, data::Clock::at(time), args, reply};
+  DataContext context{databases_, database, {std::min(log_time_ms(), time), time}, args, reply};
   context.random_state = DataContext::random_state_at(applied_index_ + 1, writes + 1);
-  spec.data(context);
+  databases_.run_write([&] { spec.data(context); });
+  return !context.clock.unsettled;
 }
 
 bool StateMachine::run_read(const CommandSpec& spec, Args args, uint32_t database,

@@ -63,9 +63,10 @@ class StateMachine {
   void end_entry(const raft::Entry& entry, const data::Databases::OnExpired& on_expired);
 
   // Runs a write as the next entry would do at `time`, after `writes` other commands of that entry.
-  // Only for trials (data::Databases::begin_trial). Nothing is counted.
-  void try_write(const CommandSpec& spec, Args args, uint32_t database, data::TimeMs time,
-                 uint64_t writes, resp::ReplyWriter& reply);
+  // Only for trials (data::Databases::begin_trial). Nothing is counted. Returns what run_read()
+  // does: a write that changes nothing gets no entry, and so it settles no deadline.
+  [[nodiscard]] bool try_write(const CommandSpec& spec, Args args, uint32_t database,
+                               data::TimeMs time, uint64_t writes, resp::ReplyWriter& reply);
 
   // False if the read met a key that is due but not settled (data::Clock). Then what was written to
   // `reply` must be discarded.
@@ -79,6 +80,8 @@ class StateMachine {
   data::TimeMs log_time_ms() const { return static_cast<data::TimeMs>(log_time_us_ / 1000); }
   // No command changes this number.
   uint32_t database_count() const { return databases_.count(); }
+  // No command changes this either.
+  data::TimeMs unix_epoch() const { return databases_.unix_epoch(); }
   // While the dataset is lent, these are the settings from before.
   const SharedSettings& settings() const { return settings_; }
   // How recently and how often this node has used its keys.
@@ -116,6 +119,8 @@ class StateMachine {
   bool in_entry() const { return in_entry_; }
   // The time that all commands of this process have taken; 0 without a clock.
   uint64_t busy_ns() const { return busy_ns_; }
+  // The part of it for commands of the log, which a replay would take again.
+  uint64_t apply_ns() const { return apply_ns_; }
 
   // The last command of this entry that has deleted all keys. Null if there is none, or if it was
   // taken already.
@@ -160,8 +165,9 @@ class StateMachine {
   void apply_outcome(Args outcome, resp::ReplyWriter& reply);
   void run_on_scripts(const CommandSpec& spec, DataContext& context);  // script_apply.cc
 
-  // How many expired keys one entry deletes at most. This bounds the pause when a million keys
-  // expire at once. Readers do not see the others any more, and the next entries delete them.
+  // An entry deletes at most this many expired keys, plus one for each TTL that it has added. This
+  // bounds the pause when a million keys expire at once, and yet expiry keeps up with any load.
+  // Readers do not see the other keys any more, and the next entries delete them.
   static constexpr size_t kExpirePerEntry = 2000;
   static constexpr size_t kSessionsExpirePerEntry = 100;
 
@@ -186,11 +192,13 @@ class StateMachine {
   raft::Index applied_index_ = 0;
   uint64_t log_time_us_ = 0;
   uint64_t writes_in_entry_ = 0;  // commands that this entry has run so far
+  size_t ttls_before_entry_ = 0;
   const uint64_t read_seed_;
   uint64_t reads_ = 0;
   bool in_entry_ = false;
   const CommandSpec* emptying_ = nullptr;
   uint64_t busy_ns_ = 0;
+  uint64_t apply_ns_ = 0;
 };
 
 }  // namespace raftkv::server

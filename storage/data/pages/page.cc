@@ -41,19 +41,26 @@ Trash::~Trash() {
   while (!empty()) free_some(1);
 }
 
-void Trash::take(Page* page) {
-  if (!page->references.drop()) return;
-  if (page->level == 0) return LeafPage::destroy(&as_leaf(*page));
-  pages_.push_back(page);
+size_t Trash::take(Page* page) {
+  if (!page->references.drop()) return 0;
+  if (page->level != 0) {
+    pages_.push_back(page);
+    return 0;
+  }
+  const size_t bytes = memory_of(*page);
+  LeafPage::destroy(&as_leaf(*page));
+  return bytes;
 }
 
-void Trash::free_some(size_t pages) {
+size_t Trash::free_some(size_t pages) {
+  size_t bytes = 0;
   for (; pages != 0 && !empty(); --pages) {
     InnerPage& page = as_inner(*pages_.back());
     pages_.pop_back();
-    for (unsigned i = 0; i < page.count; ++i) take(page.children()[i].page);
+    for (unsigned i = 0; i < page.count; ++i) bytes += take(page.children()[i].page);
     InnerPage::destroy(&page);
   }
+  return bytes;
 }
 
 }  // namespace raftkv::data

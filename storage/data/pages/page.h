@@ -65,11 +65,12 @@ class Trash {
   Trash(const Trash&) = delete;
   Trash& operator=(const Trash&) = delete;
 
-  // Gives up a reference. Takes almost no time.
-  void take(Page* page);
+  // Gives up a reference. Takes almost no time. Returns the bytes that were freed at once.
+  size_t take(Page* page);
   bool empty() const { return pages_.empty(); }
-  // Frees up to so many inner pages with their leaf pages, about 60 each.
-  void free_some(size_t pages);
+  // Frees up to so many inner pages with their leaf pages, about 60 each. Returns the bytes of
+  // these leaf pages.
+  size_t free_some(size_t pages);
 
  private:
   std::vector<Page*> pages_;  // inner ones, without a reference

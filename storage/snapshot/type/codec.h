@@ -23,7 +23,12 @@ struct ValueInput {
   bool exact;
   // Some releases of Redis wrote containers without elements, and Redis skips them in a file.
   bool may_be_empty = false;
+  data::TimeMs unix_epoch = 0;  // of the dataset that gets the value
 
+  // The inverse of RdbEncoder::time().
+  data::TimeMs time(uint64_t unix_ms) const {
+    return static_cast<data::TimeMs>(unix_ms + static_cast<uint64_t>(unix_epoch));
+  }
   // Reports what is wrong, which ends the reading. Always returns false.
   bool refuse(const char* problem) { return bytes.fail(bytes.offset(), problem); }
   // The result of decode() for a container without elements.

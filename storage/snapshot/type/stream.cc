@@ -66,7 +66,7 @@ void write_consumers(const StreamGroups& groups, uint64_t group, RdbEncoder& out
   out.length(consumers.size());
   for (const auto& [name, consumer] : consumers) {
     out.string(name);
-    out.little_endian(static_cast<uint64_t>(consumer.seen_ms), 8);
+    out.time(consumer.seen_ms);
     out.length(groups.pending_count(group, consumer.number));
     for (auto entry = groups.pending(group, consumer.number, {}); entry; entry.next()) {
       write_bytes(entry.id(), out);
@@ -86,7 +86,7 @@ void write_groups(const StreamGroups& groups, RdbEncoder& out) {
     for (auto entry = groups.pending(group.number, {}); entry; entry.next()) {
       const StreamGroups::Delivery delivery = entry.delivery();
       write_bytes(entry.id(), out);
-      out.little_endian(static_cast<uint64_t>(delivery.time_ms), 8);
+      out.time(delivery.time_ms);
       out.length(delivery.count);
       out.pause();
     }
@@ -185,7 +185,7 @@ bool read_pending(ValueInput& input, std::vector<PendingEntry>& pending) {
         !in.length(entry.delivery.count, "the number of deliveries")) {
       return false;
     }
-    entry.delivery.time_ms = static_cast<int64_t>(time_ms);
+    entry.delivery.time_ms = input.time(time_ms);
     if (!pending.empty() && pending.back().id >= entry.id) {
       return input.refuse("pending entries are out of order");
     }
@@ -232,7 +232,7 @@ bool read_consumers(ValueInput& input, uint64_t group, StreamGroups::Editor& gro
     if (groups.find_consumer(group, name) || !groups.can_be_told_apart(group, name)) {
       return input.refuse("a consumer comes twice");
     }
-    const uint64_t consumer = groups.see_consumer(group, name, static_cast<int64_t>(seen_ms));
+    const uint64_t consumer = groups.see_consumer(group, name, input.time(seen_ms));
     if (!read_owned(input, group, consumer, pending, groups)) return false;
   }
   return std::ranges::all_of(pending, &PendingEntry::taken) ||

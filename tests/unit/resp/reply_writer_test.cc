@@ -121,5 +121,25 @@ TEST(ReplyWriterDeathTest, AVerbatimFormatHasThreeCharacters) {
                "a format has 3 characters");
 }
 
+TEST(UnreadReplies, AreCountedButTakeNoMemory) {
+  ReplyBuffer all;
+  ReplyBuffer unread = ReplyBuffer::unread();
+  for (ReplyBuffer* buffer : {&all, &unread}) {
+    ReplyWriter reply(*buffer, Protocol::kResp3);
+    for (int i = 0; i < 10'000; ++i) {
+      reply.array(3);
+      reply.bulk(std::string(static_cast<size_t>(i % 300), 'x'));
+      reply.double_value(i + 0.5);
+      reply.null();
+    }
+  }
+  EXPECT_TRUE(unread.truncated());
+  EXPECT_EQ(unread.size(), all.size());
+  EXPECT_LT(unread.text().capacity(), 2000u);
+  unread.cut_back({});
+  ReplyWriter(unread).error("ERR no");
+  EXPECT_EQ(unread.str(), "-ERR no\r\n");
+}
+
 }  // namespace
 }  // namespace raftkv::resp

@@ -318,6 +318,16 @@ TEST_F(FindingsOfThree, TheClockThatDiffersFromMostIsNamed) {
   EXPECT_THAT(findings(facts), SizeIs(1));
 }
 
+TEST_F(FindingsOfThree, TheClustersTimeIsWrongIfAQuorumOfClocksSaysSo) {
+  for (uint64_t id = 1; id <= 3; ++id) told(id).wall_us = 1;
+  facts.clock_skew_us = 60'000'000;
+  EXPECT_THAT(only().what,
+              testing::StartsWith("The cluster's time is 60 s ahead of the voters' clocks"));
+  EXPECT_THAT(only().advice, HasSubstr("RAFT.RESETCLOCK CONFIRM"));
+  facts.members[1].clock_us = facts.members[2].clock_us = 60'000'000;
+  EXPECT_EQ(only().what, "The clock of n1 is 60.0 s behind that of n2.");
+}
+
 TEST_F(FindingsOfThree, SettingsThatDifferAreToldWithTheirValues) {
   for (uint64_t id = 1; id <= 3; ++id) told(id).settings = {{"maxclients", "10000"}};
   EXPECT_THAT(findings(facts), SizeIs(1));

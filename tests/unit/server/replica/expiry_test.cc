@@ -5,7 +5,6 @@
 
 #include <algorithm>
 
-#include "server/replica/log_clock.h"
 #include "tests/support/one_node.h"
 
 namespace raftkv {
@@ -91,79 +90,6 @@ TEST(Expiry, SettingTheWallClockBackDoesNotProlongIt) {
   EXPECT_EQ(client.call("GET x"), "$-1\r\n");
 }
 
-// --- the log's clock ---------------------------------------------------------------------------
-
-constexpr uint64_t kHourUs = 3'600'000'000;
-
-TEST(LogClock, OfALeaderFollowsTheWallClockSlowlyAndNeverJumps) {
-  server::LogClock clock;
-  EXPECT_EQ(clock.advance(1'000, 5'000'000, 0, true), 5'000'000u);
-  EXPECT_EQ(clock.advance(2'000, 5'001'000, 0, true), 5'001'000u);
-  // The wall clock is an hour ahead: the log's clock runs a tenth faster.
-  EXPECT_EQ(clock.advance(12'000, 5'011'000 + kHourUs, 0, true), 5'012'000u);
-  // The wall clock is far behind: the log's clock runs a tenth slower.
-  EXPECT_EQ(clock.advance(22'000, 1, 0, true), 5'021'000u);
-  // It does not change while no time passes.
-  EXPECT_EQ(clock.advance(22'000, 9'000'000'000, 0, true), 5'021'000u);
-}
-
-TEST(LogClock, IsNeverBehindTheLog) {
-  server::LogClock clock;
-  EXPECT_EQ(clock.advance(1'000, 5'000'000, 7'000'000, true), 7'000'000u);
-  EXPECT_EQ(clock.advance(2'000, 5'001'000, 7'000'000, true), 7'000'900u);
-}
-
-TEST(LogClock, IsTheWallClockUntilSomebodyTellsTheTime) {
-  server::LogClock clock;
-  EXPECT_EQ(clock.advance(1'000, 5 * kHourUs, 0, false), 5 * kHourUs);
-  // The wall clock was wrong and has been corrected.
-  EXPECT_EQ(clock.advance(2'000, 3 * kHourUs, 0, false), 3 * kHourUs);
-  EXPECT_FALSE(clock.known());
-  EXPECT_EQ(clock.advance(3'000, 3 * kHourUs, 0, true), 3 * kHourUs);
-  EXPECT_TRUE(clock.known()) << "somebody must begin";
-  EXPECT_EQ(clock.advance(13'000, 9 * kHourUs, 0, true), 3 * kHourUs + 11'000);
-}
-
-TEST(LogClock, OfAFollowerIsItsLeadersWhateverItsOwnWallClockSays) {
-  server::LogClock clock;
-  clock.advance(1'000, 5 * kHourUs, 0, false);
-  clock.hear(3 * kHourUs, true);
-  EXPECT_EQ(clock.now_us(), 3 * kHourUs);
-  EXPECT_EQ(clock.advance(11'000, 5 * kHourUs, 0, false), 3 * kHourUs + 10'000);
-  // New leaders: one whose clock is ahead, and one whose clock is behind.
-  clock.hear(4 * kHourUs, true);
-  EXPECT_EQ(clock.now_us(), 4 * kHourUs);
-  clock.hear(2 * kHourUs, true);
-  EXPECT_EQ(clock.now_us(), 2 * kHourUs);
-}
-
-TEST(LogClock, IsNotSetBackByAMessageThatWasLongOnItsWay) {
-  server::LogClock clock;
-  clock.advance(0, 0, 0, false);
-  clock.hear(kHourUs, true);
-  for (uint64_t i = 1; i <= 100; ++i) {
-    const uint64_t now = i * 50'000;
-    const uint64_t late = i % 10 == 3 ? 100 : 700'000;
-    clock.advance(now, 0, 0, false);
-    clock.hear(kHourUs + now - std::min(now, late), false);
-    EXPECT_NEAR(static_cast<double>(clock.now_us()), static_cast<double>(kHourUs + now), 100) << i;
-  }
-}
-
-TEST(LogClock, OfAFollowerThatRunsFasterThanItsLeadersIsSetBack) {
-  server::LogClock clock;
-  clock.advance(0, 0, 0, false);
-  clock.hear(kHourUs, true);
-  for (uint64_t i = 1; i <= 1000; ++i) {
-    clock.advance(i * 51'000, 0, 0, false);
-    clock.hear(kHourUs + i * 50'000, false);
-    // It runs 2 % faster, and is never ahead by more than it gains in two seconds.
-    EXPECT_LT(clock.now_us(), kHourUs + i * 50'000 + 41'000) << i;
-  }
-}
-
-// --- the effect on keys ------------------------------------------------------------------------
-
 TEST(Expiry, AWallClockThatIsWrongAtAStartEndsNoLock) {
   OneNode node({}, 3);
   {
@@ -189,6 +115,29 @@ TEST(Expiry, AfterALongRestOfTheWholeClusterItsTimeIsThatOfTheWallClock) {
   node.become_leader();
   Client client(node);
   EXPECT_EQ(client.call("MGET short long"), "*2\r\n$-1\r\n$1\r\n1\r\n");
+}
+
+TEST(Expiry, KeepsUpWithEntriesThatSetManyTtls) {
+  OneNode node;
+  Client client(node);
+  for (int entry = 0; entry < 5; ++entry) {
+    std::string command = "MSETEX 5000";
+    for (int i = 0; i < 5000; ++i) command += " " + std::to_string(entry * 5000 + i) + " v";
+    client.call(command + " PX 10");
+    EXPECT_EQ(node.replica().state().keyspace().size(), 5000u);
+    node.pass_ms(20);
+  }
+}
+
+// The script changes nothing, but the next leader's clock may be slower.
+TEST(Expiry, AWriteOfAScriptThatMissesADueKeySettlesIt) {
+  OneNode node;
+  Client client(node);
+  node.replica().proposer().set_active_expiry(false);
+  client.call("SET x 1 PX 100");
+  node.pass_ms(150);
+  EXPECT_EQ(client.call("EVAL return(redis.call('SORT','x')) 0"), "*0\r\n");
+  EXPECT_EQ(node.replica().state().keyspace().size(), 0u);
 }
 
 }  // namespace

@@ -90,7 +90,8 @@ class Member final : public server::ReplicaPorts, public server::SessionOwner {
  private:
   void agree(const raft::Message& message) {
     if (silent_) return;
-    raft::Message answer{.from = message.to, .to = 1, .term = message.term, .body = {}};
+    raft::Message answer{
+        .from = message.to, .to = 1, .term = message.term, .time_us = now_us_, .body = {}};
     if (const auto* vote = std::get_if<raft::VoteRequest>(&message.body)) {
       answer.body = raft::VoteReply{.pre = vote->pre, .granted = true};
     } else if (const auto* append = std::get_if<raft::Append>(&message.body)) {

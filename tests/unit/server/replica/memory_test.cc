@@ -34,6 +34,44 @@ class Memory : public testing::Test {
   }
 };
 
+TEST_F(Memory, AnExecutedOnceIsAnsweredAgainWithoutFreeMemory) {
+  const std::string opened = client.call("RAFT.SESSION OPEN");
+  const std::string once = "RAFT.ONCE " + opened.substr(1, opened.size() - 3);
+  const std::string push = " RPUSH jobs " + std::string(6'000'000, 'x');
+  EXPECT_EQ(client.call(once + " 1" + push), ":1\r\n");
+  EXPECT_EQ(client.call(once + " 1" + push), ":1\r\n");
+  EXPECT_THAT(client.call(once + " 2" + push), StartsWith("-OOM"));
+  node.fill_disk(true);
+  EXPECT_THAT(client.call(once + " 1" + push), HasSubstr("it may have been executed"));
+}
+
+TEST_F(Memory, AScriptIsNotRefusedForWhatOtherWritesMightTake) {
+  fill();
+  Client other(node);
+  ASSERT_TRUE(client.send("EVAL return(redis.call('SETRANGE','mine',599999,'x')) 0"));
+  ASSERT_TRUE(other.send("SET full:0 " + std::string(300'000, 'x')));
+  ASSERT_TRUE(other.send("SET full:1 " + std::string(300'000, 'x')));
+  node.settle();
+  EXPECT_EQ(client.take(), ":600000\r\n");
+}
+
+TEST_F(Memory, AClientThatIsWokenForNothingIsNotRefused) {
+  Client waiting(node);
+  const auto resume = [&] {
+    for (int i = 0; i < 3 && !waiting.send("BLMOVE from to LEFT LEFT 0"); ++i) node.settle();
+    return waiting.take();
+  };
+  EXPECT_EQ(resume(), "");
+  node.fill_disk(true);
+  node.replica().effects().key_waits().wake_all({.all = true});
+  node.settle();
+  EXPECT_EQ(resume(), "");
+  node.fill_disk(false);
+  client.call("RPUSH from job");
+  node.fill_disk(true);
+  EXPECT_THAT(resume(), StartsWith("-MISCONF"));
+}
+
 TEST_F(Memory, ATransactionCanNotMultiplyItsOwnWrites) {
   const auto sort = [this](int elements) {
     client.call("MULTI");
@@ -434,9 +472,9 @@ TEST_F(Memory, ATransactionNeedsMemoryForAllOfIt) {
 TEST_F(Memory, ACommandThatIsExecutedOnceNeedsWhatItCarriesNeeds) {
   const std::string opened = client.call("RAFT.SESSION OPEN");
   const std::string once = "RAFT.ONCE " + opened.substr(1, opened.size() - 3);
-  EXPECT_EQ(client.call(once + " 1 SETRANGE k 200000000 x"), test::kOutOfMemory);
+  EXPECT_THAT(client.call(once + " 1 SETRANGE k 200000000 x"), StartsWith("-OOM "));
   EXPECT_EQ(client.call(once + " 1 SETRANGE k 5000000 x"), ":5000001\r\n") << "it was not executed";
-  EXPECT_EQ(client.call(once + " 2 COPY k l"), test::kOutOfMemory);
+  EXPECT_THAT(client.call(once + " 2 COPY k l"), StartsWith("-OOM "));
   EXPECT_EQ(client.call(once + " 2 DEL k"), ":1\r\n");
 }
 

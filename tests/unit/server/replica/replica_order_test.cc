@@ -137,11 +137,9 @@ TEST(Order, AConnectionThatClosedMeanwhileIsForgottenWithItsLeader) {
   node.silence_followers();
   {
     Client client(node);
-    for (const char* command : {"SET x 1", "GET x", "WATCH y", "MULTI", "GET x"}) {
-      ASSERT_TRUE(client.send(command));
-    }
+    for (const char* command : {"SET x 1", "GET x"}) ASSERT_TRUE(client.send(command));
     node.turn();
-    ASSERT_FALSE(client.send("EXEC"));
+    ASSERT_FALSE(client.send("WATCH y"));
   }
   {
     Client client(node);

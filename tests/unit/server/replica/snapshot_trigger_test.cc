@@ -13,9 +13,9 @@
 namespace raftkv::server {
 namespace {
 
-class Applier {
+class TriggerFeed {
  public:
-  explicit Applier(raft::Index snapshot = 0)
+  explicit TriggerFeed(raft::Index snapshot = 0)
       : pace({.log_bytes = 100'000, .first_log_bytes = 30'000}, snapshot), last_(snapshot) {}
 
   void restore(raft::Index index) { pace.restored(last_ = index); }
@@ -38,7 +38,7 @@ class Applier {
 };
 
 TEST(SnapshotTrigger, TheFirstOfANewNodeComesEarlier) {
-  Applier applier;
+  TriggerFeed applier;
   EXPECT_EQ(applier.until_due(), 30'000u);
   applier.pace.begun();
   EXPECT_EQ(applier.until_due(), 100'000u);
@@ -47,7 +47,7 @@ TEST(SnapshotTrigger, TheFirstOfANewNodeComesEarlier) {
 }
 
 TEST(SnapshotTrigger, AFirstThatFailedIsStillTheFirst) {
-  Applier applier;
+  TriggerFeed applier;
   applier.until_due();
   applier.pace.begun();
   applier.pace.failed();
@@ -58,7 +58,7 @@ TEST(SnapshotTrigger, AFirstThatFailedIsStillTheFirst) {
 }
 
 TEST(SnapshotTrigger, ALaterOneThatFailedIsNotTheFirst) {
-  Applier applier;
+  TriggerFeed applier;
   applier.until_due();
   applier.pace.begun();
   EXPECT_EQ(applier.until_due(), 100'000u);
@@ -70,7 +70,7 @@ TEST(SnapshotTrigger, ALaterOneThatFailedIsNotTheFirst) {
 }
 
 TEST(SnapshotTrigger, AfterOneFromElsewhereTheNextComesEarlier) {
-  Applier applier;
+  TriggerFeed applier;
   applier.until_due();
   applier.pace.begun();
   applier.restore(1000);
@@ -78,7 +78,7 @@ TEST(SnapshotTrigger, AfterOneFromElsewhereTheNextComesEarlier) {
 }
 
 TEST(SnapshotTrigger, ARestartIsNotABeginning) {
-  Applier applier(500);
+  TriggerFeed applier(500);
   EXPECT_EQ(applier.until_due(), 100'000u);
 }
 
@@ -101,6 +101,23 @@ TEST(Stagger, ConsecutiveIdsLieApart) {
 TEST(Stagger, WorksAtTheEnds) {
   EXPECT_EQ(staggered(1, 0), 0u);
   EXPECT_LT(staggered(~raft::NodeId{0}, ~uint64_t{0}), ~uint64_t{0});
+}
+
+TEST(SnapshotTrigger, ShortEntriesThatTookLongMakeASnapshotDue) {
+  SnapshotTrigger trigger({.apply_us = 1000}, 0);
+  trigger.applied({.index = 1, .payload = {}}, 999);
+  EXPECT_FALSE(trigger.due());
+  trigger.applied({.index = 2, .payload = {}}, 1000);
+  EXPECT_TRUE(trigger.due());
+  trigger.begun();
+  trigger.applied({.index = 3, .payload = {}}, 1999);
+  EXPECT_FALSE(trigger.due());
+  trigger.failed();
+  EXPECT_TRUE(trigger.due());
+
+  SnapshotTrigger on_request({.log_bytes = 0, .apply_us = 1000}, 0);
+  on_request.applied({.index = 1, .payload = {}}, 5000);
+  EXPECT_FALSE(on_request.due());
 }
 
 }  // namespace

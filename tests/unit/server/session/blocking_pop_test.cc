@@ -2,10 +2,12 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <deque>
 #include <initializer_list>
 #include <vector>
 
 #include "server/replica/payload.h"
+#include "tests/support/cpu_time.h"
 #include "tests/support/one_node.h"
 
 namespace raftkv {
@@ -250,6 +252,64 @@ TEST(BlockingReads, WakeUpWhenASnapshotReplacesTheDataset) {
   ASSERT_TRUE(follower.install(*leader.read_snapshot({.term = meta.term, .index = meta.index})));
   follower.settle();
   EXPECT_FALSE(reader.session().awaits_element());
+}
+
+// If each refused client woke all others, this would take a minute.
+TEST(BlockingPop, RedirectingManyClientsTakesTimeForEachOnce) {
+  OneNode node({}, 3);
+  std::deque<Client> clients;
+  for (int i = 0; i < 20'000; ++i) clients.emplace_back(node).send("BLPOP q 0");
+  node.settle();
+  for (Client& client : clients) ASSERT_FALSE(client.send("BLPOP q 0"));
+  ASSERT_EQ(node.replica().blocked_count(), clients.size());
+  const double took_ms = test::cpu_ms([&] {
+    node.depose();
+    node.settle();
+    for (Client& client : clients) ASSERT_TRUE(client.send("BLPOP q 0"));
+  });
+  EXPECT_THAT(clients.back().take(), StartsWith("-MOVED"));
+  EXPECT_LT(took_ms, 5'000);
+}
+
+TEST(BlockingRead, AConsumerThatLeavesPassesItsEntryOn) {
+  OneNode node;
+  Client first(node);
+  Client second(node);
+  const std::string read = "XREADGROUP GROUP g c BLOCK 0 STREAMS s >";
+  first.call("XGROUP CREATE s g $ MKSTREAM");
+  EXPECT_EQ(reply_to(node, first, read, 50), "");
+  EXPECT_EQ(reply_to(node, second, read, 50), "");
+  Client(node).call("XADD s 1-1 f v");
+  ASSERT_FALSE(second.may_resume_called());
+  first.close();
+  node.settle();
+  ASSERT_TRUE(second.may_resume_called());
+  EXPECT_THAT(reply_to(node, second, read), HasSubstr("1-1"));
+}
+
+TEST(BlockingRead, GetsAnEntryThatIsAddedInTheTurnOfItsFirstTry) {
+  OneNode node({}, 3);
+  Client reader(node);
+  Client writer(node);
+  writer.call("XADD s 1-1 f old");
+  ASSERT_FALSE(reader.send("XREAD BLOCK 0 STREAMS s $"));
+  ASSERT_TRUE(writer.send("XADD s 2-1 f new"));
+  node.settle();
+  const std::string reply = reply_to(node, reader, "XREAD BLOCK 0 STREAMS s $");
+  EXPECT_THAT(reply, HasSubstr("new"));
+  EXPECT_THAT(reply, testing::Not(HasSubstr("old")));
+}
+
+TEST(BlockingRead, OnAFollowerThatIsCutOffEndsWithAnError) {
+  OneNode node({}, 3);
+  Client reader(node);
+  node.depose();
+  node.follow_entry(node.now_ms() * 1000);
+  reader.call("READONLY");
+  EXPECT_EQ(reply_to(node, reader, "XREAD BLOCK 0 STREAMS s $", 50), "");
+  node.silence_followers();
+  EXPECT_THAT(reply_to(node, reader, "XREAD BLOCK 0 STREAMS s $", 3000),
+              StartsWith("-CLUSTERDOWN"));
 }
 
 }  // namespace

@@ -162,6 +162,25 @@ TEST_F(LongScripts, PauseWhileTheyAreCompiled) {
   EXPECT_EQ(call(client, {"EVAL", source, "0"}), ":5\r\n");
 }
 
+TEST_F(LongScripts, SendNoBlockedClientAwayBeforeItsTimeout) {
+  Client patient(node);
+  for (int i = 0; i < 2; ++i) {
+    ASSERT_FALSE(other.send("BLPOP q 6"));
+    ASSERT_FALSE(patient.send("BLPOP q 0"));
+    node.settle();
+  }
+  begin(kEndless);
+  for (int i = 0; i < 61; ++i) {
+    node.pass_ms(100);
+    run_turns(1);
+  }
+  EXPECT_TRUE(other.send("BLPOP q 6"));
+  EXPECT_THAT(other.take(), StartsWith("-BUSY"));
+  run_turns(1);
+  EXPECT_FALSE(patient.send("BLPOP q 0"));
+  EXPECT_EQ(call(other, {"SCRIPT", "KILL"}), "+OK\r\n");
+}
+
 TEST_F(LongScripts, AreNotWaitedForWithoutEnd) {
   begin(kEndless);
   for (int i = 0; i < 60; ++i) {  // in short steps, so that the node remains the leader

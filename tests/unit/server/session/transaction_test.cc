@@ -139,23 +139,43 @@ TEST(Watch, AWriteThatIsProposedButNotCommittedAborts) {
   EXPECT_EQ(client.take(), "*-1\r\n");
 }
 
-TEST(Watch, WhatIsReadAfterItSeesEveryWriteProposedBeforeIt) {
+// A read of the old value after WATCH would lose the update: the write came before WATCH, so EXEC
+// does not notice it. That read may use any connection.
+TEST(Watch, IsAnsweredOnlyWhenEveryConnectionSeesTheWritesBeforeIt) {
   OneNode node;
   Client client(node);
-  Client other(node);
+  Client writer(node);
+  Client reader(node);
   client.call("SET x 1");
   node.stop_disk();
-  ASSERT_TRUE(other.send("SET x 2"));
+  ASSERT_TRUE(writer.send("SET x 2"));
   node.turn();
-  ASSERT_TRUE(client.send("WATCH x"));
-  ASSERT_TRUE(client.send("GET x"));
-  node.turn();
-  // GET must not return the old value. The write came before WATCH, so EXEC would not notice it,
-  // and the update would be lost.
-  EXPECT_EQ(client.take(), "+OK\r\n");
+  EXPECT_FALSE(client.send("WATCH x"));
+  EXPECT_EQ(reader.call("GET x"), "$1\r\n1\r\n");
+  EXPECT_FALSE(client.may_resume_called());
+  EXPECT_EQ(client.take(), "");
+
   node.start_disk();
   node.settle();
-  EXPECT_EQ(client.take(), "$1\r\n2\r\n");
+  EXPECT_TRUE(client.may_resume_called());
+  EXPECT_EQ(client.call("WATCH x"), "+OK\r\n");
+  EXPECT_EQ(reader.call("GET x"), "$1\r\n2\r\n");
+  client.call("MULTI");
+  client.call("SET x 3");
+  EXPECT_EQ(client.call("EXEC"), "*1\r\n+OK\r\n");
+}
+
+TEST(Watch, ThatWaitsIsAnsweredWhenLeadershipIsLost) {
+  OneNode node({}, 3);
+  Client client(node);
+  Client writer(node);
+  node.stop_followers_disks();
+  ASSERT_TRUE(writer.send("SET x 2"));
+  ASSERT_FALSE(client.send("WATCH x"));
+  node.depose();
+  EXPECT_EQ(client.call("WATCH x"), "+OK\r\n");
+  client.call("MULTI");
+  EXPECT_THAT(client.call("EXEC"), testing::StartsWith("-MOVED"));
 }
 
 TEST(Watch, OtherKeysOrReadsDoNotAbort) {

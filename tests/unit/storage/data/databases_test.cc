@@ -8,6 +8,9 @@
 #include <random>
 #include <string>
 
+#include "storage/data/container.h"
+#include "storage/data/type/set.h"
+
 namespace raftkv::data {
 namespace {
 
@@ -193,6 +196,35 @@ TEST(Databases, BecomeWhatWasLoaded) {
   EXPECT_EQ(databases.hash_seed(), 9u);
   EXPECT_EQ(databases.at(2).hash_seed(), 9u);
   EXPECT_EQ(databases.at(3).hash_seed(), 9u);
+}
+
+// A log is replayed, and a script runs, without pauses for work_slice().
+TEST(Databases, WritesFreeWhatAFlushHasLeftInAnyDatabase) {
+  Databases databases(1);
+  for (uint32_t round = 0; round < 5; ++round) {
+    for (int i = 0; i < 20'000; ++i) {
+      databases.run_write([&] { databases.at(round).set_string("k" + std::to_string(i), "v"); });
+    }
+    EXPECT_LT(databases.memory_used(), databases.live_memory() * 3 / 2) << round;
+    databases.clear();
+  }
+}
+
+TEST(Databases, WritesFreeTheContainersThatTheyReplace) {
+  Databases databases(1);
+  for (uint32_t round = 0; round < 20; ++round) {
+    databases.run_write([&] {
+      Keyspace& keyspace = databases.at(round % 3);
+      for (int i = 0; i < 5000; ++i)
+        Edit<Set>(keyspace, "set")->add(std::string(100, 'x') + std::to_string(i));
+    });
+    databases.at(round % 3).erase("set");
+  }
+  size_t garbage = 0;
+  for (uint32_t number = 0; number < 3; ++number)
+    garbage += databases.at(number).free_garbage(SIZE_MAX);
+  EXPECT_GT(garbage, 500'000u);
+  EXPECT_LT(garbage, 1'500'000u) << "more than two sets";
 }
 
 }  // namespace

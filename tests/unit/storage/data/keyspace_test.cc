@@ -359,16 +359,6 @@ TEST(KeyspaceClear, SeveralClearingsMayWaitToBeFreed) {
   EXPECT_EQ(keyspace.memory_used(), baseline);
 }
 
-// A log may contain many FLUSHALLs, and is replayed without pauses for freeing.
-TEST(KeyspaceClear, WhoeverFillsItAgainFreesWhatWasThere) {
-  Keyspace keyspace(1);
-  for (int round = 0; round < 5; ++round) {
-    for (int i = 0; i < 20'000; ++i) keyspace.set_string("k" + std::to_string(i), "v");
-    EXPECT_EQ(keyspace.memory_used(), keyspace.live_memory()) << round;
-    keyspace.clear();
-  }
-}
-
 TEST(KeyspaceMemory, ErasingAllReturnsToTheBaseline) {
   Keyspace keyspace(1);
   const size_t baseline = keyspace.memory_used();

@@ -1,0 +1,92 @@
+#include "server/replica/clock/clock_sync.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "base/wire.h"
+
+namespace raftkv::server {
+namespace {
+
+// The type of the note; digest_codec.h lists the others. The wall clock follows, in microseconds.
+constexpr uint8_t kWallClockNote = 20;
+// Later times count as this one, the year 20,000 or so, which keeps sums of times within 63 bits.
+constexpr uint64_t kWallUsMax = uint64_t{1} << 59;
+
+constexpr uint64_t kReportIntervalUs = 500'000;
+constexpr uint64_t kSteerIntervalUs = 100'000;
+// If the known clocks disagree at a cold start, the leader waits this long for the other voters.
+constexpr uint64_t kStartPatienceUs = 2'000'000;
+
+}  // namespace
+
+void ClockSync::begin_leading() {
+  first_index_ = consensus_.node().last_index();
+  leads_since_us_ = next_us_ = consensus_.monotonic_us();
+}
+
+void ClockSync::advance() {
+  if (consensus_.leading()) return steer();
+  if (consensus_.node().leader() != 0) report();
+}
+
+void ClockSync::report() {
+  const raft::Term term = consensus_.node().term();
+  if (std::exchange(reported_in_, term) == term && consensus_.monotonic_us() < next_us_) return;
+  next_us_ = consensus_.monotonic_us() + kReportIntervalUs;
+  std::string note;
+  put_byte(note, kWallClockNote);
+  put_varint(note, consensus_.ports().now_wall_us());
+  consensus_.send_note(consensus_.node().leader(), std::move(note));
+}
+
+bool ClockSync::on_side_message(raft::NodeId from, std::string_view note) {
+  WireReader in(note);
+  if (in.byte("the note's type") != kWallClockNote) return false;
+  const auto wall_us = static_cast<int64_t>(std::min(in.varint("the wall clock"), kWallUsMax));
+  if (!in.failed()) clocks_.record(from, wall_us, consensus_.monotonic_us());
+  return true;
+}
+
+std::optional<WallClocks::Verdict> ClockSync::judge() const {
+  return clocks_.judge(consensus_.node().membership().membership.voters, consensus_.id(),
+                       static_cast<int64_t>(consensus_.ports().now_wall_us()),
+                       consensus_.monotonic_us());
+}
+
+void ClockSync::steer() {
+  // An entry of an earlier term may still reset the clock.
+  if (state_.applied_index() < first_index_) return;
+  LogClock& clock = consensus_.clock();
+  if (clock.known() && consensus_.monotonic_us() < next_us_) return;
+  consensus_.tick();  // the wall clock is read now, and the turn may have begun long ago
+  next_us_ = consensus_.monotonic_us() + kSteerIntervalUs;
+  const auto verdict = judge();
+  if (!verdict) return clock.steer_by(0);
+  const int64_t epoch_us = state_.unix_epoch() * 1000;
+  const auto now_us = static_cast<int64_t>(clock.now_us());
+  const int64_t right_us =
+      std::clamp(now_us, verdict->earliest_us + epoch_us, verdict->latest_us + epoch_us);
+  if (clock.known()) return clock.steer_by(right_us - now_us);
+  const bool waited = consensus_.monotonic_us() >= leads_since_us_ + kStartPatienceUs;
+  if (verdict->confirmed || verdict->complete || waited) {
+    clock.start_at(static_cast<uint64_t>(std::max(now_us, right_us)));
+  }
+}
+
+int64_t ClockSync::skew_us() const {
+  if (!consensus_.clock().known()) return 0;
+  const uint64_t since_tick_us = consensus_.ports().now_monotonic_us() - consensus_.monotonic_us();
+  return static_cast<int64_t>(consensus_.log_now_us() + since_tick_us -
+                              consensus_.ports().now_wall_us()) -
+         state_.unix_epoch() * 1000;
+}
+
+std::optional<ClockReset> ClockSync::reset() const {
+  const auto verdict = judge();
+  if (!consensus_.clock().known() || !verdict || !verdict->confirmed) return std::nullopt;
+  return ClockReset{.unix_epoch = state_.unix_epoch() + skew_us() / 1000};
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,48 @@
+// Keeps the log's clock in step with the wall clocks of a quorum (docs/design.md, "Time").
+// Followers report their wall clocks. The leader starts the log's clock after all nodes were down,
+// steers it, and resets it when an operator asks. Loop thread only.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string_view>
+
+#include "server/replica/clock/wall_clocks.h"
+#include "server/replica/consensus.h"
+#include "server/replica/state/state_machine.h"
+
+namespace raftkv::server {
+
+class ClockSync {
+ public:
+  ClockSync(Consensus& consensus, const StateMachine& state)
+      : consensus_(consensus), state_(state) {}
+
+  // Call this when the node has begun to lead, and its term's first entry is in the log.
+  void begin_leading();
+  // Call this in each turn, after entries were applied.
+  void advance();
+  // False if the note is not a report of a wall clock.
+  bool on_side_message(raft::NodeId from, std::string_view note);
+
+  // How far the cluster's Unix time is ahead of this node's wall clock; 0 while it is unknown.
+  int64_t skew_us() const;
+  // The entry that makes the cluster's Unix time equal to this node's wall clock. Nothing unless a
+  // quorum of the voters agrees with that clock.
+  std::optional<ClockReset> reset() const;
+
+ private:
+  void report();
+  void steer();
+  std::optional<WallClocks::Verdict> judge() const;
+
+  Consensus& consensus_;
+  const StateMachine& state_;
+  WallClocks clocks_;
+  raft::Term reported_in_ = 0;
+  raft::MonotonicUs next_us_ = 0;  // of the next report or correction
+  raft::Index first_index_ = 0;    // of the term that this node leads
+  raft::MonotonicUs leads_since_us_ = 0;
+};
+
+}  // namespace raftkv::server

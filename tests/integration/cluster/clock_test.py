@@ -1,0 +1,71 @@
+"""Real nodes whose wall clocks are wrong when they start."""
+
+import os
+import struct
+import time
+import unittest
+
+from tests.harness.cluster import BUILD_DIR, TIME_FACTOR, Cluster, Node, main, until
+
+CLOCK = os.path.join(BUILD_DIR, "tests", "chaos", "libchaos_clock.so")
+DAY_S = 86400
+
+
+class NodeWithClock(Node):
+    def set_clock(self, ahead_s):
+        os.makedirs(self.home, exist_ok=True)
+        with open(os.open(os.path.join(self.home, "clock"), os.O_WRONLY | os.O_CREAT), "wb") as file:
+            file.write(struct.pack("q", ahead_s * 1_000_000))
+
+    def arguments(self):
+        # Only the first node can win an election in time.
+        timeout = [] if self.id == 1 else ["--election_timeout_ms=6000"]
+        clock = [f"LD_PRELOAD={CLOCK}", f"CHAOS_CLOCK_FILE={os.path.join(self.home, 'clock')}"]
+        return ["/usr/bin/env", *clock, *super().arguments(), *timeout]
+
+
+def cluster_with_clocks(*ahead_s):
+    cluster = Cluster(len(ahead_s))
+    cluster.nodes = [NodeWithClock(cluster, node.id, node.port, node.home) for node in cluster.nodes]
+    for node, ahead in zip(cluster.nodes, ahead_s):
+        node.set_clock(ahead)
+    return cluster
+
+
+@unittest.skipIf(TIME_FACTOR > 1, "a sanitizer's runtime must be the first library")
+class WrongClocks(unittest.TestCase):
+    def assert_time_is_right(self, cluster):
+        self.assertEqual(cluster.call("SET", "session", "v", "EXAT", int(time.time()) + 3600), "OK")
+        self.assertAlmostEqual(cluster.call("TTL", "session"), 3600, delta=30)
+        self.assertAlmostEqual(int(cluster.call("EVAL", "return redis.call('TIME')[1]", 0)), time.time(), delta=30)
+
+    def test_the_clock_of_the_first_leader_does_not_set_the_time(self):
+        with cluster_with_clocks(DAY_S, 0, 0) as cluster:
+            self.assertIs(cluster.wait_leader(), cluster.nodes[0])
+            self.assert_time_is_right(cluster)
+            cluster.kill_all()
+            cluster.start()
+            self.assertEqual(cluster.call("GET", "session"), b"v")
+            self.assert_time_is_right(cluster)
+
+    def test_the_doctor_finds_a_wrong_time_and_its_advice_sets_it_right(self):
+        with cluster_with_clocks(DAY_S, DAY_S, DAY_S) as cluster:
+            self.assertEqual(cluster.call("SET", "lock", "me", "EX", 600), "OK")
+            for node in cluster.nodes:
+                node.set_clock(0)
+            until(lambda: "RAFT.RESETCLOCK CONFIRM" in cluster.run_cli("doctor").stdout, 20, "the doctor's advice")
+            self.assertAlmostEqual(int(cluster.nodes[1].raft()["raft_clock_skew_ms"]), DAY_S * 1000, delta=30_000)
+
+            until(lambda: "back by" in str(cluster.call("RAFT.RESETCLOCK")), 10, "the leader hears the right clocks")
+            self.assertEqual(cluster.call("RAFT.RESETCLOCK", "CONFIRM"), "OK")
+            self.assert_time_is_right(cluster)
+            until(lambda: "cluster's time" not in cluster.run_cli("doctor").stdout, 20, "the finding ends")
+
+            cluster.kill_all()
+            cluster.start()
+            self.assert_time_is_right(cluster)
+            self.assertAlmostEqual(cluster.call("TTL", "lock"), 570, delta=30)
+
+
+if __name__ == "__main__":
+    main()
