@@ -28,7 +28,7 @@ for argument in "$@"; do
 done
 ensure_binaries
 if [[ -z "${RAFTKV_BUILD_DIR:-}" && "${RAFTKV_SKIP_BUILD:-0}" != 1 ]]; then
-  "$ROOT/scripts/bootstrap.sh" run test
+  "$ROOT/scripts/bootstrap.sh" run test full
   "$ROOT/scripts/build.sh" release chaos_proxy chaos_router chaos_client chaos_clock
 fi
 export RAFTKV_BUILD_DIR

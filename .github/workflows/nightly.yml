@@ -1,0 +1,47 @@
+# The checks that take too long for each change. docs/testing.md describes them.
+name: nightly
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  check:
+    name: ${{ matrix.name }}
+    runs-on: ubuntu-latest
+    container:
+      image: debian:12
+      # For the full disks of the chaos run, and for the address space that the sanitizers need.
+      options: --privileged
+    timeout-minutes: 240
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - name: asan
+            run: scripts/test.sh --asan
+          - name: tsan
+            run: scripts/test.sh --tsan
+          - name: tidy
+            run: scripts/bootstrap.sh dev && scripts/dev/tidy.sh
+          - name: simulator
+            run: scripts/build.sh release raftkv-sim && build/raftkv-sim --seeds 10000 --start "$((GITHUB_RUN_NUMBER * 10000))"
+          - name: mutants
+            run: scripts/dev/mutants.sh
+          - name: chaos
+            run: scripts/dev/chaos.sh --minutes 30
+          - name: fuzz
+            run: scripts/dev/fuzz.sh 900
+          - name: redis-suite
+            run: scripts/dev/redis_suite.sh
+          - name: applications
+            run: scripts/dev/apps.sh
+    steps:
+      - name: Install git, which the checkout needs
+        run: apt-get update -qq && apt-get install -qq -y --no-install-recommends git ca-certificates
+      - uses: actions/checkout@v4
+      - run: scripts/bootstrap.sh build run test
+      - run: ${{ matrix.run }}
