@@ -4,18 +4,67 @@
 #include <xxhash.h>
 
 #include <random>
+#include <utility>
+
+#include "base/check.h"
+#include "server/command/cluster/member_context.h"
 
 namespace raftkv::server {
 
-std::string derive_cluster_id(const std::vector<Member>& members) {
-  std::string text;
-  for (const Member& member : members) {
-    text += fmt::format("{}@{}:{},", member.id, member.peer_host, member.peer_port);
+std::expected<storage::Identity, std::string> identity_at_start(storage::Identity stored,
+                                                                const ClusterFlags& flags) {
+  if (stored.has_cluster()) {
+    if (flags.cluster_id.empty() || flags.cluster_id == stored.cluster_id) return stored;
+    return std::unexpected(
+        fmt::format("belongs to cluster {}, not to {}: check --cluster_id and --data_dir",
+                    stored.cluster_id, flags.cluster_id));
   }
+  if (flags.listed.empty()) stored.cluster_id = flags.cluster_id;
+  if (flags.listed.size() != 1) return stored;
+  return as_founder(stored, flags, {{stored.node_id, stored.incarnation}});
+}
+
+storage::Identity as_founder(storage::Identity empty, const ClusterFlags& flags,
+                             const Founders& founders) {
+  RAFTKV_CHECK(!empty.has_cluster(), "a data directory founds a second cluster");
+  empty.cluster_id = flags.cluster_id.empty() ? cluster_id_of(founders) : flags.cluster_id;
+  for (const Member& member : flags.listed) {
+    empty.founders.push_back({.id = member.id,
+                              .incarnation = founders.at(member.id),
+                              .context = encode_member_context(member)});
+  }
+  return empty;
+}
+
+std::vector<Member> first_members(const storage::Identity& identity,
+                                  const std::vector<Member>& listed) {
+  if (!identity.has_cluster()) return listed;
+  raft::Membership membership;
+  for (const storage::Founder& founder : identity.founders) {
+    membership.voters.push_back(founder.id);
+    membership.contexts[founder.id] = founder.context;
+  }
+  return members_of(membership);
+}
+
+Founders founders_of(const storage::Identity& identity) {
+  Founders founders;
+  for (const storage::Founder& one : identity.founders) founders[one.id] = one.incarnation;
+  return founders;
+}
+
+std::string cluster_id_of(const Founders& founders) {
+  std::string text;
+  for (const auto& [id, incarnation] : founders) text += fmt::format("{}={},", id, incarnation);
   const XXH128_hash_t first = XXH3_128bits(text.data(), text.size());
   const XXH64_hash_t second = XXH3_64bits_withSeed(text.data(), text.size(), first.low64);
   return fmt::format("{:016x}{:016x}{:08x}", first.high64, first.low64,
                      static_cast<uint32_t>(second));
+}
+
+storage::Identity new_identity(uint64_t node_id) {
+  std::random_device random;
+  return {.node_id = node_id, .incarnation = (uint64_t{random()} << 32) | random()};
 }
 
 std::string random_hex40() {

@@ -1,17 +1,52 @@
-// Ids of clusters and processes.
+// How a data directory becomes part of a cluster. The flags count only until then: afterwards the
+// cluster's id and its first membership are read from the directory (storage/log/identity.h).
+// These functions do no I/O, so that the simulator runs them.
 #pragma once
 
 #include <cstdint>
+#include <expected>
+#include <map>
 #include <string>
 #include <vector>
 
 #include "server/command/table/host.h"
+#include "storage/log/identity.h"
 
 namespace raftkv::server {
 
-// 40 hexadecimal characters that are computed from the members' ids and peer addresses. So nodes
-// with the same --cluster agree on the id, and a data directory of another cluster is noticed.
-std::string derive_cluster_id(const std::vector<Member>& members);
+// The incarnations of the data directories that have founded a cluster, by node id. They are
+// random, so they tell two clusters apart even if both were given the same --cluster_id.
+using Founders = std::map<uint64_t, uint64_t>;
+
+// What the flags say about the cluster.
+struct ClusterFlags {
+  std::vector<Member> listed{};  // --cluster, or this node alone, sorted by id; empty with --join
+  std::string cluster_id{};      // empty: not given
+};
+
+// The identity with which a node starts; the caller stores it if it differs from `stored`. A
+// directory without a cluster joins the one that the flags name, or founds one if it is the only
+// listed node. If others are listed it stays without a cluster until all of them have answered
+// (server/peer/founding.h). The error says that the directory belongs to another cluster.
+std::expected<storage::Identity, std::string> identity_at_start(storage::Identity stored,
+                                                                const ClusterFlags& flags);
+
+// `empty` as a founder of a cluster. `founders` has all listed nodes.
+storage::Identity as_founder(storage::Identity empty, const ClusterFlags& flags,
+                             const Founders& founders);
+
+// The first membership, sorted by id. Empty for a node that joins. Until the cluster is founded
+// these are the listed nodes: the node exchanges no Raft message then, so it can't act on them.
+std::vector<Member> first_members(const storage::Identity& identity,
+                                  const std::vector<Member>& listed);
+
+Founders founders_of(const storage::Identity& identity);
+
+// The id of a cluster that was not given one: 40 hexadecimal characters.
+std::string cluster_id_of(const Founders& founders);
+
+// The identity of a new data directory: a random incarnation, and no cluster.
+storage::Identity new_identity(uint64_t node_id);
 
 // 40 random hexadecimal characters.
 std::string random_hex40();

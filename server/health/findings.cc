@@ -231,6 +231,13 @@ std::optional<Finding> outage(const ClusterFacts& facts, const Quorum& quorum,
 
 // Nothing if this node belongs to the cluster.
 std::optional<Finding> outside_of_cluster(const ClusterFacts& facts) {
+  if (!facts.awaited_founders.empty()) {
+    return Finding{Severity::kError, "founding", facts.self,
+                   fmt::format("{} has no cluster yet: it waits for {}.", node_name(facts.self),
+                               facts.awaited_founders),
+                   "A new cluster needs all nodes in --cluster to run, with the same list. If the "
+                   "cluster exists already, use --join and raftkv-cli members add or replace."};
+  }
   if (facts.belonging == MembershipState::kWaiting) {
     return Finding{Severity::kWarning, "waiting", facts.self,
                    fmt::format("{} waits to be added to a cluster.", node_name(facts.self)),

@@ -38,6 +38,7 @@ struct ClusterFacts {
   uint64_t now_s = 0;                  // Unix time
   int64_t clock_skew_us = 0;           // how far the cluster's time is ahead of this node's clock
   std::vector<MemberFacts> members{};  // by id, this node included
+  std::string awaited_founders{};      // ProcessFacts::awaited_founders
 };
 
 // The most severe finding comes first, and there is always at least one. The first says whether all

@@ -362,6 +362,7 @@ ClusterFacts Monitor::cluster() const {
                      .data_undecided = host_.digest_status().undecided,
                      .now_s = host_.wall_us() / 1'000'000,
                      .clock_skew_us = host_.clock_skew_us()};
+  facts.awaited_founders = process_.awaited_founders;
   for (const Member& member : host_.members()) {
     facts.members.push_back(member_facts(member, status));
   }

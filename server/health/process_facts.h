@@ -33,6 +33,8 @@ struct ProcessFacts {
   bool open_to_network = false;  // no password keeps other machines out
   std::string proxy_error{};     // SinglePort::proxy_error()
   std::vector<PeerLink> links{};
+  // Until the cluster is founded: for which nodes this one waits, and why. Empty afterwards.
+  std::string awaited_founders{};
   EventLog events;
 };
 

@@ -46,7 +46,9 @@ std::vector<ReadyCheck> ready_checks(const Host& host, const ProcessFacts& proce
                                      const Monitor& monitor) {
   const MembershipState self = host.membership().self;
   return {
-      {"member", self != MembershipState::kWaiting && self != MembershipState::kRemoved,
+      {"member",
+       self != MembershipState::kWaiting && self != MembershipState::kRemoved &&
+           process.awaited_founders.empty(),
        "it does not belong to a cluster"},
       {"loaded", !host.loading(), "it is loading its data"},
       {"leader", host.raft_status().leader != 0, "it knows no leader"},

@@ -4,15 +4,23 @@
 #include <glog/logging.h>
 
 #include <algorithm>
+#include <array>
+#include <cstring>
 
+#include "raft/membership.h"
 #include "server/peer/tagged_fields.h"
 
 namespace raftkv::server {
 namespace {
 
 constexpr std::string_view kMagic = "RAFTKVP\n";
-// The texts, and less than 64 bytes for each of the others.
-static_assert(kMagic.size() + kClusterIdBytesMax + 2 * kHostBytesMax + kMarkBytesMax + 20 * 64 <
+using FounderBytes = std::array<uint64_t, 2>;  // id and incarnation
+constexpr size_t kFoundersBytesMax = kFoundersMax * sizeof(FounderBytes);
+constexpr size_t kAddressPairBytesMax = 2 * (kHostBytesMax + sizeof "[]:65535@");
+static_assert(kFoundersMax == raft::Configuration::kVotersMax);
+// The long fields, and less than 64 bytes for each of the others.
+static_assert(kMagic.size() + kClusterIdBytesMax + 2 * kHostBytesMax + kMarkBytesMax +
+                  kFoundersBytesMax + 2 * kAddressPairBytesMax + 20 * 64 <
               kHandshakeBytesMax);
 
 // A tag never gets a new meaning. The node's id comes first, so that a proxy (as in the chaos
@@ -38,6 +46,11 @@ enum Tag : uint8_t {
   kRelayedLocalAddress = 18,
   kRelayedFromLoopback = 19,
   kRelayedPasswordRequired = 20,
+  kRun = 21,
+  kFounders = 22,
+  kListDigest = 23,
+  kListedAddress = 24,
+  kTargetAddress = 25,
 };
 
 // False if the fields can't be decoded.
@@ -63,6 +76,50 @@ bool get_client(const TaggedFields& fields, std::optional<ClientSource>& client)
   said.password_required =
       fields.get(kRelayedPasswordRequired, password_required) && password_required != 0;
   return whole;
+}
+
+void put_founders(std::string& out, const std::map<uint64_t, uint64_t>& founders) {
+  CHECK_LE(founders.size(), kFoundersMax);
+  std::string bytes;
+  for (const auto& [id, incarnation] : founders) {
+    const FounderBytes one = {id, incarnation};
+    bytes.append(reinterpret_cast<const char*>(one.data()), sizeof one);
+  }
+  put_field(out, kFounders, bytes);
+}
+
+bool get_founders(const TaggedFields& fields, std::map<uint64_t, uint64_t>& founders) {
+  if (!fields.has(kFounders)) return true;
+  std::string bytes;
+  if (!fields.get(kFounders, kFoundersBytesMax, bytes)) return false;
+  if (bytes.size() % sizeof(FounderBytes) != 0) return false;
+  for (size_t at = 0; at < bytes.size(); at += sizeof(FounderBytes)) {
+    FounderBytes one;
+    std::memcpy(one.data(), &bytes[at], sizeof one);
+    founders[one[0]] = one[1];
+  }
+  return true;
+}
+
+// Each of these fields is left out if it is 0 or empty.
+void put_optional(std::string& out, const Hello& hello) {
+  if (hello.run != 0) put_field(out, kRun, hello.run);
+  if (!hello.founders.empty()) put_founders(out, hello.founders);
+  if (hello.founding()) put_field(out, kListDigest, hello.list_digest);
+  if (!hello.listed_address.empty()) put_field(out, kListedAddress, hello.listed_address);
+  if (!hello.target_address.empty()) put_field(out, kTargetAddress, hello.target_address);
+}
+
+bool get_optional(const TaggedFields& fields, Hello& hello) {
+  const auto number = [&](Tag tag, uint64_t& value) {
+    return !fields.has(tag) || fields.get(tag, value);
+  };
+  const auto address = [&](Tag tag, std::string& value) {
+    return !fields.has(tag) || fields.get(tag, kAddressPairBytesMax, value);
+  };
+  return number(kRun, hello.run) && get_founders(fields, hello.founders) &&
+         number(kListDigest, hello.list_digest) && address(kListedAddress, hello.listed_address) &&
+         address(kTargetAddress, hello.target_address);
 }
 
 }  // namespace
@@ -96,6 +153,7 @@ void encode_hello(const Hello& hello, std::string& out) {
     put_field(out, kRelayedFromLoopback, static_cast<uint8_t>(hello.client->from_loopback));
     put_field(out, kRelayedPasswordRequired, static_cast<uint8_t>(hello.client->password_required));
   }
+  put_optional(out, hello);
 }
 
 std::expected<Hello, std::string> decode_hello(std::string_view bytes) {
@@ -114,7 +172,7 @@ std::expected<Hello, std::string> decode_hello(std::string_view bytes) {
       fields->get(kClientPort, hello.client_port) &&
       fields->get(kPeerHost, kHostBytesMax, hello.peer_host) &&
       fields->get(kPeerPort, hello.peer_port) && get_client(*fields, hello.client) &&
-      fields->get(kNonce, kNonceBytes, hello.nonce);
+      fields->get(kNonce, kNonceBytes, hello.nonce) && get_optional(*fields, hello);
   if (!whole) return std::unexpected(std::string("the hello lacks something, or says it wrongly"));
   hello.purpose = static_cast<Purpose>(purpose);
   return hello;

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <expected>
 #include <limits>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -26,6 +27,7 @@ inline constexpr size_t kClusterIdBytesMax = 255;
 inline constexpr size_t kHostBytesMax = 255;
 inline constexpr size_t kMarkBytesMax = 255;
 inline constexpr size_t kAddressBytesMax = 63;
+inline constexpr size_t kFoundersMax = 31;
 inline constexpr size_t kNonceBytes = 32;
 // INCRBYFLOAT calculates with the processor's long double, which has 64 binary digits on x86-64 and
 // 113 on ARM. All replicas must get the same result.
@@ -63,6 +65,17 @@ struct Hello {
   std::optional<ClientSource> client{};  // Purpose::kClient
   // Random bytes, so that no answer to this hello answers another one. Only a dialler's has them.
   std::string nonce{};
+  // Random for each process, 0 if it is not told. Copies of a data directory differ only in this.
+  uint64_t run = 0;
+  // The incarnations of the cluster's founders, by id (server/peer/founding.h). Empty if the sender
+  // has joined later. While it is founding: the listed ids, with 0.
+  std::map<uint64_t, uint64_t> founders{};
+  uint64_t list_digest = 0;  // not 0 while the sender is founding; `cluster_id` may be empty then
+  // Both are "client_host:port@peer_host:port", or empty.
+  std::string listed_address{};  // of the sender, in its own --cluster
+  std::string target_address{};  // at which the sender dials the target
+
+  bool founding() const { return list_digest != 0; }
 };
 
 void encode_hello(const Hello& hello, std::string& out);

@@ -102,6 +102,7 @@ void Link::dialled(const Dialer::Result& result) {
   stream_ = std::move(result->stream);
   stream_->set_owner(*this);
   welcome_ = result->welcome;
+  book_.answered(welcome_, peer_);
   established_ms_ = uv_now(loop_);
   last_error_.clear();
   ping_number_ = 0;
@@ -150,6 +151,7 @@ std::expected<void, std::string> Link::pong(std::string_view payload) {
   std::memcpy(&number, payload.data(), kPingBytes);
   if (number != ping_number_ || number == 0) return fault("it sent a pong that answers no ping");
   ping_number_ = 0;
+  book_.heard_pong(welcome_);
   const uint64_t sample_us = std::max<uint64_t>(1, (uv_hrtime() - ping_sent_ns_) / 1000);
   // Smoothed as TCP does it: one eighth of each new sample.
   round_trip_us_ = round_trip_us_ == 0 ? sample_us : (7 * round_trip_us_ + sample_us) / 8;

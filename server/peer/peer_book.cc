@@ -6,10 +6,16 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/command/cluster/member_context.h"
+#include "server/peer/founding.h"
+
 namespace raftkv::server {
 namespace {
 
 constexpr size_t kGuestsMax = 16;
+// The first pong after a rival's hello may have been in flight when its sender crashed. The ping of
+// the second one was sent after that hello.
+constexpr int kPongsAsProof = 2;
 
 std::unexpected<std::string> refusal(std::string text) {
   return std::unexpected(std::move(text));
@@ -25,15 +31,21 @@ bool same_address(const Member& one, const Member& other) {
   return one.peer_host == other.peer_host && one.peer_port == other.peer_port;
 }
 
-std::string replaced_directory(uint64_t id) {
+// Only the addresses, as a hello has them.
+std::string address_text(const Member& member) {
+  return fmt::format("{}@{}", client_endpoint(member).to_string(),
+                     peer_endpoint(member).to_string());
+}
+
+std::optional<Member> parse_address(uint64_t id, const std::string& text) {
+  auto member = decode_member_context(id, text);
+  return member ? std::optional(*std::move(member)) : std::nullopt;
+}
+
+std::string second_process(uint64_t id) {
   return fmt::format(
-      "node {0} is not the one that it was: its data directory was replaced, so it has forgotten "
-      "its "
-      "votes and must not come back under its old id. Give it its old directory back, or let it in "
-      "as "
-      "a new member with an empty one: raftkv-cli members replace --id {0}, or members remove and "
-      "then "
-      "members add",
+      "node {} is connected already, as another process. After a crash of its machine this ends in "
+      "a few seconds. Otherwise two copies of its data directory are in use",
       id);
 }
 
@@ -41,6 +53,26 @@ std::string replaced_directory(uint64_t id) {
 
 PeerBook::PeerBook(Options options) : options_(std::move(options)) {
   follow(std::exchange(options_.members, {}), {});
+}
+
+void PeerBook::restore(const storage::Identity& identity) {
+  const std::vector<Member> first = first_members(identity, options_.listed);
+  founding_ = !identity.has_cluster();
+  if (!founding_) options_.cluster_id = identity.cluster_id;
+  options_.incarnation = identity.incarnation;
+  options_.joining = first.empty();
+  founders_ = founders_of(identity);
+  for (const Member& founder : first) {
+    founders_.try_emplace(founder.id, 0);
+    if (founder.id == self_id()) first_self_ = founder;
+  }
+  follow(first, {});
+  follow_own_address(false);
+}
+
+const Member* PeerBook::listed(uint64_t id) const {
+  const auto found = std::ranges::find(options_.listed, id, &Member::id);
+  return found == options_.listed.end() ? nullptr : &*found;
 }
 
 const Member* PeerBook::member(uint64_t id) const {
@@ -58,8 +90,24 @@ bool PeerBook::set_members(const std::vector<Member>& members, const MembershipF
   const auto now = std::ranges::find(members, self_id(), &Member::id);
   const bool moved = before != nullptr && now != members.end() && !same_address(*before, *now);
   follow(members, facts);
+  follow_own_address(moved);
   if (facts.committed && !members.empty()) forget_former_members();
   return moved;
+}
+
+// No peer tells the only member where it is reached. So its flags count, unless it listens at the
+// address in the log, or that address has been set by a change of members.
+void PeerBook::follow_own_address(bool moved) {
+  const Member* const own = member(self_id());
+  if (own == nullptr) return;
+  const bool alone = members_.size() == 1;
+  if (moved && own_address_ && (alone || same_address(*own_address_, *own))) own_address_.reset();
+  const Member* const flagged = listed(self_id());
+  if (!alone || !first_self_ || flagged == nullptr) return;
+  const std::string logged = address_text(*own);
+  if (logged == address_text(*first_self_) && logged != address_text(options_.self)) {
+    own_address_ = *flagged;
+  }
 }
 
 void PeerBook::forget_former_members() {
@@ -101,11 +149,44 @@ Hello PeerBook::hello(uint64_t target_id, Purpose purpose) const {
               .client_host = where.client_host,
               .client_port = where.client_port,
               .peer_host = where.peer_host,
-              .peer_port = where.peer_port};
+              .peer_port = where.peer_port,
+              .run = options_.run,
+              .founders = founders_,
+              .list_digest = founding_ ? list_digest(options_.listed) : 0};
+  if (const Member* flagged = listed(self_id())) hello.listed_address = address_text(*flagged);
+  if (const Member* target = reachable_member(target_id)) {
+    hello.target_address = address_text(*target);
+  }
   if (own != nullptr) {
     hello.seat = Seat{.index = index_, .committed = committed_, .mark = own->mark};
   }
   return hello;
+}
+
+// --- founding ---------------------------------------------------------------------------------
+
+bool PeerBook::awaits(uint64_t id) const {
+  if (!founding_) return false;
+  const auto found = peers_.find(id);
+  if (found == peers_.end()) return false;
+  return !found->second.connected || found->second.answered_by != found->second.incarnation;
+}
+
+void PeerBook::found_if_complete() {
+  if (!founding_) return;
+  Founders founders = {{self_id(), options_.incarnation}};
+  for (const auto& [id, peer] : peers_) {
+    if (awaits(id)) return;
+    founders[id] = peer.incarnation;
+  }
+  found(founders, options_.cluster_id.empty() ? cluster_id_of(founders) : options_.cluster_id);
+}
+
+void PeerBook::found(Founders founders, std::string cluster_id) {
+  options_.on_founded(founders, cluster_id);
+  founding_ = false;
+  founders_ = std::move(founders);
+  options_.cluster_id = std::move(cluster_id);
 }
 
 // --- judging ----------------------------------------------------------------------------------
@@ -125,10 +206,7 @@ std::string PeerBook::misfit(const Hello& hello) const {
         hello.node_id, hello.lowest_version, hello.highest_version, self_id(), own.lowest_version,
         own.highest_version);
   }
-  if (hello.cluster_id != own.cluster_id) {
-    return fmt::format("node {} belongs to cluster {}, node {} to cluster {}", hello.node_id,
-                       printable(hello.cluster_id), self_id(), own.cluster_id);
-  }
+  if (std::string mismatch = cluster_mismatch(hello, own); !mismatch.empty()) return mismatch;
   if (hello.node_id == self_id()) {
     return fmt::format("two nodes claim the id {}", self_id());
   }
@@ -146,8 +224,48 @@ std::string PeerBook::misfit(const Hello& hello) const {
   return "";
 }
 
-std::expected<void, std::string> PeerBook::judge(const Hello& hello) {
+// A hello that fits and has a cluster names this node as a founder, if this node has none yet.
+std::expected<void, std::string> PeerBook::meet(const Hello& hello) {
   if (std::string wrong = misfit(hello); !wrong.empty()) return refusal(std::move(wrong));
+  if (founding_ && !hello.founding()) found(hello.founders, hello.cluster_id);
+  return {};
+}
+
+bool PeerBook::is_second_process(const Hello& hello) const {
+  const auto found = peers_.find(hello.node_id);
+  if (found == peers_.end()) return false;
+  const Peer& peer = found->second;
+  return peer.connected && peer.incarnation == hello.incarnation && peer.run != hello.run &&
+         peer.run != 0 && hello.run != 0;
+}
+
+// Two processes with copies of one data directory could each vote in a term, and neither has all
+// entries that the member has acknowledged. But a restart looks the same while the old connection
+// has not timed out. So the second process is told to exit only after the first one has answered.
+std::expected<void, std::string> PeerBook::judge_process(const Hello& hello) {
+  const auto found = peers_.find(hello.node_id);
+  if (found == peers_.end()) return {};
+  std::optional<Peer::Rival>& rival = found->second.rival;
+  const bool proved = rival && rival->pongs >= kPongsAsProof;
+  if (proved && rival->run == hello.run) {
+    return refusal(fmt::format("{} node {} runs twice, with two copies of its data directory",
+                               kDuplicateRefusal, hello.node_id));
+  }
+  if (!is_second_process(hello)) return {};
+  if (!rival || proved) rival = Peer::Rival{.run = hello.run};
+  return refusal(second_process(hello.node_id));
+}
+
+void PeerBook::heard_pong(const Hello& welcome) {
+  const auto found = peers_.find(welcome.node_id);
+  if (found == peers_.end()) return;
+  std::optional<Peer::Rival>& rival = found->second.rival;
+  if (rival && rival->run != welcome.run && rival->pongs < kPongsAsProof) ++rival->pongs;
+}
+
+std::expected<void, std::string> PeerBook::judge(const Hello& hello) {
+  if (auto met = meet(hello); !met) return met;
+  if (auto single = judge_process(hello); !single) return single;
   if (hello.purpose != Purpose::kMessages && hello.purpose != Purpose::kSnapshot &&
       (hello.purpose != Purpose::kClient || !hello.client)) {
     return refusal(
@@ -175,7 +293,8 @@ std::expected<void, std::string> PeerBook::judge_answer(const Hello& welcome, ui
         fmt::format("node {} answered, not node {}: the addresses of the members are mixed up",
                     welcome.node_id, dialled));
   }
-  if (std::string wrong = misfit(welcome); !wrong.empty()) return refusal(std::move(wrong));
+  if (auto met = meet(welcome); !met) return met;
+  if (is_second_process(welcome)) return refusal(second_process(dialled));
   // Guests and removed members are dialled because they need replies.
   const Member* const known = member(dialled);
   return known == nullptr ? std::expected<void, std::string>() : judge_member(welcome, *known);
@@ -185,6 +304,8 @@ std::expected<void, std::string> PeerBook::judge_answer(const Hello& welcome, ui
 // (server/replica/group/used_ids.h). Then the marks tell the two nodes apart: the mark in this
 // node's membership is compared with the mark in the other node's seat.
 std::expected<void, std::string> PeerBook::judge_member(const Hello& hello, const Member& member) {
+  // Nobody has voted yet, so a listed node may still come back with another data directory.
+  if (founding_) return {};
   if (hello.seat && hello.seat->mark != member.mark) {
     if (hello.seat->index > committed_index_) return judge_guest(hello);
     // An uncommitted membership may have been replaced, and the node may have been added again.
@@ -194,6 +315,10 @@ std::expected<void, std::string> PeerBook::judge_member(const Hello& hello, cons
           "other node, give it an empty data directory and start it with --join",
           member.id));
     }
+  }
+  const auto founder = founders_.find(member.id);
+  if (member.mark.empty() && founder != founders_.end() && founder->second != hello.incarnation) {
+    return refusal(replaced_directory(member.id));
   }
   const auto known = options_.known.find(member.id);
   if (known != options_.known.end() && known->second.mark == member.mark) {
@@ -231,8 +356,17 @@ std::expected<void, std::string> PeerBook::judge_guest(const Hello& hello) const
 void PeerBook::arrived(const Hello& hello) {
   Peer& peer = peers_[hello.node_id];
   peer.connected = true;
+  peer.incarnation = hello.incarnation;
+  const bool restarted = std::exchange(peer.run, hello.run) != hello.run;
+  if (peer.rival && peer.rival->run == hello.run) peer.rival.reset();
+  peer.listed = parse_address(hello.node_id, hello.listed_address);
+  // A peer that is back is most likely where the log has it, or where its own flags have it.
+  if (peer.trying && peer.listed && same_address(*peer.trying, *peer.listed)) {
+    peer.trying = peer.listed;
+  } else if (restarted || !peer.answered_by) {
+    peer.trying.reset();
+  }
   peer.told.reset();
-  peer.tries_told.reset();
   if ((hello.seat || waits_to_be_told()) && can_be_dialled(hello)) {
     peer.told = {.index = hello.seat ? hello.seat->index : 0,
                  .where = {.id = hello.node_id,
@@ -243,6 +377,39 @@ void PeerBook::arrived(const Hello& hello) {
                            .mark = hello.seat ? hello.seat->mark : ""}};
   }
   settle(hello.node_id, peer);
+  const auto dialled = parse_address(self_id(), hello.target_address);
+  if (const Member* own = member(self_id()); own != nullptr && dialled) {
+    own_address_ = same_address(*own, *dialled) ? std::nullopt : dialled;
+  }
+  found_if_complete();
+  tell_reached();
+}
+
+void PeerBook::answered(const Hello& welcome, const Member& where) {
+  const auto peer = peers_.find(welcome.node_id);
+  if (peer == peers_.end() || !same_address(peer->second.where, where)) return;
+  peer->second.answered_by = welcome.incarnation;
+  found_if_complete();
+  tell_reached();
+}
+
+void PeerBook::tell_reached() const {
+  if (options_.on_reached) options_.on_reached();
+}
+
+Member PeerBook::reached(Member logged) const {
+  const Member* where = logged.id == self_id() && own_address_ ? &*own_address_ : nullptr;
+  const auto peer = peers_.find(logged.id);
+  if (peer != peers_.end() && peer->second.answered_by &&
+      !same_address(peer->second.where, logged)) {
+    where = &peer->second.where;
+  }
+  if (where == nullptr) return logged;
+  logged.client_host = where->client_host;
+  logged.client_port = where->client_port;
+  logged.peer_host = where->peer_host;
+  logged.peer_port = where->peer_port;
+  return logged;
 }
 
 void PeerBook::left(uint64_t id) {
@@ -253,18 +420,39 @@ void PeerBook::left(uint64_t id) {
                      (peer->second.standing == PeerState::kMember && belongs());
   if (!stays) {
     peers_.erase(peer);
-  } else if (std::exchange(peer->second.tries_told, std::nullopt).has_value()) {
+  } else if (!peer->second.answered_by) {
+    peer->second.trying.reset();
     settle(id, peer->second);
   }
 }
 
+// Each peer address once.
+std::vector<Member> PeerBook::addresses_of(uint64_t id, const Peer& peer) const {
+  std::vector<Member> all;
+  const auto add = [&all](const Member& one) {
+    if (std::ranges::none_of(all, std::bind_front(same_address, one))) all.push_back(one);
+  };
+  // The flags of a node that was started alone may name 0.0.0.0.
+  const auto add_hint = [&add](const Member& one) {
+    if (address_conflict({}, one).empty()) add(one);
+  };
+  if (const Member* known = member(id)) add(*known);
+  if (peer.connected && peer.told) add(peer.told->where);
+  if (peer.connected && peer.listed) add_hint(*peer.listed);
+  if (const Member* flagged = listed(id)) add_hint(*flagged);
+  return all;
+}
+
 void PeerBook::try_other_address(uint64_t id) {
   Peer& peer = peers_.at(id);
-  const Member* const known = member(id);
-  if (!peer.connected || !peer.told || known == nullptr) return;
-  if (same_address(*known, peer.told->where)) return;
-  peer.tries_told = same_address(*known, peer.where);
+  const std::vector<Member> all = addresses_of(id, peer);
+  if (peer.standing == PeerState::kLeaving || all.empty()) return;
+  auto next = std::ranges::find_if(all, std::bind_front(same_address, peer.where));
+  if (next == all.end() || ++next == all.end()) next = all.begin();
+  if (same_address(*next, peer.where)) return;
+  peer.trying = *next;
   settle(id, peer);
+  tell_reached();
 }
 
 const Member* PeerBook::reachable_member(uint64_t id) const {
@@ -284,15 +472,21 @@ bool PeerBook::counts(const Peer::Told& told, const Member* member) const {
 void PeerBook::settle(uint64_t id, Peer& peer) const {
   const Member* const known = member(id);
   const bool told = peer.told && counts(*peer.told, known);
+  const Member before = peer.where;
+  // Once the log has the address, its next change is followed again.
+  if (known != nullptr && !told && peer.trying && same_address(*peer.trying, *known)) {
+    peer.trying.reset();
+  }
   if (known != nullptr) {
     peer.standing = PeerState::kMember;
-    peer.where = peer.tries_told.value_or(told) ? peer.told->where : *known;
+    peer.where = peer.trying.value_or(told ? peer.told->where : *known);
   } else if (told) {
     peer.standing = PeerState::kGuest;
-    peer.where = peer.told->where;
+    peer.where = peer.trying.value_or(peer.told->where);
   } else {
     peer.standing = PeerState::kLeaving;
   }
+  if (!same_address(before, peer.where)) peer.answered_by.reset();
 }
 
 }  // namespace raftkv::server

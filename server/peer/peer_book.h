@@ -1,6 +1,6 @@
 // Decides which nodes are accepted as members, and at which addresses they are reached. The book
-// uses the log and the hellos of other nodes. It has neither sockets nor clocks: the transport asks
-// the book, and talks to the nodes that the book names.
+// uses the log, the hellos of other nodes, and --cluster as a hint for addresses. It has neither
+// sockets nor clocks: the transport asks the book, and talks to the nodes that the book names.
 //
 // A hello counts only after its sender has proved that it belongs to the cluster
 // (server/peer/greeting.h).
@@ -13,13 +13,19 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <string_view>
 #include <vector>
 
+#include "server/cluster/cluster_identity.h"
 #include "server/command/table/host.h"
 #include "server/peer/hello.h"
 #include "server/peer/known_peers.h"
 
 namespace raftkv::server {
+
+// Begins the refusal of a process that is proved to run beside another one with a copy of the same
+// data directory. The process that is told so must exit.
+inline constexpr std::string_view kDuplicateRefusal = "DUPLICATE";
 
 class PeerBook {
  public:
@@ -37,17 +43,31 @@ class PeerBook {
     // function gets an empty value when a node is not a member any more.
     std::map<uint64_t, KnownPeer> known;
     std::function<void(uint64_t id, const std::optional<KnownPeer>& peer)> on_known;
+    uint64_t run = 0;  // Hello::run
+    // ClusterFlags::listed: the nodes to found a cluster with, and later only hints for addresses.
+    std::vector<Member> listed{};
+    // Must make the cluster's identity durable before it returns. Called at most once.
+    std::function<void(const Founders& founders, const std::string& cluster_id)> on_founded{};
+    // The result of reached() may have changed. May be empty.
+    std::function<void()> on_reached{};
   };
   explicit PeerBook(Options options);
 
-  // Known only after the data directory was opened.
-  void set_incarnation(uint64_t incarnation) { options_.incarnation = incarnation; }
+  // Known only after the data directory was opened. The identity replaces the options
+  // `incarnation`, `joining` and `members`, and also `cluster_id` if it has one.
+  void restore(const storage::Identity& identity);
   void remember(std::map<uint64_t, KnownPeer> known) { options_.known.merge(known); }
 
   // Another membership is in force, or it is known now to be committed. Returns whether this
   // node's own address has changed. Then the node must dial its peers again: a peer whose log is
   // behind learns the address only from a hello.
   bool set_members(const std::vector<Member>& members, const MembershipFacts& facts);
+
+  // This node has no cluster yet (server/peer/founding.h). It must send no Raft message. When this
+  // ends, the node must dial its peers again, so that each side judges the other as a founder.
+  bool founding() const { return founding_; }
+  // While founding: whether the listed node `id` has yet to answer, or to connect.
+  bool awaits(uint64_t id) const;
 
   uint64_t self_id() const { return options_.self.id; }
   Hello hello(uint64_t target_id, Purpose purpose) const;
@@ -74,6 +94,11 @@ class PeerBook {
     PeerState standing = PeerState::kMember;
     Member where{};
     bool connected = false;  // has a connection to us
+    // Of the process that has connected last.
+    uint64_t incarnation = 0;
+    uint64_t run = 0;
+    // Of the node that has answered at `where`; nothing if none has yet.
+    std::optional<uint64_t> answered_by{};
 
     // The address that the peer has named in its hello.
     struct Told {
@@ -81,24 +106,40 @@ class PeerBook {
       Member where{};      // with the mark that it has there
     };
     std::optional<Told> told{};
-    std::optional<bool> tries_told{};  // set by try_other_address()
+    std::optional<Member> listed{};  // Hello::listed_address
+    std::optional<Member> trying{};  // set by try_other_address()
+
+    // A process that was refused because `run` was connected.
+    struct Rival {
+      uint64_t run = 0;
+      int pongs = 0;  // of another process since then
+    };
+    std::optional<Rival> rival{};
   };
   const std::map<uint64_t, Peer>& peers() const { return peers_; }
   // The address of a member; null if the node is not a member.
   const Member* reachable_member(uint64_t id) const;
+  // `logged` with the addresses at which it has answered, if these are not those in the log. For
+  // this node itself: the addresses at which its peers reach it.
+  Member reached(Member logged) const;
 
   // An accepted node has connected, or its last connection has ended.
   void arrived(const Hello& hello);
   void left(uint64_t id);
-  // Nobody answers at the peer's address. If a connected member and the log name different
-  // addresses, either may be wrong: the member may not know its move yet, or the move in the log
-  // may never be committed. So the two addresses take turns.
+  // An accepted node has answered at `where`.
+  void answered(const Hello& welcome, const Member& where);
+  // The process that sent `welcome` has answered a ping. Only one ping may be in flight.
+  void heard_pong(const Hello& welcome);
+  // Nobody answers at the peer's address. The log, the peer's hello and --cluster may name
+  // different addresses, and each may be wrong: the peer may not know its move yet, the move in the
+  // log may never be committed, or it was moved without a quorum. So the addresses take turns.
   void try_other_address(uint64_t id);
   // The time for replies to a removed member is over.
   void part(uint64_t id) { peers_.erase(id); }
 
  private:
   void follow(const std::vector<Member>& members, const MembershipFacts& facts);
+  void follow_own_address(bool moved);
   void forget_former_members();
   const Member* member(uint64_t id) const;
   bool belongs() const { return member(self_id()) != nullptr; }
@@ -106,11 +147,23 @@ class PeerBook {
   bool knows_better(const Hello& hello) const;
   bool counts(const Peer::Told& told, const Member* member) const;
   std::string misfit(const Hello& hello) const;
+  std::expected<void, std::string> meet(const Hello& hello);
+  void found_if_complete();
+  void found(Founders founders, std::string cluster_id);
+  bool is_second_process(const Hello& hello) const;
+  std::expected<void, std::string> judge_process(const Hello& hello);
+  const Member* listed(uint64_t id) const;
+  std::vector<Member> addresses_of(uint64_t id, const Peer& peer) const;
+  void tell_reached() const;
   std::expected<void, std::string> judge_member(const Hello& hello, const Member& member);
   std::expected<void, std::string> judge_guest(const Hello& hello) const;
   void settle(uint64_t id, Peer& peer) const;
 
   Options options_;
+  bool founding_ = false;
+  Founders founders_;                   // as in Hello
+  std::optional<Member> first_self_;    // this node in the first membership
+  std::optional<Member> own_address_;   // where this node is reached, if the log has it elsewhere
   std::map<uint64_t, Member> members_;  // in force
   uint64_t index_ = 0;                  // of that membership's entry in the log
   bool committed_ = true;

@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "server/cluster/cluster_identity.h"
 #include "server/command/table/host.h"
 #include "server/net/byte_stream.h"
 #include "server/peer/hello.h"
@@ -38,6 +39,10 @@ struct PeerOptions {
   // This node is joining a group that knows it. While it knows no other member, it accepts any node
   // of its cluster, and replies at the address that this other node names.
   bool joining = false;
+  // As in PeerBook::Options.
+  std::vector<Member> listed;
+  std::function<void(const Founders& founders, const std::string& cluster_id)> on_founded;
+  std::function<void()> on_reached;
   // Where the others reach this node; may be left out if `members` has it.
   Member self;
   // Returns the cluster's current secrets at each handshake. The first is used, and all are

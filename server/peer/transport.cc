@@ -24,13 +24,18 @@ PeerBook::Options book_options(const PeerOptions& options) {
     if (member.id == options.self_id && self.peer_host.empty()) self = member;
   }
   self.id = options.self_id;
+  std::random_device random;
   return {.cluster_id = options.cluster_id,
           .incarnation = options.incarnation,
           .self = std::move(self),
           .joining = options.joining,
           .members = options.members,
           .known = options.known,
-          .on_known = options.on_known};
+          .on_known = options.on_known,
+          .run = (uint64_t{random()} << 32) | random() | 1,
+          .listed = options.listed,
+          .on_founded = options.on_founded,
+          .on_reached = options.on_reached};
 }
 
 }  // namespace
@@ -76,6 +81,14 @@ std::expected<void, std::string> PeerTransport::Impl::start() {
   open_ = 4;  // and the dialer and the snapshots
   follow_book();
   return {};
+}
+
+void PeerTransport::Impl::restore(const storage::Identity& identity,
+                                  std::map<uint64_t, KnownPeer> known) {
+  book_.restore(identity);
+  book_.remember(std::move(known));
+  founding_ = book_.founding();
+  follow_book();
 }
 
 void PeerTransport::Impl::stop(std::function<void()> done) {
@@ -125,11 +138,16 @@ void PeerTransport::Impl::accept(int status) {
 // --- sending ----------------------------------------------------------------------------------
 
 void PeerTransport::Impl::send(const raft::Message& message) {
+  if (founding_) return;
   const auto contact = contacts_.find(message.to);
   if (contact != contacts_.end()) contact->second.in_use().send(message);
 }
 
 void PeerTransport::Impl::flush() {
+  if (founding_ && !book_.founding() && !stopping_) {
+    founding_ = false;
+    dial_all_again();
+  }
   for (auto& [id, contact] : contacts_) {
     contact.link->flush();
     if (contact.earlier != nullptr) contact.earlier->flush();
@@ -158,16 +176,19 @@ std::vector<PeerLinkStatus> PeerTransport::Impl::status() const {
   std::vector<PeerLinkStatus> all;
   for (const auto& [id, contact] : contacts_) {
     const Link& link = contact.in_use();
-    PeerLinkStatus status{.id = id,
-                          .connected = link.connected(),
-                          .queued_bytes = link.queued_bytes(),
-                          .sent_bytes = link.sent_bytes(),
-                          .received_bytes = contact.closed_received_bytes,
-                          .dropped_messages = link.dropped_messages(),
-                          .round_trip_us = link.round_trip_us(),
-                          .last_error = link.last_error(),
-                          .refused = link.refused(),
-                          .member = contact.standing == PeerState::kMember};
+    PeerLinkStatus status{
+        .id = id,
+        .connected = link.connected(),
+        .queued_bytes = link.queued_bytes(),
+        .sent_bytes = link.sent_bytes(),
+        .received_bytes = contact.closed_received_bytes,
+        .dropped_messages = link.dropped_messages(),
+        .round_trip_us = link.round_trip_us(),
+        .last_error = link.last_error(),
+        .refused = link.refused(),
+        .member = contact.standing == PeerState::kMember,
+        .awaited = book_.awaits(id),
+        .duplicate = link.refused() && link.last_error().contains(kDuplicateRefusal)};
     if (contact.inbound != nullptr) status.received_bytes += contact.inbound->received_bytes();
     all.push_back(std::move(status));
   }
@@ -185,12 +206,12 @@ std::expected<void, std::string> PeerTransport::start() {
 void PeerTransport::stop(std::function<void()> done) {
   impl_->stop(std::move(done));
 }
-void PeerTransport::set_incarnation(uint64_t incarnation) {
-  impl_->set_incarnation(incarnation);
+void PeerTransport::restore(const storage::Identity& identity,
+                            std::map<uint64_t, KnownPeer> known) {
+  impl_->restore(identity, std::move(known));
 }
-
-void PeerTransport::remember(std::map<uint64_t, KnownPeer> known) {
-  impl_->remember(std::move(known));
+Member PeerTransport::reached(const Member& logged) const {
+  return impl_->reached(logged);
 }
 
 void PeerTransport::set_members(const std::vector<Member>& members, const MembershipFacts& facts) {

@@ -41,6 +41,8 @@ struct PeerLinkStatus {
   std::string last_error;      // why the link is down, empty while it is up
   bool refused = false;        // the link is down because one node refuses the other
   bool member = true;          // false: it leaves, or is not known as a member yet
+  bool awaited = false;        // the cluster can't be founded before this node has answered
+  bool duplicate = false;      // it has proved that another process runs as this node
 };
 
 class PeerTransport {
@@ -54,11 +56,10 @@ class PeerTransport {
   // Binds and starts to dial. Ignores SIGPIPE. The error is one line for the operator ("can't
   // listen on ...: address already in use; ...").
   std::expected<void, std::string> start();
-  // Our own incarnation, if it was not known before start(). Only before the loop runs: a handshake
-  // tells it.
-  void set_incarnation(uint64_t incarnation);
-  // More PeerOptions::known, if they were not known before start(). Only before the loop runs.
-  void remember(std::map<uint64_t, KnownPeer> known);
+  // What the data directory says, if that was not known before start(); see PeerBook::restore().
+  // Only before the loop runs: a handshake tells it. While the identity has no cluster, all
+  // messages are dropped.
+  void restore(const storage::Identity& identity, std::map<uint64_t, KnownPeer> known);
   // Closes everything; `done` is called from the loop when no handle is left, and may destroy the
   // transport.
   void stop(std::function<void()> done);
@@ -84,6 +85,9 @@ class PeerTransport {
   void send(const raft::Message& message);
   // One vectored write per peer. Called once at the end of a turn.
   void flush();
+
+  // See PeerBook::reached().
+  Member reached(const Member& logged) const;
 
   // By ascending id.
   std::vector<PeerLinkStatus> status() const;

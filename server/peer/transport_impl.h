@@ -35,8 +35,8 @@ class PeerTransport::Impl final : public InboundOwner {
   // transport.cc
   std::expected<void, std::string> start();
   void stop(std::function<void()> done);
-  void set_incarnation(uint64_t incarnation) { book_.set_incarnation(incarnation); }
-  void remember(std::map<uint64_t, KnownPeer> known) { book_.remember(std::move(known)); }
+  void restore(const storage::Identity& identity, std::map<uint64_t, KnownPeer> known);
+  Member reached(const Member& logged) const { return book_.reached(logged); }
   void send(const raft::Message& message);
   void flush();
   std::vector<PeerLinkStatus> status() const;
@@ -59,6 +59,7 @@ class PeerTransport::Impl final : public InboundOwner {
     Inbound* inbound = nullptr;               // theirs, once it is established
     uint64_t leaving_since_ms = 0;
     uint64_t dialling_since_ms = 0;      // without an answer, at the address of `link`
+    unsigned addresses_tried = 0;        // since the peer was last heard
     uint64_t closed_received_bytes = 0;  // on earlier connections
     LogThrottle arrivals;
 
@@ -86,6 +87,7 @@ class PeerTransport::Impl final : public InboundOwner {
   void closed_one();
 
   void follow_book();
+  void dial_all_again();
   void drop_removed_peers();
   void redirect(Contact& contact, const Member& where);
   void leave_old_addresses();
@@ -110,6 +112,7 @@ class PeerTransport::Impl final : public InboundOwner {
 
   size_t open_ = 0;  // listener, timer, dialer, links and the snapshots: open or closing
   bool stopping_ = false;
+  bool founding_ = false;  // the links were dialled before the cluster was founded
   std::function<void()> done_;
 };
 

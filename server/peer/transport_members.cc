@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 #include <glog/logging.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "server/net/sockets.h"
@@ -22,12 +23,20 @@ void PeerTransport::Impl::set_members(const std::vector<Member>& members,
     const auto verdict = book_.judge(contact.inbound->hello());
     if (!verdict) contact.inbound->close(verdict.error());
   }
+  if (moved) {
+    dial_all_again();
+  } else {
+    follow_book();
+  }
+  snapshots_.members_changed();
+}
+
+// This node's hello has changed, and a peer learns it only from a new connection.
+void PeerTransport::Impl::dial_all_again() {
   for (auto& [id, contact] : contacts_) {
-    // follow_book() dials again, with a hello that names the new address.
-    if (moved && book_.peers().contains(id)) retire(std::move(contact.link));
+    if (book_.peers().contains(id)) retire(std::move(contact.link));
   }
   follow_book();
-  snapshots_.members_changed();
 }
 
 // Dials new peers, and dials a peer that has moved at its new address.
@@ -75,13 +84,23 @@ void PeerTransport::Impl::leave_old_addresses() {
   }
 }
 
-// Each address gets the time that one handshake may take.
+// Each address gets one whole attempt, which may include a lookup, and at least the time of a
+// handshake. That time grows, so that a member that stays down does not fill the log.
 void PeerTransport::Impl::try_other_addresses() {
+  constexpr unsigned kAddressesPerDoubling = 4;
+  constexpr unsigned kDoublingsMax = 4;
   const uint64_t now_ms = uv_now(loop_);
   for (auto& [id, contact] : contacts_) {
-    if (contact.in_use().connected()) contact.dialling_since_ms = now_ms;
-    if (now_ms - contact.dialling_since_ms > options_.handshake_timeout_ms)
-      book_.try_other_address(id);
+    if (contact.in_use().connected()) {
+      contact.dialling_since_ms = now_ms;
+      contact.addresses_tried = 0;
+    }
+    const unsigned doublings =
+        std::min(contact.addresses_tried / kAddressesPerDoubling, kDoublingsMax);
+    if (now_ms - contact.dialling_since_ms <= options_.handshake_timeout_ms << doublings) continue;
+    if (contact.link->last_error().empty()) continue;
+    book_.try_other_address(id);
+    if (!contact.link->leads_to(book_.peers().at(id).where)) ++contact.addresses_tried;
   }
   follow_book();
 }
@@ -146,6 +165,10 @@ void PeerTransport::Impl::established(Inbound& connection, const Hello& hello) {
                       : "")
               << contact.arrivals.suffix();
   }
+  contact.addresses_tried = 0;
+  // These may lead to another process than the one that has just connected.
+  contact.link->judge_again();
+  if (contact.earlier != nullptr) contact.earlier->judge_again();
   contact.link->peer_is_up();
 }
 

@@ -6,12 +6,12 @@
 #include <time.h>
 #include <unistd.h>
 
-#include <random>
 #include <utility>
 
 #include "server/cluster/cluster_identity.h"
 #include "server/command/admin/version.h"
 #include "server/command/args/local_text.h"
+#include "server/command/cluster/member_context.h"
 #include "server/command/info/info.h"
 #include "server/net/loopback_name.h"
 #include "server/net/sockets.h"
@@ -79,11 +79,13 @@ uint64_t Server::wall_us() const {
   return clock_us(CLOCK_REALTIME);
 }
 
-std::expected<void, std::string> Server::import_dump(const storage::Identity& identity) {
+std::expected<void, std::string> Server::import_dump() {
+  const storage::Identity identity =
+      *identity_at_start(new_identity(config_.node_id), {config_.members, config_.cluster_id});
   const auto report = import_rdb({.file = config_.import_rdb,
                                   .data_dir = config_.data_dir,
                                   .identity = identity,
-                                  .membership = config_.replica.raft.bootstrap,
+                                  .membership = bootstrap_membership(config_.members),
                                   .hash_seed = config_.replica.hash_seed,
                                   .databases = config_.replica.databases,
                                   .wall_us = now_wall_us()});
@@ -94,15 +96,10 @@ std::expected<void, std::string> Server::import_dump(const storage::Identity& id
 }
 
 std::expected<void, std::string> Server::open_log(raft::RecoveredState& restored) {
-  std::random_device random;
-  const uint64_t incarnation = (uint64_t{random()} << 32) | random();
-  const storage::Identity identity{config_.cluster_id, config_.node_id, incarnation};
   if (!config_.import_rdb.empty()) {
-    if (auto imported = import_dump(identity); !imported) return imported;
+    if (auto imported = import_dump(); !imported) return imported;
   }
-  auto directory = storage::open_data_directory(config_.data_dir, identity);
-  if (!directory) return std::unexpected(directory.error());
-  directory_ = std::move(*directory);
+  if (auto opened = open_directory(); !opened) return opened;
   storage::RocksLogOptions log;
   log.first_flush_bytes = staggered(config_.node_id, log.memtable_bytes);
   auto store = storage::open_log(config_.data_dir, log);
@@ -113,6 +110,7 @@ std::expected<void, std::string> Server::open_log(raft::RecoveredState& restored
   if (!recovered) return std::unexpected(recovered.error());
   if (!recovered->notice.empty()) tell(Severity::kError, "disk", recovered->notice);
   restored = std::move(recovered->restored);
+  if (auto stored = check_members_are_stored(restored); !stored) return stored;
   auto differences = discard_what_differs(config_.data_dir, *store_, node, restored);
   if (!differences) return std::unexpected(differences.error());
   differences_ = std::move(*differences);
@@ -162,7 +160,6 @@ std::expected<void, std::string> Server::start() {
   if (auto bound = clients_->start(); !bound) return bound;
   if (auto bound = start_http(); !bound) return bound;
   snapshots_ = std::make_unique<SnapshotService>(&loop_);
-  config_.replica.snapshots.cluster_id = config_.cluster_id;
   config_.replica.snapshots.cut.writer.on_progress = [this] { snapshots_->wake(); };
   if (auto bound = start_peers(); !bound) return bound;
   single_ = std::make_unique<SinglePort>(&loop_, *clients_, *peers_,
@@ -170,11 +167,10 @@ std::expected<void, std::string> Server::start() {
   if (auto bound = single_->start(bind_hosts_.single, config_.single_port); !bound) return bound;
   raft::RecoveredState restored;
   if (auto opened = open_log(restored); !opened) return opened;
-  peers_->set_incarnation(directory_.identity.incarnation);
   auto known_peers = KnownPeers::open(config_.data_dir);
   if (!known_peers) return std::unexpected(known_peers.error());
   known_peers_.emplace(std::move(*known_peers));
-  peers_->remember(known_peers_->all());
+  peers_->restore(directory_.identity, known_peers_->all());
   writer_ = std::make_unique<storage::LogWriter>(
       *store_, [this] { uv_async_send(&durable_async_); },
       [](const std::string& error) {
@@ -195,6 +191,8 @@ std::expected<void, std::string> Server::start() {
     _exit(1);
   });
   know_process();
+  follow_addresses();
+  watch_members();
   // The log may have members that the flags do not name.
   return check_secret_for(passwords_);
 }
@@ -232,8 +230,9 @@ std::expected<void, std::string> Server::start_peers() {
   options.self_id = config_.node_id;
   options.listen_host = bind_hosts_.peer;
   options.listen_port = config_.peer_port;
-  options.members = config_.members;
-  options.joining = config_.join;
+  options.listed = config_.members;
+  options.on_founded = std::bind_front(&Server::store_founding, this);
+  options.on_reached = [this] { follow_addresses(); };
   options.self = {config_.node_id, config_.listen_host, config_.listen_port, config_.peer_host,
                   config_.peer_port};
   options.on_known = [this](uint64_t id, const std::optional<KnownPeer>& peer) {
@@ -488,6 +487,7 @@ void Server::sample_rates() {
   tell_disk_full();
   const uint64_t now = now_monotonic_us();
   watch_process();
+  watch_members();
   watch_.see(*this, now);
   monitor_->tick(now);
   watch_.see_members(monitor_->cluster());

@@ -68,9 +68,9 @@ class Server final : public LendingHost,
   // --- Host (host_facts.cc, server_settings.cc) --------------------------------------------------
   raft::Status raft_status() const override { return replica_->node().status(); }
   uint64_t self_id() const override { return config_.node_id; }
-  const std::vector<Member>& members() const override { return replica_->members().all(); }
+  const std::vector<Member>& members() const override { return reached_members_; }
   MembershipFacts membership() const override { return replica_->members().facts(); }
-  const std::string& cluster_id() const override { return config_.cluster_id; }
+  const std::string& cluster_id() const override { return directory_.identity.cluster_id; }
   const std::string& run_id() const override { return run_id_; }
   const data::Databases& databases() const override { return replica_->state().databases(); }
   uint32_t database_count() const override { return replica_->state().database_count(); }
@@ -141,6 +141,7 @@ class Server final : public LendingHost,
     on_pool(&loop_, std::move(work), std::move(then));
   }
   std::string refusal_by_members() const override;
+  Member reached(const Member& logged) const override { return peers_->reached(logged); }
   // Without a writer, before the start and after the end, nothing is written.
   bool disk_full() const override { return writer_ != nullptr && writer_->disk_full(); }
   raft::MonotonicUs now_monotonic_us() override;
@@ -158,7 +159,10 @@ class Server final : public LendingHost,
   void log_script_message(int level, std::string_view text) override;
   void keys_deleted(const CommandSpec& by, const ClientState& client) override;
 
-  std::expected<void, std::string> import_dump(const storage::Identity& identity);
+  std::expected<void, std::string> import_dump();
+  std::expected<void, std::string> open_directory();
+  std::expected<void, std::string> check_members_are_stored(
+      const raft::RecoveredState& restored) const;
   std::expected<void, std::string> open_log(raft::RecoveredState& restored);
   std::expected<void, std::string> watch_applying(const raft::RecoveredState& restored);
   void start_over(const std::string& why);
@@ -174,7 +178,10 @@ class Server final : public LendingHost,
   void watch_loop();
   TurnLoop::Rest turn();
   SinglePort::Leader leader_now();
-  void compare_with_flags() const;
+  void store_founding(const Founders& founders, const std::string& id);
+  void watch_members();
+  void follow_addresses();
+  void compare_with_flags();
   void tell_belonging(MembershipState now);
   void keep_known(uint64_t id, const std::optional<KnownPeer>& peer);
   void write_known_peers();
@@ -234,6 +241,8 @@ class Server final : public LendingHost,
   bool shutdown_requested_ = false;
   int client_ports_ = 0;  // during shutdown: ports that still have connections
   MembershipState belonging_ = MembershipState::kVoter;  // as last told in the log
+  std::vector<Member> reached_members_;     // those of the log, with the addresses that work
+  std::vector<uint64_t> awaited_founders_;  // as last told in the log
   bool compared_with_flags_ = false;
   bool told_disk_full_ = false;
   bool measures_disk_ = false;

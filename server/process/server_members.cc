@@ -1,10 +1,13 @@
 // What the process does and says when the members of the group change.
 #include <fmt/format.h>
 #include <glog/logging.h>
+#include <sysexits.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <utility>
 
+#include "server/cluster/cluster_identity.h"
 #include "server/command/cluster/member_context.h"
 #include "server/net/on_pool.h"
 #include "server/net/sockets.h"
@@ -32,7 +35,95 @@ std::string update_advice(const Member& wanted) {
                      client_endpoint(wanted).to_string(), peer_endpoint(wanted).to_string());
 }
 
+// "n2 (connection refused) and n3"; empty if no node is awaited.
+std::string awaited_text(const std::vector<PeerLinkStatus>& links) {
+  std::string text;
+  for (const PeerLinkStatus& link : links) {
+    if (!link.awaited) continue;
+    const std::string why = link.connected ? "it has not connected to this node" : link.last_error;
+    text += fmt::format("{}n{}", text.empty() ? "" : " and ", link.id);
+    if (!why.empty()) text += fmt::format(" ({})", why);
+  }
+  return text;
+}
+
+[[noreturn]] void exit_because(const std::string& why, int code) {
+  LOG(ERROR) << why;
+  google::FlushLogFiles(google::INFO);
+  _exit(code);
+}
+
 }  // namespace
+
+// From here on, the cluster's id and its first membership are those of the directory.
+std::expected<void, std::string> Server::open_directory() {
+  auto directory = storage::open_data_directory(config_.data_dir, new_identity(config_.node_id));
+  if (!directory) return std::unexpected(directory.error());
+  directory_ = std::move(*directory);
+  auto identity = identity_at_start(directory_.identity, {config_.members, config_.cluster_id});
+  if (!identity) {
+    return std::unexpected(
+        fmt::format("the data directory {} {}", config_.data_dir, identity.error()));
+  }
+  if (*identity != directory_.identity) {
+    if (auto stored = storage::rewrite_identity(config_.data_dir, *identity); !stored)
+      return stored;
+    directory_.identity = *std::move(identity);
+  }
+  config_.replica.raft.bootstrap =
+      bootstrap_membership(first_members(directory_.identity, config_.members));
+  config_.replica.snapshots.cluster_id = cluster_id();
+  return {};
+}
+
+// An earlier release did not store the first membership. To take it from the flags could lose data.
+std::expected<void, std::string> Server::check_members_are_stored(
+    const raft::RecoveredState& restored) const {
+  const bool stored = !directory_.identity.founders.empty() || restored.snapshot.index != 0 ||
+                      !restored.memberships.empty();
+  if (stored || restored.last_index == 0 || config_.join) return {};
+  return std::unexpected(fmt::format(
+      "the data directory {} has a log, but no members. If this node was being added, start it "
+      "with --join again. If an earlier release wrote the directory, start that release once "
+      "more, and send SAVE to each node or run raftkv-cli export",
+      config_.data_dir));
+}
+
+// Blocks the loop for a sync, which delays nobody: this node serves nothing yet.
+void Server::store_founding(const Founders& founders, const std::string& id) {
+  directory_.identity = as_founder(directory_.identity, {config_.members, id}, founders);
+  if (auto stored = storage::rewrite_identity(config_.data_dir, directory_.identity); !stored) {
+    exit_because(stored.error() + ". Then start this node again", EX_IOERR);
+  }
+  replica_->dataset().snapshots().set_cluster_id(id);
+  process_.awaited_founders.clear();
+  tell(Severity::kNote, "members",
+       fmt::format("Cluster {} is founded: {}", id, names_of(config_.members)));
+}
+
+void Server::watch_members() {
+  const std::vector<PeerLinkStatus> links = peers_->status();
+  std::vector<uint64_t> awaited;
+  for (const PeerLinkStatus& link : links) {
+    if (link.awaited) awaited.push_back(link.id);
+    if (!link.duplicate) continue;
+    exit_because(
+        fmt::format("node {} has found that another process runs as node {}, with a copy of this "
+                    "data directory. This one exits. Never start the copy again; if both have "
+                    "served, or if in doubt: raftkv-cli members replace --id {}",
+                    link.id, config_.node_id, config_.node_id),
+        EX_CONFIG);
+  }
+  process_.awaited_founders = awaited_text(links);
+  if (std::exchange(awaited_founders_, awaited) == awaited || awaited.empty()) return;
+  LOG(INFO) << "a new cluster needs all nodes in --cluster: this node waits for "
+            << process_.awaited_founders;
+}
+
+void Server::follow_addresses() {
+  reached_members_ = replica_->members().all();
+  for (Member& member : reached_members_) member = peers_->reached(member);
+}
 
 std::expected<void, std::string> Server::open_secrets() {
   auto secrets = ClusterSecrets::open(config_.cluster_secret_file);
@@ -58,8 +149,9 @@ std::expected<void, std::string> Server::open_secrets() {
 
 void Server::membership_changed(const MembershipFacts& facts, const std::vector<Member>& members) {
   // During shutdown no member is dialled any more.
+  if (phase_ != Phase::kDraining) peers_->set_members(members, facts);
+  follow_addresses();
   if (phase_ == Phase::kDraining) return;
-  peers_->set_members(members, facts);
   if (!std::exchange(compared_with_flags_, true)) compare_with_flags();
   tell(Severity::kNote, "members",
        fmt::format("Members since log entry {} ({}): {}", facts.index, membership_phase_text(facts),
@@ -97,7 +189,7 @@ void Server::tell_belonging(MembershipState now) {
   belonging_ = now;
   switch (now) {
     case MembershipState::kWaiting:
-      LOG(INFO) << "this node waits to be added to cluster " << config_.cluster_id
+      LOG(INFO) << "this node waits to be added to cluster " << cluster_id()
                 << ": raftkv-cli members add --id " << config_.node_id << " --client "
                 << config_.listen_host << ":" << config_.listen_port << " --peer "
                 << config_.peer_host << ":" << config_.peer_port << " --nodes <the cluster's>";
@@ -126,31 +218,37 @@ void Server::tell_belonging(MembershipState now) {
 // A node that was removed while it was down does not find that in its own log, but other members
 // say so.
 std::string Server::refusal_by_members() const {
+  if (!process_.awaited_founders.empty()) {
+    return "the cluster is not founded yet: this node waits for " + process_.awaited_founders;
+  }
   for (const PeerLinkStatus& link : peers_->status()) {
     if (link.refused) return fmt::format("node {} says why: {}", link.id, link.last_error);
   }
   return "";
 }
 
-// The flags name the first members of the group. The log names the present members, and the log
-// counts.
-void Server::compare_with_flags() const {
-  const std::vector<Member>& log = members();
-  if (log.empty()) return;
-  const bool same = std::ranges::equal(log, config_.members, [](const Member& a, const Member& b) {
-    return a.id == b.id && same_addresses(a, b) && a.role == MemberRole::kVoter;
-  });
+// The flags never change the members, but an operator who has edited them may expect that.
+void Server::compare_with_flags() {
+  const std::vector<Member>& stored = replica_->members().all();
+  if (stored.empty()) return;
+  const bool same = std::ranges::equal(
+      stored, config_.members,
+      [](const Member& a, const Member& b) { return a.id == b.id && same_addresses(a, b); });
   if (!config_.members.empty() && !same) {
-    LOG(WARNING) << "--cluster names " << names_of(config_.members)
-                 << ", but the log says: " << names_of(log) << ". The log counts";
+    tell(Severity::kWarning, "members",
+         fmt::format("The flags name {}, but the stored members are {}. The stored members take "
+                     "precedence; only raftkv-cli members changes them",
+                     names_of(config_.members), names_of(stored)));
   }
   const Member* known = replica_->members().find(config_.node_id);
   if (known == nullptr) return;
   const auto flagged = std::ranges::find(config_.members, config_.node_id, &Member::id);
   if (flagged != config_.members.end() && !same_addresses(*flagged, *known)) {
-    LOG(WARNING) << "the others know this node as " << client_endpoint(*known).to_string()
-                 << " (peers " << peer_endpoint(*known).to_string()
-                 << "), not as --cluster has it. If it has moved: " << update_advice(*flagged);
+    tell(Severity::kWarning, "members",
+         fmt::format("The stored address of this node is {} (peers {}), not the one in its flags. "
+                     "If it has moved: {}",
+                     client_endpoint(*known).to_string(), peer_endpoint(*known).to_string(),
+                     update_advice(*flagged)));
   } else if (known->client_port != config_.listen_port || known->peer_port != config_.peer_port) {
     LOG(WARNING) << "this node listens on ports " << config_.listen_port << " and "
                  << config_.peer_port << ", but the others know it as "

@@ -179,6 +179,11 @@ std::expected<ImportRdbReport, std::string> import_rdb(const ImportRdbOptions& o
   if (!dump) return Failure(dump.error());
   const auto fresh = open_fresh(options);
   if (!fresh) return Failure(fresh.error());
+  // An earlier start may have left another identity. Its log is unused, so it has promised nothing.
+  if (fresh->directory.identity != options.identity) {
+    const auto rewritten = storage::rewrite_identity(options.data_dir, options.identity);
+    if (!rewritten) return Failure(rewritten.error());
+  }
   const raft::SnapshotMeta meta{.index = kFirstIndex,
                                 .term = kFirstTerm,
                                 .time_us = options.wall_us,

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <filesystem>
-#include <random>
 #include <system_error>
 #include <utility>
 #include <vector>
@@ -133,7 +132,7 @@ std::string report(const NewClusterOptions& options, const LogToKeep& source,
 // `source` is the log that becomes the new cluster's, if options.write is set.
 std::expected<std::string, std::string> begin_anew(const NewClusterOptions& options,
                                                    const LogToKeep& source,
-                                                   const std::string& old_id) {
+                                                   const storage::Identity& old) {
   const raft::RecoveredState& restored = source.restored;
   if (restored.last_index == 0) {
     return Failure(
@@ -142,7 +141,8 @@ std::expected<std::string, std::string> begin_anew(const NewClusterOptions& opti
   if (auto whole = check_snapshot(options.data_dir, *source.log, restored); !whole) {
     return Failure(whole.error());
   }
-  const auto history = raft::MembershipHistory::restored(restored, {});
+  const auto history =
+      raft::MembershipHistory::restored(restored, bootstrap_membership(first_members(old, {})));
   auto self = addresses_of(options, history.current().membership);
   if (!self) return Failure(self.error());
   self->id = options.node_id;
@@ -155,19 +155,17 @@ std::expected<std::string, std::string> begin_anew(const NewClusterOptions& opti
   }
   self->other_parts = used.written_into(self->other_parts);
 
-  const std::string new_id = random_hex40();
+  const storage::Identity identity =
+      *identity_at_start(new_identity(options.node_id), {.listed = {*self}});
   if (options.write) {
-    std::random_device random;
-    const uint64_t incarnation = (uint64_t{random()} << 32) | random();
-    if (auto renamed = rename_cluster(options.data_dir, {new_id, options.node_id, incarnation});
-        !renamed) {
+    if (auto renamed = rename_cluster(options.data_dir, identity); !renamed) {
       return Failure(renamed.error());
     }
     if (auto appended = append_membership(*source.log, restored, *self); !appended) {
       return Failure(appended.error() + "; solve that, and run this again");
     }
   }
-  return report(options, source, old_id, new_id, *self);
+  return report(options, source, old.cluster_id, identity.cluster_id, *self);
 }
 
 }  // namespace
@@ -185,7 +183,7 @@ std::expected<std::string, std::string> force_new_cluster(const NewClusterOption
   }
   auto source = open_or_salvage(options.data_dir);
   if (!source) return Failure(source.error());
-  auto report = begin_anew(options, *source, directory->identity.cluster_id);
+  auto report = begin_anew(options, *source, directory->identity);
   auto settled = settle(*std::move(source), options.data_dir, report && options.write,
                         "log-of-" + directory->identity.cluster_id);
   if (!report) return report;

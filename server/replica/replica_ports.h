@@ -25,9 +25,11 @@ class ReplicaPorts {
   virtual void run_beside(std::function<void()> work, std::function<void()> then) = 0;
   // True: the disk is full or nearly so, and no new write should be accepted. Asked at each write.
   virtual bool disk_full() const { return false; }
-  // The reason that another member gives for refusing connections with this node; empty if none
-  // refuses them.
+  // Why this node can't take part: it waits for other founders, or another member refuses its
+  // connections. Empty if neither is the case.
   virtual std::string refusal_by_members() const { return ""; }
+  // `logged` with the addresses at which it is reached now, for redirects.
+  virtual Member reached(const Member& logged) const { return logged; }
   virtual raft::MonotonicUs now_monotonic_us() = 0;
   virtual uint64_t now_wall_us() = 0;
   // For the event log: this node became leader, or lost leadership.

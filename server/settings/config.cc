@@ -8,7 +8,7 @@
 #include <set>
 
 #include "base/parse_number.h"
-#include "server/cluster/cluster_identity.h"
+#include "raft/membership.h"
 #include "server/command/cluster/member_context.h"
 #include "server/lua/interpreter.h"
 #include "server/node/stagger.h"
@@ -172,14 +172,12 @@ std::expected<void, std::string> set_values(Config& config) {
   return {};
 }
 
-std::expected<void, std::string> set_cluster_id(Config& config) {
-  if (config.cluster_id.empty()) {
-    config.cluster_id = derive_cluster_id(config.members);
-  } else if (config.cluster_id.size() != 40 ||
-             config.cluster_id.find_first_not_of("0123456789abcdef") != std::string::npos) {
-    return wrong("--cluster_id must be 40 characters 0-9, a-f; leave it out to derive it");
+std::optional<std::string> cluster_id_error(const std::string& id) {
+  if (id.empty()) return std::nullopt;
+  if (id.size() == 40 && id.find_first_not_of("0123456789abcdef") == std::string::npos) {
+    return std::nullopt;
   }
-  return {};
+  return "--cluster_id must be 40 characters 0-9, a-f; only --join needs it";
 }
 
 // A script, the reply of a command that it calls and its own reply may each have this size. They
@@ -198,7 +196,6 @@ void derive_options(Config& config) {
   const auto draw = [&random] { return (uint64_t{random()} << 32) | random(); };
   ReplicaOptions& replica = config.replica;
   replica.raft.id = config.node_id;
-  replica.raft.bootstrap = bootstrap_membership(config.members);
   replica.raft.random_seed = draw();
   replica.hash_seed = draw();
   if (replica.script_memory_bytes == 0) replica.script_memory_bytes = usual_script_memory();
@@ -251,6 +248,10 @@ std::expected<std::vector<Member>, std::string> parse_cluster(std::string_view t
     }
     members.push_back({id, client->host, client->port, peer->host, peer->port});
   }
+  if (members.size() > raft::Configuration::kVotersMax) {
+    return wrong(fmt::format("{} members are named; give {} at most", members.size(),
+                             raft::Configuration::kVotersMax));
+  }
   std::sort(members.begin(), members.end(),
             [](const Member& a, const Member& b) { return a.id < b.id; });
   return members;
@@ -265,7 +266,7 @@ std::expected<Config, std::string> make_config(GivenSettings given) {
   if (auto set = set_addresses(config); !set) return wrong(set.error());
   if (auto set = set_http(config); !set) return wrong(set.error());
   if (auto error = import_error(config)) return wrong(*error);
-  if (auto set = set_cluster_id(config); !set) return wrong(set.error());
+  if (auto error = cluster_id_error(config.cluster_id)) return wrong(*error);
   const auto skip_command = parse_skip_command(config.unparsed.skip_command);
   if (!skip_command) return wrong(skip_command.error());
   config.replica.skip_commands = *skip_command;

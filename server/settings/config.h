@@ -32,11 +32,11 @@ enum class DebugClients : uint8_t { kNone, kLocal, kAll };
 struct Config {
   UnparsedSettings unparsed;
   uint64_t node_id = 1;
-  // The members that a new cluster begins with, sorted by id: those in --cluster, or only this
-  // node. Empty with --join.
+  // Those in --cluster, or only this node, sorted by id. Empty with --join. They found a cluster if
+  // the data directory has none; otherwise they are only hints for addresses.
   std::vector<Member> members;
   bool join = false;       // waits to be added to a running group
-  std::string cluster_id;  // 40 hexadecimal characters
+  std::string cluster_id;  // 40 hexadecimal characters; empty: not given
   std::string listen_host;
   uint16_t listen_port = 0;
   std::string peer_host;

@@ -62,8 +62,9 @@ constexpr SettingSpec kSettingSpecs[] = {
      .kind = Kind::kText,
      .usual = "",
      .field = FIELD(unparsed.cluster),
-     .meaning = "All members, `id@client_host:port@peer_host:port,...`, the same on every node. "
-                "Empty: a cluster of this node alone."},
+     .meaning = "The nodes that found a new cluster, `id@client_host:port@peer_host:port,...`, "
+                "the same on all of them. Empty: this node alone. Later it never changes the "
+                "members, and only says where else to dial them."},
     {.name = "join",
      .kind = Kind::kSwitch,
      .usual = "false",
@@ -73,9 +74,10 @@ constexpr SettingSpec kSettingSpecs[] = {
     {.name = "cluster_id",
      .kind = Kind::kText,
      .usual = "",
-     .usual_words = "from `--cluster`",
+     .usual_words = "random",
      .field = FIELD(cluster_id),
-     .meaning = "40 hexadecimal characters that name the cluster, the same on every node."},
+     .meaning = "40 hexadecimal characters that name the cluster. It is stored at the first "
+                "start; later, a data directory with another id is refused."},
     {.name = "listen",
      .kind = Kind::kText,
      .usual = "",

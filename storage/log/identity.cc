@@ -34,10 +34,12 @@ constexpr char kIdentityFile[] = "IDENTITY";
 constexpr char kDraftFile[] = "IDENTITY.tmp";
 constexpr std::string_view kTitle = "raftkv data directory 1";
 constexpr std::string_view kLogMade = "log made\n";
+constexpr std::string_view kNoCluster = "none";
 // The file holds the record twice, in different sectors. If one copy is damaged, the node can still
 // start with its data.
-constexpr size_t kSecondCopyAt = 4096;
-constexpr size_t kIdentityFileBytesMax = 2 * kSecondCopyAt;
+constexpr size_t kSectorBytes = 4096;
+// Enough for the most voters, with the longest host names.
+constexpr size_t kIdentityFileBytesMax = 16 * kSectorBytes;
 
 std::string reason(int error) {
   return std::generic_category().message(error);
@@ -59,6 +61,13 @@ bool is_cluster_id(std::string_view text) {
          });
 }
 
+void check_identity(const Identity& identity) {
+  if (identity.has_cluster() && !is_cluster_id(identity.cluster_id)) {
+    die("a cluster id of 40 hexadecimal characters was due");
+  }
+  if (identity.node_id == 0) die("node id 0 means no node");
+}
+
 // The content of the file.
 struct Record {
   Identity identity;
@@ -70,7 +79,12 @@ struct Record {
 std::string encode(const Record& record) {
   const Identity& identity = record.identity;
   std::string text = fmt::format("{}\ncluster_id {}\nnode_id {}\nincarnation {}\n", kTitle,
-                                 identity.cluster_id, identity.node_id, identity.incarnation);
+                                 identity.has_cluster() ? identity.cluster_id : kNoCluster,
+                                 identity.node_id, identity.incarnation);
+  for (const Founder& founder : identity.founders) {
+    text += fmt::format("founder {}\nincarnation {}\ncontext {}\n", founder.id, founder.incarnation,
+                        founder.context);
+  }
   if (record.log_made) text += kLogMade;
   text += fmt::format("checksum {:016x}\n", XXH3_64bits(text.data(), text.size()));
   return text;
@@ -96,7 +110,16 @@ std::optional<uint64_t> take_number(std::string_view& text, std::string_view key
   return number;
 }
 
-// Nothing if `text` is not exactly what encode() writes.
+std::optional<Founder> take_founder(std::string_view& text) {
+  const auto id = take_number(text, "founder");
+  if (!id) return std::nullopt;
+  const auto incarnation = take_number(text, "incarnation");
+  const auto context = take_line(text, "context");
+  if (!incarnation || !context) return std::nullopt;
+  return Founder{.id = *id, .incarnation = *incarnation, .context = std::string(*context)};
+}
+
+// Nothing if `text` does not begin with exactly what encode() writes.
 std::optional<Record> decode(std::string_view text) {
   std::string_view rest = text;
   if (!rest.starts_with(kTitle)) return std::nullopt;
@@ -104,32 +127,31 @@ std::optional<Record> decode(std::string_view text) {
   if (!rest.starts_with('\n')) return std::nullopt;
   rest.remove_prefix(1);
   const auto cluster_id = take_line(rest, "cluster_id");
-  if (!cluster_id || !is_cluster_id(*cluster_id)) return std::nullopt;
+  if (!cluster_id || (*cluster_id != kNoCluster && !is_cluster_id(*cluster_id)))
+    return std::nullopt;
   const auto node_id = take_number(rest, "node_id");
   if (!node_id) return std::nullopt;
   const auto incarnation = take_number(rest, "incarnation");
   if (!incarnation) return std::nullopt;
-  Record record{.identity = {.cluster_id = std::string(*cluster_id),
-                             .node_id = *node_id,
-                             .incarnation = *incarnation},
-                .log_made = rest.starts_with(kLogMade)};
-  if (encode(record) != text) return std::nullopt;
+  Record record{.identity = {.node_id = *node_id, .incarnation = *incarnation}};
+  if (*cluster_id != kNoCluster) record.identity.cluster_id = *cluster_id;
+  while (auto founder = take_founder(rest)) record.identity.founders.push_back(*std::move(founder));
+  record.log_made = rest.starts_with(kLogMade);
+  if (!text.starts_with(encode(record))) return std::nullopt;
   return record;
 }
 
 std::string encode_twice(const Record& record) {
   const std::string text = encode(record);
   std::string file = text;
-  file.resize(kSecondCopyAt, '\n');
+  file.resize((text.size() / kSectorBytes + 1) * kSectorBytes, '\n');
   return file + text;
 }
 
 // Nothing if neither copy is intact. A file of an earlier release has only the first one.
 std::optional<Record> decode_either(std::string_view file) {
-  for (size_t at = 0; at < file.size(); at += kSecondCopyAt) {
-    std::string_view copy = file.substr(at, kSecondCopyAt);
-    while (copy.ends_with("\n\n")) copy.remove_suffix(1);
-    if (auto record = decode(copy)) {
+  for (size_t at = 0; at < file.size(); at += kSectorBytes) {
+    if (auto record = decode(file.substr(at))) {
       record->needs_mending = file != encode_twice(*record);
       return record;
     }
@@ -276,16 +298,11 @@ std::expected<std::optional<Record>, std::string> read_record(const std::string&
 
 std::expected<void, std::string> check_belongs(const std::string& path, const Identity& found,
                                                const Identity& wanted) {
-  if (found.cluster_id != wanted.cluster_id) {
-    return Failure(fmt::format(
-        "the data directory {} belongs to cluster {}, not to {}: check --cluster and --data_dir",
-        path, found.cluster_id, wanted.cluster_id));
-  }
   if (found.node_id != wanted.node_id) {
-    return Failure(fmt::format(
-        "the data directory {} belongs to node {} of this cluster, not to node {}: check --node_id "
-        "and --data_dir",
-        path, found.node_id, wanted.node_id));
+    return Failure(
+        fmt::format("the data directory {} belongs to node {}, not to node {}: check --node_id "
+                    "and --data_dir",
+                    path, found.node_id, wanted.node_id));
   }
   return {};
 }
@@ -294,9 +311,7 @@ std::expected<void, std::string> check_belongs(const std::string& path, const Id
 
 std::expected<OpenedDirectory, std::string> open_data_directory(const std::string& path,
                                                                 const Identity& wanted) {
-  if (!is_cluster_id(wanted.cluster_id)) die("a cluster id of 40 hexadecimal characters was due");
-  if (wanted.node_id == 0) die("node id 0 means no node");
-
+  check_identity(wanted);
   if (auto made = make_directory(path); !made) return Failure(made.error());
   // Checked before locking, because the lock creates a file: a directory of another program must
   // stay unchanged.
@@ -335,8 +350,7 @@ std::expected<OpenedDirectory, std::string> open_existing_directory(const std::s
     return Failure(fmt::format("{} is no data directory (it has no {}): check --data_dir", path,
                                kIdentityFile));
   }
-  return open_data_directory(path,
-                             {.cluster_id = (*before)->identity.cluster_id, .node_id = node_id});
+  return open_data_directory(path, {.node_id = node_id});
 }
 
 std::expected<void, std::string> check_log_is_not_lost(const std::string& path) {
@@ -370,9 +384,10 @@ std::expected<void, std::string> note_log_was_made(const std::string& path) {
 
 std::expected<void, std::string> rewrite_identity(const std::string& path,
                                                   const Identity& identity) {
-  if (!is_cluster_id(identity.cluster_id)) die("a cluster id of 40 hexadecimal characters was due");
-  if (identity.node_id == 0) die("node id 0 means no node");
-  return write_record(path, {.identity = identity, .log_made = true});
+  check_identity(identity);
+  const auto before = read_record(path);
+  if (!before) return Failure(before.error());
+  return write_record(path, {.identity = identity, .log_made = *before && (*before)->log_made});
 }
 
 }  // namespace raftkv::storage

@@ -6,14 +6,26 @@
 #include <expected>
 #include <memory>
 #include <string>
+#include <vector>
 
 namespace raftkv::storage {
 
+// A voter of a cluster's first membership.
+struct Founder {
+  uint64_t id = 0;
+  uint64_t incarnation = 0;  // of its data directory
+  std::string context{};     // as in raft::Membership; one line
+
+  friend bool operator==(const Founder&, const Founder&) = default;
+};
+
 struct Identity {
-  std::string cluster_id;  // 40 hexadecimal characters
+  std::string cluster_id{};  // 40 hexadecimal characters; empty until the cluster is founded
   uint64_t node_id = 0;
   uint64_t incarnation = 0;  // random, made with the directory: a wiped node is a different one
+  std::vector<Founder> founders{};  // sorted by id; empty if the node has joined a running cluster
 
+  bool has_cluster() const { return !cluster_id.empty(); }
   friend bool operator==(const Identity&, const Identity&) = default;
 };
 
@@ -29,14 +41,14 @@ struct OpenedDirectory {
   std::unique_ptr<DirectoryLock> lock;
 };
 
-// Creates `path` for `wanted` if it is missing. Otherwise checks that it belongs to `wanted`,
-// except for the incarnation, which is read from the directory. The error is one line for the
-// operator: what is wrong (locked by pid N, another node's, another cluster's, not a data directory
-// and not empty, not writable, damaged identity) and what to do.
+// Creates `path` for `wanted` if it is missing. Otherwise checks that it belongs to the node
+// `wanted.node_id`, and reads the rest of the identity from it. The error is one line for the
+// operator: what is wrong (locked by pid N, another node's, not a data directory and not empty, not
+// writable, damaged identity) and what to do.
 std::expected<OpenedDirectory, std::string> open_data_directory(const std::string& path,
                                                                 const Identity& wanted);
 
-// Locks a directory that belongs to node `node_id` of any cluster. The error is one line.
+// Like open_data_directory(), but never creates one. The error is one line.
 std::expected<OpenedDirectory, std::string> open_existing_directory(const std::string& path,
                                                                     uint64_t node_id);
 
@@ -48,7 +60,7 @@ std::expected<void, std::string> check_log_is_not_lost(const std::string& path);
 // log of a locked directory was opened, and before the node promises anything.
 std::expected<void, std::string> note_log_was_made(const std::string& path);
 
-// Gives a directory with a log another identity. The caller holds the lock. After a crash either
+// Gives a directory another identity. The caller holds the lock. After a crash either
 // the old or the new identity is there, complete.
 std::expected<void, std::string> rewrite_identity(const std::string& path,
                                                   const Identity& identity);

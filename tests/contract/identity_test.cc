@@ -104,10 +104,17 @@ TEST_F(DataDirectory, OfAnotherNodeIsRefused) {
                                         HasSubstr("--node_id"), HasSubstr(path_)));
 }
 
-TEST_F(DataDirectory, OfAnotherClusterIsRefused) {
-  open_once(identity(1, kClusterA));
-  EXPECT_THAT(error(identity(1, kClusterB)),
-              AllOf(HasSubstr("belongs to cluster " + kClusterA), HasSubstr(kClusterB)));
+TEST_F(DataDirectory, HasNoClusterUntilItStoresTheFounders) {
+  EXPECT_FALSE(open_once(identity(1, "")).identity.has_cluster());
+  EXPECT_FALSE(open_once().identity.has_cluster());
+  Identity founded = identity();
+  for (uint64_t id = 1; id <= 31; ++id) {
+    founded.founders.push_back({.id = id, .incarnation = ~id, .context = std::string(530, 'h')});
+  }
+  ASSERT_TRUE(rewrite_identity(path_, founded));
+  put_byte(path_ + "/IDENTITY", 5000, '?');
+  EXPECT_EQ(open_once(identity(1, kClusterB)).identity, founded);
+  EXPECT_TRUE(open_log(path_)) << "no log was made before";
 }
 
 TEST_F(DataDirectory, IsFreedByARefusal) {

@@ -269,6 +269,13 @@ void draw_connections(Random& random, Profile& profile) {
   } else {
     profile.moves = 0.2;
   }
+  // After a relocation the nodes need correct lists to find each other.
+  if (random.chance(0.3)) {
+    profile.moves = 0;
+    profile.relocations = 0.01;
+  } else {
+    profile.edited_flags = 0.05;
+  }
 }
 
 void draw_overtaken_snapshots(Random& random, Profile& profile) {

@@ -94,6 +94,8 @@ struct Profile {
   size_t voters_min = 3;  // the operator keeps so many
   bool connections = false;  // a message needs a connection that both nodes have accepted
   double moves = 0;          // a member gets another address
+  double edited_flags = 0;   // a node restarts with other nodes in its list
+  double relocations = 0;    // all nodes restart at new addresses, which only their lists have
 
   NodeProfile node;
 

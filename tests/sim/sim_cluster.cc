@@ -43,6 +43,14 @@ SimCluster::SimCluster(uint64_t seed, Profile profile)
   const std::vector<server::Member> first(all.begin(), all.begin() + profile_.nodes);
   for (const server::Member& member : all) add_node(first, member, member.id > first.size());
   members_.membership = server::bootstrap_membership(first);
+  // Nodes need connections to found a cluster by themselves.
+  if (!peers_) {
+    server::Founders founders;
+    for (const server::Member& one : first) {
+      founders[one.id] = nodes_[one.id - 1]->identity().incarnation;
+    }
+    for (const server::Member& one : first) nodes_[one.id - 1]->store_founding(founders);
+  }
   for (const server::Member& member : first) were_added_.insert(member.id);
   for (const server::Member& from : all) {
     for (const server::Member& to : all) {

@@ -92,6 +92,8 @@ class SimCluster {
     uint64_t wipes = 0;
     uint64_t reused_ids = 0;
     uint64_t moves = 0;
+    uint64_t edited_flags = 0;
+    uint64_t relocations = 0;
     uint64_t refused_peers = 0;
   };
   const Totals& totals() const { return totals_; }
@@ -127,6 +129,8 @@ class SimCluster {
   bool connected(uint64_t from, uint64_t to) const;
   void announce_move();
   void finish_moves();
+  void edit_flags();
+  void relocate();
   void restart_sole_voter(SimNode& node);
   void check_refusal(const server::Hello& hello, const std::string& why);
   std::string missing_connection() const;

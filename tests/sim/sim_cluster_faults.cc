@@ -30,6 +30,8 @@ void SimCluster::fault_tick() {
   if (!cut_.empty() && random.chance(0.1)) mend();
   follow_membership();
   if (peers_ && random.chance(profile_.moves)) announce_move();
+  if (peers_ && random.chance(profile_.edited_flags)) edit_flags();
+  if (peers_ && random.chance(profile_.relocations)) relocate();
   if (random.chance(profile_.changes)) change_members();
   for (auto& node : nodes_) {
     if (!retired_.contains(node->id()) && !is_lost(*node)) fault_of(*node);

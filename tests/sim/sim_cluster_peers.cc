@@ -1,5 +1,5 @@
 // The parts of a simulated cluster that exist only with connections: nodes that move to other
-// addresses, and the checks that members reach each other.
+// addresses or restart with edited flags, and the checks that members reach each other.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -43,12 +43,49 @@ void SimCluster::announce_move() {
 void SimCluster::finish_moves() {
   for (const server::Member& member : server::members_of(members_.membership)) {
     SimNode& node = *nodes_[member.id - 1];
-    if (node.as_member().peer_port == member.peer_port) continue;
+    if (profile_.moves == 0 || node.as_member().peer_port == member.peer_port) continue;
     ++totals_.moves;
     trace_.say("node {} moves to port {}", member.id, member.peer_port);
     if (node.up()) node.crash();
     node.move_to(member.peer_port);
     node.start();
+  }
+}
+
+// Any list at all: --join, the node alone, or with nodes that were never members. A node without a
+// cluster is left alone, because its list does count.
+void SimCluster::edit_flags() {
+  Random& random = world_.random();
+  SimNode& node = *nodes_[random.below(nodes_.size())];
+  if (!node.up() || !node.identity().has_cluster()) return;
+  const double share = random.chance(0.3) ? 0 : 0.7;
+  std::vector<server::Member> listed;
+  for (const auto& other : nodes_) {
+    if (other.get() == &node || random.chance(share)) listed.push_back(describe(other->id(), 0));
+  }
+  if (random.chance(0.2)) listed.clear();
+  ++totals_.edited_flags;
+  trace_.say("node {} restarts with a list of {} nodes", node.id(), listed.size());
+  node.crash();
+  node.edit_flags(std::move(listed));
+  node.start();
+}
+
+// No quorum is left that could change the addresses in the log.
+void SimCluster::relocate() {
+  ++totals_.relocations;
+  trace_.say("all nodes move");
+  std::vector<server::Member> all;
+  for (auto& node : nodes_) {
+    if (node->up()) node->crash();
+    node->move_to(static_cast<uint16_t>(kFirstMovedPort + 100 * totals_.relocations + node->id()));
+    all.push_back(describe(node->id(), 0));
+    all.back().peer_port = node->as_member().peer_port;
+  }
+  for (auto& node : nodes_) {
+    // A node without a cluster keeps the ids in its list, and so still joins or founds one.
+    const size_t count = node->identity().has_cluster() ? all.size() : node->flags().listed.size();
+    node->edit_flags({all.begin(), all.begin() + static_cast<std::ptrdiff_t>(count)});
   }
 }
 

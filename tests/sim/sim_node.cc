@@ -40,10 +40,10 @@ SimNode::SimNode(World& world, const Trace& trace, uint64_t id, std::vector<serv
     : world_(world),
       trace_(trace),
       id_(id),
-      members_(std::move(members)),
       profile_(profile),
       send_(std::move(send)),
-      send_snapshot_(std::move(send_snapshot)) {}
+      send_snapshot_(std::move(send_snapshot)),
+      flags_{.listed = std::move(members), .cluster_id = cluster_id_} {}
 
 SimNode::~SimNode() = default;
 
@@ -60,7 +60,9 @@ uint64_t SimNode::now_wall_us() {
 void SimNode::start() {
   server::ReplicaOptions options = profile_.options;
   options.raft.id = id_;
-  if (!members_.empty()) options.raft.bootstrap = server::bootstrap_membership(members_);
+  identity_ = server::identity_at_start(identity_, flags_).value();
+  options.raft.bootstrap =
+      server::bootstrap_membership(server::first_members(identity_, flags_.listed));
   auto recovered = server::recover_log(disk_, options.raft);
   if (!recovered) throw std::runtime_error(recovered.error());
   raft::RecoveredState* const restored = &recovered->restored;
@@ -131,7 +133,8 @@ void SimNode::crash() {
 void SimNode::replace() {
   if (up()) throw std::logic_error("the node before still runs");
   ++incarnation_;
-  members_.clear();
+  flags_.listed.clear();
+  identity_ = {.node_id = id_, .incarnation = incarnation_ + 1};
   disk_ = {};
   snapshots_ = storage::SnapshotMemory(storage::SnapshotMemory::Finish::kWhenTold);
   damaged_ = discard_ = false;

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "raft/types.h"
+#include "server/cluster/cluster_identity.h"
 #include "server/command/table/host.h"
 #include "server/replica/replica.h"
 #include "server/replica/session/session.h"
@@ -111,8 +112,14 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
   void replace();
   uint64_t incarnation() const { return incarnation_; }
   const NodeProfile& profile() const { return profile_; }
-  // The members that the node's flags name. Empty for a node that joins.
-  const std::vector<server::Member>& founders() const { return members_; }
+  // For the next start. An empty list stands for --join.
+  void edit_flags(std::vector<server::Member> listed) { flags_.listed = std::move(listed); }
+  const server::ClusterFlags& flags() const { return flags_; }
+  // As stored in the node's data directory.
+  const storage::Identity& identity() const { return identity_; }
+  void store_founding(const server::Founders& founders) {
+    identity_ = server::as_founder(identity_, flags_, founders);
+  }
   // This node, with the address at which it listens.
   server::Member as_member() const;
   void move_to(uint16_t peer_port) { peer_port_ = peer_port; }
@@ -278,12 +285,13 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
   World& world_;
   const Trace& trace_;
   const uint64_t id_;
-  std::vector<server::Member> members_;
   uint16_t peer_port_ = describe(id_, 0).peer_port;
   NodeProfile profile_;
   Send send_;
   SendSnapshot send_snapshot_;
   std::string cluster_id_ = std::string(40, 'c');
+  server::ClusterFlags flags_;
+  storage::Identity identity_{.node_id = id_, .incarnation = 1};
   server::Stats stats_;
 
   WatchedLog disk_;

@@ -14,19 +14,23 @@ constexpr uint64_t kLeaveUs = 5'000'000;
 
 }  // namespace
 
-void SimPeers::started(const SimNode& node) {
+void SimPeers::started(SimNode& node) {
   auto& file = files_[{node.id(), node.incarnation()}];
   const auto keep = [&file](uint64_t id, const std::optional<server::KnownPeer>& peer) {
     file.erase(id);
     if (peer) file.emplace(id, *peer);
   };
   server::PeerBook book({.cluster_id = node.cluster_id(),
-                         .incarnation = node.incarnation() + 1,
                          .self = node.as_member(),
-                         .joining = node.founders().empty(),
-                         .members = node.founders(),
+                         .members = {},
                          .known = file,
-                         .on_known = keep});
+                         .on_known = keep,
+                         .run = node.life(),
+                         .listed = node.flags().listed,
+                         .on_founded = [&node](const server::Founders& founders, const auto&) {
+                           node.store_founding(founders);
+                         }});
+  book.restore(node.identity());
   book.set_members(node.members(), node.membership());
   processes_.emplace(node.id(), Process{std::move(book), node.as_member().peer_port});
 }
@@ -62,6 +66,14 @@ void SimPeers::set_members(uint64_t id, const std::vector<server::Member>& membe
   }
 }
 
+// A node that has founded its cluster dials again.
+void SimPeers::end_founding(uint64_t id) {
+  if (processes_.at(id).book.founding()) return;
+  for (const auto& [other, unused] : processes_) {
+    if (!connected(id, other)) close({id, other});
+  }
+}
+
 // Ends the connections with removed members after a while, and with strangers at once.
 void SimPeers::see_off(uint64_t id, Process& process) {
   std::map<uint64_t, uint64_t> leaving;
@@ -83,9 +95,11 @@ void SimPeers::see_off(uint64_t id, Process& process) {
 
 void SimPeers::dial_all(const std::set<Ends>& cut) {
   for (auto& [from, process] : processes_) {
+    end_founding(from);
     see_off(from, process);
     for (const auto& [to, peer] : process.book.peers()) {
-      if (connected(from, to) || cut.contains({from, to}) || cut.contains({to, from})) continue;
+      if (connections_.contains({from, to})) continue;
+      if (cut.contains({from, to}) || cut.contains({to, from})) continue;
       const auto listener = processes_.find(to);
       if (listener == processes_.end() || listener->second.port != peer.where.peer_port) {
         process.book.try_other_address(to);
@@ -107,9 +121,11 @@ void SimPeers::dial(uint64_t from, uint64_t to) {
   }
   trace_.say("node {} connects to node {}", from, to);
   listener.arrived(hello);
+  dialler.answered(welcome, dialler.peers().at(to).where);
   connections_[{from, to}] = {hello, welcome};
   const bool knows_more = hello.seat && welcome.seat && hello.seat->index > welcome.seat->index;
-  if (knows_more && listener.peers().at(from).where.peer_port != hello.peer_port) {
+  const server::PeerBook::Peer& peer = listener.peers().at(from);
+  if (knows_more && !peer.trying && peer.where.peer_port != hello.peer_port) {
     throw std::runtime_error(fmt::format("node {} answers node {} at an old address", to, from));
   }
 }

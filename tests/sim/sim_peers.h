@@ -24,13 +24,17 @@ class SimPeers {
   SimPeers(const World& world, const Trace& trace, Refused refused)
       : world_(world), trace_(trace), refused_(std::move(refused)) {}
 
-  void started(const SimNode& node);
+  void started(SimNode& node);
   void ends(uint64_t id);
   void set_members(uint64_t id, const std::vector<server::Member>& members,
                    const server::MembershipFacts& facts);
   // Each node dials the peers to which it has no connection, except across `cut`.
   void dial_all(const std::set<Ends>& cut);
-  bool connected(uint64_t from, uint64_t to) const { return connections_.contains({from, to}); }
+  // Whether messages get from one node to the other.
+  bool connected(uint64_t from, uint64_t to) const {
+    const auto found = connections_.find({from, to});
+    return found != connections_.end() && !found->second.hello.founding();
+  }
 
  private:
   struct Process {
@@ -45,6 +49,7 @@ class SimPeers {
 
   void dial(uint64_t from, uint64_t to);
   void close(Ends ends);
+  void end_founding(uint64_t id);
   void see_off(uint64_t id, Process& process);
 
   const World& world_;

@@ -38,6 +38,8 @@ constexpr Count kCluster[] = {
     {&Totals::transfers, "hand-overs asked for"},
     {&Totals::digest_checks, "digests compared"},
     {&Totals::moves, "moves to other addresses"},
+    {&Totals::edited_flags, "restarts with an edited list"},
+    {&Totals::relocations, "moves of all nodes at once"},
     {&Totals::refused_peers, "handshakes refused"},
 };
 constexpr Count kMessages[] = {

@@ -113,7 +113,7 @@ ClusterChange::Outcome ClusterChange::carry_out(
       if (doubt.empty()) doubt = late ? unfinished(told) : now.error().text;
       return failure(Kind::kOutcomeUnknown, doubt);
     }
-    if (now->stable() && done(*now)) return *now;
+    if (now->stable() && (done ? done(*now) : asked && doubt.empty())) return *now;
     if (!asked || (!doubt.empty() && now->stable())) {
       const auto left = std::chrono::ceil<std::chrono::milliseconds>(deadline_ - Clock::now());
       ClusterClient client(nodes_, {.command_timeout = std::clamp<std::chrono::milliseconds>(
@@ -213,13 +213,9 @@ ClusterChange::Outcome ClusterChange::update(uint64_t id, const std::string& cli
                                              const std::string& peer, bool force) {
   std::vector<std::string> args = {"RAFT.MEMBERS", "UPDATE", std::to_string(id), client, peer};
   if (force) args.emplace_back("FORCE");
-  return carry_out(
-      args,
-      [&](const MembersView& view) {
-        const MemberView* member = view.find(id);
-        return member != nullptr && member->client == client && member->peer == peer;
-      },
-      unchanged);
+  // The list shows where a member is reached, which may not be in the log yet. So only the reply
+  // says that the change is done.
+  return carry_out(args, nullptr, unchanged);
 }
 
 ClusterChange::Outcome ClusterChange::transfer(uint64_t target) {

@@ -40,6 +40,7 @@ class ClusterChange {
   std::expected<MembersView, Failure> view();
 
  private:
+  // Empty: the change is done when the leader has replied with OK.
   using Done = std::function<bool(const MembersView&)>;
 
   // Sends `args`, unless they are empty or the change is `done` already. Waits until it is `done`.

@@ -51,6 +51,11 @@ std::string summary(const ClusterStatus& status) {
     if (refusal != nullptr) {
       return fmt::format("{}.\n{}: {}\n", text, node.address.to_string(), refusal->advice);
     }
+    // A quorum does not help then.
+    const auto founding = std::ranges::find(node.findings, "founding", &Finding::rule);
+    if (founding != node.findings.end()) {
+      return fmt::format("{}.\n{}\n{}\n", text, founding->what, founding->advice);
+    }
   }
   text += status.up > status.members / 2
               ? ": an election may be running, ask again"

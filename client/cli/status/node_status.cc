@@ -75,7 +75,7 @@ bool in_different_clusters(const NodeStatus& one, const NodeStatus& other) {
     const std::string_view second = other.info.text(field);
     return !first.empty() && !second.empty() && first != second;
   };
-  // Nodes that are started alone with the same settings derive the same id for their clusters.
+  // Nodes that are started alone may have been given the same --cluster_id.
   return differ("raft_cluster_id") || (one.id == other.id && differ("run_id"));
 }
 

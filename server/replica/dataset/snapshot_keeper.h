@@ -43,6 +43,9 @@ class SnapshotKeeper {
   SnapshotKeeper(SnapshotKeeperOptions options, storage::SnapshotStore& store,
                  const raft::SnapshotMeta& newest, raft::Index lost, Clock clock);
 
+  // For a cluster that is founded after this node has started.
+  void set_cluster_id(const std::string& id) { options_.cluster_id = id; }
+
   void entry_applied(const raft::Entry& entry, uint64_t total_us) {
     pace_.applied(entry, total_us);
   }

@@ -60,7 +60,8 @@ std::string Leadership::redirect(uint16_t slot) {
     return "CLUSTERDOWN no leader is known at the moment; try again";
   }
   ++stats_.moved_replies;
-  return fmt::format("MOVED {} {}:{}", slot, leader->client_host, leader->client_port);
+  const Member reached = consensus_.ports().reached(*leader);
+  return fmt::format("MOVED {} {}:{}", slot, reached.client_host, reached.client_port);
 }
 
 void Leadership::redirect(const ReplyTo& origin, uint16_t slot) {

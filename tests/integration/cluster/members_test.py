@@ -140,7 +140,7 @@ class Members(unittest.TestCase):
             cluster.wait_all()
             self.assertEqual(members(cluster), {i: "voter" for i in range(1, 5)})
             # The flags of the first three nodes still name three members.
-            self.assertIn("The log counts", cluster.nodes[0].log_tail(200))
+            self.assertIn("The stored members take precedence", cluster.nodes[0].log_tail(200))
 
     def test_a_node_whose_directory_was_lost_is_replaced(self):
         with Cluster(3) as cluster:

@@ -224,6 +224,7 @@ class Refusals(unittest.TestCase):
             f"--listen={HOST}:{base}",
             f"--peer_listen={HOST}:{base + 10000}",
             f"--cluster={node.id}@{HOST}:{base}@{HOST}:{base + 10000}",
+            "--cluster_id=" + "a" * 40,
             f"--data_dir={node.data_dir}",
         ]
         self.refused(flags, "cluster", node.data_dir, code=1)

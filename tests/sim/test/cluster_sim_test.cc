@@ -113,18 +113,18 @@ TEST(ClusterSim, NothingIsLostAndNothingIsStaleUnderFaults) {
   EXPECT_GT(sum.large_reads, 50u);
   EXPECT_GT(sum.served_waiters, 500u);
   EXPECT_GT(sum.deliveries, 1000u);
-  for (const uint64_t faults : {sum.lost,       sum.duplicated,   sum.reordered,
-                                sum.cut_off,    sum.crashes,      sum.crashes_at_write,
-                                sum.partitions, sum.one_way,      sum.hunts,
-                                sum.forsakings, sum.pauses,       sum.clock_jumps,
-                                sum.full_disks, sum.disk_hangs,   sum.failed_syncs,
-                                sum.transfers,  sum.late,         sum.coups,
-                                sum.stuns,      sum.returns,      sum.moves,
-                                sum.reused_ids, sum.refused_peers}) {
+  for (const uint64_t faults : {sum.lost,       sum.duplicated,    sum.reordered,
+                                sum.cut_off,    sum.crashes,       sum.crashes_at_write,
+                                sum.partitions, sum.one_way,       sum.hunts,
+                                sum.forsakings, sum.pauses,        sum.clock_jumps,
+                                sum.full_disks, sum.disk_hangs,    sum.failed_syncs,
+                                sum.transfers,  sum.late,          sum.coups,
+                                sum.stuns,      sum.returns,       sum.moves,
+                                sum.reused_ids, sum.refused_peers, sum.edited_flags}) {
     EXPECT_GT(faults, 20u);
   }
-  for (const uint64_t rare :
-       {sum.repairs, sum.flipped_bits, sum.lost_files, sum.flipped_files, sum.wipes}) {
+  for (const uint64_t rare : {sum.repairs, sum.flipped_bits, sum.lost_files, sum.flipped_files,
+                              sum.wipes, sum.relocations}) {
     EXPECT_GT(rare, 2u);
   }
 }

@@ -88,6 +88,23 @@ TEST(Hello, WhatALaterReleaseAddsIsPassedOver) {
   EXPECT_EQ(read->nonce, "random");
 }
 
+TEST(Hello, TheFieldsOfFoundersFitAtTheirLongest) {
+  Hello hello = full_hello();
+  hello.run = 5;
+  hello.list_digest = 6;
+  for (uint64_t id = 1; id <= kFoundersMax; ++id) hello.founders[id] = ~id;
+  const std::string endpoint = "[" + std::string(kHostBytesMax, ':') + "]:65535";
+  hello.listed_address = endpoint + "@" + endpoint;
+  hello.target_address = "a:1@b:2";
+  const auto read = decode_hello(bytes_of(hello));
+  ASSERT_TRUE(read) << read.error();
+  EXPECT_EQ(read->run, 5u);
+  EXPECT_EQ(read->list_digest, 6u);
+  EXPECT_EQ(read->founders, hello.founders);
+  EXPECT_EQ(read->listed_address, hello.listed_address);
+  EXPECT_EQ(read->target_address, "a:1@b:2");
+}
+
 TEST(Hello, AHelloCutAnywhereIsRefused) {
   const std::string bytes = bytes_of(full_hello());
   for (size_t length = 0; length < bytes.size(); ++length) {
@@ -103,7 +120,7 @@ TEST(Hello, NothingIsSaidTwice) {
   EXPECT_THAT(read.error(), HasSubstr("its fields are in disorder"));
 }
 
-TEST(Hello, TheLongestLeavesHalfOfTheFrameToLaterReleases) {
+TEST(Hello, TheRequiredFieldsTakeHalfOfTheFrameAtMost) {
   Hello hello = full_hello();
   hello.cluster_id.assign(kClusterIdBytesMax, 'c');
   hello.client_host = hello.peer_host = std::string(kHostBytesMax, 'h');

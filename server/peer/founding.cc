@@ -1,0 +1,76 @@
+#include "server/peer/founding.h"
+
+#include <fmt/format.h>
+#include <xxhash.h>
+
+#include <algorithm>
+#include <ranges>
+
+#include "server/command/cluster/member_context.h"
+
+namespace raftkv::server {
+namespace {
+
+std::string different_lists(const Hello& one, const Hello& other) {
+  return fmt::format(
+      "nodes {} and {} differ in --cluster or --cluster_id: all founders of a cluster need the "
+      "same",
+      one.node_id, other.node_id);
+}
+
+// `empty` has no cluster yet, and `member` has one.
+std::string not_a_founder(const Hello& empty, const Hello& member) {
+  const auto founder = member.founders.find(empty.node_id);
+  if (founder == member.founders.end()) {
+    return fmt::format(
+        "node {0} already belongs to cluster {1}, so node {2} can't found a cluster with it. To "
+        "add node {2} to that cluster, start it with --join --cluster_id={1} instead of --cluster, "
+        "and run raftkv-cli members add",
+        member.node_id, printable(member.cluster_id), empty.node_id);
+  }
+  if (founder->second != empty.incarnation) return replaced_directory(empty.node_id);
+  // The addresses may have changed since the others have finished.
+  const bool same =
+      std::ranges::equal(std::views::keys(empty.founders), std::views::keys(member.founders)) &&
+      (empty.cluster_id.empty() || empty.cluster_id == member.cluster_id);
+  return same ? "" : different_lists(empty, member);
+}
+
+}  // namespace
+
+uint64_t list_digest(const std::vector<Member>& listed) {
+  std::string text;
+  for (const Member& member : listed) {
+    text += fmt::format("{}@{},", member.id, encode_member_context(member));
+  }
+  return XXH3_64bits(text.data(), text.size()) | 1;
+}
+
+std::string cluster_mismatch(const Hello& theirs, const Hello& own) {
+  if (theirs.founding() && own.founding()) {
+    const bool same = theirs.list_digest == own.list_digest && theirs.cluster_id == own.cluster_id;
+    return same ? "" : different_lists(theirs, own);
+  }
+  if (theirs.founding()) return not_a_founder(theirs, own);
+  if (own.founding()) return not_a_founder(own, theirs);
+  if (theirs.cluster_id != own.cluster_id) {
+    return fmt::format("node {} belongs to cluster {}, node {} to cluster {}", theirs.node_id,
+                       printable(theirs.cluster_id), own.node_id, own.cluster_id);
+  }
+  if (theirs.founders.empty() || own.founders.empty() || theirs.founders == own.founders) return "";
+  return fmt::format(
+      "nodes {} and {} belong to two clusters that were founded separately with the same "
+      "--cluster_id",
+      theirs.node_id, own.node_id);
+}
+
+std::string replaced_directory(uint64_t id) {
+  return fmt::format(
+      "node {0} is not the one that it was: its data directory was replaced, so it has forgotten "
+      "its votes and must not come back under its old id. Give it its old directory back, or let "
+      "it in as a new member with an empty one: raftkv-cli members replace --id {0}, or members "
+      "remove and then members add",
+      id);
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,31 @@
+// Whether two nodes belong to the same cluster, or may found one together.
+//
+// A cluster is founded by all listed nodes, not by a quorum: a quorum of empty nodes can't know
+// whether the missing node has data. An empty node connects to the other listed nodes, but sends no
+// Raft message. When all of them have answered as empty nodes with the same list, it stores their
+// incarnations as the founders. A node that was slower, or has crashed, finds its own incarnation
+// in the hello of a founder that has finished, and stores the same. So nothing but the incarnation
+// must be durable before a node answers, and a replaced data directory is never taken for a
+// founder.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "server/command/table/host.h"
+#include "server/peer/hello.h"
+
+namespace raftkv::server {
+
+// For Hello::list_digest: of the ids and addresses. Never 0.
+uint64_t list_digest(const std::vector<Member>& listed);
+
+// Why the senders of two hellos are not of one cluster, as a refusal. Empty if they are, or will be
+// once it is founded.
+std::string cluster_mismatch(const Hello& theirs, const Hello& own);
+
+// The refusal of a member that has another incarnation than before.
+std::string replaced_directory(uint64_t id);
+
+}  // namespace raftkv::server

@@ -1,0 +1,270 @@
+// How nodes found a cluster, find each other at new addresses, and notice a copy of a member.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "server/cluster/cluster_identity.h"
+#include "server/peer/peer_book.h"
+
+namespace raftkv::server {
+namespace {
+
+using testing::AllOf;
+using testing::HasSubstr;
+using testing::Not;
+using testing::StartsWith;
+
+const std::string kGivenId(40, 'a');
+
+std::vector<Member> list_of(const std::vector<uint64_t>& ids, const std::string& site = "old") {
+  std::vector<Member> listed;
+  for (const uint64_t id : ids) {
+    const std::string host = site + std::to_string(id);
+    listed.push_back({id, host, 7001, host, 17001});
+  }
+  return listed;
+}
+
+// A data directory, and the process that runs on it.
+class Machine {
+ public:
+  Machine(uint64_t id, ClusterFlags flags) : Machine(new_identity(id), std::move(flags)) {}
+  Machine(storage::Identity directory, ClusterFlags flags) : stored(std::move(directory)) {
+    restart(std::move(flags));
+  }
+  Machine(const Machine&) = delete;
+  Machine& operator=(const Machine&) = delete;
+
+  void restart(ClusterFlags flags) {
+    static uint64_t runs = 0;
+    stored = identity_at_start(stored, flags).value();
+    book.emplace(PeerBook::Options{
+        .cluster_id = flags.cluster_id,
+        .self = {.id = id()},
+        .members = {},
+        .known = {},
+        .on_known = {},
+        .run = ++runs,
+        .listed = flags.listed,
+        .on_founded = [this, flags](const Founders& founders, const std::string& cluster_id) {
+          stored = as_founder(stored, {flags.listed, cluster_id}, founders);
+        }});
+    book->restore(stored);
+  }
+
+  uint64_t id() const { return stored.node_id; }
+  Hello hello_to(const Machine& other) const { return book->hello(other.id(), Purpose::kMessages); }
+  std::string dialled_host(const Machine& other) const {
+    return book->peers().at(other.id()).where.peer_host;
+  }
+  std::string client_host_of(const Machine& other) const {
+    return book->reached(first_members(stored, {}).at(other.id() - 1)).client_host;
+  }
+
+  // The refusal, or empty.
+  std::string dials(Machine& other) {
+    const Hello hello = hello_to(other);
+    if (const auto verdict = other.book->judge(hello); !verdict) return verdict.error();
+    const Hello welcome = other.hello_to(*this);
+    other.book->arrived(hello);
+    if (const auto verdict = book->judge_answer(welcome, other.id()); !verdict) {
+      return verdict.error();
+    }
+    book->answered(welcome, book->peers().at(other.id()).where);
+    return "";
+  }
+
+  storage::Identity stored;
+  std::optional<PeerBook> book;
+};
+
+void connect(Machine& one, Machine& other) {
+  EXPECT_EQ(one.dials(other), "");
+  EXPECT_EQ(other.dials(one), "");
+}
+
+class Founding : public testing::Test {
+ protected:
+  void found() {
+    connect(one_, two_);
+    connect(one_, three_);
+    connect(two_, three_);
+  }
+
+  const ClusterFlags flags_{.listed = list_of({1, 2, 3})};
+  Machine one_{1, flags_};
+  Machine two_{2, flags_};
+  Machine three_{3, flags_};
+};
+
+TEST_F(Founding, AQuorumIsNotEnough) {
+  connect(one_, two_);
+  EXPECT_FALSE(one_.stored.has_cluster());
+  EXPECT_FALSE(one_.book->awaits(2));
+  EXPECT_TRUE(one_.book->awaits(3));
+}
+
+TEST_F(Founding, AllStoreTheSameIdAndMembers) {
+  found();
+  for (const Machine* machine : {&one_, &two_, &three_}) {
+    EXPECT_FALSE(machine->book->founding());
+    EXPECT_EQ(machine->stored.cluster_id, one_.stored.cluster_id);
+    EXPECT_EQ(machine->stored.founders, one_.stored.founders);
+    EXPECT_EQ(first_members(machine->stored, {}), flags_.listed);
+  }
+}
+
+TEST_F(Founding, TheSameListGivesAnotherIdEachTime) {
+  const ClusterFlags alone{.listed = list_of({1})};
+  EXPECT_NE(Machine(1, alone).stored.cluster_id, Machine(1, alone).stored.cluster_id);
+}
+
+TEST_F(Founding, ANodeThatCrashedInTheMiddleLearnsTheResultFromAnyFounder) {
+  connect(one_, two_);
+  connect(one_, three_);
+  ASSERT_TRUE(one_.stored.has_cluster());
+  ASSERT_FALSE(two_.stored.has_cluster());
+  one_.restart(flags_);
+  two_.restart({.listed = list_of({1, 2, 3}, "new")});
+  EXPECT_EQ(two_.dials(one_), "");
+  EXPECT_EQ(founders_of(two_.stored), founders_of(one_.stored));
+  EXPECT_EQ(two_.stored.cluster_id, one_.stored.cluster_id);
+}
+
+TEST_F(Founding, ANodeThatHasLeftMustAnswerAgain) {
+  connect(one_, two_);
+  one_.book->left(2);
+  connect(one_, three_);
+  EXPECT_TRUE(one_.book->awaits(2));
+  Machine wiped(2, flags_);
+  connect(one_, wiped);
+  EXPECT_EQ(founders_of(one_.stored).at(2), wiped.stored.incarnation);
+}
+
+TEST_F(Founding, TheListsAndGivenIdsMustBeEqual) {
+  for (const ClusterFlags& other :
+       {ClusterFlags{list_of({1, 2})}, ClusterFlags{list_of({1, 2, 3}, "new")},
+        ClusterFlags{flags_.listed, kGivenId}}) {
+    two_.restart(other);
+    EXPECT_THAT(two_.dials(one_), HasSubstr("differ in --cluster or --cluster_id"));
+  }
+}
+
+TEST_F(Founding, AWipedFounderIsRefusedEvenByANodeThatHasNeverMetIt) {
+  connect(one_, two_);
+  connect(one_, three_);
+  ASSERT_EQ(one_.dials(two_), "");
+  Machine wiped(3, flags_);
+  EXPECT_THAT(wiped.dials(two_), HasSubstr("its data directory was replaced"));
+  EXPECT_THAT(two_.dials(wiped), HasSubstr("its data directory was replaced"));
+  EXPECT_FALSE(wiped.stored.has_cluster());
+  wiped.restart({.cluster_id = one_.stored.cluster_id});
+  EXPECT_THAT(two_.book->judge(wiped.hello_to(two_)).error(), HasSubstr("was replaced"));
+}
+
+TEST_F(Founding, ALongerListNeitherChangesAClusterNorFoundsAnother) {
+  Machine old(1, {list_of({1}), kGivenId});
+  const ClusterFlags longer{list_of({1, 2, 3}), kGivenId};
+  old.restart(longer);
+  EXPECT_EQ(first_members(old.stored, longer.listed), list_of({1}));
+  two_.restart(longer);
+  three_.restart(longer);
+  connect(two_, three_);
+  EXPECT_THAT(two_.dials(old), AllOf(HasSubstr("already belongs to cluster"), HasSubstr("--join")));
+  EXPECT_TRUE(two_.book->founding());
+}
+
+TEST_F(Founding, AGivenIdDoesNotMakeTwoClustersOne) {
+  for (Machine* each : {&one_, &two_, &three_}) each->restart({flags_.listed, kGivenId});
+  connect(one_, two_);
+  connect(one_, three_);
+  two_.restart({list_of({2}), kGivenId});
+  EXPECT_THAT(one_.dials(two_), HasSubstr("founded separately"));
+}
+
+TEST_F(Founding, AGivenIdMustBeTheStoredOne) {
+  found();
+  EXPECT_THAT(identity_at_start(one_.stored, {flags_.listed, kGivenId}).error(),
+              AllOf(HasSubstr(one_.stored.cluster_id), HasSubstr(kGivenId)));
+}
+
+TEST_F(Founding, ANodeThatJoinsNeverTakesMembersFromItsFlags) {
+  Machine four(4, {.cluster_id = kGivenId});
+  four.restart({.listed = list_of({4})});
+  EXPECT_TRUE(first_members(four.stored, list_of({4})).empty());
+}
+
+// --- addresses --------------------------------------------------------------------------------
+
+using AddressHints = Founding;
+
+TEST_F(AddressHints, TheLogAndTheListTakeTurnsAndAnAddressCountsOnceItAnswers) {
+  found();
+  for (Machine* each : {&one_, &two_}) each->restart({.listed = list_of({1, 2, 3}, "new")});
+  EXPECT_EQ(one_.dialled_host(two_), "old2");
+  for (const char* host : {"new2", "old2", "new2"}) {
+    one_.book->try_other_address(2);
+    EXPECT_EQ(one_.dialled_host(two_), host);
+  }
+  EXPECT_EQ(one_.client_host_of(two_), "old2");
+  ASSERT_EQ(one_.dials(two_), "");
+  EXPECT_EQ(one_.client_host_of(two_), "new2");
+  EXPECT_EQ(two_.client_host_of(two_), "new2");
+}
+
+TEST_F(AddressHints, ANodeThatHasMovedAloneTellsTheOthers) {
+  found();
+  one_.book->left(2);
+  two_.restart({.listed = {flags_.listed[0], list_of({2}, "new")[0]}});
+  ASSERT_EQ(two_.dials(one_), "");
+  one_.book->try_other_address(2);
+  EXPECT_EQ(one_.dialled_host(two_), "new2");
+}
+
+TEST_F(AddressHints, TheOnlyMemberIsWhereItsFlagsSay) {
+  Machine alone(1, {.listed = list_of({1})});
+  alone.restart({.listed = list_of({1}, "new")});
+  EXPECT_EQ(alone.client_host_of(alone), "new1");
+  const Member updated = list_of({1}, "updated")[0];
+  alone.book->set_members({updated}, {.index = 5});
+  EXPECT_EQ(alone.book->reached(updated), updated);
+}
+
+// --- copies -----------------------------------------------------------------------------------
+
+using Copies = Founding;
+
+TEST_F(Copies, ASecondProcessIsToldToExitOnceTheFirstHasProvedToBeAlive) {
+  found();
+  Machine copy(two_.stored, flags_);
+  EXPECT_THAT(one_.book->judge_answer(copy.hello_to(one_), 2).error(),
+              HasSubstr("connected already"));
+  for (int pongs = 0; pongs < 2; ++pongs) {
+    EXPECT_THAT(copy.dials(one_),
+                AllOf(HasSubstr("connected already"), Not(HasSubstr(kDuplicateRefusal))));
+    one_.book->heard_pong(two_.hello_to(one_));
+  }
+  EXPECT_THAT(copy.dials(one_), StartsWith(kDuplicateRefusal));
+  one_.book->left(2);
+  EXPECT_THAT(copy.dials(one_), StartsWith(kDuplicateRefusal)) << "its log is out of date";
+  two_.restart(flags_);
+  EXPECT_EQ(two_.dials(one_), "");
+}
+
+TEST_F(Copies, ARestartOnlyWaitsForTheOldConnectionToEnd) {
+  found();
+  const Hello before_crash = two_.hello_to(one_);
+  two_.restart(flags_);
+  EXPECT_THAT(two_.dials(one_), HasSubstr("connected already"));
+  one_.book->heard_pong(before_crash);
+  one_.book->left(2);
+  for (int pongs = 0; pongs < 2; ++pongs) one_.book->heard_pong(two_.hello_to(one_));
+  EXPECT_EQ(two_.dials(one_), "");
+}
+
+}  // namespace
+}  // namespace raftkv::server
