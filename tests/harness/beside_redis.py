@@ -21,33 +21,39 @@ def rounds(usual):
     return max(1, round(usual / TIME_FACTOR))
 
 
+def redis_answers(port):
+    try:
+        with Connection((HOST, port), timeout=1) as connection:
+            return connection.call("PING") == "PONG"
+    except OSError:
+        return False
+
+
+def start_redis(test, arguments=()):
+    """Starts a redis-server that ends with the test. Returns its port."""
+    folder = tempfile.TemporaryDirectory()
+    test.addCleanup(folder.cleanup)
+    port = free_port_base(1)
+    # Debian's redis-check-rdb is the server under another name, in a package that does not start a service.
+    redis = subprocess.Popen(
+        ["redis-server", "--port", str(port), "--bind", HOST, "--save", "", "--dir", folder.name, *arguments],
+        executable=shutil.which("redis-server") or shutil.which("redis-check-rdb"),
+        stdout=subprocess.DEVNULL,
+        preexec_fn=die_with_parent,
+    )
+    test.addCleanup(redis.wait)
+    test.addCleanup(redis.kill)
+    until(lambda: redis_answers(port), 20, "Redis answers")
+    return port
+
+
 class BesideRedis(ClusterTestCase):
     NODES = 3
     REDIS_ARGUMENTS = []
 
     def setUp(self):
         super().setUp()
-        folder = tempfile.TemporaryDirectory()
-        self.addCleanup(folder.cleanup)
-        self.redis_port = free_port_base(1)
-        # Debian's redis-check-rdb is the server under another name, in a package that does not start a service.
-        redis = subprocess.Popen(
-            ["redis-server", "--port", str(self.redis_port), "--bind", HOST, "--save", "", "--dir", folder.name]
-            + self.REDIS_ARGUMENTS,
-            executable=shutil.which("redis-server") or shutil.which("redis-check-rdb"),
-            stdout=subprocess.DEVNULL,
-            preexec_fn=die_with_parent,
-        )
-        self.addCleanup(redis.wait)
-        self.addCleanup(redis.kill)
-        until(self.redis_answers, 20, "Redis answers")
-
-    def redis_answers(self):
-        try:
-            with Connection((HOST, self.redis_port), timeout=1) as connection:
-                return connection.call("PING") == "PONG"
-        except OSError:
-            return False
+        self.redis_port = start_redis(self, self.REDIS_ARGUMENTS)
 
     def compare(self, module, leader, *arguments):
         """Runs a module of tests/compat/differential, whose exit code is 1 if the replies differ."""
