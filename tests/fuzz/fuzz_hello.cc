@@ -81,10 +81,16 @@ std::vector<std::string> seeds() {
   Hello relay = member();
   relay.purpose = Purpose::kClient;
   relay.client.emplace().address = "10.0.0.9:50000";
+  Hello founder = member();
+  founder.run = 5;
+  founder.founders = {{1, 77}, {2, 78}};
+  founder.listed_address = founder.target_address = "10.0.0.1:7001@10.0.0.1:7101";
   const auto seed = [](FrameType type, const std::string& payload) {
     return static_cast<char>(type) + payload;
   };
-  return {seed(FrameType::kHello, encoded(member())), seed(FrameType::kHello, encoded(relay)),
+  return {seed(FrameType::kHello, encoded(member())),
+          seed(FrameType::kHello, encoded(relay)),
+          seed(FrameType::kHello, encoded(founder)),
           seed(FrameType::kProof, std::string(32, 'p')),
           seed(FrameType::kWelcome, std::string(32, 'p') + encoded(member())),
           seed(FrameType::kRefusal, "another cluster")};
