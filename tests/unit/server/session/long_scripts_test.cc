@@ -178,7 +178,8 @@ TEST_F(LongScripts, SendNoBlockedClientAwayBeforeItsTimeout) {
   EXPECT_THAT(other.take(), StartsWith("-BUSY"));
   run_turns(1);
   EXPECT_FALSE(patient.send("BLPOP q 0"));
-  EXPECT_EQ(call(other, {"SCRIPT", "KILL"}), "+OK\r\n");
+  node.replica().scripts().kill_script();
+  node.settle();
 }
 
 TEST_F(LongScripts, AreNotWaitedForWithoutEnd) {
