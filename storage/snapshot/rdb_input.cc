@@ -41,6 +41,11 @@ bool RdbInput::fail(uint64_t at, std::string_view problem) {
   return false;
 }
 
+bool RdbInput::fail_in(std::string_view what) {
+  error_ += fmt::format(" (in {})", what);
+  return false;
+}
+
 void RdbInput::digest() {
   checksum_ = crc64(checksum_, {buffer_.get() + digested_, begin_ - digested_});
   digested_ = begin_;

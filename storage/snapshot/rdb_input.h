@@ -44,6 +44,8 @@ class RdbInput {
 
   // Records what is wrong, and at which offset. Always returns false.
   bool fail(uint64_t at, std::string_view problem);
+  // After a failure: adds to the error what was being read. Always returns false.
+  bool fail_in(std::string_view what);
   bool failed() const { return !error_.empty(); }
   const std::string& error() const { return error_; }
 

@@ -220,7 +220,7 @@ bool RdbReader::key_of_type(uint8_t type) {
                    .exact = options_.own,
                    .may_be_empty = !options_.own,
                    .unix_epoch = unix_epoch_};
-  return codec->decode(value, container_);
+  return codec->decode(value, container_) || input_.fail_in("key " + printable_key(key_));
 }
 
 // The format of the release candidates of Redis 7.0: the name of the library is before its code.

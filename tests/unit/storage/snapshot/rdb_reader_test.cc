@@ -164,6 +164,10 @@ TEST(RdbReader, AKeyOfATypeThatDoesNotExistHereIsNamed) {
   EXPECT_THAT(error_of("\xf4\x01q"s), HasSubstr("0xf4 is neither"));
 }
 
+TEST(RdbReader, TheKeyOfADamagedContainerIsNamed) {
+  EXPECT_THAT(error_of("\x02\x01q\x02\x01x\x01x"s), testing::EndsWith(" (in key 'q')"));
+}
+
 TEST(RdbReader, ADatabaseThatCannotBeHereIsNamed) {
   EXPECT_THAT(
       error_of("\xfe\x44\x00"s + string_key("k", "\x01v")),
