@@ -59,7 +59,7 @@ class Pages {
   // Visits about `count` records and returns the next cursor, 0 at the end. As with Redis's SCAN, a
   // whole iteration visits each record at least once that exists all the time. With kInserted, one
   // call visits all records, since there are few. Else the order must be kHash, and a cursor is the
-  // hash to continue from.
+  // upper part of the hash to continue from. It is below 2^31.
   uint64_t scan(uint64_t cursor, uint64_t count,
                 const std::function<void(const Record&)>& visit) const;
 

@@ -47,6 +47,11 @@ class OnceSession : public testing::Test {
   std::string id;
 };
 
+// Clients in JavaScript and Lua keep it in a double. It is the log's time in microseconds.
+TEST_F(OnceSession, ItsNumberFitsIntoADouble) {
+  EXPECT_LT(std::stoull(id), uint64_t{1} << 53);
+}
+
 TEST_F(OnceSession, ARetryGetsTheFirstReplyAndHasNoEffect) {
   EXPECT_EQ(once(1, "INCR k"), ":1\r\n");
   EXPECT_EQ(once(1, "INCR k"), ":1\r\n");
