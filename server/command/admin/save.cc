@@ -1,5 +1,4 @@
 // BGSAVE, SAVE, LASTSAVE: a node's own snapshots, which correspond to Redis's RDB files.
-#include <fmt/format.h>
 
 #include "server/command/args/local_text.h"
 #include "server/command/info/info.h"
@@ -21,8 +20,7 @@ void bgsave(LocalContext& context) {
     return context.reply.error("ERR Background save already in progress");
   }
   if (context.host.request_snapshot()) return context.reply.simple("Background saving started");
-  context.reply.simple(
-      fmt::format("Nothing new to save since the snapshot at index {}", status.index));
+  context.reply.error("ERR this node has nothing to save yet");
 }
 
 void lastsave(LocalContext& context) {
@@ -47,7 +45,7 @@ std::span<const CommandSpec> save_commands() {
        .complexity = "O(N) where N is the number of keys, in slices between other commands",
        .arguments = kBgsaveArguments,
        .remark = "Of the node that is asked, leader or not. `SCHEDULE` changes nothing. If nothing "
-                 "was applied since the newest snapshot, the reply says so."},
+                 "was applied since the newest snapshot, that one counts as saved now."},
       {.name = "save",
        .arity = 1,
        .flags = kAdmin | kNoScript | kNoAsyncLoading | kNoMulti,

@@ -295,7 +295,7 @@ class Host {
   virtual DigestStatus digest_status() const { return {}; }
   // Nothing unless a snapshot is being loaded.
   virtual std::optional<LoadFacts> load_facts() const { return std::nullopt; }
-  // False if there is nothing new to save.
+  // False if the node has no dataset to save.
   virtual bool request_snapshot() { return false; }
   // The file of the newest snapshot, or why it can't be read: a text without an error code.
   virtual std::expected<SnapshotFileFacts, std::string> snapshot_file() { return {}; }

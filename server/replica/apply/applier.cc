@@ -133,7 +133,7 @@ void Applier::apply_internal(const raft::Entry& entry) {
     // A command was skipped. From now on a follower that lacks it gets a snapshot instead. The next
     // digest check finds a member that has applied the command.
     dataset_.snapshots().cut_log_through(std::get<SkipDecision>(what).command.index);
-    dataset_.snapshots().request(state_);
+    dataset_.request_snapshot();
     digests_.hurry();
   }
 }

@@ -68,7 +68,7 @@ void Skipping::offer_own_data(raft::NodeId to, const CommandPlace& command) {
   if (consensus_.leading()) {
     dataset_.snapshots().cut_log_through(command.index);
     if (consensus_.node().first_index() <= command.index) {
-      dataset_.snapshots().request(state_);
+      dataset_.request_snapshot();
     } else if (std::ranges::all_of(
                    consensus_.node().status().peers, [&](const raft::PeerStatus& peer) {
                      return peer.learner || peer.match + 1 >= consensus_.node().first_index();

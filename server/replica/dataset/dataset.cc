@@ -53,7 +53,8 @@ void Dataset::install(LoadedState state) {
 
 bool Dataset::request_snapshot() {
   consensus_.begin_turn();
-  return !awaits_snapshot() && !diverged_ && snapshots_.request(state_);
+  return !awaits_snapshot() && !diverged_ &&
+         snapshots_.request(state_, consensus_.ports().now_wall_us());
 }
 
 bool Dataset::advance_snapshot() {

@@ -118,9 +118,13 @@ bool SnapshotKeeper::stalled() const {
   return job_ != nullptr && !abandoned_ && job_->must_stall();
 }
 
-bool SnapshotKeeper::request(const StateMachine& state) {
-  if (job_ == nullptr && state.applied_index() <= newest_.index) return false;
-  status_.requested = true;
+bool SnapshotKeeper::request(const StateMachine& state, uint64_t wall_us) {
+  if (state.applied_index() == 0) return false;
+  if (status_.in_progress || state.applied_index() > newest_.index) {
+    status_.requested = true;
+  } else {
+    status_.saved_wall_us = wall_us;  // backup scripts wait until LASTSAVE changes
+  }
   return true;
 }
 

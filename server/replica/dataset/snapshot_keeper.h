@@ -63,9 +63,9 @@ class SnapshotKeeper {
   // True: so much waits for the disk that nothing more may be applied before it is written.
   bool stalled() const;
 
-  // Asks for a snapshot of the present state, or of a later one if a snapshot is under way. False
-  // if there is nothing new to save.
-  bool request(const StateMachine& state);
+  // Asks for a snapshot of the present state, or of a later one if a snapshot is under way. If the
+  // newest one has the present state, it counts as saved now. False if nothing was ever applied.
+  bool request(const StateMachine& state, uint64_t wall_us);
   // Gives up the snapshot that is under way, if any, because the dataset is about to be replaced.
   void abandon();
   // Gives it up, and waits until its writer has ended.

@@ -4,9 +4,11 @@
 
 namespace raftkv::server {
 
-std::expected<SaveWait, std::string> SaveWait::begin(const Replica& replica) {
+std::expected<SaveWait, std::string> SaveWait::begin(Replica& replica) {
   const raft::Index applied = replica.state().applied_index();
   if (applied == 0) return std::unexpected(std::string("ERR this node has nothing to save yet"));
+  // No new snapshot is needed then, but the request moves LASTSAVE.
+  if (replica.snapshot_status().index >= applied) replica.dataset().request_snapshot();
   return SaveWait(applied, replica.snapshot_status().failures);
 }
 

@@ -14,7 +14,7 @@ class Replica;
 class SaveWait {
  public:
   // The error has neither '-' nor CRLF.
-  static std::expected<SaveWait, std::string> begin(const Replica& replica);
+  static std::expected<SaveWait, std::string> begin(Replica& replica);
 
   // Call this in each turn. It asks for a snapshot if none is under way that is recent enough: an
   // earlier one may have been given up without a failure. Once it is true, outcome() is empty for

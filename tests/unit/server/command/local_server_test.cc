@@ -55,7 +55,7 @@ TEST(Bgsave, AsksForASnapshotUnlessOneIsOnItsWay) {
   EXPECT_EQ(world.host.snapshot_requests_field, 2);
   world.host.snapshots_field.in_progress = false;
   world.host.something_to_save_field = false;
-  EXPECT_EQ(world.run({"BGSAVE"}), "+Nothing new to save since the snapshot at index 9\r\n");
+  EXPECT_EQ(world.run({"BGSAVE"}), "-ERR this node has nothing to save yet\r\n");
 }
 
 TEST(AclList, SaysNopassOnlyWithoutAPassword) {

@@ -78,6 +78,21 @@ TEST(Save, TakesNoneWhereNothingIsNew) {
   EXPECT_EQ(node.replica().snapshot_status().saves, 1u);
 }
 
+TEST(Save, MovesLastsaveEvenIfNothingIsNew) {
+  OneNode node(only_when_asked());
+  fill(node, 5);
+  Client client(node);
+  client.call("SAVE");
+  const server::SnapshotStatus& status = node.replica().snapshot_status();
+  node.pass_ms(2000);
+  EXPECT_EQ(client.call("SAVE"), "+OK\r\n");
+  EXPECT_EQ(status.saved_wall_us, node.now_wall_us());
+  node.pass_ms(2000);
+  EXPECT_TRUE(node.replica().dataset().request_snapshot());
+  EXPECT_EQ(status.saved_wall_us, node.now_wall_us());
+  EXPECT_FALSE(status.requested);
+}
+
 TEST(Save, AFailureIsToldWithItsCause) {
   OneNode node(only_when_asked());
   fill(node, 5);
