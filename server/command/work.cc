@@ -82,16 +82,8 @@ std::optional<uint64_t> count_option(Args args) {
   return most;
 }
 
-// A match may take the product of the lengths of pattern and text. The texts are not known here, so
-// a long pattern counts as long work.
-uint64_t of_pattern(std::string_view pattern) {
-  constexpr size_t kShortBytes = 128;
-  constexpr uint64_t kLongSteps = 1'000'000;
-  return pattern.size() > kShortBytes ? kLongSteps : 0;
-}
-
 uint64_t of_keys(DataContext& context) {
-  return context.keyspace.size() + of_pattern(context.args.back());
+  return context.keyspace.size();
 }
 
 uint64_t of_values(DataContext& context) {
@@ -120,12 +112,7 @@ uint64_t of_count(DataContext& context) {
 }
 
 uint64_t of_scan(DataContext& context) {
-  const Args args = context.args;
-  uint64_t steps = count_option(args).value_or(0);
-  for (size_t i = 1; i + 1 < args.size(); ++i) {
-    if (same_word(args[i], "MATCH")) steps += of_pattern(args[i + 1]);
-  }
-  return steps;
+  return count_option(context.args).value_or(0);
 }
 
 uint64_t of_group_read(DataContext& context) {

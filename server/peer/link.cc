@@ -6,7 +6,6 @@
 #include <algorithm>
 #include <cstring>
 #include <utility>
-#include <variant>
 
 #include "raft/codec.h"
 #include "server/net/sockets.h"
@@ -164,10 +163,7 @@ void Link::send(const raft::Message& message) {
     return;
   }
   const uint64_t now_ms = uv_now(loop_);
-  const bool is_note = std::holds_alternative<raft::SideMessage>(message.body);
-  const size_t limit = is_note ? std::min(options_.note_queue_bytes_max, options_.queue_bytes_max)
-                               : options_.queue_bytes_max;
-  if (stream_->unsent_bytes() >= limit) {
+  if (stream_->unsent_bytes() >= options_.queue_bytes_max) {
     ++dropped_;
     if (drops_.passes("queue", now_ms)) {
       LOG(WARNING) << name() << ": messages are dropped, " << stream_->unsent_bytes()

@@ -52,9 +52,6 @@ struct PeerOptions {
     return secrets ? secrets() : std::vector<std::string>();
   }
   size_t queue_bytes_max = size_t{64} << 20;  // to one peer, not yet taken by the kernel
-  // While this many bytes are queued, no side message is added, such as a message that a client
-  // publishes. Otherwise votes, heartbeats and entries would wait too long on a slow network.
-  size_t note_queue_bytes_max = size_t{4} << 20;
   size_t frame_bytes_max = kFrameBytesMax;
   uint64_t reconnect_min_ms = 20;  // doubles up to the maximum, with jitter
   uint64_t reconnect_max_ms = 1000;

@@ -450,6 +450,13 @@ void Server::tell_skipping(const std::string& what) {
   tell(Severity::kWarning, "data", what);
 }
 
+void Server::messages_lost(raft::NodeId from, size_t subscribers) {
+  tell(Severity::kWarning, "members",
+       fmt::format("messages that were published on node {} did not arrive, so this node has "
+                   "disconnected its subscribers ({}); check that node and the network to it",
+                   from, subscribers));
+}
+
 void Server::digests_undecided(raft::Index index) {
   const DigestStatus& own = replica_->digests().status();
   tell(

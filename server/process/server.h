@@ -156,6 +156,7 @@ class Server final : public LendingHost,
   void dataset_differs(const DigestDifference& difference) override;
   void digests_undecided(raft::Index index) override;
   void tell_skipping(const std::string& what) override;
+  void messages_lost(raft::NodeId from, size_t subscribers) override;
   void log_script_message(int level, std::string_view text) override;
   void keys_deleted(const CommandSpec& by, const ClientState& client) override;
 

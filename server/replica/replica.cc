@@ -68,7 +68,7 @@ void Replica::follow_election() {
 
 // A note of an unknown kind comes from a later release. Ignoring it does no harm.
 void Replica::on_side_message(raft::NodeId from, std::string_view note) {
-  if (effects_.on_side_message(note) || digests_.on_side_message(from, note)) return;
+  if (effects_.on_side_message(from, note) || digests_.on_side_message(from, note)) return;
   if (clock_sync_.on_side_message(from, note)) return;
   if (const auto skipping = SkipCommand::decode(note)) return skipping_.on_note(from, *skipping);
   const auto limit = MemoryLimits::decode(note);
@@ -107,8 +107,7 @@ bool Replica::install(LoadedState state) {
   digests_.forget();
   applier_.forget();
   dataset_.install(std::move(state));
-  effects_.tracking().all_changed();
-  effects_.key_waits().wake_all({.all = true});
+  effects_.snapshot_installed();
   return true;
 }
 
@@ -129,7 +128,7 @@ size_t Replica::blocked_count() const {
 raft::MonotonicUs Replica::next_deadline() const {
   return std::min({node().next_deadline(), leadership_.next_deadline(batches_.in_log() == 0),
                    reads_.next_deadline(), dataset_.next_deadline(), proposer_.next_deadline(),
-                   effects_.key_waits().next_deadline(), replication_waits_.next_deadline(),
+                   effects_.next_deadline(), replication_waits_.next_deadline(),
                    turn_waits_.next_deadline(),
                    turn_waits_.empty() ? UINT64_MAX : pause_.next_change(monotonic_us())});
 }

@@ -47,6 +47,11 @@ class ReplicaPorts {
   virtual void dataset_differs(const DigestDifference& difference) = 0;
   // For the event log: progress of --skip_command.
   virtual void tell_skipping(const std::string& what) { (void)what; }
+  // For the event log: messages that were published on `from` did not arrive, and so many
+  // subscribers were disconnected.
+  virtual void messages_lost(raft::NodeId from, size_t subscribers) {
+    (void)from, (void)subscribers;
+  }
   // For the event log: a script has called redis.log(). Levels go from 0 (debug) to 3 (warning).
   virtual void log_script_message(int level, std::string_view text) { (void)level, (void)text; }
   // For the event log: a client has deleted all keys of one database, or of all databases.

@@ -24,6 +24,21 @@ std::vector<std::unique_ptr<Workload>> Applications::workloads_of(uint64_t clien
   return workloads;
 }
 
+void Applications::ends(const SimNode& node) {
+  subscribers_.erase(node.id());
+  messages_.excuse_all();
+}
+
+std::string Applications::after_turn(SimNode& node) {
+  Subscriber& subscriber = subscribers_.at(node.id());
+  std::string wrong = subscriber.read();
+  if (subscriber.disconnected()) {
+    subscribers_.erase(node.id());
+    started(node);
+  }
+  return wrong;
+}
+
 std::string Applications::check_final(SimNode& node) {
   const FinalRead read = [&node](const Words& args) { return node.read(args); };
   for (ContainerHistory& container : containers_) {
@@ -31,7 +46,7 @@ std::string Applications::check_final(SimNode& node) {
     if (std::string wrong = step.replied(read(step.args)); !wrong.empty()) return wrong;
   }
   const std::string wrong = queue_.check_final(read);
-  return wrong.empty() ? messages_.check_final(read) : wrong;
+  return wrong.empty() ? messages_.check_final(node.id(), read) : wrong;
 }
 
 uint64_t Applications::large_reads() const {

@@ -21,9 +21,9 @@ class Applications {
 
   std::vector<std::unique_ptr<Workload>> workloads_of(uint64_t client);
   void started(SimNode& node) { subscribers_.try_emplace(node.id(), node, messages_); }
-  void ends(const SimNode& node) { subscribers_.erase(node.id()); }
+  void ends(const SimNode& node);
   // These return what is wrong, empty if nothing is.
-  std::string after_turn(const SimNode& node) { return subscribers_.at(node.id()).read(); }
+  std::string after_turn(SimNode& node);
   std::string check_final(SimNode& node);
 
   MessageHistory& messages() { return messages_; }

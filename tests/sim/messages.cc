@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <string_view>
 #include <utility>
 
@@ -11,7 +12,7 @@ Pipeline MessageHistory::publish(Random& random) {
   const size_t number = messages_.size();
   const std::string text = std::to_string(number);
   const bool writes = random.chance(0.7);
-  messages_.push_back({.writes = writes, .listeners_min = listeners_min_});
+  messages_.push_back({.writes = writes});
   Pipeline pipeline = {plain({"PUBLISH", "news", text})};
   if (writes && random.chance(0.5)) {
     pipeline = {plain({"MULTI"}), pipeline[0], plain({"SETBIT", "published", text, "1"}),
@@ -37,12 +38,13 @@ std::string MessageHistory::heard(uint64_t node, size_t number) {
   return fmt::format("the subscriber of node {} got message {} twice", node, number);
 }
 
-std::string MessageHistory::check_final(const FinalRead& read) const {
+std::string MessageHistory::check_final(uint64_t node, const FinalRead& read) const {
+  const size_t first_expected = std::max(first_expected_.at(node), first_expected_anywhere_);
   for (size_t number = 0; number < messages_.size(); ++number) {
     const Message& message = messages_[number];
-    if (message.acknowledged && message.heard_by.size() < message.listeners_min) {
-      return fmt::format("message {} reached {} of {} nodes", number, message.heard_by.size(),
-                         message.listeners_min);
+    if (message.acknowledged && number >= first_expected && !message.heard_by.contains(node)) {
+      return fmt::format("the subscriber of node {} missed message {} and stayed connected", node,
+                         number);
     }
     if (message.heard_by.empty()) continue;
     if (message.refused ||
@@ -61,11 +63,12 @@ uint64_t MessageHistory::deliveries() const {
 
 Subscriber::Subscriber(SimNode& node, MessageHistory& history)
     : node_(node.id()), history_(history), session_(node.connect(*this)) {
-  node.enqueue([this] {
-    const std::string_view by_name[] = {"SUBSCRIBE", "news"};
-    const std::string_view by_pattern[] = {"PSUBSCRIBE", "n*"};
-    session_->execute(node_ % 2 == 0 ? by_pattern : by_name);
-  });
+  if (node_ % 2 == 0) {
+    node.replica().effects().subscriptions().add(*session_, server::ChannelKind::kPattern, "n*");
+  } else {
+    node.replica().effects().subscriptions().add(*session_, server::ChannelKind::kChannel, "news");
+  }
+  history.subscribed(node_);
 }
 
 Subscriber::~Subscriber() {

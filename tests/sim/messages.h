@@ -1,9 +1,10 @@
-// Published messages. Each node has a subscriber from its start to its end. A transaction or script
-// that publishes also sets a bit, so the data show in the end whether a message was sent for a
-// command that was never committed.
+// Published messages. Each node has a subscriber from its start to its end, which subscribes again
+// when it is disconnected. A transaction or script that publishes also sets a bit, so the data show
+// in the end whether a message was sent for a command that was never committed.
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <set>
 #include <string>
 #include <vector>
@@ -17,22 +18,24 @@ class MessageHistory {
  public:
   Pipeline publish(Random& random);
   std::string heard(uint64_t node, size_t number);
-  // The network loses nothing from now on, so each new message must reach so many nodes.
-  void expect_listeners(size_t nodes) { listeners_min_ = nodes; }
-  std::string check_final(const FinalRead& read) const;
+  // The subscriber of `node` must get all messages that are published from now on.
+  void subscribed(uint64_t node) { first_expected_[node] = messages_.size(); }
+  // The earlier messages are not expected anywhere: a crash may lose those that were not sent.
+  void excuse_all() { first_expected_anywhere_ = messages_.size(); }
+  std::string check_final(uint64_t node, const FinalRead& read) const;
   uint64_t deliveries() const;
 
  private:
   struct Message {
     bool writes = false;
-    size_t listeners_min = 0;  // if it is acknowledged
     bool acknowledged = false;
     bool refused = false;
     std::set<uint64_t> heard_by{};
   };
 
-  std::vector<Message> messages_;  // by number
-  size_t listeners_min_ = 1;       // the publisher's own node
+  std::vector<Message> messages_;              // by number
+  std::map<uint64_t, size_t> first_expected_;  // by node
+  size_t first_expected_anywhere_ = 0;
 };
 
 class Publisher final : public Workload {
@@ -54,6 +57,7 @@ class Subscriber final : public server::SessionOwner {
 
   // Reads the messages that have come. Returns what is wrong, empty if nothing is.
   std::string read();
+  bool disconnected() const { return session_->finished(); }
   void output_ready() override {}
   void may_resume() override {}
 

@@ -261,11 +261,6 @@ void SimCluster::heal() {
     if (!node->up()) node->start();
     node->resume();
   }
-  // A node that has missed a change of the members does not know all receivers.
-  if (applications_ && profile_.changes == 0) {
-    applications_->messages().expect_listeners(
-        static_cast<size_t>(std::ranges::count_if(nodes_, &SimNode::up)));
-  }
 }
 
 void SimCluster::check_progress() {
@@ -351,7 +346,11 @@ std::string SimCluster::unbounded_log() const {
 }
 
 std::string SimCluster::check_values(SimNode& node) {
-  if (applications_) return applications_->check_final(node);
+  if (applications_) {
+    // A node that has missed a change of the members does not know all receivers.
+    if (profile_.changes != 0) applications_->messages().excuse_all();
+    return applications_->check_final(node);
+  }
   const FinalValue value_of = [&node](const std::string& key) { return node.read({"GET", key}); };
   std::string wrong = counters_.check_final(value_of);
   if (wrong.empty()) wrong = once_.check_final(value_of);

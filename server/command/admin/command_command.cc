@@ -143,7 +143,8 @@ void command_getkeysandflags(LocalContext& context) {
 
 enum class ListFilter : uint8_t { kNone, kModule, kCategory, kPattern };
 
-bool is_listed(const NamedCommand& command, ListFilter filter, std::string_view value) {
+bool is_listed(const NamedCommand& command, ListFilter filter, std::string_view value,
+               const Glob& pattern) {
   switch (filter) {
     case ListFilter::kNone:
       return true;
@@ -154,7 +155,7 @@ bool is_listed(const NamedCommand& command, ListFilter filter, std::string_view 
         return same_word(name.substr(1), value);
       });
     case ListFilter::kPattern:
-      return glob_match(value, command.full_name(), Case::kIgnored);
+      return pattern.matches(command.full_name());
   }
   return false;
 }
@@ -170,9 +171,11 @@ void command_list(LocalContext& context) {
     value = args[4];
   }
   if (args.size() > 2 && filter == ListFilter::kNone) return context.reply.error(kSyntaxError);
+  const auto pattern = Glob::compile(filter == ListFilter::kPattern ? value : "", Case::kIgnored);
+  if (!pattern) return context.reply.error(pattern.error());
   std::vector<std::string> names;
   const auto consider = [&](const NamedCommand& command) {
-    if (is_listed(command, filter, value)) names.push_back(command.full_name());
+    if (is_listed(command, filter, value, *pattern)) names.push_back(command.full_name());
   };
   for (const CommandSpec* spec : table().all()) {
     consider({nullptr, spec});

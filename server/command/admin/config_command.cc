@@ -75,15 +75,24 @@ std::expected<std::vector<SettingChange>, std::string> plan_changes(const Host& 
 }
 
 void config_get(LocalContext& context) {
+  // Each pattern is compared with each setting.
+  constexpr size_t kPatternsMax = 10'000;
   const Args patterns = context.args.subspan(2);
-  std::vector<Setting> found = all_settings(context.host);
-  std::erase_if(found, [&](const Setting& setting) {
-    return std::ranges::none_of(patterns, [&](std::string_view pattern) {
-      return glob_match(pattern, setting.name, Case::kIgnored);
-    });
-  });
+  if (patterns.size() > kPatternsMax) {
+    return context.reply.error(
+        fmt::format("ERR CONFIG GET takes {} patterns at most in one call", kPatternsMax));
+  }
+  const std::vector<Setting> settings = all_settings(context.host);
+  std::map<size_t, const Setting&> found;  // by place in `settings`
+  for (const std::string_view pattern : patterns) {
+    const auto glob = Glob::compile(pattern, Case::kIgnored);
+    if (!glob) return context.reply.error(glob.error());
+    for (size_t i = 0; i < settings.size(); ++i) {
+      if (glob->matches(settings[i].name)) found.emplace(i, settings[i]);
+    }
+  }
   context.reply.map(found.size());
-  for (const Setting& setting : found) {
+  for (const auto& [place, setting] : found) {
     context.reply.bulk(setting.name);
     context.reply.bulk(setting.value);
   }

@@ -4,7 +4,6 @@
 
 #include "base/parse_number.h"
 #include "server/command/args/args.h"
-#include "server/command/args/glob.h"
 
 namespace raftkv::server {
 namespace {
@@ -26,11 +25,17 @@ std::optional<uint64_t> parse_cursor(std::string_view text) {
 }  // namespace
 
 bool ScanOptions::matches(std::string_view text) const {
-  return !pattern || glob_match(*pattern, text);
+  return !pattern || pattern->matches(text);
 }
 
-void set_pattern(ScanOptions& options, std::string_view pattern) {
-  options.pattern = pattern == "*" ? std::nullopt : std::optional(pattern);
+bool set_pattern_or_reply(DataContext& context, ScanOptions& options, std::string_view pattern) {
+  auto glob = Glob::compile(pattern);
+  if (!glob) {
+    context.reply.error(glob.error());
+    return false;
+  }
+  options.pattern = pattern == "*" ? std::nullopt : std::optional(*std::move(glob));
+  return true;
 }
 
 std::optional<uint64_t> cursor_or_reply(DataContext& context, std::string_view text) {
@@ -52,7 +57,7 @@ std::optional<ScanOptions> scan_options_or_reply(DataContext& context, Args word
       }
       options.count = std::min(static_cast<uint64_t>(*count), kScannedMax);
     } else if (has_value && same_word(words[i], "MATCH")) {
-      set_pattern(options, words[i + 1]);
+      if (!set_pattern_or_reply(context, options, words[i + 1])) return std::nullopt;
     } else if (has_value && of_keys && same_word(words[i], "TYPE")) {
       options.type = words[i + 1];
     } else {

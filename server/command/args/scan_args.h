@@ -6,21 +6,23 @@
 #include <span>
 #include <string_view>
 
+#include "server/command/args/glob.h"
 #include "server/command/table/command.h"
 
 namespace raftkv::server {
 
 struct ScanOptions {
   // Nothing: all texts match. So it is for "*", too, which matches even the empty text here, unlike
-  // in glob_match().
-  std::optional<std::string_view> pattern;
+  // in a Glob.
+  std::optional<Glob> pattern;
   std::optional<std::string_view> type;
   uint64_t count = 10;
 
   bool matches(std::string_view text) const;
 };
 
-void set_pattern(ScanOptions& options, std::string_view pattern);
+// False after an error reply.
+bool set_pattern_or_reply(DataContext& context, ScanOptions& options, std::string_view pattern);
 
 // Empty after an error reply.
 std::optional<uint64_t> cursor_or_reply(DataContext& context, std::string_view text);

@@ -50,7 +50,7 @@ const data::Entry* draw_live(DataContext& context) {
 
 void keys(DataContext& context) {
   ScanOptions options;
-  set_pattern(options, context.args[1]);
+  if (!set_pattern_or_reply(context, options, context.args[1])) return;
   std::vector<std::string_view> found;
   context.keyspace.for_each([&](const data::Entry& entry) {
     if (accepts(options, entry, context.clock)) found.push_back(Keyspace::key_of(entry));

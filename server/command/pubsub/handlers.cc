@@ -2,7 +2,6 @@
 
 #include "server/command/pubsub/handlers.h"
 
-#include <algorithm>
 #include <string>
 #include <vector>
 
@@ -30,11 +29,6 @@ void confirm(LocalContext& context, const char* word, ChannelKind kind,
 }
 
 void begin(LocalContext& context, ChannelKind kind) {
-  // The loop of each node matches patterns, in a time that may grow with their length.
-  const auto too_long = [](std::string_view pattern) { return pattern.size() > 256; };
-  if (kind == ChannelKind::kPattern && std::ranges::any_of(context.args, too_long)) {
-    return context.reply.error("ERR a pattern may have 256 bytes at most; use a shorter one");
-  }
   for (const std::string_view name : context.args.subspan(1)) {
     context.host.subscriptions().add(*context.client.listener, kind, name);
     confirm(context, kWord[static_cast<size_t>(kind)], kind, name);
@@ -45,7 +39,9 @@ void begin(LocalContext& context, ChannelKind kind) {
 void end(LocalContext& context, ChannelKind kind) {
   Listener& listener = *context.client.listener;
   std::vector<std::string> names(context.args.begin() + 1, context.args.end());
-  if (names.empty()) names.assign(listener.names(kind).begin(), listener.names(kind).end());
+  if (names.empty()) {
+    for (const auto& [name, place] : listener.names(kind)) names.push_back(name);
+  }
   const char* word = kEndWord[static_cast<size_t>(kind)];
   for (const std::string& name : names) {
     context.host.subscriptions().remove(listener, kind, name);
@@ -56,9 +52,11 @@ void end(LocalContext& context, ChannelKind kind) {
 
 void reply_names(LocalContext& context, ChannelKind kind) {
   const bool all = context.args.size() == 2;
+  const auto pattern = Glob::compile(all ? "" : context.args[2]);
+  if (!pattern) return context.reply.error(pattern.error());
   std::vector<std::string_view> names;
   context.host.subscriptions().for_each_name(kind, [&](std::string_view name) {
-    if (all || glob_match(context.args[2], name)) names.push_back(name);
+    if (all || pattern->matches(name)) names.push_back(name);
   });
   context.reply.array(names.size());
   for (const std::string_view name : names) context.reply.bulk(name);
@@ -80,6 +78,9 @@ void subscribe(LocalContext& context) {
   begin(context, ChannelKind::kChannel);
 }
 void psubscribe(LocalContext& context) {
+  for (const std::string_view pattern : context.args.subspan(1)) {
+    if (const auto glob = Glob::compile(pattern); !glob) return context.reply.error(glob.error());
+  }
   begin(context, ChannelKind::kPattern);
 }
 void ssubscribe(LocalContext& context) {

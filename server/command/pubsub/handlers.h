@@ -3,6 +3,15 @@
 
 #include "server/command/table/command.h"
 
+namespace raftkv::server {
+
+// PUBLISH or SPUBLISH.
+inline bool is_publish(const CommandSpec& spec) {
+  return (spec.flags & kPubsub) != 0 && spec.session != nullptr;
+}
+
+}  // namespace raftkv::server
+
 namespace raftkv::server::pubsub {
 
 void subscribe(LocalContext& context);

@@ -2,37 +2,31 @@
 
 #include <algorithm>
 #include <span>
+#include <unordered_set>
 #include <utility>
 
-#include "server/command/args/glob.h"
+#include "base/check.h"
 
 namespace raftkv::server {
 namespace {
 
-// A message in the form of either protocol. Each form is written when it is first needed.
-class Message {
- public:
-  explicit Message(std::span<const std::string_view> parts) : parts_(parts) {}
+// The words of a message before its channel: its kind, and perhaps the pattern.
+using Heading = std::span<const std::string_view>;
 
-  std::string_view in(resp::Protocol protocol) {
-    std::string& bytes = protocol == resp::Protocol::kResp3 ? resp3_ : resp2_;
-    if (!bytes.empty()) return bytes;
-    resp::ReplyBuffer buffer;
-    resp::ReplyWriter writer(buffer, protocol);
-    writer.push(parts_.size());
-    for (const std::string_view part : parts_) writer.bulk(part);
-    return bytes = std::move(buffer.text());
-  }
+std::string encode_heading(Heading heading, resp::Protocol protocol) {
+  resp::ReplyBuffer buffer;
+  resp::ReplyWriter writer(buffer, protocol);
+  writer.push(heading.size() + 2);
+  for (const std::string_view word : heading) writer.bulk(word);
+  return std::move(buffer.text());
+}
 
- private:
-  std::span<const std::string_view> parts_;
-  std::string resp2_;
-  std::string resp3_;
-};
-
-size_t send(const std::vector<Listener*>& listeners, Message message) {
-  for (Listener* listener : listeners) listener->push(message.in(listener->listens_in()));
-  return listeners.size();
+std::string encode_body(const Publication& publication) {
+  resp::ReplyBuffer buffer;
+  resp::ReplyWriter writer(buffer);
+  writer.bulk(publication.channel);
+  writer.bulk(publication.message);
+  return std::move(buffer.text());
 }
 
 }  // namespace
@@ -47,17 +41,24 @@ bool Listener::subscribed_to_any() const {
 }
 
 void Subscriptions::add(Listener& listener, ChannelKind kind, std::string_view name) {
-  if (!listener.names_[static_cast<size_t>(kind)].emplace(name).second) return;
-  table(kind)[std::string(name)].push_back(&listener);
+  Listener::Names& names = listener.names_[static_cast<size_t>(kind)];
+  if (names.contains(name)) return;
+  Audience& audience = table(kind)[std::string(name)];
+  if (kind == ChannelKind::kPattern && !audience.pattern) {
+    auto pattern = Glob::compile(name);
+    RAFTKV_CHECK(pattern.has_value(), "a pattern is checked before it is subscribed to");
+    audience.pattern = *std::move(pattern);
+  }
+  names.emplace(name, audience.listeners.insert(audience.listeners.end(), &listener));
 }
 
 void Subscriptions::remove(Listener& listener, ChannelKind kind, std::string_view name) {
   auto& names = listener.names_[static_cast<size_t>(kind)];
   const auto at = names.find(name);
   if (at == names.end()) return;
-  const auto listeners = table(kind).find(name);
-  std::erase(listeners->second, &listener);
-  if (listeners->second.empty()) table(kind).erase(listeners);
+  const auto audience = table(kind).find(name);
+  audience->second.listeners.erase(at->second);
+  if (audience->second.listeners.empty()) table(kind).erase(audience);
   names.erase(at);
 }
 
@@ -65,48 +66,68 @@ void Subscriptions::remove_all(Listener& listener) {
   for (size_t i = 0; i < kChannelKinds; ++i) {
     const auto kind = static_cast<ChannelKind>(i);
     while (!listener.names(kind).empty()) {
-      remove(listener, kind, std::string(*listener.names(kind).begin()));
+      remove(listener, kind, std::string(listener.names(kind).begin()->first));
     }
   }
 }
 
 template <typename Visit>
 void Subscriptions::for_each_match(const Publication& publication, Visit visit) const {
-  const auto& [to_shard, channel, message] = publication;
+  const bool to_shard = publication.to_shard;
+  const std::string& channel = publication.channel;
   const Table& direct = table(to_shard ? ChannelKind::kShard : ChannelKind::kChannel);
   if (const auto at = direct.find(channel); at != direct.end()) {
-    const std::string_view parts[] = {to_shard ? "smessage" : "message", channel, message};
-    visit(at->second, parts);
+    const std::string_view heading[] = {to_shard ? "smessage" : "message"};
+    visit(at->second.listeners, heading);
   }
   if (to_shard) return;
-  for (const auto& [pattern, listeners] : table(ChannelKind::kPattern)) {
-    if (!glob_match(pattern, channel)) continue;
-    const std::string_view parts[] = {"pmessage", pattern, channel, message};
-    visit(listeners, parts);
+  for (const auto& [pattern, audience] : table(ChannelKind::kPattern)) {
+    if (!audience.pattern->matches(channel)) continue;
+    const std::string_view heading[] = {"pmessage", pattern};
+    visit(audience.listeners, heading);
   }
 }
 
+// The body may be long, so it is encoded once, however many patterns match.
 size_t Subscriptions::deliver(const Publication& publication) const {
   size_t sent = 0;
-  for_each_match(publication, [&](const std::vector<Listener*>& listeners,
-                                  std::span<const std::string_view> parts) {
-    sent += send(listeners, Message(parts));
+  std::string body;
+  for_each_match(publication, [&](const std::list<Listener*>& listeners, Heading heading) {
+    if (body.empty()) body = encode_body(publication);
+    const std::string resp2 = encode_heading(heading, resp::Protocol::kResp2);
+    const std::string resp3 = encode_heading(heading, resp::Protocol::kResp3);
+    for (Listener* listener : listeners) {
+      listener->push(listener->listens_in() == resp::Protocol::kResp3 ? resp3 : resp2);
+      listener->push(body);
+    }
+    sent += listeners.size();
   });
   return sent;
 }
 
 size_t Subscriptions::listeners_of(const Publication& publication) const {
   size_t count = 0;
-  for_each_match(publication,
-                 [&](const std::vector<Listener*>& listeners, std::span<const std::string_view>) {
-                   count += listeners.size();
-                 });
+  for_each_match(publication, [&](const std::list<Listener*>& listeners, Heading) {
+    count += listeners.size();
+  });
   return count;
 }
 
 size_t Subscriptions::listeners_of(ChannelKind kind, std::string_view name) const {
   const auto at = table(kind).find(name);
-  return at == table(kind).end() ? 0 : at->second.size();
+  return at == table(kind).end() ? 0 : at->second.listeners.size();
+}
+
+size_t Subscriptions::disconnect_all() const {
+  std::unordered_set<Listener*> disconnected;
+  for (const Table& of_kind : tables_) {
+    for (const auto& [name, audience] : of_kind) {
+      for (Listener* listener : audience.listeners) {
+        if (disconnected.insert(listener).second) listener->disconnect();
+      }
+    }
+  }
+  return disconnected.size();
 }
 
 bool Subscriptions::empty() const {
@@ -115,7 +136,7 @@ bool Subscriptions::empty() const {
 
 void Subscriptions::for_each_name(ChannelKind kind,
                                   const std::function<void(std::string_view)>& visit) const {
-  for (const auto& [name, listeners] : table(kind)) visit(name);
+  for (const auto& [name, audience] : table(kind)) visit(name);
 }
 
 }  // namespace raftkv::server

@@ -8,13 +8,14 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <list>
 #include <map>
-#include <set>
+#include <optional>
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "resp/reply_writer.h"
+#include "server/command/args/glob.h"
 
 namespace raftkv::server {
 
@@ -34,10 +35,15 @@ struct Publication {
 // A connection that can get messages between its replies.
 class Listener {
  public:
+  // Each with the listener's place among all listeners of that name.
+  using Names = std::map<std::string, std::list<Listener*>::iterator, std::less<>>;
+
   virtual ~Listener() = default;
   virtual resp::Protocol listens_in() const = 0;
   // Sends a message. A client that leaves too many bytes unread is disconnected.
   virtual void push(std::string_view bytes) = 0;
+  // The client has missed a message: closes its connection after what it has got so far.
+  virtual void disconnect() = 0;
   // Whether a command of the client waits, or CLIENT PAUSE holds it back.
   virtual bool blocked() const { return false; }
   // Whether a key that the client watches was changed.
@@ -49,9 +55,7 @@ class Listener {
     return false;
   }
 
-  const std::set<std::string, std::less<>>& names(ChannelKind kind) const {
-    return names_[static_cast<size_t>(kind)];
-  }
+  const Names& names(ChannelKind kind) const { return names_[static_cast<size_t>(kind)]; }
   // The number in the replies to SUBSCRIBE and its relatives, which count patterns and channels
   // together, and shard channels separately.
   size_t subscribed(ChannelKind kind) const;
@@ -59,12 +63,13 @@ class Listener {
 
  private:
   friend class Subscriptions;
-  std::array<std::set<std::string, std::less<>>, kChannelKinds> names_;
+  std::array<Names, kChannelKinds> names_;
 };
 
 class Subscriptions {
  public:
   // It is fine to add a name that the listener has already, or to remove one that it does not have.
+  // A pattern must be one that Glob::compile() accepts.
   void add(Listener& listener, ChannelKind kind, std::string_view name);
   void remove(Listener& listener, ChannelKind kind, std::string_view name);
   // To be called before the listener is destroyed.
@@ -74,6 +79,8 @@ class Subscriptions {
   size_t deliver(const Publication& publication) const;
   // How many times deliver() would send it.
   size_t listeners_of(const Publication& publication) const;
+  // Disconnects all listeners that subscribe to anything, and returns their number.
+  size_t disconnect_all() const;
 
   size_t listeners_of(ChannelKind kind, std::string_view name) const;
   // Calls visit(name) for the names that have listeners.
@@ -82,7 +89,11 @@ class Subscriptions {
   bool empty() const;
 
  private:
-  using Table = std::map<std::string, std::vector<Listener*>, std::less<>>;
+  struct Audience {
+    std::list<Listener*> listeners;
+    std::optional<Glob> pattern;  // of ChannelKind::kPattern
+  };
+  using Table = std::map<std::string, Audience, std::less<>>;
   Table& table(ChannelKind kind) { return tables_[static_cast<size_t>(kind)]; }
   const Table& table(ChannelKind kind) const { return tables_[static_cast<size_t>(kind)]; }
   // Calls visit(listeners, message) for the channel and for each pattern that matches.

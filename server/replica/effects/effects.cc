@@ -1,43 +1,15 @@
 #include "server/replica/effects/effects.h"
 
-#include <optional>
+#include <algorithm>
 #include <utility>
 
 #include "base/check.h"
-#include "base/wire.h"
 #include "server/command/scripting/eval_command.h"
 #include "server/replica/payload.h"
 #include "server/replica/session/session.h"
 #include "storage/data/type/stream.h"
 
 namespace raftkv::server {
-namespace {
-
-// The type of the note; digest_codec.h lists the others. After it come flags (1: to a shard
-// channel), the length of the channel's name, the name, and the message.
-constexpr uint8_t kPublicationNote = 6;
-
-std::string encode(const Publication& publication) {
-  std::string out;
-  put_byte(out, kPublicationNote);
-  put_flags(out, publication.to_shard, false);
-  put_varint(out, publication.channel.size());
-  out += publication.channel;
-  out += publication.message;
-  return out;
-}
-
-std::optional<Publication> decode_publication(std::string_view note) {
-  WireReader in(note);
-  if (in.byte("the note's type") != kPublicationNote) return std::nullopt;
-  Publication publication;
-  publication.to_shard = in.byte("the flags") != 0;
-  publication.channel = in.take(in.varint("the channel's length"), "the channel");
-  publication.message = in.rest();
-  return in.failed() ? std::nullopt : std::optional(std::move(publication));
-}
-
-}  // namespace
 
 // --- WATCH and blocking commands ----------------------------------------------------------------
 
@@ -166,10 +138,22 @@ void Effects::remember_keys(const Session& session, const std::vector<std::strin
   for (const std::string& key : keys) tracking_.remember(*tracker, key);
 }
 
-// Without a leader this node does not learn what changes. So its clients must forget what they
-// cache. If that lasts longer than an election, blocked readers get an error.
+void Effects::snapshot_installed() {
+  tracking_.all_changed();
+  key_waits_.wake_all({.all = true});
+  // Subscribers have missed the notifications of the entries that the snapshot replaces.
+  const EventClasses& events = state_.settings().events;
+  if (events.has(EventClass::kToKeyspace) || events.has(EventClass::kToEvent)) {
+    subscriptions_.disconnect_all();
+  }
+}
+
 void Effects::end_turn() {
+  bus_receiver_.acknowledge();
+  bus_sender_.send();
   if (tracking_.active()) tracking_.broadcast();
+  // Without a leader this node does not learn what changes. So its clients must forget what they
+  // cache. If that lasts longer than an election, blocked readers get an error.
   const raft::MonotonicUs now_us = consensus_.monotonic_us();
   const bool knows_leader = consensus_.node().leader() != 0;
   if (std::exchange(knows_leader_, knows_leader) && !knows_leader) {
@@ -183,21 +167,28 @@ void Effects::end_turn() {
 
 // --- published messages -------------------------------------------------------------------------
 
-// As in Redis, a message is not stored and may be lost. Another node gets the messages of one
-// connection in their order, because each pair of nodes has one connection in each direction.
 size_t Effects::publish(const Publication& publication) {
-  members_.tell_all(encode(publication));
+  bus_sender_.add(publication);
   return subscriptions_.deliver(publication);
 }
 
-bool Effects::on_side_message(std::string_view note) {
-  const auto publication = decode_publication(note);
-  if (publication) subscriptions_.deliver(*publication);
-  return publication.has_value();
+bool Effects::on_side_message(raft::NodeId from, std::string_view note) {
+  const auto fragment = decode_bus_fragment(note);
+  if (fragment) bus_receiver_.on_fragment(from, *fragment);
+  const auto ack = decode_bus_ack(note);
+  if (ack) bus_sender_.on_ack(from, *ack);
+  return fragment || ack;
+}
+
+raft::MonotonicUs Effects::next_deadline() const {
+  return std::min(
+      {key_waits_.next_deadline(), bus_sender_.next_deadline(), bus_receiver_.next_deadline()});
 }
 
 void Effects::end_reply(const ReplyTo& origin, const TransactionPlan* plan,
                         std::span<const ScriptOutcome> outcomes) {
+  const auto publishes = [](const ScriptOutcome& one) { return !one.publications.empty(); };
+  if (std::ranges::any_of(outcomes, publishes)) origin.session->script_has_published();
   origin.session->end_reply(origin);
   if (!outcomes.empty() && outcomes.front().whole) return;  // the transaction was discarded
   auto outcome = outcomes.begin();

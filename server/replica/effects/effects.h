@@ -19,6 +19,8 @@
 #include "server/replica/apply/run_beside.h"
 #include "server/replica/batch.h"
 #include "server/replica/consensus.h"
+#include "server/replica/effects/bus_receiver.h"
+#include "server/replica/effects/bus_sender.h"
 #include "server/replica/effects/key_notifier.h"
 #include "server/replica/effects/key_waits.h"
 #include "server/replica/effects/watch_table.h"
@@ -29,11 +31,12 @@ namespace raftkv::server {
 
 class Effects {
  public:
-  Effects(Consensus& consensus, Members& members, StateMachine& state)
+  Effects(Consensus& consensus, const Members& members, StateMachine& state)
       : consensus_(consensus),
-        members_(members),
         state_(state),
-        notifier_(state.settings(), subscriptions_, tracking_) {}
+        notifier_(state.settings(), subscriptions_, tracking_),
+        bus_sender_(consensus, members),
+        bus_receiver_(consensus, subscriptions_) {}
 
   // The clients that want to know.
   WatchTable& watches() { return watches_; }
@@ -64,13 +67,19 @@ class Effects {
   void remember_earlier_read(const Session& session, const CommandSpec& spec, Args args,
                              raft::Index applied);
   void remember_keys(const Session& session, const std::vector<std::string>& keys);
+  // The dataset was replaced by another node's, so any key may have changed.
+  void snapshot_installed();
   // Call this at the end of each turn.
   void end_turn();
 
   // Sends the message to the subscribers of all members; returns how many of this node get it.
   size_t publish(const Publication& publication);
-  // Delivers a message that was published on another node. False if the note is of another kind.
-  bool on_side_message(std::string_view note);
+  // Whether clients must wait before they publish more, because another member lags behind.
+  bool bus_is_full() const { return bus_sender_.full(); }
+  // Takes a note about published messages. False if the note is of another kind.
+  bool on_side_message(raft::NodeId from, std::string_view note);
+  // When a turn is needed even without input, on the monotonic clock.
+  raft::MonotonicUs next_deadline() const;
   // Completes the reply, then sends the messages that the transaction and its scripts have
   // published, in their order.
   void end_reply(const ReplyTo& origin, const TransactionPlan* plan,
@@ -85,13 +94,14 @@ class Effects {
   void wake_consumers(const PlacedKeyView& key);
 
   Consensus& consensus_;
-  Members& members_;
   StateMachine& state_;
   WatchTable watches_;
   KeyWaits key_waits_;
   Subscriptions subscriptions_;
   Tracking tracking_;
   KeyNotifier notifier_;
+  BusSender bus_sender_;
+  BusReceiver bus_receiver_;
   bool knows_leader_ = false;
   raft::MonotonicUs cut_off_at_us_ = UINT64_MAX;  // if there is still no leader by then
 };

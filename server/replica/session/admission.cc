@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "server/command/pubsub/handlers.h"
 #include "server/command/pubsub/subscriptions.h"
 #include "server/replica/payload.h"
 #include "server/replica/replica.h"
@@ -57,8 +58,7 @@ bool is_only_listening(const ClientState& client) {
 
 // What Redis refuses to a client in MONITOR, because it treats that client as a replica.
 bool touches_keys(const CommandSpec& spec) {
-  return (spec.flags & (kReadonly | kWrite)) != 0 || spec.runs_script() ||
-         ((spec.flags & kPubsub) != 0 && spec.session != nullptr);
+  return (spec.flags & (kReadonly | kWrite)) != 0 || spec.runs_script() || is_publish(spec);
 }
 
 // Finds mistakes in the command itself, whatever the node's state is. The result goes into
@@ -109,7 +109,7 @@ Verdict Admission::judge(const ClientState& client, Args args, size_t queued_byt
     return verdict;
   }
   verdict.needs = needs_of(carried);
-  if (verdict.needs == 0 && !is_queued(client, spec)) return verdict;
+  if (verdict.needs == 0 && !is_queued(client, spec) && !is_publish(spec)) return verdict;
   verdict.route = route(client, verdict.needs);
   const size_t bytes = encoded_size(args);
   const bool queued = is_queued(client, spec);

@@ -9,6 +9,7 @@
 #include "server/command/admin/shared_setting.h"
 #include "server/command/args/local_text.h"
 #include "server/command/connection/client_command.h"
+#include "server/command/pubsub/handlers.h"
 #include "server/command/stream/waiting.h"
 #include "server/command/work.h"
 #include "server/replica/replica.h"
@@ -111,6 +112,9 @@ Execution Session::execute(Args args) {
     if (pause != Wait::kNone) return wait_for(pause);
   }
   const CommandSpec& spec = *verdict.spec;
+  if (replica_.effects().bus_is_full()) [[unlikely]] {
+    if (is_publish(spec) || (scripts_publish_ && spec.runs_script())) return wait_for(Wait::kBus);
+  }
   if (is_config_set(spec)) [[unlikely]] {
     if (const auto setting = shared_setting_of(args)) return execute(*setting);
   }
@@ -298,8 +302,7 @@ Session::Wait Session::pause_for(const CommandSpec& spec, Args args) const {
       if (replica_.state().lent()) return Wait::kDataset;  // the dataset has the scripts' flags
       return script_only_reads(command, words, replica_.state()) ? Wait::kNone : Wait::kWritePause;
     }
-    const bool publishes = (command.flags & kPubsub) != 0 && command.session != nullptr;
-    return command.is_write() || publishes ? Wait::kWritePause : Wait::kNone;
+    return command.is_write() || is_publish(command) ? Wait::kWritePause : Wait::kNone;
   };
   if (!(spec.flags & kEndsMulti)) return pause_of(spec, args);
   PayloadReader reader(queued_bytes_);
@@ -374,6 +377,8 @@ bool Session::can_resume() {
       return admin_->over(replica_);
     case Wait::kSaved:
       return save_->over(replica_);
+    case Wait::kBus:
+      return !replica_.effects().bus_is_full();
     case Wait::kElement:
       return false;  // KeyWaits wakes it
     case Wait::kPause:
@@ -516,10 +521,16 @@ void Session::push(std::string_view bytes) {
   constexpr size_t kUnreadBytesMax = size_t{32} << 20;
   if (closed() || state_.close_after_reply) return;
   notify_output();
-  (replying_ ? pushed_ : output_.text()).append(bytes);
   message_bytes_ += bytes.size();
-  if (message_bytes_ <= kUnreadBytesMax) return;
-  state_.close_after_reply = overrun_ = true;
+  if (message_bytes_ > kUnreadBytesMax) {
+    overrun_ = true;
+    return disconnect();
+  }
+  (replying_ ? pushed_ : output_.text()).append(bytes);
+}
+
+void Session::disconnect() {
+  state_.close_after_reply = true;
   owner_->output_ready();
 }
 

@@ -47,6 +47,7 @@ class Session final : public RequestSink, public Listener, private SessionComman
   // Listener: a message between two replies.
   resp::Protocol listens_in() const override;
   void push(std::string_view bytes) override;
+  void disconnect() override;
 
   // --- for the replica ----------------------------------------------------------------------
 
@@ -65,6 +66,8 @@ class Session final : public RequestSink, public Listener, private SessionComman
   // Answers the oldest outstanding command with this error. May delete the session.
   void fail(const ReplyTo& origin, std::string_view error);
   void watched_key_changed() { watch_dirty_ = true; }
+  // From now on this client's scripts wait like PUBLISH while the bus is full.
+  void script_has_published() { scripts_publish_ = true; }
   // Answers a command that a script of this client calls, and that needs no data.
   void answer_in_script(const CommandSpec& spec, Args args, resp::ReplyWriter& reply);
   // Whether the reason is over for which execute() returned kWait.
@@ -259,6 +262,7 @@ class Session final : public RequestSink, public Listener, private SessionComman
   std::string pushed_;
   size_t message_bytes_ = 0;  // in output_ and pushed_, without the replies
 
+  bool scripts_publish_ = false;
   bool tracked_ = false;         // the client may cache what the current command reads
   bool silent_ = false;          // CLIENT REPLY: the current command gets no reply
   resp::ReplyBuffer discarded_;  // takes replies that nobody reads

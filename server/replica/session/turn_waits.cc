@@ -13,6 +13,7 @@ bool is_same_for_all(WaitReason reason) {
     case WaitReason::kOwnLoan:
     case WaitReason::kReplica:
     case WaitReason::kMemory:
+    case WaitReason::kBus:
     case WaitReason::kPause:
     case WaitReason::kWritePause:
       return true;

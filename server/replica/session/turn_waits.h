@@ -26,6 +26,7 @@ enum class WaitReason : uint8_t {
   kSynced,      // WAITAOF: until this node has synced the last write; in ReplicationWaits
   kAdmin,       // RAFT.MEMBERS, RAFT.TRANSFER
   kSaved,       // SAVE
+  kBus,         // room for more published messages
   kElement,     // BLPOP and its relatives; in KeyWaits
   kPause,       // the end of a pause of all commands
   kWritePause,  // the end of a pause of writes

@@ -83,11 +83,11 @@ void tell_of_function(const lua::Function& function, resp::ReplyWriter& reply) {
 void list(const LibrarySet& libraries, Args args, resp::ReplyWriter& reply) {
   const auto options = read_list_options(args, reply);
   if (!options) return;
+  const auto pattern = Glob::compile(options->pattern.value_or("*"), Case::kIgnored);
+  if (!pattern) return reply.error(pattern.error());
   std::vector<LibraryRef> told;
   for (const auto& [name, library] : libraries.all()) {
-    if (!options->pattern || glob_match(*options->pattern, name, Case::kIgnored)) {
-      told.push_back(library);
-    }
+    if (pattern->matches(name)) told.push_back(library);
   }
   reply.array(told.size());
   for (const LibraryRef& library : told) {

@@ -54,6 +54,27 @@ class PubSub(ClusterTestCase):
         for listener in listeners:
             self.assertEqual(self.messages(listener, 200), [("news", str(number)) for number in range(200)])
 
+    def test_a_burst_reaches_the_subscriber_of_a_follower(self):
+        with self.followers[0].connect(timeout=30) as subscriber:
+            subscriber.call("SUBSCRIBE", "news")
+            script = "for i = 1, 1500 do redis.call('PUBLISH', 'news', i .. ARGV[1]) end"
+            self.assertIsNone(self.cluster.call("EVAL", script, 0, "x" * 10_000))
+            for number in range(1, 1501):
+                self.assertEqual(subscriber.read()[2], b"%d" % number + b"x" * 10_000)
+
+    def test_a_subscriber_is_disconnected_if_its_node_has_missed_messages(self):
+        paused = self.followers[0]
+        with paused.connect() as subscriber:
+            subscriber.call("SUBSCRIBE", "news")
+            paused.pause()
+            try:
+                for _ in range(20):
+                    self.assertEqual(self.leader.call("PUBLISH", "news", "x" * (1 << 20), timeout=30), 0)
+            finally:
+                paused.resume()
+            self.assertTrue(subscriber.closed_within(30))
+        self.assertIn("disconnected its subscribers", paused.log_tail(200))
+
     def test_a_message_of_a_transaction_comes_after_its_effects(self):
         listener = self.listen(self.followers[0], "changed")
         leader = client(self.leader)
@@ -108,8 +129,8 @@ class Listeners(ClusterTestCase):
             counts = [node.call("PUBLISH", "channel", "x" * 1_000_000) for _ in range(60)]
             self.assertEqual(counts[-1], 0)
 
-    def test_a_long_pattern_is_refused(self):
-        self.assertIn("256 bytes", self.cluster.wait_leader().call("PSUBSCRIBE", "*a" * 200))
+    def test_a_pattern_that_cannot_be_matched_in_linear_time_is_refused(self):
+        self.assertIn("256 bytes", self.cluster.wait_leader().call("PSUBSCRIBE", "*" + "?" * 257 + "*"))
 
 
 if __name__ == "__main__":

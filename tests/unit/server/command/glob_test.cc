@@ -2,10 +2,18 @@
 
 #include "server/command/args/glob.h"
 
-#include <chrono>
+#include <fnmatch.h>
+
+#include <random>
+
+#include "tests/support/cpu_time.h"
 
 namespace raftkv::server {
 namespace {
+
+bool glob_match(std::string_view pattern, std::string_view text, Case letters = Case::kSensitive) {
+  return Glob::compile(pattern, letters).value().matches(text);
+}
 
 TEST(Glob, TakesOtherBytesLiterally) {
   EXPECT_TRUE(glob_match("abc", "abc"));
@@ -80,14 +88,44 @@ TEST(Glob, MayIgnoreTheCaseOfLetters) {
   EXPECT_FALSE(glob_match("[^B]", "b", Case::kIgnored));
 }
 
-TEST(Glob, ManyStarsTakeNoExponentialTime) {
-  std::string pattern;
-  for (int i = 0; i < 200; ++i) pattern += "a*";
-  pattern += "b";
-  const std::string text(20'000, 'a');
-  const auto start = std::chrono::steady_clock::now();
-  EXPECT_FALSE(glob_match(pattern, text));
-  EXPECT_LT(std::chrono::steady_clock::now() - start, std::chrono::seconds(5));
+TEST(Glob, AgreesWithFnmatch) {
+  constexpr const char* kElements[] = {"a", "b",    "c",    "*",     "*",
+                                       "?", "[ab]", "[^a]", "[b-c]", "\\a"};
+  std::mt19937 random(1);
+  for (int round = 0; round < 20'000; ++round) {
+    std::string pattern;
+    std::string text;
+    for (auto left = random() % 8; left != 0; --left) {
+      pattern += kElements[random() % std::size(kElements)];
+    }
+    for (auto left = 1 + random() % 9; left != 0; --left) text += "aabc"[random() % 4];
+    ASSERT_EQ(glob_match(pattern, text), fnmatch(pattern.c_str(), text.c_str(), 0) == 0)
+        << pattern << " " << text;
+  }
+}
+
+TEST(Glob, TheTimeDoesNotGrowWithThePatternsLength) {
+  const std::string text(1'000'000, 'a');
+  const auto time_of = [&](const std::string& pattern) {
+    return test::cpu_ms([&] { EXPECT_FALSE(glob_match(pattern, text)); });
+  };
+  const double short_ms = time_of("*?b*");
+  std::string stars;
+  for (int i = 0; i < 200; ++i) stars += "a*";
+  for (const std::string& pattern :
+       {stars + "b*", "*" + std::string(30'000, 'a') + "b", "*" + std::string(30'000, 'a') + "b*",
+        "*" + std::string(255, '?') + "b*", "*[" + std::string(30'000, 'b') + "]*"}) {
+    EXPECT_LT(time_of(pattern), 10 * short_ms) << pattern.substr(0, 10);
+  }
+}
+
+TEST(Glob, OnlyPatternsThatCannotBeMatchedCheaplyAreRefused) {
+  const std::string longest(Glob::kSearchedSetsMax, '?');
+  EXPECT_TRUE(glob_match("*" + longest + "*", longest));
+  EXPECT_TRUE(glob_match(longest + "?*?" + longest, longest + "ab" + longest));
+  EXPECT_FALSE(Glob::compile("*a" + longest + "*"));
+  EXPECT_TRUE(Glob::compile(std::string(Glob::kPatternBytesMax, 'a')));
+  EXPECT_FALSE(Glob::compile(std::string(Glob::kPatternBytesMax + 1, 'a')));
 }
 
 }  // namespace

@@ -41,11 +41,6 @@ TEST_F(Work, OfCommandsThatWalkAllKeysGrowsWithTheKeys) {
   EXPECT_GE(steps({"CLUSTER", "GETKEYSINSLOT", "1", "1"}), 1000u);
 }
 
-TEST_F(Work, OfALongPatternIsLongWhateverTheKeysAre) {
-  EXPECT_GE(steps({"KEYS", std::string(1000, '?')}), 100'000u);
-  EXPECT_GE(steps({"SCAN", "0", "MATCH", std::string(1000, '?')}), 100'000u);
-}
-
 TEST_F(Work, CountsTheBytesOfElementsAndThePatternsOfSort) {
   run({"RPUSH", "l", std::string(kMiB, 'a'), std::string(kMiB, 'b')});
   EXPECT_GE(steps({"DUMP", "l"}), 2 * kStepsOfMiB);

@@ -522,28 +522,6 @@ TEST_F(FakePeerTest, APeerThatStopsReadingCostsABoundedQueueAndThenDrops) {
   EXPECT_EQ(one->status(2).dropped_messages, dropped);
 }
 
-// Otherwise votes and heartbeats would wait after megabytes of published messages on a slow
-// network.
-TEST_F(FakePeerTest, WhatClientsPublishLeavesRoomForTheRest) {
-  PeerOptions bounded = options(1);
-  bounded.note_queue_bytes_max = 1 << 20;
-  bounded.silence_max_ms = 60'000;
-  const auto one = start(std::move(bounded));
-  Socket peer = accept_and_answer(welcome_of(2));
-  ASSERT_TRUE(until(peer, [&] { return one->status(2).connected; }));
-  peer.reading = false;
-  const raft::Message note{
-      .from = 1, .to = 2, .term = 1, .body = raft::SideMessage{.bytes = std::string(100'000, 'n')}};
-  ASSERT_TRUE(until(peer, [&] {
-    one->transport.send(note);
-    return one->status(2).dropped_messages >= 100;
-  }));
-  EXPECT_LE(one->status(2).queued_bytes, (size_t{1} << 20) + 200'000);
-  const uint64_t dropped = one->status(2).dropped_messages;
-  one->transport.send(heartbeat(1, 2, 9));
-  EXPECT_EQ(one->status(2).dropped_messages, dropped);
-}
-
 TEST_F(FakePeerTest, APeerThatAnswersNoPingIsGivenUpAndDialledAgain) {
   PeerOptions impatient = options(1);
   impatient.silence_max_ms = 300;

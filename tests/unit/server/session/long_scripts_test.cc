@@ -234,9 +234,8 @@ TEST_F(LongScripts, EndWithTheNode) {
 
 TEST_F(LongScripts, RunALongCommandBesideTheLoop) {
   call(client, {"SET", "key", "1"});
-  const std::string pattern(200, '*');
   send(client,
-       {"EVAL", "redis.call('INCR', 'key') return redis.call('KEYS', ARGV[1])", "0", pattern});
+       {"EVAL", "redis.call('INCR', 'key') return redis.call('SCAN', 0, 'COUNT', 100000)[2]", "0"});
   run_turns(3);
   EXPECT_TRUE(node.replica().state().lent());
   node.settle();
