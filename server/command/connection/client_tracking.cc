@@ -2,7 +2,10 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+#include <iterator>
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "server/command/args/local_text.h"
@@ -18,14 +21,6 @@ struct TrackingCall {
   std::vector<std::string_view> prefixes;
 };
 
-Listener* find_client(const Host& host, uint64_t id) {
-  Listener* found = nullptr;
-  host.for_each_client([&](const ClientState& client) {
-    if (client.id == id) found = client.listener;
-  });
-  return found;
-}
-
 // False after an error reply.
 bool take_redirect(LocalContext& context, std::string_view text, TrackingCall& call) {
   if (call.options.redirect != 0) {
@@ -38,7 +33,8 @@ bool take_redirect(LocalContext& context, std::string_view text, TrackingCall& c
     return false;
   }
   call.options.redirect = static_cast<uint64_t>(*id);
-  call.redirect = find_client(context.host, call.options.redirect);
+  const ClientState* receiver = context.host.find_client(call.options.redirect);
+  call.redirect = receiver != nullptr ? receiver->listener : nullptr;
   if (call.redirect != nullptr) return true;
   context.reply.error("ERR The client ID you want redirect to does not exist");
   return false;
@@ -74,23 +70,49 @@ bool overlap(std::string_view one, std::string_view other) {
   return one.starts_with(other) || other.starts_with(one);
 }
 
+// The first of the client's present prefixes that overlaps with `prefix`, or null. Apart from the
+// empty one they do not overlap with each other, so only the neighbours of `prefix` can.
+const std::string* overlapping_present(std::string_view prefix, const Tracker* before) {
+  if (before == nullptr || before->prefixes.empty()) return nullptr;
+  const auto& present = before->prefixes;
+  const auto next = present.lower_bound(prefix);
+  const auto previous = next == present.begin() ? next : std::prev(next);
+  for (const auto at : {present.begin(), previous, next}) {
+    if (at != present.end() && overlap(prefix, *at)) return &*at;
+  }
+  return nullptr;
+}
+
+// Those of `prefixes` that overlap with another one. When they are sorted, a prefix is directly
+// followed by all that begin with it.
+std::set<std::string_view> overlapping_among(std::vector<std::string_view> prefixes) {
+  std::ranges::sort(prefixes);
+  std::set<std::string_view> found;
+  for (size_t shortest = 0, i = 1; i < prefixes.size(); ++i) {
+    if (prefixes[i].starts_with(prefixes[shortest])) {
+      found.insert({prefixes[shortest], prefixes[i]});
+    } else {
+      shortest = i;
+    }
+  }
+  return found;
+}
+
 // The error if two prefixes overlap: the client would get two messages about the same key. Else
 // empty.
 std::string overlap_problem(const std::vector<std::string_view>& prefixes, const Tracker* before) {
   constexpr char kEnd[] = "Prefixes for a single client must not overlap.";
-  for (size_t i = 0; i < prefixes.size(); ++i) {
-    if (before != nullptr) {
-      for (const std::string& other : before->prefixes) {
-        if (!overlap(prefixes[i], other)) continue;
-        return fmt::format("ERR Prefix '{}' overlaps with an existing prefix '{}'. {}", prefixes[i],
-                           other, kEnd);
-      }
+  const std::set<std::string_view> overlapping = overlapping_among(prefixes);
+  for (auto at = prefixes.begin(); at != prefixes.end(); ++at) {
+    if (const std::string* other = overlapping_present(*at, before)) {
+      return fmt::format("ERR Prefix '{}' overlaps with an existing prefix '{}'. {}", *at, *other,
+                         kEnd);
     }
-    for (size_t j = i + 1; j < prefixes.size(); ++j) {
-      if (!overlap(prefixes[i], prefixes[j])) continue;
-      return fmt::format("ERR Prefix '{}' overlaps with another provided prefix '{}'. {}",
-                         prefixes[i], prefixes[j], kEnd);
-    }
+    if (!overlapping.contains(*at)) continue;
+    const auto other = std::find_if(at + 1, prefixes.end(),
+                                    [&](std::string_view later) { return overlap(*at, later); });
+    return fmt::format("ERR Prefix '{}' overlaps with another provided prefix '{}'. {}", *at,
+                       *other, kEnd);
   }
   return {};
 }

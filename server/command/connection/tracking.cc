@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <iterator>
+#include <span>
 #include <utility>
 
 namespace raftkv::server {
@@ -136,19 +137,33 @@ void Tracking::broadcast() {
   }
 }
 
+// The keys are encoded once for all clients. A client with NOLOOP gets the bytes around its own.
 void Tracking::broadcast(const Prefix& prefix) {
+  struct Span {
+    size_t begin = 0;
+    size_t end = 0;
+  };
+  resp::ReplyBuffer buffer;
+  std::unordered_map<uint64_t, std::vector<Span>> spans_by_author;
+  for (const auto& [key, author] : prefix.changed) {
+    const size_t begin = buffer.text().size();
+    resp::ReplyWriter(buffer).bulk(key);
+    spans_by_author[author].push_back({begin, buffer.text().size()});
+  }
+  const std::string_view keys = buffer.text();
   for (const uint64_t id : prefix.clients) {
     Tracker& tracker = trackers_.at(id);
-    const auto is_told = [&](const auto& change) {
-      return !tracker.options.no_loop || change.second != id;
-    };
-    const auto told = static_cast<size_t>(std::ranges::count_if(prefix.changed, is_told));
-    if (told == 0) continue;
+    std::span<const Span> left_out;
+    if (tracker.options.no_loop) left_out = spans_by_author[id];
+    if (left_out.size() == prefix.changed.size()) continue;
     send(tracker, [&](resp::ReplyWriter& message) {
-      message.array(told);
-      for (const auto& change : prefix.changed) {
-        if (is_told(change)) message.bulk(change.first);
+      message.array(prefix.changed.size() - left_out.size());
+      size_t from = 0;
+      for (const Span& span : left_out) {
+        message.buffer().text() += keys.substr(from, span.begin - from);
+        from = span.end;
       }
+      message.buffer().text() += keys.substr(from);
     });
   }
 }

@@ -91,24 +91,24 @@ void reply_histogram(resp::ReplyWriter& reply, const DurationHistogram& times) {
   }
 }
 
-// The name of a container also names all its subcommands.
-bool names_command(std::string_view named, std::string_view full_name) {
-  return same_word(named, full_name) ||
-         (full_name.size() > named.size() && full_name[named.size()] == '|' &&
-          same_word(named, full_name.substr(0, named.size())));
-}
-
+// The name of a command also stands for its subcommands. A command that is named twice is listed
+// once, so the reply is never longer than without names.
 void histogram(LocalContext& context) {
-  const Args names = context.args.subspan(2);
+  std::map<std::string_view, const DurationHistogram*> unnamed;
+  for (const auto& [name, stats] : context.host.stats().commands) {
+    if (stats.times.count() != 0) unnamed.emplace(name, &stats.times);
+  }
   std::vector<std::pair<std::string_view, const DurationHistogram*>> found;
-  const auto add = [&](std::string_view named) {
-    for (const auto& [name, stats] : context.host.stats().commands) {
-      if (stats.times.count() == 0 || (!named.empty() && !names_command(named, name))) continue;
-      found.emplace_back(name, &stats.times);
+  if (context.args.size() == 2) found.assign(unnamed.begin(), unnamed.end());
+  for (const std::string_view word : context.args.subspan(2)) {
+    const std::string name = lower_word(word);
+    if (auto one = unnamed.extract(name)) found.emplace_back(one.key(), one.mapped());
+    const std::string parent = name + '|';
+    auto at = unnamed.lower_bound(parent);
+    for (; at != unnamed.end() && at->first.starts_with(parent); at = unnamed.erase(at)) {
+      found.emplace_back(*at);
     }
-  };
-  if (names.empty()) add({});
-  for (const std::string_view name : names) add(name);
+  }
   context.reply.map(found.size());
   for (const auto& [name, times] : found) {
     context.reply.bulk(name);

@@ -11,6 +11,7 @@
 #include "server/command/args/args.h"
 #include "server/command/args/number_args.h"
 #include "server/replica/replica.h"
+#include "server/replica/session/local_budget.h"
 #include "server/replica/session/session.h"
 
 namespace raftkv::server {
@@ -232,6 +233,7 @@ std::unique_ptr<TransactionPlan> Session::plan_queued(std::string& arguments) {
   plan->steps.reserve(queued_.size());
   std::string commands;
   size_t data_commands = 0;
+  LocalBudget budget(replica_.options().precise_clock_ns);
   tracked_ = false;
   PayloadReader reader(queued_bytes_);
   for (const Queued& queued : queued_) {
@@ -249,7 +251,7 @@ std::unique_ptr<TransactionPlan> Session::plan_queued(std::string& arguments) {
       tracked_ = tracked_ || tracks_next();
     } else {
       resp::ReplyBuffer ready;
-      run_local_step(*queued.spec, args, ready);
+      budget.run(*queued.spec, ready, [&] { run_local_step(*queued.spec, args, ready); });
       step.ready = std::move(ready.text());
     }
   }

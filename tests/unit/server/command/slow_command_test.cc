@@ -133,6 +133,8 @@ TEST(LatencyHistogram, CountsUpInPowersOfTwo) {
             "*2\r\n$3\r\nget\r\n*4\r\n$5\r\ncalls\r\n:4\r\n$14\r\nhistogram_usec\r\n"
             "*6\r\n:1\r\n:1\r\n:2\r\n:3\r\n:1056\r\n:4\r\n");
   EXPECT_THAT(world.run({"LATENCY", "HISTOGRAM", "client"}), HasSubstr("client|list"));
+  EXPECT_EQ(world.run({"LATENCY", "HISTOGRAM", "client", "client"}),
+            world.run({"LATENCY", "HISTOGRAM", "client"}));
   EXPECT_EQ(world.run({"LATENCY", "HISTOGRAM", "cli"}), "*0\r\n");
 }
 

@@ -74,6 +74,31 @@ TEST_F(LocalCommands, InATransactionThatIsRefusedLeaveTheConnectionAsItWas) {
   EXPECT_EQ(client.call("PING"), "+PONG\r\n");
 }
 
+TEST_F(LocalCommands, InATransactionHaveALimitOfBytesThatSparesSelect) {
+  client.call("MULTI");
+  for (int i = 0; i < 1000; ++i) client.call("COMMAND DOCS");
+  client.call("SELECT 1");
+  client.call("SET k 1");
+  const std::string reply = client.call("EXEC");
+  EXPECT_LT(reply.size(), size_t{34} << 20);
+  EXPECT_TRUE(reply.ends_with("outside of MULTI\r\n+OK\r\n+OK\r\n"));
+  EXPECT_EQ(node.replica().state().keyspace(1).size(), 1u);
+}
+
+TEST(LocalCommandsInATransaction, HaveALimitOfTime) {
+  server::ReplicaOptions options;
+  options.precise_clock_ns = [] {
+    static uint64_t now_ns = 0;
+    return now_ns += 1'000'000;
+  };
+  OneNode node(options);
+  Client client(node);
+  client.call("MULTI");
+  for (int i = 0; i < 200; ++i) client.call("PUBSUB CHANNELS");
+  EXPECT_THAT(client.call("EXEC"),
+              testing::AllOf(StartsWith("*200\r\n*0\r\n*0\r\n"), EndsWith("outside of MULTI\r\n")));
+}
+
 // The writes of the transaction would be refused, and a client that follows the redirect would
 // change the leader again.
 TEST_F(LocalCommands, ThatHandOverLeadershipAreRefusedInATransaction) {

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "server/command/connection/tracking.h"
+#include "tests/support/cpu_time.h"
 #include "tests/support/one_node.h"
 
 namespace raftkv {
@@ -58,6 +59,56 @@ class ClientTracking : public testing::TestWithParam<bool> {
   Client writer{node, client_state(1)};
   Client reader{node, client_state(2, resp::Protocol::kResp3)};
 };
+
+TEST(TrackingPrefixes, TheFirstPairThatOverlapsIsNamed) {
+  OneNode node;
+  Client client(node);
+  const auto add = [&](const std::string& prefixes) {
+    return client.call("CLIENT TRACKING ON BCAST PREFIX " + prefixes);
+  };
+  EXPECT_THAT(add("x PREFIX ac PREFIX ab PREFIX a"),
+              testing::HasSubstr("'ac' overlaps with another provided prefix 'a'"));
+  EXPECT_THAT(add("x PREFIX x"), testing::HasSubstr("'x' overlaps with another provided"));
+  EXPECT_EQ(add("a PREFIX mm PREFIX mn PREFIX z"), "+OK\r\n");
+  EXPECT_THAT(add("b PREFIX m"), testing::HasSubstr("'m' overlaps with an existing prefix 'mm'"));
+  EXPECT_THAT(add("mno"), testing::HasSubstr("'mno' overlaps with an existing prefix 'mn'"));
+  EXPECT_EQ(add("mo"), "+OK\r\n");
+}
+
+TEST(TrackingPrefixes, AreNotComparedInPairs) {
+  const auto time_of = [](int prefixes) {
+    OneNode node;
+    Client client(node);
+    return test::cpu_ms([&] {
+      for (const int first : {100'000, 200'000}) {
+        std::string command = "CLIENT TRACKING ON BCAST";
+        for (int i = 0; i < prefixes; ++i) command += " PREFIX " + std::to_string(first + i);
+        EXPECT_EQ(client.call(command), "+OK\r\n");
+      }
+    });
+  };
+  EXPECT_LT(time_of(16'000), 64 * time_of(1000));
+}
+
+TEST(TrackingBroadcast, EncodesTheKeysOnceForAllClients) {
+  struct Sink final : server::Listener {
+    resp::Protocol listens_in() const override { return resp::Protocol::kResp3; }
+    void push(std::string_view bytes) override { last = bytes; }
+    void disconnect() override {}
+    std::string last;
+  } sink;
+  const auto time_of = [&](uint64_t clients, uint64_t keys) {
+    Tracking tracking;
+    for (uint64_t id = 1; id <= clients; ++id) {
+      tracking.start(id, sink, {.broadcast = true, .no_loop = true}, nullptr, {});
+    }
+    for (uint64_t i = 0; i < keys; ++i) tracking.changed(std::to_string(i), 1 + i % 1000);
+    return test::cpu_ms([&] { tracking.broadcast(); });
+  };
+  EXPECT_LT(time_of(200, 20'000), 30 * time_of(1, 20'000));
+  time_of(2, 4);
+  EXPECT_EQ(sink.last, changed({"0", "2", "3"}));
+}
 
 TEST_P(ClientTracking, TellsThatTheReceiverOfItsMessagesHasQuit) {
   Client receiver{node, client_state(3)};
