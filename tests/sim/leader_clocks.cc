@@ -27,7 +27,8 @@ bool LeaderClocks::most_still_know(const std::vector<raft::NodeId>& voters) cons
 
 std::string LeaderClocks::after_turn(SimNode& node) {
   const raft::Term term = node.replica().consensus().leading_term();
-  if (term == 0 || term < term_) return {};
+  // A leader that does not know the time yet serves nobody.
+  if (term == 0 || term < term_ || !node.replica().consensus().clock().known()) return {};
   const uint64_t log_us = node.replica().consensus().log_now_us();
   std::string wrong;
   if (term > term_ && most_still_know(node.replica().node().membership().membership.voters)) {
