@@ -10,6 +10,7 @@
 
 #include "base/check.h"
 #include "storage/snapshot/rdb_format.h"
+#include "storage/snapshot/shift_expiry.h"
 #include "storage/snapshot/type/codec.h"
 
 namespace raftkv::storage {
@@ -131,7 +132,7 @@ void RdbEncoder::database(uint64_t number, uint64_t keys, uint64_t keys_with_exp
 void RdbEncoder::expiry(data::TimeMs expiry_ms) {
   if (expiry_ms == data::kNoExpiry) return;
   byte(rdb::kExpireTimeMs);
-  time(expiry_ms);
+  little_endian(static_cast<uint64_t>(shift_expiry(expiry_ms, -block_.unix_epoch)), 8);
 }
 
 void RdbEncoder::entry(const data::Entry& entry) {

@@ -5,6 +5,7 @@
 #include <cctype>
 
 #include "storage/snapshot/rdb_format.h"
+#include "storage/snapshot/shift_expiry.h"
 #include "storage/snapshot/type/codec.h"
 
 namespace raftkv::storage {
@@ -143,7 +144,7 @@ bool RdbReader::record(uint8_t opcode, std::optional<Item>& found) {
       return true;
     case rdb::kExpireTimeMs:
       if (!input_.integer(time, 8, "a deadline")) return false;
-      expiry_ms_ = static_cast<int64_t>(time + static_cast<uint64_t>(unix_epoch_));
+      expiry_ms_ = shift_expiry(static_cast<int64_t>(time), unix_epoch_);
       return true;
     case rdb::kIdle:
       return input_.length(ignored, "an idle time");

@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <map>
 #include <string>
 
 #include "base/wire.h"
@@ -216,8 +217,8 @@ class ClockReset : public ClusterTime, public testing::WithParamInterface<int64_
   void SetUp() override {
     begin_with_wrong_time(GetParam());
     for (const char* command :
-         {"SET gone 1 PX 100", "SET lock me PX 600000", "XGROUP CREATE s g 0 MKSTREAM",
-          "XADD s * f v", "XREADGROUP GROUP g c STREAMS s >"}) {
+         {"SET gone 1 PX 100", "SET lock me PX 600000", "SET far 1 PXAT 9223372036854775807",
+          "XGROUP CREATE s g 0 MKSTREAM", "XADD s * f v", "XREADGROUP GROUP g c STREAMS s >"}) {
       call(command);
     }
     pass_ms(200);
@@ -282,8 +283,12 @@ TEST_P(ClockReset, LeavesUnixTimesInASnapshot) {
   const auto file = *node.snapshot_files().open({.term = meta.term, .index = meta.index});
   storage::SnapshotFileSource source(*file);
   storage::RdbReader reader(source);
-  while (*reader.next() != storage::RdbReader::Item::kKey || reader.key() != "lock") continue;
-  EXPECT_EQ(reader.expiry_ms(), true_ms() + ttl_ms);
+  std::map<std::string, int64_t> expiries;
+  for (auto item = reader.next(); *item != storage::RdbReader::Item::kEnd; item = reader.next()) {
+    if (*item == storage::RdbReader::Item::kKey) expiries.emplace(reader.key(), reader.expiry_ms());
+  }
+  EXPECT_EQ(expiries.at("lock"), true_ms() + ttl_ms);
+  EXPECT_EQ(expiries.at("far"), INT64_MAX);
 }
 
 }  // namespace
