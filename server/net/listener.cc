@@ -76,6 +76,7 @@ class ClientListener::Impl {
   void accept(int status);
   bool has_room(size_t descriptors);
   void shed_one();
+  size_t not_logged_in_max(bool single_port) const;
   std::string_view refusal(bool from_loopback, size_t descriptors, bool relay_has_password);
   void welcome(std::unique_ptr<ClientConnection> made, int error, const ClientSource* source);
   void closing(ClientConnection& connection);
@@ -216,10 +217,17 @@ void ClientListener::Impl::welcome(std::unique_ptr<ClientConnection> made, int e
   state.from_loopback = from_loopback;
   clients_.emplace_hint(clients_.end(), connection.id(), std::move(made));
   connection.start(open_session_(connection, std::move(state)));
-  // This limit also keeps places free on the nodes that pass clients on. Those can't tell which of
-  // their clients have logged in.
-  const size_t limit = std::max(kNotLoggedInLimitMin, context_.options.clients_max / 2);
-  if (context_.not_logged_in.size() > limit) shed_one();
+  if (context_.not_logged_in.size() > not_logged_in_max(source != nullptr)) shed_one();
+}
+
+// Nodes that pass clients on can't tell which of them have logged in. So for the single port this
+// limit keeps a quarter of their places free, assuming that they have as many as this node.
+size_t ClientListener::Impl::not_logged_in_max(bool single_port) const {
+  const size_t clients_max = context_.options.clients_max;
+  const size_t limit = std::max(kNotLoggedInLimitMin, clients_max / 2);
+  if (!single_port) return limit;
+  const size_t places = clients_max * std::min(descriptors_, descriptors_for_) / descriptors_for_;
+  return std::min(limit, places - places / 4);
 }
 
 void ClientListener::Impl::send_off_standalone() {

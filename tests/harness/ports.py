@@ -31,13 +31,14 @@ def port_is_free(port):
 
 @functools.cache
 def _claim_range():
-    """Returns the first port of this process, and its lock. Waits while all ranges are taken. The lock is the name of
+    """Returns the first port of this process. Waits while all ranges are taken. The lock is the name of
     an abstract socket: it belongs to the network namespace, like the ports, and ends with the process."""
     lock = socket.socket(socket.AF_UNIX)
     for first in itertools.cycle(CLIENT_PORTS[::PORTS_PER_PROCESS]):
         try:
             lock.bind(f"\0raftkv-test-ports-{first}")
-            return first, lock
+            lock.detach()
+            return first
         except OSError:
             time.sleep(0.01)
 
@@ -46,7 +47,7 @@ def free_port_base(count):
     """The first of `count` consecutive client ports that are free, as are their other ports. Ports are handed out
     round-robin, so that a node that is down for a while finds its port unused."""
     global _handed_out
-    first, _ = _claim_range()
+    first = _claim_range()
     for _ in range(2 * PORTS_PER_PROCESS):
         start = _handed_out % PORTS_PER_PROCESS
         ports = range(first + start, first + start + count)

@@ -7,11 +7,12 @@ import socket
 import subprocess
 import tempfile
 import unittest
+from contextlib import suppress
 
 import redis
 
 from tests.harness.cluster import CLI, TIME_FACTOR, Cluster, ClusterTestCase, address_from_outside, main, until
-from tests.harness.wire import Connection, encode
+from tests.harness.wire import Connection, ConnectionLost, encode
 
 NOAUTH = "NOAUTH Authentication required."
 WRONGPASS = "WRONGPASS invalid username-password pair or user is disabled."
@@ -158,6 +159,21 @@ class Password(ClusterTestCase):
         refused = run()
         self.assertEqual(refused.returncode, 1)
         self.assertIn("give the password with --password_file", refused.stderr)
+
+
+class Crowd(unittest.TestCase):
+    def test_connections_that_never_log_in_do_not_fill_a_follower(self):
+        with Cluster(3, ["--maxclients=40"], password="sesame", single=True) as cluster:
+            follower = cluster.followers()[0]
+            for _ in range(45):
+                silent = socket.create_connection((follower.host, follower.single_port))
+                self.addCleanup(silent.close)
+
+            def logs_in():
+                with suppress(ConnectionLost), Connection((follower.host, follower.single_port)) as client:
+                    return client.call("AUTH", "sesame") == "OK"
+
+            until(logs_in, 5, "a client gets through, long before the others' 30 seconds are over")
 
 
 class ProtectedMode(unittest.TestCase):
