@@ -96,9 +96,8 @@ Verdict Admission::judge(const ClientState& client, Args args, size_t queued_byt
   judge_command(client, args, verdict);
   if (!verdict.error.empty()) return verdict;
   const CommandSpec& spec = *verdict.spec;
-  if (const RunningScript* script = replica_.scripts().running_script();
-      script != nullptr && holds_up(*script, spec)) {
-    verdict.error = refusal_for_now(spec, busy_error(*script));
+  if (holds_up(spec)) {
+    verdict.error = refusal_for_now(spec, busy_error(*replica_.scripts().running_script()));
     return verdict;
   }
   // RAFT.ONCE needs what the command needs that it carries.
@@ -167,12 +166,17 @@ Route Admission::route(const ClientState& client, Needs needs) const {
   return may_ask ? Route::kAskLeader : Route::kElsewhere;
 }
 
+bool Admission::busy() const {
+  const RunningScript* script = replica_.scripts().running_script();
+  const uint64_t most_us = replica_.options().busy_reply_ms * 1000;
+  return script != nullptr && most_us != 0 && replica_.monotonic_us() - script->since_us >= most_us;
+}
+
 // Whether the command must be refused because a script runs for too long. Commands that show or
 // change the state of the node are still answered, unlike in Redis, so that users can find out what
 // is wrong.
-bool Admission::holds_up(const RunningScript& script, const CommandSpec& spec) const {
-  const uint64_t most_us = replica_.options().busy_reply_ms * 1000;
-  if (most_us == 0 || replica_.monotonic_us() - script.since_us < most_us) return false;
+bool Admission::holds_up(const CommandSpec& spec) const {
+  if (!busy()) return false;
   const bool of_node = spec.local != nullptr && spec.group != std::string_view("connection");
   return !of_node && (spec.flags & kAllowBusy) == 0;
 }

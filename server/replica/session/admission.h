@@ -77,9 +77,12 @@ class Admission {
   Verdict judge_queued(const ClientState& client, Needs needs, uint16_t slot,
                        const Growth& growth) const;
 
+  // True if a script has run for longer than busy-reply-threshold.
+  bool busy() const;
+
  private:
   Route route(const ClientState& client, Needs needs) const;
-  bool holds_up(const RunningScript& script, const CommandSpec& spec) const;
+  bool holds_up(const CommandSpec& spec) const;
   bool redirects(Route route) const;
   std::string_view node_error(Route route, Needs needs) const;
   bool lacks_memory(Verdict& verdict, const PlannedWrite* write) const;

@@ -97,9 +97,10 @@ Execution Session::execute(Args args) {
   if (must_wait_for_memory(verdict)) return wait_for(Wait::kMemory);
   // A blocked client is refused only when it has something to take. It may have been woken for
   // nothing.
-  if (pop_wait_ && replica_.is_leader() && !replica_.dataset().loading()) {
-    pop_wait_->refusal = verdict.error;
-    if (!verdict.error.empty()) return run_own(*verdict.spec, args);
+  if (pop_wait_) {
+    const bool may_go_on = replica_.is_leader() && !replica_.dataset().loading();
+    pop_wait_->refusal = may_go_on ? verdict.error : "";
+    if (!pop_wait_->refusal.empty()) return run_own(*verdict.spec, args);
   }
   if (!verdict.error.empty()) {
     if (begins_http_line(args[0])) return Execution::kHangUp;
@@ -367,7 +368,7 @@ bool Session::can_resume() {
     case Wait::kMemory:
       return replica_.memory().known();
     case Wait::kApplied:
-      return watches_settled();
+      return watches_settled() || admission_.busy();
     case Wait::kScripts:
       return !replica_.batches().scripts_wait() || watches_touched();
     case Wait::kReplicated:

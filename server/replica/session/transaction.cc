@@ -362,7 +362,13 @@ Execution Session::watch(const CommandSpec& spec, Args args) {
     begin_own(spec);
     return fail(spec, "ERR WATCH inside MULTI is not allowed");
   }
-  if (begun_ == nullptr) add_watches(args.subspan(1));
+  if (begun_ == nullptr) {
+    // A script counts as a change when it runs. That must not happen to this connection's own.
+    if (issued_ != completed_ && replica_.batches().scripts_wait()) return wait_for(Wait::kDrained);
+    add_watches(args.subspan(1));
+  }
+  // WATCH is allowed while the node is BUSY, but what the script writes is not known yet.
+  if (admission_.busy()) watch_dirty_ = true;
   if (!watches_settled()) {
     begun_ = &spec;
     return wait_for(Wait::kApplied);

@@ -182,6 +182,21 @@ TEST_F(LongScripts, SendNoBlockedClientAwayBeforeItsTimeout) {
   node.settle();
 }
 
+TEST_F(LongScripts, HoldUpAWatchOnlyUntilTheNodeIsBusy) {
+  begin(kEndless);
+  EXPECT_FALSE(other.send("WATCH unrelated"));
+  for (int i = 0; i < 60; ++i) {
+    node.pass_ms(100);
+    run_turns(1);
+  }
+  EXPECT_TRUE(other.may_resume_called());
+  EXPECT_TRUE(other.send("WATCH unrelated"));
+  EXPECT_EQ(other.take(), "+OK\r\n");
+  EXPECT_TRUE(other.session().watch_broken());
+  node.replica().scripts().kill_script();
+  node.settle();
+}
+
 TEST_F(LongScripts, AreNotWaitedForWithoutEnd) {
   begin(kEndless);
   for (int i = 0; i < 60; ++i) {  // in short steps, so that the node remains the leader

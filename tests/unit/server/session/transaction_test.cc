@@ -178,6 +178,16 @@ TEST(Watch, ThatWaitsIsAnsweredWhenLeadershipIsLost) {
   EXPECT_THAT(client.call("EXEC"), testing::StartsWith("-MOVED"));
 }
 
+TEST(Watch, IsNotBrokenByAnEarlierScriptOfItsPipeline) {
+  OneNode node;
+  Client client(node);
+  ASSERT_TRUE(client.send("EVAL return(redis.call('INCR','x')) 0"));
+  EXPECT_EQ(client.call("WATCH x"), ":1\r\n+OK\r\n");
+  client.call("MULTI");
+  client.call("INCR x");
+  EXPECT_EQ(client.call("EXEC"), "*1\r\n:2\r\n");
+}
+
 TEST(Watch, OtherKeysOrReadsDoNotAbort) {
   OneNode node;
   Client client(node);
