@@ -14,10 +14,12 @@ struct Known {
 constexpr std::array kKnown = {
     Known{"NOAUTH ",
           {"password", "Give the nodes' password with --password_file, or in RAFTKV_PASSWORD."}},
-    Known{"WRONGPASS ",
-          {"password",
-           "The password that was given is not this node's. If the others take it, write it into "
-           "the node's --requirepass_file, and send the node SIGHUP (systemctl reload raftkv)."}},
+    Known{
+        "WRONGPASS ",
+        {"password",
+         "Check REDISCLI_AUTH or --password_file (or RAFTKV_PASSWORD). If other nodes accept that "
+         "password, write it into this node's --requirepass_file, and send the node SIGHUP "
+         "(systemctl reload raftkv)."}},
     Known{"DENIED ",
           {"protected",
            "This node has no password, so it answers its own machine only: ask it there, or start "

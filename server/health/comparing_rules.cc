@@ -40,8 +40,18 @@ void judge_voters(const ClusterFacts& facts, std::vector<Finding>& all) {
   const auto votes = [](const MemberFacts& member) { return member.role != MemberRole::kLearner; };
   const auto voters = static_cast<size_t>(std::ranges::count_if(facts.members, votes));
   if (facts.changing) {
+    // After a start, only a leader can tell that the last change was committed.
+    if (facts.leader == 0) return;
     all.push_back({Severity::kNote, "changing", 0, "The members are being changed.", ""});
     return;
+  }
+  if (facts.members.size() == 1 && facts.listed_nodes > 1) {
+    all.push_back(
+        {Severity::kNote, "alone", 0,
+         fmt::format("{} is the only member, although its --cluster lists {} nodes.",
+                     node_name(facts.self), facts.listed_nodes),
+         "That flag counts only at the first start. Start the other nodes with --join and "
+         "empty data directories, and run raftkv-cli members add."});
   }
   if (voters % 2 == 0 && voters != 0) {
     all.push_back({Severity::kNote, "even-voters", 0,
@@ -189,6 +199,23 @@ void judge_access(const Members& members, std::vector<Finding>& all) {
                  "Set a password (--requirepass_file)."});
 }
 
+// Nodes are usually set up alike. So one finding names all that have the same limits.
+void judge_open_files(const Members& members, std::vector<Finding>& all) {
+  std::map<std::pair<uint64_t, uint64_t>, std::vector<uint64_t>> short_of_files;
+  for (const MemberFacts* member : members) {
+    const uint64_t fit = member->told->clients_fit;
+    const uint64_t wanted = clients_max(*member->told);
+    if (fit != 0 && fit < wanted) short_of_files[{fit, wanted}].push_back(member->id);
+  }
+  for (const auto& [clients, ids] : short_of_files) {
+    all.push_back({Severity::kNote, "open-files", ids.size() == 1 ? ids[0] : 0,
+                   fmt::format("{} may open files for only {} of {} clients (maxclients).",
+                               node_names(ids), clients.first, clients.second),
+                   "Raise the limit on open files (LimitNOFILE= of a systemd unit, --ulimit "
+                   "nofile= of docker), or lower maxclients."});
+  }
+}
+
 // The smallest limit of all members counts, because all must hold what the leader accepts.
 void judge_memory(const ClusterFacts& facts, const Members& members, std::vector<Finding>& all) {
   uint64_t used = 0;
@@ -250,9 +277,8 @@ void judge_cluster_time(const ClusterFacts& facts, const Members& members,
                  fmt::format("The cluster's time is {:.0f} s {} the voters' clocks: EXPIREAT and "
                              "new stream IDs are off by that much.",
                              off_s, sign > 0 ? "ahead of" : "behind"),
-                 fmt::format("If these clocks are right, send RAFT.RESETCLOCK CONFIRM to the "
-                             "leader. Otherwise the time catches up within {:.0f} s.",
-                             10 * off_s)});
+                 "If these clocks are right, send RAFT.RESETCLOCK CONFIRM to the leader. If they "
+                 "are wrong, set them (timedatectl)."});
 }
 
 void compare_members(const ClusterFacts& facts, std::vector<Finding>& all) {
@@ -265,6 +291,7 @@ void compare_members(const ClusterFacts& facts, std::vector<Finding>& all) {
   judge_proxies(facts, members, all);
   judge_memory(facts, members, all);
   judge_access(members, all);
+  judge_open_files(members, all);
   compare_clocks(members, all);
   judge_cluster_time(facts, members, all);
   compare_settings(members, all);
@@ -291,6 +318,10 @@ std::string duration_text(uint64_t us) {
   if (seconds < 7200) return fmt::format("{} min", seconds / 60);
   if (seconds < 172'800) return fmt::format("{} h", seconds / 3600);
   return fmt::format("{} days", seconds / 86'400);
+}
+
+std::string silence_text(uint64_t us) {
+  return us < 1'000'000 ? "not answered" : "not answered for " + duration_text(us);
 }
 
 }  // namespace raftkv::server

@@ -73,25 +73,51 @@ std::string silence(const std::vector<const MemberFacts*>& silent) {
   uint64_t shortest_us = UINT64_MAX;
   for (const MemberFacts* member : silent) shortest_us = std::min(shortest_us, member->silent_us);
   const std::string error = silent.size() == 1 ? silent[0]->last_error : "";
-  return fmt::format("{} {} not answered for {}{}", names(silent),
-                     silent.size() == 1 ? "has" : "have", duration_text(shortest_us),
-                     error.empty() ? "" : fmt::format(" ({})", error));
+  return fmt::format("{} {} {}{}", names(silent), silent.size() == 1 ? "has" : "have",
+                     silence_text(shortest_us), error.empty() ? "" : fmt::format(" ({})", error));
+}
+
+std::string no_service(const ClusterFacts& facts) {
+  return fmt::format("Nothing can be read or written through {}.", node_name(facts.self));
+}
+
+// Without a quorum no member can be replaced, so the usual advice for a lost directory fails.
+// `voters`: those that do not answer. Nothing if none of them has lost its data.
+std::optional<Finding> lost_data(const ClusterFacts& facts, const Quorum& quorum,
+                                 const std::vector<const MemberFacts*>& voters) {
+  std::vector<const MemberFacts*> lost;
+  std::vector<const MemberFacts*> silent;
+  for (const MemberFacts* voter : voters) (has_lost_data(*voter) ? lost : silent).push_back(voter);
+  if (lost.empty()) return std::nullopt;
+  const bool one = lost.size() == 1;
+  return Finding{
+      Severity::kError, "lost-data", 0,
+      fmt::format("No majority: {} {}{}. {}", names(lost),
+                  one ? "has lost its data directory" : "have lost their data directories",
+                  silent.empty() ? "" : ", and " + silence(silent), no_service(facts)),
+      fmt::format(
+          "{}If the original directory of {}{} still exists, start the node with it. Only if "
+          "a majority is permanently lost: raftkv-server --force_new_cluster on {}, which "
+          "can lose acknowledged writes (docs/operations.md).",
+          silent.empty() ? "" : fmt::format("Start {}. ", names(silent)), one ? "" : "one of ",
+          names(lost), quorum.answering == 1 ? node_name(facts.self) : "one remaining node")};
 }
 
 Finding no_majority(const ClusterFacts& facts, const Quorum& quorum) {
-  const std::string effect =
-      fmt::format("Nothing can be read or written through {}.", node_name(facts.self));
+  const std::string effect = no_service(facts);
   const size_t missing = quorum.majority() - quorum.answering;
   std::vector<const MemberFacts*> voters = quorum.silent;
   std::erase_if(voters, [](const MemberFacts* m) { return m->role == MemberRole::kLearner; });
   // A voter that runs has to be repaired. A forced new cluster beside it would split the data.
   for (const MemberFacts* voter : voters) {
+    if (has_lost_data(*voter) || waiting_replacement(facts, *voter)) continue;
     if (auto cause = known_cause(*voter)) {
       cause->severity = Severity::kError;
       cause->what = fmt::format("No majority: {} {}", cause->what, effect);
       return *cause;
     }
   }
+  if (auto lost = lost_data(facts, quorum, voters)) return *lost;
   const std::string who = missing == voters.size()
                               ? names(voters)
                               : fmt::format("{} of {}", count(missing, false), names(voters));
@@ -212,7 +238,9 @@ std::string standing(const ClusterFacts& facts, const Quorum& quorum, size_t spa
 std::vector<Finding> missing_members(const ClusterFacts& facts, const Quorum& quorum) {
   std::vector<Finding> found;
   for (const MemberFacts* member : quorum.silent) {
-    found.push_back(known_cause(*member).value_or(silent_member(facts, *member)));
+    auto cause = waiting_replacement(facts, *member);
+    if (!cause) cause = known_cause(*member);
+    found.push_back(cause.value_or(silent_member(facts, *member)));
   }
   std::ranges::stable_sort(found, {}, [&facts](const Finding& one) {
     return std::pair(one.rule == "silent", votes(facts, one.node));
@@ -229,15 +257,23 @@ std::optional<Finding> outage(const ClusterFacts& facts, const Quorum& quorum,
   return std::nullopt;
 }
 
+Finding unfounded(const ClusterFacts& facts) {
+  std::vector<uint64_t> down;
+  for (const MemberFacts& member : facts.members) {
+    if (is_down(member)) down.push_back(member.id);
+  }
+  return {
+      Severity::kError, "founding", facts.self,
+      fmt::format("{} has no cluster yet: it waits for {}.", node_name(facts.self),
+                  facts.awaited_founders),
+      fmt::format("{}A new cluster needs all nodes in --cluster to run, with the same list. If "
+                  "the cluster exists already, use --join and raftkv-cli members add or replace.",
+                  down.empty() ? "" : fmt::format("Start {}. ", node_names(down)))};
+}
+
 // Nothing if this node belongs to the cluster.
 std::optional<Finding> outside_of_cluster(const ClusterFacts& facts) {
-  if (!facts.awaited_founders.empty()) {
-    return Finding{Severity::kError, "founding", facts.self,
-                   fmt::format("{} has no cluster yet: it waits for {}.", node_name(facts.self),
-                               facts.awaited_founders),
-                   "A new cluster needs all nodes in --cluster to run, with the same list. If the "
-                   "cluster exists already, use --join and raftkv-cli members add or replace."};
-  }
+  if (!facts.awaited_founders.empty()) return unfounded(facts);
   if (facts.belonging == MembershipState::kWaiting) {
     return Finding{Severity::kWarning, "waiting", facts.self,
                    fmt::format("{} waits to be added to a cluster.", node_name(facts.self)),

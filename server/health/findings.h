@@ -18,8 +18,9 @@ struct MemberFacts {
   uint64_t id = 0;
   MemberRole role = MemberRole::kVoter;
   std::string address{};  // for clients
+  std::string peer_address{};
   bool answers = true;
-  uint64_t silent_us = 0;            // since it was heard last
+  uint64_t silent_us = 0;            // since it was heard last, or else was added
   std::string last_error{};          // why there is no connection to it
   std::optional<uint64_t> behind{};  // entries, as the leader knows it
   uint64_t behind_s = 0;             // for how long it has lacked the first of these
@@ -38,7 +39,8 @@ struct ClusterFacts {
   uint64_t now_s = 0;                  // Unix time
   int64_t clock_skew_us = 0;           // how far the cluster's time is ahead of this node's clock
   std::vector<MemberFacts> members{};  // by id, this node included
-  std::string awaited_founders{};      // ProcessFacts::awaited_founders
+  size_t listed_nodes = 0;         // in this node's --cluster; known only if it is the sole member
+  std::string awaited_founders{};  // ProcessFacts::awaited_founders
 };
 
 // The most severe finding comes first, and there is always at least one. The first says whether all

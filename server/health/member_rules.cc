@@ -77,20 +77,10 @@ void judge_process(const std::string& who, const NodeFacts& told, uint64_t id,
                      who, human_bytes(told.resident_bytes), human_bytes(told.usable_bytes)),
          "Give the machine more memory, or delete data and lower maxmemory."});
   }
-  const auto most = told.settings.find("maxclients");
-  const uint64_t clients_max =
-      most == told.settings.end() ? 0 : std::strtoull(most->second.c_str(), nullptr, 10);
-  if (told.clients_fit != 0 && told.clients_fit < clients_max) {
-    all.push_back({Severity::kNote, "open-files", id,
-                   fmt::format("{} may open files for {} of its {} clients (maxclients).", who,
-                               told.clients_fit, clients_max),
-                   "Raise the limit on open files (LimitNOFILE= of a systemd unit, --ulimit "
-                   "nofile= of docker), or lower maxclients."});
-  }
-  if (nearly(told.clients, clients_max)) {
+  if (nearly(told.clients, clients_max(told))) {
     all.push_back(
         {Severity::kWarning, "clients", id,
-         fmt::format("{} has {} connections of at most {}.", who, told.clients, clients_max),
+         fmt::format("{} has {} connections of at most {}.", who, told.clients, clients_max(told)),
          "Look for clients that do not close theirs (CLIENT LIST), or raise maxclients."});
   }
 }
@@ -103,6 +93,11 @@ std::string distance_text(const MemberFacts& member) {
 }
 
 }  // namespace
+
+uint64_t clients_max(const NodeFacts& told) {
+  const auto most = told.settings.find("maxclients");
+  return most == told.settings.end() ? 0 : std::strtoull(most->second.c_str(), nullptr, 10);
+}
 
 void judge_member(const ClusterFacts& facts, const MemberFacts& member, std::vector<Finding>& all) {
   if (!member.answers) return;

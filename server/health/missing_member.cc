@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <cctype>
+#include <charconv>
 
 #include "server/health/rules.h"
 
@@ -33,9 +34,15 @@ std::optional<Finding> failed_handshake(const MemberFacts& member) {
                  std::move(advice)};
 }
 
-// A machine refuses connections to a port on which no process listens.
-bool is_down(const MemberFacts& member) {
-  return member.last_error == "connection refused";
+// The id of another node that answers at the member's address; 0 if there is none.
+uint64_t node_in_place_of(const MemberFacts& member) {
+  constexpr std::string_view kRefusal = "it refuses us: this is node ";
+  const std::string& error = member.last_error;
+  uint64_t id = 0;
+  if (error.starts_with(kRefusal)) {
+    std::from_chars(error.data() + kRefusal.size(), error.data() + error.size(), id);
+  }
+  return id;
 }
 
 std::string advice_on_silence(const ClusterFacts& facts, const MemberFacts& member) {
@@ -59,6 +66,26 @@ std::string advice_on_silence(const ClusterFacts& facts, const MemberFacts& memb
 
 }  // namespace
 
+// A machine refuses connections to a port on which no process listens.
+bool is_down(const MemberFacts& member) {
+  return member.last_error == "connection refused";
+}
+
+bool has_lost_data(const MemberFacts& member) {
+  return member.last_error.contains(fmt::format("node {} is not the one that it was", member.id));
+}
+
+std::optional<Finding> waiting_replacement(const ClusterFacts& facts, const MemberFacts& member) {
+  const uint64_t id = node_in_place_of(member);
+  if (id == 0 || std::ranges::count(facts.members, id, &MemberFacts::id) != 0) return std::nullopt;
+  return Finding{
+      Severity::kWarning, "replacement", member.id,
+      fmt::format("{} waits at the address of {}.", node_name(id), node_name(member.id)),
+      fmt::format("To finish the replacement: raftkv-cli members replace --id {} --new-id {} "
+                  "--client {} --peer {}",
+                  member.id, id, member.address, member.peer_address)};
+}
+
 std::optional<Finding> hanging_disk(const MemberFacts& member) {
   if (!member.told || member.silent_us >= kHeardUs) return std::nullopt;
   // A full disk finishes no write either, and has its own finding.
@@ -81,7 +108,7 @@ Finding silent_member(const ClusterFacts& facts, const MemberFacts& member) {
   const std::string error = member.last_error.empty() ? "" : " (" + member.last_error + ")";
   const std::string what = member.silent_us < kHeardUs && !is_down(member)
                                ? "does not answer the leader"
-                               : "has not answered for " + duration_text(member.silent_us);
+                               : "has " + silence_text(member.silent_us);
   return {Severity::kWarning, "silent", member.id, fmt::format("{} {}{}.", who, what, error),
           advice_on_silence(facts, member)};
 }

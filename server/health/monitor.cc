@@ -61,6 +61,12 @@ uint64_t number_in(const std::vector<Setting>& settings, std::string_view name) 
   return found == settings.end() ? 0 : std::strtoull(found->value.c_str(), nullptr, 10);
 }
 
+size_t nodes_in_cluster_flag(const std::vector<Setting>& settings) {
+  const auto found = std::ranges::find(settings, "cluster", &Setting::name);
+  if (found == settings.end() || found->value.empty()) return 0;
+  return static_cast<size_t>(std::ranges::count(found->value, ',')) + 1;
+}
+
 // The time within which 99 of 100 syncs were done, of those that came since `before`. Bucket i
 // holds those shorter than 100 us * 2^i, and within a bucket they are taken to be spread evenly.
 uint64_t sync_p99(const std::vector<uint64_t>& counts, const std::vector<uint64_t>& before) {
@@ -90,6 +96,7 @@ Monitor::Monitor(Host& host, const ProcessFacts& process, std::string http, Send
     : host_(host), process_(process), http_(std::move(http)), send_(std::move(send)) {}
 
 void Monitor::tick(uint64_t now_us) {
+  note_members(now_us_ == 0 ? host_.started_monotonic_us() : now_us);
   if (now_us_ == 0) led_us_ = disk_progress_us_ = now_us;
   now_us_ = now_us;
   look_for_leader();
@@ -170,6 +177,11 @@ NodeFacts Monitor::measure() {
   replies_ = process_.replies;
   syncs_ = disk.sync_histogram;
   return facts;
+}
+
+void Monitor::note_members(uint64_t since_us) {
+  std::erase_if(member_since_us_, [this](const auto& one) { return !is_member(one.first); });
+  for (const Member& member : host_.members()) member_since_us_.try_emplace(member.id, since_us);
 }
 
 void Monitor::note_followers() {
@@ -299,8 +311,10 @@ uint64_t Monitor::behind_s(uint64_t applied) const {
 }
 
 MemberFacts Monitor::member_facts(const Member& member, const raft::Status& status) const {
-  MemberFacts facts{
-      .id = member.id, .role = member.role, .address = client_endpoint(member).to_string()};
+  MemberFacts facts{.id = member.id,
+                    .role = member.role,
+                    .address = client_endpoint(member).to_string(),
+                    .peer_address = peer_endpoint(member).to_string()};
   bool heard_by_leader = true;  // as far as this node knows
   if (const NodeFacts* leader = facts_of(status.leader)) {
     const auto known = std::ranges::find(leader->followers, member.id, &NodeFacts::Follower::id);
@@ -321,9 +335,10 @@ MemberFacts Monitor::member_facts(const Member& member, const raft::Status& stat
   }
   const uint64_t now = std::max(now_us_, host_.monotonic_us());
   const auto heard = heard_.find(member.id);
-  // A member that was never heard counts as silent since this node started.
-  const uint64_t last_us =
-      heard == heard_.end() ? host_.started_monotonic_us() : heard->second.at_us;
+  // A member that was never heard counts as silent since it was added, or this node started.
+  const auto since = member_since_us_.find(member.id);
+  const uint64_t added_us = since == member_since_us_.end() ? now : since->second;
+  const uint64_t last_us = heard == heard_.end() ? added_us : heard->second.at_us;
   facts.silent_us = now - std::min(now, last_us);
   if (heard != heard_.end()) {
     facts.told = heard->second.facts;
@@ -362,6 +377,7 @@ ClusterFacts Monitor::cluster() const {
                      .data_undecided = host_.digest_status().undecided,
                      .now_s = host_.wall_us() / 1'000'000,
                      .clock_skew_us = host_.clock_skew_us()};
+  if (host_.members().size() == 1) facts.listed_nodes = nodes_in_cluster_flag(host_.settings());
   facts.awaited_founders = process_.awaited_founders;
   for (const Member& member : host_.members()) {
     facts.members.push_back(member_facts(member, status));

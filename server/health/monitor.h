@@ -46,6 +46,7 @@ class Monitor {
   };
 
   NodeFacts measure();
+  void note_members(uint64_t since_us);
   void note_followers();
   void note_unheard();
   void note_disk_wait();
@@ -69,6 +70,8 @@ class Monitor {
   History history_;
   NodeFacts own_;
   std::map<uint64_t, Heard> heard_;
+  // By member: since when this node knows that it is one.
+  std::map<uint64_t, uint64_t> member_since_us_;
   // By member: since when the leader hears the member, and this node does not.
   std::map<uint64_t, uint64_t> missed_since_us_;
   uint64_t second_ = 0;  // the last one that was measured

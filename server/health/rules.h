@@ -19,8 +19,17 @@ void compare_members(const ClusterFacts& facts, std::vector<Finding>& all);
 std::optional<Finding> hanging_disk(const MemberFacts& member);
 // Why a member does not answer; nothing if this node can't tell.
 std::optional<Finding> known_cause(const MemberFacts& member);
+// Nothing unless a node that is no member runs at this member's address.
+std::optional<Finding> waiting_replacement(const ClusterFacts& facts, const MemberFacts& member);
+// No process listens at the member's peer address.
+bool is_down(const MemberFacts& member);
+// The member runs with an empty or foreign data directory, so it is refused.
+bool has_lost_data(const MemberFacts& member);
 // For a member that does not answer, without a known cause.
 Finding silent_member(const ClusterFacts& facts, const MemberFacts& member);
+
+// Its setting maxclients; 0 if that is not known.
+uint64_t clients_max(const NodeFacts& told);
 
 // "n3"
 std::string node_name(uint64_t id);
@@ -28,5 +37,7 @@ std::string node_name(uint64_t id);
 std::string node_names(const std::vector<uint64_t>& ids);
 // "12 s", "5 min", "3 h", "4 days"
 std::string duration_text(uint64_t us);
+// "not answered for 12 s". Less than a second is left out.
+std::string silence_text(uint64_t us);
 
 }  // namespace raftkv::server

@@ -232,8 +232,8 @@ class UpdateCommand : public ChangeCommand {
   std::string conclusion(const MembersView&, double seconds) const override {
     return fmt::format(
         "node {} is known at its new addresses ({:.1f} s).\nNext: unless it runs there, stop it, "
-        "and "
-        "start it with --listen and --peer_listen.\n",
+        "change its own addresses in its settings (--cluster or --listen, --single_listen, "
+        "--http_listen), and start it.\n",
         id_, seconds);
   }
 

@@ -6,6 +6,7 @@
 
 #include "client/cli/commands.h"
 #include "client/cli/refusal.h"
+#include "client/cli/status/diagnosis.h"
 #include "client/cli/status/node_status.h"
 #include "client/cli/status/watch.h"
 #include "client/cli/text_table.h"
@@ -51,11 +52,12 @@ std::string summary(const ClusterStatus& status) {
     if (refusal != nullptr) {
       return fmt::format("{}.\n{}: {}\n", text, node.address.to_string(), refusal->advice);
     }
-    // A quorum does not help then.
-    const auto founding = std::ranges::find(node.findings, "founding", &Finding::rule);
-    if (founding != node.findings.end()) {
-      return fmt::format("{}.\n{}\n{}\n", text, founding->what, founding->advice);
-    }
+  }
+  const Diagnosis diagnosis = diagnose(status).value_or(Diagnosis{});
+  for (const Finding& finding : diagnosis.findings) {
+    // It does not help then that a majority is up.
+    if (finding.rule != "founding" && finding.rule != "lost-data") continue;
+    return fmt::format("{}.\n{}\n{}\n", text, finding.what, finding.advice);
   }
   text += status.up > status.members / 2
               ? ": an election may be running, ask again"

@@ -1,9 +1,11 @@
 #include "client/cli/status/diagnosis.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <array>
+#include <map>
 #include <string_view>
 
 #include "client/cli/refusal.h"
@@ -61,8 +63,8 @@ std::optional<Finding> cut_off(const NodeStatus& node, const MembersView& view) 
 }
 
 // The rules that explain why a node is missing. The later one knows more.
-constexpr std::array<std::string_view, 6> kCauses = {"silent", "cut-off",    "hangs",
-                                                     "paused", "disk-hangs", "refused"};
+constexpr std::array<std::string_view, 7> kCauses = {
+    "silent", "cut-off", "hangs", "paused", "disk-hangs", "refused", "replacement"};
 
 // Its place in kCauses; -1 if it is not there.
 ptrdiff_t insight(const Finding& finding) {
@@ -90,7 +92,34 @@ void recognize_partition(const ClusterStatus& status, std::vector<Finding>& all)
   majority->what = fmt::format("{} of {} voters run, but they are cut off from each other. {}",
                                status.up, status.members, majority->what);
   majority->advice =
-      "Fix the network or the firewall: the nodes must reach each other's peer ports.";
+      "Fix the network or the firewall: the nodes must reach each other's peer ports. If their "
+      "addresses have changed, give each node a --cluster with the new ones.";
+}
+
+// A node outside of the cluster does not know what the members know, so its advice may be wrong.
+void drop_symptom(std::vector<Finding>& all, std::string_view cause, std::string_view symptom) {
+  if (std::ranges::find(all, cause, &Finding::rule) == all.end()) return;
+  std::erase_if(all, [symptom](const Finding& one) { return one.rule == symptom; });
+}
+
+// Founders that wait for the same nodes share one finding.
+void merge_founders(std::vector<Finding>& all) {
+  const auto awaited = [](const Finding& one) {
+    const size_t at = one.rule == "founding" ? one.what.find("waits for ") : std::string::npos;
+    return at == std::string::npos ? "" : one.what.substr(at);
+  };
+  std::map<std::string, std::vector<uint64_t>> founders;  // by what they wait for
+  for (const Finding& one : all) founders[awaited(one)].push_back(one.node);
+  for (auto& [text, ids] : founders) {
+    if (text.empty() || ids.size() < 2) continue;
+    std::ranges::sort(ids);
+    Finding merged = *std::ranges::find(all, text, awaited);
+    std::erase_if(all, [&](const Finding& one) { return awaited(one) == text; });
+    merged.node = 0;
+    merged.what = fmt::format("n{} and n{} have no cluster yet: each {}",
+                              fmt::join(ids.begin(), ids.end() - 1, ", n"), ids.back(), text);
+    all.push_back(std::move(merged));
+  }
 }
 
 }  // namespace
@@ -127,6 +156,9 @@ std::optional<Diagnosis> diagnose(const ClusterStatus& status) {
       if (finding.node != 0 && finding.node == node.id) add(all, finding);
     }
   }
+  drop_symptom(all, "lost-data", "founding");
+  drop_symptom(all, "replacement", "waiting");
+  merge_founders(all);
   std::ranges::stable_sort(all, {}, gravity);
   Diagnosis diagnosis;
   const auto first =

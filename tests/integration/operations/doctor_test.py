@@ -14,6 +14,7 @@ import subprocess
 import unittest
 
 from tests.harness.cluster import CLI, ONE_LEADER, TIME_FACTOR, Cluster, die_with_parent, main, until
+from tests.integration.cluster.founding_test import Unstarted, start
 from tests.integration.storage.disk_full_test import SmallDisks, fill
 
 # All nodes of a test run on one machine, whose disk may be slow.
@@ -121,6 +122,43 @@ class Doctor(unittest.TestCase):
             cause, advice = self.await_finding(other, "refused", wiped.id).splitlines()
             self.assertIn("its data directory was replaced", cause)
             self.assertIn(f"members replace --id {wiped.id}", advice)
+
+    def test_two_empty_directories_cannot_be_replaced(self):
+        with Cluster(nodes=3) as cluster:
+            survivor = cluster.wait_leader()
+            wiped = cluster.followers()
+            self.await_peace(survivor)
+            for node in wiped:
+                node.kill()
+                shutil.rmtree(node.data_dir)
+            for node in wiped:
+                node.start()
+            said = self.await_finding(survivor, "lost-data", words="have lost their data directories")
+            self.assertIn(f"--force_new_cluster on n{survivor.id}", said)
+            self.assertNotIn("members replace", said)
+            self.assertIn("lost their data directories", cluster.run_cli("status").stdout)
+
+    def test_a_new_node_at_the_address_of_a_lost_one_is_to_replace_it(self):
+        with Cluster(nodes=3) as cluster:
+            lost, other = cluster.followers()
+            lost.kill()
+            cluster.new_node(4, lost.port)
+            said = self.await_finding(other, "replacement", lost.id, f"n4 waits at the address of n{lost.id}")
+            command = said.partition("raftkv-cli ")[2].split()
+            result = cluster.run_cli(*command)
+            self.assertEqual(result.returncode, 0, result.stderr)
+            self.await_peace(other)
+
+    def test_nodes_that_were_first_started_alone_are_separate_clusters(self):
+        with Unstarted(2) as cluster:
+            for node in cluster.nodes:
+                start(cluster, [node], [node])
+                until(lambda node=node: node.call("SET", "k", "v") == "OK", 20, "it has founded a cluster")
+                node.terminate()
+            start(cluster, cluster.nodes, cluster.nodes)
+            for node in cluster.nodes:
+                self.await_finding(node, "alone", words="although its --cluster lists 2 nodes")
+            self.assertIn("have founded separate clusters", cluster.run_cli("doctor").stdout)
 
     def test_a_leader_whose_disk_hangs_is_neither_down_nor_cut_off(self):
         with Cluster(nodes=3) as cluster:

@@ -135,11 +135,24 @@ TEST_F(DiagnosisTest, NobodyIsToldToForceANewClusterWhileAMajorityRuns) {
   summarize(status);
   EXPECT_THAT(diagnose(status)->findings.at(0).what, StartsWith("3 of 3 voters run, but"));
   EXPECT_THAT(diagnose(status)->findings.at(0).advice, Not(HasSubstr("force")));
+  EXPECT_THAT(diagnose(status)->findings.at(0).advice, HasSubstr("--cluster with the new ones"));
   lose(2, "Connection refused");
   lose(3, "Connection refused");
   seen(2).active = seen(3).active = false;
   summarize(status);
   EXPECT_EQ(diagnose(status)->findings, node(1).findings);
+}
+
+TEST_F(DiagnosisTest, FoundersThatWaitForTheSameNodeShareAFinding) {
+  lose(3, "Connection refused");
+  seen(3).active.reset();
+  node(1).findings = {{"error", "founding", 1, "n1 has no cluster yet: it waits for n3.", "Do."}};
+  node(2).findings = {{"error", "founding", 2, "n2 has no cluster yet: it waits for n3.", "Do."}};
+  EXPECT_THAT(diagnose(status)->findings,
+              ElementsAre(Finding{"error", "founding", 0,
+                                  "n1 and n2 have no cluster yet: each waits for n3.", "Do."}));
+  node(2).findings[0].what = "n2 has no cluster yet: it waits for n1 and n3.";
+  EXPECT_THAT(rules(), ElementsAre("founding", "founding"));
 }
 
 TEST_F(DiagnosisTest, AnotherPasswordAndAWrongAddressAreNamed) {
@@ -158,6 +171,8 @@ TEST_F(DiagnosisTest, TheAdviceFollowsTheReasonOfARefusal) {
   EXPECT_THAT(advice("ERR max number of clients reached"), HasSubstr("raise maxclients"));
   EXPECT_THAT(advice("DENIED Redis is running in protected mode"), HasSubstr("no password"));
   EXPECT_THAT(advice("WRONGPASS invalid username-password pair"), HasSubstr("SIGHUP"));
+  EXPECT_THAT(advice("WRONGPASS invalid username-password pair"),
+              StartsWith("Check REDISCLI_AUTH"));
   EXPECT_THAT(advice("not the Redis protocol: Protocol error, got \"\\x15\" as reply type byte"),
               HasSubstr("TLS"));
   EXPECT_THAT(advice("no answer in time"), HasSubstr("stopped"));

@@ -9,6 +9,7 @@ namespace {
 using testing::ElementsAre;
 using testing::Field;
 using testing::HasSubstr;
+using testing::Not;
 using testing::SizeIs;
 using testing::StartsWith;
 
@@ -226,6 +227,61 @@ TEST(Findings, AFailedHandshakeHasItsOwnAdvice) {
   EXPECT_EQ(first(facts).advice, "Give both the same.");
 }
 
+TEST(Findings, WithoutAMajorityALostDirectoryCannotBeReplaced) {
+  ClusterFacts facts = cluster_of(3);
+  facts.leader = 0;
+  silence(facts, {2, 3});
+  facts.members[1].last_error = "it refuses us: node 2 is not the one that it was. Replace it";
+  EXPECT_THAT(first(facts).what, StartsWith("No majority: n2 has lost its data directory, and n3 "
+                                            "has not answered for 12 s."));
+  EXPECT_THAT(first(facts).advice, StartsWith("Start n3. If the original directory of n2"));
+  facts.members[2].last_error = "it refuses us: node 3 is not the one that it was. Replace it";
+  EXPECT_THAT(first(facts).what,
+              StartsWith("No majority: n2 and n3 have lost their data directories."));
+  EXPECT_THAT(first(facts).advice, HasSubstr("--force_new_cluster on n1"));
+  facts.members[2].last_error = "it refuses us: another secret; give both the same";
+  EXPECT_EQ(first(facts).advice, "Give both the same.") << "that brings the majority back";
+}
+
+TEST(Findings, ANewNodeAtTheAddressOfAMemberIsToReplaceIt) {
+  ClusterFacts facts = cluster_of(3);
+  silence(facts, {3});
+  facts.members[2].address = "c:7001";
+  facts.members[2].peer_address = "c:17001";
+  facts.members[2].last_error = "it refuses us: this is node 4, not node 3: mixed up";
+  EXPECT_THAT(first(facts).what, StartsWith("n4 waits at the address of n3. n1 leads"));
+  EXPECT_THAT(first(facts).advice,
+              HasSubstr("members replace --id 3 --new-id 4 --client c:7001 --peer c:17001"));
+  silence(facts, {2});
+  EXPECT_EQ(first(facts).rule, "majority") << "a replacement needs a quorum";
+  facts.members[1].answers = true;
+  facts.members[2].last_error = "it refuses us: this is node 2, not node 3: mixed up";
+  EXPECT_EQ(first(facts).rule, "refused") << "n2 is a member";
+}
+
+TEST(Findings, ASilenceOfLessThanASecondHasNoDuration) {
+  ClusterFacts facts = cluster_of(3);
+  silence(facts, {3}, 0);
+  facts.members[2].last_error = "connection refused";
+  EXPECT_THAT(first(facts).what, StartsWith("n3 has not answered (connection refused)."));
+}
+
+TEST(Findings, OnlyWithALeaderTheMembersAreBeingChanged) {
+  ClusterFacts facts = cluster_of(3);
+  facts.changing = true;
+  EXPECT_EQ(findings(facts).back().rule, "changing");
+  facts.leader = 0;
+  EXPECT_THAT(findings(facts), ElementsAre(Field(&Finding::rule, "leader")));
+}
+
+TEST(Findings, AFounderSaysWhichNodeToStart) {
+  ClusterFacts facts = cluster_of(3);
+  facts.awaited_founders = "n3";
+  EXPECT_THAT(first(facts).advice, Not(HasSubstr("Start n")));
+  facts.members[2].last_error = "connection refused";
+  EXPECT_THAT(first(facts).advice, StartsWith("Start n3. "));
+}
+
 TEST(Findings, ANodeThatLoadsIsNotElecting) {
   ClusterFacts facts = cluster_of(1);
   facts.leader = 0;
@@ -324,6 +380,7 @@ TEST_F(FindingsOfThree, TheClustersTimeIsWrongIfAQuorumOfClocksSaysSo) {
   EXPECT_THAT(only().what,
               testing::StartsWith("The cluster's time is 60 s ahead of the voters' clocks"));
   EXPECT_THAT(only().advice, HasSubstr("RAFT.RESETCLOCK CONFIRM"));
+  EXPECT_THAT(only().advice, HasSubstr("If they are wrong, set them"));
   facts.members[1].clock_us = facts.members[2].clock_us = 60'000'000;
   EXPECT_EQ(only().what, "The clock of n1 is 60.0 s behind that of n2.");
 }
@@ -398,6 +455,15 @@ TEST_F(FindingsOfThree, NodesThatAreOpenToTheirNetworkAreToldInOneSentence) {
   for (uint64_t id = 1; id <= 3; ++id) told(id).open_to_network = true;
   EXPECT_THAT(only().what, HasSubstr("n1, n2 and n3 let everybody in their network read"));
   EXPECT_EQ(only().severity, Severity::kWarning);
+}
+
+TEST_F(FindingsOfThree, NodesWithTheSameLimitOnOpenFilesShareANote) {
+  for (uint64_t id = 1; id <= 3; ++id) {
+    told(id).clients_fit = 768;
+    told(id).settings["maxclients"] = "10000";
+  }
+  EXPECT_EQ(only().what,
+            "n1, n2 and n3 may open files for only 768 of 10000 clients (maxclients).");
 }
 
 TEST_F(FindingsOfThree, EachTroubleOfANodeHasARule) {

@@ -93,6 +93,16 @@ TEST_F(MonitorTest, WhoSaysNothingIsSilent) {
   EXPECT_TRUE(monitor.cluster().members[1].answers) << "this node hears it as its leader";
 }
 
+TEST_F(MonitorTest, ANewMemberIsSilentOnlySinceItWasAdded) {
+  pass(kSecond);
+  pass(40 * kSecond);
+  host.members_field.push_back(host.members_field.back());
+  host.members_field.back().id = 4;
+  pass(kSecond);
+  pass(6 * kSecond);
+  EXPECT_EQ(monitor.cluster().members.back().silent_us, 6 * kSecond);
+}
+
 TEST_F(MonitorTest, KnowsForHowLongItsDiskHasFinishedNoWrite) {
   host.status_field.durable = host.status_field.last = 10;
   for (int i = 0; i < 3; ++i) pass(kSecond);
