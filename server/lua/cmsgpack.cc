@@ -32,9 +32,12 @@ class Packer {
         return add_byte(lua_toboolean(lua_, -1) != 0 ? 0xC3 : 0xC2);
       case LUA_TNUMBER:
         return add_number(lua_tonumber(lua_, -1));
-      case LUA_TTABLE:
-        if (level == kLevelsMax || !lua_checkstack(lua_, 4)) return add_byte(0xC0);
-        return add_table(level);
+      case LUA_TTABLE: {
+        if (level == kLevelsMax || !lua_checkstack(lua_, 6)) return add_byte(0xC0);
+        const int pinned = pin_pairs(lua_);
+        add_table(level);
+        return lua_pop(lua_, pinned);
+      }
       default:
         return add_byte(0xC0);
     }

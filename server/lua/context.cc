@@ -158,6 +158,19 @@ bool next_pair(lua_State* lua) {
   return false;
 }
 
+int pin_pairs(lua_State* lua) {
+  if (luaL_getmetafield(lua, -1, "__mode") == 0) return 0;
+  lua_pop(lua, 1);
+  lua_newtable(lua);
+  lua_pushvalue(lua, -2);
+  for (lua_pushnil(lua); next_pair(lua);) {
+    lua_pushvalue(lua, -2);
+    lua_insert(lua, -2);
+    lua_rawset(lua, -5);
+  }
+  return 2;
+}
+
 void push_string(lua_State* lua, std::string_view text) {
   context_of(lua).make_room(lua, text.size());
   lua_pushlstring(lua, text.data(), text.size());

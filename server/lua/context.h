@@ -141,6 +141,10 @@ inline void spend_on_lookup(lua_State* lua) {
 }
 // As lua_next() for the table below the key, but its time is counted.
 bool next_pair(lua_State* lua);
+// Call this before the pairs of the table at the top are counted and then visited: the collector
+// may clear those of a weak table in between. For such a table, pushes a copy that keeps its pairs
+// alive, and then the table again. Returns how many values it has pushed. Needs 6 free places.
+int pin_pairs(lua_State* lua);
 
 // Collects garbage first, if memory is short.
 void push_string(lua_State* lua, std::string_view text);

@@ -224,6 +224,7 @@ class ValueWriter {
   }
 
   void write_pairs(bool is_map) {
+    pin_pairs(lua_);  // write() restores the stack
     size_t count = 0;
     for (lua_pushnil(lua_); next_pair(lua_); lua_pop(lua_, 1)) ++count;
     is_map ? reply_.map(count) : reply_.set(count);

@@ -46,6 +46,8 @@ constexpr uint64_t kRatesIntervalMs = 500;
 constexpr int kTurnsInARow = 4;
 // Clients that have sent nothing for this time know that this node does not lead any more.
 constexpr uint64_t kQuietUs = 50'000;
+// How long a node that stops waits for the other members to acknowledge its published messages.
+constexpr uint64_t kLastAcksUs = 1'000'000;
 
 }  // namespace
 
@@ -368,6 +370,7 @@ TurnLoop::Rest Server::turn() {
   if (shutdown_requested_) continue_shutdown();
   uint64_t deadline = replica_->next_deadline();
   if (phase_ == Phase::kRedirecting) deadline = std::min(deadline, quiet_since_us_ + kQuietUs);
+  if (phase_ == Phase::kAwaitingAcks) deadline = std::min(deadline, acks_deadline_us_);
   return {.more = more || clients_->has_pending_work(), .deadline_us = deadline};
 }
 
@@ -536,7 +539,8 @@ void Server::request_shutdown() {
 // Shuts down in steps. First leadership goes to another node, so that the cluster need not wait for
 // an election. Then commands are answered with MOVED until the clients have gone to the new leader:
 // if a command was never read, its client would not know whether it took effect. Then the clients
-// get the replies for which they still wait. Last, the connections to the peers are closed.
+// get the replies for which they still wait, and the peers get the published messages. Last, the
+// connections to the peers are closed.
 void Server::continue_shutdown() {
   if (phase_ == Phase::kServing) {
     phase_ = Phase::kHandingOver;
@@ -544,6 +548,7 @@ void Server::continue_shutdown() {
     handing_over_ = replica_->leadership().transfer(0);
   }
   if (phase_ == Phase::kRedirecting) return wait_for_quiet();
+  if (phase_ == Phase::kAwaitingAcks) return wait_for_acks();
   if (phase_ != Phase::kHandingOver) return;
   const bool leads = replica_->node().status().role == raft::Role::kLeader;
   if (handing_over_ && leads && replica_->leadership().transferring() &&
@@ -570,11 +575,20 @@ void Server::wait_for_quiet() {
 void Server::drain_clients() {
   const auto one_done = [this] {
     if (--client_ports_ != 0) return;
-    http_->stop([this] { peers_->stop([this] { close_handles(); }); });
+    phase_ = Phase::kAwaitingAcks;
+    acks_deadline_us_ = now_monotonic_us() + kLastAcksUs;
+    turns_->hurry();
+    wait_for_acks();
   };
   client_ports_ = 2;
   clients_->stop(config_.shutdown_grace_ms, one_done);
   single_->stop(config_.shutdown_grace_ms, one_done);
+}
+
+void Server::wait_for_acks() {
+  if (replica_->effects().bus_awaits_acks() && now_monotonic_us() < acks_deadline_us_) return;
+  phase_ = Phase::kClosing;
+  http_->stop([this] { peers_->stop([this] { close_handles(); }); });
 }
 
 void Server::close_handles() {

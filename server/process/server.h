@@ -132,7 +132,14 @@ class Server final : public LendingHost,
   std::vector<Finding> cluster_findings() const override { return findings(monitor_->cluster()); }
 
  private:
-  enum class Phase : uint8_t { kServing, kHandingOver, kRedirecting, kDraining };
+  enum class Phase : uint8_t {
+    kServing,
+    kHandingOver,
+    kRedirecting,
+    kDraining,
+    kAwaitingAcks,
+    kClosing
+  };
 
   // ReplicaPorts
   void send(raft::Message message) override;
@@ -196,6 +203,7 @@ class Server final : public LendingHost,
   void continue_shutdown();
   void wait_for_quiet();
   void drain_clients();
+  void wait_for_acks();
   void close_handles();
 
   Config config_;
@@ -252,6 +260,7 @@ class Server final : public LendingHost,
   uint64_t quiet_since_us_ = 0;
   uint64_t quiet_commands_ = 0;
   uint64_t redirect_deadline_us_ = 0;
+  uint64_t acks_deadline_us_ = 0;
   uint64_t messages_sent_ = 0;
   uint64_t messages_received_ = 0;
   // The values from which the rates were computed last.

@@ -82,13 +82,13 @@ void config_get(LocalContext& context) {
     return context.reply.error(
         fmt::format("ERR CONFIG GET takes {} patterns at most in one call", kPatternsMax));
   }
+  const auto globs = Glob::compile_all(patterns, Case::kIgnored);
+  if (!globs) return context.reply.error(globs.error());
   const std::vector<Setting> settings = all_settings(context.host);
   std::map<size_t, const Setting&> found;  // by place in `settings`
-  for (const std::string_view pattern : patterns) {
-    const auto glob = Glob::compile(pattern, Case::kIgnored);
-    if (!glob) return context.reply.error(glob.error());
+  for (const Glob& glob : *globs) {
     for (size_t i = 0; i < settings.size(); ++i) {
-      if (glob->matches(settings[i].name)) found.emplace(i, settings[i]);
+      if (glob.matches(settings[i].name)) found.emplace(i, settings[i]);
     }
   }
   context.reply.map(found.size());

@@ -4,13 +4,17 @@
 
 #include <algorithm>
 #include <array>
+#include <bit>
+#include <bitset>
 #include <cstring>
+#include <utility>
 
 namespace raftkv::server {
 namespace {
 
-size_t index_of(char byte) {
-  return static_cast<unsigned char>(byte);
+// The place of a byte in the order of signed bytes, from 0 to 255.
+uint8_t rank_of(char byte) {
+  return static_cast<uint8_t>(byte ^ 0x80);
 }
 
 char take_byte(std::string_view& rest) {
@@ -18,6 +22,65 @@ char take_byte(std::string_view& rest) {
   rest.remove_prefix(1);
   return byte;
 }
+
+// A set is encoded as: whether it has rank 0, the number of its edges, and the edges in ascending
+// order. An edge is a rank that is in the set while the rank before it is not, or vice versa. So
+// the code is about as short as the class in the pattern; a bitmap would take 32 bytes.
+class ByteSet {
+ public:
+  void add(char from, char to) {
+    const unsigned low = std::min(rank_of(from), rank_of(to));
+    const unsigned high = std::max(rank_of(from), rank_of(to));
+    for (unsigned word = low / 64; word <= high / 64; ++word) {
+      uint64_t mask = UINT64_MAX;
+      if (word == low / 64) mask &= UINT64_MAX << (low % 64);
+      if (word == high / 64) mask &= UINT64_MAX >> (63 - high % 64);
+      words_[word] |= mask;
+    }
+  }
+
+  void encode(bool negated, std::string& code) const {
+    uint64_t before = words_[0] & 1;
+    code += static_cast<char>((before != 0) != negated);
+    const size_t count_at = code.size();
+    code += '\0';
+    int base = 0;
+    for (const uint64_t word : words_) {
+      for (uint64_t edges = word ^ (word << 1 | before); edges != 0; edges &= edges - 1) {
+        code += static_cast<char>(base + std::countr_zero(edges));
+      }
+      before = word >> 63;
+      base += 64;
+    }
+    code[count_at] = static_cast<char>(code.size() - count_at - 1);
+  }
+
+ private:
+  std::array<uint64_t, 4> words_{};  // a bit for each rank
+};
+
+void encode_set_of(char byte, std::string& code) {
+  ByteSet set;
+  set.add(byte, byte);
+  set.encode(/*negated=*/false, code);
+}
+
+// Reads encoded sets, one after the other.
+class SetReader {
+ public:
+  explicit SetReader(const char* code) : next_(reinterpret_cast<const uint8_t*>(code)) {}
+
+  bool next_has(char byte) {
+    const bool has_first = next_[0] != 0;
+    const uint8_t* edges = next_ + 2;
+    next_ = edges + next_[1];
+    const auto passed = std::upper_bound(edges, next_, rank_of(byte)) - edges;
+    return has_first != (passed % 2 != 0);
+  }
+
+ private:
+  const uint8_t* next_;
+};
 
 }  // namespace
 
@@ -29,26 +92,48 @@ std::expected<Glob, std::string> Glob::compile(std::string_view pattern, Case le
                                        pattern.size(), kPatternBytesMax));
   }
   Glob glob(letters);
+  glob.parts_.emplace_back();
   while (!pattern.empty()) {
-    Part& part = glob.parts_.back();
+    const Part& part = glob.parts_.back();
     const bool after_star = glob.parts_.size() > 1;
     const char byte = take_byte(pattern);
     if (byte == '?') {
-      part.append(ByteSet().set());
+      glob.add_any_byte();
     } else if (byte == '[') {
-      part.append(glob.take_class(pattern));
+      glob.add_class(pattern);
     } else if (byte != '*') {
-      part.append(glob.fold(byte == '\\' && !pattern.empty() ? take_byte(pattern) : byte));
-    } else if (after_star && !part.can_be_searched()) {
+      glob.add_byte(glob.fold(byte == '\\' && !pattern.empty() ? take_byte(pattern) : byte));
+    } else if (after_star && part.has_sets && part.size > kSearchedSetsMax) {
       return std::unexpected(
           fmt::format("ERR between two '*', a part of a pattern that has '?' or '[' may match {} "
                       "bytes at most; use a shorter one",
                       kSearchedSetsMax));
-    } else if (!after_star || part.size() != 0) {
-      glob.parts_.emplace_back();
+    } else if (!after_star || part.size != 0) {
+      glob.parts_.push_back({.begin = static_cast<uint32_t>(glob.code_.size())});
     }
   }
+  glob.code_.shrink_to_fit();
+  glob.parts_.shrink_to_fit();
   return glob;
+}
+
+std::expected<std::vector<Glob>, std::string> Glob::compile_all(
+    std::span<const std::string_view> patterns, Case letters) {
+  size_t bytes = 0;
+  for (const std::string_view pattern : patterns) bytes += pattern.size();
+  if (bytes > kCommandBytesMax) {
+    return std::unexpected(
+        fmt::format("ERR the patterns have {} bytes together; send at most {} in one command",
+                    bytes, kCommandBytesMax));
+  }
+  std::vector<Glob> globs;
+  globs.reserve(patterns.size());
+  for (const std::string_view pattern : patterns) {
+    auto glob = compile(pattern, letters);
+    if (!glob) return std::unexpected(std::move(glob).error());
+    globs.push_back(*std::move(glob));
+  }
+  return globs;
 }
 
 char Glob::fold(char byte) const {
@@ -56,37 +141,46 @@ char Glob::fold(char byte) const {
   return upper ? static_cast<char>(byte - 'A' + 'a') : byte;
 }
 
+void Glob::add_byte(char byte) {
+  Part& part = parts_.back();
+  part.has_sets ? encode_set_of(byte, code_) : code_.push_back(byte);
+  ++part.size;
+}
+
+void Glob::add_any_byte() {
+  turn_into_sets(parts_.back());
+  ByteSet().encode(/*negated=*/true, code_);
+  ++parts_.back().size;
+}
+
 // `rest` begins after the '['.
-Glob::ByteSet Glob::take_class(std::string_view& rest) const {
+void Glob::add_class(std::string_view& rest) {
   const bool negated = rest.starts_with('^');
   if (negated) rest.remove_prefix(1);
   ByteSet set;
   while (!rest.empty()) {
-    const char byte = take_byte(rest);
-    if (byte == ']') break;
-    if (byte == '\\' && !rest.empty()) {
-      set.set(index_of(fold(take_byte(rest))));
+    char from = take_byte(rest);
+    if (from == ']') break;
+    char to = from;
+    if (from == '\\' && !rest.empty()) {
+      from = to = take_byte(rest);
     } else if (rest.size() >= 2 && rest.front() == '-') {
-      const auto [low, high] = std::minmax(
-          {static_cast<signed char>(fold(byte)), static_cast<signed char>(fold(rest[1]))});
-      for (int one = low; one <= high; ++one) set.set(index_of(static_cast<char>(one)));
+      to = rest[1];
       rest.remove_prefix(2);
-    } else {
-      set.set(index_of(fold(byte)));
     }
+    set.add(fold(from), fold(to));
   }
-  return negated ? ~set : set;
+  turn_into_sets(parts_.back());
+  set.encode(negated, code_);
+  ++parts_.back().size;
 }
 
-void Glob::Part::append(char byte) {
-  if (sets_.empty()) return literal_.push_back(byte);
-  sets_.emplace_back().set(index_of(byte));
-}
-
-void Glob::Part::append(const ByteSet& set) {
-  for (const char byte : literal_) sets_.emplace_back().set(index_of(byte));
-  literal_.clear();
-  sets_.push_back(set);
+void Glob::turn_into_sets(Part& part) {
+  if (part.has_sets) return;
+  part.has_sets = 1;
+  const std::string literal = code_.substr(part.begin);
+  code_.resize(part.begin);
+  for (const char byte : literal) encode_set_of(byte, code_);
 }
 
 // --- matching ----------------------------------------------------------------------------------
@@ -103,49 +197,55 @@ bool Glob::matches(std::string_view text) const {
 bool Glob::matches_folded(std::string_view text) const {
   const Part& first = parts_.front();
   const Part& last = parts_.back();
-  if (parts_.size() == 1) return first.matches(text);
-  if (text.empty() || text.size() < first.size() + last.size()) return false;
-  if (!first.matches(text.substr(0, first.size()))) return false;
-  if (!last.matches(text.substr(text.size() - last.size()))) return false;
-  text = text.substr(first.size(), text.size() - first.size() - last.size());
+  if (parts_.size() == 1) return matches(first, text);
+  const size_t fixed = size_t{first.size} + last.size;
+  if (text.empty() || text.size() < fixed) return false;
+  if (!matches(first, text.substr(0, first.size))) return false;
+  if (!matches(last, text.substr(text.size() - last.size))) return false;
+  text = text.substr(first.size, text.size() - fixed);
   for (size_t i = 1; i + 1 < parts_.size(); ++i) {
-    const size_t end = parts_[i].search(text);
+    const size_t end = search(parts_[i], text);
     if (end == std::string_view::npos) return false;
     text.remove_prefix(end);
   }
   return true;
 }
 
-bool Glob::Part::matches(std::string_view text) const {
-  if (sets_.empty()) return text == literal_;
-  return std::ranges::equal(sets_, text,
-                            [](const ByteSet& set, char byte) { return set[index_of(byte)]; });
+bool Glob::matches(const Part& part, std::string_view text) const {
+  const char* code = code_.data() + part.begin;
+  if (!part.has_sets) return text == std::string_view(code, part.size);
+  SetReader sets(code);
+  return text.size() == part.size &&
+         std::ranges::all_of(text, [&](char byte) { return sets.next_has(byte); });
 }
 
-size_t Glob::Part::search(std::string_view text) const {
-  if (text.size() < size()) return std::string_view::npos;
-  if (sets_.empty()) {
+size_t Glob::search(const Part& part, std::string_view text) const {
+  const char* code = code_.data() + part.begin;
+  const size_t size = part.size;
+  if (text.size() < size) return std::string_view::npos;
+  if (!part.has_sets) {
     // glibc's memmem() is linear, and string_view::find() is not.
-    const void* found = memmem(text.data(), text.size(), literal_.data(), literal_.size());
+    const void* found = memmem(text.data(), text.size(), code, size);
     if (found == nullptr) return std::string_view::npos;
-    return static_cast<size_t>(static_cast<const char*>(found) - text.data()) + size();
+    return static_cast<size_t>(static_cast<const char*>(found) - text.data()) + size;
   }
   // Shift-And (Baeza-Yates and Gonnet, 1992): bit i says that the text so far ends with a match of
   // the first i + 1 sets. A byte's mask is computed when the text first has that byte.
   using Places = std::bitset<kSearchedSetsMax>;
   std::array<Places, 256> masks;
-  ByteSet seen;
+  std::bitset<256> seen;
   Places matched;
   for (size_t at = 0; at < text.size(); ++at) {
-    const size_t byte = index_of(text[at]);
+    const size_t byte = rank_of(text[at]);
     if (!seen[byte]) {
       seen[byte] = true;
-      for (size_t i = 0; i < sets_.size(); ++i) masks[byte][i] = sets_[i][byte];
+      SetReader sets(code);
+      for (size_t i = 0; i < size; ++i) masks[byte][i] = sets.next_has(text[at]);
     }
     matched <<= 1;
     matched[0] = true;
     matched &= masks[byte];
-    if (matched[sets_.size() - 1]) return at + 1;
+    if (matched[size - 1]) return at + 1;
   }
   return std::string_view::npos;
 }

@@ -1,10 +1,10 @@
 // Redis's patterns for keys, channels, commands and settings.
 #pragma once
 
-#include <bitset>
 #include <cstddef>
 #include <cstdint>
 #include <expected>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -19,8 +19,10 @@ enum class Case : uint8_t { kSensitive, kIgnored };  // ASCII letters
 // of a range are compared as signed bytes.
 class Glob {
  public:
-  // A compiled pattern takes up to 32 times its length.
+  // A compiled pattern takes up to 5 times its length.
   static constexpr size_t kPatternBytesMax = size_t{128} << 10;
+  // For all patterns of one command, which are compiled in the loop.
+  static constexpr size_t kCommandBytesMax = size_t{1} << 20;
   // The length of the text that a part between two stars may match if it has a '?' or a class. No
   // linear search is known for such parts of any length.
   static constexpr size_t kSearchedSetsMax = 256;
@@ -28,37 +30,37 @@ class Glob {
   // Fails only beyond these limits. The error is a reply for the client.
   static std::expected<Glob, std::string> compile(std::string_view pattern,
                                                   Case letters = Case::kSensitive);
+  static std::expected<std::vector<Glob>, std::string> compile_all(
+      std::span<const std::string_view> patterns, Case letters = Case::kSensitive);
 
   // Takes time linear in the length of the text, whatever the pattern is.
   bool matches(std::string_view text) const;
 
  private:
-  using ByteSet = std::bitset<256>;
-
-  // A piece of the pattern without a star. It matches a text of size() bytes.
-  class Part {
-   public:
-    void append(char byte);
-    void append(const ByteSet& set);
-    size_t size() const { return literal_.size() + sets_.size(); }
-    bool can_be_searched() const { return sets_.size() <= kSearchedSetsMax; }
-    bool matches(std::string_view text) const;
-    // Where its first match in `text` ends; npos if there is none.
-    size_t search(std::string_view text) const;
-
-   private:
-    // One of them is empty: a part is a literal until it gets its first set.
-    std::string literal_;
-    std::vector<ByteSet> sets_;
+  // A piece of the pattern without a star. Its code is its text as long as it is a literal, and
+  // otherwise one encoded set of bytes for each position.
+  struct Part {
+    uint32_t begin = 0;      // in code_
+    uint32_t size : 31 = 0;  // of the text that it matches
+    uint32_t has_sets : 1 = 0;
   };
 
   explicit Glob(Case letters) : letters_(letters) {}
   char fold(char byte) const;
-  ByteSet take_class(std::string_view& rest) const;
+  // These three add a position to the last part.
+  void add_byte(char byte);
+  void add_any_byte();
+  void add_class(std::string_view& rest);
+  void turn_into_sets(Part& part);
+
   bool matches_folded(std::string_view text) const;
+  bool matches(const Part& part, std::string_view text) const;
+  // Where the part's first match in `text` ends; npos if there is none.
+  size_t search(const Part& part, std::string_view text) const;
 
   Case letters_;
-  std::vector<Part> parts_{1};  // with stars between them; only the first and last may be empty
+  std::string code_;
+  std::vector<Part> parts_;  // with stars between them; only the first and last may be empty
 };
 
 }  // namespace raftkv::server

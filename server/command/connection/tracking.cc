@@ -31,7 +31,7 @@ const Tracker* Tracking::start(uint64_t id, Listener& client, const TrackingOpti
     if (!tracker.prefixes.emplace(prefix).second) return;
     const auto [at, fresh] = prefixes_.try_emplace(std::string(prefix));
     at->second.clients.insert(id);
-    if (fresh) ++prefix_lengths_[prefix.size()];
+    if (fresh) prefix_tree_.add(prefix);
   };
   if (prefixes.empty()) add("");
   for (const std::string_view prefix : prefixes) add(prefix);
@@ -44,8 +44,7 @@ void Tracking::remove_prefixes(const Tracker& tracker) {
     at->second.clients.erase(tracker.id);
     if (!at->second.clients.empty()) continue;
     prefixes_.erase(at);
-    const auto length = prefix_lengths_.find(prefix.size());
-    if (--length->second == 0) prefix_lengths_.erase(length);
+    prefix_tree_.remove(prefix);
   }
 }
 
@@ -119,10 +118,8 @@ void Tracking::changed(std::string_view key, uint64_t by) {
 }
 
 void Tracking::note_for_prefixes(std::string_view key, uint64_t by) {
-  for (const auto& [length, number] : prefix_lengths_) {
-    if (length > key.size()) break;
+  for (const size_t length : prefix_tree_.lengths_in(key)) {
     const auto at = prefixes_.find(key.substr(0, length));
-    if (at == prefixes_.end()) continue;
     at->second.changed.insert_or_assign(std::string(key), by);
     changed_prefixes_.insert(at->first);
   }

@@ -18,6 +18,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "server/command/connection/prefix_tree.h"
 #include "server/command/pubsub/subscriptions.h"
 #include "server/command/table/host.h"
 
@@ -99,7 +100,7 @@ class Tracking {
   size_t bytes_ = 0;
   uint64_t keys_max_ = kUsualKeysMax;
   std::map<std::string, Prefix, std::less<>> prefixes_;
-  std::map<size_t, size_t> prefix_lengths_;  // how many prefixes have each length
+  PrefixTree prefix_tree_;  // has the names of prefixes_
   std::set<std::string, std::less<>> changed_prefixes_;
 };
 

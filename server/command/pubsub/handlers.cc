@@ -3,6 +3,7 @@
 #include "server/command/pubsub/handlers.h"
 
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "server/command/args/glob.h"
@@ -78,10 +79,15 @@ void subscribe(LocalContext& context) {
   begin(context, ChannelKind::kChannel);
 }
 void psubscribe(LocalContext& context) {
-  for (const std::string_view pattern : context.args.subspan(1)) {
-    if (const auto glob = Glob::compile(pattern); !glob) return context.reply.error(glob.error());
+  constexpr ChannelKind kKind = ChannelKind::kPattern;
+  const Args names = context.args.subspan(1);
+  auto globs = Glob::compile_all(names);
+  if (!globs) return context.reply.error(globs.error());
+  for (size_t i = 0; i < names.size(); ++i) {
+    context.host.subscriptions().add(*context.client.listener, kKind, names[i],
+                                     std::move((*globs)[i]));
+    confirm(context, kWord[static_cast<size_t>(kKind)], kKind, names[i]);
   }
-  begin(context, ChannelKind::kPattern);
 }
 void ssubscribe(LocalContext& context) {
   begin(context, ChannelKind::kShard);

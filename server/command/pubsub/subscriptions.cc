@@ -5,8 +5,6 @@
 #include <unordered_set>
 #include <utility>
 
-#include "base/check.h"
-
 namespace raftkv::server {
 namespace {
 
@@ -40,14 +38,13 @@ bool Listener::subscribed_to_any() const {
   return std::ranges::any_of(names_, [](const auto& names) { return !names.empty(); });
 }
 
-void Subscriptions::add(Listener& listener, ChannelKind kind, std::string_view name) {
+void Subscriptions::add(Listener& listener, ChannelKind kind, std::string_view name,
+                        std::optional<Glob> compiled) {
   Listener::Names& names = listener.names_[static_cast<size_t>(kind)];
   if (names.contains(name)) return;
   Audience& audience = table(kind)[std::string(name)];
   if (kind == ChannelKind::kPattern && !audience.pattern) {
-    auto pattern = Glob::compile(name);
-    RAFTKV_CHECK(pattern.has_value(), "a pattern is checked before it is subscribed to");
-    audience.pattern = *std::move(pattern);
+    audience.pattern = compiled ? *std::move(compiled) : Glob::compile(name).value();
   }
   names.emplace(name, audience.listeners.insert(audience.listeners.end(), &listener));
 }

@@ -69,8 +69,9 @@ class Listener {
 class Subscriptions {
  public:
   // It is fine to add a name that the listener has already, or to remove one that it does not have.
-  // A pattern must be one that Glob::compile() accepts.
-  void add(Listener& listener, ChannelKind kind, std::string_view name);
+  // A pattern must be one that Glob::compile() accepts. `compiled` saves compiling it again.
+  void add(Listener& listener, ChannelKind kind, std::string_view name,
+           std::optional<Glob> compiled = std::nullopt);
   void remove(Listener& listener, ChannelKind kind, std::string_view name);
   // To be called before the listener is destroyed.
   void remove_all(Listener& listener);

@@ -57,6 +57,12 @@ void BusSender::append(Fragment fragment) {
   backlog_.push_back(std::move(fragment));
 }
 
+bool BusSender::awaits_acks() const {
+  return std::ranges::any_of(peers_, [this](const auto& one) {
+    return one.second.acknowledged != end_ && consensus_.monotonic_us() < one.second.timeout_us;
+  });
+}
+
 void BusSender::on_ack(raft::NodeId from, const BusAck& ack) {
   const auto found = peers_.find(from);
   if (ack.stream != stream_ || found == peers_.end()) return;
@@ -86,11 +92,15 @@ void BusSender::send_to(raft::NodeId id, Peer& peer) {
     fragment.bytes = next->bytes;
     consensus_.send_note(id, encode_bus_note(fragment));
     peer.sent = fragment.next_offset();
+    peer.told_of_more = peer.sent != end_;
   }
+  // A member must learn at once that messages wait behind its window. Otherwise it would not miss
+  // them if this process ended.
+  const bool must_tell = peer.sent != end_ && !std::exchange(peer.told_of_more, true);
   const raft::MonotonicUs now_us = consensus_.monotonic_us();
   // Publishers do not wait for a member that is down. It misses what does not fit into its window.
   if (now_us >= peer.timeout_us) peer.sent = end_;
-  if (now_us < peer.probe_us) return;
+  if (now_us < peer.probe_us && !must_tell) return;
   peer.probe_us = now_us + kProbeIntervalUs;
   note.offset = peer.sent;
   consensus_.send_note(id, encode_bus_note(note));

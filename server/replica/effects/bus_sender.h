@@ -28,6 +28,9 @@ class BusSender {
   void add(const Publication& publication);
   bool full() const { return !backlog_.empty() && end_ - backlog_.front().offset >= kBacklogBytes; }
 
+  // Whether a member that is not known to be down has yet to acknowledge a message.
+  bool awaits_acks() const;
+
   void on_ack(raft::NodeId from, const BusAck& ack);
   // Call this at the end of each turn.
   void send();
@@ -44,7 +47,8 @@ class BusSender {
   // acknowledged <= sent <= end_. The times count only while acknowledged < end_.
   struct Peer {
     uint64_t acknowledged = 0;
-    uint64_t sent = 0;  // or skipped
+    uint64_t sent = 0;          // or skipped
+    bool told_of_more = false;  // a note has said that more follows the last fragment it was sent
     raft::MonotonicUs timeout_us = 0;
     raft::MonotonicUs probe_us = 0;
   };

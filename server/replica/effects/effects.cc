@@ -151,6 +151,9 @@ void Effects::snapshot_installed() {
 void Effects::end_turn() {
   bus_receiver_.acknowledge();
   bus_sender_.send();
+  // A node that was removed gets no messages any more.
+  const bool is_member = members_.belongs();
+  if (std::exchange(is_member_, is_member) && !is_member) subscriptions_.disconnect_all();
   if (tracking_.active()) tracking_.broadcast();
   // Without a leader this node does not learn what changes. So its clients must forget what they
   // cache. If that lasts longer than an election, blocked readers get an error.

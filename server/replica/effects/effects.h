@@ -33,6 +33,7 @@ class Effects {
  public:
   Effects(Consensus& consensus, const Members& members, StateMachine& state)
       : consensus_(consensus),
+        members_(members),
         state_(state),
         notifier_(state.settings(), subscriptions_, tracking_),
         bus_sender_(consensus, members),
@@ -76,6 +77,8 @@ class Effects {
   size_t publish(const Publication& publication);
   // Whether clients must wait before they publish more, because another member lags behind.
   bool bus_is_full() const { return bus_sender_.full(); }
+  // Whether published messages are on their way to a member that is not known to be down.
+  bool bus_awaits_acks() const { return bus_sender_.awaits_acks(); }
   // Takes a note about published messages. False if the note is of another kind.
   bool on_side_message(raft::NodeId from, std::string_view note);
   // When a turn is needed even without input, on the monotonic clock.
@@ -94,6 +97,7 @@ class Effects {
   void wake_consumers(const PlacedKeyView& key);
 
   Consensus& consensus_;
+  const Members& members_;
   StateMachine& state_;
   WatchTable watches_;
   KeyWaits key_waits_;
@@ -102,6 +106,7 @@ class Effects {
   KeyNotifier notifier_;
   BusSender bus_sender_;
   BusReceiver bus_receiver_;
+  bool is_member_ = false;
   bool knows_leader_ = false;
   raft::MonotonicUs cut_off_at_us_ = UINT64_MAX;  // if there is still no leader by then
 };

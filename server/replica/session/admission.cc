@@ -61,6 +61,13 @@ bool touches_keys(const CommandSpec& spec) {
   return (spec.flags & (kReadonly | kWrite)) != 0 || spec.runs_script() || is_publish(spec);
 }
 
+// Whether the command counts on the messages that the members exchange.
+bool uses_bus(const CommandSpec& spec) {
+  return (spec.flags & kPubsub) != 0 &&
+         (is_publish(spec) || spec.local == pubsub::subscribe || spec.local == pubsub::psubscribe ||
+          spec.local == pubsub::ssubscribe);
+}
+
 // Finds mistakes in the command itself, whatever the node's state is. The result goes into
 // `verdict`, because nearly all commands pass, and returning a string would cost time for each.
 void judge_command(const ClientState& client, Args args, Verdict& verdict) {
@@ -98,6 +105,10 @@ Verdict Admission::judge(const ClientState& client, Args args, size_t queued_byt
   const CommandSpec& spec = *verdict.spec;
   if (holds_up(spec)) {
     verdict.error = refusal_for_now(spec, busy_error(*replica_.scripts().running_script()));
+    return verdict;
+  }
+  if (uses_bus(spec) && !replica_.members().belongs()) {
+    verdict.error = replica_.leadership().redirect(command_slot(spec, args));
     return verdict;
   }
   // RAFT.ONCE needs what the command needs that it carries.

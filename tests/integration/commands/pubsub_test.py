@@ -115,6 +115,41 @@ class PubSub(ClusterTestCase):
         self.assertLess(leader.info("memory")["used_memory_rss"] - before, (100 << 20) * MEMORY_FACTOR)
 
 
+class StoppedSender(ClusterTestCase):
+    NODES = 3
+
+    def test_a_node_that_stops_delivers_its_backlog_first(self):
+        self.cluster.wait_leader(agreed=True)
+        receiver, sender = self.cluster.followers()
+        with receiver.connect(timeout=30) as subscriber, sender.connect() as publisher:
+            subscriber.call("SUBSCRIBE", "news")
+            receiver.pause()
+            try:
+                for number in range(60):
+                    publisher.call("PUBLISH", "news", b"%d" % number + b"x" * 65_000)
+                sender.expected_to_end = True
+                sender.process.terminate()
+                self.assertTrue(publisher.closed_within(30))
+            finally:
+                receiver.resume()
+            for number in range(60):
+                self.assertEqual(subscriber.read()[2], b"%d" % number + b"x" * 65_000)
+        self.assertEqual(sender.process.wait(30), 0)
+
+
+class RemovedMember(ClusterTestCase):
+    NODES = 3
+
+    def test_a_removed_node_disconnects_its_subscribers_and_refuses_publishers(self):
+        self.cluster.wait_leader(agreed=True)
+        removed = self.cluster.followers()[0]
+        with removed.connect() as subscriber:
+            subscriber.call("SUBSCRIBE", "news")
+            self.assertEqual(self.cluster.call("RAFT.MEMBERS", "REMOVE", removed.id), "OK")
+            self.assertTrue(subscriber.closed_within(30))
+        self.assertIn("not a member", removed.call("PUBLISH", "news", "x"))
+
+
 class Listeners(ClusterTestCase):
     NODES = 1
     FLAGS = ["--timeout=1"]

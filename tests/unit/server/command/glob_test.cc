@@ -3,6 +3,7 @@
 #include "server/command/args/glob.h"
 
 #include <fnmatch.h>
+#include <malloc.h>
 
 #include <random>
 
@@ -102,6 +103,63 @@ TEST(Glob, AgreesWithFnmatch) {
     ASSERT_EQ(glob_match(pattern, text), fnmatch(pattern.c_str(), text.c_str(), 0) == 0)
         << pattern << " " << text;
   }
+}
+
+TEST(Glob, ARangeHasTheSignedBytesBetweenItsBounds) {
+  for (const int low : {-128, -127, -65, -64, -1, 0, 63, 64, 127}) {
+    for (int high = low; high <= 127; ++high) {
+      const std::string range = {static_cast<char>(low), '-', static_cast<char>(high)};
+      const Glob inside = Glob::compile("[" + range + "]").value();
+      const Glob outside = Glob::compile("[^" + range + "]").value();
+      for (int byte = -128; byte <= 127; ++byte) {
+        const std::string text(1, static_cast<char>(byte));
+        ASSERT_EQ(inside.matches(text), byte >= low && byte <= high) << low << " " << high;
+        ASSERT_NE(outside.matches(text), inside.matches(text)) << low << " " << high;
+      }
+    }
+  }
+}
+
+TEST(Glob, AClassMayHaveEveryOtherByte) {
+  std::string pattern = "[";
+  for (int byte = 0; byte < 256; byte += 2) pattern += {'\\', static_cast<char>(byte)};
+  for (int byte = 0; byte < 256; ++byte) {
+    EXPECT_EQ(glob_match(pattern + "]x", std::string{static_cast<char>(byte), 'x'}), byte % 2 == 0);
+  }
+}
+
+std::string longest_pattern_of(std::string_view element) {
+  std::string pattern;
+  while (pattern.size() + element.size() < Glob::kPatternBytesMax) pattern += element;
+  return pattern;
+}
+
+TEST(Glob, AWideRangeIsCompiledAboutAsFastAsANarrowOne) {
+  const auto time_of = [](std::string_view range) {
+    const std::string pattern = "[" + longest_pattern_of(range);
+    return test::cpu_ms([&] {
+      for (int i = 0; i < 10; ++i) EXPECT_TRUE(Glob::compile(pattern));
+    });
+  };
+  EXPECT_LT(time_of("\x80-\x7f"), 6 * time_of("a-b"));
+}
+
+TEST(Glob, ACompiledPatternTakesAFewTimesItsLength) {
+  const auto allocated = [] { return mallinfo2().uordblks + mallinfo2().hblkhd; };
+  for (const char* element : {"?", "a*", "?*", "[]", "[ac]", "?aaaaaaa"}) {
+    const std::string pattern = longest_pattern_of(element);
+    const size_t before = allocated();
+    const auto glob = Glob::compile(pattern);
+    EXPECT_LT(allocated(), before + 6 * pattern.size()) << element;
+  }
+}
+
+TEST(Glob, ThePatternsOfOneCommandAreLimitedTogether) {
+  const std::string longest(Glob::kPatternBytesMax, '?');
+  std::vector<std::string_view> patterns(Glob::kCommandBytesMax / longest.size(), longest);
+  EXPECT_EQ(Glob::compile_all(patterns).value().size(), patterns.size());
+  patterns.push_back("a");
+  EXPECT_FALSE(Glob::compile_all(patterns));
 }
 
 TEST(Glob, TheTimeDoesNotGrowWithThePatternsLength) {

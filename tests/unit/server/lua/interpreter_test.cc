@@ -90,6 +90,29 @@ TEST_F(Scripts, GetStringsThatAReplyOnlyRefersTo) {
   EXPECT_EQ(run("return table.concat(redis.call('HELD'), '|')"), "$12\r\nheld|<held>|\r\n");
 }
 
+// The values of `weak` become garbage just before it is converted.
+constexpr char kWeakTable[] =
+    "local weak, kept = setmetatable({}, {__mode = 'v'}), {} "
+    "for i = 1, 2000 do kept[i] = {} weak['k' .. i] = kept[i] end ";
+
+TEST_F(Scripts, ReturnAsManyPairsOfAWeakTableAsTheyAnnounce) {
+  const std::string source = std::string(kWeakTable) +
+                             "local reply = {map = weak} collectgarbage() kept = nil "
+                             "local garbage = string.rep('x', ARGV[1]) return reply";
+  for (int bytes = 1000; bytes < 4'000'000; bytes += bytes / 2) {
+    const std::string reply = run_by(patient, source, {std::to_string(bytes)});
+    EXPECT_EQ(std::stol(reply.substr(1)), 2 * std::ranges::count(reply, '$')) << bytes;
+  }
+}
+
+TEST_F(Scripts, PackAsManyPairsOfAWeakTableAsTheyAnnounce) {
+  // The long key makes the packer collect garbage.
+  const std::string source = std::string(kWeakTable) +
+                             "weak[string.rep('x', 7500000)] = 1 collectgarbage() kept = nil "
+                             "return type(cmsgpack.unpack(cmsgpack.pack(weak)))";
+  EXPECT_EQ(run_by(patient, source), "$5\r\ntable\r\n");
+}
+
 TEST_F(Scripts, DrawUnrelatedNumbersFromNeighboringSeeds) {
   std::set<std::string> drawn;
   for (int i = 0; i < 200; ++i) drawn.insert(run_by(patient, "return math.random(16)"));

@@ -196,6 +196,29 @@ TEST_F(MessageBus, ASenderThatCrashesInABurstDisconnectsSubscribers) {
   EXPECT_TRUE(disconnected());
 }
 
+TEST_F(MessageBus, AMemberLearnsAtOnceOfMessagesThatWaitBehindItsWindow) {
+  // Fills the window exactly: a fragment of 256 KiB, with the channel's name and its header.
+  const std::string fragment = "PUBLISH news " + std::string(kMiB / 4 - 6, 'x');
+  for (int i = 0; i < 8; ++i) publisher->call(fragment);
+  const size_t window = near.notes.size();
+  for (int i = 0; i < 10; ++i) publisher->call("PUBLISH news waits");
+  EXPECT_EQ(near.notes.size(), window + 1);
+  carry(near, far);
+  stay_apart_ms(server::kBusTimeoutUs / 1000);
+  EXPECT_TRUE(disconnected());
+}
+
+TEST_F(MessageBus, AcksAreAwaitedUnlessTheMemberIsDown) {
+  const server::Effects& effects = near.replica().effects();
+  publisher->call("PUBLISH news first");
+  EXPECT_TRUE(effects.bus_awaits_acks());
+  exchange();
+  EXPECT_FALSE(effects.bus_awaits_acks());
+  publisher->call("PUBLISH news second");
+  stay_apart_ms(server::kBusTimeoutUs / 1000);
+  EXPECT_FALSE(effects.bus_awaits_acks());
+}
+
 TEST_F(MessageBus, ARestartOfTheSenderDisconnectsOnlyIfItOwedMessages) {
   const auto restart_and_publish = [&] {
     publisher.reset();
@@ -252,6 +275,15 @@ TEST(Subscribers, AreDisconnectedIfASnapshotHidesChangesThatAreNotified) {
     subscribe(follower, subscriber, "__keyspace@0__:n");
     ASSERT_TRUE(follower.install(std::move(snapshot.value())));
     EXPECT_EQ(subscriber.session().finished(), notified);
+  }
+}
+
+TEST(Subscribers, AndPublishersAreRefusedByANodeThatIsNotAMember) {
+  OneNode node(OneNode::Waiting{});
+  Client client(node);
+  for (const char* command :
+       {"SUBSCRIBE c", "PSUBSCRIBE c", "SSUBSCRIBE c", "PUBLISH c m", "SPUBLISH c m"}) {
+    EXPECT_THAT(client.call(command), testing::StartsWith("-CLUSTERDOWN node 1 waits")) << command;
   }
 }
 

@@ -2,6 +2,9 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <random>
+#include <set>
+
 #include "server/command/connection/tracking.h"
 #include "tests/support/cpu_time.h"
 #include "tests/support/one_node.h"
@@ -88,6 +91,49 @@ TEST(TrackingPrefixes, AreNotComparedInPairs) {
     });
   };
   EXPECT_LT(time_of(16'000), 64 * time_of(1000));
+}
+
+TEST(TrackingPrefixes, OfManyLengthsCostOnePassOverAKey) {
+  OneNode node;
+  Client client(node);
+  const auto time_of = [&](size_t count) {
+    std::vector<std::string> prefixes;
+    for (size_t i = 0; i < count; ++i) prefixes.push_back(std::string(i, 'a') + '0');
+    Tracking tracking;
+    tracking.start(1, client.session(), {.broadcast = true}, nullptr,
+                   {prefixes.begin(), prefixes.end()});
+    const std::string key(3000, 'b');
+    return test::cpu_ms([&] {
+      for (int i = 0; i < 5000; ++i) tracking.changed(key, 0);
+    });
+  };
+  EXPECT_LT(time_of(3000), 100 * time_of(1));
+}
+
+TEST(TrackingPrefixes, TheTreeAgreesWithASet) {
+  std::mt19937 random(1);
+  const auto draw = [&] {
+    std::string text;
+    for (auto left = random() % 7; left != 0; --left) text += "ab"[random() % 2];
+    return text;
+  };
+  server::PrefixTree tree;
+  std::set<std::string> set;
+  for (int round = 0; round < 20'000; ++round) {
+    const std::string prefix = draw();
+    if (set.erase(prefix) != 0) {
+      tree.remove(prefix);
+    } else if (random() % 4 == 0) {
+      set.insert(prefix);
+      tree.add(prefix);
+    }
+    const std::string key = draw();
+    std::vector<size_t> lengths;
+    for (const std::string& one : set) {
+      if (key.starts_with(one)) lengths.push_back(one.size());
+    }
+    ASSERT_EQ(tree.lengths_in(key), lengths) << key;
+  }
 }
 
 TEST(TrackingBroadcast, EncodesTheKeysOnceForAllClients) {
