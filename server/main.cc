@@ -115,6 +115,7 @@ int main(int argc, char** argv) {
   if (auto read = server.read_secret_files(); !read) end_start(read.error(), EX_CONFIG);
   if (auto resolved = server.resolve_hosts(); !resolved) end_start(resolved.error(), EX_CONFIG);
   if (auto started = server.start(); !started) end_start(started.error(), 1);
+  if (auto fit = server.check_settings_for_members(); !fit) end_start(fit.error(), EX_CONFIG);
   server.run();
   return 0;
 }

@@ -36,11 +36,20 @@ storage::Identity as_founder(storage::Identity empty, const ClusterFlags& flags,
   return empty;
 }
 
+storage::Identity as_joined(storage::Identity joining, const Founders& founders) {
+  RAFTKV_CHECK(joining.founders.empty(), "a data directory joins a second cluster");
+  for (const auto& [id, incarnation] : founders) {
+    joining.founders.push_back({.id = id, .incarnation = incarnation});
+  }
+  return joining;
+}
+
 std::vector<Member> first_members(const storage::Identity& identity,
                                   const std::vector<Member>& listed) {
   if (!identity.has_cluster()) return listed;
   raft::Membership membership;
   for (const storage::Founder& founder : identity.founders) {
+    if (founder.context.empty()) continue;
     membership.voters.push_back(founder.id);
     membership.contexts[founder.id] = founder.context;
   }

@@ -35,6 +35,10 @@ std::expected<storage::Identity, std::string> identity_at_start(storage::Identit
 storage::Identity as_founder(storage::Identity empty, const ClusterFlags& flags,
                              const Founders& founders);
 
+// `joining` with the founders of its cluster. They have no context: a node that joins gets its
+// members from the log.
+storage::Identity as_joined(storage::Identity joining, const Founders& founders);
+
 // The first membership, sorted by id. Empty for a node that joins. Until the cluster is founded
 // these are the listed nodes: the node exchanges no Raft message then, so it can't act on them.
 std::vector<Member> first_members(const storage::Identity& identity,

@@ -77,7 +77,7 @@ std::expected<OutgoingGreeting::Step, std::string> OutgoingGreeting::on_frame(co
     if (frame.payload.empty()) return fault(std::string(kNoWords));
     const auto words = proved(kRefuses, frame.payload);
     if (!words) return fault(words.error());
-    return fault("it refuses us: " + printable(*words));
+    return fault(std::string(kRefusedByPeer) + printable(*words));
   }
   if (frame.type == FrameType::kWelcome) {
     const auto bytes = proved(kWelcomes, frame.payload);

@@ -26,6 +26,9 @@
 
 namespace raftkv::server {
 
+// Begins the error for a refusal whose sender has proved that it knows the secret.
+inline constexpr std::string_view kRefusedByPeer = "it refuses us: ";
+
 class OutgoingGreeting {
  public:
   // Uses the first of the secrets.

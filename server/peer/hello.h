@@ -68,7 +68,7 @@ struct Hello {
   // Random for each process, 0 if it is not told. Copies of a data directory differ only in this.
   uint64_t run = 0;
   // The incarnations of the cluster's founders, by id (server/peer/founding.h). Empty if the sender
-  // has joined later. While it is founding: the listed ids, with 0.
+  // joins and has met no member yet. While it is founding: the listed ids, with 0.
   std::map<uint64_t, uint64_t> founders{};
   uint64_t list_digest = 0;  // not 0 while the sender is founding; `cluster_id` may be empty then
   // Both are "client_host:port@peer_host:port", or empty.

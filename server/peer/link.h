@@ -9,11 +9,13 @@
 #include <memory>
 #include <random>
 #include <string>
+#include <string_view>
 
 #include "base/log_throttle.h"
 #include "raft/types.h"
 #include "server/peer/dialer.h"
 #include "server/peer/frame_stream.h"
+#include "server/peer/greeting.h"
 #include "server/peer/peer_book.h"
 #include "server/peer/peer_options.h"
 
@@ -58,6 +60,12 @@ class Link final : public FrameStream::Owner {
   const std::string& last_error() const { return last_error_; }
   // Whether the last attempt failed because one of the two nodes refused the other.
   bool refused() const { return refused_; }
+  // Whether the other node has refused the last attempt, with these words among others.
+  bool was_told(std::string_view words) const {
+    return refused_ && last_error_.starts_with(kRefusedByPeer) && last_error_.contains(words);
+  }
+  // Of the node that has answered; null unless the link is connected.
+  const Hello* welcome() const { return connected() ? &welcome_ : nullptr; }
 
  private:
   enum class State : uint8_t {

@@ -44,9 +44,19 @@ std::optional<Member> parse_address(uint64_t id, const std::string& text) {
 
 std::string second_process(uint64_t id) {
   return fmt::format(
-      "node {} is connected already, as another process. After a crash of its machine this ends in "
-      "a few seconds. Otherwise two copies of its data directory are in use",
-      id);
+      "node {} {}. After a crash of its machine this ends in a few seconds. Otherwise two copies "
+      "of its data directory are in use",
+      id, kSecondProcessRefusal);
+}
+
+// Whether `hello` is from another process with the same data directory.
+bool is_other_run(const Hello& hello, uint64_t incarnation, uint64_t run) {
+  return hello.incarnation == incarnation && hello.run != run && run != 0 && hello.run != 0;
+}
+
+// The flags of a node that was started alone may name 0.0.0.0.
+bool is_usable_hint(const Member& hint) {
+  return address_conflict({}, hint).empty();
 }
 
 }  // namespace
@@ -75,6 +85,17 @@ const Member* PeerBook::listed(uint64_t id) const {
   return found == options_.listed.end() ? nullptr : &*found;
 }
 
+// Nobody dials a client port to check it. So if the peer address is the one in the log, another
+// client port counts only if this node listens on it.
+std::optional<Member> PeerBook::listed_self() const {
+  const Member* const flagged = listed(self_id());
+  if (flagged == nullptr) return std::nullopt;
+  const Member* const own = member(self_id());
+  const bool outdated = own != nullptr && same_address(*own, *flagged) &&
+                        flagged->client_port != options_.self.client_port;
+  return outdated ? *own : *flagged;
+}
+
 const Member* PeerBook::member(uint64_t id) const {
   const auto found = members_.find(id);
   return found == members_.end() ? nullptr : &found->second;
@@ -88,7 +109,8 @@ bool PeerBook::waits_to_be_told() const {
 bool PeerBook::set_members(const std::vector<Member>& members, const MembershipFacts& facts) {
   const Member* const before = member(self_id());
   const auto now = std::ranges::find(members, self_id(), &Member::id);
-  const bool moved = before != nullptr && now != members.end() && !same_address(*before, *now);
+  const bool moved =
+      before != nullptr && now != members.end() && address_text(*before) != address_text(*now);
   follow(members, facts);
   follow_own_address(moved);
   if (facts.committed && !members.empty()) forget_former_members();
@@ -153,7 +175,7 @@ Hello PeerBook::hello(uint64_t target_id, Purpose purpose) const {
               .run = options_.run,
               .founders = founders_,
               .list_digest = founding_ ? list_digest(options_.listed) : 0};
-  if (const Member* flagged = listed(self_id())) hello.listed_address = address_text(*flagged);
+  if (const auto flagged = listed_self()) hello.listed_address = address_text(*flagged);
   if (const Member* target = reachable_member(target_id)) {
     hello.target_address = address_text(*target);
   }
@@ -235,14 +257,30 @@ bool PeerBook::is_second_process(const Hello& hello) const {
   const auto found = peers_.find(hello.node_id);
   if (found == peers_.end()) return false;
   const Peer& peer = found->second;
-  return peer.connected && peer.incarnation == hello.incarnation && peer.run != hello.run &&
-         peer.run != 0 && hello.run != 0;
+  return peer.connected && is_other_run(hello, peer.incarnation, peer.run);
+}
+
+bool PeerBook::names_other_address(const Hello& hello) const {
+  const Member* const known = member(hello.node_id);
+  const auto hint = parse_address(hello.node_id, hello.listed_address);
+  return known != nullptr && hint && is_usable_hint(*hint) && !same_address(*known, *hint);
+}
+
+// A member that has lost its data directory, and is started without other nodes in its flags,
+// founds a cluster at once. It learns of its mistake only when the other members dial it.
+bool PeerBook::is_claimed_by(const Hello& hello) const {
+  const bool alone =
+      founders_.size() == 1 && founders_.contains(self_id()) && belongs() && members_.size() == 1;
+  return alone && hello.seat && hello.target_id == self_id() && !hello.founding() &&
+         hello.cluster_id == options_.cluster_id && !hello.founders.empty() &&
+         hello.founders != founders_;
 }
 
 // Two processes with copies of one data directory could each vote in a term, and neither has all
 // entries that the member has acknowledged. But a restart looks the same while the old connection
 // has not timed out. So the second process is told to exit only after the first one has answered.
-std::expected<void, std::string> PeerBook::judge_process(const Hello& hello) {
+// If both are new to this node, the one at the stored address is preferred.
+std::expected<void, std::string> PeerBook::judge_process(const Hello& hello, const Probe& probe) {
   const auto found = peers_.find(hello.node_id);
   if (found == peers_.end()) return {};
   std::optional<Peer::Rival>& rival = found->second.rival;
@@ -251,9 +289,16 @@ std::expected<void, std::string> PeerBook::judge_process(const Hello& hello) {
     return refusal(fmt::format("{} node {} runs twice, with two copies of its data directory",
                                kDuplicateRefusal, hello.node_id));
   }
-  if (!is_second_process(hello)) return {};
-  if (!rival || proved) rival = Peer::Rival{.run = hello.run};
-  return refusal(second_process(hello.node_id));
+  const Hello* const stored = probe.welcome;
+  if (is_second_process(hello) ||
+      (stored != nullptr && is_other_run(hello, stored->incarnation, stored->run))) {
+    if (!rival || proved) rival = Peer::Rival{.run = hello.run};
+    return refusal(second_process(hello.node_id));
+  }
+  if (probe.pending && found->second.run != hello.run && names_other_address(hello)) {
+    return refusal(fmt::format("node {} has a new address, and {}", hello.node_id, kProbeRefusal));
+  }
+  return {};
 }
 
 void PeerBook::heard_pong(const Hello& welcome) {
@@ -263,9 +308,10 @@ void PeerBook::heard_pong(const Hello& welcome) {
   if (rival && rival->run != welcome.run && rival->pongs < kPongsAsProof) ++rival->pongs;
 }
 
-std::expected<void, std::string> PeerBook::judge(const Hello& hello) {
+std::expected<void, std::string> PeerBook::judge(const Hello& hello, const Probe& probe) {
+  if (is_claimed_by(hello) && options_.on_claimed) options_.on_claimed(hello.node_id);
   if (auto met = meet(hello); !met) return met;
-  if (auto single = judge_process(hello); !single) return single;
+  if (auto single = judge_process(hello, probe); !single) return single;
   if (hello.purpose != Purpose::kMessages && hello.purpose != Purpose::kSnapshot &&
       (hello.purpose != Purpose::kClient || !hello.client)) {
     return refusal(
@@ -354,6 +400,10 @@ std::expected<void, std::string> PeerBook::judge_guest(const Hello& hello) const
 // --- whom to talk to --------------------------------------------------------------------------
 
 void PeerBook::arrived(const Hello& hello) {
+  if (founders_.empty() && !hello.founders.empty()) {
+    if (options_.on_joined) options_.on_joined(hello.founders);
+    founders_ = hello.founders;
+  }
   Peer& peer = peers_[hello.node_id];
   peer.connected = true;
   peer.incarnation = hello.incarnation;
@@ -404,7 +454,15 @@ Member PeerBook::reached(Member logged) const {
       !same_address(peer->second.where, logged)) {
     where = &peer->second.where;
   }
-  if (where == nullptr) return logged;
+  if (where == nullptr) {
+    // For the only member, see follow_own_address().
+    std::optional<Member> flagged = peer != peers_.end() ? peer->second.listed : std::nullopt;
+    if (logged.id == self_id() && members_.size() > 1) flagged = listed_self();
+    if (flagged && same_address(*flagged, logged) && flagged->client_host == logged.client_host) {
+      logged.client_port = flagged->client_port;
+    }
+    return logged;
+  }
   logged.client_host = where->client_host;
   logged.client_port = where->client_port;
   logged.peer_host = where->peer_host;
@@ -432,9 +490,8 @@ std::vector<Member> PeerBook::addresses_of(uint64_t id, const Peer& peer) const 
   const auto add = [&all](const Member& one) {
     if (std::ranges::none_of(all, std::bind_front(same_address, one))) all.push_back(one);
   };
-  // The flags of a node that was started alone may name 0.0.0.0.
   const auto add_hint = [&add](const Member& one) {
-    if (address_conflict({}, one).empty()) add(one);
+    if (is_usable_hint(one)) add(one);
   };
   if (const Member* known = member(id)) add(*known);
   if (peer.connected && peer.told) add(peer.told->where);

@@ -26,6 +26,12 @@ namespace raftkv::server {
 // Begins the refusal of a process that is proved to run beside another one with a copy of the same
 // data directory. The process that is told so must exit.
 inline constexpr std::string_view kDuplicateRefusal = "DUPLICATE";
+// Parts of the two refusals that end by themselves. Only the right node of the same cluster sends
+// them, so they confirm the address that was dialled.
+inline constexpr std::string_view kSecondProcessRefusal =
+    "is connected already, as another process";
+inline constexpr std::string_view kProbeRefusal =
+    "must wait until its stored address has been tried";
 
 class PeerBook {
  public:
@@ -50,6 +56,12 @@ class PeerBook {
     std::function<void(const Founders& founders, const std::string& cluster_id)> on_founded{};
     // The result of reached() may have changed. May be empty.
     std::function<void()> on_reached{};
+    // A node that joins has learned the founders, and must make them durable before this returns.
+    // Called at most once. May be empty.
+    std::function<void(const Founders& founders)> on_joined{};
+    // This node has founded a cluster alone, but `by` dials it as a member of another cluster with
+    // the same id. This node must stop serving. May be empty.
+    std::function<void(uint64_t by)> on_claimed{};
   };
   explicit PeerBook(Options options);
 
@@ -72,9 +84,15 @@ class PeerBook {
   uint64_t self_id() const { return options_.self.id; }
   Hello hello(uint64_t target_id, Purpose purpose) const;
 
+  // What this node finds at the address that the log has for a member.
+  struct Probe {
+    bool pending = false;            // it is not known yet whether a process answers there
+    const Hello* welcome = nullptr;  // of the process to which this node is connected there
+  };
   // Whether this node accepts the sender of `hello`; the error is the refusal. Remembers the
   // incarnation of a member. May be called again for an established connection.
-  std::expected<void, std::string> judge(const Hello& hello);
+  std::expected<void, std::string> judge(const Hello& hello, const Probe& probe);
+  std::expected<void, std::string> judge(const Hello& hello) { return judge(hello, Probe{}); }
   // The same for the node that answered when this node dialled the member `dialled`.
   std::expected<void, std::string> judge_answer(const Hello& welcome, uint64_t dialled);
 
@@ -117,6 +135,8 @@ class PeerBook {
     std::optional<Rival> rival{};
   };
   const std::map<uint64_t, Peer>& peers() const { return peers_; }
+  // As the log has it; null if the node is not a member.
+  const Member* member(uint64_t id) const;
   // The address of a member; null if the node is not a member.
   const Member* reachable_member(uint64_t id) const;
   // `logged` with the addresses at which it has answered, if these are not those in the log. For
@@ -141,7 +161,6 @@ class PeerBook {
   void follow(const std::vector<Member>& members, const MembershipFacts& facts);
   void follow_own_address(bool moved);
   void forget_former_members();
-  const Member* member(uint64_t id) const;
   bool belongs() const { return member(self_id()) != nullptr; }
   bool waits_to_be_told() const;
   bool knows_better(const Hello& hello) const;
@@ -151,7 +170,10 @@ class PeerBook {
   void found_if_complete();
   void found(Founders founders, std::string cluster_id);
   bool is_second_process(const Hello& hello) const;
-  std::expected<void, std::string> judge_process(const Hello& hello);
+  std::expected<void, std::string> judge_process(const Hello& hello, const Probe& probe);
+  bool names_other_address(const Hello& hello) const;
+  bool is_claimed_by(const Hello& hello) const;
+  std::optional<Member> listed_self() const;
   const Member* listed(uint64_t id) const;
   std::vector<Member> addresses_of(uint64_t id, const Peer& peer) const;
   void tell_reached() const;

@@ -43,6 +43,8 @@ struct PeerOptions {
   std::vector<Member> listed;
   std::function<void(const Founders& founders, const std::string& cluster_id)> on_founded;
   std::function<void()> on_reached;
+  std::function<void(const Founders& founders)> on_joined;
+  std::function<void(uint64_t by)> on_claimed;
   // Where the others reach this node; may be left out if `members` has it.
   Member self;
   // Returns the cluster's current secrets at each handshake. The first is used, and all are

@@ -35,7 +35,9 @@ PeerBook::Options book_options(const PeerOptions& options) {
           .run = (uint64_t{random()} << 32) | random() | 1,
           .listed = options.listed,
           .on_founded = options.on_founded,
-          .on_reached = options.on_reached};
+          .on_reached = options.on_reached,
+          .on_joined = options.on_joined,
+          .on_claimed = options.on_claimed};
 }
 
 }  // namespace
@@ -176,19 +178,18 @@ std::vector<PeerLinkStatus> PeerTransport::Impl::status() const {
   std::vector<PeerLinkStatus> all;
   for (const auto& [id, contact] : contacts_) {
     const Link& link = contact.in_use();
-    PeerLinkStatus status{
-        .id = id,
-        .connected = link.connected(),
-        .queued_bytes = link.queued_bytes(),
-        .sent_bytes = link.sent_bytes(),
-        .received_bytes = contact.closed_received_bytes,
-        .dropped_messages = link.dropped_messages(),
-        .round_trip_us = link.round_trip_us(),
-        .last_error = link.last_error(),
-        .refused = link.refused(),
-        .member = contact.standing == PeerState::kMember,
-        .awaited = book_.awaits(id),
-        .duplicate = link.refused() && link.last_error().contains(kDuplicateRefusal)};
+    PeerLinkStatus status{.id = id,
+                          .connected = link.connected(),
+                          .queued_bytes = link.queued_bytes(),
+                          .sent_bytes = link.sent_bytes(),
+                          .received_bytes = contact.closed_received_bytes,
+                          .dropped_messages = link.dropped_messages(),
+                          .round_trip_us = link.round_trip_us(),
+                          .last_error = link.last_error(),
+                          .refused = link.refused(),
+                          .member = contact.standing == PeerState::kMember,
+                          .awaited = book_.awaits(id),
+                          .duplicate = link.was_told(kDuplicateRefusal)};
     if (contact.inbound != nullptr) status.received_bytes += contact.inbound->received_bytes();
     all.push_back(std::move(status));
   }

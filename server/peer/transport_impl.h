@@ -9,6 +9,7 @@
 #include <list>
 #include <map>
 #include <memory>
+#include <optional>
 #include <random>
 #include <unordered_map>
 #include <utility>
@@ -58,7 +59,9 @@ class PeerTransport::Impl final : public InboundOwner {
     std::unique_ptr<Link> earlier;            // to where the peer was, until `link` is connected
     Inbound* inbound = nullptr;               // theirs, once it is established
     uint64_t leaving_since_ms = 0;
-    uint64_t dialling_since_ms = 0;      // without an answer, at the address of `link`
+    // Without an answer, at the address of `link`. Set by the next check, because the loop's clock
+    // stands still while the node starts.
+    std::optional<uint64_t> dialling_since_ms;
     unsigned addresses_tried = 0;        // since the peer was last heard
     uint64_t closed_received_bytes = 0;  // on earlier connections
     LogThrottle arrivals;
@@ -68,7 +71,7 @@ class PeerTransport::Impl final : public InboundOwner {
   };
 
   // InboundOwner: transport_members.cc
-  std::expected<void, std::string> judge(const Hello& hello) override { return book_.judge(hello); }
+  std::expected<void, std::string> judge(const Hello& hello) override;
   void established(Inbound& connection, const Hello& hello) override;
   std::expected<std::unique_ptr<SnapshotReceiver>, std::string> begin_snapshot(
       Inbound& connection, FrameStream& stream, const Hello& hello) override;

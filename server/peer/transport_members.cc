@@ -67,7 +67,7 @@ void PeerTransport::Impl::redirect(Contact& contact, const Member& where) {
     contact.link = std::move(contact.earlier);
   } else {
     contact.link = std::make_unique<Link>(loop_, options_, book_, dialer_, where, random_);
-    contact.dialling_since_ms = uv_now(loop_);
+    contact.dialling_since_ms.reset();
     ++open_;
     contact.link->start();
   }
@@ -91,13 +91,16 @@ void PeerTransport::Impl::try_other_addresses() {
   constexpr unsigned kDoublingsMax = 4;
   const uint64_t now_ms = uv_now(loop_);
   for (auto& [id, contact] : contacts_) {
-    if (contact.in_use().connected()) {
-      contact.dialling_since_ms = now_ms;
-      contact.addresses_tried = 0;
-    }
+    // A copy of a running member must stay until it is told to exit. At another address it could
+    // find copies of the other members, and form a second cluster with them.
+    const bool answers = contact.in_use().connected() ||
+                         contact.link->was_told(kSecondProcessRefusal) ||
+                         contact.link->was_told(kProbeRefusal);
+    if (answers) contact.addresses_tried = 0;
+    if (answers || !contact.dialling_since_ms) contact.dialling_since_ms = now_ms;
     const unsigned doublings =
         std::min(contact.addresses_tried / kAddressesPerDoubling, kDoublingsMax);
-    if (now_ms - contact.dialling_since_ms <= options_.handshake_timeout_ms << doublings) continue;
+    if (now_ms - *contact.dialling_since_ms <= options_.handshake_timeout_ms << doublings) continue;
     if (contact.link->last_error().empty()) continue;
     book_.try_other_address(id);
     if (!contact.link->leads_to(book_.peers().at(id).where)) ++contact.addresses_tried;
@@ -147,6 +150,19 @@ void PeerTransport::Impl::check() {
 }
 
 // --- accepted connections ---------------------------------------------------------------------
+
+std::expected<void, std::string> PeerTransport::Impl::judge(const Hello& hello) {
+  const auto contact = contacts_.find(hello.node_id);
+  const Member* const stored = book_.member(hello.node_id);
+  if (contact == contacts_.end() || stored == nullptr || !contact->second.link->leads_to(*stored)) {
+    return book_.judge(hello);
+  }
+  const Link& link = *contact->second.link;
+  // kProbeRefusal does not count as pending, or two nodes could wait for each other.
+  const bool pending =
+      !link.connected() && (link.last_error().empty() || link.was_told(kSecondProcessRefusal));
+  return book_.judge(hello, {.pending = pending, .welcome = link.welcome()});
+}
 
 void PeerTransport::Impl::established(Inbound& connection, const Hello& hello) {
   unauthenticated_.remove(connection);

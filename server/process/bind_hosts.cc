@@ -34,15 +34,15 @@ std::map<std::string, std::vector<sockaddr_storage>> look_up_all(
 }
 
 // Null if no other member is known to be on another machine.
-const Member* remote_member(const Config& config) {
+const Member* remote_member(uint64_t self_id, const std::vector<Member>& members) {
   std::vector<std::string> hosts;
-  for (const Member& member : config.members) {
-    if (member.id != config.node_id) hosts.push_back(member.peer_host);
+  for (const Member& member : members) {
+    if (member.id != self_id) hosts.push_back(member.peer_host);
   }
   for (const auto& [host, addresses] : look_up_all(hosts)) {
     if (std::ranges::any_of(addresses, is_loopback)) continue;
     if (std::ranges::any_of(addresses, is_local)) continue;
-    return &*std::ranges::find(config.members, host, &Member::peer_host);
+    return &*std::ranges::find(members, host, &Member::peer_host);
   }
   return nullptr;
 }
@@ -69,12 +69,22 @@ std::expected<BindHosts, std::string> find_bind_hosts(const Config& config) {
   for (std::string* host : {&hosts.client, &hosts.single, &hosts.peer, &hosts.http}) {
     if (found.contains(*host)) *host = numeric_host(found.at(*host).front());
   }
-  const Member* const remote = names_loopback(hosts.peer) ? remote_member(config) : nullptr;
-  if (remote == nullptr) return hosts;
+  if (auto checked = check_members_can_connect(config, hosts, config.members); !checked) {
+    return std::unexpected(checked.error());
+  }
+  return hosts;
+}
+
+std::expected<void, std::string> check_members_can_connect(const Config& config,
+                                                           const BindHosts& bound,
+                                                           const std::vector<Member>& members) {
+  if (!names_loopback(bound.peer)) return {};
+  const Member* const remote = remote_member(config.node_id, members);
+  if (remote == nullptr) return {};
   return std::unexpected(fmt::format(
       "this node would listen for peers on {}, a loopback address, but node {} at {} is on "
       "another machine. Other machines can't connect. {}",
-      describe(config.peer_host, hosts.peer, config.peer_port), remote->id, remote->peer_host,
+      describe(config.peer_host, bound.peer, config.peer_port), remote->id, remote->peer_host,
       advice_for(config.peer_host)));
 }
 

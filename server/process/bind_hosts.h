@@ -3,6 +3,7 @@
 
 #include <expected>
 #include <string>
+#include <vector>
 
 #include "server/settings/config.h"
 
@@ -19,6 +20,11 @@ struct BindHosts {
 // Blocks for the lookups, which run in parallel. Fails if the peer port would be on the loopback
 // interface although a member is on another machine. The error is one line for the operator.
 std::expected<BindHosts, std::string> find_bind_hosts(const Config& config);
+
+// The same check for other members than those in the flags. Blocks for the lookups.
+std::expected<void, std::string> check_members_can_connect(const Config& config,
+                                                           const BindHosts& bound,
+                                                           const std::vector<Member>& members);
 
 // Logs where the node listens, and warns if a host name has led to the loopback interface.
 void log_bind_hosts(const Config& config, const BindHosts& bound, size_t members);

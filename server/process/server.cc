@@ -195,8 +195,7 @@ std::expected<void, std::string> Server::start() {
   know_process();
   follow_addresses();
   watch_members();
-  // The log may have members that the flags do not name.
-  return check_secret_for(passwords_);
+  return {};
 }
 
 // If the default port can't be used, and the operator has not asked for it, the node runs without
@@ -234,6 +233,8 @@ std::expected<void, std::string> Server::start_peers() {
   options.listen_port = config_.peer_port;
   options.listed = config_.members;
   options.on_founded = std::bind_front(&Server::store_founding, this);
+  options.on_joined = std::bind_front(&Server::store_joining, this);
+  options.on_claimed = std::bind_front(&Server::exit_as_second_cluster, this);
   options.on_reached = [this] { follow_addresses(); };
   options.self = {config_.node_id, config_.listen_host, config_.listen_port, config_.peer_host,
                   config_.peer_port};

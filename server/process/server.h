@@ -62,6 +62,9 @@ class Server final : public LendingHost,
   // Binds the ports, opens the data directory and recovers the log. The error is one line for the
   // operator: what is wrong and what to do.
   std::expected<void, std::string> start();
+  // Call this after start(): the log may have members that the flags do not name. The error is one
+  // line for the operator, who has to change a setting.
+  std::expected<void, std::string> check_settings_for_members() const;
   // Serves until SIGTERM, SIGINT or SHUTDOWN; returns after a clean end.
   void run();
 
@@ -148,6 +151,7 @@ class Server final : public LendingHost,
     on_pool(&loop_, std::move(work), std::move(then));
   }
   std::string refusal_by_members() const override;
+  std::string refusal_of_peers() const override;
   Member reached(const Member& logged) const override { return peers_->reached(logged); }
   // Without a writer, before the start and after the end, nothing is written.
   bool disk_full() const override { return writer_ != nullptr && writer_->disk_full(); }
@@ -187,6 +191,9 @@ class Server final : public LendingHost,
   TurnLoop::Rest turn();
   SinglePort::Leader leader_now();
   void store_founding(const Founders& founders, const std::string& id);
+  void store_joining(const Founders& founders);
+  void store_identity(storage::Identity identity);
+  void exit_as_second_cluster(uint64_t claimed_by) const;
   void watch_members();
   void follow_addresses();
   void compare_with_flags();

@@ -15,6 +15,13 @@ bool others_can_read(const std::string& file) {
   return ::stat(file.c_str(), &facts) == 0 && (facts.st_mode & S_IROTH) != 0;
 }
 
+std::string secret_is_needed() {
+  return fmt::format(
+      "a node with a password and peers needs a cluster secret, or any process of this machine "
+      "could act as a peer and write without the password: {}",
+      kSecretAdvice);
+}
+
 }  // namespace
 
 std::expected<void, std::string> Server::read_secret_files() {
@@ -26,10 +33,11 @@ std::expected<void, std::string> Server::read_secret_files() {
 std::expected<void, std::string> Server::check_secret_for(const Passwords& passwords) const {
   const size_t nodes = replica_ != nullptr ? members().size() : config_.members.size();
   if (!passwords.required() || !secrets_->empty() || (nodes == 1 && !config_.join)) return {};
-  return std::unexpected(fmt::format(
-      "a node with a password and peers needs a cluster secret, or any process of this machine "
-      "could act as a peer and write without the password: {}",
-      kSecretAdvice));
+  return std::unexpected(secret_is_needed());
+}
+
+std::string Server::refusal_of_peers() const {
+  return passwords_.required() && secrets_->empty() ? secret_is_needed() : "";
 }
 
 std::vector<std::string> Server::peer_secrets() {

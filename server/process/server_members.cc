@@ -79,8 +79,8 @@ std::expected<void, std::string> Server::open_directory() {
 // An earlier release did not store the first membership. To take it from the flags could lose data.
 std::expected<void, std::string> Server::check_members_are_stored(
     const raft::RecoveredState& restored) const {
-  const bool stored = !directory_.identity.founders.empty() || restored.snapshot.index != 0 ||
-                      !restored.memberships.empty();
+  const bool stored = !first_members(directory_.identity, {}).empty() ||
+                      restored.snapshot.index != 0 || !restored.memberships.empty();
   if (stored || restored.last_index == 0 || config_.join) return {};
   return std::unexpected(fmt::format(
       "the data directory {} has a log, but no members. If this node was being added, start it "
@@ -89,16 +89,52 @@ std::expected<void, std::string> Server::check_members_are_stored(
       config_.data_dir));
 }
 
+std::expected<void, std::string> Server::check_settings_for_members() const {
+  // With --cluster, all members may have moved to this machine.
+  if (config_.unparsed.cluster.empty()) {
+    if (auto open = check_members_can_connect(config_, bind_hosts_, members()); !open) return open;
+  }
+  return check_secret_for(passwords_);
+}
+
 // Blocks the loop for a sync, which delays nobody: this node serves nothing yet.
-void Server::store_founding(const Founders& founders, const std::string& id) {
-  directory_.identity = as_founder(directory_.identity, {config_.members, id}, founders);
+void Server::store_identity(storage::Identity identity) {
+  directory_.identity = std::move(identity);
   if (auto stored = storage::rewrite_identity(config_.data_dir, directory_.identity); !stored) {
     exit_because(stored.error() + ". Then start this node again", EX_IOERR);
   }
+}
+
+void Server::store_founding(const Founders& founders, const std::string& id) {
+  store_identity(as_founder(directory_.identity, {config_.members, id}, founders));
   replica_->dataset().snapshots().set_cluster_id(id);
   process_.awaited_founders.clear();
   tell(Severity::kNote, "members",
        fmt::format("Cluster {} is founded: {}", id, names_of(config_.members)));
+}
+
+// A founder can't join, because the log does not have the first membership. This node has exchanged
+// no Raft message yet, so it may return to the state before the founding.
+void Server::store_joining(const Founders& founders) {
+  const storage::Identity& own = directory_.identity;
+  const auto self = founders.find(own.node_id);
+  if (self == founders.end() || self->second != own.incarnation) {
+    return store_identity(as_joined(own, founders));
+  }
+  store_identity({.node_id = own.node_id, .incarnation = own.incarnation});
+  exit_because("this node is a founder of its cluster: start it with --cluster instead of --join",
+               EX_CONFIG);
+}
+
+void Server::exit_as_second_cluster(uint64_t claimed_by) const {
+  exit_because(
+      fmt::format("this node has founded cluster {0} alone, but node {1} knows it as a member of "
+                  "another cluster with that id. It exits; what was written here is not in that "
+                  "cluster. If its data directory was lost: start it with an empty one, a new id "
+                  "and --join, and run raftkv-cli members replace --id {2}. If that cluster is "
+                  "obsolete, stop its nodes",
+                  cluster_id(), claimed_by, config_.node_id),
+      EX_CONFIG);
 }
 
 void Server::watch_members() {
@@ -108,10 +144,12 @@ void Server::watch_members() {
     if (link.awaited) awaited.push_back(link.id);
     if (!link.duplicate) continue;
     exit_because(
-        fmt::format("node {} has found that another process runs as node {}, with a copy of this "
-                    "data directory. This one exits. Never start the copy again; if both have "
-                    "served, or if in doubt: raftkv-cli members replace --id {}",
-                    link.id, config_.node_id, config_.node_id),
+        fmt::format(
+            "node {} has found that another process runs as node {}, and one of the two has "
+            "a copy of the other's data directory. This one exits, but it may be the "
+            "original. If it is the copy and has never served, delete it. Otherwise stop "
+            "both, and run raftkv-cli members replace --id {}",
+            link.id, config_.node_id, config_.node_id),
         EX_CONFIG);
   }
   process_.awaited_founders = awaited_text(links);
@@ -241,7 +279,9 @@ void Server::compare_with_flags() {
                      names_of(config_.members), names_of(stored)));
   }
   const Member* known = replica_->members().find(config_.node_id);
-  if (known == nullptr) return;
+  const Member listening{config_.node_id, config_.listen_host, config_.listen_port,
+                         config_.peer_host, config_.peer_port};
+  if (known == nullptr || same_addresses(listening, *known)) return;
   const auto flagged = std::ranges::find(config_.members, config_.node_id, &Member::id);
   if (flagged != config_.members.end() && !same_addresses(*flagged, *known)) {
     tell(Severity::kWarning, "members",

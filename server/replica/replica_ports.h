@@ -28,6 +28,8 @@ class ReplicaPorts {
   // Why this node can't take part: it waits for other founders, or another member refuses its
   // connections. Empty if neither is the case.
   virtual std::string refusal_by_members() const { return ""; }
+  // Why this node can't have peers. Empty if it can.
+  virtual std::string refusal_of_peers() const { return ""; }
   // `logged` with the addresses at which it is reached now, for redirects.
   virtual Member reached(const Member& logged) const { return logged; }
   virtual raft::MonotonicUs now_monotonic_us() = 0;

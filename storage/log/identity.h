@@ -14,7 +14,7 @@ namespace raftkv::storage {
 struct Founder {
   uint64_t id = 0;
   uint64_t incarnation = 0;  // of its data directory
-  std::string context{};     // as in raft::Membership; one line
+  std::string context{};     // as in raft::Membership; one line. Empty on a node that has joined
 
   friend bool operator==(const Founder&, const Founder&) = default;
 };
@@ -23,7 +23,7 @@ struct Identity {
   std::string cluster_id{};  // 40 hexadecimal characters; empty until the cluster is founded
   uint64_t node_id = 0;
   uint64_t incarnation = 0;  // random, made with the directory: a wiped node is a different one
-  std::vector<Founder> founders{};  // sorted by id; empty if the node has joined a running cluster
+  std::vector<Founder> founders{};  // sorted by id; empty until the node has met its cluster
 
   bool has_cluster() const { return !cluster_id.empty(); }
   friend bool operator==(const Identity&, const Identity&) = default;

@@ -117,6 +117,9 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
   const server::ClusterFlags& flags() const { return flags_; }
   // As stored in the node's data directory.
   const storage::Identity& identity() const { return identity_; }
+  void store_joining(const server::Founders& founders) {
+    identity_ = server::as_joined(identity_, founders);
+  }
   void store_founding(const server::Founders& founders) {
     identity_ = server::as_founder(identity_, flags_, founders);
   }

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <functional>
 #include <optional>
 #include <stdexcept>
 
@@ -27,9 +28,9 @@ void SimPeers::started(SimNode& node) {
                          .on_known = keep,
                          .run = node.life(),
                          .listed = node.flags().listed,
-                         .on_founded = [&node](const server::Founders& founders, const auto&) {
-                           node.store_founding(founders);
-                         }});
+                         .on_founded = [&node](const server::Founders& founders,
+                                               const auto&) { node.store_founding(founders); },
+                         .on_joined = std::bind_front(&SimNode::store_joining, &node)});
   book.restore(node.identity());
   book.set_members(node.members(), node.membership());
   processes_.emplace(node.id(), Process{std::move(book), node.as_member().peer_port});

@@ -151,6 +151,9 @@ BegunAdmin begin_add(Replica& replica, Args args) {
   if (args.size() > 6 || (args.size() == 6 && !same_word(args[5], "nopromote"))) {
     return wrong(kSyntaxError);
   }
+  if (const std::string why = replica.consensus().ports().refusal_of_peers(); !why.empty()) {
+    return wrong("ERR " + why);
+  }
   member->role = MemberRole::kLearner;
   member->promote = args.size() == 5;
   // This mark is unique: a term has only one leader, and a leader's log only grows.

@@ -2,14 +2,16 @@
 
 import os
 import shutil
+import subprocess
 import unittest
 import urllib.error
 import urllib.request
 
-from tests.harness.cluster import HOST, PEER_OFFSET, TIME_FACTOR, Cluster, Node, main, until
+from tests.harness.cluster import CLI, HOST, PEER_OFFSET, TIME_FACTOR, Cluster, Node, main, until
 from tests.harness.wire import moved_to
 
 GIVEN_ID = "--cluster_id=" + "a" * 40
+PASSWORD = "a-password-that-is-long-enough"
 
 
 class Unstarted(Cluster):
@@ -35,6 +37,13 @@ def start(cluster, nodes, listed):
 def move(cluster, node):
     node.port = cluster.spare_ports.pop(0)
     node.peer_port, node.address = node.port + PEER_OFFSET, (HOST, node.port)
+
+
+def password_flag(cluster):
+    path = os.path.join(cluster.home, "password")
+    with open(os.open(path, os.O_WRONLY | os.O_CREAT, 0o600), "w") as file:
+        file.write(PASSWORD)
+    return f"--requirepass_file={path}"
 
 
 def readiness(node):
@@ -77,6 +86,26 @@ class Founding(unittest.TestCase):
             self.assertEqual(cluster.call("GET", "a", seconds=30), b"b")
             self.assertEqual(two.raft()["raft_cluster_id"], cluster_id)
 
+    def test_a_founder_that_missed_the_founding_is_told_not_to_join(self):
+        with Unstarted(2) as cluster:
+            one, two = cluster.nodes
+            start(cluster, [two], cluster.nodes)
+            two.kill()
+            before = shutil.copytree(two.data_dir, os.path.join(cluster.home, "before"))
+            start(cluster, cluster.nodes, cluster.nodes)
+            self.assertEqual(cluster.call("SET", "a", "b"), "OK")
+            cluster.cluster_id()
+            cluster.kill_all()
+            shutil.rmtree(two.data_dir)
+            shutil.move(before, two.data_dir)
+            start(cluster, [one], cluster.nodes)
+            two.join = True
+            self.assertEqual(two.start().process.wait(timeout=30 * TIME_FACTOR), os.EX_CONFIG)
+            self.assertIn("--cluster instead of --join", two.log_tail())
+            two.join = False
+            start(cluster, [two], cluster.nodes)
+            self.assertEqual(cluster.call("GET", "a", seconds=30), b"b")
+
 
 class EditedFlags(unittest.TestCase):
     def test_a_longer_list_founds_no_second_cluster(self):
@@ -111,6 +140,52 @@ class EditedFlags(unittest.TestCase):
             self.assertEqual(member_ids(node), ["id=1", "id=2", "id=3"])
             self.assertEqual(cluster.call("SET", "x", "2"), "OK")
             cluster.wait_caught_up(node)
+
+    def test_a_wiped_lone_founder_exits_when_its_cluster_dials_it(self):
+        with Cluster(1, [GIVEN_ID], spare=1) as cluster:
+            one = cluster.nodes[0]
+            two = cluster.new_node(2)
+            until(two.answers, 20, f"{two} answers")
+            where = (f"{HOST}:{two.port}", f"{HOST}:{two.peer_port}")
+            self.assertEqual(cluster.call("RAFT.MEMBERS", "ADD", 2, *where), "OK")
+            cluster.wait_caught_up(two)
+            one.kill()
+            two.kill()
+            shutil.rmtree(one.data_dir)
+            start(cluster, [one], [one])
+            one.expected_to_end = True
+            two.start()
+            self.assertEqual(one.process.wait(timeout=30 * TIME_FACTOR), os.EX_CONFIG)
+            self.assertIn("members replace --id 1", one.log_tail())
+
+    def test_settings_that_lock_out_the_stored_members_end_the_start(self):
+        with Cluster(1) as cluster:
+            node = cluster.nodes[0]
+            self.assertEqual(cluster.call("RAFT.MEMBERS", "ADD", 2, "198.51.100.2:7001", "198.51.100.2:17001"), "OK")
+            node.terminate()
+            password = password_flag(cluster)
+            for left_out, said in (("--cluster=", "a loopback address"), ("--cluster_secret", "needs a cluster secret")):
+                arguments = [one for one in node.arguments() if not one.startswith(left_out)]
+                ended = subprocess.run(
+                    [*arguments, password], capture_output=True, text=True, timeout=30 * TIME_FACTOR
+                )
+                self.assertEqual(ended.returncode, os.EX_CONFIG, ended)
+                self.assertIn(said, ended.stderr)
+
+    def test_a_node_with_a_password_and_no_secret_adds_no_member(self):
+        with Unstarted(1) as cluster:
+            node = cluster.nodes[0]
+            arguments = [one for one in node.arguments() if not one.startswith("--cluster_secret")]
+            node.arguments = lambda: [*arguments, password_flag(cluster)]
+            node.start()
+
+            def refused():
+                where = ("--client", f"{HOST}:1", "--peer", f"{HOST}:2")
+                command = [CLI, "members", "add", "--nodes", cluster.node_list, "--id", "2", *where, "--deadline", "3"]
+                said = subprocess.run(command, env={"REDISCLI_AUTH": PASSWORD}, capture_output=True, text=True, timeout=60)
+                return "needs a cluster secret" in said.stderr
+
+            until(refused, 20, "the addition is refused")
 
 
 class NewAddresses(unittest.TestCase):
@@ -152,6 +227,17 @@ class NewAddresses(unittest.TestCase):
             cluster.members = first_list
             cluster.start()
             self.check_addresses(cluster)
+            for node in cluster.nodes:
+                self.assertNotIn("members update", str(node.call("RAFT.EVENTS")), "it would lead back")
+
+    def test_only_the_client_ports_change(self):
+        with Cluster(3, spare=3) as cluster:
+            for node in cluster.nodes:
+                node.kill()
+                node.port = cluster.spare_ports.pop(0)
+                node.address = (HOST, node.port)
+            start(cluster, cluster.nodes, cluster.nodes)
+            self.check_addresses(cluster)
 
     def test_the_only_node_moves(self):
         with Cluster(1, spare=1) as cluster:
@@ -180,9 +266,29 @@ class Copies(unittest.TestCase):
                 self.assertEqual(copy.process.wait(timeout=30 * TIME_FACTOR), os.EX_CONFIG)
             finally:
                 copy.kill()
-            self.assertIn("with a copy of this data directory", copy.log_tail())
+            self.assertIn("a copy of the other's data directory", copy.log_tail())
             self.assertEqual(cluster.call("SET", "goes", "on"), "OK")
             cluster.wait_caught_up(original)
+
+    def test_copies_of_all_running_members_form_no_second_cluster(self):
+        with Cluster(3, spare=3) as cluster:
+            self.assertEqual(cluster.call("SET", "k", "v"), "OK")
+            cluster.kill_all()
+            copies = []
+            for node, port in zip(cluster.nodes, cluster.spare_ports):
+                copies.append(Node(cluster, node.id, port, os.path.join(cluster.home, f"copy{node.id}")))
+                shutil.copytree(node.data_dir, copies[-1].data_dir)
+            cluster.start()
+            for node in cluster.nodes:
+                dialled = lambda node=node: node.log_tail(500).split("serves clients on")[-1].count(": connected\n")
+                until(lambda dialled=dialled: dialled() >= 2, 10, f"{node} has connected to both peers")
+            cluster.members = list_of(*copies)
+            for copy in copies:
+                self.addCleanup(copy.start().kill)
+            for copy in copies:
+                self.assertEqual(copy.process.wait(timeout=30 * TIME_FACTOR), os.EX_CONFIG)
+                self.assertNotIn(": connected\n", copy.log_tail(500))
+            self.assertEqual(cluster.call("GET", "k"), b"v")
 
 
 if __name__ == "__main__":

@@ -44,15 +44,18 @@ class Machine {
     stored = identity_at_start(stored, flags).value();
     book.emplace(PeerBook::Options{
         .cluster_id = flags.cluster_id,
-        .self = {.id = id()},
+        .self = {.id = id(), .client_port = listen_port},
         .members = {},
         .known = {},
         .on_known = {},
         .run = ++runs,
         .listed = flags.listed,
-        .on_founded = [this, flags](const Founders& founders, const std::string& cluster_id) {
-          stored = as_founder(stored, {flags.listed, cluster_id}, founders);
-        }});
+        .on_founded =
+            [this, flags](const Founders& founders, const std::string& cluster_id) {
+              stored = as_founder(stored, {flags.listed, cluster_id}, founders);
+            },
+        .on_joined = [this](const Founders& founders) { stored = as_joined(stored, founders); },
+        .on_claimed = [this](uint64_t by) { claimed_by = by; }});
     book->restore(stored);
   }
 
@@ -78,6 +81,8 @@ class Machine {
     return "";
   }
 
+  uint16_t listen_port = 0;
+  uint64_t claimed_by = 0;
   storage::Identity stored;
   std::optional<PeerBook> book;
 };
@@ -198,6 +203,26 @@ TEST_F(Founding, ANodeThatJoinsNeverTakesMembersFromItsFlags) {
   EXPECT_TRUE(first_members(four.stored, list_of({4})).empty());
 }
 
+TEST_F(Founding, AJoinedNodeKnowsTheFoundersAndAWipedLoneFounderIsToldToStop) {
+  const ClusterFlags alone{list_of({1}), kGivenId};
+  Machine founder(1, alone);
+  Machine joined(2, {.cluster_id = kGivenId});
+  founder.book->set_members(list_of({1, 2}), {.index = 5});
+  ASSERT_EQ(founder.dials(joined), "");
+  joined.restart({.cluster_id = kGivenId});
+  EXPECT_TRUE(first_members(joined.stored, {}).empty());
+  joined.book->set_members(list_of({1, 2}), {.index = 5});
+  EXPECT_EQ(joined.dials(founder), "");
+  EXPECT_EQ(founder.claimed_by, 0U);
+
+  Machine wiped(1, alone);
+  EXPECT_THAT(joined.dials(wiped), HasSubstr("founded separately"));
+  EXPECT_EQ(wiped.claimed_by, 2U);
+  Machine other_cluster(1, {.listed = list_of({1})});
+  EXPECT_THAT(joined.dials(other_cluster), HasSubstr("belongs to cluster"));
+  EXPECT_EQ(other_cluster.claimed_by, 0U);
+}
+
 // --- addresses --------------------------------------------------------------------------------
 
 using AddressHints = Founding;
@@ -234,6 +259,20 @@ TEST_F(AddressHints, TheOnlyMemberIsWhereItsFlagsSay) {
   EXPECT_EQ(alone.book->reached(updated), updated);
 }
 
+TEST_F(AddressHints, AListedClientPortCountsOnlyIfTheNodeListensOnIt) {
+  found();
+  ClusterFlags edited = flags_;
+  edited.listed[1].client_port = 7002;
+  for (const uint16_t port : {uint16_t{7002}, uint16_t{7001}}) {
+    one_.book->left(2);
+    two_.listen_port = port;
+    two_.restart(edited);
+    connect(one_, two_);
+    EXPECT_EQ(one_.book->reached(flags_.listed[1]).client_port, port);
+    EXPECT_EQ(two_.book->reached(flags_.listed[1]).client_port, port);
+  }
+}
+
 // --- copies -----------------------------------------------------------------------------------
 
 using Copies = Founding;
@@ -252,6 +291,26 @@ TEST_F(Copies, ASecondProcessIsToldToExitOnceTheFirstHasProvedToBeAlive) {
   one_.book->left(2);
   EXPECT_THAT(copy.dials(one_), StartsWith(kDuplicateRefusal)) << "its log is out of date";
   two_.restart(flags_);
+  EXPECT_EQ(two_.dials(one_), "");
+}
+
+TEST_F(Copies, TheProcessAtTheStoredAddressIsPreferredToOneThatComesFirst) {
+  found();
+  one_.restart(flags_);
+  two_.book->left(1);
+  Machine copy(two_.stored, {.listed = list_of({1, 2, 3}, "new")});
+  const Hello hello = copy.hello_to(one_);
+  const Hello original = two_.hello_to(one_);
+  EXPECT_TRUE(one_.book->judge(hello, {})) << "nobody is at the stored address";
+  EXPECT_TRUE(one_.book->judge(hello, {.welcome = &hello})) << "both addresses lead to it";
+  EXPECT_TRUE(one_.book->judge(original, {.pending = true}));
+  EXPECT_THAT(one_.book->judge(hello, {.pending = true}).error(), HasSubstr(kProbeRefusal));
+  for (int pongs = 0; pongs < 2; ++pongs) {
+    EXPECT_THAT(one_.book->judge(hello, {.welcome = &original}).error(),
+                HasSubstr(kSecondProcessRefusal));
+    one_.book->heard_pong(original);
+  }
+  EXPECT_THAT(copy.dials(one_), StartsWith(kDuplicateRefusal));
   EXPECT_EQ(two_.dials(one_), "");
 }
 
