@@ -131,6 +131,7 @@ class SimCluster {
   void finish_moves();
   void edit_flags();
   void relocate();
+  void store_addresses();
   void restart_sole_voter(SimNode& node);
   void check_refusal(const server::Hello& hello, const std::string& why);
   std::string missing_connection() const;

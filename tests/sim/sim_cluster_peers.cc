@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <utility>
 
 #include "server/command/cluster/member_context.h"
 #include "tests/sim/sim_cluster.h"
@@ -20,6 +21,7 @@ void SimCluster::dial_tick() {
   world_.after(kDialTickUs, [this] { dial_tick(); });
   follow_membership();
   finish_moves();
+  if (!faults_on_ && totals_.relocations != 0) store_addresses();
   peers_->dial_all(cut_);
 }
 
@@ -86,6 +88,21 @@ void SimCluster::relocate() {
     // A node without a cluster keeps the ids in its list, and so still joins or founds one.
     const size_t count = node->identity().has_cluster() ? all.size() : node->flags().listed.size();
     node->edit_flags({all.begin(), all.begin() + static_cast<std::ptrdiff_t>(count)});
+  }
+}
+
+// The operator's last step after all addresses have changed. A node that has joined since has no
+// list, so until then it can't reach a member that is too far behind to dial it.
+void SimCluster::store_addresses() {
+  SimNode* const asked = leader();
+  if (asked == nullptr) return;
+  for (server::Member member :
+       server::members_of(asked->replica().node().membership().membership)) {
+    const uint16_t port = nodes_[member.id - 1]->as_member().peer_port;
+    if (std::exchange(member.peer_port, port) == port) continue;
+    return asked->ask_for({.kind = raft::MemberChange::Kind::kUpdateContext,
+                           .id = member.id,
+                           .context = server::encode_member_context(member)});
   }
 }
 
