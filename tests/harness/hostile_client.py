@@ -1,6 +1,6 @@
 """Sends all commands, with all kinds of arguments, to three nodes, and checks how the nodes behave.
 
-    hostile_client.py [--minutes 30] [--seed N] [--flags="--databases=4 ..."]
+    python3 -m tests.harness.hostile_client [--minutes 30] [--seed N] [--flags="--databases=4 ..."]
 
 Each round has a seed of its own. Clients send pipelines, read the replies in time, late or never, and close their
 connections without notice. Then all nodes are killed and started again. These rules must hold in each round:

@@ -1,6 +1,6 @@
 """Sends the same commands to a stock redis-server and to a cluster, and compares the keyspace notifications.
 
-    diff_events.py --redis-port 6379 --node-port 7001 [--other-port 7002 ...] [--seed 1] [--rounds 20]
+    python3 -m tests.compat.differential.diff_events --redis-port 6379 --node-port 7001 [--other-port 7002 ...] [--seed 1] [--rounds 20]
 
 After each command comes a SET of another key. Its event marks the end of the command's events, so each command is
 compared separately. The other nodes must send the same events to their subscribers, except for misses. Exit code 0:

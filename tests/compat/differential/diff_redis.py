@@ -1,6 +1,6 @@
 """Sends the same commands to a stock redis-server and to a RaftKV leader and compares the replies.
 
-    diff_redis.py --redis-port 6379 --node-port 7001 [--seed 1] [--rounds 200]
+    python3 -m tests.compat.differential.diff_redis --redis-port 6379 --node-port 7001 [--seed 1] [--rounds 200]
 
 All keys of both servers are deleted first. Replies must be equal byte for byte, with a few exceptions: the order of
 KEYS, times that were measured some milliseconds apart, and the texts of documentation. After each round the dumps of

@@ -1,6 +1,6 @@
 """Clients cache what they read from a stock redis-server and from a RaftKV leader. Compares the messages they get.
 
-    diff_tracking.py --redis-port 6379 --node-port 7001 [--seed 1] [--rounds 3000]
+    python3 -m tests.compat.differential.diff_tracking --redis-port 6379 --node-port 7001 [--seed 1] [--rounds 3000]
 
 Each client uses other options of CLIENT TRACKING, and all of them read and write. After each call, every client sends
 PING: all messages before the PONG belong to the call. Exit code 0: no difference; 1: differences, each printed with

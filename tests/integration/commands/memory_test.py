@@ -4,6 +4,7 @@ import resource
 import unittest
 
 from tests.harness.cluster import ONE_LEADER, TIME_FACTOR, Cluster, die_with_parent, main, until
+from tests.harness.wire import ErrorReply
 
 MIB = 1 << 20
 OUT_OF_MEMORY = "OOM command not allowed when used memory > 'maxmemory'."
@@ -59,6 +60,40 @@ class Memory(unittest.TestCase):
             self.assertEqual(leader.call("SETRANGE", "k", 60_000_000, "x"), 60_000_001)
             refused = leader.call("CONFIG", "SET", "maxmemory", "much")
             self.assertIn("argument must be a memory value", str(refused))
+
+
+@unittest.skipIf(TIME_FACTOR > 1, "a sanitizer keeps memory that was freed")
+class PeakMemory(unittest.TestCase):
+    def growth_mb(self, cluster, nodes, *command):
+        """How far the command raises the resident memory of these nodes, at its peak."""
+
+        def peak_kb(node):
+            with open(f"/proc/{node.process.pid}/status") as status:
+                return next(int(line.split()[1]) for line in status if line.startswith("VmHWM:"))
+
+        for node in nodes:
+            cluster.wait_caught_up(node)
+            with open(f"/proc/{node.process.pid}/clear_refs", "w") as file:
+                file.write("5")  # resets the peak
+        before = [peak_kb(node) for node in nodes]
+        self.assertNotIsInstance(cluster.wait_leader().call(*command, timeout=60), ErrorReply)
+        for node in nodes:
+            cluster.wait_caught_up(node)
+        return max(peak_kb(node) - old for node, old in zip(nodes, before)) // 1024
+
+    def test_a_follower_keeps_no_reply_of_a_write(self):
+        with Cluster(2, ONE_LEADER) as cluster:
+            cluster.call("SET", "job", "x" * 1000)
+            cluster.call("RPUSH", "seed", *["job"] * 100_000)
+            self.assertEqual(cluster.call("SORT", "seed", "BY", "nosort", "GET", "*", "STORE", "queue"), 100_000)
+            self.assertLess(self.growth_mb(cluster, cluster.followers(), "LPOP", "queue", 100_000), 50)
+
+    def test_a_script_that_reuses_a_temporary_set_needs_memory_for_few_of_them(self):
+        script = "for i = 1, 100 do redis.call('SUNIONSTORE', 'tmp', 'a', 'b') redis.call('DEL', 'tmp') end"
+        with Cluster(2, ONE_LEADER) as cluster:
+            for key in "ab":
+                cluster.call("SADD", key, *(f"{key}{i:0200}" for i in range(5000)))
+            self.assertLess(self.growth_mb(cluster, cluster.nodes, "EVAL", script, 0), 100)
 
 
 if __name__ == "__main__":
