@@ -74,6 +74,7 @@ class Worker {
       : plan_(plan),
         load_(load),
         place_(place),
+        first_batch_(load.take(plan.pipeline)),
         client_(plan.nodes, plan.client),
         random_(std::random_device{}()),
         own_keys_(fmt::format("bench:{:016x}:", random_())) {}
@@ -86,7 +87,8 @@ class Worker {
     const auto interval = batch_interval(plan_);
     auto due = last_success_ + interval * place_;
     co_await wait_until(loop, due);
-    while (const int64_t size = load_.take(plan_.pipeline)) {
+    for (int64_t size = load_.stopped() ? 0 : first_batch_; size > 0;
+         size = load_.take(plan_.pipeline)) {
       co_await do_batch(loop, size, due);
       due += interval * plan_.clients;
       co_await wait_until(loop, due);
@@ -226,6 +228,8 @@ class Worker {
   const BenchPlan& plan_;
   SharedLoad& load_;
   const int64_t place_;
+  // Reserved before any thread runs, or the first threads could do a short load on their own.
+  const int64_t first_batch_;
   ClusterClient client_;
   std::mt19937_64 random_;
   std::string text_;
