@@ -15,7 +15,7 @@ option(RAFTKV_FUZZ "Build the libFuzzer targets (needs clang)" OFF)
 list(APPEND CMAKE_MODULE_PATH ${CMAKE_SOURCE_DIR}/scripts/cmake)
 include(RaftkvBuild)
 
-# base/ has only headers, so it needs no module.
+add_subdirectory(base)
 add_subdirectory(raft)
 add_subdirectory(resp)
 add_subdirectory(storage)

@@ -1,5 +1,5 @@
 # What a node stores. tests/structure says which other folders may be included here.
-raftkv_module(data DIRS data LINK PkgConfig::xxhash absl::btree fmt::fmt PROFILE hot)
+raftkv_module(data DIRS data LINK raftkv_base PkgConfig::xxhash absl::btree fmt::fmt PROFILE hot)
 raftkv_module(disk DIRS disk LINK fmt::fmt Threads::Threads)
 raftkv_module(log DIRS log
   LINK raftkv_disk raftkv_raft PkgConfig::rocksdb PkgConfig::xxhash fmt::fmt Threads::Threads UNIT 20)

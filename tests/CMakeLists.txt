@@ -1,5 +1,5 @@
 # tests/unit mirrors the source tree, with one program for each folder.
-raftkv_test(unit/base ONE_THREAD)
+raftkv_test(unit/base ONE_THREAD LINK raftkv_base)
 raftkv_test(unit/raft ONE_THREAD LINK raftkv_raft)
 raftkv_test(unit/resp ONE_THREAD LINK raftkv_resp)
 raftkv_test(unit/storage/data LINK raftkv_data)

@@ -1,8 +1,9 @@
 #include "storage/data/allocate.h"
 
-#include <cstdlib>
 #include <cstring>
+
 #include "base/check.h"
+#include "base/memory_ceiling.h"
 
 namespace raftkv::data {
 
@@ -16,14 +17,14 @@ uint64_t bytes_allocated() {
 
 void* allocate(size_t bytes) {
   allocated += bytes;
-  void* memory = std::malloc(bytes);
+  void* memory = heap_allocate(bytes);
   RAFTKV_CHECK(memory != nullptr, "the dataset is out of memory");
   return memory;
 }
 
-void* reallocate(void* old, size_t bytes) {
+void* reallocate(void* old, size_t old_bytes, size_t bytes) {
   allocated += bytes;
-  void* memory = std::realloc(old, bytes);
+  void* memory = heap_reallocate(old, old_bytes, bytes);
   RAFTKV_CHECK(memory != nullptr, "the dataset is out of memory");
   return memory;
 }
@@ -32,10 +33,14 @@ void* allocate_zeroed_lines(size_t bytes) {
   constexpr size_t kLine = 64;
   RAFTKV_CHECK(bytes % kLine == 0, "whole cache lines are allocated");
   allocated += bytes;
-  void* memory = std::aligned_alloc(kLine, bytes);
+  void* memory = heap_allocate_aligned(kLine, bytes);
   RAFTKV_CHECK(memory != nullptr, "the dataset is out of memory");
   std::memset(memory, 0, bytes);
   return memory;
+}
+
+void deallocate(void* memory, size_t bytes) {
+  heap_free(memory, bytes);
 }
 
 }  // namespace raftkv::data

@@ -15,10 +15,12 @@ constexpr size_t good_size(size_t bytes) {
   return (bytes + step - 1) & ~(step - 1);
 }
 
-// malloc and realloc that end the process if memory is out: half an applied entry can't be undone.
+// These end the process if memory is out: half a change of a page or a table can't be undone. The
+// check points of the memory ceiling come before such a change.
 void* allocate(size_t bytes);
-void* reallocate(void* old, size_t bytes);
-void* allocate_zeroed_lines(size_t bytes);  // aligned to 64 bytes; freed with std::free()
+void* reallocate(void* old, size_t old_bytes, size_t bytes);
+void* allocate_zeroed_lines(size_t bytes);  // aligned to 64 bytes
+void deallocate(void* memory, size_t bytes);
 
 // The bytes that the calling thread has asked these functions for, since it began.
 uint64_t bytes_allocated();

@@ -37,10 +37,7 @@ template <typename T>
 class Edit {
  public:
   Edit(Keyspace& keyspace, std::string_view key)
-      : keyspace_(keyspace),
-        edited_(keyspace.begin_edit(key, T::kType)),
-        editor_(edited_.trees, *edited_.trash) {}
-  ~Edit() { keyspace_.end_edit(edited_); }
+      : edited_(keyspace, key, T::kType), editor_(edited_.trees(), edited_.trash()) {}
   Edit(const Edit&) = delete;
   Edit& operator=(const Edit&) = delete;
 
@@ -48,7 +45,6 @@ class Edit {
   typename T::Editor& operator*() { return editor_; }
 
  private:
-  Keyspace& keyspace_;
   Keyspace::Edited edited_;
   typename T::Editor editor_;
 };

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/memory_ceiling.h"
 #include "storage/data/digest.h"
 
 namespace raftkv::data {
@@ -20,17 +21,20 @@ void Databases::set_count(uint32_t count) {
 
 Keyspace& Databases::make(uint32_t number) const {
   RAFTKV_CHECK(number < kMax, "the caller has looked at the number of the database");
+  const MemoryCeiling::NoStop whole;
   if (number >= all_.size()) all_.resize(number + 1);
-  all_[number] = std::make_unique<Keyspace>(hash_seed_);
-  if (trial_runs_) all_[number]->begin_trial();
+  all_[number] = std::make_unique<Keyspace>(hash_seed_, undo_.get());
   return *all_[number];
 }
 
 void Databases::swap(uint32_t one, uint32_t other) {
+  const MemoryCeiling::NoStop whole(0);
   at(one);
   at(other);  // may resize `all_`
   std::swap(all_[one], all_[other]);
-  if (trial_runs_) swapped_in_trial_.emplace_back(one, other);
+  if (!undo_->needs_record()) return;
+  undo_->add([this, one, other] { std::swap(all_[one], all_[other]); }, 0);
+  undo_->all_keys_changed();
 }
 
 void Databases::clear() {
@@ -147,31 +151,6 @@ void Databases::free_owed_garbage() {
   for (const auto& keyspace : all_) {
     if (keyspace != nullptr) owed -= std::min(owed, keyspace->free_garbage(owed));
   }
-}
-
-void Databases::begin_trial() {
-  RAFTKV_CHECK(!trial_runs_, "a trial begins when the one before it is undone");
-  trial_runs_ = true;
-  for (const auto& keyspace : all_) {
-    if (keyspace != nullptr) keyspace->begin_trial();
-  }
-}
-
-size_t Databases::trial_changes() const {
-  size_t changes = swapped_in_trial_.size();
-  for_each([&](uint32_t, const Keyspace& keyspace) { changes += keyspace.trial_changes(); });
-  return changes;
-}
-
-void Databases::undo_trial() {
-  for (; !swapped_in_trial_.empty(); swapped_in_trial_.pop_back()) {
-    const auto [one, other] = swapped_in_trial_.back();
-    std::swap(all_[one], all_[other]);
-  }
-  for (const auto& keyspace : all_) {
-    if (keyspace != nullptr) keyspace->undo_trial();
-  }
-  trial_runs_ = false;
 }
 
 Keyspace::Digest Databases::digest(TimeMs now) const {

@@ -12,6 +12,7 @@
 
 #include "storage/data/allocate.h"
 #include "storage/data/keyspace.h"
+#include "storage/data/undo_log.h"
 
 namespace raftkv::data {
 
@@ -39,6 +40,10 @@ class Databases {
       if (all_[number] != nullptr) visit(number, std::as_const(*all_[number]));
     }
   }
+
+  // Covers the keys of all databases, and swap(). This object moves only while the log is empty.
+  UndoLog& undo() { return *undo_; }
+  const UndoLog& undo() const { return *undo_; }
 
   // Exchanges the contents of two databases. O(1). A cut continues over the keys it began with.
   void swap(uint32_t one, uint32_t other);
@@ -85,11 +90,6 @@ class Databases {
     if (garbage_owed_ >= kGarbageOwedMax) free_owed_garbage();
   }
 
-  // --- trials, as Keyspace has them; swap() is undone as well ------------------------------------
-  void begin_trial();
-  size_t trial_changes() const;
-  void undo_trial();
-
   Keyspace::Digest digest(TimeMs now) const;
 
  private:
@@ -110,8 +110,7 @@ class Databases {
   TimeMs unix_epoch_ = 0;
   // By number; null: not created yet.
   mutable std::vector<std::unique_ptr<Keyspace>> all_;
-  bool trial_runs_ = false;
-  std::vector<std::pair<uint32_t, uint32_t>> swapped_in_trial_;
+  std::unique_ptr<UndoLog> undo_ = std::make_unique<UndoLog>();  // keyspaces point to it
 };
 
 }  // namespace raftkv::data

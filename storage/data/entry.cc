@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <charconv>
-#include <cstdlib>
 #include <cstring>
 #include <memory>
 #include <new>
@@ -112,9 +111,20 @@ Entry* Entry::create_copy(const Entry& old, std::string_view key) {
   return entry;
 }
 
+Entry* Entry::clone(const Entry& old) {
+  void* memory = std::memcpy(allocate(old.own_memory()), &old, old.own_memory());
+  auto* entry = static_cast<Entry*>(memory);
+  entry->set_marks(0);
+  if (old.store() == Store::kBuffer) old.buffer()->hold();
+  for (size_t i = 0; i < old.tree_count(); ++i) {
+    std::construct_at(&entry->trees()[i], old.trees()[i].hold());
+  }
+  return entry;
+}
+
 void Entry::destroy(Entry* entry) {
   entry->release_value();
-  std::free(entry);
+  deallocate(entry, entry->own_memory());
 }
 
 void Entry::release_value() {
@@ -152,7 +162,7 @@ void Entry::set_expiry(TimeMs expiry) {
 }
 
 size_t Entry::memory() const {
-  size_t bytes = value_offset() + room_;
+  size_t bytes = own_memory();
   if (store() == Store::kBuffer) bytes += buffer()->memory();
   for (const Pages& tree : trees()) bytes += tree.memory();
   return bytes;
@@ -277,6 +287,10 @@ void Entry::make_text() {
   set_store(Store::kEmbedded);
   copy_bytes(at(value_offset()), text);
   embedded_length_ = text.size() & kRoomMax;
+}
+
+size_t Entry::capacity_for(size_t end) const {
+  return store() == Store::kBuffer ? buffer()->capacity_for(end) : end;
 }
 
 void Entry::write_range(size_t offset, std::string_view bytes) {

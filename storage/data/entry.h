@@ -44,6 +44,8 @@ class Entry {
   static Entry* create_from(Entry& old, std::string_view key, size_t room, bool with_deadline);
   // The same, but `old` keeps its value. Both share a long value until one of them is written to.
   static Entry* create_copy(const Entry& old, std::string_view key);
+  // A copy that also has the same key and room, but no marks.
+  static Entry* clone(const Entry& old);
   static void destroy(Entry* entry);
 
   // --- room: how many bytes a value needs in the entry itself ----------------------------------
@@ -67,14 +69,15 @@ class Entry {
     return expiry;
   }
   void set_expiry(TimeMs expiry);  // kNoExpiry, or there must be a place for it
-  // One bit for each kind of cut (cut.h), and one for a trial (trial.h).
-  static constexpr unsigned kMarkBits = 3;
+  // One bit for each kind of cut (cut.h).
+  static constexpr unsigned kMarkBits = 2;
   unsigned marks() const { return marks_; }
   void set_marks(unsigned marks) { marks_ = marks & ((1 << kMarkBits) - 1); }
   // When or how often the key was accessed (access_meter.h). Not replicated.
   uint32_t access() const { return access_; }
   void set_access(uint32_t access) const { access_ = access & ((1u << kAccessBits) - 1); }
   size_t memory() const;  // bytes requested from the allocator, for all parts
+  size_t own_memory() const { return value_offset() + room_; }  // without buffer and pages
 
   const char* encoding() const;
   Version hold() const;
@@ -112,6 +115,8 @@ class Entry {
   bool copies_string(size_t end) const {
     return store() == Store::kBuffer && !buffer()->has_room_for(end);
   }
+  // How many bytes it allocates if it does, or if the string leaves the entry.
+  size_t capacity_for(size_t end) const;
   // Writes into the string (not an integer), zero-filling a gap. The room must be enough for the
   // new length.
   void write_range(size_t offset, std::string_view bytes);

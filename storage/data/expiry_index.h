@@ -7,7 +7,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <cstdlib>
 
 #include "storage/data/allocate.h"
 #include "storage/data/entry.h"
@@ -32,7 +31,7 @@ class CountingAllocator {
   }
   void deallocate(T* memory, size_t count) {
     *bytes_ -= count * sizeof(T);
-    std::free(memory);
+    data::deallocate(memory, count * sizeof(T));
   }
   size_t* bytes() const { return bytes_; }
   friend bool operator==(const CountingAllocator& a, const CountingAllocator& b) {

@@ -15,6 +15,7 @@
 #include <string>
 #include <string_view>
 
+#include "storage/data/pages/journal.h"
 #include "storage/data/type.h"
 #include "storage/data/version.h"
 
@@ -57,6 +58,7 @@ enum class CutKind : uint8_t { kSnapshot = 0, kDigest = 1 };
 class Entry;
 template <typename T>
 class Edit;
+class UndoLog;
 
 // A key that is due but not yet deleted is still in the keyspace. Only find() and digest()
 // distinguish it from live keys. Methods that replace or remove a key do so whether it is live or
@@ -66,10 +68,14 @@ class Edit;
 //
 // Keys and values in arguments must not point into the keyspace, except for the keys of erase() and
 // set_expiry().
+//
+// A method that changes a key may be stopped by the memory ceiling, before it has changed anything.
 class Keyspace {
  public:
   // The seed determines the order in which scan() visits the keys, and what its cursors mean.
-  explicit Keyspace(uint64_t hash_seed);
+  // `undo`, if there is one, gets the records of changes and the dependencies of lookups. Its
+  // records refer to this keyspace.
+  explicit Keyspace(uint64_t hash_seed, UndoLog* undo = nullptr);
   ~Keyspace();
   Keyspace(Keyspace&&) noexcept;
   Keyspace& operator=(Keyspace&&) noexcept;
@@ -147,7 +153,7 @@ class Keyspace {
   // Takes almost no time: the old contents may be freed later, in slices.
   void clear();
   // Like clear(), but the contents of `loaded` replace the old ones. No cut of `loaded` may run. A
-  // cut of this keyspace continues over the old contents.
+  // cut of this keyspace continues over the old contents. The undo log must be empty.
   void replace_contents(Keyspace&& loaded);
 
   // --- expiry ----------------------------------------------------------------------------------
@@ -205,16 +211,6 @@ class Keyspace {
   bool cut_runs(CutKind kind) const;
   bool cut_may_begin(CutKind kind) const;
 
-  // --- trials: changes that are undone -----------------------------------------------------------
-
-  // Begins a trial: undo_trial() reverts all changes that are made from now on. Until then no cut
-  // may begin or continue.
-  void begin_trial();
-  // Grows with each change in the trial.
-  size_t trial_changes() const;
-  // Takes about as long as the changes did, whatever they were.
-  void undo_trial();
-
   // Does a bounded piece of background work, about `steps` buckets of entries. It frees deleted
   // large containers and what clear() left, unless a cut needs that, and it cleans up after
   // abandoned cuts. True while there is more to do. (The table needs no such work: it grows and
@@ -236,17 +232,29 @@ class Keyspace {
  private:
   template <typename T>
   friend class Edit;
-  // A container between begin_edit() and end_edit(). Its trees are here and not in the entry, where
-  // a new tree may have no room yet.
-  struct Edited {
-    Entry* entry;
-    Trees trees;
-    Trash* trash;
-  };
-  Edited begin_edit(std::string_view key, Type type);
-  void end_edit(Edited& edited);
-
   class Impl;
+
+  // A container while it is edited. Its trees are here and not in the entry, where a new tree may
+  // have no room yet.
+  class Edited {
+   public:
+    Edited(Keyspace& keyspace, std::string_view key, Type type);
+    ~Edited();
+    Edited(const Edited&) = delete;
+    Edited& operator=(const Edited&) = delete;
+
+    Trees& trees() { return trees_; }
+    Trash& trash();
+
+   private:
+    Impl& impl_;
+    uint64_t hash_;
+    Entry* entry_;
+    bool created_;
+    Trees trees_;
+    std::optional<Journal> journal_;  // if the key existed, and the undo log is recording
+  };
+
   std::unique_ptr<Impl> impl_;
 };
 

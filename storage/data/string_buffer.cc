@@ -1,12 +1,12 @@
 #include "storage/data/string_buffer.h"
 
 #include <algorithm>
-#include <cstdlib>
 #include <cstring>
 #include <limits>
 #include <new>
 
 #include "base/check.h"
+#include "base/memory_ceiling.h"
 #include "storage/data/allocate.h"
 
 namespace raftkv::data {
@@ -43,27 +43,31 @@ void StringBuffer::set_length(size_t length) {
 
 StringBuffer* StringBuffer::create(std::string_view bytes, size_t capacity) {
   const size_t size = buffer_size(std::max(capacity, bytes.size()));
+  MemoryCeiling::check_point(size);
   return new (allocate(size)) StringBuffer(bytes, size - sizeof(StringBuffer));
+}
+
+size_t StringBuffer::capacity_for(size_t length) const {
+  return length <= capacity_ ? capacity_ : grown_capacity(capacity_, length);
 }
 
 StringBuffer* StringBuffer::writable(StringBuffer* buffer, size_t length) {
   if (buffer->has_room_for(length)) return buffer;
-  const size_t capacity =
-      length <= buffer->capacity_ ? buffer->capacity_ : grown_capacity(buffer->capacity_, length);
+  const size_t capacity = buffer->capacity_for(length);
   if (buffer->shared()) {
     StringBuffer* own = create(buffer->view(), capacity);
     release(buffer);
     return own;
   }
   const size_t size = buffer_size(capacity);
-  buffer = static_cast<StringBuffer*>(reallocate(buffer, size));
+  buffer = static_cast<StringBuffer*>(reallocate(buffer, buffer->memory(), size));
   buffer->capacity_ = size - sizeof(StringBuffer);
   return buffer;
 }
 
 void StringBuffer::release(StringBuffer* buffer) {
   if (!buffer->shared() || buffer->holders().fetch_sub(1, std::memory_order_acq_rel) == 1) {
-    std::free(buffer);
+    deallocate(buffer, buffer->memory());
   }
 }
 

@@ -21,6 +21,8 @@ class StringBuffer {
   static StringBuffer* writable(StringBuffer* buffer, size_t length);
   // Whether a string of this length can be written here. If not, writable() copies all bytes.
   bool has_room_for(size_t length) { return length <= capacity_ && !shared(); }
+  // The capacity of that copy.
+  size_t capacity_for(size_t length) const;
   // Ends one hold. The last one frees the buffer.
   static void release(StringBuffer* buffer);
 

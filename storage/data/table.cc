@@ -33,7 +33,7 @@ void Table::free_chain(Bucket* overflow) {
   while (overflow != nullptr) {
     Bucket* next = overflow->chained() ? overflow->next() : nullptr;
     memory_ -= sizeof(Bucket);
-    std::free(overflow);
+    deallocate(overflow, sizeof(Bucket));
     overflow = next;
   }
 }
@@ -201,7 +201,7 @@ void Table::drop_last_bucket() {
     bucket(count) = Bucket{};
     return;
   }
-  std::free(directory_.back());
+  deallocate(directory_.back(), kSegmentBuckets * sizeof(Bucket));
   directory_.pop_back();
   memory_ -= kSegmentBuckets * sizeof(Bucket);
   if (directory_.capacity() > kDirectoryMin && 4 * directory_.size() <= directory_.capacity()) {
@@ -214,7 +214,7 @@ void Table::resize_first_segment(size_t buckets) {
   Bucket* old = directory_[0];
   const size_t kept = std::min(buckets, first_segment_buckets_);
   if (kept != 0) std::memcpy(segment, old, kept * sizeof(Bucket));
-  std::free(old);
+  deallocate(old, first_segment_buckets_ * sizeof(Bucket));
   directory_[0] = segment;
   memory_ += buckets * sizeof(Bucket);
   memory_ -= first_segment_buckets_ * sizeof(Bucket);
@@ -240,9 +240,10 @@ size_t Table::drain(size_t buckets, Trash& trash) {
     });
     free_chain(bucket(last).chained() ? bucket(last).next() : nullptr);
     if (last % kSegmentBuckets == 0) {
-      std::free(directory_.back());
+      const size_t bytes = (last == 0 ? first_segment_buckets_ : kSegmentBuckets) * sizeof(Bucket);
+      deallocate(directory_.back(), bytes);
       directory_.pop_back();
-      memory_ -= (last == 0 ? first_segment_buckets_ : kSegmentBuckets) * sizeof(Bucket);
+      memory_ -= bytes;
     }
     if (last != 0) step_back();
   }

@@ -4,7 +4,6 @@
 // Values that come from outside (a snapshot, RESTORE) are versions, too.
 #pragma once
 
-#include <array>
 #include <cstddef>
 #include <string_view>
 #include <utility>
@@ -14,9 +13,6 @@
 #include "storage/data/type.h"
 
 namespace raftkv::data {
-
-// The trees of pages that a container consists of; facts_of(type).trees of them are used.
-using Trees = std::array<Pages, kTreesMax>;
 
 class Version {
  public:

@@ -53,7 +53,7 @@ endforeach()
 
 # All types of values, and their forms in RDB files.
 add_library(fuzzed_values STATIC)
-raftkv_fuzz_sources(fuzzed_values storage/data/*.cc storage/data/*/*.cc storage/snapshot/type/*.cc
+raftkv_fuzz_sources(fuzzed_values base/*.cc storage/data/*.cc storage/data/*/*.cc storage/snapshot/type/*.cc
   storage/snapshot/crc64.cc storage/snapshot/payload_walk.cc storage/snapshot/rdb_encoder.cc
   storage/snapshot/rdb_input.cc storage/snapshot/rdb_packer.cc storage/snapshot/rdb_payload.cc
   storage/snapshot/rdb_reader.cc)

@@ -51,12 +51,15 @@ bool changes_nothing(StateMachine& state, const PlannedWrite& write, data::TimeM
   data::Databases& databases = state.databases();
   if (!may_try) return fails_by_type(databases, write);
   if (steps_of(write.spec, write.args, databases, write.database) > kStepsMax) return false;
-  databases.begin_trial();
+  data::UndoLog& undo = databases.undo();
+  const data::UndoLog::Position before = undo.savepoint();
+  undo.set_recording(true);
   auto unread = resp::ReplyBuffer::unread();
   resp::ReplyWriter reply(unread);
   (void)state.try_write(write.spec, write.args, write.database, now, /*writes=*/0, reply);
-  const bool changes = databases.trial_changes() != 0;
-  databases.undo_trial();
+  const bool changes = undo.position() != before;
+  undo.roll_back(before);
+  undo.set_recording(false);
   return !changes;
 }
 

@@ -103,12 +103,12 @@ void RehearsalRun::write(const CommandSpec& spec, Args args, resp::ReplyWriter& 
     return reject(&spec, error, reply);
   }
   const data::Databases& databases = context_.state.databases();
-  const size_t before = databases.trial_changes();
+  const data::UndoLog::Position before = databases.undo().position();
   run_command(spec, args, reply, [&] {
     done_.unsettled |= !context_.state.try_write(spec, args, database_, time_ms(), writes_, reply);
   });
   // A command that enters the log is counted when it is applied.
-  if (databases.trial_changes() == before) return count_call(spec, reply);
+  if (databases.undo().position() == before) return count_call(spec, reply);
   may_exceed_memory_ = true;
   ++writes_;
   commands_.add(args, database_);

@@ -52,9 +52,12 @@ class RehearsalRun final : public lua::Caller {
         batch_(batch),
         pace_(pace),
         time_us_(std::max(batch.time_us, context.state.log_time_us())) {
-    context_.state.databases().begin_trial();
+    undo_.set_recording(true);
   }
-  ~RehearsalRun() { context_.state.databases().undo_trial(); }
+  ~RehearsalRun() {
+    undo_.roll_back(savepoint_);
+    undo_.set_recording(false);
+  }
   RehearsalRun(const RehearsalRun&) = delete;
   RehearsalRun& operator=(const RehearsalRun&) = delete;
 
@@ -117,6 +120,8 @@ class RehearsalRun final : public lua::Caller {
   const Batch& batch_;
   ScriptPace* const pace_;
   const uint64_t time_us_;
+  data::UndoLog& undo_ = context_.state.databases().undo();
+  const data::UndoLog::Position savepoint_ = undo_.savepoint();
   Rehearsed done_;
   uint64_t writes_ = 0;         // commands that the entry has so far
   size_t plain_bytes_ = 0;      // that the writes outside of scripts may take

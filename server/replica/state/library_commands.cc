@@ -18,7 +18,7 @@ namespace raftkv::server {
 
 namespace {
 
-void load(LibrarySet& libraries, Args args, resp::ReplyWriter& reply) {
+void load(auto& libraries, Args args, resp::ReplyWriter& reply) {
   auto head = lua::read_library_head(args[3]);
   std::optional<lua::Functions> functions;
   if (args.size() == 5) {
@@ -33,12 +33,19 @@ void load(LibrarySet& libraries, Args args, resp::ReplyWriter& reply) {
   reply.bulk(library->name);
 }
 
-void flush(LibrarySet& libraries, Args args, resp::ReplyWriter& reply) {
+void flush(auto& libraries, Args args, resp::ReplyWriter& reply) {
   if (args.size() > 3) return reply.error(unknown_arguments(args));
   if (args.size() == 3 && !same_word(args[2], "sync") && !same_word(args[2], "async")) {
     return reply.error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
   }
   libraries.clear();
+  reply.ok();
+}
+
+void change(auto& libraries, Scripting what, Args args, resp::ReplyWriter& reply) {
+  if (what == Scripting::kLoadLibrary) return load(libraries, args, reply);
+  if (what == Scripting::kFlushLibraries) return flush(libraries, args, reply);
+  if (!libraries.remove(args[2])) return reply.error("ERR Library not found");
   reply.ok();
 }
 
@@ -121,10 +128,12 @@ std::vector<std::string> loading(const Library& library) {
 }
 
 void change_libraries(LibrarySet& libraries, Scripting what, Args args, resp::ReplyWriter& reply) {
-  if (what == Scripting::kLoadLibrary) return load(libraries, args, reply);
-  if (what == Scripting::kFlushLibraries) return flush(libraries, args, reply);
-  if (!libraries.remove(args[2])) return reply.error("ERR Library not found");
-  reply.ok();
+  change(libraries, what, args, reply);
+}
+
+void change_libraries(LibraryTable& libraries, Scripting what, Args args,
+                      resp::ReplyWriter& reply) {
+  change(libraries, what, args, reply);
 }
 
 void tell_of_libraries(const LibrarySet& libraries, Scripting what, Args args,

@@ -8,6 +8,7 @@
 #include "resp/reply_writer.h"
 #include "server/command/table/command.h"
 #include "server/replica/state/library_set.h"
+#include "server/replica/state/library_table.h"
 
 namespace raftkv::server {
 
@@ -18,6 +19,7 @@ std::vector<std::string> loading(const Library& library);
 
 // Executes LOAD in that form, DELETE or FLUSH.
 void change_libraries(LibrarySet& libraries, Scripting what, Args args, resp::ReplyWriter& reply);
+void change_libraries(LibraryTable& libraries, Scripting what, Args args, resp::ReplyWriter& reply);
 // Executes LIST, DUMP or STATS.
 void tell_of_libraries(const LibrarySet& libraries, Scripting what, Args args,
                        resp::ReplyWriter& reply);

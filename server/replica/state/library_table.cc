@@ -19,6 +19,24 @@ constexpr size_t kShaBytes = 40;
 
 }  // namespace
 
+void LibraryTable::put(const LibraryRef& library) {
+  remove(library->name);
+  libraries_.put(library);
+  data::record_undo(undo_, 0, [this, library] { libraries_.remove(library->name); });
+}
+
+bool LibraryTable::remove(std::string_view name) {
+  const LibraryRef library = libraries_.find(name);
+  if (library == nullptr) return false;
+  libraries_.remove(library->name);
+  data::record_undo(undo_, library->bytes(), [this, library] { libraries_.put(library); });
+  return true;
+}
+
+void LibraryTable::clear() {
+  while (!libraries_.all().empty()) remove(libraries_.all().begin()->first);
+}
+
 void LibraryTable::begin_cut(Take take) {
   RAFTKV_CHECK(take_ == nullptr, "a cut of the libraries begins when the one before it is over");
   take_ = std::move(take);

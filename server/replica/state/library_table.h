@@ -12,6 +12,7 @@
 
 #include "server/replica/state/library_set.h"
 #include "storage/data/keyspace.h"
+#include "storage/data/undo_log.h"
 #include "storage/snapshot/snapshot_part.h"
 
 namespace raftkv::server {
@@ -21,8 +22,14 @@ class LibraryTable final : public storage::SnapshotPart {
   LibraryTable() = default;
   explicit LibraryTable(LibrarySet libraries) : libraries_(std::move(libraries)) {}
 
-  LibrarySet& libraries() { return libraries_; }
+  // While `undo` is recording, each change adds a record to it, which refers to this object.
+  void set_undo_log(data::UndoLog* undo) { undo_ = undo; }
+
   const LibrarySet& libraries() const { return libraries_; }
+  // As in LibrarySet.
+  void put(const LibraryRef& library);
+  bool remove(std::string_view name);
+  void clear();
 
   static constexpr std::string_view kName = "functions";
   std::string_view name() const override { return kName; }
@@ -39,6 +46,7 @@ class LibraryTable final : public storage::SnapshotPart {
 
  private:
   LibrarySet libraries_;
+  data::UndoLog* undo_ = nullptr;
   // What a cut still has to write.
   Take take_;
   std::vector<LibraryRef> cut_;

@@ -98,6 +98,7 @@ bool StateMachine::run_own(const CommandSpec& spec, DataContext& context,
   }
   if (is_shared_setting(spec)) {
     SharedValues& settings = lent_ ? lent_settings_ : settings_;
+    settings_.record_change(databases_.undo(), access_meter_);
     RAFTKV_CHECK(settings.set(context.args[1], context.args[2]),
                  "the log holds a setting that this version does not know; upgrade this node");
     access_meter_.follow(settings.eviction.access);

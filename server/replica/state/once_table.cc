@@ -24,11 +24,19 @@ constexpr size_t kDroppedAtOnce = 1000;
 // --- sessions ------------------------------------------------------------------------------------
 
 std::optional<uint64_t> OnceTable::open(const SessionOpening& opening, uint64_t now_us) {
-  bytes_max_ = opening.table_bytes_max;
+  if (bytes_max_ != opening.table_bytes_max) {
+    data::record_undo(undo_, 0, [this, before = bytes_max_] { bytes_max_ = before; });
+    bytes_max_ = opening.table_bytes_max;
+  }
   // An expired session must not take the place of a new one.
   if (sessions_.size() >= opening.sessions_max) expire(now_us, 1);
   if (sessions_.size() >= opening.sessions_max || !make_room(kSessionBytes)) return std::nullopt;
-  const uint64_t id = last_id_ = std::max(last_id_ + 1, now_us);
+  const uint64_t id = std::max(last_id_ + 1, now_us);
+  data::record_undo(undo_, 0, [this, id, last_id = last_id_] {
+    unlink(sessions_.find(id));
+    last_id_ = last_id;
+  });
+  last_id_ = id;
   Numbered& added = *sessions_.try_emplace(id).first;
   OnceSession& session = added.second;
   session.ttl_us = opening.ttl_s * 1'000'000;
@@ -55,12 +63,43 @@ void OnceTable::expire(uint64_t now_us, size_t limit) {
   make_room(0);
 }
 
+bool OnceTable::has_expired(uint64_t now_us) const {
+  if (!deadlines_.empty() && deadlines_.begin()->first <= now_us) return true;
+  return bytes_max_ != 0 && bytes_ > bytes_max_ && !keeping_.empty();
+}
+
+// A session keeps its address while it is in the undo log, so earlier records may refer to it.
 void OnceTable::remove(Sessions::iterator at) {
   before_change(*at);
+  const size_t bytes = memory_of(at->second);
+  data::record_undo(undo_, bytes,
+                    [this, session = unlink(at)]() mutable { link(std::move(session)); });
+}
+
+void OnceTable::link(Sessions::node_type node) {
+  const Numbered& session = *sessions_.insert(std::move(node)).position;
+  deadlines_.insert(place_of(session));
+  if (!session.second.replies.empty()) keeping_.insert(place_of(session));
+  bytes_ += memory_of(session.second);
+}
+
+OnceTable::Sessions::node_type OnceTable::unlink(Sessions::iterator at) {
   deadlines_.erase(place_of(*at));
   keeping_.erase(place_of(*at));
   bytes_ -= memory_of(at->second);
-  sessions_.erase(at);
+  return sessions_.extract(at);
+}
+
+void OnceTable::record_numbers(Numbered& numbered) {
+  const OnceSession& now = numbered.second;
+  data::record_undo(undo_, 0,
+                    [this, &numbered, used_us = now.used_us, executed = now.executed,
+                     acked = now.acked, next = now.next] {
+                      use(numbered, used_us);
+                      numbered.second.executed = executed;
+                      numbered.second.acked = acked;
+                      numbered.second.next = next;
+                    });
 }
 
 // An expired session counts as closed, whether or not it has been removed yet.
@@ -117,6 +156,7 @@ OnceTable::Answer OnceTable::arrived(uint64_t id, uint64_t sequence, uint64_t lo
   if (at == sessions_.end()) return {};
   const OnceSession& session = at->second;
   before_change(*at);
+  if (now_us != session.used_us || lowest_needed > session.acked) record_numbers(*at);
   use(*at, now_us);
   acknowledge(*at, lowest_needed);
   Answer answer{.protocol = session.protocol,
@@ -145,7 +185,8 @@ void OnceTable::executed(uint64_t id, uint64_t sequence, std::optional<std::stri
   RAFTKV_CHECK(sequence >= session.acked && !was_executed(session, sequence),
                "a command of a session was executed twice");
   before_change(*at);
-  mark(session, sequence);
+  record_numbers(*at);
+  mark(*at, sequence);
   ++session.executed;
   if (reply) keep(*at, sequence, *std::move(reply));
 }
@@ -164,19 +205,35 @@ bool OnceTable::leaves_gap(const OnceSession& session, uint64_t sequence) {
   return gap->first != sequence && gap->second != sequence;
 }
 
-void OnceTable::mark(OnceSession& session, uint64_t sequence) {
-  bytes_ -= memory_of(session);
+void OnceTable::mark(Numbered& numbered, uint64_t sequence) {
+  OnceSession& session = numbered.second;
   if (sequence >= session.next) {
-    if (sequence > session.next) session.gaps.emplace(session.next, sequence - 1);
+    if (sequence > session.next) add_gap(numbered, session.next, sequence - 1);
     session.next = sequence + 1;
   } else {
-    const auto gap = std::prev(session.gaps.upper_bound(sequence));
-    const auto [first, last] = *gap;
-    session.gaps.erase(gap);
-    if (first < sequence) session.gaps.emplace(first, sequence - 1);
-    if (sequence < last) session.gaps.emplace(sequence + 1, last);
+    const auto [first, last] = *std::prev(session.gaps.upper_bound(sequence));
+    remove_gap(numbered, first);
+    if (first < sequence) add_gap(numbered, first, sequence - 1);
+    if (sequence < last) add_gap(numbered, sequence + 1, last);
   }
-  bytes_ += memory_of(session);
+}
+
+void OnceTable::add_gap(Numbered& session, uint64_t first, uint64_t last) {
+  session.second.gaps.emplace(first, last);
+  bytes_ += kGapBytes;
+  data::record_undo(undo_, 0, [this, &session, first] {
+    session.second.gaps.erase(first);
+    bytes_ -= kGapBytes;
+  });
+}
+
+void OnceTable::remove_gap(Numbered& session, uint64_t first) {
+  const uint64_t last = session.second.gaps.extract(first).mapped();
+  bytes_ -= kGapBytes;
+  data::record_undo(undo_, 0, [this, &session, first, last] {
+    session.second.gaps.emplace(first, last);
+    bytes_ += kGapBytes;
+  });
 }
 
 // The client needs nothing below `lowest_needed` any more, so replies and gaps below that are
@@ -189,13 +246,11 @@ void OnceTable::acknowledge(Numbered& numbered, uint64_t lowest_needed) {
   while (!session.by_sequence.empty() && session.by_sequence.begin()->first < lowest_needed) {
     drop(numbered, session.by_sequence.begin()->second);
   }
-  bytes_ -= memory_of(session);
   while (!session.gaps.empty() && session.gaps.begin()->first < lowest_needed) {
-    const uint64_t last = session.gaps.begin()->second;
-    session.gaps.erase(session.gaps.begin());
-    if (last >= lowest_needed) session.gaps.emplace(lowest_needed, last);
+    const auto [first, last] = *session.gaps.begin();
+    remove_gap(numbered, first);
+    if (last >= lowest_needed) add_gap(numbered, lowest_needed, last);
   }
-  bytes_ += memory_of(session);
 }
 
 void OnceTable::keep(Numbered& numbered, uint64_t sequence, std::string reply) {
@@ -207,20 +262,42 @@ void OnceTable::keep(Numbered& numbered, uint64_t sequence, std::string reply) {
     drop(numbered, session.replies.begin());
   }
   if (!make_room(kReplyBytes + reply.size())) return;
-  if (session.replies.empty()) keeping_.insert(place_of(numbered));
-  bytes_ += kReplyBytes + reply.size();
-  session.reply_bytes += reply.size();
-  session.replies.push_back({sequence, std::move(reply)});
-  session.by_sequence.emplace(sequence, std::prev(session.replies.end()));
+  insert_reply(numbered, session.replies.end(), {sequence, std::move(reply)});
+  data::record_undo(undo_, 0, [this, &numbered] {
+    take_reply(numbered, std::prev(numbered.second.replies.end()));
+  });
 }
 
 void OnceTable::drop(Numbered& numbered, std::list<Kept>::iterator reply) {
+  const auto behind = std::next(reply);
+  const uint64_t next = behind == numbered.second.replies.end() ? 0 : behind->sequence;  // 0: none
+  const size_t bytes = reply->reply.size();
+  data::record_undo(
+      undo_, bytes, [this, &numbered, next, kept = take_reply(numbered, reply)]() mutable {
+        OnceSession& session = numbered.second;
+        insert_reply(numbered, next == 0 ? session.replies.end() : session.by_sequence.at(next),
+                     std::move(kept));
+      });
+}
+
+void OnceTable::insert_reply(Numbered& numbered, std::list<Kept>::iterator before, Kept reply) {
   OnceSession& session = numbered.second;
-  bytes_ -= kReplyBytes + reply->reply.size();
-  session.reply_bytes -= reply->reply.size();
-  session.by_sequence.erase(reply->sequence);
+  if (session.replies.empty()) keeping_.insert(place_of(numbered));
+  bytes_ += kReplyBytes + reply.reply.size();
+  session.reply_bytes += reply.reply.size();
+  const auto at = session.replies.insert(before, std::move(reply));
+  session.by_sequence.emplace(at->sequence, at);
+}
+
+OnceTable::Kept OnceTable::take_reply(Numbered& numbered, std::list<Kept>::iterator reply) {
+  OnceSession& session = numbered.second;
+  Kept kept = std::move(*reply);
+  bytes_ -= kReplyBytes + kept.reply.size();
+  session.reply_bytes -= kept.reply.size();
+  session.by_sequence.erase(kept.sequence);
   session.replies.erase(reply);
   if (session.replies.empty()) keeping_.erase(place_of(numbered));
+  return kept;
 }
 
 std::vector<OnceTable::Facts> OnceTable::list(uint64_t first_id, size_t limit,

@@ -29,6 +29,7 @@
 #include "resp/reply_writer.h"
 #include "server/command/transaction/once_command.h"
 #include "storage/data/keyspace.h"
+#include "storage/data/undo_log.h"
 #include "storage/snapshot/snapshot_part.h"
 
 namespace raftkv::server {
@@ -38,6 +39,9 @@ class OnceTable final : public storage::SnapshotPart {
   OnceTable() = default;
   OnceTable(OnceTable&&) = default;
   OnceTable& operator=(OnceTable&&) = default;
+
+  // While `undo` is recording, each change adds a record to it, which refers to this object.
+  void set_undo_log(data::UndoLog* undo) { undo_ = undo; }
 
   // How many ranges of numbers a client may leave out in one session. This must be the same on all
   // replicas, because it decides what is executed.
@@ -56,6 +60,8 @@ class OnceTable final : public storage::SnapshotPart {
   // because no client can use them. If the limit of the table was lowered, this also drops some
   // replies.
   void expire(uint64_t now_us, size_t limit);
+  // Whether expire() would change anything.
+  bool has_expired(uint64_t now_us) const;
 
   // --- commands --------------------------------------------------------------------------------
 
@@ -159,11 +165,19 @@ class OnceTable final : public storage::SnapshotPart {
   void remove(Sessions::iterator at);
   static bool was_executed(const OnceSession& session, uint64_t sequence);
   static bool leaves_gap(const OnceSession& session, uint64_t sequence);
-  void mark(OnceSession& session, uint64_t sequence);
+  void mark(Numbered& session, uint64_t sequence);
   void acknowledge(Numbered& session, uint64_t lowest_needed);
   void keep(Numbered& session, uint64_t sequence, std::string reply);
   void drop(Numbered& session, std::list<Kept>::iterator reply);
   bool make_room(size_t more);
+  void add_gap(Numbered& session, uint64_t first, uint64_t last);
+  void remove_gap(Numbered& session, uint64_t first);
+  void record_numbers(Numbered& session);
+  // These leave no record in the undo log.
+  void link(Sessions::node_type session);
+  Sessions::node_type unlink(Sessions::iterator at);
+  void insert_reply(Numbered& session, std::list<Kept>::iterator before, Kept reply);
+  Kept take_reply(Numbered& session, std::list<Kept>::iterator reply);
   static size_t memory_of(const OnceSession& session);
 
   // once_encoding.cc
@@ -178,6 +192,7 @@ class OnceTable final : public storage::SnapshotPart {
   uint64_t last_id_ = 0;
   size_t bytes_ = 0;
   size_t bytes_max_ = 0;
+  data::UndoLog* undo_ = nullptr;
 
   // A cut writes the sessions up to cut_last_, in the order of their numbers. Those up to
   // cut_passed_ are written already.

@@ -18,9 +18,8 @@ ScriptFacts StateMachine::script_facts() const {
 void StateMachine::run_on_scripts(const CommandSpec& spec, DataContext& context) {
   const Args args = context.args;
   if (spec.concerns_libraries()) {
-    LibrarySet& libraries = libraries_.libraries();
-    if (spec.is_write()) return change_libraries(libraries, spec.scripting, args, context.reply);
-    return tell_of_libraries(libraries, spec.scripting, args, context.reply);
+    if (spec.is_write()) return change_libraries(libraries_, spec.scripting, args, context.reply);
+    return tell_of_libraries(libraries_.libraries(), spec.scripting, args, context.reply);
   }
   if (!spec.is_write()) {
     context.reply.array(args.size() - 2);

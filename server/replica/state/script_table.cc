@@ -43,14 +43,14 @@ ScriptTable::Source ScriptTable::find(std::string_view sha) const {
 std::string ScriptTable::add(std::string_view source, bool kept) {
   std::string sha = lua::sha1_hex(source);
   const auto known = scripts_.find(sha);
-  if (known != scripts_.end()) {
-    if (kept && known->second.order != 0) {
-      evaluated_.erase(std::exchange(known->second.order, 0));
-    }
-    return sha;
-  }
+  if (known != scripts_.end() && (!kept || known->second.order == 0)) return sha;
+  if (known != scripts_.end()) forget(sha);
+  data::record_undo(undo_, 0, [this, sha, last_order = last_order_] {
+    remove(sha);
+    last_order_ = last_order;
+  });
   put(sha, {std::make_shared<const std::string>(source), kept ? 0 : ++last_order_});
-  if (evaluated_.size() > kEvaluatedMax) remove(scripts_.find(evaluated_.begin()->second));
+  if (evaluated_.size() > kEvaluatedMax) forget(evaluated_.begin()->second);
   return sha;
 }
 
@@ -60,16 +60,20 @@ void ScriptTable::put(std::string sha, Script script) {
   scripts_.emplace(std::move(sha), std::move(script));
 }
 
-void ScriptTable::remove(Scripts::iterator at) {
-  bytes_ -= at->second.source->size() + kBytesBesideSource;
-  evaluated_.erase(at->second.order);
-  scripts_.erase(at);
+ScriptTable::Script ScriptTable::remove(std::string_view sha) {
+  Script script = std::move(scripts_.extract(scripts_.find(sha)).mapped());
+  bytes_ -= script.source->size() + kBytesBesideSource;
+  evaluated_.erase(script.order);
+  return script;
+}
+
+void ScriptTable::forget(std::string sha) {
+  const Script script = remove(sha);
+  data::record_undo(undo_, script.source->size(), [this, sha, script] { put(sha, script); });
 }
 
 void ScriptTable::clear() {
-  scripts_.clear();
-  evaluated_.clear();
-  bytes_ = 0;
+  while (!scripts_.empty()) forget(scripts_.begin()->first);
 }
 
 // --- snapshots and digests ----------------------------------------------------------------------

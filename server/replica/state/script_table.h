@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "storage/data/keyspace.h"
+#include "storage/data/undo_log.h"
 #include "storage/snapshot/snapshot_part.h"
 
 namespace raftkv::server {
@@ -28,6 +29,9 @@ class ScriptTable final : public storage::SnapshotPart {
   ScriptTable() = default;
   ScriptTable(ScriptTable&&) = default;
   ScriptTable& operator=(ScriptTable&&) = default;
+
+  // While `undo` is recording, each change adds a record to it, which refers to this object.
+  void set_undo_log(data::UndoLog* undo) { undo_ = undo; }
 
   // Finds a script by its SHA-1 in lower case; null if it is not known.
   Source find(std::string_view sha) const;
@@ -57,13 +61,16 @@ class ScriptTable final : public storage::SnapshotPart {
   };
   using Scripts = std::map<std::string, Script, std::less<>>;
 
+  // These two leave no record in the undo log.
   void put(std::string sha, Script script);
-  void remove(Scripts::iterator at);
+  Script remove(std::string_view sha);
+  void forget(std::string sha);
 
   Scripts scripts_;  // by SHA-1
   std::map<uint64_t, std::string> evaluated_;
   uint64_t last_order_ = 0;
   size_t bytes_ = 0;
+  data::UndoLog* undo_ = nullptr;
 
   // What a cut still has to write.
   Take take_;

@@ -5,6 +5,18 @@
 #include <algorithm>
 
 namespace raftkv::server {
+
+void SharedSettings::record_change(data::UndoLog& undo, data::AccessMeter& meter) {
+  if (!undo.needs_record()) return;
+  SharedValues& values = *this;
+  undo.add(
+      [&values, &meter, before = values] {
+        values = before;
+        meter.follow(values.eviction.access);
+      },
+      sizeof values);
+}
+
 // One line for each setting that does not have its default: name, space, value.
 std::string SharedSettings::encode() const {
   const SharedValues usual;

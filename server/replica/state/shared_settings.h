@@ -8,7 +8,9 @@
 #include <string_view>
 
 #include "server/command/admin/shared_setting.h"
+#include "storage/data/access_meter.h"
 #include "storage/data/keyspace.h"
+#include "storage/data/undo_log.h"
 #include "storage/snapshot/snapshot_part.h"
 
 namespace raftkv::server {
@@ -20,6 +22,9 @@ class SharedSettings final : public storage::SnapshotPart, public SharedValues {
   void begin_cut(Take take) override { take(encode()); }
   bool advance_cut(size_t) override { return false; }
   void abandon_cut() override {}
+
+  // Call this before a change. A rollback restores the values, and lets `meter` follow them.
+  void record_change(data::UndoLog& undo, data::AccessMeter& meter);
 
   // The error says what is wrong with the bytes.
   static std::expected<SharedSettings, std::string> decode(std::string_view bytes);

@@ -16,10 +16,15 @@ static_assert(std::endian::native == std::endian::little, "numbers in the log ar
 }  // namespace
 
 StateMachine::StateMachine(uint64_t random_seed, Stats& stats, uint64_t (*precise_clock_ns)())
-    : databases_(0),
-      counter_(stats),
-      precise_clock_ns_(precise_clock_ns),
-      read_seed_(random_seed) {}
+    : databases_(0), counter_(stats), precise_clock_ns_(precise_clock_ns), read_seed_(random_seed) {
+  connect_undo_log();
+}
+
+void StateMachine::connect_undo_log() {
+  once_.set_undo_log(&databases_.undo());
+  scripts_.set_undo_log(&databases_.undo());
+  libraries_.set_undo_log(&databases_.undo());
+}
 
 std::expected<LoadedState, std::string> state_from(storage::LoadedSnapshot snapshot) {
   LoadedState state{.databases = std::move(snapshot.databases),
@@ -67,6 +72,7 @@ void StateMachine::restore(LoadedState state) {
   libraries_ = std::move(state.libraries);
   settings_ = std::move(state.settings);
   databases_.replace_contents(std::move(state.databases));
+  connect_undo_log();
   access_meter_.follow(settings_.eviction.access);
   applied_index_ = state.meta.index;
   log_time_us_ = state.meta.time_us;

@@ -63,7 +63,7 @@ class StateMachine {
   void end_entry(const raft::Entry& entry, const data::Databases::OnExpired& on_expired);
 
   // Runs a write as the next entry would do at `time`, after `writes` other commands of that entry.
-  // Only for trials (data::Databases::begin_trial). Nothing is counted. Returns what run_read()
+  // The caller undoes it (data::UndoLog). Nothing is counted. Returns what run_read()
   // does: a write that changes nothing gets no entry, and so it settles no deadline.
   [[nodiscard]] bool try_write(const CommandSpec& spec, Args args, uint32_t database,
                                data::TimeMs time, uint64_t writes, resp::ReplyWriter& reply);
@@ -153,6 +153,7 @@ class StateMachine {
     RAFTKV_CHECK(!lent_, "the loop looks at a dataset that it has lent");
     return *this;
   }
+  void connect_undo_log();
   void open_term(const raft::Entry& entry);
   KeyListener* listener();
   void expire_due(const data::Databases::OnExpired& on_expired);

@@ -47,13 +47,13 @@ InnerPage* InnerPage::join(const InnerPage& left, const InnerPage& right) {
 }
 
 void InnerPage::destroy(InnerPage* page) {
-  std::free(page);
+  deallocate(page, page->capacity_);
 }
 
 InnerPage* InnerPage::insert(InnerPage* page, unsigned at, Page* child) {
   if (page->capacity_ < size_for(page->count + 1u)) {
     const size_t size = good_size(size_for(page->count + page->count / 2 + 1));
-    page = static_cast<InnerPage*>(reallocate(page, size));
+    page = static_cast<InnerPage*>(reallocate(page, page->capacity_, size));
     page->memory_ += size - page->capacity_;
     page->capacity_ = size;
   }

@@ -115,7 +115,7 @@ LeafPage* LeafPage::join(const LeafPage& left, const LeafPage& right) {
 
 void LeafPage::destroy(LeafPage* page) {
   page->give_up_outside(page->first(), page->count);
-  std::free(page);
+  deallocate(page, page->footer().capacity);
 }
 
 void LeafPage::fill(Position at, const LeafPage& from, Position first, unsigned number) {
@@ -153,8 +153,8 @@ LeafPage* LeafPage::resize(LeafPage* page, size_t size, uint32_t outside_units) 
   }
   size_t capacity = page->footer().capacity;
   if (needed > capacity || capacity > 2 * needed + kSlack) {
+    page = static_cast<LeafPage*>(reallocate(page, capacity, good_size(needed)));
     capacity = good_size(needed);
-    page = static_cast<LeafPage*>(reallocate(page, capacity));
   }
   page->set_size(size, {outside_units, static_cast<uint32_t>(capacity)});
   return page;
@@ -181,7 +181,7 @@ uint32_t LeafPage::share_outside(Position first, unsigned number) const {
 
 uint32_t LeafPage::give_up_outside(Position first, unsigned number) {
   return visit_outside(first, number, [](OutsideRecord* record) {
-    if (record->references.drop()) std::free(record);
+    if (record->references.drop()) deallocate(record, kOutsideUnit * record->units);
   });
 }
 

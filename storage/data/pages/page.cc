@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "base/memory_ceiling.h"
 #include "storage/data/pages/inner_page.h"
 #include "storage/data/pages/leaf_page.h"
 
@@ -44,6 +45,7 @@ Trash::~Trash() {
 size_t Trash::take(Page* page) {
   if (!page->references.drop()) return 0;
   if (page->level != 0) {
+    const MemoryCeiling::NoStop whole;
     pages_.push_back(page);
     return 0;
   }

@@ -1,8 +1,10 @@
 #include "storage/data/pages/pages.h"
 
 #include "base/check.h"
+#include "base/memory_ceiling.h"
 #include "storage/data/pages/change.h"
 #include "storage/data/pages/inner_page.h"
+#include "storage/data/pages/journal.h"
 
 namespace raftkv::data {
 
@@ -11,6 +13,12 @@ Pages::Pages(Form form, const Record& first)
 
 Pages::~Pages() {
   if (root_ != nullptr) release(root_);
+}
+
+Pages& Pages::operator=(Pages&& other) noexcept {
+  if (Journal* journal = Journal::of(*this)) journal->hold_trees();
+  swap(*this, other);
+  return *this;
 }
 
 Pages Pages::hold() const {
@@ -89,6 +97,7 @@ bool Pages::put(const Record& record) {
   const Probe probe(order, record.key);
   Cursor at(root_);
   const bool found = at.go_to_key(probe);
+  if (found && form().value == ValueForm::kNone) return false;  // there is nothing to replace
   apply(at, record, probe, found);
   return !found;
 }
@@ -109,6 +118,10 @@ void Pages::replace(const Cursor& at, const Record& record) {
 
 void Pages::apply(const Cursor& at, const Record& record, const Probe& probe, bool replaces) {
   RAFTKV_CHECK(at.root_ == root_ && at.leaf_ != nullptr, "a cursor is not used after a change");
+  const MemoryCeiling::NoStop whole(record.key.size() + record.value.size());
+  if (Journal* journal = Journal::of(*this)) {
+    replaces ? journal->replacing(*this, at) : journal->inserting(*this, at, record.key);
+  }
   const Form form = root_->form();
   Page* right = change_page(root_, {record, probe, at.path_, at.position_, replaces});
   if (right == nullptr) return lower_root();
@@ -121,19 +134,24 @@ void Pages::apply(const Cursor& at, const Record& record, const Probe& probe, bo
 void Pages::erase(const Cursor& at) {
   RAFTKV_CHECK(at.root_ == root_ && at.leaf_ != nullptr, "a cursor is not used after a change");
   Trash trash;
-  erase(at.rank(), 1, trash);
+  erase(at, 1, trash);
 }
 
 void Pages::erase(uint64_t rank, uint64_t number, Trash& trash) {
   RAFTKV_CHECK(rank <= size() && number <= size() - rank,
                "only records that are there can be erased");
-  if (number == 0) return;
+  if (number != 0) erase(at(rank), number, trash);
+}
+
+void Pages::erase(const Cursor& first, uint64_t number, Trash& trash) {
+  const MemoryCeiling::NoStop whole(0);
+  if (Journal* journal = Journal::of(*this)) journal->erasing(*this, first, number);
   if (number == size()) {
     Pages none(form());
     std::swap(root_, none.root_);
     return none.throw_away(trash);
   }
-  erase_records(root_, rank, number, trash);
+  erase_records(root_, first.rank(), number, trash);
   lower_root();
 }
 

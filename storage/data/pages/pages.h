@@ -8,6 +8,7 @@
 //     pages depends on history, and may differ between replicas.
 #pragma once
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -17,11 +18,13 @@
 
 #include "storage/data/pages/cursor.h"
 #include "storage/data/pages/record.h"
+#include "storage/data/type.h"
 
 namespace raftkv::data {
 
 // Keys and values in arguments must not point into these pages. What a method finds is valid until
-// the next change.
+// the next change. Each change begins with a check point of the memory ceiling, and is made as a
+// whole or not at all.
 class Pages {
  public:
   // No content, and no form yet: must not be changed before another Pages is assigned.
@@ -31,10 +34,9 @@ class Pages {
   // Frees all pages, which takes long if there are many: see throw_away().
   ~Pages();
   Pages(Pages&& other) noexcept : root_(std::exchange(other.root_, nullptr)) {}
-  Pages& operator=(Pages&& other) noexcept {
-    std::swap(root_, other.root_);
-    return *this;
-  }
+  Pages& operator=(Pages&& other) noexcept;
+  // A journal does not see this.
+  friend void swap(Pages& a, Pages& b) noexcept { std::swap(a.root_, b.root_); }
 
   // The same content, in O(1). Changes of this object do not affect it. Any thread may read and
   // free it.
@@ -83,10 +85,14 @@ class Pages {
  private:
   explicit Pages(Page* root) : root_(root) {}
   void apply(const Cursor& at, const Record& record, const Probe& probe, bool replaces);
+  void erase(const Cursor& first, uint64_t number, Trash& trash);
   void lower_root();
 
   Page* root_ = nullptr;
 };
 static_assert(sizeof(Pages) == sizeof(void*));
+
+// The trees of pages that a container consists of; facts_of(type).trees of them are used.
+using Trees = std::array<Pages, kTreesMax>;
 
 }  // namespace raftkv::data

@@ -9,6 +9,7 @@
 #include "storage/data/type/list.h"
 #include "storage/data/type/set.h"
 #include "storage/data/type/sorted_set.h"
+#include "storage/data/undo_log.h"
 
 namespace raftkv::data {
 namespace {
@@ -68,7 +69,8 @@ TEST(Container, SmallOnesTakeLessMemoryThanInRedis) {
 TEST(Container, ASortedSetMayBecomeLargeUnderAnyKey) {
   for (size_t length = 1; length < 40; ++length) {
     SCOPED_TRACE(length);
-    Keyspace keyspace(1);
+    UndoLog undo;
+    Keyspace keyspace(1, &undo);
     const std::string key(length, 'k');
     const auto add = [&](int first, int end) {
       auto set = keyspace.edit<SortedSet>(key);
@@ -84,10 +86,12 @@ TEST(Container, ASortedSetMayBecomeLargeUnderAnyKey) {
     add(0, 100);
     if (length % 2 == 0) keyspace.set_expiry(key, 1'000);
     const Version before = Keyspace::hold(*find_entry(keyspace, key));
-    keyspace.begin_trial();
+    undo.set_recording(true);
+    const UndoLog::Position savepoint = undo.savepoint();
     add(100, 200);
     expect_members(view_of<SortedSet>(find_entry(keyspace, key)), 200);
-    keyspace.undo_trial();
+    undo.roll_back(savepoint);
+    undo.set_recording(false);
     expect_members(view_of<SortedSet>(find_entry(keyspace, key)), 100);
     add(100, 200);
     keyspace.copy(key, "copy");

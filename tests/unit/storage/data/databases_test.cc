@@ -111,45 +111,6 @@ TEST(Databases, ACutThatIsAbandonedMayBeginAgainWhenItIsCleanedUp) {
   EXPECT_EQ(seen, 2000u);
 }
 
-TEST(Databases, ATrialIsUndoneInAllOfThem) {
-  std::mt19937_64 random(3);
-  Databases databases(1);
-  const auto change = [&] {
-    Keyspace& one = databases.at(random() % 4);
-    Keyspace& other = databases.at(random() % 4);
-    const std::string key = "key:" + std::to_string(random() % 20);
-    Clock clock = Clock::at(0);
-    switch (random() % 8) {
-      case 0:
-        return databases.swap(random() % 4, random() % 4);
-      case 1:
-        return random() % 10 == 0 ? databases.clear() : one.clear();
-      case 2:
-      case 3:
-        if (one.find(key, clock)) one.rename(key, other, key);
-        return;
-      case 4:
-        if (one.find(key, clock)) one.copy(key, other, key);
-        return;
-      default:
-        return one.set_string(key, std::string(random() % 3000, 'v'));
-    }
-  };
-  for (int round = 0; round < 300; ++round) {
-    for (int i = 0; i < 10; ++i) change();
-    const ContentsOfAll before = contents_of(databases);
-    databases.begin_trial();
-    EXPECT_EQ(databases.trial_changes(), 0u);
-    for (uint64_t i = random() % 30; i > 0; --i) change();
-    databases.at(5 + round % 3).set_string("new", "");
-    EXPECT_GT(databases.trial_changes(), 0u);
-    databases.undo_trial();
-    ASSERT_TRUE(contents_of(databases) == before) << round;
-    while (databases.work_slice(100)) {
-    }
-  }
-}
-
 TEST(Databases, TheDigestTellsInWhichOneAKeyIs) {
   Databases one(1);
   Databases two(2);

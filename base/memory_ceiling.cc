@@ -1,0 +1,172 @@
+#include "base/memory_ceiling.h"
+
+#include <atomic>
+#include <cstdlib>
+
+// Null unless the program is linked with jemalloc.
+extern "C" __attribute__((weak)) int mallctl(const char* name, void* old_value, size_t* old_size,
+                                             void* new_value, size_t new_size);
+
+namespace raftkv {
+namespace {
+
+struct HeapCounters {
+  uint64_t own_allocated = 0;
+  uint64_t own_freed = 0;
+  // Those of jemalloc, or else the two above. Null until they are first needed.
+  const uint64_t* allocated = nullptr;
+  const uint64_t* freed = nullptr;
+};
+constinit thread_local HeapCounters counters;
+
+const uint64_t* jemalloc_counter(const char* name, const uint64_t* otherwise) {
+  uint64_t* counter = nullptr;
+  size_t size = sizeof counter;
+  return mallctl && mallctl(name, &counter, &size, nullptr, 0) == 0 ? counter : otherwise;
+}
+
+// Address space that is given back if malloc fails where a guard() can't be stopped. It lasts until
+// the next check point, and for the undo. It is never touched, so it takes no physical memory.
+constexpr size_t kReserveBytes = size_t{8} << 20;
+constinit std::atomic<void*> reserve = nullptr;
+// A check point tries out whether an allocation of this size would succeed.
+constexpr size_t kTriedBytesMin = kReserveBytes / 8;
+
+void fill_reserve() {
+  std::free(reserve.exchange(std::malloc(kReserveBytes)));
+}
+
+// jemalloc uses freed pages only for allocations of a similar size, until it has purged them.
+void purge() {
+  if (mallctl) mallctl("arena.4096.purge", nullptr, nullptr, nullptr, 0);  // all arenas
+}
+
+bool is_available(size_t bytes) {
+  void* volatile memory = std::malloc(bytes);  // volatile, or the compiler would remove the call
+  const bool available = memory != nullptr;
+  std::free(memory);
+  return available;
+}
+
+}  // namespace
+
+// The allocations of a thread, as far as they concern its ceiling.
+class Heap {
+ public:
+  template <typename Allocate>
+  static void* allocate(size_t bytes, Allocate attempt) {
+    void* memory = attempt();
+    if (memory == nullptr && release_reserve()) [[unlikely]]
+      memory = attempt();
+    if (memory != nullptr) counters.own_allocated += bytes;
+    return memory;
+  }
+
+  static void* allocate_or_throw(size_t bytes) {
+    MemoryCeiling* const ceiling = MemoryCeiling::stoppable_;
+    if (ceiling != nullptr) ceiling->check(bytes);
+    if (void* memory = heap_allocate(bytes)) [[likely]]
+      return memory;
+    if (ceiling != nullptr) ceiling->stop();
+    throw std::bad_alloc();
+  }
+
+ private:
+  static bool release_reserve() {
+    if (MemoryCeiling::guarding_ == nullptr) return false;
+    MemoryCeiling::guarding_->out_of_memory_ = true;
+    std::free(reserve.exchange(nullptr));
+    purge();
+    return true;
+  }
+};
+
+int64_t thread_heap_bytes() {
+  if (counters.allocated == nullptr) [[unlikely]] {
+    counters.allocated = jemalloc_counter("thread.allocatedp", &counters.own_allocated);
+    counters.freed = jemalloc_counter("thread.deallocatedp", &counters.own_freed);
+  }
+  return static_cast<int64_t>(*counters.allocated - *counters.freed);
+}
+
+void* heap_allocate(size_t bytes) {
+  return Heap::allocate(bytes, [=] { return std::malloc(bytes); });
+}
+
+void* heap_reallocate(void* old, size_t old_bytes, size_t bytes) {
+  void* memory = Heap::allocate(bytes, [=] { return std::realloc(old, bytes); });
+  if (memory != nullptr) counters.own_freed += old_bytes;
+  return memory;
+}
+
+void* heap_allocate_aligned(size_t alignment, size_t bytes) {
+  return Heap::allocate(bytes, [=] { return std::aligned_alloc(alignment, bytes); });
+}
+
+void heap_free(void* memory, size_t bytes) {
+  counters.own_freed += bytes;
+  std::free(memory);
+}
+
+MemoryCeiling::MemoryCeiling(size_t allowance) : allowance_(allowance) {
+  if (reserve.load(std::memory_order_relaxed) == nullptr) [[unlikely]]
+    fill_reserve();
+  base_ = thread_heap_bytes();
+}
+
+bool MemoryCeiling::allows(size_t more) const {
+  return !out_of_memory_ && __int128{used()} + more <= allowance_;
+}
+
+void MemoryCeiling::check(size_t bytes) {
+  if ((countdown_ != 0 && --countdown_ == 0) || !allows(bytes)) stop();
+}
+
+// The allocation comes later, when it is too late to stop.
+void MemoryCeiling::check_ahead(size_t bytes) {
+  check(bytes);
+  if (bytes < kTriedBytesMin || is_available(bytes)) return;
+  purge();
+  if (!is_available(bytes)) stop();
+}
+
+void MemoryCeiling::stop() {
+  stopped_ = true;
+  stoppable_ = nullptr;
+  throw Stop();
+}
+
+}  // namespace raftkv
+
+// All forms without alignment are replaced, because a sanitizer has its own for each, and they must
+// match.
+void* operator new(size_t bytes) {
+  return raftkv::Heap::allocate_or_throw(bytes);
+}
+void* operator new[](size_t bytes) {
+  return raftkv::Heap::allocate_or_throw(bytes);
+}
+void* operator new(size_t bytes, const std::nothrow_t&) noexcept {
+  return raftkv::heap_allocate(bytes);
+}
+void* operator new[](size_t bytes, const std::nothrow_t&) noexcept {
+  return raftkv::heap_allocate(bytes);
+}
+void operator delete(void* memory, size_t bytes) noexcept {
+  raftkv::heap_free(memory, bytes);
+}
+void operator delete[](void* memory, size_t bytes) noexcept {
+  raftkv::heap_free(memory, bytes);
+}
+void operator delete(void* memory) noexcept {
+  std::free(memory);
+}
+void operator delete[](void* memory) noexcept {
+  std::free(memory);
+}
+void operator delete(void* memory, const std::nothrow_t&) noexcept {
+  std::free(memory);
+}
+void operator delete[](void* memory, const std::nothrow_t&) noexcept {
+  std::free(memory);
+}

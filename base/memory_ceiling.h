@@ -1,0 +1,109 @@
+// Stops a computation that takes too much memory, with an exception at a check point.
+//
+// Check points are each `operator new`, and the calls of check_point() before the dataset changes.
+// So code inside of guard() must be exception safe. Code that must not be interrupted, such as a
+// destructor that allocates, says so with a NoStop. Outside of guard() nothing is stopped, and a
+// failed allocation ends the process.
+//
+// All of this concerns only the calling thread.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <new>
+#include <utility>
+
+namespace raftkv {
+
+// Bytes that this thread has allocated, minus those that it has freed. With jemalloc these are its
+// counters. Without it, they are the sizes that were passed to new, delete and the functions below,
+// which do not depend on the state of the heap. So the simulator stays deterministic.
+int64_t thread_heap_bytes();
+
+// malloc, realloc, aligned_alloc and free that are counted. They are no check points. Null if
+// memory is out.
+void* heap_allocate(size_t bytes);
+void* heap_reallocate(void* old, size_t old_bytes, size_t bytes);
+void* heap_allocate_aligned(size_t alignment, size_t bytes);
+void heap_free(void* memory, size_t bytes);
+
+class MemoryCeiling {
+ public:
+  // `allowance`: by how many bytes the heap of this thread may grow from now on. SIZE_MAX: no
+  // limit, but guard() still stops if the system has no more memory.
+  explicit MemoryCeiling(size_t allowance);
+  MemoryCeiling(const MemoryCeiling&) = delete;
+  MemoryCeiling& operator=(const MemoryCeiling&) = delete;
+
+  // Runs f(). False if it was stopped. Calls do not nest. No frame of C code, such as Lua, may be
+  // between this call and a check point.
+  template <typename F>
+  [[nodiscard]] bool guard(F&& f) {
+    const Guarding guarding(*this);
+    try {
+      std::forward<F>(f)();
+    } catch (const Stop&) {
+      return false;
+    }
+    return true;
+  }
+  // Whether the heap has grown by more than the allowance, or a guard() was stopped.
+  bool exceeded() const { return stopped_ || !allows(0); }
+
+  // What the thread allocates or frees in between does not count. Not inside of guard().
+  void pause() { used_at_pause_ = used(); }
+  void resume() { base_ = thread_heap_bytes() - used_at_pause_; }
+
+  // Stops the present guard(), if there is one, unless `bytes` more may be allocated.
+  static void check_point(size_t bytes) {
+    if (stoppable_ != nullptr) stoppable_->check_ahead(bytes);
+  }
+
+  // While it exists, no check point throws.
+  class NoStop {
+   public:
+    NoStop() : before_(std::exchange(stoppable_, nullptr)) {}
+    // Begins with a check point: for a change that must be made as a whole, and needs `bytes`.
+    explicit NoStop(size_t bytes) : before_((check_point(bytes), stoppable_)) {
+      stoppable_ = nullptr;
+    }
+    ~NoStop() { stoppable_ = before_; }
+    NoStop(const NoStop&) = delete;
+    NoStop& operator=(const NoStop&) = delete;
+
+   private:
+    MemoryCeiling* const before_;
+  };
+
+  // For tests and the simulator: the n-th check point from now on throws, whatever the allowance
+  // is. Only those count that could throw. 0: none. Returns what was left of the previous number,
+  // which is 0 if its check point was reached.
+  static uint64_t stop_at_check_point(uint64_t n) { return std::exchange(countdown_, n); }
+
+ private:
+  friend class Heap;
+  struct Stop : std::bad_alloc {};
+  struct Guarding {
+    explicit Guarding(MemoryCeiling& ceiling) { guarding_ = stoppable_ = &ceiling; }
+    ~Guarding() { guarding_ = stoppable_ = nullptr; }
+  };
+
+  int64_t used() const { return thread_heap_bytes() - base_; }
+  bool allows(size_t more) const;
+  void check(size_t bytes);
+  void check_ahead(size_t bytes);
+  [[noreturn]] void stop();
+
+  static constinit inline thread_local MemoryCeiling* guarding_ = nullptr;
+  // The same, but null within a NoStop, and while the stack is unwound.
+  static constinit inline thread_local MemoryCeiling* stoppable_ = nullptr;
+  static constinit inline thread_local uint64_t countdown_ = 0;
+
+  const size_t allowance_;
+  int64_t base_;
+  int64_t used_at_pause_ = 0;
+  bool stopped_ = false;
+  bool out_of_memory_ = false;  // the reserve was needed
+};
+
+}  // namespace raftkv

@@ -1,0 +1,72 @@
+#include "storage/data/undo_log.h"
+
+#include <utility>
+
+#include "base/check.h"
+#include "base/memory_ceiling.h"
+
+namespace raftkv::data {
+namespace {
+
+// A record itself, and its place in the log.
+constexpr size_t kUndoRecordBytes = 96;
+
+class FunctionRecord final : public UndoLog::Record {
+ public:
+  explicit FunctionRecord(std::move_only_function<void()> undo) : undo_(std::move(undo)) {}
+  void undo() override { undo_(); }
+
+ private:
+  std::move_only_function<void()> undo_;
+};
+
+}  // namespace
+
+void UndoLog::set_recording(bool on) {
+  recording_ = on;
+  if (on && changed_at_.empty()) [[unlikely]] {
+    const MemoryCeiling::NoStop whole;
+    changed_at_.resize(kKeySlots);
+  }
+}
+
+void UndoLog::append(std::unique_ptr<Record> record, size_t bytes) {
+  RAFTKV_CHECK(recording_, "records are added only while the undo log is recording");
+  records_.push_back({std::move(record), kUndoRecordBytes + bytes});
+  bytes_ += kUndoRecordBytes + bytes;
+  ++position_;
+}
+
+void UndoLog::add(std::move_only_function<void()> undo, size_t bytes) {
+  const MemoryCeiling::NoStop whole;
+  append(std::make_unique<FunctionRecord>(std::move(undo)), bytes);
+}
+
+void UndoLog::roll_back(Position savepoint) {
+  RAFTKV_CHECK(savepoint >= committed_, "what is committed can't be rolled back");
+  RAFTKV_CHECK(savepoint <= position(), "the savepoint was rolled back already");
+  const MemoryCeiling::NoStop whole;
+  for (; position_ > savepoint; --position_) {
+    records_.back().record->undo();
+    bytes_ -= records_.back().bytes;
+    records_.pop_back();
+  }
+  all_changed_at_ = std::min(all_changed_at_, savepoint);
+}
+
+void UndoLog::commit(Position savepoint) {
+  RAFTKV_CHECK(savepoint <= position(), "the savepoint was rolled back");
+  const MemoryCeiling::NoStop whole;
+  for (; committed_ < savepoint; ++committed_) {
+    records_.front().record->commit();
+    bytes_ -= records_.front().bytes;
+    records_.pop_front();
+  }
+}
+
+UndoLog::Position UndoLog::take_dependency() {
+  const Position dependency = std::min(std::exchange(dependency_, 0), position());
+  return dependency > committed_ ? dependency : 0;
+}
+
+}  // namespace raftkv::data

@@ -1,0 +1,111 @@
+// The undo log: what is needed to roll back the changes that the leader has executed, but that are
+// not committed yet. It also tells which of these changes a read has seen. There is one for all
+// databases (docs/design.md, "The undo log and the memory ceiling").
+#pragma once
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <memory>
+#include <utility>
+#include <vector>
+
+#include "base/check.h"
+
+namespace raftkv::data {
+
+class UndoLog {
+ public:
+  // The number of records that were ever appended, minus those that were rolled back.
+  using Position = uint64_t;
+
+  UndoLog() = default;
+  UndoLog(const UndoLog&) = delete;
+  UndoLog& operator=(const UndoLog&) = delete;
+
+  // Off, which is the default: changes leave no records. If the log is not empty, nothing may be
+  // changed then. Cuts may go on in any case, but they begin only while the log is empty.
+  void set_recording(bool on);
+  bool recording() const { return recording_; }
+
+  // Grows with each change of replicated state, also if a value is overwritten with an equal one.
+  // An Edit counts when it ends.
+  Position position() const { return position_; }
+  // A position for roll_back() and commit(). Savepoints nest. No Edit may exist.
+  Position savepoint() { return position(); }
+  // Undoes the changes after the savepoint, the newest first. Takes about as long as they did, and
+  // frees what they have allocated. Never throws.
+  void roll_back(Position savepoint);
+  // Drops the records before the savepoint. Large values are freed later, in slices.
+  void commit(Position savepoint);
+
+  bool empty() const { return position_ == committed_; }
+  // About how much memory the records keep alive.
+  size_t bytes() const { return bytes_; }
+
+  // Records a change of state beside the keys. `bytes`: the memory that `undo` keeps alive. Only
+  // while recording.
+  void add(std::move_only_function<void()> undo, size_t bytes);
+
+  // The position after the newest uncommitted change that was visible to the lookups since the last
+  // call; 0 if there is none. It may be too high, but is never above position(). A lookup of an
+  // absent key counts as well. What concerns all keys, like size() or scan(), depends on all
+  // changes.
+  Position take_dependency();
+  void depend_on_all() {
+    if (!empty()) dependency_ = position();
+  }
+
+  // --- for the dataset ---------------------------------------------------------------------------
+
+  class Record {
+   public:
+    virtual ~Record() = default;
+    // The state is that right after the change.
+    virtual void undo() = 0;
+    // Passes on what would take long to free.
+    virtual void commit() {}
+  };
+  // Whether a change that is about to be made needs a record.
+  bool needs_record() const {
+    RAFTKV_CHECK(recording_ || empty(), "a change without a record would make a rollback wrong");
+    return recording_;
+  }
+  void append(std::unique_ptr<Record> record, size_t bytes);
+  // These say which lookups depend on the newest record. `hash` is that of the key.
+  void key_changed(uint64_t hash) { changed_at_[hash % kKeySlots] = position(); }
+  void all_keys_changed() { all_changed_at_ = position(); }
+  void depend_on_key(uint64_t hash) {
+    if (empty()) return;
+    dependency_ = std::max({dependency_, all_changed_at_, changed_at_[hash % kKeySlots]});
+  }
+
+ private:
+  struct Counted {
+    std::unique_ptr<Record> record;
+    size_t bytes;
+  };
+
+  static constexpr size_t kKeySlots = 65'536;
+
+  bool recording_ = false;
+  std::deque<Counted> records_;
+  Position committed_ = 0;
+  Position position_ = 0;
+  size_t bytes_ = 0;
+  // By the hash of a key: the position after its last change. Keys that share a slot, and numbers
+  // that remain after a rollback, only make a dependency too high. So nothing needs cleaning.
+  std::vector<Position> changed_at_;
+  Position all_changed_at_ = 0;
+  Position dependency_ = 0;
+};
+
+// For state beside the keys: records a change if there is a log, and if it is recording.
+template <typename Undo>
+void record_undo(UndoLog* log, size_t bytes, Undo undo) {
+  if (log != nullptr && log->needs_record()) log->add(std::move(undo), bytes);
+}
+
+}  // namespace raftkv::data
