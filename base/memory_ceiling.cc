@@ -27,7 +27,8 @@ const uint64_t* jemalloc_counter(const char* name, const uint64_t* otherwise) {
 
 // Address space that is given back if malloc fails where a guard() can't be stopped. It lasts until
 // the next check point, and for the undo. It is never touched, so it takes no physical memory.
-constexpr size_t kReserveBytes = size_t{8} << 20;
+// From 8 MiB on, jemalloc would take it from another arena, where small allocations can't use it.
+constexpr size_t kReserveBytes = size_t{6} << 20;
 constinit std::atomic<void*> reserve = nullptr;
 // A check point tries out whether an allocation of this size would succeed.
 constexpr size_t kTriedBytesMin = kReserveBytes / 8;
@@ -119,7 +120,7 @@ bool MemoryCeiling::allows(size_t more) const {
 }
 
 void MemoryCeiling::check(size_t bytes) {
-  if ((countdown_ != 0 && --countdown_ == 0) || !allows(bytes)) stop();
+  if (stopping_ || (countdown_ != 0 && --countdown_ == 0) || !allows(bytes)) stop();
 }
 
 // The allocation comes later, when it is too late to stop.
@@ -131,8 +132,7 @@ void MemoryCeiling::check_ahead(size_t bytes) {
 }
 
 void MemoryCeiling::stop() {
-  stopped_ = true;
-  stoppable_ = nullptr;
+  stopped_ = stopping_ = true;
   throw Stop();
 }
 

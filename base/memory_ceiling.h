@@ -17,7 +17,8 @@ namespace raftkv {
 
 // Bytes that this thread has allocated, minus those that it has freed. With jemalloc these are its
 // counters. Without it, they are the sizes that were passed to new, delete and the functions below,
-// which do not depend on the state of the heap. So the simulator stays deterministic.
+// which do not depend on the state of the heap. So the simulator stays deterministic. A delete
+// without a size, as of an array or within a shared library, is not subtracted then.
 int64_t thread_heap_bytes();
 
 // malloc, realloc, aligned_alloc and free that are counted. They are no check points. Null if
@@ -43,9 +44,9 @@ class MemoryCeiling {
     try {
       std::forward<F>(f)();
     } catch (const Stop&) {
-      return false;
+      // The result is in `stopping_`.
     }
-    return true;
+    return !std::exchange(stopping_, false);
   }
   // Whether the heap has grown by more than the allowance, or a guard() was stopped.
   bool exceeded() const { return stopped_ || !allows(0); }
@@ -95,7 +96,7 @@ class MemoryCeiling {
   [[noreturn]] void stop();
 
   static constinit inline thread_local MemoryCeiling* guarding_ = nullptr;
-  // The same, but null within a NoStop, and while the stack is unwound.
+  // The same, but null within a NoStop.
   static constinit inline thread_local MemoryCeiling* stoppable_ = nullptr;
   static constinit inline thread_local uint64_t countdown_ = 0;
 
@@ -103,6 +104,9 @@ class MemoryCeiling {
   int64_t base_;
   int64_t used_at_pause_ = 0;
   bool stopped_ = false;
+  // The present guard() was stopped. Each further check point throws again, because the standard
+  // library swallows an exception here and there, as in shrink_to_fit().
+  bool stopping_ = false;
   bool out_of_memory_ = false;  // the reserve was needed
 };
 

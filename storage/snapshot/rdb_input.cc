@@ -32,7 +32,7 @@ RdbInput::RdbInput(ByteSource& source, uint64_t string_bytes_max)
       // A short input (a single value) needs no larger buffer than its own size.
       capacity_(
           std::clamp<size_t>(source.remaining().value_or(kBufferBytes), kTakeMax, kBufferBytes)),
-      buffer_(std::make_unique_for_overwrite<char[]>(capacity_)) {}
+      buffer_(capacity_) {}
 
 // --- the buffer --------------------------------------------------------------------------------
 
@@ -47,7 +47,7 @@ bool RdbInput::fail_in(std::string_view what) {
 }
 
 void RdbInput::digest() {
-  checksum_ = crc64(checksum_, {buffer_.get() + digested_, begin_ - digested_});
+  checksum_ = crc64(checksum_, {buffer_.data() + digested_, begin_ - digested_});
   digested_ = begin_;
 }
 
@@ -57,7 +57,7 @@ uint64_t RdbInput::checksum() {
 }
 
 bool RdbInput::fetch() {
-  const auto count = source_.read(buffer_.get() + end_, capacity_ - end_);
+  const auto count = source_.read(buffer_.data() + end_, capacity_ - end_);
   if (!count) return fail(base_ + end_, "reading failed: " + count.error());
   end_ += *count;
   return *count != 0;
@@ -67,7 +67,7 @@ bool RdbInput::fetch() {
 bool RdbInput::refill(size_t bytes, const char* what) {
   if (failed()) return false;
   digest();
-  std::memmove(buffer_.get(), buffer_.get() + begin_, end_ - begin_);
+  std::memmove(buffer_.data(), buffer_.data() + begin_, end_ - begin_);
   base_ += begin_;
   end_ -= begin_;
   begin_ = digested_ = 0;
@@ -99,7 +99,7 @@ std::optional<uint64_t> RdbInput::remaining() const {
 
 bool RdbInput::take(std::string_view& value, size_t bytes, const char* what) {
   if (!ensure(bytes, what)) return false;
-  value = {buffer_.get() + begin_, bytes};
+  value = {buffer_.data() + begin_, bytes};
   begin_ += bytes;
   return true;
 }
@@ -189,7 +189,7 @@ bool RdbInput::raw(uint64_t length, std::string_view& value, std::string& memory
                    const char* what) {
   if (length <= capacity_) {
     if (!ensure(length, what)) return false;
-    value = {buffer_.get() + begin_, length};
+    value = {buffer_.data() + begin_, length};
     begin_ += length;
     return true;
   }
@@ -201,7 +201,7 @@ bool RdbInput::raw(uint64_t length, std::string_view& value, std::string& memory
       memory.reserve(std::min<size_t>(length, 2 * memory.size() + kStepBytes));
     }
     const size_t count = std::min(left, end_ - begin_);
-    memory.append(buffer_.get() + begin_, count);
+    memory.append(buffer_.data() + begin_, count);
     begin_ += count;
   }
   value = memory;

@@ -7,9 +7,9 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <memory>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "storage/snapshot/rdb_format.h"
 #include "storage/snapshot/rdb_source.h"
@@ -63,7 +63,7 @@ class RdbInput {
   ByteSource& source_;
   const uint64_t string_bytes_max_;
   const size_t capacity_;  // of the buffer
-  std::unique_ptr<char[]> buffer_;
+  std::vector<char> buffer_;
   size_t begin_ = 0;   // where the unread bytes begin
   size_t end_ = 0;     // where the bytes from the source end
   uint64_t base_ = 0;  // the file's offset of the buffer's first byte

@@ -76,6 +76,18 @@ TEST(MemoryCeiling, StopsWithoutALimitIfTheSystemHasNoMemory) {
   EXPECT_THROW(text.reserve(kTooMuch), std::bad_alloc);
 }
 
+TEST(MemoryCeiling, StopsEvenIfTheExceptionIsSwallowed) {
+  std::string text;
+  text.reserve(4 * kAllowance);
+  text.resize(2 * kAllowance);
+  EXPECT_FALSE(MemoryCeiling(kAllowance).guard([&] { text.shrink_to_fit(); }));
+  EXPECT_FALSE(MemoryCeiling(kAllowance).guard([&] {
+    text.shrink_to_fit();
+    MemoryCeiling::check_point(0);
+    ADD_FAILURE() << "the next check point has not thrown";
+  }));
+}
+
 TEST(MemoryCeiling, StopsAtTheCheckPointThatATestNames) {
   MemoryCeiling ceiling(SIZE_MAX);
   MemoryCeiling::stop_at_check_point(3);
