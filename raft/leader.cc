@@ -328,6 +328,7 @@ void Leader::advance_transfer() {
 
 std::vector<PeerStatus> Leader::peer_status() const {
   std::vector<PeerStatus> status;
+  status.reserve(peers_.size());
   for (const Progress& peer : peers_) {
     if (departing(peer.id())) continue;
     status.push_back({.id = peer.id(),

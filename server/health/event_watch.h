@@ -2,6 +2,7 @@
 // text. Loop thread only.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -54,8 +55,9 @@ class EventWatch {
 
   raft::Term term_ = 0;
   raft::NodeId leader_ = 0;
-  raft::Term handover_term_ = 0;  // the leader has asked for the election in this term
-  uint64_t leaderless_us_ = 0;    // since when
+  // The leader has asked for the election in this term. The standby thread sees messages, too.
+  std::atomic<raft::Term> handover_term_ = 0;
+  uint64_t leaderless_us_ = 0;  // since when
   SnapshotStatus snapshots_;
   uint64_t slow_syncs_ = 0;
   uint64_t sync_told_us_ = 0;

@@ -263,14 +263,14 @@ bool Monitor::is_member(uint64_t id) const {
   return std::ranges::find(members, id, &Member::id) != members.end();
 }
 
-bool Monitor::hear(uint64_t from, std::string_view note) {
+bool Monitor::hear(uint64_t from, std::string_view note, uint64_t waited_us) {
   auto facts = decode_node_facts(note);
   if (!facts) return false;
   if (!is_member(from)) return true;
   Heard& heard = heard_[from];
   heard.at_us = std::max(now_us_, host_.monotonic_us());
   if (facts->wall_us != 0) {
-    heard.clock_us.push_back(static_cast<int64_t>(facts->wall_us - host_.wall_us()));
+    heard.clock_us.push_back(static_cast<int64_t>(facts->wall_us + waited_us - host_.wall_us()));
     if (heard.clock_us.size() > kClocksKept) heard.clock_us.pop_front();
   }
   heard.facts = std::move(*facts);

@@ -28,7 +28,7 @@ class Monitor {
   // To be called twice a second, with the monotonic clock.
   void tick(uint64_t now_us);
   // A note of another member. False if the note is not for this class.
-  bool hear(uint64_t from, std::string_view note);
+  bool hear(uint64_t from, std::string_view note, uint64_t waited_us = 0);
 
   ClusterFacts cluster() const;
   const History& history() const { return history_; }

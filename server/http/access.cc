@@ -50,11 +50,17 @@ bool is_safe_from_dns_rebinding(std::string_view name) {
          numeric_address(std::string(name), 0).has_value();
 }
 
+std::optional<HttpResponse> http_refusal(const Host& host, const HttpRequest& request) {
+  return http_refusal(host, request,
+                      request.from_loopback || setting_value(host, "protected-mode") != "no");
+}
+
 // Without a password the client port serves this machine only, unless protected mode is off, and so
 // does HTTP. But a browser that may connect also runs pages of other sites. Such a page can't read
 // the replies of this node, unless the site's own name resolves to this address (DNS rebinding). So
 // other names are refused, except those of the members.
-std::optional<HttpResponse> http_refusal(const Host& host, const HttpRequest& request) {
+std::optional<HttpResponse> http_refusal(const Host& host, const HttpRequest& request,
+                                         bool protected_mode) {
   if (host.password_required()) {
     const auto password = basic_password(request.authorization);
     if (password && host.accepts_password(*password)) return std::nullopt;
@@ -63,7 +69,7 @@ std::optional<HttpResponse> http_refusal(const Host& host, const HttpRequest& re
     return HttpResponse{.status = request.has_parameter("no_prompt") ? 403 : 401,
                         .body = "Give the password of the client port, as user `default`.\n"};
   }
-  if (!request.from_loopback && setting_value(host, "protected-mode") != "no") {
+  if (!request.from_loopback && protected_mode) {
     return HttpResponse{
         .status = 403,
         .body =

@@ -24,5 +24,8 @@ bool is_safe_from_dns_rebinding(std::string_view name);
 
 // The response for a client that may not read the data; nothing if it may.
 std::optional<HttpResponse> http_refusal(const Host& host, const HttpRequest& request);
+// The same, but asks `host` only for its passwords and members.
+std::optional<HttpResponse> http_refusal(const Host& host, const HttpRequest& request,
+                                         bool protected_mode);
 
 }  // namespace raftkv::server

@@ -13,8 +13,8 @@ namespace {
 
 constexpr uint64_t kHttpTickMs = 500;
 constexpr unsigned kHttpKeepaliveS = 60;
-// Some responses take milliseconds. Without a limit, those who watch a leader could keep it from
-// sending its heartbeats, and it would lose its leadership.
+// Some responses take milliseconds. Without a limit, those who watch a node could keep it from
+// its clients.
 constexpr uint64_t kTurnNs = 3'000'000;
 
 std::string_view reason_of(int status) {
@@ -84,11 +84,15 @@ class HttpServer::Connection final : private ByteStream::Owner {
   }
   bool is_closing() const { return stream_.is_closing(); }
 
-  void answer() {
+  // False if the request goes on waiting.
+  bool answer(const Answer& answer) {
     HttpRequest& request = parser_.request();
     request.from_loopback = is_loopback(stream_.remote_end());
-    send(http_response_text(server_.answer_(request), request.head, request.keep_alive),
-         !request.keep_alive);
+    const std::optional<HttpResponse> response = answer(request);
+    if (is_closing()) return true;
+    if (!response) return false;
+    send(http_response_text(*response, request.head, request.keep_alive), !request.keep_alive);
+    return true;
   }
 
   void close_if_late() {
@@ -155,8 +159,6 @@ class HttpServer::Connection final : private ByteStream::Owner {
   bool last_ = false;  // the connection ends with this response
 };
 
-HttpServer::HttpServer(uv_loop_t* loop, Answer answer) : loop_(loop), answer_(std::move(answer)) {}
-
 HttpServer::~HttpServer() {
   CHECK(handles_ == 0 && connections_.empty()) << "the HTTP server was destroyed before its end";
 }
@@ -178,7 +180,7 @@ void HttpServer::accept(int status) {
     LOG_EVERY_T(WARNING, 60) << "can't accept a connection over HTTP: " << uv_strerror(status);
     return;
   }
-  auto made = std::make_unique<Connection>(*this);
+  auto made = std::make_shared<Connection>(*this);
   Connection& connection = *made;
   connections_.emplace(&connection, std::move(made));
   connection.start(listener_);
@@ -187,12 +189,16 @@ void HttpServer::accept(int status) {
   if (open_.size() > kConnectionsMax) open_.pop().close();
 }
 
-bool HttpServer::answer() {
+bool HttpServer::answer(const Answer& answer) {
+  if (asking_.empty()) return false;
   const uint64_t began_ns = uv_hrtime();
-  while (!asking_.empty()) {
-    Connection& connection = *asking_.front();
+  for (size_t left = asking_.size(); left != 0 && !asking_.empty(); --left) {
+    // Shared, because another thread may see the end of the connection meanwhile.
+    const std::shared_ptr<Connection> connection = connections_.at(asking_.front());
     asking_.pop_front();
-    if (!connection.is_closing()) connection.answer();
+    if (!connection->is_closing() && !connection->answer(answer)) {
+      asking_.push_back(connection.get());
+    }
     if (uv_hrtime() - began_ns >= kTurnNs) break;
   }
   return !asking_.empty();

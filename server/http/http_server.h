@@ -1,7 +1,7 @@
-// A small HTTP/1 server, for people and programs that watch a node. It runs on the loop that serves
-// the clients. To protect them, it allows few connections and small requests, and each has a
+// A small HTTP/1 server, for people and programs that watch a node. The thread that serves the
+// clients answers. To protect them, it allows few connections and small requests, and each has a
 // deadline. When there are too many connections, a new one replaces an old one (shed_queue.h).
-// Loop thread only.
+// Only for the thread that runs the loop.
 #pragma once
 
 #include <uv.h>
@@ -13,6 +13,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -38,9 +39,11 @@ class HttpServer {
   // be sent.
   static constexpr uint64_t kPatienceMs = 5000;
 
-  using Answer = std::function<HttpResponse(const HttpRequest&)>;
+  // Without a response the request goes on waiting. During the call, another thread may run the
+  // loop and call answer().
+  using Answer = std::function<std::optional<HttpResponse>(const HttpRequest&)>;
 
-  HttpServer(uv_loop_t* loop, Answer answer);
+  explicit HttpServer(uv_loop_t* loop) : loop_(loop) {}
   // Allowed before start(), after a failed start(), or after stop() has called `done`.
   ~HttpServer();
   HttpServer(const HttpServer&) = delete;
@@ -54,7 +57,7 @@ class HttpServer {
 
   // Call this in each turn of the loop: requests are answered here only. It ends after a few
   // milliseconds. True: some requests are left for the next turn.
-  bool answer();
+  bool answer(const Answer& answer);
 
   uint16_t port() const { return listener_.port(); }
 
@@ -67,10 +70,9 @@ class HttpServer {
   void handle_closed();
 
   uv_loop_t* loop_;
-  const Answer answer_;
   ListeningSocket listener_;
   uv_timer_t timer_{};
-  std::map<Connection*, std::unique_ptr<Connection>> connections_;
+  std::map<Connection*, std::shared_ptr<Connection>> connections_;
   std::deque<Connection*> asking_;  // connections with a request that waits for answer()
   ShedQueue<Connection> open_;      // the age of a connection counts from its last step
   int handles_ = 0;                 // of listener_ and timer_: open or closing

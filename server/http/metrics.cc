@@ -107,20 +107,33 @@ void write_links(const std::vector<PeerLink>& links, MetricsText& text) {
         [](const PeerLink& link) { return static_cast<double>(link.round_trip_us) / 1e6; });
 }
 
-}  // namespace
-
-std::string metrics_text(Host& host, const ProcessFacts& process) {
-  MetricsText text;
-  const raft::Status status = host.raft_status();
+void write_role(const raft::Status& status, uint64_t away_us, MetricsText& text) {
   text.begin("info", "gauge", "The versions and the id of this node, as labels.");
   text.value("info",
              fmt::format("{},{},{}", label("version", kRaftkvVersion),
                          label("redis_version", kRedisVersion),
-                         label("node_id", std::to_string(host.self_id()))),
+                         label("node_id", std::to_string(status.id))),
              1);
   text.one("up", "1: a node that can be scraped is up.", 1);
   text.one("raft_is_leader", "1 if this node leads.", status.role == raft::Role::kLeader ? 1 : 0);
   text.one("raft_has_leader", "1 if this node knows a leader.", status.leader != 0 ? 1 : 0);
+  text.one("main_thread_busy_seconds",
+           "How long the present command has kept all clients waiting. While this is not 0, most "
+           "other metrics are missing.",
+           static_cast<double>(away_us) / 1e6);
+}
+
+}  // namespace
+
+std::string busy_metrics_text(const raft::Status& status, uint64_t away_us) {
+  MetricsText text;
+  write_role(status, away_us, text);
+  return text.take();
+}
+
+std::string metrics_text(Host& host, const ProcessFacts& process) {
+  MetricsText text;
+  write_role(host.raft_status(), 0, text);
   text.one("disk_free_bytes", "Free space on the disk of the data directory.",
            static_cast<double>(process.disk_free_bytes));
   write_links(process.links, text);

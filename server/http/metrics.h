@@ -29,5 +29,7 @@ std::span<const MetricSpec> metric_specs();
 std::span<const std::string_view> facts_without_metric();
 
 std::string metrics_text(Host& host, const ProcessFacts& process);
+// The few metrics that need no main thread, which has been away for `away_us`.
+std::string busy_metrics_text(const raft::Status& status, uint64_t away_us);
 
 }  // namespace raftkv::server

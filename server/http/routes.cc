@@ -59,6 +59,23 @@ std::vector<ReadyCheck> ready_checks(const Host& host, const ProcessFacts& proce
   };
 }
 
+std::optional<HttpResponse> answer_while_busy(const Host& host, const raft::Status& status,
+                                              const BusyFacts& busy, const HttpRequest& request) {
+  const auto verdict = [&busy](bool good, std::string_view yes, std::string_view no) {
+    return HttpResponse{.status = good ? 200 : 503,
+                        .body = fmt::format("{}\nbusy: a command has been running for {} ms\n",
+                                            good ? yes : no, busy.away_us / 1000)};
+  };
+  const bool ready = busy.was_ready && !busy.hangs && status.leader != 0;
+  const bool leads = status.role == raft::Role::kLeader && status.transfer_target == 0;
+  if (request.path == "/livez") return verdict(true, "ok", "");
+  if (request.path == "/readyz") return verdict(ready, "ok", "not ready");
+  if (request.path == "/leader") return verdict(ready && leads, "leader", "not the leader");
+  if (request.path != "/metrics") return std::nullopt;
+  if (auto refusal = http_refusal(host, request, busy.protected_mode)) return refusal;
+  return HttpResponse{.type = kMetricsType, .body = busy_metrics_text(status, busy.away_us)};
+}
+
 HttpResponse Routes::answer(const HttpRequest& request) {
   const auto route = std::ranges::find(kRoutes, request.path, &Route::path);
   const bool known = route != std::end(kRoutes);

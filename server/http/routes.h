@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -20,6 +21,18 @@ struct ReadyCheck {
 };
 std::vector<ReadyCheck> ready_checks(const Host& host, const ProcessFacts& process,
                                      const Monitor& monitor);
+
+// What the standby thread knows while the main thread is away.
+struct BusyFacts {
+  uint64_t away_us = 0;
+  bool hangs = false;      // for so long that this node gives up its leadership
+  bool was_ready = false;  // by ready_checks(), shortly before
+  bool protected_mode = true;
+};
+// The standby's response; nothing if only the main thread can answer. Asks `host` only for its
+// passwords and members.
+std::optional<HttpResponse> answer_while_busy(const Host& host, const raft::Status& status,
+                                              const BusyFacts& busy, const HttpRequest& request);
 
 class Routes {
  public:

@@ -58,6 +58,7 @@ class SnapshotService::Load {
 struct SnapshotService::Install {
   uint64_t from = 0;
   raft::SnapshotMeta meta;
+  std::string partial_name;
   std::string partial;  // path of its file, before that has the name of a snapshot
   std::unique_ptr<SnapshotSink> sink;
   std::unique_ptr<Load> load;
@@ -90,7 +91,9 @@ std::expected<std::string, std::string> SnapshotService::open(const std::string&
   return std::move(start->notice);
 }
 
-void SnapshotService::start(Replica& replica, PeerTransport& peers, Lost lost) {
+void SnapshotService::start(Replica& replica, PeerLoop& peer_loop, PeerTransport& peers,
+                            Lost lost) {
+  peer_loop_ = &peer_loop;
   replica_ = &replica;
   peers_ = &peers;
   lost_ = std::move(lost);
@@ -171,15 +174,16 @@ void SnapshotService::give_up_start(const std::string& why) {
 void SnapshotService::send(raft::NodeId to, const raft::SnapshotMeta& meta) {
   std::string bytes;
   raft::encode_snapshot_meta(meta, bytes);
+  const std::lock_guard lock(peer_loop_->lock());
   FileSnapshotSource::open(
-      loop_, path_of(id_of(meta)), std::move(bytes),
+      peer_loop_->get(), path_of(id_of(meta)), std::move(bytes),
       [this, to,
        index = meta.index](std::expected<std::shared_ptr<SnapshotSource>, std::string> source) {
         if (stopped_) return;
         if (!source) {
           LOG(ERROR) << "the snapshot at index " << index << " can't be sent to node " << to << ": "
                      << source.error();
-          return replica_->dataset().snapshot_sent(to, 0);
+          return sent(to, 0);
         }
         LOG(INFO) << "sending node " << to << " the snapshot at index " << index << ", "
                   << (*source)->offer().size << " bytes";
@@ -191,9 +195,16 @@ void SnapshotService::send(raft::NodeId to, const raft::SnapshotMeta& meta) {
             LOG(WARNING) << "the snapshot at index " << index << " did not reach node " << to
                          << ": " << result.error();
           }
-          replica_->dataset().snapshot_sent(to, result.value_or(0));
+          sent(to, result.value_or(0));
         });
       });
+}
+
+// Called in the peer loop.
+void SnapshotService::sent(raft::NodeId to, raft::Index index) {
+  peer_loop_->post([this, to, index] {
+    if (!stopped_) replica_->dataset().snapshot_sent(to, index);
+  });
 }
 
 // --- from other nodes --------------------------------------------------------------------------
@@ -203,42 +214,59 @@ std::expected<std::unique_ptr<SnapshotSink>, std::string> SnapshotService::offer
   if (replica_ == nullptr || stopped_) return std::unexpected(std::string("not ready yet"));
   const auto meta = raft::decode_snapshot_meta(offer.meta);
   if (!meta) return std::unexpected("its description is damaged: " + meta.error());
-  if (!replica_->dataset().wants_snapshot(*meta)) {
+  const raft::Node& core = replica_->consensus().shared().node();
+  if (core.is_leader() || !core.wants_snapshot(*meta)) {
     return std::unexpected(fmt::format("this node has index {} already", meta->index));
   }
   LOG(INFO) << "receiving a snapshot at index " << meta->index << " from node " << from << ", "
             << offer.size << " bytes";
   return std::make_unique<FileSnapshotSink>(
-      loop_, directory_->path() + "/" + partial_snapshot_name(offer), offer);
+      peer_loop_->get(), directory_->path() + "/" + partial_snapshot_name(offer), offer);
 }
 
 void SnapshotService::received(uint64_t from, const SnapshotOffer& offer,
                                std::unique_ptr<SnapshotSink> sink,
                                std::function<void(SnapshotResult)> respond) {
   const auto meta = raft::decode_snapshot_meta(offer.meta);
-  if (!meta || install_ != nullptr || stopped_) {
+  if (!meta || stopped_ || std::exchange(installing_, true)) {
     return respond(std::unexpected(std::string("another snapshot is being installed")));
   }
   const std::string partial = partial_snapshot_name(offer);
-  install_ = std::make_unique<Install>(Install{.from = from,
-                                               .meta = *meta,
-                                               .partial = directory_->path() + "/" + partial,
-                                               .sink = std::move(sink),
-                                               .load = nullptr,
-                                               .loaded = std::nullopt,
-                                               .respond = std::move(respond)});
-  auto file = directory_->open_other(partial);
+  auto install = std::make_unique<Install>(Install{.from = from,
+                                                   .meta = *meta,
+                                                   .partial_name = partial,
+                                                   .partial = directory_->path() + "/" + partial,
+                                                   .sink = std::move(sink),
+                                                   .load = nullptr,
+                                                   .loaded = std::nullopt,
+                                                   .respond = std::move(respond)});
+  peer_loop_->post([this, install = std::move(install)]() mutable {
+    if (!stopped_) begin_install(std::move(install));
+  });
+}
+
+void SnapshotService::begin_install(std::unique_ptr<Install> install) {
+  install_ = std::move(install);
+  auto file = directory_->open_other(install_->partial_name);
   if (!file) return fail_install(file.error());
-  install_->load = std::make_unique<Load>(std::move(*file), id_of(*meta), [this] { wake(); });
+  install_->load =
+      std::make_unique<Load>(std::move(*file), id_of(install_->meta), [this] { wake(); });
+}
+
+// The sink and the response belong to the peer loop.
+void SnapshotService::end_install(const SnapshotResult& result) {
+  install_->loaded.reset();
+  const std::lock_guard lock(peer_loop_->lock());
+  installing_ = false;
+  std::exchange(install_, nullptr)->respond(result);
 }
 
 void SnapshotService::fail_install(const std::string& why) {
-  const std::unique_ptr<Install> install = std::move(install_);
-  LOG(ERROR) << "the snapshot at index " << install->meta.index << " of node " << install->from
+  LOG(ERROR) << "the snapshot at index " << install_->meta.index << " of node " << install_->from
              << " can't be installed: " << why;
   std::error_code error;
-  std::filesystem::remove(install->partial, error);
-  install->respond(std::unexpected(why));
+  std::filesystem::remove(install_->partial, error);
+  end_install(std::unexpected(why));
 }
 
 void SnapshotService::finish_install() {
@@ -275,7 +303,7 @@ void SnapshotService::name_install() {
 }
 
 void SnapshotService::install_loaded() {
-  const std::unique_ptr<Install> install = std::move(install_);
+  Install* const install = install_.get();
   const size_t keys = install->loaded->databases.size();
   if (replica_->install(std::move(*install->loaded))) {
     LOG(INFO) << "installed the snapshot at index " << install->meta.index << " of node "
@@ -283,7 +311,7 @@ void SnapshotService::install_loaded() {
   }
   // Otherwise the replica has reached that index by itself, and its SnapshotKeeper removes the file
   // later. For the sender that is the same.
-  install->respond(install->meta.index);
+  end_install(install->meta.index);
 }
 
 void SnapshotService::stop() {

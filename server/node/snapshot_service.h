@@ -1,9 +1,11 @@
 // The server's part of snapshots: their files, the threads that write and load them, and how they
-// travel between nodes. Loop thread only. Slow work happens in other threads.
+// travel between nodes. Main thread only, unless a function says otherwise. Slow work happens in
+// other threads.
 #pragma once
 
 #include <uv.h>
 
+#include <atomic>
 #include <cstdint>
 #include <expected>
 #include <functional>
@@ -12,6 +14,7 @@
 #include <string>
 
 #include "raft/node.h"
+#include "server/node/peer_loop.h"
 #include "server/peer/snapshot/snapshot_io.h"
 #include "server/peer/transport.h"
 #include "server/replica/replica.h"
@@ -44,15 +47,16 @@ class SnapshotService {
   // has another name now, so that the next start does without it. Else the file is unchanged: it
   // can't be opened, or this release does not understand it.
   using Lost = std::function<void(const std::string& why, bool damaged)>;
-  // Both must outlive the service. Begins to load the snapshot that open() has chosen, if any, in
-  // another thread.
-  void start(Replica& replica, PeerTransport& peers, Lost lost);
+  // The references must outlive the service. Begins to load the snapshot that open() has chosen, if
+  // any, in another thread.
+  void start(Replica& replica, PeerLoop& peer_loop, PeerTransport& peers, Lost lost);
   // The progress while the first snapshot is being loaded, for INFO.
   std::optional<LoadFacts> load_facts() const;
 
   // --- to and from other nodes -----------------------------------------------------------------
 
   void send(raft::NodeId to, const raft::SnapshotMeta& meta);
+  // These two are callbacks of the peer loop.
   std::expected<std::unique_ptr<SnapshotSink>, std::string> offered(uint64_t from,
                                                                     const SnapshotOffer& offer);
   void received(uint64_t from, const SnapshotOffer& offer, std::unique_ptr<SnapshotSink> sink,
@@ -65,6 +69,9 @@ class SnapshotService {
   class Load;
   struct Install;
 
+  void sent(raft::NodeId to, raft::Index index);
+  void begin_install(std::unique_ptr<Install> install);
+  void end_install(const SnapshotResult& result);
   void progressed();
   void finish_load();
   void give_up_start(const std::string& why);
@@ -76,11 +83,12 @@ class SnapshotService {
 
   uv_loop_t* loop_;
   uv_async_t async_{};
-  bool stopped_ = false;
+  std::atomic<bool> stopped_ = false;
 
   std::unique_ptr<storage::SnapshotDirectory> directory_;
   storage::SnapshotId start_;  // index 0: from an empty dataset
   Replica* replica_ = nullptr;
+  PeerLoop* peer_loop_ = nullptr;
   PeerTransport* peers_ = nullptr;
   Lost lost_;
 
@@ -88,6 +96,7 @@ class SnapshotService {
   uint64_t load_began_us_ = 0;
   uv_timer_t progress_timer_{};
   std::unique_ptr<Install> install_;
+  bool installing_ = false;  // under the consensus lock: install_ is set, or about to be
 };
 
 }  // namespace raftkv::server

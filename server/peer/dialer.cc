@@ -68,6 +68,7 @@ class Dialer::Attempt final : public FrameStream::Owner {
 
   void on_connected() override {
     stream_->set_timeouts(kPeerKeepaliveS, dialer_.options_.silence_max_ms);
+    const auto lock = lock_if_any(dialer_.book_lock_);
     Hello hello = dialer_.book_.hello(request_.peer_id, request_.purpose);
     hello.client = request_.client;
     greeting_.emplace(std::move(hello), dialer_.options_.current_secrets());
@@ -87,8 +88,13 @@ class Dialer::Attempt final : public FrameStream::Owner {
     return {};
   }
 
+  std::expected<void, std::string> judge(const Hello& welcome) {
+    const auto lock = lock_if_any(dialer_.book_lock_);
+    return dialer_.book_.judge_answer(welcome, request_.peer_id);
+  }
+
   std::expected<void, std::string> welcomed(const Hello& welcome) {
-    if (const auto verdict = dialer_.book_.judge_answer(welcome, request_.peer_id); !verdict) {
+    if (const auto verdict = judge(welcome); !verdict) {
       refused_ = true;
       return fault("we refuse it: " + verdict.error());
     }
@@ -120,10 +126,11 @@ class Dialer::Attempt final : public FrameStream::Owner {
   bool refused_ = false;
 };
 
-Dialer::Dialer(uv_loop_t* loop, const PeerOptions& options, PeerBook& book)
+Dialer::Dialer(uv_loop_t* loop, const PeerOptions& options, PeerBook& book, std::mutex* book_lock)
     : loop_(loop),
       options_(options),
       book_(book),
+      book_lock_(book_lock),
       resolver_(loop, options.look_up, [this](const std::string& host, const std::string& error) {
         for_each_attempt([&](Attempt& attempt) { attempt.on_lookup(host, error); });
       }) {}

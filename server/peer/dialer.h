@@ -47,8 +47,10 @@ class Dialer {
   using Done = std::function<void(const Result&)>;
   using Id = uint64_t;  // never 0
 
-  // The references must outlive the dialer.
-  Dialer(uv_loop_t* loop, const PeerOptions& options, PeerBook& book);
+  // The references must outlive the dialer. One that runs in another loop than the transport takes
+  // `book_lock` whenever it uses the book or the secrets.
+  Dialer(uv_loop_t* loop, const PeerOptions& options, PeerBook& book,
+         std::mutex* book_lock = nullptr);
   // After stop() is done, if dial() was ever called.
   ~Dialer();
   Dialer(const Dialer&) = delete;
@@ -74,6 +76,7 @@ class Dialer {
   uv_loop_t* loop_;
   const PeerOptions& options_;
   PeerBook& book_;
+  std::mutex* book_lock_;
   Resolver resolver_;
   std::map<Id, std::unique_ptr<Attempt>> attempts_;
   Id last_id_ = 0;

@@ -6,6 +6,7 @@
 #include <expected>
 #include <functional>
 #include <map>
+#include <mutex>
 #include <optional>
 #include <string>
 #include <vector>
@@ -27,7 +28,14 @@ inline constexpr size_t kFrameBytesMax = size_t{1} << 30;
 // The kernel asks after this many seconds of silence whether a member is still there.
 inline constexpr unsigned kPeerKeepaliveS = 10;
 
+// Holds no lock if `lock` is null.
+inline std::unique_lock<std::mutex> lock_if_any(std::mutex* lock) {
+  return lock == nullptr ? std::unique_lock<std::mutex>() : std::unique_lock(*lock);
+}
+
 struct PeerOptions {
+  // Set if several threads run the transport's loop in turns: each holds this lock meanwhile.
+  std::mutex* lock = nullptr;
   std::string cluster_id;
   uint64_t self_id = 0;
   uint64_t incarnation = 0;

@@ -159,6 +159,7 @@ void PeerTransport::Impl::flush() {
 
 std::expected<Dialer::Request, std::string> PeerTransport::Impl::proxy_request(
     uint64_t to, ClientSource client) const {
+  const auto lock = lock_if_any(options_.lock);
   const auto contact = contacts_.find(to);
   if (stopping_ || contact == contacts_.end()) return fault("there is no link to it");
   const Link& link = contact->second.in_use();
@@ -230,8 +231,8 @@ std::expected<Dialer::Request, std::string> PeerTransport::proxy_request(
     uint64_t to, ClientSource client) const {
   return impl_->proxy_request(to, std::move(client));
 }
-Dialer& PeerTransport::dialer() {
-  return impl_->dialer();
+std::unique_ptr<Dialer> PeerTransport::make_dialer(uv_loop_t* loop) {
+  return impl_->make_dialer(loop);
 }
 
 void PeerTransport::send(const raft::Message& message) {

@@ -9,7 +9,7 @@
 // Snapshots travel on connections of their own, slowed down, so that no message waits for them.
 //
 // Delivery is best effort and in order on one connection: what can't be sent (no connection, queue
-// full) is dropped, because Raft repeats it. Loop thread only.
+// full) is dropped, because Raft repeats it. Only for the thread that runs the loop.
 #pragma once
 
 #include <uv.h>
@@ -76,9 +76,10 @@ class PeerTransport {
   std::vector<SnapshotProgress> snapshots() const;
 
   // What to dial to pass a client's bytes on to the member `to`: the address at which our link has
-  // reached it. An error while that link is down.
+  // reached it. An error while that link is down. For the clients' loop: takes PeerOptions::lock.
   std::expected<Dialer::Request, std::string> proxy_request(uint64_t to, ClientSource client) const;
-  Dialer& dialer();
+  // A dialer for such requests in the clients' loop. It must not outlive the transport.
+  std::unique_ptr<Dialer> make_dialer(uv_loop_t* loop);
 
   // Queues the message for its `to`. The message is dropped if that node is unknown, which happens
   // when members change. Nothing is written to a socket before flush().

@@ -45,7 +45,9 @@ class PeerTransport::Impl final : public InboundOwner {
   const SnapshotChannel& snapshots() const { return snapshots_; }
 
   std::expected<Dialer::Request, std::string> proxy_request(uint64_t to, ClientSource client) const;
-  Dialer& dialer() { return dialer_; }
+  std::unique_ptr<Dialer> make_dialer(uv_loop_t* loop) {
+    return std::make_unique<Dialer>(loop, options_, book_, options_.lock);
+  }
 
   // transport_members.cc
   void set_members(const std::vector<Member>& members, const MembershipFacts& facts);

@@ -122,7 +122,7 @@ void Server::watch_process() {
       in_network && !clients_->options().protected_mode && !passwords_.required();
   process_.proxy_error = single_->proxy_error();
   process_.links.clear();
-  for (PeerLinkStatus& link : peers_->status()) {
+  for (PeerLinkStatus& link : peer_links()) {
     if (!link.member) continue;
     process_.links.push_back({.id = link.id,
                               .connected = link.connected,
@@ -132,6 +132,7 @@ void Server::watch_process() {
 }
 
 std::optional<PeerTraffic> Server::peer_traffic() const {
+  const std::lock_guard lock(consensus_lock());
   return PeerTraffic{messages_sent_, messages_received_};
 }
 

@@ -55,6 +55,7 @@ Server::Server(Config config) : config_(std::move(config)), run_id_(random_hex40
   config_.replica.precise_clock_ns = precise_clock_ns;
   started_us_ = now_monotonic_us();
   CHECK_EQ(uv_loop_init(&loop_), 0);
+  peer_loop_.emplace(&loop_, consensus_lock());
 }
 
 Server::~Server() {
@@ -186,7 +187,7 @@ std::expected<void, std::string> Server::start() {
                                        snapshots_->store(), stats_, *this);
   replica_->effects().tracking().set_keys_max(config_.clients.tracked_keys_max);
   snapshot_reads_ = std::make_unique<SnapshotReads>(snapshots_->store());
-  snapshots_->start(*replica_, *peers_, [this](const std::string& why, bool damaged) {
+  snapshots_->start(*replica_, *peer_loop_, *peers_, [this](const std::string& why, bool damaged) {
     if (damaged) return start_over(why);
     LOG(ERROR) << why;
     google::FlushLogFiles(google::INFO);
@@ -198,77 +199,8 @@ std::expected<void, std::string> Server::start() {
   return {};
 }
 
-// If the default port can't be used, and the operator has not asked for it, the node runs without
-// HTTP.
-std::expected<void, std::string> Server::start_http() {
-  http_ = std::make_unique<HttpServer>(
-      &loop_, [this](const HttpRequest& request) { return routes_->answer(request); });
-  std::string where;
-  if (config_.http_port != 0) {
-    const auto bound = http_->start({.host = bind_hosts_.http,
-                                     .port = config_.http_port,
-                                     .purpose = "HTTP",
-                                     .flag = "--http_listen"});
-    if (!bound && config_.http_wanted) return bound;
-    if (!bound) LOG(WARNING) << bound.error() << ". This node runs without it";
-    if (bound) where = format_host_port(config_.http_host, config_.http_port);
-  }
-  monitor_ =
-      std::make_unique<Monitor>(*this, process_, where, [this](uint64_t to, std::string note) {
-        send({.from = config_.node_id,
-              .to = to,
-              .term = replica_->node().term(),
-              .body = raft::SideMessage{.bytes = std::move(note)}});
-      });
-  routes_ = std::make_unique<Routes>(*this, process_, *monitor_);
-  return {};
-}
-
-std::expected<void, std::string> Server::start_peers() {
-  PeerOptions options;
-  options.secrets = [this] { return peer_secrets(); };
-  options.cluster_id = config_.cluster_id;
-  options.self_id = config_.node_id;
-  options.listen_host = bind_hosts_.peer;
-  options.listen_port = config_.peer_port;
-  options.listed = config_.members;
-  options.on_founded = std::bind_front(&Server::store_founding, this);
-  options.on_joined = std::bind_front(&Server::store_joining, this);
-  options.on_claimed = std::bind_front(&Server::exit_as_second_cluster, this);
-  options.on_reached = [this] { follow_addresses(); };
-  options.self = {config_.node_id, config_.listen_host, config_.listen_port, config_.peer_host,
-                  config_.peer_port};
-  options.on_known = [this](uint64_t id, const std::optional<KnownPeer>& peer) {
-    keep_known(id, peer);
-  };
-  options.queue_bytes_max = config_.peer_queue_bytes_max;
-  options.snapshots.rate_bytes_per_s = config_.snapshot_rate_bytes;
-  options.snapshots.offered = [this](uint64_t from, const SnapshotOffer& offer) {
-    return snapshots_->offered(from, offer);
-  };
-  options.snapshots.received = [this](uint64_t from, const SnapshotOffer& offer,
-                                      std::unique_ptr<SnapshotSink> sink,
-                                      std::function<void(SnapshotResult)> respond) {
-    snapshots_->received(from, offer, std::move(sink), std::move(respond));
-  };
-  options.serves_clients = [this] { return single_->serves_clients(); };
-  options.on_client = [this](OpenSocket socket, const ClientSource& source) {
-    single_->serve(std::move(socket), source);
-  };
-  options.on_part_of_message = [this](uint64_t id) { replica_->receiving_from(id); };
-  peers_ =
-      std::make_unique<PeerTransport>(&loop_, std::move(options), [this](raft::Message message) {
-        ++messages_received_;
-        const auto* note = std::get_if<raft::SideMessage>(&message.body);
-        if (note != nullptr && monitor_->hear(message.from, note->bytes)) return;
-        watch_.see_message(message);
-        replica_->step(std::move(message));
-      });
-  return peers_->start();
-}
-
 void Server::watch_loop() {
-  rates_timer_.data = durable_async_.data = this;
+  rates_timer_.data = this;
   sigterm_.data = sigint_.data = sighup_.data = this;
   turns_.emplace(
       &loop_, [this] { return now_monotonic_us(); }, [this] { return turn(); });
@@ -276,12 +208,6 @@ void Server::watch_loop() {
   uv_timer_start(
       &rates_timer_, [](uv_timer_t* t) { static_cast<Server*>(t->data)->sample_rates(); },
       kRatesIntervalMs, kRatesIntervalMs);
-  uv_async_init(&loop_, &durable_async_, [](uv_async_t* async) {
-    auto* self = static_cast<Server*>(async->data);
-    for (raft::DiskWrite& persist : self->writer_->take_durable()) {
-      self->replica_->persisted(std::move(persist));
-    }
-  });
   const auto on_signal = [](uv_signal_t* signal, int number) {
     LOG(INFO) << "signal " << number << ": shutting down";
     static_cast<Server*>(signal->data)->request_shutdown();
@@ -336,54 +262,52 @@ void Server::run() {
   }
   tell(Severity::kNote, "process", fmt::format("This node runs release {}.", kRaftkvVersion));
   turns_->hurry();
+  start_standby();
   uv_run(&loop_, UV_RUN_DEFAULT);
+  peer_loop_->finish();
   LOG(INFO) << "node " << config_.node_id << " ends";
 }
 
-// All inputs have reached the replica by now. Messages to peers are sent before replies to clients,
-// because commands of other clients wait for them.
+// The input of clients has reached the replica by now. Messages to peers are sent before replies to
+// clients, because commands of other clients wait for them.
 TurnLoop::Rest Server::turn() {
-  replica_->begin_turn();
-  const uint64_t began_us = replica_->monotonic_us();
+  const uint64_t began_us =
+      replica_->consensus().in_turn() ? replica_->monotonic_us() : now_monotonic_us();
+  take_peer_input();
   bool more = false;
   for (int i = 0; i < kTurnsInARow; ++i) {
     clients_->resume();
     more = replica_->end_turn();
     single_->follow(leader_now());
-    peers_->flush();
+    flush_peers();
     clients_->flush();
     // Commands that waited may have run while replies were sent.
     if (!replica_->consensus().in_turn()) break;
     more = true;
   }
-  more |= http_->answer();
+  if (shutdown_requested_) continue_shutdown();
+  const TurnLoop::Rest peers = leave_peers();
   const uint64_t now_us = now_monotonic_us();
   process_.turns.add(now_us - began_us);
   watch_.see_turn(now_us - began_us, now_us);
   command_timing().see_event(kLoopEvent, now_us - began_us);
-  const raft::Node& node = replica_->node();
+  const CoreHandle& node = replica_->node();
   if (watch_.led_otherwise(node.term(), node.leader())) {
     watch_.see_leadership(node.status(), now_us);
   }
   if (replica_->dataset().may_be_discarded() && !shutdown_requested_) {
     start_over("its data differed from the others': " + differences_.last);
   }
-  if (shutdown_requested_) continue_shutdown();
-  uint64_t deadline = replica_->next_deadline();
+  uint64_t deadline = std::min(replica_->next_deadline(), peers.deadline_us);
   if (phase_ == Phase::kRedirecting) deadline = std::min(deadline, quiet_since_us_ + kQuietUs);
   if (phase_ == Phase::kAwaitingAcks) deadline = std::min(deadline, acks_deadline_us_);
-  return {.more = more || clients_->has_pending_work(), .deadline_us = deadline};
+  return {.more = more || peers.more || clients_->has_pending_work(), .deadline_us = deadline};
 }
 
 SinglePort::Leader Server::leader_now() {
   const raft::NodeId id = replica_->node().leader();
   if (id == 0) return {};
   return {.id = id, .term = replica_->node().term(), .here = replica_->is_leader()};
-}
-
-void Server::send(raft::Message message) {
-  ++messages_sent_;
-  peers_->send(message);
 }
 
 void Server::tell(Severity severity, std::string_view kind, const std::string& text) {
@@ -502,6 +426,7 @@ void Server::sample_rates() {
   watch_.see(*this, now);
   monitor_->tick(now);
   watch_.see_members(monitor_->cluster());
+  note_readiness();
   snapshot_reads_->close_idle(now);
   if (sampled_us_ != 0 && sampled_resets_ == stats_.resets && now > sampled_us_) {
     const double seconds = static_cast<double>(now - sampled_us_) / 1e6;
@@ -589,7 +514,10 @@ void Server::drain_clients() {
 void Server::wait_for_acks() {
   if (replica_->effects().bus_awaits_acks() && now_monotonic_us() < acks_deadline_us_) return;
   phase_ = Phase::kClosing;
-  http_->stop([this] { peers_->stop([this] { close_handles(); }); });
+  standby_.reset();
+  const std::lock_guard lock(consensus_lock());
+  http_->stop([this] { peers_->stop([this] { peer_loop_->post([this] { close_handles(); }); }); });
+  turns_->hurry();
 }
 
 void Server::close_handles() {
@@ -603,6 +531,7 @@ void Server::close_handles() {
     _exit(0);
   }
   turns_->close();
+  peer_loop_->close();
   for (auto* handle :
        {reinterpret_cast<uv_handle_t*>(&rates_timer_), reinterpret_cast<uv_handle_t*>(&sigterm_),
         reinterpret_cast<uv_handle_t*>(&sigint_), reinterpret_cast<uv_handle_t*>(&sighup_)}) {

@@ -1,5 +1,8 @@
-// The process: it connects event loop, listeners, log writer and replica. Everything here runs on
-// the loop's thread, except that the log writer's thread wakes the loop.
+// The process: it connects event loop, listeners, log writer and replica. Everything here runs in
+// the main thread, except for the callbacks of the peer loop and the standby's turn
+// (server_peers.cc). Those run under the consensus lock. So the main thread takes that lock to use
+// the peers, HTTP and the members that are marked below, and to change config_, passwords_ and
+// reached_members_.
 #pragma once
 
 #include <uv.h>
@@ -7,6 +10,7 @@
 #include <cstdint>
 #include <expected>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <string>
 #include <utility>
@@ -23,8 +27,10 @@
 #include "server/http/routes.h"
 #include "server/net/listener.h"
 #include "server/net/on_pool.h"
+#include "server/node/peer_loop.h"
 #include "server/node/snapshot_reads.h"
 #include "server/node/snapshot_service.h"
+#include "server/node/standby.h"
 #include "server/node/turn_loop.h"
 #include "server/peer/known_peers.h"
 #include "server/peer/transport.h"
@@ -73,7 +79,7 @@ class Server final : public LendingHost,
   uint64_t self_id() const override { return config_.node_id; }
   const std::vector<Member>& members() const override { return reached_members_; }
   MembershipFacts membership() const override { return replica_->members().facts(); }
-  const std::string& cluster_id() const override { return directory_.identity.cluster_id; }
+  const std::string& cluster_id() const override { return cluster_id_; }
   const std::string& run_id() const override { return run_id_; }
   const data::Databases& databases() const override { return replica_->state().databases(); }
   uint32_t database_count() const override { return replica_->state().database_count(); }
@@ -147,12 +153,15 @@ class Server final : public LendingHost,
   // ReplicaPorts
   void send(raft::Message message) override;
   void persist(raft::DiskWrite persist) override { writer_->submit(std::move(persist)); }
+  bool take_note(raft::NodeId from, std::string_view note, uint64_t waited_us) override {
+    return monitor_->hear(from, note, waited_us);
+  }
   void run_beside(std::function<void()> work, std::function<void()> then) override {
     on_pool(&loop_, std::move(work), std::move(then));
   }
   std::string refusal_by_members() const override;
   std::string refusal_of_peers() const override;
-  Member reached(const Member& logged) const override { return peers_->reached(logged); }
+  Member reached(const Member& logged) const override;
   // Without a writer, before the start and after the end, nothing is written.
   bool disk_full() const override { return writer_ != nullptr && writer_->disk_full(); }
   raft::MonotonicUs now_monotonic_us() override;
@@ -189,6 +198,16 @@ class Server final : public LendingHost,
   void apply_settings();
   void watch_loop();
   TurnLoop::Rest turn();
+  SharedCore& core() { return replica_->consensus().shared(); }
+  void start_standby();
+  uint64_t standby_turn(uint64_t main_cpu_us);
+  uint64_t consensus_deadline();
+  void take_peer_input();
+  void flush_peers();
+  TurnLoop::Rest leave_peers();
+  void note_readiness();
+  std::vector<PeerLinkStatus> peer_links() const;
+  Config exchange_config(Config config);
   SinglePort::Leader leader_now();
   void store_founding(const Founders& founders, const std::string& id);
   void store_joining(const Founders& founders);
@@ -223,18 +242,30 @@ class Server final : public LendingHost,
 
   uv_loop_t loop_{};
   std::optional<TurnLoop> turns_;  // set by start()
+  std::optional<PeerLoop> peer_loop_;
+  std::optional<Standby> standby_;  // from run() until the peers are stopped
+  bool always_standby_ = false;
   uv_timer_t rates_timer_{};
-  uv_async_t durable_async_{};  // the log writer's thread wakes the loop by it
+  uv_async_t durable_async_{};  // the log writer's thread wakes the peer loop by it
   uv_signal_t sigterm_{};
   uv_signal_t sigint_{};
   uv_signal_t sighup_{};
 
+  std::string cluster_id_;
+
+  // Under the consensus lock.
   storage::OpenedDirectory directory_;
   std::optional<ClusterSecrets> secrets_;  // set by read_secret_files()
   // Set by start(). Later, only one thread of the pool at a time changes them.
   std::optional<KnownPeers> known_peers_;
   std::vector<std::pair<uint64_t, std::optional<KnownPeer>>> known_changes_;  // not written yet
   bool writes_known_peers_ = false;
+  bool addresses_changed_ = false;  // follow_addresses() is posted
+  bool serves_relayed_ = false;     // SinglePort::serves_clients(), as of the last turn
+  bool was_ready_ = false;          // for /readyz while the main thread is away
+  uint64_t messages_sent_ = 0;
+  uint64_t messages_received_ = 0;
+
   DifferenceRecord differences_;
   std::optional<ApplyRecord> apply_record_;  // set by start()
   std::unique_ptr<storage::RocksLogStore> store_;
@@ -268,8 +299,6 @@ class Server final : public LendingHost,
   uint64_t quiet_commands_ = 0;
   uint64_t redirect_deadline_us_ = 0;
   uint64_t acks_deadline_us_ = 0;
-  uint64_t messages_sent_ = 0;
-  uint64_t messages_received_ = 0;
   // The values from which the rates were computed last.
   uint64_t sampled_us_ = 0;
   uint64_t sampled_commands_ = 0;

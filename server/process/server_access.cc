@@ -31,12 +31,14 @@ std::expected<void, std::string> Server::read_secret_files() {
 
 // A peer can change all data. So a password protects nothing if peers need no secret.
 std::expected<void, std::string> Server::check_secret_for(const Passwords& passwords) const {
+  const std::lock_guard lock(consensus_lock());
   const size_t nodes = replica_ != nullptr ? members().size() : config_.members.size();
   if (!passwords.required() || !secrets_->empty() || (nodes == 1 && !config_.join)) return {};
   return std::unexpected(secret_is_needed());
 }
 
 std::string Server::refusal_of_peers() const {
+  const std::lock_guard lock(consensus_lock());
   return passwords_.required() && secrets_->empty() ? secret_is_needed() : "";
 }
 
@@ -63,6 +65,7 @@ std::expected<void, std::string> Server::read_passwords() {
     }
   }
   if (auto safe = check_secret_for(passwords); !safe) return safe;
+  const std::lock_guard lock(consensus_lock());
   passwords_ = std::move(passwords);
   return {};
 }

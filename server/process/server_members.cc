@@ -72,7 +72,7 @@ std::expected<void, std::string> Server::open_directory() {
   }
   config_.replica.raft.bootstrap =
       bootstrap_membership(first_members(directory_.identity, config_.members));
-  config_.replica.snapshots.cluster_id = cluster_id();
+  config_.replica.snapshots.cluster_id = cluster_id_ = directory_.identity.cluster_id;
   return {};
 }
 
@@ -107,10 +107,13 @@ void Server::store_identity(storage::Identity identity) {
 
 void Server::store_founding(const Founders& founders, const std::string& id) {
   store_identity(as_founder(directory_.identity, {config_.members, id}, founders));
-  replica_->dataset().snapshots().set_cluster_id(id);
-  process_.awaited_founders.clear();
-  tell(Severity::kNote, "members",
-       fmt::format("Cluster {} is founded: {}", id, names_of(config_.members)));
+  peer_loop_->post([this, id] {
+    cluster_id_ = id;
+    replica_->dataset().snapshots().set_cluster_id(id);
+    process_.awaited_founders.clear();
+    tell(Severity::kNote, "members",
+         fmt::format("Cluster {} is founded: {}", id, names_of(config_.members)));
+  });
 }
 
 // A founder can't join, because the log does not have the first membership. This node has exchanged
@@ -133,12 +136,22 @@ void Server::exit_as_second_cluster(uint64_t claimed_by) const {
                   "cluster. If its data directory was lost: start it with an empty one, a new id "
                   "and --join, and run raftkv-cli members replace --id {2}. If that cluster is "
                   "obsolete, stop its nodes",
-                  cluster_id(), claimed_by, config_.node_id),
+                  directory_.identity.cluster_id, claimed_by, config_.node_id),
       EX_CONFIG);
 }
 
+std::vector<PeerLinkStatus> Server::peer_links() const {
+  const std::lock_guard lock(consensus_lock());
+  return peers_->status();
+}
+
+Member Server::reached(const Member& logged) const {
+  const std::lock_guard lock(consensus_lock());
+  return peers_->reached(logged);
+}
+
 void Server::watch_members() {
-  const std::vector<PeerLinkStatus> links = peers_->status();
+  const std::vector<PeerLinkStatus> links = peer_links();
   std::vector<uint64_t> awaited;
   for (const PeerLinkStatus& link : links) {
     if (link.awaited) awaited.push_back(link.id);
@@ -159,6 +172,8 @@ void Server::watch_members() {
 }
 
 void Server::follow_addresses() {
+  const std::lock_guard lock(consensus_lock());
+  addresses_changed_ = false;
   reached_members_ = replica_->members().all();
   for (Member& member : reached_members_) member = peers_->reached(member);
 }
@@ -187,7 +202,10 @@ std::expected<void, std::string> Server::open_secrets() {
 
 void Server::membership_changed(const MembershipFacts& facts, const std::vector<Member>& members) {
   // During shutdown no member is dialled any more.
-  if (phase_ != Phase::kDraining) peers_->set_members(members, facts);
+  if (phase_ != Phase::kDraining && phase_ != Phase::kClosing) {
+    const std::lock_guard lock(consensus_lock());
+    peers_->set_members(members, facts);
+  }
   follow_addresses();
   if (phase_ == Phase::kDraining) return;
   if (!std::exchange(compared_with_flags_, true)) compare_with_flags();
@@ -208,7 +226,7 @@ void Server::keep_known(uint64_t id, const std::optional<KnownPeer>& peer) {
 void Server::write_known_peers() {
   writes_known_peers_ = true;
   on_pool(
-      &loop_,
+      peer_loop_->get(),
       [this, changes = std::exchange(known_changes_, {})] {
         for (const auto& [id, peer] : changes) {
           const auto kept = peer ? known_peers_->learn(id, *peer) : known_peers_->forget(id);
@@ -259,7 +277,7 @@ std::string Server::refusal_by_members() const {
   if (!process_.awaited_founders.empty()) {
     return "the cluster is not founded yet: this node waits for " + process_.awaited_founders;
   }
-  for (const PeerLinkStatus& link : peers_->status()) {
+  for (const PeerLinkStatus& link : peer_links()) {
     if (link.refused) return fmt::format("node {} says why: {}", link.id, link.last_error);
   }
   return "";

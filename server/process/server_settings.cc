@@ -117,7 +117,7 @@ std::expected<void, SettingRefusal> Server::change_settings(
     return std::unexpected(SettingRefusal{std::string(suspect), *conflict});
   }
   encoding_limits_ = std::move(limits);
-  const Config before = std::exchange(config_, std::move(wanted));
+  const Config before = exchange_config(std::move(wanted));
   bool any_changed = false;
   for (const SettingSpec& spec : setting_table()) {
     const SettingValue value = current_value(spec, config_);
@@ -129,6 +129,11 @@ std::expected<void, SettingRefusal> Server::change_settings(
   }
   if (any_changed) apply_settings();
   return {};
+}
+
+Config Server::exchange_config(Config config) {
+  const std::lock_guard lock(consensus_lock());
+  return std::exchange(config_, std::move(config));
 }
 
 // Passes on the settings that may change while the server runs.
@@ -169,8 +174,8 @@ bool Server::reload_settings() {
     LOG(INFO) << "SIGHUP: " << name << " has changed in " << given->file()
               << (at_once ? " and counts from now on" : ", which counts from the next start on");
   }
-  config_ = std::move(merged);
-  config_.given = std::move(*given);
+  merged.given = std::move(*given);
+  exchange_config(std::move(merged));
   apply_settings();
   return true;
 }

@@ -33,6 +33,7 @@ SinglePort::SinglePort(uv_loop_t* loop, ClientListener& clients, PeerTransport& 
       wait_ms_(std::max(kWaitMsMin, kWaitElectionTimeouts * election_timeout_ms)),
       clients_(clients),
       peers_(peers),
+      dialer_(peers.make_dialer(loop)),
       buffer_(std::make_unique_for_overwrite<char[]>(Pump::kBufferBytes)) {}
 
 SinglePort::~SinglePort() {
@@ -64,8 +65,8 @@ void SinglePort::accept(int status) {
     LOG_EVERY_N(WARNING, 1000) << "can't accept a client: " << uv_strerror(status);
     return;
   }
-  auto made = std::make_unique<Relay>(loop_, std::span(buffer_.get(), Pump::kBufferBytes),
-                                      peers_.dialer(), *this);
+  auto made =
+      std::make_unique<Relay>(loop_, std::span(buffer_.get(), Pump::kBufferBytes), *dialer_, *this);
   Relay& relay = *made;
   Held& held = relays_[&relay];
   held.relay = std::move(made);
@@ -86,7 +87,7 @@ void SinglePort::accept(int status) {
 void SinglePort::follow(const Leader& leader) {
   if (leader == leader_) return;
   const Leader before = std::exchange(leader_, leader);
-  peers_.dialer().cancel(std::exchange(probe_, 0));
+  dialer_->cancel(std::exchange(probe_, 0));
   clear_failures();
   if (before.here) clients_.send_off_standalone();
   if (leader.id == 0) {
@@ -151,7 +152,7 @@ void SinglePort::probe_leader() {
   if (!listener_.is_open() || leader_.id == 0 || leader_.here || probe_ != 0) return;
   auto leader = peers_.proxy_request(leader_.id, ClientSource{});
   if (!leader) return call_failed(leader.error());
-  probe_ = peers_.dialer().dial(std::move(*leader), [this](const Dialer::Result& result) {
+  probe_ = dialer_->dial(std::move(*leader), [this](const Dialer::Result& result) {
     probe_ = 0;
     return result ? clear_failures() : call_failed(result.error().reason);
   });
@@ -176,11 +177,6 @@ void SinglePort::clear_failures() {
   failures_.reset();
 }
 
-std::expected<void, std::string> SinglePort::serves_clients() const {
-  if (leader_.here && !stopping_) return {};
-  return std::unexpected(std::string("this node does not lead"));
-}
-
 void SinglePort::serve(OpenSocket socket, const ClientSource& source) {
   if (source.is_probe()) return;
   clients_.serve_standalone(std::move(socket), source, ClientRoute::kRelayed);
@@ -197,6 +193,7 @@ void SinglePort::watch() {
 }
 
 void SinglePort::check() {
+  dialer_->check();
   const uint64_t now = uv_now(loop_);
   bool more = leader_.id == 0 && !relays_.empty();
   const bool abandoned = leader_.id == 0 && now - leaderless_since_ms_ >= kLeaderlessMs;
@@ -266,7 +263,7 @@ void SinglePort::stop(uint64_t grace_ms, std::function<void()> done) {
   stopping_ = true;
   done_ = std::move(done);
   stop_deadline_ms_ = uv_now(loop_) + grace_ms;
-  peers_.dialer().cancel(std::exchange(probe_, 0));
+  dialer_->cancel(std::exchange(probe_, 0));
   if (listener_.is_open()) {
     listener_.close([this] {
       --handles_;
@@ -276,7 +273,11 @@ void SinglePort::stop(uint64_t grace_ms, std::function<void()> done) {
   for (Relay* relay : std::exchange(waiting_, {})) relay->part();
   for (auto& [relay, held] : relays_) relay->end(grace_ms);
   watch();
-  finish_if_stopped();
+  ++handles_;
+  dialer_->stop([this] {
+    --handles_;
+    finish_if_stopped();
+  });
 }
 
 // The timer goes last: until then it checks the grace period.

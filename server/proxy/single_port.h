@@ -64,7 +64,7 @@ class SinglePort final : public Relay::Port {
   void follow(const Leader& leader);
 
   // A client whose bytes another member passes on: whether it is served here, and its connection.
-  std::expected<void, std::string> serves_clients() const;
+  bool serves_clients() const { return leader_.here && !stopping_; }
   void serve(OpenSocket socket, const ClientSource& source);
 
   // The clients whose bytes this node passes on, or is about to pass on.
@@ -101,11 +101,12 @@ class SinglePort final : public Relay::Port {
   const uint64_t wait_ms_;  // how long a new connection waits for a leader
   ClientListener& clients_;
   PeerTransport& peers_;
+  std::unique_ptr<Dialer> dialer_;
   std::unique_ptr<char[]> buffer_;
 
   ListeningSocket listener_;
   uv_timer_t timer_{};  // runs while the port is open or a timeout is possible
-  int handles_ = 0;     // of these two, open or closing
+  int handles_ = 0;     // of these two, open or closing; and the dialer while it stops
 
   Leader leader_;
   uint64_t leaderless_since_ms_ = 0;

@@ -2,85 +2,74 @@
 
 #include <algorithm>
 #include <memory>
-#include <tuple>
-#include <variant>
-
-#include "server/replica/state/state_machine.h"
+#include <mutex>
 
 namespace raftkv::server {
-namespace {
-
-// A leader must serve clients, so a node can't be elected before its state is loaded.
-raft::Options core_options(const ReplicaOptions& options, bool awaits_dataset) {
-  raft::Options core = options.raft;
-  core.electable = !awaits_dataset;
-  core.lease_reads = options.read_mode == ReadMode::kLease;
-  core.opening = std::make_shared<const std::string>(
-      StateMachine::encode_opening(options.hash_seed, options.databases));
-  return core;
-}
-
-}  // namespace
 
 Consensus::Consensus(const ReplicaOptions& options, const raft::RecoveredState& recovered,
                      const raft::LogReader& reader, ReplicaPorts& ports)
     : options_(options),
       ports_(ports),
-      node_(core_options(options, recovered.snapshot.index != 0), recovered, reader,
-            ports.now_monotonic_us()) {}
+      shared_(options, recovered, reader, ports),
+      node_(shared_, ports, leading_term_) {}
 
 void Consensus::set_leading_term(raft::Term term) {
   leading_term_ = term;
-  clock_.steer_by(0);
-  advance_clock();
+  steer_clock_by(0);
 }
 
-void Consensus::advance_clock() {
-  clock_.advance(monotonic_us_, node_.last_time_us());
+void Consensus::copy_clocks() {
+  monotonic_us_ = std::max(monotonic_us_, shared_.monotonic_us());
+  clock_ = shared_.clock();
+  clock_.advance(monotonic_us_, shared_.node().last_time_us());
 }
 
 void Consensus::tick_core() {
-  monotonic_us_ = std::max(monotonic_us_, ports_.now_monotonic_us());
-  node_.tick(monotonic_us_);
+  node_.with_core([this](SharedCore& core) {
+    core.tick();
+    monotonic_us_ = core.monotonic_us();
+  });
 }
 
 void Consensus::tick() {
-  tick_core();
-  advance_clock();
+  node_.with_core([this](SharedCore& core) {
+    core.tick();
+    copy_clocks();
+  });
 }
 
-void Consensus::step(raft::Message message) {
-  // A node that has no room for its own vote cannot take over. If it campaigned, it would only
-  // depose the present leader, and no client could read any more.
-  if (std::holds_alternative<raft::TimeoutNow>(message.body) && ports_.disk_full()) {
-    return send({.from = message.to,
-                 .to = message.from,
-                 .term = message.term,
-                 .body = raft::VoteReply{.pre = true, .granted = false}});
-  }
-  const auto [from, term, time_us] = std::tuple(message.from, message.term, message.time_us);
-  node_.step(std::move(message));
-  hear_time(from, term, time_us);
+void Consensus::read_clock() {
+  monotonic_us_ = std::max(monotonic_us_, ports_.now_monotonic_us());
+  clock_.advance(monotonic_us_, node_.last_time_us());
 }
 
-// Learns the log's time from the leader. As long as this node does not know the time, it accepts
-// that of any node. So a node that has just started learns it from the nodes that elect it.
-void Consensus::hear_time(raft::NodeId from, raft::Term term, uint64_t time_us) {
-  if (time_us == 0 || (leading() && clock_.known())) return;
-  advance_clock();
-  if (from == node_.leader() && term == node_.term()) {
-    clock_.hear(time_us, std::exchange(heard_time_in_, term) != term);
-  } else if (!clock_.known()) {
-    clock_.hear(std::max(time_us, node_.last_time_us()), true);
-  }
+SharedCore::Inbox Consensus::visit() {
+  in_turn_ = true;
+  return node_.with_core([this](SharedCore& core) {
+    core.tick();
+    copy_clocks();
+    return core.visit();
+  });
 }
 
-void Consensus::send(raft::Message message) {
-  if (clock_.known()) message.time_us = log_now_us();
-  ports_.send(std::move(message));
+// The shared clock first catches up with the copy, so that the change does not reach into the past.
+void Consensus::change_clock(const std::function<void(LogClock&)>& change) {
+  const std::lock_guard lock(ports_.consensus_lock());
+  shared_.clock().advance(monotonic_us_, shared_.node().last_time_us());
+  change(shared_.clock());
+  copy_clocks();
+}
+
+void Consensus::steer_clock_by(int64_t us) {
+  change_clock([us](LogClock& clock) { clock.steer_by(us); });
+}
+
+void Consensus::start_clock_at(uint64_t time_us) {
+  change_clock([time_us](LogClock& clock) { clock.start_at(time_us); });
 }
 
 void Consensus::send_note(raft::NodeId to, std::string bytes) {
+  const std::lock_guard lock(ports_.consensus_lock());
   ports_.send({.from = id(),
                .to = to,
                .term = node_.term(),

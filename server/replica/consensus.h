@@ -1,14 +1,17 @@
-// The Raft core of a replica, with the clocks and the ports that the core itself must not know. All
-// other parts of the replica get the time, the options and the ports from here.
+// The main thread's access to the Raft core, to the clocks and to the ports. All other parts of the
+// replica get them from here. The core and the log's clock are shared with the standby thread
+// (shared_core.h), so this class holds copies, and takes the consensus lock to renew them.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <utility>
 
 #include "raft/node.h"
 #include "server/replica/clock/log_clock.h"
+#include "server/replica/core_handle.h"
 #include "server/replica/digest/digest_codec.h"
 #include "server/replica/replica_options.h"
 #include "server/replica/replica_ports.h"
@@ -21,8 +24,10 @@ class Consensus {
   Consensus(const ReplicaOptions& options, const raft::RecoveredState& recovered,
             const raft::LogReader& reader, ReplicaPorts& ports);
 
-  raft::Node& node() { return node_; }
-  const raft::Node& node() const { return node_; }
+  CoreHandle& node() { return node_; }
+  const CoreHandle& node() const { return node_; }
+  // For the host, under ReplicaPorts::consensus_lock().
+  SharedCore& shared() { return shared_; }
   raft::NodeId id() const { return options_.raft.id; }
   const ReplicaOptions& options() const { return options_; }
   ReplicaPorts& ports() const { return ports_; }
@@ -41,17 +46,21 @@ class Consensus {
   bool in_turn() const { return in_turn_; }
   // Reads the monotonic clock again, and advances the log's clock.
   void tick();
-  // Gives the core the present monotonic time. This does not advance the log's clock.
+  // Gives the core the present monotonic time. This does not advance log_now_us().
   void tick_core();
+  // Advances monotonic_us() and log_now_us(), but not the core. Takes no lock.
+  void read_clock();
+  // Begins a turn or ticks, ends an absence of the main thread, and takes what waits for it.
+  SharedCore::Inbox visit();
   raft::MonotonicUs monotonic_us() const { return monotonic_us_; }
-  LogClock& clock() { return clock_; }
   const LogClock& clock() const { return clock_; }
+  // See LogClock::steer_by() and start_at().
+  void steer_clock_by(int64_t us);
+  void start_clock_at(uint64_t time_us);
   // The time that this node's entries get when it leads.
   uint64_t log_now_us() const { return clock_.now_us(); }
   data::TimeMs log_now_ms() const { return static_cast<data::TimeMs>(log_now_us() / 1000); }
 
-  void step(raft::Message message);
-  void send(raft::Message message);
   // Sends bytes that the core does not see (raft::SideMessage). They may be lost.
   void send_note(raft::NodeId to, std::string bytes);
   // Returns the index of the entry, or 0 if the log has no room now.
@@ -60,15 +69,15 @@ class Consensus {
   size_t replicas_with(raft::Index index) const;
 
  private:
-  void advance_clock();
-  void hear_time(raft::NodeId from, raft::Term term, uint64_t time_us);
+  void copy_clocks();  // needs the lock
+  void change_clock(const std::function<void(LogClock&)>& change);
 
   const ReplicaOptions& options_;
   ReplicaPorts& ports_;
-  raft::Node node_;
-  LogClock clock_;
-  raft::Term heard_time_in_ = 0;  // the term of the last leader that told the time
   raft::Term leading_term_ = 0;
+  SharedCore shared_;
+  CoreHandle node_;
+  LogClock clock_;
   raft::MonotonicUs monotonic_us_ = 0;
   bool in_turn_ = false;
 };

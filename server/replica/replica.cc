@@ -1,7 +1,6 @@
 #include "server/replica/replica.h"
 
 #include <utility>
-#include <variant>
 
 #include "base/check.h"
 #include "server/replica/session/session.h"
@@ -48,45 +47,35 @@ Replica::~Replica() {
   reads_.redirect_before();
 }
 
-// The process may have been stopped since the turn began, so the clock is read again. The message
-// may renew this follower's promise not to elect another leader, and that must not end too early:
-// the leader's lease counts on it.
 void Replica::step(raft::Message message) {
-  begin_turn();
-  consensus_.tick_core();
-  if (const auto* note = std::get_if<raft::SideMessage>(&message.body)) {
-    return on_side_message(message.from, note->bytes);
-  }
-  consensus_.step(std::move(message));
-  follow_election();
-}
-
-// A new leader takes the commands that come in the rest of this turn. It could not redirect them.
-void Replica::follow_election() {
-  if (!consensus_.leading() && node().is_leader()) follow_core();
-}
-
-// A note of an unknown kind comes from a later release. Ignoring it does no harm.
-void Replica::on_side_message(raft::NodeId from, std::string_view note) {
-  if (effects_.on_side_message(from, note) || digests_.on_side_message(from, note)) return;
-  if (clock_sync_.on_side_message(from, note)) return;
-  if (const auto skipping = SkipCommand::decode(note)) return skipping_.on_note(from, *skipping);
-  const auto limit = MemoryLimits::decode(note);
-  if (limit && members_.find(from) != nullptr) memory_.limits().learn(from, *limit);
-}
-
-void Replica::receiving_from(raft::NodeId peer) {
-  begin_turn();
-  consensus_.tick_core();
-  consensus_.node().receiving_from(peer);
+  consensus_.node().with_core([&](SharedCore& core) { core.step(std::move(message)); });
+  visit_core();
 }
 
 void Replica::persisted(raft::DiskWrite write) {
-  begin_turn();
-  for (raft::Message& message : write.send_after_sync) consensus_.send(std::move(message));
-  consensus_.node().persisted(write.token);
-  follow_election();
-  if (write.cut) dataset_.snapshots().recorded(consensus_.node(), write.cut->snapshot.index);
+  consensus_.node().with_core([&](SharedCore& core) { core.persisted(std::move(write)); });
+  visit_core();
+}
+
+void Replica::visit_core() {
+  const SharedCore::Inbox inbox = consensus_.visit();
+  // A new leader takes the commands that come in the rest of this turn. It could not redirect them.
+  if (node().is_leader() && node().term() != consensus_.leading_term()) follow_core();
+  if (inbox.recorded_snapshot != 0) {
+    dataset_.snapshots().recorded(consensus_.node(), inbox.recorded_snapshot);
+  }
+  for (const SharedCore::Note& note : inbox.notes) on_side_message(note);
+}
+
+// A note of an unknown kind comes from a later release. Ignoring it does no harm.
+void Replica::on_side_message(const SharedCore::Note& arrived) {
+  const auto& [from, arrived_us, note] = arrived;
+  if (consensus_.ports().take_note(from, note, monotonic_us() - arrived_us)) return;
+  if (effects_.on_side_message(from, note) || digests_.on_side_message(from, note)) return;
+  if (clock_sync_.on_side_message(from, note, arrived_us)) return;
+  if (const auto skipping = SkipCommand::decode(note)) return skipping_.on_note(from, *skipping);
+  const auto limit = MemoryLimits::decode(note);
+  if (limit && members_.find(from) != nullptr) memory_.limits().learn(from, *limit);
 }
 
 void Replica::loaded(LoadedState state) {

@@ -36,9 +36,11 @@ class Replica {
 
   // Reads the clocks, unless a turn has begun already. The other inputs call this.
   void begin_turn() { consensus_.begin_turn(); }
+  // Handles what the host or the standby thread has passed to Consensus::shared() since the last
+  // visit. A host that has a standby calls this in each turn.
+  void visit_core();
+  // These pass one input to the core, and visit it.
   void step(raft::Message message);
-  // A part of a message from `peer` has arrived (raft::Node::receiving_from).
-  void receiving_from(raft::NodeId peer);
   void persisted(raft::DiskWrite write);
   // The host has loaded the snapshot that `recovered` named. Does nothing if install() has replaced
   // the state already.
@@ -102,15 +104,14 @@ class Replica {
   ReplicationWaits& replication_waits() { return replication_waits_; }
 
   // Short ways to what many callers ask of the parts.
-  const raft::Node& node() const { return consensus_.node(); }
+  const CoreHandle& node() const { return consensus_.node(); }
   uint64_t monotonic_us() const { return consensus_.monotonic_us(); }
   const SnapshotStatus& snapshot_status() const { return dataset_.snapshots().status(); }
   CommandCounter& counter() { return state_.counter(); }
   Stats& stats() { return counter().stats(); }
 
  private:
-  void follow_election();
-  void on_side_message(raft::NodeId from, std::string_view note);
+  void on_side_message(const SharedCore::Note& arrived);
 
   // The phases of end_turn(), in turn.cc.
   void start_clocks();

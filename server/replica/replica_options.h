@@ -64,6 +64,10 @@ struct ReplicaOptions {
   // A leader whose disk is full hands over after it has led for this time, and tries again after
   // the same time. If all disks are full, leadership changes no more often than this.
   uint64_t full_disk_handover_us = 3'000'000;
+  // A leader hands over if its main thread is away and has used no processor time for so long, or
+  // has been away for so long.
+  uint64_t main_stall_us = 2'000'000;
+  uint64_t main_busy_us = 30'000'000;
   // Time that a turn may spend on applying entries, and again on reads. The next turn does the
   // rest.
   uint64_t apply_slice_us = 10'000;

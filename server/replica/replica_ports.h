@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <mutex>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -17,9 +18,18 @@ namespace raftkv::server {
 class ReplicaPorts {
  public:
   virtual ~ReplicaPorts() = default;
+  // Guards the Raft core (shared_core.h) and the connections to the peers. send() and persist() are
+  // called under it, and disk_full() and now_monotonic_us() may be; the standby thread calls these
+  // four, too. All other functions are called by the main thread, without the lock.
+  virtual std::mutex& consensus_lock() const { return consensus_lock_; }
   virtual void send(raft::Message message) = 0;
-  // Hands this to the log writer. When it is durable, the host calls Replica::persisted().
+  // Hands this to the log writer. When it is durable, the host calls SharedCore::persisted().
   virtual void persist(raft::DiskWrite persist) = 0;
+  // A side message has arrived, `waited_us` ago. True if it was for the host itself.
+  virtual bool take_note(raft::NodeId from, std::string_view note, uint64_t waited_us) {
+    (void)from, (void)note, (void)waited_us;
+    return false;
+  }
   // Runs `work` in another thread, then calls `then` in the replica's thread, as an input of a
   // turn. Neither is called after the replica has ended.
   virtual void run_beside(std::function<void()> work, std::function<void()> then) = 0;
@@ -63,6 +73,9 @@ class ReplicaPorts {
   // For the event log: no majority of the voters has equal datasets. Nobody knows which one is
   // right, so all replicas go on.
   virtual void digests_undecided(raft::Index index) = 0;
+
+ private:
+  mutable std::mutex consensus_lock_;
 };
 
 }  // namespace raftkv::server

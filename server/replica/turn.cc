@@ -107,8 +107,6 @@ bool Replica::carry_out_ready() {
   if (!consensus_.node().has_ready(applier_.takes_entries())) return false;
   raft::Ready ready = consensus_.node().take_ready(applier_.takes_entries());
   follow_core();
-  for (raft::Message& message : ready.send_now) consensus_.send(std::move(message));
-  if (ready.persist) consensus_.ports().persist(std::move(*ready.persist));
   for (const raft::ReadGrant& grant : ready.reads) reads_.grant(grant);
   dataset_.send_snapshots(ready.snapshots);
   if (!ready.apply.empty()) applier_.take(std::move(ready.apply));

@@ -15,7 +15,7 @@ constexpr uint64_t kDelaysUs[] = {2'000, 2'000, 20'000, 100'000};
 // No process, disk or membership fails.
 void spare_nodes(Random& random, Profile& profile) {
   profile.crashes = profile.crashes_at_write = profile.pauses = profile.slow_nodes = 0;
-  profile.node.stops_in_turn = 0;
+  profile.node.stops_in_turn = profile.node.absences = 0;
   profile.disk_full = profile.disk_hangs = profile.failed_syncs = profile.damage = 0;
   profile.changes = profile.wipes = 0;
   profile.node.disk.sync_us_max = random.between(200, 2'000);

@@ -82,6 +82,15 @@ void draw_disk(Random& random, Faults& faults, Profile& profile) {
   profile.flipped_files = faults.sometimes(0.3);
 }
 
+void draw_absences(uint64_t seed, NodeProfile& node) {
+  Random random(~seed);
+  if (random.chance(0.6)) return;
+  node.absences = random.chance(0.5) ? 0.002 : 0.01;
+  node.interleavings = random.chance(0.5) ? 0.02 : 0.2;
+  node.options.main_stall_us = random.between(100'000, 1'000'000);
+  node.options.main_busy_us = random.between(1'000'000, 2'000'000);
+}
+
 void draw_members(Faults& faults, Profile& profile) {
   profile.transfers = faults.sometimes(0.1);
   if (profile.nodes < 3) return;
@@ -98,8 +107,8 @@ bool Profile::disturbs_clocks() const {
   return partitions > 0 || hunts > 0 || forsakings > 0 || crashes > 0 || crashes_at_write > 0 ||
          coups > 0 || returns > 0 || late > 0 || home_late > 0 || leader_delay_us > 0 ||
          pauses > 0 || clock_jumps > 0 || loss > 0 || reorder > 0 || slow_links > 0 ||
-         slow_nodes > 0 || node.stops_in_turn > 0 || node.wrong_at_start > 0 || stuns > 0 ||
-         node.disk.slow_chance > 0 || changes > 0 || disk_full > 0 || disk_hangs > 0 ||
+         slow_nodes > 0 || node.stops_in_turn > 0 || node.absences > 0 || node.wrong_at_start > 0 ||
+         stuns > 0 || node.disk.slow_chance > 0 || changes > 0 || disk_full > 0 || disk_hangs > 0 ||
          failed_syncs > 0 || damage > 0 || clock_drift_ppm_max > 20'000;
 }
 
@@ -139,6 +148,7 @@ Profile Profile::of_seed(uint64_t seed) {
   }
   profile.caches = random.chance(0.15);
   if (profile.caches) profile.node.options.maxmemory = random.between(150'000, 400'000);
+  draw_absences(seed, profile.node);
   const uint64_t place = (seed - 1) % kSeedsInRound;
   if (place >= kFirstWithConnections) {
     draw_connections(random, profile);

@@ -21,7 +21,7 @@ constexpr size_t kOtherEntriesInFlight = 4;
 constexpr uint64_t kLongSilenceUs = 2'500'000;
 
 const raft::Node& core_of(const SimNode& node) {
-  return const_cast<SimNode&>(node).replica().node();
+  return const_cast<SimNode&>(node).core().node();
 }
 
 // Whether `is` holds for a majority of the voters. While the membership changes, for a majority of
@@ -37,8 +37,13 @@ bool majority(const raft::Membership& membership, const std::function<bool(raft:
 }  // namespace
 
 void Safety::after_turn(SimNode& node) {
+  check_core(node);
+  check_state(node, seen_[node.id()]);
+}
+
+void Safety::check_core(SimNode& node) {
   ++states_;
-  if (std::string broken = node.replica().node().broken_invariant(); !broken.empty()) {
+  if (std::string broken = core_of(node).broken_invariant(); !broken.empty()) {
     fail_(fmt::format("node {}: {}", node.id(), broken));
   }
   Seen& seen = seen_[node.id()];
@@ -52,10 +57,9 @@ void Safety::after_turn(SimNode& node) {
   check_commits(node, seen);
   check_progress(node);
   check_catch_up(node, seen);
-  check_state(node, seen);
   check_queues(node, seen);
-  seen.leads = node.replica().node().is_leader();
-  const raft::MembershipAt& now = node.replica().node().membership();
+  seen.leads = core_of(node).is_leader();
+  const raft::MembershipAt& now = core_of(node).membership();
   if (now.index != seen.membership.index || now != seen.membership) seen.membership = now;
 }
 
@@ -88,7 +92,7 @@ void Safety::check_memory(const SimNode& node) {
 // --- leaders -----------------------------------------------------------------------------------
 
 void Safety::check_leader(SimNode& node, Seen& seen) {
-  const raft::Node& core = node.replica().node();
+  const raft::Node& core = core_of(node);
   if (!core.is_leader() || std::exchange(seen.leads_in, core.term()) == core.term()) return;
   seen.led_from = core.last_index();
   seen.followers.clear();
@@ -200,7 +204,7 @@ void Safety::check_change(const SimNode& node, const raft::Entry& entry) {
 }
 
 void Safety::check_commits(SimNode& node, Seen& seen) {
-  const raft::Node& core = node.replica().node();
+  const raft::Node& core = core_of(node);
   const raft::Index before = std::exchange(seen.commit, core.commit_index());
   if (seen.commit < before) {
     return fail_(fmt::format("the commit index of node {} went back from {} to {}", node.id(),
@@ -389,7 +393,7 @@ void Safety::check_queues(SimNode& node, const Seen& seen) {
   if (queued > 2 * (replica.options().queue_bytes_max + kQueueSlackBytes)) {
     fail_(fmt::format("node {} has {} bytes in its queues", node.id(), queued));
   }
-  const raft::Node& core = replica.node();
+  const raft::Node& core = core_of(node);
   if (!core.is_leader()) return;
   const raft::Index settled = std::max(core.commit_index(), seen.led_from);
   if (core.last_index() > settled &&

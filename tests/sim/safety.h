@@ -24,6 +24,8 @@ class Safety {
       : nodes_(nodes), lost_(std::move(lost)), fail_(std::move(fail)) {}
 
   void after_turn(SimNode& node);
+  // The checks that do not look at the dataset: for the turns of the standby.
+  void check_core(SimNode& node);
   // `node` has handed a write to its disk.
   void written(const SimNode& node, const raft::DiskWrite& persist);
   // `message` leaves its sender's process.

@@ -112,6 +112,7 @@ void SimCluster::watch(SimNode& node) {
     if (!applications_) return;
     if (std::string wrong = applications_->after_turn(turned); !wrong.empty()) fail(wrong);
   };
+  node.after_standby = [this](SimNode& turned) { safety_.check_core(turned); };
   node.after_write = [this](SimNode& writer, const raft::DiskWrite& persist) {
     safety_.written(writer, persist);
   };

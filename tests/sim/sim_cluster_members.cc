@@ -68,7 +68,7 @@ void SimCluster::carry_part(std::shared_ptr<SnapshotTransfer> transfer, uint64_t
 void SimCluster::follow_membership() {
   for (auto& node : nodes_) {
     if (!node->up()) continue;
-    const raft::Node& core = node->replica().node();
+    const server::CoreHandle& core = node->replica().node();
     const raft::MembershipAt& at = core.membership();
     if (at.index <= members_.index || at.index > core.commit_index()) continue;
     ++totals_.changes;

@@ -123,6 +123,7 @@ void SimNode::crash() {
   writing_snapshots_ = false;
   replica_.reset();
   inputs_.clear();
+  away_.reset();
   turn_scheduled_ = false;
   writing_.clear();
   syncing_ = false;
@@ -158,12 +159,19 @@ void SimNode::resume() {
 
 void SimNode::deliver(raft::Message message) {
   if (!up()) return;
-  enqueue([this, message = std::move(message)]() mutable { replica_->step(std::move(message)); });
+  enqueue_for_core([message = std::move(message)](server::SharedCore& core) mutable {
+    core.step(std::move(message));
+  });
+}
+
+void SimNode::enqueue_for_core(std::function<void(server::SharedCore&)> input) {
+  inputs_.push_back({.for_core = std::move(input)});
+  schedule_turn();
 }
 
 void SimNode::enqueue(std::function<void()> input) {
   if (!up()) return;
-  inputs_.push_back(std::move(input));
+  inputs_.push_back({.for_main = std::move(input)});
   schedule_turn();
 }
 
@@ -189,6 +197,7 @@ Reply SimNode::read(const Words& args) {
 }
 
 void SimNode::send(raft::Message message) {
+  check_sent_while_away(message);
   send_(std::move(message));
 }
 
@@ -254,13 +263,14 @@ void SimNode::sync_group(size_t group) {
     // The completion waits for a turn like any input, also while the process is paused.
     auto persist = std::make_shared<raft::DiskWrite>(std::move(writing_.front()));
     writing_.pop_front();
-    enqueue([this, persist] { replica_->persisted(std::move(*persist)); });
+    enqueue_for_core([persist](server::SharedCore& core) { core.persisted(std::move(*persist)); });
   }
   syncing_ = false;
   start_sync();
 }
 
 void SimNode::schedule_turn() {
+  if (away_) return schedule_standby(profile_.turn_us_max / 2);
   if (turn_scheduled_ || paused_) return;
   turn_scheduled_ = true;
   world_.after(world_.random().below(profile_.turn_us_max + 1), [this, life = life_] {
@@ -274,7 +284,7 @@ void SimNode::schedule_turn() {
 }
 
 void SimNode::turn() {
-  replica_->begin_turn();
+  replica_->visit_core();
   const bool stops = std::exchange(stops_next_, false);
   if (!stops && !world_.random().chance(profile_.stops_in_turn)) return finish_turn();
   uint64_t us = stops ? next_stop_us_ : 0;
@@ -289,13 +299,34 @@ void SimNode::turn() {
 // turn_scheduled_ stays set until here, so that no second turn begins while this one is stopped.
 void SimNode::finish_turn() {
   turn_scheduled_ = false;
-  std::vector<std::function<void()>> inputs = std::exchange(inputs_, {});
-  for (const auto& input : inputs) input();
+  const auto happens = [this](double chance) {
+    return chance > 0 && world_.random().chance(chance);
+  };
+  const bool interleaves = happens(profile_.interleavings);
+  const bool had_input = !inputs_.empty();
+  for (Input& input : std::exchange(inputs_, {})) {
+    if (input.for_main) {
+      input.for_main();
+    } else if (interleaves) {
+      inputs_.push_back(std::move(input));
+    } else {
+      input.for_core(core());
+      replica_->visit_core();
+    }
+  }
+  if (happens(profile_.absences)) return go_away();
+  interleaves_ = interleaves;
+  end_turn(had_input);
+  if (interleaves && up()) schedule_turn();
+}
+
+void SimNode::end_turn(bool had_input) {
   disk_.reads.clear();
   const raft::Index applied = applied_index();
   const bool has_work = replica_->end_turn();
+  interleaves_ = false;
   if (has_work) schedule_turn();
-  check_turn(inputs.empty() && !has_work && disk_.reads.empty(), applied);
+  check_turn(!had_input && !has_work && disk_.reads.empty(), applied);
   notice_repair();
   if (replica_->dataset().may_be_discarded()) start_without_data();
   tell_snapshots();

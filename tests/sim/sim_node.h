@@ -8,6 +8,8 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <mutex>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -68,6 +70,10 @@ struct NodeProfile {
   // reads its input, and how long it is stopped at most.
   double stops_in_turn = 0;
   uint64_t stop_us_max = 1'500'000;
+  // Chance that the main thread goes away in the middle of a turn, and chance of a turn in which
+  // the standby gets the lock between the main thread's uses of the core.
+  double absences = 0;
+  double interleavings = 0;
   // The longest time of a command that runs in another thread, and the chance that one takes so
   // long that leaders change meanwhile.
   uint64_t beside_us_max = 2000;
@@ -145,7 +151,7 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
   // Ends the faults of this node.
   void stop_faults() {
     faults_ended_ = true;
-    profile_.stops_in_turn = 0;
+    profile_.stops_in_turn = profile_.absences = 0;
     set_disk_full(false);
     hung_until_us_ = 0;
     // If snapshots are as slow as the slowest, and due after a few entries, nodes would not catch
@@ -193,6 +199,7 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
   Reply read(const Words& args);
 
   server::Replica& replica() { return *replica_; }
+  server::SharedCore& core() { return replica_->consensus().shared(); }
   uint64_t id() const { return id_; }
   // How often the process was started. Code that keeps a pointer into the process checks this
   // first.
@@ -202,6 +209,7 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
       after_membership;
   // Called after each turn, for the checks.
   std::function<void(SimNode&)> after_turn;
+  std::function<void(SimNode&)> after_standby;
   // Called when a write was handed to its disk.
   std::function<void(SimNode&, const raft::DiskWrite&)> after_write;
   // Called before the process ends, for those that keep a pointer into it.
@@ -210,6 +218,7 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
   const storage::MemoryLogStore& log_store() const { return disk_; }
 
   // --- ReplicaPorts
+  std::mutex& consensus_lock() const override;
   void send(raft::Message message) override;
   void persist(raft::DiskWrite persist) override;
   void run_beside(std::function<void()> work, std::function<void()> then) override;
@@ -265,6 +274,12 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
   void schedule_turn();
   void turn();
   void finish_turn();
+  void end_turn(bool had_input);
+  void enqueue_for_core(std::function<void(server::SharedCore&)> input);
+  void go_away();
+  void schedule_standby(uint64_t after_us);
+  void standby_turn(size_t count);
+  void check_sent_while_away(const raft::Message& message);
   void check_turn(bool idle, raft::Index applied_before);
   void arm_timer();
   void start_sync();
@@ -278,6 +293,17 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
   void tell_snapshots();
   uint64_t snapshot_delay() { return world_.random().between(100, profile_.disk.snapshot_us_max); }
 
+  // One of the two is set. The standby takes only the second kind.
+  struct Input {
+    std::function<void()> for_main{};
+    std::function<void(server::SharedCore&)> for_core{};
+  };
+  struct Absence {
+    bool blocked = false;  // the main thread uses no processor time
+    uint64_t standby_from_us = 0;
+    uint64_t standby_at_us = 0;        // the standby's next turn; 0: none is scheduled
+    raft::MonotonicUs overdue_at = 0;  // when the absence was first seen beyond its bound
+  };
   // A snapshot that has arrived and is being installed.
   struct Install {
     raft::SnapshotMeta meta;
@@ -324,7 +350,10 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
   std::function<void()> after_stop_;
   uint64_t timer_at_us_ = 0;
   uint64_t sleepless_turns_ = 0;  // in a row: without input or work, but with a timer that is due
-  std::vector<std::function<void()>> inputs_;
+  std::vector<Input> inputs_;
+  std::optional<Absence> away_;
+  bool interleaves_ = false;
+  uint64_t main_cpu_us_ = 0;
 };
 
 }  // namespace raftkv::sim

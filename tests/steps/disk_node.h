@@ -104,7 +104,8 @@ class DiskNode final : public server::ReplicaPorts {
       : history_(history),
         directory_(std::move(directory)),
         on_acknowledged_(std::move(on_acknowledged)),
-        peers_(loop_.get(), peer_options(), [](const raft::Message&) {}),
+        peer_loop_(loop_.get(), consensus_lock()),
+        peers_(peer_loop_.get(), peer_options(), [](const raft::Message&) {}),
         service_(loop_.get()) {
     FLAGS_minloglevel = google::GLOG_WARNING;  // no messages unless something goes wrong
     options_.raft.id = 1;
@@ -119,7 +120,9 @@ class DiskNode final : public server::ReplicaPorts {
     replica_.reset();  // first, because it may wait for a writer that still uses the service
     service_.stop();
     loop_.end_of_turn = nullptr;
+    peer_loop_.close();
     loop_.turns(3);
+    peer_loop_.finish();
   }
 
   // Starts as the server does. Returns false, and the test fails, if that is not possible.
@@ -142,8 +145,12 @@ class DiskNode final : public server::ReplicaPorts {
     started_at_ = newest.index;
     replica_ = std::make_unique<server::Replica>(options_, std::move(*restored), *store_,
                                                  service_.store(), stats_, *this);
-    service_.start(*replica_, peers_, [](const std::string& why, bool) { ADD_FAILURE() << why; });
-    loop_.end_of_turn = [this] { settle(); };
+    service_.start(*replica_, peer_loop_, peers_,
+                   [](const std::string& why, bool) { ADD_FAILURE() << why; });
+    loop_.end_of_turn = [this] {
+      peer_loop_.run();
+      settle();
+    };
     return until([this] { return !replica_->dataset().awaits_snapshot(); }, "loading the snapshot");
   }
 
@@ -299,6 +306,7 @@ class DiskNode final : public server::ReplicaPorts {
   server::ReplicaOptions options_;
   server::Stats stats_;
   server::test::Loop loop_;
+  server::PeerLoop peer_loop_;
   server::PeerTransport peers_;
   std::unique_ptr<storage::RocksLogStore> store_;
   server::SnapshotService service_;

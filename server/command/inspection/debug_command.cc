@@ -3,6 +3,8 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <chrono>
+#include <thread>
 
 #include "server/command/admin/config_command.h"
 #include "server/command/args/args.h"
@@ -108,6 +110,28 @@ void set_active_expiry(LocalContext& context) {
   context.reply.ok();
 }
 
+uint64_t seconds_as_us(std::string_view text) {
+  constexpr long double kLongestS = 1e9L;
+  const long double seconds = parse_long_double(text).value_or(0);
+  return static_cast<uint64_t>(std::clamp(seconds, 0.0L, kLongestS) * 1e6L);
+}
+
+std::chrono::steady_clock::time_point after_seconds(std::string_view seconds) {
+  return std::chrono::steady_clock::now() + std::chrono::microseconds(seconds_as_us(seconds));
+}
+
+void spin(LocalContext& context) {
+  const auto end = after_seconds(context.args[2]);
+  while (std::chrono::steady_clock::now() < end) {
+  }
+  context.reply.ok();
+}
+
+void block(LocalContext& context) {
+  std::this_thread::sleep_until(after_seconds(context.args[2]));
+  context.reply.ok();
+}
+
 void help(LocalContext& context);
 
 struct DebugCommand {
@@ -118,6 +142,7 @@ struct DebugCommand {
 };
 constexpr std::string_view kSleep = "SLEEP";
 constexpr DebugCommand kDebugCommands[] = {
+    {"BLOCK", "<seconds>", "Blocks the main thread, as a deadlock would.", block},
     {"ERROR", "<string>", "Answers with this error.", repeat_error},
     {"OBJECT", "<key>", "Tells how this node holds the value of a key.", describe_object},
     {"PROTOCOL", "<type>", "Answers with a reply of this type.", show_protocol},
@@ -126,6 +151,7 @@ constexpr DebugCommand kDebugCommands[] = {
      set_active_expiry},
     {kSleep, "<seconds>",
      "Delays all clients of this node. The node still leads or follows meanwhile.", nullptr},
+    {"SPIN", "<seconds>", "Keeps the main thread busy, as a long command would.", spin},
     {"HELP", "", "Prints this help.", help},
 };
 
@@ -148,9 +174,7 @@ constexpr ArgDoc kArguments[] = {
 
 std::optional<uint64_t> debug_sleep_us(Args args) {
   if (args.size() != 3 || !same_word(args[1], kSleep)) return std::nullopt;
-  constexpr long double kLongestS = 1e9L;
-  const long double seconds = parse_long_double(args[2]).value_or(0);
-  return static_cast<uint64_t>(std::clamp(seconds, 0.0L, kLongestS) * 1e6L);
+  return seconds_as_us(args[2]);
 }
 
 bool debug_allowed(LocalContext& context) {
@@ -187,9 +211,10 @@ std::span<const CommandSpec> debug_commands() {
        .since = "1.0.0",
        .complexity = "Depends on subcommand.",
        .arguments = kArguments,
-       .remark = "Only with `--enable_debug_command`. `SLEEP` stops the node's clients, not the "
-                 "node. Of the others there are `ERROR`, `OBJECT`, `PROTOCOL` and "
-                 "`SET-ACTIVE-EXPIRE`."},
+       .remark =
+           "Only with `--enable_debug_command`. `SLEEP` stops the node's clients, not the "
+           "node. Of the others there are `ERROR`, `OBJECT`, `PROTOCOL` and "
+           "`SET-ACTIVE-EXPIRE`. `SPIN` and `BLOCK` occupy the main thread for some seconds."},
   };
   return kCommands;
 }

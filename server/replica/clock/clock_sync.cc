@@ -41,11 +41,12 @@ void ClockSync::report() {
   consensus_.send_note(consensus_.node().leader(), std::move(note));
 }
 
-bool ClockSync::on_side_message(raft::NodeId from, std::string_view note) {
+bool ClockSync::on_side_message(raft::NodeId from, std::string_view note,
+                                raft::MonotonicUs arrived_us) {
   WireReader in(note);
   if (in.byte("the note's type") != kWallClockNote) return false;
   const auto wall_us = static_cast<int64_t>(std::min(in.varint("the wall clock"), kWallUsMax));
-  if (!in.failed()) clocks_.record(from, wall_us, consensus_.monotonic_us());
+  if (!in.failed()) clocks_.record(from, wall_us, arrived_us);
   return true;
 }
 
@@ -58,20 +59,20 @@ std::optional<WallClocks::Verdict> ClockSync::judge() const {
 void ClockSync::steer() {
   // An entry of an earlier term may still reset the clock.
   if (state_.applied_index() < first_index_) return;
-  LogClock& clock = consensus_.clock();
+  const LogClock& clock = consensus_.clock();
   if (clock.known() && consensus_.monotonic_us() < next_us_) return;
   consensus_.tick();  // the wall clock is read now, and the turn may have begun long ago
   next_us_ = consensus_.monotonic_us() + kSteerIntervalUs;
   const auto verdict = judge();
-  if (!verdict) return clock.steer_by(0);
+  if (!verdict) return consensus_.steer_clock_by(0);
   const int64_t epoch_us = state_.unix_epoch() * 1000;
   const auto now_us = static_cast<int64_t>(clock.now_us());
   const int64_t right_us =
       std::clamp(now_us, verdict->earliest_us + epoch_us, verdict->latest_us + epoch_us);
-  if (clock.known()) return clock.steer_by(right_us - now_us);
+  if (clock.known()) return consensus_.steer_clock_by(right_us - now_us);
   const bool waited = consensus_.monotonic_us() >= leads_since_us_ + kStartPatienceUs;
   if (verdict->confirmed || verdict->complete || waited) {
-    clock.start_at(static_cast<uint64_t>(std::max(now_us, right_us)));
+    consensus_.start_clock_at(static_cast<uint64_t>(std::max(now_us, right_us)));
   }
 }
 

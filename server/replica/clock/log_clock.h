@@ -24,8 +24,10 @@ class LogClock {
   // entry. While the time is unknown, the clock shows that.
   void advance(uint64_t monotonic_us, uint64_t floor_us) {
     const uint64_t elapsed = monotonic_us - std::min(monotonic_us, monotonic_us_);
+    // Rounded so that the result does not depend on the number of calls: copies of a clock agree.
+    const auto most =
+        static_cast<int64_t>((monotonic_us_ % kSteerDivisor + elapsed) / kSteerDivisor);
     monotonic_us_ += elapsed;
-    const auto most = static_cast<int64_t>(elapsed / kSteerDivisor);
     const int64_t correction = std::clamp(steer_us_, -most, most);
     steer_us_ -= correction;
     now_us_ =

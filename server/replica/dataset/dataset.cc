@@ -20,7 +20,7 @@ Dataset::Dataset(Consensus& consensus, StateMachine& state, Lender& lender, cons
 
 void Dataset::mark_diverged(const DigestDifference& difference) {
   diverged_ = true;
-  raft::Node& node = consensus_.node();
+  CoreHandle& node = consensus_.node();
   node.set_electable(false);
   lender_.when_returned([this] { snapshots_.abandon(); });
   if (node.is_leader()) node.transfer(0);

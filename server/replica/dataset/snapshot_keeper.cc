@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/replica/core_handle.h"
+
 namespace raftkv::server {
 
 namespace {
@@ -49,7 +51,7 @@ bool SnapshotKeeper::wants_to_begin(const StateMachine& state) const {
          state.databases().cut_may_begin(data::CutKind::kSnapshot);
 }
 
-bool SnapshotKeeper::begin(const raft::Node& node, StateMachine& state, uint64_t wall_us) {
+bool SnapshotKeeper::begin(const CoreHandle& node, StateMachine& state, uint64_t wall_us) {
   raft::SnapshotMeta meta = node.snapshot_meta(state.applied_index());
   // A new node may apply entries from before it was added, when it does not know any members yet.
   // No node could install a snapshot of that state.
@@ -80,7 +82,7 @@ uint64_t SnapshotKeeper::write_rate(uint64_t dataset_bytes, uint64_t most) {
   return std::min(most, std::max(dataset_bytes / kSecondsWanted, kGentleBytesPerSecond));
 }
 
-bool SnapshotKeeper::advance(raft::Node& node, StateMachine& state, uint64_t wall_us) {
+bool SnapshotKeeper::advance(CoreHandle& node, StateMachine& state, uint64_t wall_us) {
   if (job_ == nullptr) {
     if (!wants_to_begin(state) || !begin(node, state, wall_us)) return false;
   }
@@ -128,7 +130,7 @@ bool SnapshotKeeper::request(const StateMachine& state, uint64_t wall_us) {
   return true;
 }
 
-void SnapshotKeeper::finished(raft::Node& node, uint64_t wall_us) {
+void SnapshotKeeper::finished(CoreHandle& node, uint64_t wall_us) {
   replace_newest(meta_, wall_us);
   status_.bytes = job_->bytes_written();
   status_.took_us = clock_() - began_us_;
@@ -147,7 +149,7 @@ void SnapshotKeeper::replace_newest(const raft::SnapshotMeta& meta, uint64_t wal
   status_.error.clear();
 }
 
-void SnapshotKeeper::recorded(raft::Node& node, raft::Index index) {
+void SnapshotKeeper::recorded(CoreHandle& node, raft::Index index) {
   if (recorded_ || index < newest_.index) return;
   recorded_ = true;
   status_.recorded_index = newest_.index;
@@ -173,7 +175,7 @@ uint64_t SnapshotKeeper::bytes_of(const raft::SnapshotMeta& meta) const {
   return file ? (*file)->size() : 0;
 }
 
-void SnapshotKeeper::cut_log(raft::Node& node, bool for_followers) {
+void SnapshotKeeper::cut_log(CoreHandle& node, bool for_followers) {
   const raft::Index first = pace_.first_kept(newest_.index);
   const raft::Index needed = for_followers ? first_needed(node) : first;
   held_back_ = needed < first;
@@ -182,7 +184,7 @@ void SnapshotKeeper::cut_log(raft::Node& node, bool for_followers) {
   pace_.log_begins_at(node.first_index());
 }
 
-void SnapshotKeeper::tend_log(raft::Node& node, bool disk_full) {
+void SnapshotKeeper::tend_log(CoreHandle& node, bool disk_full) {
   if (!held_back_ || newest_.index == 0) return;
   // A cut records its snapshot, and the log must not record an older one than the lost one.
   if (newest_.index < lost_) return;
@@ -193,7 +195,7 @@ void SnapshotKeeper::tend_log(raft::Node& node, bool disk_full) {
 
 // The first entry that is kept for followers: for those that answer, and are behind the newest
 // snapshot.
-raft::Index SnapshotKeeper::first_needed(const raft::Node& node) const {
+raft::Index SnapshotKeeper::first_needed(const CoreHandle& node) const {
   const SnapshotLimits& limits = options_.limits;
   const uint64_t most =
       std::max({kLogFactor * limits.log_bytes, kSnapshotFactor * newest_bytes_, limits.tail_bytes});
@@ -238,7 +240,7 @@ void SnapshotKeeper::abandon() {
   status_.in_progress = false;
 }
 
-void SnapshotKeeper::restored(raft::Node& node, const raft::SnapshotMeta& meta, uint64_t wall_us) {
+void SnapshotKeeper::restored(CoreHandle& node, const raft::SnapshotMeta& meta, uint64_t wall_us) {
   status_.requested = false;
   pace_.restored(meta.index);
   transfers_.clear();

@@ -25,6 +25,8 @@
 
 namespace raftkv::server {
 
+class CoreHandle;
+
 struct SnapshotKeeperOptions {
   SnapshotLimits limits;
   storage::SnapshotCutOptions cut;
@@ -52,14 +54,14 @@ class SnapshotKeeper {
   // Whether to call begin() now. True only between two entries.
   bool wants_to_begin(const StateMachine& state) const;
   // Begins a snapshot. False if none can be taken yet.
-  bool begin(const raft::Node& node, StateMachine& state, uint64_t wall_us);
+  bool begin(const CoreHandle& node, StateMachine& state, uint64_t wall_us);
   // How fast the file of a dataset of this size is written, in bytes per second. At most `most`, or
   // without a limit if that is 0.
   static uint64_t write_rate(uint64_t dataset_bytes, uint64_t most);
   // Call this once a turn. Walks on, and tells the core of a finished snapshot. True if there is
   // more to do at once. After a wait for the disk, SnapshotWriterOptions::on_progress says when to
   // go on.
-  bool advance(raft::Node& node, StateMachine& state, uint64_t wall_us);
+  bool advance(CoreHandle& node, StateMachine& state, uint64_t wall_us);
   // True: so much waits for the disk that nothing more may be applied before it is written.
   bool stalled() const;
 
@@ -72,10 +74,10 @@ class SnapshotKeeper {
   void end() { job_.reset(); }
   // The dataset was replaced by a snapshot from another node, whose file is in the store. Cuts the
   // log as after a snapshot of this node.
-  void restored(raft::Node& node, const raft::SnapshotMeta& meta, uint64_t wall_us);
+  void restored(CoreHandle& node, const raft::SnapshotMeta& meta, uint64_t wall_us);
   // The log's metadata now name the snapshot at `index` as the newest one. Cuts the log again:
   // entries that were not durable at the first cut can be cut now.
-  void recorded(raft::Node& node, raft::Index index);
+  void recorded(CoreHandle& node, raft::Index index);
 
   // The newest snapshot, whose file can be sent to others. Index 0: there is none.
   const raft::SnapshotMeta& newest() const { return newest_; }
@@ -85,7 +87,7 @@ class SnapshotKeeper {
   void transfer_ended(raft::NodeId to, raft::Index index);
   // Call this once a turn. Cuts off the part of the log that was kept for followers and is not
   // needed any more. If the disk is full, cuts off all of that part.
-  void tend_log(raft::Node& node, bool disk_full);
+  void tend_log(CoreHandle& node, bool disk_full);
   // As soon as a snapshot holds the entries up to `index`, the log does not keep them for any
   // follower.
   void cut_log_through(raft::Index index) { cut_through_ = std::max(cut_through_, index); }
@@ -99,15 +101,15 @@ class SnapshotKeeper {
     raft::Index installed = 0;  // the last one; it still counts if a later transfer fails
   };
 
-  void finished(raft::Node& node, uint64_t wall_us);
+  void finished(CoreHandle& node, uint64_t wall_us);
   void failed(const std::string& why);
   void delete_abandoned_job();
   void replace_newest(const raft::SnapshotMeta& meta, uint64_t wall_us);
   void remove_old_files();
   uint64_t bytes_of(const raft::SnapshotMeta& meta) const;
   // Cuts off the log before the newest snapshot, except its tail and what followers need.
-  void cut_log(raft::Node& node, bool for_followers = true);
-  raft::Index first_needed(const raft::Node& node) const;
+  void cut_log(CoreHandle& node, bool for_followers = true);
+  raft::Index first_needed(const CoreHandle& node) const;
 
   SnapshotKeeperOptions options_;
   storage::SnapshotStore& store_;

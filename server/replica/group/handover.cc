@@ -4,7 +4,7 @@
 
 namespace raftkv::server {
 
-bool Handover::begin(const raft::Node& node, raft::NodeId target, raft::MonotonicUs now,
+bool Handover::begin(const CoreHandle& node, raft::NodeId target, raft::MonotonicUs now,
                      uint64_t patience_us) {
   const raft::Status status = node.status();
   if (status.role != raft::Role::kLeader) return false;
@@ -21,7 +21,7 @@ bool Handover::begin(const raft::Node& node, raft::NodeId target, raft::Monotoni
   return true;
 }
 
-void Handover::advance(raft::Node& node, bool drained, raft::MonotonicUs now) {
+void Handover::advance(CoreHandle& node, bool drained, raft::MonotonicUs now) {
   if (!active_) return;
   if (told_) {
     // The core gives up by itself after some time.

@@ -6,7 +6,7 @@
 
 #include <cstdint>
 
-#include "raft/node.h"
+#include "server/replica/core_handle.h"
 
 namespace raftkv::server {
 
@@ -15,12 +15,12 @@ class Handover {
   // Begins a handover to `target`, or to the voter with the most recent log if that is 0. False if
   // no such voter answers, or if a handover to another node is under way. The handover is given up
   // if the commands in the log are not answered within `patience_us`.
-  bool begin(const raft::Node& node, raft::NodeId target, raft::MonotonicUs now,
+  bool begin(const CoreHandle& node, raft::NodeId target, raft::MonotonicUs now,
              uint64_t patience_us);
   // While a handover is under way, this node proposes nothing.
   bool active() const { return active_; }
   // Call this once a turn while this node leads. `drained`: all its entries are applied.
-  void advance(raft::Node& node, bool drained, raft::MonotonicUs now);
+  void advance(CoreHandle& node, bool drained, raft::MonotonicUs now);
   // When advance() must be called even if nothing else happens (0: now). UINT64_MAX: never.
   raft::MonotonicUs deadline(bool drained) const {
     if (!active_ || told_) return UINT64_MAX;

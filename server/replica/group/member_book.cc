@@ -6,7 +6,7 @@
 
 namespace raftkv::server {
 
-MemberBook::MemberBook(raft::NodeId self, const raft::Node& node,
+MemberBook::MemberBook(raft::NodeId self, const CoreHandle& node,
                        const raft::RecoveredState& restored, const raft::Membership& bootstrap)
     : self_(self) {
   const auto names_self = [self](const raft::Membership& membership) {
@@ -19,7 +19,7 @@ MemberBook::MemberBook(raft::NodeId self, const raft::Node& node,
   take(node);
 }
 
-bool MemberBook::follow(const raft::Node& node) {
+bool MemberBook::follow(const CoreHandle& node) {
   // The index nearly always says whether the membership has changed. But in a new term, another
   // entry may have replaced the one at the same index.
   if (node.membership().index == in_force_.index && node.term() == seen_in_) return false;
@@ -29,7 +29,7 @@ bool MemberBook::follow(const raft::Node& node) {
   return true;
 }
 
-void MemberBook::take(const raft::Node& node) {
+void MemberBook::take(const CoreHandle& node) {
   in_force_ = node.membership();
   seen_in_ = node.term();
   members_ = members_of(in_force_.membership);
@@ -59,7 +59,7 @@ MembershipState MemberBook::self() const {
   return belonged_ ? MembershipState::kRemoved : MembershipState::kWaiting;
 }
 
-raft::NodeId MemberBook::promotable(const raft::Node& node, raft::MonotonicUs now,
+raft::NodeId MemberBook::promotable(const CoreHandle& node, raft::MonotonicUs now,
                                     uint64_t round_us_max) {
   if (!promotes_ || !node.membership_settled()) return 0;
   for (const raft::PeerStatus& peer : node.status().peers) {

@@ -5,8 +5,8 @@
 #include <map>
 #include <vector>
 
-#include "raft/node.h"
 #include "server/command/table/host.h"
+#include "server/replica/core_handle.h"
 
 namespace raftkv::server {
 
@@ -14,11 +14,11 @@ class MemberBook {
  public:
   // Reads the membership in force. `restored` and `bootstrap` are what `node` began with. They say
   // whether this node was a member before it was started.
-  MemberBook(raft::NodeId self, const raft::Node& node, const raft::RecoveredState& restored,
+  MemberBook(raft::NodeId self, const CoreHandle& node, const raft::RecoveredState& restored,
              const raft::Membership& bootstrap);
 
   // Reads the membership again. True if it has changed since the last call. Cheap if it has not.
-  bool follow(const raft::Node& node);
+  bool follow(const CoreHandle& node);
 
   const std::vector<Member>& all() const { return members_; }  // sorted by id
   const Member* find(uint64_t id) const;
@@ -32,7 +32,7 @@ class MemberBook {
   // learner catches up in rounds. A round ends when the learner has all that was committed when the
   // round began. If a round lasts no longer than `round_us_max` (an election timeout), the learner
   // would not delay the others for longer than that as a voter (thesis 4.2.1).
-  raft::NodeId promotable(const raft::Node& node, raft::MonotonicUs now, uint64_t round_us_max);
+  raft::NodeId promotable(const CoreHandle& node, raft::MonotonicUs now, uint64_t round_us_max);
   // This node does not lead any more. The next leader measures rounds of its own.
   void forget_rounds() { rounds_.clear(); }
 
@@ -42,7 +42,7 @@ class MemberBook {
     raft::MonotonicUs began = 0;
   };
 
-  void take(const raft::Node& node);
+  void take(const CoreHandle& node);
 
   const raft::NodeId self_;
   raft::MembershipAt in_force_;

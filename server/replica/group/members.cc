@@ -34,7 +34,7 @@ void Members::tell_memory_limit() {
 }
 
 std::expected<raft::Index, raft::ChangeError> Members::change(const raft::MemberChange& change) {
-  raft::Node& node = consensus_.node();
+  CoreHandle& node = consensus_.node();
   const auto index = node.change_members(change.kind == raft::MemberChange::Kind::kRemove
                                              ? removal_of(change.id, node.membership().membership)
                                              : std::vector{change});

@@ -330,7 +330,7 @@ bool AdminWait::waited_long_enough(const Replica& replica) {
 // that removes itself does not lead any more when its removal is committed.
 std::optional<std::string> AdminWait::judge_change(Replica& replica) {
   using Kind = raft::MemberChange::Kind;
-  const raft::Node& node = replica.node();
+  const CoreHandle& node = replica.node();
   const raft::MembershipAt& at = node.membership();
   const raft::Membership& now = at.membership;
   if (at.index >= index_ && at.index <= node.commit_index() && !now.joint()) {
@@ -368,7 +368,7 @@ std::optional<std::string> AdminWait::judge_clock_reset(const Replica& replica) 
 }
 
 std::optional<std::string> AdminWait::judge_transfer(Replica& replica) {
-  const raft::Node& node = replica.node();
+  const CoreHandle& node = replica.node();
   if (node.is_leader() && node.term() == term_) {
     if (replica.leadership().transferring()) return std::nullopt;
     return "ERR leadership was not taken over, and stays here: the node lags behind, or can't lead "

@@ -530,18 +530,19 @@ TEST_F(ListenerLimitsTest, StopCutsOffWhoTakesLongerThanTheGrace) {
 TEST(HttpServer, RequestsThatTakeLongTakeManyTurns) {
   test::Loop loop;
   size_t answered = 0;
-  HttpServer server(loop.get(), [&answered](const HttpRequest&) {
+  HttpServer server(loop.get());
+  const HttpServer::Answer answer = [&answered](const HttpRequest&) {
     const uint64_t end = uv_hrtime() + 5'000'000;
     while (uv_hrtime() < end) {
     }
     ++answered;
     return HttpResponse{.body = "done"};
-  });
+  };
   ASSERT_TRUE(server.start({.host = "127.0.0.1", .port = 0, .purpose = "HTTP", .flag = ""}));
   size_t most = 0;
   loop.end_of_turn = [&] {
     const size_t before = answered;
-    server.answer();
+    server.answer(answer);
     most = std::max(most, answered - before);
   };
   std::vector<Socket> clients;

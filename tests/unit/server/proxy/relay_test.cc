@@ -60,7 +60,10 @@ class RelayTest : public PeerTransportTest {
     EXPECT_TRUE(place.clients->start());
     PeerOptions peers = options(id);
     peers.secrets = [&place] { return place.secrets; };
-    peers.serves_clients = [&place] { return place.single->serves_clients(); };
+    peers.serves_clients = [&place]() -> std::expected<void, std::string> {
+      if (place.single->serves_clients()) return {};
+      return std::unexpected("this node does not lead");
+    };
     peers.on_client = [&place](OpenSocket socket, const ClientSource& source) {
       place.single->serve(std::move(socket), source);
     };

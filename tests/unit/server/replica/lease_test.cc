@@ -1,4 +1,4 @@
-// Leases, and processes that are stopped in the middle of a turn.
+// Leases, processes that are stopped in the middle of a turn, and absences of the main thread.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -46,7 +46,35 @@ class Member final : public server::ReplicaPorts, public server::SessionOwner {
       for (raft::Message& message : std::exchange(sent_, {})) agree(message);
     }
   }
+  // The main thread is away, and the standby makes a turn every 10 ms.
+  void be_away_ms(uint64_t ms, bool uses_processor = true) {
+    away_ = true;
+    for (uint64_t passed = 0; passed < ms; passed += 10) {
+      pass_ms(10);
+      if (uses_processor) ++cpu_us_;
+      core().standby_turn(cpu_us_);
+      for (raft::DiskWrite& write : std::exchange(writing_, {})) {
+        EXPECT_TRUE(disk_.sync_through(write.token.sequence).has_value());
+        core().persisted(std::move(write));
+      }
+      for (raft::Message& message : std::exchange(sent_, {})) {
+        sent_while_away.push_back(message);
+        agree(message);
+      }
+    }
+    away_ = false;
+  }
+  template <typename Body>
+  bool has_sent() const {
+    return std::ranges::any_of(sent_while_away, [](const raft::Message& message) {
+      return std::holds_alternative<Body>(message.body);
+    });
+  }
+  server::SharedCore& core() { return replica_->consensus().shared(); }
+  std::vector<raft::Message> sent_while_away;
+
   void silence_others() { silent_ = true; }
+  void pass_us(uint64_t us) { now_us_ += us; }
   void pass_ms(uint64_t ms) { now_us_ += ms * 1000; }
   void send_command(std::vector<std::string_view> args) {
     ASSERT_EQ(session_->execute(args), server::Execution::kDone);
@@ -101,7 +129,7 @@ class Member final : public server::ReplicaPorts, public server::SessionOwner {
       answer.body =
           raft::HeartbeatReply{.round = heartbeat->round, .last_index = last_[message.to]};
     }
-    replica_->step(std::move(answer));
+    away_ ? core().step(std::move(answer)) : replica_->step(std::move(answer));
   }
 
   test::FakeHost host_;
@@ -112,6 +140,8 @@ class Member final : public server::ReplicaPorts, public server::SessionOwner {
   std::vector<raft::Message> sent_;
   std::map<uint64_t, raft::Index> last_;
   bool silent_ = false;
+  bool away_ = false;
+  uint64_t cpu_us_ = 0;
   uint64_t now_us_ = 1'000'000'000;
   std::unique_ptr<server::Replica> replica_;
   server::Session* session_ = nullptr;
@@ -160,6 +190,126 @@ TEST(Lease, IsKeptByAFollowerThatHeardOfItAfterItsProcessWasStoppedInATurn) {
   EXPECT_FALSE(follower.would_elect_another()) << "the leader may count on this answer";
   follower.pass_ms(1);
   EXPECT_TRUE(follower.would_elect_another());
+}
+
+TEST(Lease, IsNotJudgedByATimeFromBeforeALongCommand) {
+  Member leader;
+  leader.win();
+  leader.settle();
+  leader.silence_others();
+  server::CoreHandle& node = leader.replica().consensus().node();
+  ASSERT_NE(node.read(), 0u);
+  ASSERT_EQ(node.take_ready().reads.size(), 1u);
+  leader.pass_ms(5000);
+  node.read();
+  EXPECT_TRUE(node.take_ready().reads.empty());
+}
+
+TEST(Absence, TheStandbyKeepsTheTermAndCommitsButAppliesNothing) {
+  Member leader;
+  leader.win();
+  leader.settle();
+  const server::CoreHandle& node = leader.replica().node();
+  const raft::Term term = node.term();
+  leader.send_command({"SET", "x", "1"});
+  leader.replica().end_turn();
+  leader.be_away_ms(10'000);
+  EXPECT_EQ(leader.core().node().commit_index(), node.last_index());
+  EXPECT_LT(node.commit_index(), node.last_index()) << "the main thread's copy has not changed";
+  EXPECT_EQ(leader.replies(), "");
+  leader.replica().visit_core();
+  leader.replica().end_turn();
+  EXPECT_EQ(leader.replies(), "+OK\r\n");
+  EXPECT_TRUE(node.is_leader());
+  EXPECT_EQ(node.term(), term);
+}
+
+TEST(Absence, MessagesOfTheStandbyCarryThePresentTime) {
+  Member leader;
+  leader.win();
+  leader.settle();
+  server::Consensus& consensus = leader.replica().consensus();
+  const uint64_t before_us = consensus.log_now_us();
+  leader.be_away_ms(5000);
+  EXPECT_GE(leader.sent_while_away.back().time_us, before_us + 4'900'000);
+  EXPECT_EQ(consensus.log_now_us(), before_us);
+  consensus.read_clock();
+  EXPECT_EQ(consensus.log_now_us(), before_us + 5'000'000);
+}
+
+TEST(Absence, ACopyOfASteeredClockAgreesWithTheSharedOne) {
+  Member leader;
+  leader.win();
+  server::Consensus& consensus = leader.replica().consensus();
+  consensus.steer_clock_by(-1'000'000);
+  for (int i = 0; i < 1000; ++i) {
+    leader.pass_us(7);
+    consensus.read_clock();
+  }
+  const uint64_t copied_us = consensus.log_now_us();
+  consensus.tick();
+  EXPECT_EQ(consensus.log_now_us(), copied_us);
+}
+
+TEST(Absence, GrantsWaitForTheMainThread) {
+  Member leader;
+  leader.win();
+  leader.settle();
+  server::CoreHandle& node = leader.replica().consensus().node();
+  const uint64_t read = node.read();
+  leader.be_away_ms(100);
+  ASSERT_TRUE(node.has_ready());
+  const raft::Ready ready = node.take_ready();
+  ASSERT_EQ(ready.reads.size(), 1u);
+  EXPECT_EQ(ready.reads.front().last, read);
+}
+
+TEST(Absence, SideMessagesWaitInABoundedQueue) {
+  constexpr size_t kMiB = size_t{1} << 20;
+  Member member;
+  for (int i = 0; i < 40; ++i) {
+    member.core().step({.from = 2, .to = 1, .body = raft::SideMessage{std::string(kMiB, 'x')}});
+  }
+  EXPECT_EQ(member.core().visit().notes.size(), server::SharedCore::kWaitingNoteBytesMax / kMiB);
+  EXPECT_TRUE(member.core().visit().notes.empty());
+}
+
+TEST(Absence, NoElectionStartsUntilTheMainThreadIsBack) {
+  Member member;
+  member.be_away_ms(5000);
+  EXPECT_FALSE(member.has_sent<raft::VoteRequest>());
+  member.replica().visit_core();
+  member.win();
+  EXPECT_TRUE(member.replica().is_leader());
+}
+
+TEST(Absence, ALeaderThatHangsHandsOverAndStepsDownIfNobodyTakesOver) {
+  for (const bool uses_processor : {false, true}) {
+    Member leader;
+    leader.win();
+    leader.settle();
+    leader.be_away_ms(uses_processor ? 29'900 : 1900, uses_processor);
+    EXPECT_FALSE(leader.has_sent<raft::TimeoutNow>());
+    leader.be_away_ms(200, uses_processor);
+    EXPECT_TRUE(leader.has_sent<raft::TimeoutNow>());
+    leader.be_away_ms(1000, uses_processor);
+    EXPECT_FALSE(leader.core().node().is_leader());
+  }
+}
+
+TEST(Absence, NothingIsProposedOrReadInATermThatTheMainThreadDoesNotKnow) {
+  Member member;
+  member.win();
+  member.settle();
+  member.core().step({.from = 2, .to = 1, .term = 5, .body = raft::HeartbeatReply{}});
+  member.pass_ms(1000);
+  member.be_away_ms(100);
+  ASSERT_TRUE(member.core().node().is_leader());
+  server::CoreHandle& node = member.replica().consensus().node();
+  EXPECT_FALSE(node.propose(nullptr, 0).has_value());
+  EXPECT_EQ(node.read(), 0u);
+  member.replica().visit_core();
+  EXPECT_NE(node.read(), 0u);
 }
 
 }  // namespace

@@ -40,7 +40,7 @@ TEST(Order, ALeaseIsJudgedByTheTimeAtWhichItsReadsHadCome) {
   OneNode node(options, 3);
   Client client(node);
   client.call("SET x 1");
-  ASSERT_TRUE(node.replica().node().lease_valid());
+  ASSERT_TRUE(node.replica().consensus().shared().node().lease_valid());
   // A turn has begun. Then the process is stopped for ten seconds before it reads what its clients
   // have sent meanwhile.
   node.replica().begin_turn();

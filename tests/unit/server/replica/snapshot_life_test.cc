@@ -331,7 +331,7 @@ TEST(SnapshotLife, WhatAnInstalledOneHoldsIsCutFromALogThatAgreesWithIt) {
   follower.depose();
   follower.settle();
   // The follower has ten entries, and does not know yet that they are committed.
-  const raft::Node& node = follower.replica().node();
+  const server::CoreHandle& node = follower.replica().node();
   raft::Append append{
       .prev_index = node.last_index(), .prev_term = before, .commit = 0, .entries = {}};
   for (uint64_t i = 1; i <= 10; ++i) {

@@ -1,0 +1,73 @@
+// A second event loop for all that must go on while the main thread is away: the peer transport,
+// log completions and HTTP. It has no thread of its own. The main thread runs it in its turns, and
+// the standby thread (standby.h) when the main thread does not come.
+//
+// The loop and its handles are used only under the consensus lock. So its callbacks run in either
+// thread, under that lock. They pass everything else to the main thread with post().
+#pragma once
+
+#include <uv.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <mutex>
+#include <vector>
+
+namespace raftkv::server {
+
+class PeerLoop {
+ public:
+  using Task = std::move_only_function<void()>;
+
+  // Both must outlive this object.
+  PeerLoop(uv_loop_t* main_loop, std::mutex& lock);
+  PeerLoop(const PeerLoop&) = delete;
+  PeerLoop& operator=(const PeerLoop&) = delete;
+
+  uv_loop_t* get() { return &loop_; }
+  std::mutex& lock() { return lock_; }
+  // Readable while the loop has input.
+  int descriptor() const { return uv_backend_fd(&loop_); }
+
+  // --- under the lock -----------------------------------------------------------------------
+
+  // Handles the input and the timers that are ready, without waiting.
+  void run() { uv_run(&loop_, UV_RUN_NOWAIT); }
+  // When run() must be called even without input, on the clock of `now_us`; UINT64_MAX: never. Call
+  // this after each use of the loop's handles.
+  uint64_t renew_deadline(uint64_t now_us);
+  // The main thread runs `task` without the lock, and then makes a turn.
+  void post(Task task);
+  // Callers whose number of tasks has no bound of its own must not post while this is true.
+  bool crowded() const { return tasks_.size() >= kTasksMax; }
+  // The main thread makes a turn.
+  void wake_main() { uv_async_send(&wake_); }
+
+  // --- main thread, without the lock --------------------------------------------------------
+
+  // Calls run() if there is input, or if the deadline has come.
+  void run_if_due(uint64_t now_us);
+  // Closes the handles in the main loop. Later tasks are dropped.
+  void close();
+  // When the main loop has ended: runs this one until its handles are closed, and frees it.
+  void finish();
+
+ private:
+  static constexpr size_t kTasksMax = 128;
+
+  void run_tasks();
+
+  std::mutex& lock_;
+  uv_loop_t loop_{};
+  uint64_t deadline_us_ = 0;
+  std::vector<Task> tasks_;
+  bool closed_ = false;
+
+  // In the main loop.
+  uv_poll_t input_{};
+  uv_async_t wake_{};
+  bool has_input_ = false;
+};
+
+}  // namespace raftkv::server

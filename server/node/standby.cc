@@ -1,0 +1,72 @@
+#include "server/node/standby.h"
+
+#include <glog/logging.h>
+#include <poll.h>
+#include <pthread.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <optional>
+#include <utility>
+
+namespace raftkv::server {
+
+Standby::Standby(PeerLoop& loop, Options options)
+    : loop_(loop), options_(std::move(options)), stop_descriptor_(eventfd(0, EFD_CLOEXEC)) {
+  PCHECK(stop_descriptor_ >= 0) << "eventfd";
+  CHECK_EQ(pthread_getcpuclockid(pthread_self(), &main_cpu_clock_), 0);
+  thread_ = std::thread([this] { run(); });
+  pthread_setname_np(thread_.native_handle(), "standby");
+}
+
+Standby::~Standby() {
+  stopping_ = true;
+  PCHECK(eventfd_write(stop_descriptor_, 1) == 0);
+  thread_.join();
+  close(stop_descriptor_);
+}
+
+void Standby::run() {
+  std::optional<uint64_t> away_at;  // the number of visits when the last absence began
+  while (!stopping_) {
+    const uint64_t visits = visits_;
+    const bool has_work = wait_for_work();
+    // During an absence each wait ends with a turn, which also checks the bounds of the absence.
+    if (away_at != visits) {
+      if (!has_work) continue;
+      sleep(options_.patience_us);
+      if (visits != visits_) continue;
+      away_at = visits;
+    }
+    take_turn(visits);
+  }
+}
+
+bool Standby::wait_for_work() const {
+  const uint64_t now = options_.now_us();
+  const uint64_t deadline = deadline_us_;
+  if (deadline <= now) return true;
+  return sleep(std::min(deadline - now, options_.look_us), loop_.descriptor()) ||
+         deadline_us_ <= options_.now_us();
+}
+
+// True if the descriptor is readable.
+bool Standby::sleep(uint64_t us, int or_readable) const {
+  pollfd watched[] = {{or_readable, POLLIN, 0}, {stop_descriptor_, POLLIN, 0}};
+  // Rounded up, because a turn before the deadline would find nothing to do.
+  return poll(watched, 2, static_cast<int>((us + 999) / 1000)) > 0 && watched[0].revents != 0;
+}
+
+void Standby::take_turn(uint64_t visits) {
+  const std::lock_guard lock(loop_.lock());
+  if (visits != visits_ || stopping_) return;
+  timespec cpu{};
+  clock_gettime(main_cpu_clock_, &cpu);
+  loop_.run();
+  deadline_us_ = options_.turn(static_cast<uint64_t>(cpu.tv_sec * 1'000'000 + cpu.tv_nsec / 1000));
+  // The main thread may be about to wait for input that this turn has consumed.
+  loop_.wake_main();
+}
+
+}  // namespace raftkv::server

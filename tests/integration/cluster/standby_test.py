@@ -1,0 +1,101 @@
+"""Consensus goes on while the main thread is away, and a leader whose main thread hangs is replaced."""
+
+import os
+import time
+import unittest
+from unittest import mock
+
+from tests.harness.cluster import TIME_FACTOR, Cluster, main, until
+from tests.harness.load import Load, check_writes
+from tests.integration.operations.http_test import get, metrics
+
+# A loaded machine may keep a whole process from running. The commands last for more than two of these timeouts.
+ELECTION_MS = 1000
+FLAGS = ("--enable_debug_command=yes", f"--election_timeout_ms={ELECTION_MS}")
+LONG_S = 5
+
+
+def begin(node, *command):
+    connection = node.connect(timeout=60 * TIME_FACTOR)
+    connection.send(*command)
+    return connection
+
+
+def wait_busy(node):
+    until(lambda: "busy" in get(node, "/livez")[1], 20, "the standby answers")
+
+
+def terms(cluster):
+    return [node.raft()["raft_term"] for node in cluster.nodes]
+
+
+class StandbyTest(unittest.TestCase):
+    def test_the_term_stays_while_all_nodes_spin_and_http_says_so(self):
+        with Cluster(3, (*FLAGS, "--main_thread_stall_ms=60000")) as cluster:
+            leader = cluster.wait_leader(agreed=True)
+            before = terms(cluster)
+            self.assertEqual(metrics(leader)[("raftkv_main_thread_busy_seconds",)], 0)
+            spinning = [begin(node, "DEBUG", "SPIN", LONG_S) for node in cluster.nodes]
+            wait_busy(leader)
+            seen = metrics(leader)
+            self.assertGreater(seen[("raftkv_main_thread_busy_seconds",)], 0)
+            self.assertEqual(seen[("raftkv_raft_is_leader",)], 1)
+            self.assertEqual(get(leader, "/metrics", Host="evil.example")[0], 403)
+            for connection in spinning:
+                with connection:
+                    self.assertEqual(connection.read(), "OK")
+            self.assertEqual(leader.call("SET", "k", "v"), "OK")
+            self.assertEqual(terms(cluster), before)
+
+    def test_writes_commit_while_all_followers_are_blocked(self):
+        with Cluster(3, FLAGS) as cluster:
+            leader = cluster.wait_leader(agreed=True)
+            followers = cluster.followers()
+            until(lambda: all(get(node, "/readyz")[0] == 200 for node in followers), 20, "the followers are ready")
+            for node in followers:
+                self.addCleanup(begin(node, "DEBUG", "BLOCK", 3600).close)
+                wait_busy(node)
+            for number in range(20):
+                self.assertEqual(leader.call("INCR", "k"), number + 1)
+            self.assertEqual(leader.call("GET", "k"), b"20")
+            for node in followers:
+                node.kill()
+
+    def check_is_replaced(self, how, *flags):
+        with Cluster(3, (*FLAGS, *flags)) as cluster:
+            leader = cluster.wait_leader(agreed=True)
+            self.assertEqual(leader.call("SET", "k", "v"), "OK")
+            first, second = cluster.followers()
+            self.addCleanup(begin(leader, "DEBUG", how, 3600).close)
+
+            def successor():
+                return next((node for node in (first, second) if node.raft()["raft_role"] == "leader"), None)
+
+            new = until(successor, 30, "another node leads")
+            self.assertEqual(get(leader, "/livez")[0], 200)
+            self.assertEqual(get(leader, "/readyz")[0], 503)
+            # The node that hangs still counts for the quorum.
+            (second if new is first else first).kill()
+            self.assertEqual(new.call("APPEND", "k", "w"), 2)
+            leader.kill()
+
+    def test_a_leader_that_is_blocked_for_good_is_replaced(self):
+        self.check_is_replaced("BLOCK", "--main_thread_busy_ms=3600000")
+
+    def test_a_leader_that_spins_for_good_is_replaced(self):
+        self.check_is_replaced("SPIN", "--main_thread_busy_ms=2000", "--main_thread_stall_ms=3600000")
+
+    def test_no_write_is_lost_if_the_standby_takes_over_in_each_turn(self):
+        with mock.patch.dict(os.environ, RAFTKV_TEST_ALWAYS_STANDBY="1"), Cluster(3, FLAGS) as cluster:
+            leader = cluster.wait_leader(agreed=True)
+            with Load(cluster) as load:
+                load.wait_acknowledged_after(time.monotonic() + 1, 30)
+                self.assertEqual(leader.terminate(), 0)
+                load.wait_acknowledged_after(time.monotonic() + 1, 30)
+                records = load.finish()
+            leader.start()
+            check_writes(self, cluster, records)
+
+
+if __name__ == "__main__":
+    main()
