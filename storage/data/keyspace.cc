@@ -131,7 +131,7 @@ size_t Keyspace::write_range(std::string_view key, size_t offset, std::string_vi
   const MemoryCeiling::NoStop whole(key.size() +
                                     (in_place ? bytes.size() : (*slot)->capacity_for(end)));
   if (in_place) {
-    if (impl_->records()) impl_->record_range(**slot, hash, offset, bytes.size());
+    if (impl_->must_record(key, hash)) impl_->record_range(**slot, hash, offset, bytes.size());
     impl_->before_partial_change(**slot, hash);
   } else {
     impl_->before_change(**slot, hash);
@@ -209,7 +209,7 @@ Keyspace::Edited::~Edited() {
     if (gone) impl_.erase(entry_->key(), hash_);
   } else if (gone) {
     impl_.discard(impl_.unlink(entry_->key(), hash_));
-  } else if (impl_.records()) {
+  } else if (impl_.must_record(entry_->key(), hash_)) {
     impl_.record_absent(entry_->key(), hash_);
   }
 }
@@ -247,7 +247,7 @@ bool Keyspace::set_expiry(std::string_view key, TimeMs expiry) {
   if (slot == nullptr) return false;
   impl_->before_partial_change(**slot, hash);
   if (expiry == kNoExpiry && (*slot)->expiry() == kNoExpiry) return true;
-  if (impl_->records()) impl_->record_expiry(**slot, hash);
+  if (impl_->must_record(key, hash)) impl_->record_expiry(**slot, hash);
   impl_->change_expiry(impl_->with_room(slot, hash, 0, expiry != kNoExpiry), hash, expiry);
   return true;
 }
@@ -258,7 +258,9 @@ void Keyspace::rename(std::string_view from, Keyspace& into, std::string_view to
   const uint64_t hash = impl_->look_up(from);
   Entry* old = impl_->unlink(from, hash);
   RAFTKV_CHECK(old != nullptr, "the caller has found the key before");
-  if (impl_->records()) impl_->record_entry(Entry::clone(*old), hash, old->own_memory());
+  if (impl_->must_record(from, hash)) {
+    impl_->record_entry(Entry::clone(*old), hash, old->own_memory());
+  }
   Impl::mark_used(*old);
   const uint64_t to_hash = into.impl_->look_up(to);
   into.impl_->erase(to, to_hash);

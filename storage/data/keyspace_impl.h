@@ -76,17 +76,17 @@ class Keyspace::Impl {
   }
   void add(Entry* entry, uint64_t hash) {
     link(entry, hash);
-    if (records()) record_absent(entry->key(), hash);
+    if (must_record(entry->key(), hash)) record_absent(entry->key(), hash);
   }
   bool erase(std::string_view key, uint64_t hash) {
     Entry* entry = unlink(key, hash);
     if (entry == nullptr) return false;
-    records() ? record_entry(entry, hash, entry->memory()) : discard(entry);
+    must_record(entry->key(), hash) ? record_entry(entry, hash, entry->memory()) : discard(entry);
     return true;
   }
   // One of these two must be called before an entry is changed in place or replaced.
   void before_change(Entry& entry, uint64_t hash) {
-    if (records()) record_entry(Entry::clone(entry), hash, entry.memory());
+    if (must_record(entry.key(), hash)) record_entry(Entry::clone(entry), hash, entry.memory());
     before_partial_change(entry, hash);
   }
   // The caller records the part that changes.
@@ -233,6 +233,7 @@ class Keyspace::Impl {
   }
 
   // --- the undo log (keyspace_undo.cc). Each function records what its name says was there before.
+  class WholeRecord;
   class AbsentRecord;
   class EntryRecord;
   class PartRecord;
@@ -241,6 +242,11 @@ class Keyspace::Impl {
   class EditRecord;
   class ContentsRecord;
   bool records() const { return undo != nullptr && undo->needs_record(); }
+  // Call this once for each change of a key. False also if the log has the whole key already.
+  bool must_record(std::string_view key, uint64_t hash) {
+    return records() && !count_if_saved(key, hash);
+  }
+  bool count_if_saved(std::string_view key, uint64_t hash);
   void record_absent(std::string_view key, uint64_t hash);
   // The log owns `old` from now on, which keeps `bytes` alive.
   void record_entry(Entry* old, uint64_t hash, size_t bytes);

@@ -9,33 +9,54 @@
 
 namespace raftkv::data {
 
-// The key did not exist.
-class Keyspace::Impl::AbsentRecord final : public UndoLog::Record {
+// Restores a key, whatever has happened to it since.
+class Keyspace::Impl::WholeRecord : public UndoLog::Record {
  public:
-  AbsentRecord(Impl& impl, std::string_view key) : impl_(impl), key_(key) {}
-  void undo() override { Entry::destroy(impl_.unlink(key_, impl_.live->table.hash(key_))); }
+  explicit WholeRecord(Impl& impl) : impl_(impl) {}
+  bool is_of(const Impl& impl, std::string_view other) const {
+    return &impl == &impl_ && other == key();
+  }
+
+ protected:
+  virtual std::string_view key() const = 0;
+  // Returns the hash of the key.
+  uint64_t remove_present() {
+    const uint64_t hash = impl_.live->table.hash(key());
+    if (Entry* present = impl_.unlink(key(), hash)) Entry::destroy(present);
+    return hash;
+  }
+
+  Impl& impl_;
+};
+
+// The key did not exist.
+class Keyspace::Impl::AbsentRecord final : public WholeRecord {
+ public:
+  AbsentRecord(Impl& impl, std::string_view key) : WholeRecord(impl), key_(key) {}
+  void undo() override { remove_present(); }
 
  private:
-  Impl& impl_;
+  std::string_view key() const override { return key_; }
+
   const std::string key_;
 };
 
-// A whole entry, which was replaced or deleted.
-class Keyspace::Impl::EntryRecord final : public UndoLog::Record {
+// An entry that was replaced or deleted.
+class Keyspace::Impl::EntryRecord final : public WholeRecord {
  public:
-  EntryRecord(Impl& impl, Entry* old) : impl_(impl), old_(old) { old->set_marks(0); }
+  EntryRecord(Impl& impl, Entry* old) : WholeRecord(impl), old_(old) { old->set_marks(0); }
   ~EntryRecord() override {
     if (old_ != nullptr) Entry::destroy(old_);
   }
   void undo() override {
-    const uint64_t hash = impl_.live->table.hash(old_->key());
-    if (Entry* newer = impl_.unlink(old_->key(), hash)) Entry::destroy(newer);
+    const uint64_t hash = remove_present();
     impl_.link(std::exchange(old_, nullptr), hash);
   }
   void commit() override { old_->throw_away_value(impl_.trash); }
 
  private:
-  Impl& impl_;
+  std::string_view key() const override { return old_->key(); }
+
   Entry* old_;
 };
 
@@ -127,14 +148,21 @@ class Keyspace::Impl::ContentsRecord final : public UndoLog::Record {
   std::unique_ptr<Contents> old_;
 };
 
+bool Keyspace::Impl::count_if_saved(std::string_view key, uint64_t hash) {
+  const auto* saved = static_cast<const WholeRecord*>(undo->saved_key(hash));
+  if (saved == nullptr || !saved->is_of(*this, key)) return false;
+  undo->saved_key_changed(hash);
+  return true;
+}
+
 void Keyspace::Impl::record_absent(std::string_view key, uint64_t hash) {
   undo->append(std::make_unique<AbsentRecord>(*this, key), key.size());
-  undo->key_changed(hash);
+  undo->key_saved(hash);
 }
 
 void Keyspace::Impl::record_entry(Entry* old, uint64_t hash, size_t bytes) {
   undo->append(std::make_unique<EntryRecord>(*this, old), bytes);
-  undo->key_changed(hash);
+  undo->key_saved(hash);
 }
 
 void Keyspace::Impl::record_expiry(const Entry& entry, uint64_t hash) {
@@ -156,6 +184,7 @@ void Keyspace::Impl::record_edit(const Entry& entry, uint64_t hash, Journal& jou
   const size_t bytes = entry.key().size() + journal.bytes();
   OldRecords old = journal.take();
   if (old.empty()) return;
+  if (count_if_saved(entry.key(), hash)) return old.throw_away(trash);
   undo->append(std::make_unique<EditRecord>(*this, entry, std::move(old)), bytes);
   undo->key_changed(hash);
 }

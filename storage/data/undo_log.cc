@@ -42,23 +42,47 @@ void UndoLog::add(std::move_only_function<void()> undo, size_t bytes) {
   append(std::make_unique<FunctionRecord>(std::move(undo)), bytes);
 }
 
+void UndoLog::key_saved(uint64_t hash) {
+  records_.back().saved_at = position_;
+  key_changed(hash);
+}
+
+const UndoLog::Record* UndoLog::find_saved_key(uint64_t hash) const {
+  const Position changed_at = changed_at_[hash % kKeySlots];
+  if (changed_at > position_) return nullptr;  // that was rolled back
+  const Position saved_at = before(changed_at).saved_at;
+  // A record from before a flush restores the key in the old contents.
+  return saved_at > std::max(savepoint_, all_changed_at_) ? before(saved_at).record.get() : nullptr;
+}
+
+void UndoLog::saved_key_changed(uint64_t hash) {
+  const Position saved_at = before(changed_at_[hash % kKeySlots]).saved_at;
+  records_.push_back({nullptr, sizeof(Counted), saved_at});
+  bytes_ += sizeof(Counted);
+  ++position_;
+  key_changed(hash);
+}
+
 void UndoLog::roll_back(Position savepoint) {
+  if (savepoint == position_) return;
   RAFTKV_CHECK(savepoint >= committed_, "what is committed can't be rolled back");
-  RAFTKV_CHECK(savepoint <= position(), "the savepoint was rolled back already");
+  RAFTKV_CHECK(savepoint <= savepoint_, "that is no savepoint, or it was rolled back already");
   const MemoryCeiling::NoStop whole;
   for (; position_ > savepoint; --position_) {
-    records_.back().record->undo();
+    if (records_.back().record) records_.back().record->undo();
     bytes_ -= records_.back().bytes;
     records_.pop_back();
   }
+  savepoint_ = savepoint;
   all_changed_at_ = std::min(all_changed_at_, savepoint);
 }
 
 void UndoLog::commit(Position savepoint) {
   RAFTKV_CHECK(savepoint <= position(), "the savepoint was rolled back");
+  savepoint_ = std::max(savepoint_, savepoint);
   const MemoryCeiling::NoStop whole;
   for (; committed_ < savepoint; ++committed_) {
-    records_.front().record->commit();
+    if (records_.front().record) records_.front().record->commit();
     bytes_ -= records_.front().bytes;
     records_.pop_front();
   }

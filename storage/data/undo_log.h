@@ -34,7 +34,9 @@ class UndoLog {
   // An Edit counts when it ends.
   Position position() const { return position_; }
   // A position for roll_back() and commit(). Savepoints nest. No Edit may exist.
-  Position savepoint() { return position(); }
+  // A key is saved as a whole at most once after each savepoint. So if there is only one savepoint
+  // for a script, the values that it creates and replaces again are freed at once.
+  Position savepoint() { return savepoint_ = position_; }
   // Undoes the changes after the savepoint, the newest first. Takes about as long as they did, and
   // frees what they have allocated. Never throws.
   void roll_back(Position savepoint);
@@ -77,6 +79,14 @@ class UndoLog {
   // These say which lookups depend on the newest record. `hash` is that of the key.
   void key_changed(uint64_t hash) { changed_at_[hash % kKeySlots] = position(); }
   void all_keys_changed() { all_changed_at_ = position(); }
+  // Says that the newest record restores its key, whatever happens to the key later.
+  void key_saved(uint64_t hash);
+  // Such a record since the newest savepoint, or null. It may be that of another key with a similar
+  // hash. If it is not, a change of the key needs only saved_key_changed().
+  const Record* saved_key(uint64_t hash) const {
+    return changed_at_[hash % kKeySlots] <= savepoint_ ? nullptr : find_saved_key(hash);
+  }
+  void saved_key_changed(uint64_t hash);
   void depend_on_key(uint64_t hash) {
     if (empty()) return;
     dependency_ = std::max({dependency_, all_changed_at_, changed_at_[hash % kKeySlots]});
@@ -84,9 +94,12 @@ class UndoLog {
 
  private:
   struct Counted {
-    std::unique_ptr<Record> record;
-    size_t bytes;
+    std::unique_ptr<Record> record;  // null if an earlier one undoes this change, too
+    size_t bytes = 0;
+    Position saved_at = 0;  // the position after the record that restores the whole key, if any
   };
+  const Counted& before(Position position) const { return records_[position - committed_ - 1]; }
+  const Record* find_saved_key(uint64_t hash) const;
 
   static constexpr size_t kKeySlots = 65'536;
 
@@ -94,6 +107,7 @@ class UndoLog {
   std::deque<Counted> records_;
   Position committed_ = 0;
   Position position_ = 0;
+  Position savepoint_ = 0;  // the newest one
   size_t bytes_ = 0;
   // By the hash of a key: the position after its last change. Keys that share a slot, and numbers
   // that remain after a rollback, only make a dependency too high. So nothing needs cleaning.

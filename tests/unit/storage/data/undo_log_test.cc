@@ -139,6 +139,14 @@ class UndoModel {
     DatasetState before;
   };
 
+  // Half of the items make several changes, like a script.
+  void run_item(Databases& databases, uint32_t seed) const {
+    std::mt19937 seeds(seed);
+    for (auto left = seeds() % 2 == 0 ? 1 : seeds() % 12; left > 0; --left) {
+      RandomChange(databases, seeds(), keys_).make();
+    }
+  }
+
   void execute() {
     const auto seed = static_cast<uint32_t>(random_());
     items_.push_back({seed, undo_.savepoint(), state_});
@@ -146,7 +154,7 @@ class UndoModel {
     const bool stops = random_() % 8 == 0;
     MemoryCeiling ceiling(SIZE_MAX);
     MemoryCeiling::stop_at_check_point(stops ? 1 + random_() % (1 << random_() % 9) : 0);
-    const bool whole = ceiling.guard([&] { RandomChange(leader_, seed, keys_).make(); });
+    const bool whole = ceiling.guard([&] { run_item(leader_, seed); });
     MemoryCeiling::stop_at_check_point(0);
     undo_.set_recording(false);
     if (!whole) return roll_back(items_.size() - 1);
@@ -173,7 +181,7 @@ class UndoModel {
     undo_.commit(count == items_.size() ? position : items_[count].savepoint);
     ASSERT_EQ(undo_.position(), position);
     for (; count > 0; --count, items_.pop_front()) {
-      RandomChange(follower_, items_.front().seed, keys_).make();
+      run_item(follower_, items_.front().seed);
     }
     ASSERT_EQ(state_of(follower_), items_.empty() ? state_ : items_.front().before);
     ASSERT_EQ(undo_.empty(), items_.empty());
@@ -235,7 +243,7 @@ TEST(UndoLog, LeavesTheStateOfAReplicaThatRanOnlyWhatWasCommitted) {
     const int64_t heap = thread_heap_bytes();
     {
       UndoModel model(seed, seed % 2 == 0 ? 3 : 16);
-      for (int step = 0; step < 4000; ++step) {
+      for (int step = 0; step < 3000; ++step) {
         model.step();
         ASSERT_FALSE(HasFailure()) << "seed " << seed << ", step " << step;
       }
@@ -334,6 +342,23 @@ TEST_F(Undoing, FreesAtOnceWhatItRollsBack) {
   keyspace.write_range("string", 1'000'000, "end");
   undo.roll_back(savepoint);
   EXPECT_EQ(thread_heap_bytes(), heap);
+}
+
+TEST_F(Undoing, KeepsAKeyOnlyOnceAfterASavepoint) {
+  keyspace.set_string("k", "old");
+  const DatasetState before = state_of(databases);
+  const UndoLog::Position savepoint = begin();
+  for (int i = 0; i < 10; ++i) {
+    const UndoLog::Position position = undo.position();
+    keyspace.set_string("k", std::string(100'000, 'v'));
+    EXPECT_GT(undo.position(), position);
+    keyspace.erase("k");
+    fill_hash("k", 2000);
+  }
+  EXPECT_EQ(dependency_of([&] { find("k"); }), undo.position());
+  EXPECT_LT(undo.bytes(), 2000u);
+  undo.roll_back(savepoint);
+  EXPECT_EQ(state_of(databases), before);
 }
 
 TEST_F(Undoing, OfAFlushBringsBackNoMarksOfAnAbandonedCut) {
