@@ -1,12 +1,15 @@
 // The constants of the Redis RDB format, for its reader and its writer.
 //
-//   "REDIS" and four digits: the version
+//   "REDIS" and four digits, or "VALKEY" and three: the version
 //   records: AUX fields, and for each database SELECTDB, RESIZEDB and its keys. A key may have its
 //     deadline and its last use first; then come its type, the key itself, and the value
 //   EOF, and from version 5 on the CRC-64 of everything before (little-endian; 0: no checksum)
 //
 // Lengths are big-endian, and the two highest bits of the first byte tell their form. A string is a
 // length followed by so many bytes, or has one of the special forms.
+//
+// A later version adds types and records, but never changes what an existing one means. So the
+// reader accepts any version, and refuses the types and records that it does not know.
 #pragma once
 
 #include <cstddef>
@@ -16,11 +19,14 @@ namespace raftkv::storage::rdb {
 
 // The version that we write: that of Redis 7.0, whose forms of containers we use.
 inline constexpr unsigned kVersionWritten = 10;
-// The newest version that we read: that of Redis 7.2. Later ones may change what an opcode means.
-inline constexpr unsigned kVersionReadMax = 11;
+// Valkey 9 numbers its versions from here on. Since version 11, it and Redis give different
+// meanings to new types and records.
+inline constexpr unsigned kVersionOfValkey = 80;
 inline constexpr unsigned kVersionWithChecksum = 5;
 
 enum Opcode : uint8_t {
+  kKeyMetadata = 0xf3,  // in Redis; the same byte in Valkey begins the state of a slot migration
+  kSlotInfo = 0xf4,
   kFunction2 = 0xf5,
   kFunctionPreGa = 0xf6,
   kModuleAux = 0xf7,
@@ -35,8 +41,6 @@ enum Opcode : uint8_t {
 };
 
 inline constexpr uint8_t kTypeString = 0;
-// Redis's name for a type ("list"), null if no Redis up to kVersionReadMax has the type.
-const char* type_name(uint8_t type);
 
 // The first byte of a length.
 inline constexpr uint8_t kLengthForm = 0xc0;  // these bits tell the form:

@@ -63,14 +63,18 @@ bool RdbInput::fetch() {
   return *count != 0;
 }
 
-// Moves the unread bytes to the front of the buffer, and reads more.
-bool RdbInput::refill(size_t bytes, const char* what) {
-  if (failed()) return false;
+// Moves the unread bytes to the front of the buffer.
+void RdbInput::make_room() {
   digest();
   std::memmove(buffer_.data(), buffer_.data() + begin_, end_ - begin_);
   base_ += begin_;
   end_ -= begin_;
   begin_ = digested_ = 0;
+}
+
+bool RdbInput::refill(size_t bytes, const char* what) {
+  if (failed()) return false;
+  make_room();
   while (end_ < bytes) {
     if (!fetch()) return fail(base_ + end_, fmt::format("the file ends within {}", what));
   }
@@ -83,10 +87,19 @@ bool RdbInput::ensure(size_t bytes, const char* what) {
 
 bool RdbInput::at_end() {
   if (failed() || begin_ != end_) return false;
-  digest();
-  base_ += begin_;
-  begin_ = end_ = digested_ = 0;
+  make_room();
   return !fetch() && !failed();
+}
+
+bool RdbInput::skip_if(std::string_view bytes) {
+  if (failed()) return false;
+  while (end_ - begin_ < bytes.size()) {
+    make_room();
+    if (!fetch()) return false;
+  }
+  if (std::string_view(buffer_.data() + begin_, bytes.size()) != bytes) return false;
+  begin_ += bytes.size();
+  return true;
 }
 
 std::optional<uint64_t> RdbInput::remaining() const {
@@ -237,6 +250,17 @@ bool RdbInput::compressed(std::string_view& value, std::string& memory, const ch
   }
   value = memory;
   return true;
+}
+
+bool RdbInput::skip_string(const char* what) {
+  constexpr auto kCompressed = static_cast<char>(rdb::kSpecialForm | rdb::kLzf);
+  std::string_view ignored;
+  if (!skip_if({&kCompressed, 1})) return string(ignored, packed_, what);
+  const uint64_t at = offset();
+  uint64_t packed = 0;
+  uint64_t unpacked = 0;
+  return length(packed, what) && length(unpacked, what) && fits(packed, at, what) &&
+         raw(packed, ignored, packed_, what);
 }
 
 }  // namespace raftkv::storage

@@ -30,6 +30,11 @@ class RdbInput {
   // A string of any form; integers are returned as text. `value` is in the buffer or in `memory`,
   // and valid until the next call that uses either of them.
   [[nodiscard]] bool string(std::string_view& value, std::string& memory, const char* what);
+  // The same for a string that is not needed. It is not unpacked.
+  [[nodiscard]] bool skip_string(const char* what);
+  // Reads `bytes`, at most kTakeMax, if they come next. Otherwise reads nothing; that is no
+  // failure.
+  [[nodiscard]] bool skip_if(std::string_view bytes);
   // So many bytes without decoding, at most kTakeMax. Valid until the next call.
   [[nodiscard]] bool take(std::string_view& value, size_t bytes, const char* what);
   static constexpr size_t kTakeMax = 64;
@@ -52,6 +57,7 @@ class RdbInput {
  private:
   bool ensure(size_t bytes, const char* what);
   bool refill(size_t bytes, const char* what);
+  void make_room();
   bool fetch();  // reads once from the source; false if nothing came
   bool first_of_length(uint8_t first, uint64_t& value, const char* what);
   bool raw(uint64_t length, std::string_view& value, std::string& memory, const char* what);

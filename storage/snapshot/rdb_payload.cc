@@ -12,6 +12,7 @@
 #include "storage/snapshot/rdb_input.h"
 #include "storage/snapshot/type/codec.h"
 #include "storage/snapshot/type/stream_node.h"
+#include "storage/snapshot/type/unsupported.h"
 
 namespace raftkv::storage {
 namespace {
@@ -30,8 +31,19 @@ void append(std::string& out, uint64_t value, size_t bytes) {
   out.append(reinterpret_cast<const char*>(&value), bytes);
 }
 
-// False if the input has failed.
-bool read_value(uint8_t type, RdbInput& input, data::TimeMs unix_epoch, data::Version& value) {
+// False if the input has failed. `unsupported`: see ValueInput.
+bool read_value(RdbInput& input, unsigned version, data::TimeMs unix_epoch, data::Version& value,
+                std::string& unsupported) {
+  uint8_t type = 0;
+  if (!input.byte(type, "the type")) return false;
+  if (type == rdb::kKeyMetadata && version < rdb::kVersionOfValkey) {
+    unsupported = kWithKeyMetadata;
+    return true;
+  }
+  if (!is_known_type(type, version)) {
+    return input.fail(
+        0, fmt::format("the type {:#04x} of RDB version {} is not known here", type, version));
+  }
   if (type == rdb::kTypeString) {
     std::string memory;
     std::string_view text;
@@ -39,23 +51,16 @@ bool read_value(uint8_t type, RdbInput& input, data::TimeMs unix_epoch, data::Ve
     value = data::Version(text);
     return true;
   }
-  const TypeCodec* codec = codec_for(type);
-  if (codec != nullptr) {
-    ValueInput bytes{.code = type, .bytes = input, .exact = false, .unix_epoch = unix_epoch};
-    return codec->decode(bytes, value);
-  }
-  const char* name = rdb::type_name(type);
-  return input.fail(0, name == nullptr
-                           ? fmt::format("{:#04x} is no type", type)
-                           : fmt::format("a {} is of a type that does not exist here", name));
+  ValueInput bytes{.code = type, .bytes = input, .exact = false, .unix_epoch = unix_epoch};
+  if (!decode_value(bytes, value)) return false;
+  unsupported = std::move(bytes.unsupported);
+  return true;
 }
 
 }  // namespace
 
 std::string footer_problem(std::string_view payload) {
   if (payload.size() < kFooterBytes) return "it is shorter than its version and checksum";
-  const uint64_t version = little_endian(payload.substr(payload.size() - kFooterBytes, 2));
-  if (version > rdb::kVersionReadMax) return fmt::format("version {} is not known", version);
   const size_t summed = payload.size() - kChecksumBytes;
   if (crc64(0, payload.substr(0, summed)) != little_endian(payload.substr(summed))) {
     return "its checksum is wrong";
@@ -96,14 +101,18 @@ std::expected<data::Version, PayloadError> restore_value(std::string_view payloa
   }
   ViewSource source(payload.substr(0, payload.size() - kFooterBytes));
   RdbInput input(source);
+  const auto version = static_cast<unsigned>(
+      little_endian(payload.substr(payload.size() - kFooterBytes, kVersionBytes)));
   data::Version value;
-  uint8_t type = 0;
-  if (input.byte(type, "the type") && read_value(type, input, unix_epoch, value) &&
+  std::string unsupported;
+  if (read_value(input, version, unix_epoch, value, unsupported) && unsupported.empty() &&
       !input.at_end()) {
     input.fail(input.offset(), "bytes follow behind the value");
   }
-  if (!input.failed()) return value;
-  return std::unexpected(PayloadError{PayloadError::Kind::kFormat, input.error()});
+  if (input.failed())
+    return std::unexpected(PayloadError{PayloadError::Kind::kFormat, input.error()});
+  if (unsupported.empty()) return value;
+  return std::unexpected(PayloadError{PayloadError::Kind::kUnsupported, std::move(unsupported)});
 }
 
 namespace {
@@ -139,6 +148,22 @@ void walk_strings(uint8_t type, PayloadWalk& value) {
         value.length();
         value.string();
       });
+    case kTypeHashOfValkey:
+      return each_element([&] {
+        value.string();
+        value.string();
+        value.take(sizeof(int64_t));
+      });
+    case 24:  // hash with TTLs of fields, after the earliest one
+      value.take(sizeof(int64_t));
+      return each_element([&] {
+        value.length();
+        value.string();
+        value.string();
+      });
+    case 25:  // the same in a listpack
+      value.take(sizeof(int64_t));
+      [[fallthrough]];
     default:  // one string, perhaps with a whole container packed in it
       value.string();
   }

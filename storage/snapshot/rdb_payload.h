@@ -33,8 +33,9 @@ inline constexpr size_t kFooterBytes = 10;
 
 struct PayloadError {
   enum class Kind : uint8_t {
-    kFooter,  // too short, unknown version or damaged: Redis has one error for all
+    kFooter,  // too short or damaged: Redis has one error for all
     kFormat,
+    kUnsupported,  // RaftKV can't hold the value. `text` completes "keys ...": "of the type array"
   };
   Kind kind;
   std::string text;  // what is wrong, for people

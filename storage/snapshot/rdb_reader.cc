@@ -2,68 +2,15 @@
 
 #include <fmt/format.h>
 
-#include <cctype>
+#include <utility>
 
+#include "base/parse_number.h"
 #include "storage/snapshot/rdb_format.h"
 #include "storage/snapshot/shift_expiry.h"
 #include "storage/snapshot/type/codec.h"
+#include "storage/snapshot/type/unsupported.h"
 
 namespace raftkv::storage {
-namespace rdb {
-
-const char* type_name(uint8_t type) {
-  switch (type) {
-    case kTypeString:
-      return "string";
-    case 1:   // linked list
-    case 10:  // ziplist
-    case 14:  // quicklist of ziplists
-    case 18:  // quicklist of listpacks
-      return "list";
-    case 2:   // hash table
-    case 11:  // intset
-    case 20:  // listpack
-      return "set";
-    case 3:   // scores as text
-    case 5:   // scores as binary doubles
-    case 12:  // ziplist
-    case 17:  // listpack
-      return "zset";
-    case 4:   // hash table
-    case 9:   // zipmap
-    case 13:  // ziplist
-    case 16:  // listpack
-      return "hash";
-    case 6:
-    case 7:
-      return "module value";
-    case 15:
-    case 19:
-    case 21:
-      return "stream";
-    default:
-      return nullptr;
-  }
-}
-
-}  // namespace rdb
-
-namespace {
-
-constexpr std::string_view kMagic = "REDIS";
-constexpr size_t kVersionDigits = 4;
-constexpr uint8_t kTypeModule2 = 7;
-
-// A module's name is packed into the 54 highest bits of its id, six for each character.
-std::string module_name(uint64_t id) {
-  constexpr std::string_view kCharacters =
-      "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-  std::string name;
-  for (int shift = 58; shift >= 10; shift -= 6) name += kCharacters[id >> shift & 63];
-  return name;
-}
-
-}  // namespace
 
 std::string printable_key(std::string_view key) {
   constexpr size_t kShownMax = 64;
@@ -92,23 +39,18 @@ std::expected<RdbReader::Item, std::string> RdbReader::next() {
 }
 
 bool RdbReader::header() {
+  constexpr size_t kHeaderBytes = 9;
   std::string_view bytes;
-  if (!input_.take(bytes, kMagic.size() + kVersionDigits, "the header")) return false;
-  if (!bytes.starts_with(kMagic)) {
-    return input_.fail(0, "this is no RDB file: it does not begin with \"REDIS\"");
+  if (!input_.take(bytes, kHeaderBytes, "the header")) return false;
+  const bool of_valkey = bytes.starts_with("VALKEY");
+  const std::string_view magic = of_valkey ? "VALKEY" : "REDIS";
+  if (!bytes.starts_with(magic)) {
+    return input_.fail(0, R"(this is no RDB file: it begins with neither "REDIS" nor "VALKEY")");
   }
+  const std::string_view digits = bytes.substr(magic.size());
   unsigned version = 0;
-  for (const char c : bytes.substr(kMagic.size())) {
-    if (std::isdigit(static_cast<unsigned char>(c)) == 0) {
-      return input_.fail(kMagic.size(), "the version has four digits, not " +
-                                            printable_key(bytes.substr(kMagic.size())));
-    }
-    version = 10 * version + static_cast<unsigned>(c - '0');
-  }
-  if (version == 0 || version > rdb::kVersionReadMax) {
-    return input_.fail(kMagic.size(), fmt::format("version {} of the RDB format is not known, only "
-                                                  "1 to {}",
-                                                  version, rdb::kVersionReadMax));
+  if (!parse_number(digits, version) || version < (of_valkey ? rdb::kVersionOfValkey : 1)) {
+    return input_.fail(magic.size(), printable_key(digits) + " is no version of the RDB format");
   }
   version_ = version;
   return true;
@@ -155,20 +97,22 @@ bool RdbReader::record(uint8_t opcode, std::optional<Item>& found) {
       return input_.string(value_, value_memory_, "a library of functions");
     case rdb::kFunctionPreGa:
       return old_library();
+    case rdb::kSlotInfo:  // a slot's number, its keys, and those with a TTL
+      return input_.length(ignored, "a slot") && input_.length(ignored, "a slot") &&
+             input_.length(ignored, "a slot");
+    case rdb::kKeyMetadata:
+      if (version_ < rdb::kVersionOfValkey) return key_with_metadata(found);
+      return input_.fail(input_.offset() - 1,
+                         "the file was saved while slots were moved to this node, and has only a "
+                         "part of their keys: save it again when the migration has ended");
     case rdb::kModuleAux:
+      found = Item::kModuleData;
       return module_data();
     case rdb::kEof:
       found = Item::kEnd;
       return end();
     default:
-      found = Item::kKey;
-      if (options_.pass_over && opcode == kTypeModule2) return module_value(found);
-      if (!key_of_type(opcode)) return false;
-      if (opcode != rdb::kTypeString && type() == data::Type::kString) {  // an empty container
-        found.reset();
-        expiry_ms_ = kNoExpiry;
-      }
-      return true;
+      return key_of_type(opcode, "", found);
   }
 }
 
@@ -197,31 +141,49 @@ bool RdbReader::resize(std::optional<Item>& found) {
          input_.length(keys_with_expiry_announced_, "the number of keys with a deadline");
 }
 
-bool RdbReader::key_of_type(uint8_t type) {
+bool RdbReader::key_with_metadata(std::optional<Item>& found) {
+  uint8_t type = 0;
+  return skip_key_metadata(input_) && input_.byte(type, "a type") &&
+         key_of_type(type, kWithKeyMetadata, found);
+}
+
+// `unsupported`: as in ValueInput, for what was read before the type.
+bool RdbReader::key_of_type(uint8_t type, std::string unsupported, std::optional<Item>& found) {
+  constexpr uint8_t kTypeMax = 0x7f;  // types count up from 0, other records down from 0xff
   const uint64_t at = input_.offset() - 1;
-  const char* type_name = rdb::type_name(type);
-  if (type_name == nullptr) {
-    return input_.fail(at, fmt::format("{:#04x} is neither a type nor a record that any Redis with "
-                                       "this version of the format writes",
-                                       type));
-  }
+  const auto unknown = [&](const std::string& what) {
+    return input_.fail(
+        at, fmt::format("{} {:#04x} of RDB version {} is not known here", what, type, version_));
+  };
+  if (type > kTypeMax) return unknown("the record");
   std::string_view key;
   if (!input_.string(key, key_, "a key")) return false;
   if (key.data() != key_.data()) key_.assign(key);
+  if (!is_known_type(type, version_)) return unknown("key " + printable_key(key_) + ": the type");
   container_ = {};
   value_ = {};
-  if (type == rdb::kTypeString) return input_.string(value_, value_memory_, "a value");
-  const TypeCodec* codec = codec_for(type);
-  if (codec == nullptr) {
-    return input_.fail(at, fmt::format("key {} is a {}, a type that does not exist here",
-                                       printable_key(key_), type_name));
-  }
   ValueInput value{.code = type,
                    .bytes = input_,
                    .exact = options_.own,
                    .may_be_empty = !options_.own,
-                   .unix_epoch = unix_epoch_};
-  return codec->decode(value, container_) || input_.fail_in("key " + printable_key(key_));
+                   .unix_epoch = unix_epoch_,
+                   .unsupported = std::move(unsupported)};
+  const bool is_string = type == rdb::kTypeString;
+  if (is_string && !input_.string(value_, value_memory_, "a value")) return false;
+  if (!is_string && !decode_value(value, container_))
+    return input_.fail_in("key " + printable_key(key_));
+  if (!value.unsupported.empty()) {
+    found = Item::kUnsupportedKey;
+    value_ = value_memory_ = std::move(value.unsupported);
+    return options_.pass_over || input_.fail(at, fmt::format("key {}: RaftKV can't hold keys {}",
+                                                             printable_key(key_), value_));
+  }
+  if (is_string || container_.type() != data::Type::kString) {
+    found = Item::kKey;
+  } else {  // an empty container
+    expiry_ms_ = kNoExpiry;
+  }
+  return true;
 }
 
 // The format of the release candidates of Redis 7.0: the name of the library is before its code.
@@ -236,60 +198,11 @@ bool RdbReader::old_library() {
 
 bool RdbReader::module_data() {
   const uint64_t at = input_.offset() - 1;
-  uint64_t id = 0;
-  if (!input_.length(id, "the id of a module")) return false;
-  if (options_.pass_over) {
-    ++passed_over_[fmt::format("data of the module {}", module_name(id))];
-    return skip_module_fields();
-  }
-  return input_.fail(at, fmt::format("the file holds data of the module '{}', which does not exist "
-                                     "here",
-                                     module_name(id)));
-}
-
-// A key whose value only a module can read.
-bool RdbReader::module_value(std::optional<Item>& found) {
-  std::string_view key;
-  uint64_t id = 0;
-  if (!input_.string(key, key_, "a key")) return false;
-  if (!input_.length(id, "the id of a module")) return false;
-  ++passed_over_[fmt::format("keys of the module {}", module_name(id))];
-  found.reset();
-  expiry_ms_ = kNoExpiry;
-  return skip_module_fields();
-}
-
-// The fields of a module say how long they are, so that other readers can skip them.
-bool RdbReader::skip_module_fields() {
-  constexpr const char* kWhat = "the data of a module";
-  while (true) {
-    const uint64_t at = input_.offset();
-    uint64_t kind = 0;
-    uint64_t ignored = 0;
-    std::string_view text;
-    if (!input_.length(kind, kWhat)) return false;
-    bool read = false;
-    switch (kind) {
-      case 0:
-        return true;
-      case 1:  // signed
-      case 2:  // unsigned
-        read = input_.length(ignored, kWhat);
-        break;
-      case 3:  // float
-        read = input_.integer(ignored, 4, kWhat);
-        break;
-      case 4:  // double
-        read = input_.integer(ignored, 8, kWhat);
-        break;
-      case 5:
-        read = input_.string(text, value_memory_, kWhat);
-        break;
-      default:
-        return input_.fail(at, fmt::format("the data of a module has no field of kind {}", kind));
-    }
-    if (!read) return false;
-  }
+  if (!skip_module_data(input_, key_)) return false;
+  return options_.pass_over ||
+         input_.fail(
+             at, fmt::format("the file holds data of the module '{}', which does not exist here",
+                             key_));
 }
 
 bool RdbReader::end() {

@@ -1,14 +1,13 @@
 // Reads an RDB file from a stream, in bounded memory. The file was written by RaftKV or by a stock
-// Redis 1 to 7.2.
+// Redis (1 to 8.8) or Valkey (up to 9.1). A later file is read if it holds nothing new.
 //
-// Data that RaftKV can't hold (a key of an unknown type, the data of a module) are an error that
-// names them, and are never skipped silently. Only the access times and counts of keys (LRU, LFU)
-// are skipped, and containers without elements in the files of others.
+// Data that RaftKV can't hold (a key of a module, a hash with TTLs of fields) is never skipped
+// silently, and no key is returned in part. The reader skips only the access times and counts of
+// keys (LRU, LFU), the sizes of slots, and containers without elements in the files of others.
 #pragma once
 
 #include <cstdint>
 #include <expected>
-#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -23,7 +22,7 @@ struct RdbReaderOptions {
   // The file was written by RaftKV: it must have a checksum, which Redis may leave out, and it says
   // exactly which containers are large.
   bool own = false;
-  // Data of modules are no error: the reader skips them and counts them in passed_over().
+  // Data that RaftKV can't hold is no error, but an item of its own.
   bool pass_over = false;
 };
 
@@ -34,7 +33,11 @@ class RdbReader {
     kResize,   // keys_announced(), keys_with_expiry_announced() of database()
     kKey,      // database(), key(), expiry_ms(), type(), and value() of a string, else container()
     kLibrary,  // value(): the code of a library of functions
-    kEnd,      // the file is whole and its checksum is right; nothing follows it
+    // These two only with RdbReaderOptions::pass_over:
+    kUnsupportedKey,  // database(), key(), and value(), which completes "keys ...": "of the type
+                      // array"
+    kModuleData,      // name() of a module that has data apart from keys
+    kEnd,             // the file is whole and its checksum is right; nothing follows it
   };
   static constexpr int64_t kNoExpiry = -1;
 
@@ -59,8 +62,6 @@ class RdbReader {
   uint64_t keys_with_expiry_announced() const { return keys_with_expiry_announced_; }
 
   unsigned version() const { return version_; }
-  // How many items were skipped so far, by kind. Only with RdbReaderOptions::pass_over.
-  const std::map<std::string, uint64_t>& passed_over() const { return passed_over_; }
   bool checksum_missing() const { return checksum_missing_; }  // at the end
   uint64_t offset() const { return input_.offset(); }
 
@@ -73,11 +74,10 @@ class RdbReader {
   bool aux();
   bool select_database();
   bool resize(std::optional<Item>& found);
-  bool key_of_type(uint8_t type);
+  bool key_with_metadata(std::optional<Item>& found);
+  bool key_of_type(uint8_t type, std::string unsupported, std::optional<Item>& found);
   bool old_library();
   bool module_data();
-  bool module_value(std::optional<Item>& found);
-  bool skip_module_fields();
   bool end();
 
   RdbInput input_;
@@ -95,7 +95,6 @@ class RdbReader {
   data::TimeMs unix_epoch_ = 0;
   uint64_t keys_announced_ = 0;
   uint64_t keys_with_expiry_announced_ = 0;
-  std::map<std::string, uint64_t> passed_over_;
 };
 
 // Stores the key that was read in its database. False if the database has that key already.

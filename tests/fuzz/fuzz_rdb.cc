@@ -73,6 +73,10 @@ Outcome read_all(std::string_view file, size_t piece, bool tells_size) {
       case RdbReader::Item::kLibrary:
         outcome.items.push_back("library " + std::string(reader.value()));
         break;
+      case RdbReader::Item::kUnsupportedKey:
+      case RdbReader::Item::kModuleData:
+        require(false, "what can't be held is an error, unless the caller asks for it");
+        break;
       case RdbReader::Item::kKey:
         // LZF unpacks one byte to 88 at most.
         require(reader.value().size() <= 88 * file.size(), "a value comes from the file");

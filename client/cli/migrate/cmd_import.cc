@@ -48,8 +48,9 @@ class ImportCommand : public CliCommand {
  public:
   void declare(Flags& flags) override {
     flags.optional_argument("file", &file_,
-                            "the RDB file: a dump of any Redis up to 7.2, or a snapshot");
-    flags.text("from", &from_, "host:port of a running Redis (2.8 to 7.2), instead of a file");
+                            "the RDB file: a dump of Redis or Valkey, or a snapshot");
+    flags.text("from", &from_,
+               "host:port of a running Redis (2.8 or later) or Valkey, instead of a file");
     flags.text("from_user", &source_.user, "the ACL user for that Redis");
     flags.text("from_password_file", &from_password_file_,
                "a file whose first line is the password of that Redis. Without it the environment\n"
@@ -57,8 +58,9 @@ class ImportCommand : public CliCommand {
     flags.toggle("one_shard", &source_.one_shard,
                  "that Redis is one master of a Redis Cluster: import the keys that it has");
     flags.toggle("replace", &plan_.replace, "overwrite keys that the cluster has already");
-    flags.toggle("skip-unsupported", &plan_.skip_unsupported,
-                 "leave out the data of modules, and functions that can't be read or loaded");
+    flags.toggle(
+        "skip-unsupported", &plan_.skip_unsupported,
+        "leave out keys that RaftKV can't hold, and functions that can't be read or loaded");
     flags.number("pipeline", &plan_.pipeline, 1, 100'000, "keys sent without waiting in between");
     flags.number("patience_s", &patience_s_, 1, 3600,
                  "stop when nothing has succeeded for so many seconds");
@@ -127,9 +129,8 @@ class ImportCommand : public CliCommand {
       console.err(
           fmt::format("raftkv-cli import: left out: functions: {}\n", outcome.libraries_unread));
     }
-    if (outcome.unsupported != 0) {
-      console.err(
-          fmt::format("raftkv-cli import: left out: {} keys of modules\n", outcome.unsupported));
+    if (const std::string keys = outcome.unsupported.text(); !keys.empty()) {
+      console.err(fmt::format("raftkv-cli import: left out: {}\n", keys));
     }
     return conclude(console, json, outcome, "importing again is safe");
   }

@@ -15,18 +15,16 @@ namespace {
 using storage::RdbReader;
 using Item = RdbReader::Item;
 
-// Calls visit(reader, item) for each key, for each library, and at the end of the file. Stops early
-// if it returns false.
+// Calls visit(reader, item) for each item of the file, also for its end. Stops early if it returns
+// false.
 template <typename Visit>
 std::expected<void, std::string> read_keys(const std::string& file, Visit visit) {
   auto source = storage::RdbFile::open(file);
   if (!source) return std::unexpected(fmt::format("cannot read {}: {}", file, source.error()));
-  // Data that RaftKV can't hold is skipped. check_import() has reported it.
   RdbReader reader(*source, {.pass_over = true});
   while (true) {
     const auto item = reader.next();
     if (!item) return std::unexpected(fmt::format("{}: {}", file, item.error()));
-    if (*item != Item::kKey && *item != Item::kLibrary && *item != Item::kEnd) continue;
     if (!visit(reader, *item) || *item == Item::kEnd) return {};
   }
 }
@@ -48,22 +46,20 @@ ImportedKey key_at(const RdbReader& reader) {
 
 std::expected<ImportCheck, std::string> check_import(const std::string& file) {
   ImportCheck check;
-  const auto read = read_keys(file, [&check](const RdbReader& reader, Item item) {
-    if (item == Item::kKey) {
-      ++check.keys;
-      return true;
-    }
-    if (item == Item::kLibrary) return true;
-    for (const auto& [kind, count] : reader.passed_over()) {
-      check.unsupported +=
-          fmt::format("{}{} {}", check.unsupported.empty() ? "" : ", ", count, kind);
-    }
+  LeftOut left_out;
+  const auto read = read_keys(file, [&](const RdbReader& reader, Item item) {
+    if (item == Item::kKey) ++check.keys;
+    if (item == Item::kModuleData) left_out.add_module(reader.name());
+    if (item == Item::kUnsupportedKey)
+      left_out.add_key(reader.value(), reader.key(), reader.database());
     return true;
   });
   if (!read) return std::unexpected(read.error());
+  check.unsupported = left_out.text();
   return check;
 }
 
+// Data that RaftKV can't hold is skipped. check_import() has reported it.
 ImportOutcome import_file(const std::string& file, const ImportPlan& plan,
                           const ImportProgress& progress) {
   ImportWriter writer(plan, progress);

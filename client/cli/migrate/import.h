@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "client/cli/migrate/left_out.h"
 #include "client/cli/migrate/redis_source.h"
 #include "client/cluster_client.h"
 
@@ -28,7 +29,7 @@ struct ImportOutcome {
   uint64_t imported = 0;                   // written, or found there equal (value and deadline)
   uint64_t expired = 0;                    // not sent, because their deadline had passed
   uint64_t existing = 0;                   // not changed, because they have another value there
-  uint64_t unsupported = 0;                // keys of modules that import_live() has left out
+  LeftOut unsupported;                     // keys that import_live() has left out
   std::string libraries_unread;            // why the source's functions were left out, if they were
   uint64_t libraries = 0;                  // function libraries that are there now
   uint64_t bytes = 0;                      // of keys and values sent
@@ -44,7 +45,7 @@ struct ImportOutcome {
 
 struct ImportCheck {
   uint64_t keys = 0;
-  std::string unsupported;  // data that RaftKV can't hold, counted by kind; empty: none
+  std::string unsupported;  // data that RaftKV can't hold, as LeftOut::text(); empty: none
 };
 
 // Reads the whole file and sends nothing. The error names what is wrong with the file.

@@ -11,12 +11,6 @@
 namespace raftkv::client {
 namespace {
 
-bool is_of_a_module(std::string_view payload) {
-  constexpr char kOldModuleType = 6;
-  constexpr char kModuleType = 7;
-  return payload.starts_with(kOldModuleType) || payload.starts_with(kModuleType);
-}
-
 // Each function that returns a bool returns false if the import must end.
 class LiveImport {
  public:
@@ -78,8 +72,6 @@ class LiveImport {
       const RedisSource::Dump& dump = (*dumps)[i];
       if (dump.payload.empty()) {
         writer_.count_expired();
-      } else if (plan_.skip_unsupported && is_of_a_module(dump.payload)) {
-        writer_.count_unsupported();
       } else if (!copy_key(database, keys[i].name, dump)) {
         return false;
       }
@@ -90,18 +82,24 @@ class LiveImport {
   // The payload is decoded here, because the writer compares values in the cluster's encoding.
   bool copy_key(uint32_t database, const std::string& name, const RedisSource::Dump& dump) {
     const auto value = storage::restore_value(dump.payload);
-    if (!value) {
-      return fail(fmt::format(
-          "the key {} in database {} can't be imported: {}", storage::printable_key(name), database,
-          is_of_a_module(dump.payload)
-              ? "it has data of a module. --skip-unsupported leaves it out"
-              : value.error().text + " (RaftKV reads the formats of Redis up to 7.2)"));
-    }
+    if (!value) return leave_out(database, name, value.error());
     return writer_.take({.database = database,
                          .name = name,
                          .expiry_ms = dump.expiry_ms,
                          .string = value->string(),
                          .container = value->type() == data::Type::kString ? nullptr : &*value});
+  }
+
+  bool leave_out(uint32_t database, const std::string& name, const storage::PayloadError& error) {
+    const bool unsupported = error.kind == storage::PayloadError::Kind::kUnsupported;
+    if (unsupported && plan_.skip_unsupported) {
+      writer_.unsupported().add_key(error.text, name, database);
+      return true;
+    }
+    return fail(fmt::format(
+        "the key {} in database {} can't be imported: {}", storage::printable_key(name), database,
+        unsupported ? "RaftKV can't hold keys " + error.text + ". --skip-unsupported leaves it out"
+                    : error.text));
   }
 
   bool fail(std::string error) { return writer_.fail(std::move(error), false); }

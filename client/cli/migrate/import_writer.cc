@@ -168,8 +168,7 @@ void ImportWriter::note_existing(const Database& in, std::string_view key) {
   constexpr size_t kNamedMax = 5;
   ++outcome_.existing;
   if (outcome_.some_existing.size() < kNamedMax) {
-    const std::string place = in.number == 0 ? "" : fmt::format(" in database {}", in.number);
-    outcome_.some_existing.push_back(storage::printable_key(key) + place);
+    outcome_.some_existing.push_back(key_in_database(key, in.number));
   }
 }
 

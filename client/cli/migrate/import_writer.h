@@ -36,7 +36,7 @@ class ImportWriter {
   bool take(const ImportedKey& key);
   bool take_library(const std::string& code);
   void count_expired();
-  void count_unsupported() { ++outcome_.unsupported; }
+  LeftOut& unsupported() { return outcome_.unsupported; }
   void leave_out_libraries(std::string why) { outcome_.libraries_unread = std::move(why); }
   // `doubt`: the last keys that were sent may or may not be there.
   bool fail(std::string error, bool doubt);

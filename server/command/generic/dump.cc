@@ -71,6 +71,13 @@ void take_over_access(DataContext& context, std::string_view key, const RestoreO
                                   : meter->of_idle(*told, now));
 }
 
+std::string error_of(const PayloadError& error) {
+  if (error.kind == PayloadError::Kind::kFooter)
+    return "ERR DUMP payload version or checksum are wrong";
+  if (error.kind == PayloadError::Kind::kFormat) return "ERR Bad data format";
+  return "ERR RaftKV can't hold keys " + error.text;
+}
+
 constexpr char kInvalidTtl[] = "ERR Invalid TTL value, must be >= 0";
 
 }  // namespace
@@ -97,11 +104,7 @@ void restore(DataContext& context) {
   if (!ttl) return;
   if (*ttl < 0) return context.reply.error(kInvalidTtl);
   auto value = storage::restore_value(context.args[3], context.databases.unix_epoch());
-  if (!value) {
-    const bool footer = value.error().kind == PayloadError::Kind::kFooter;
-    return context.reply.error(footer ? "ERR DUMP payload version or checksum are wrong"
-                                      : "ERR Bad data format");
-  }
+  if (!value) return context.reply.error(error_of(value.error()));
   const TimeMs from = options->absolute ? 0 : context.clock.now;
   if (*ttl > std::numeric_limits<TimeMs>::max() - from) return context.reply.error(kInvalidTtl);
   // If the deadline has passed already, the old value is removed, and the new one is not stored.

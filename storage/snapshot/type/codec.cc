@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/check.h"
+#include "storage/snapshot/type/unsupported.h"
 
 namespace raftkv::storage {
 namespace {
@@ -24,6 +25,28 @@ const TypeCodec* codec_for(uint8_t code) {
     if (std::ranges::find(codec->codes, code) != codec->codes.end()) return codec;
   }
   return nullptr;
+}
+
+bool is_known_type(uint8_t code, unsigned version) {
+  constexpr uint8_t kSharedMax = 21;  // Redis and Valkey agree on the types up to this one
+  const bool of_valkey = version >= rdb::kVersionOfValkey;
+  if (code > kSharedMax && of_valkey != (code == kTypeHashOfValkey)) return false;
+  return code == rdb::kTypeString || code == kTypeModule || code == kTypeArray ||
+         codec_for(code) != nullptr;
+}
+
+bool decode_value(ValueInput& input, data::Version& value) {
+  if (input.code == kTypeModule) {
+    std::string name;
+    if (!skip_module_data(input.bytes, name)) return false;
+    input.unsupported = "of the module " + name;
+    return true;
+  }
+  if (input.code == kTypeArray) {
+    input.unsupported = "of the type array";
+    return skip_array(input.bytes);
+  }
+  return codec_for(input.code)->decode(input, value);
 }
 
 }  // namespace raftkv::storage

@@ -7,6 +7,7 @@
 
 #include <cstdint>
 #include <span>
+#include <string>
 
 #include "storage/data/version.h"
 #include "storage/snapshot/rdb_encoder.h"
@@ -24,6 +25,9 @@ struct ValueInput {
   // Some releases of Redis wrote containers without elements, and Redis skips them in a file.
   bool may_be_empty = false;
   data::TimeMs unix_epoch = 0;  // of the dataset that gets the value
+  // Set by the decoder if the value is sound, but RaftKV can't hold all of it. The decoder still
+  // reads to the value's end. The text completes "keys ...": "with TTLs of hash fields".
+  std::string unsupported = {};
 
   // The inverse of RdbEncoder::time().
   data::TimeMs time(uint64_t unix_ms) const {
@@ -51,6 +55,15 @@ struct TypeCodec {
 const TypeCodec& codec_of(data::Type type);
 // The codec that can decode `code`, null if there is none.
 const TypeCodec* codec_for(uint8_t code);
+
+// Whether `code` is a type that decode_value() knows, in a file or payload of this version.
+bool is_known_type(uint8_t code, unsigned version);
+// Reads a value of a known type other than a string, as TypeCodec::decode() does. `value` must not
+// be used if that sets `input.unsupported`.
+[[nodiscard]] bool decode_value(ValueInput& input, data::Version& value);
+
+// A hash with TTLs of fields, as Valkey writes it.
+inline constexpr uint8_t kTypeHashOfValkey = 22;
 
 extern const TypeCodec kHashCodec;
 extern const TypeCodec kListCodec;

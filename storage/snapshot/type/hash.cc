@@ -1,7 +1,11 @@
 // Hashes: a small one is a listpack of fields and values. A large one has each field and its value.
+// Redis 7.4 and Valkey 9 have further forms, in which each field has a TTL or a mark for none.
 
 #include "storage/data/type/hash.h"
 
+#include <optional>
+
+#include "base/parse_number.h"
 #include "storage/snapshot/type/codec.h"
 #include "storage/snapshot/type/listpack.h"
 #include "storage/snapshot/type/old_packed.h"
@@ -15,7 +19,12 @@ constexpr uint8_t kFields = 4;
 constexpr uint8_t kZipmap = 9;
 constexpr uint8_t kHashZiplist = 13;
 constexpr uint8_t kHashListpack = 16;
-constexpr uint8_t kHashCodes[] = {kFields, kZipmap, kHashZiplist, kHashListpack};
+// These two begin with the earliest expiry time. Redis may keep them after the last TTL is gone.
+constexpr uint8_t kFieldsWithTtls = 24;
+constexpr uint8_t kListpackWithTtls = 25;
+constexpr uint8_t kHashCodes[] = {kFields,          kZipmap,           kHashZiplist,
+                                  kHashListpack,    kTypeHashOfValkey, kFieldsWithTtls,
+                                  kListpackWithTtls};
 
 uint8_t hash_code(const data::Version& value) {
   return data::view_of<Hash>(value).is_small() ? kHashListpack : kFields;
@@ -39,45 +48,90 @@ void encode_hash(const data::Version& value, RdbEncoder& out) {
   }
 }
 
-bool decode_fields(ValueInput& input, Hash::Editor& hash) {
-  uint64_t fields = 0;
-  std::string field_memory;
-  std::string value_memory;
-  std::string_view field;
+struct DecodedField {
+  std::string name;
   std::string_view value;
-  if (!input.bytes.length(fields, "the number of fields")) return false;
+  std::optional<uint64_t> expiry_unix_ms;
+};
+
+// All forms add their fields here. False if the hash has this field already.
+bool add_field(ValueInput& input, const DecodedField& field, Hash::Editor& hash) {
+  if (field.expiry_unix_ms) input.unsupported = "with TTLs of hash fields";
+  return hash.set(field.name, field.value);
+}
+
+// The value is valid until the next use of the input or of `memory`.
+bool read_field(ValueInput& input, uint64_t earliest_ms, DecodedField& field, std::string& memory) {
+  constexpr const char* kTtl = "the TTL of a field";
+  RdbInput& in = input.bytes;
+  uint64_t time = 0;
+  field.expiry_unix_ms.reset();
+  if (input.code == kFieldsWithTtls) {
+    if (!in.length(time, kTtl)) return false;
+    if (time != 0) field.expiry_unix_ms = earliest_ms + time - 1;
+  }
+  std::string_view name;
+  if (!in.string(name, field.name, "a field")) return false;
+  if (name.data() != field.name.data()) field.name.assign(name);
+  if (!in.string(field.value, memory, "the value of a field")) return false;
+  if (input.code != kTypeHashOfValkey) return true;
+  if (field.value.data() != memory.data()) field.value = memory.assign(field.value);
+  if (!in.integer(time, 8, kTtl)) return false;
+  if (static_cast<int64_t>(time) != -1) field.expiry_unix_ms = time;
+  return true;
+}
+
+bool decode_fields(ValueInput& input, uint64_t earliest_ms, Hash::Editor& hash) {
+  uint64_t left = 0;
+  DecodedField field;
+  std::string memory;
+  if (!input.bytes.length(left, "the number of fields")) return false;
   if (input.exact) hash.make_large();
-  for (; fields != 0; --fields) {
-    if (!input.bytes.string(field, field_memory, "a field")) return false;
-    if (field.data() != field_memory.data()) field = field_memory.assign(field);
-    if (!input.bytes.string(value, value_memory, "the value of a field")) return false;
-    if (!hash.set(field, value)) return input.refuse("a field comes twice");
+  for (; left != 0; --left) {
+    if (!read_field(input, earliest_ms, field, memory)) return false;
+    if (!add_field(input, field, hash)) return input.refuse("a field comes twice");
   }
   return true;
 }
 
+// The elements are the name, the value and perhaps the expiry time (0: none) of each field.
 bool decode_packed(ValueInput& input, Hash::Editor& hash) {
   std::string memory;
   std::string_view packed;
   if (!input.bytes.string(packed, memory, "a packed hash")) return false;
-  std::string field;
-  bool has_field = false;
+  const size_t elements_of_field = input.code == kListpackWithTtls ? 3 : 2;
+  size_t elements = 0;
+  DecodedField field;
+  std::string value;
   const auto visit = [&](std::string_view text) {
-    has_field = !has_field;
-    if (has_field) field.assign(text);
-    return has_field || hash.set(field, text);
+    const size_t place = elements++ % elements_of_field;
+    if (place == 0) field.name.assign(text);
+    if (place == 1) field.value = value.assign(text);
+    if (place == 2) {
+      uint64_t time = 0;
+      if (!parse_number(text, time)) return false;
+      field.expiry_unix_ms = time == 0 ? std::nullopt : std::optional(time);
+    }
+    return place + 1 != elements_of_field || add_field(input, field, hash);
   };
   const bool whole = input.code == kZipmap        ? read_zipmap(packed, visit)
                      : input.code == kHashZiplist ? read_ziplist(packed, visit)
                                                   : read_listpack(packed, visit);
-  return (whole && !has_field) || input.refuse("a packed hash is damaged");
+  return (whole && elements % elements_of_field == 0) || input.refuse("a packed hash is damaged");
 }
 
 bool decode_hash(ValueInput& input, data::Version& value) {
+  const uint8_t code = input.code;
+  uint64_t earliest_ms = 0;
+  if ((code == kFieldsWithTtls || code == kListpackWithTtls) &&
+      !input.bytes.integer(earliest_ms, 8, "the TTL of a field")) {
+    return false;
+  }
   data::Trees trees;
   data::Trash trash;
   Hash::Editor hash(trees, trash);
-  if (!(input.code == kFields ? decode_fields(input, hash) : decode_packed(input, hash)))
+  const bool packed = code != kFields && code != kFieldsWithTtls && code != kTypeHashOfValkey;
+  if (!(packed ? decode_packed(input, hash) : decode_fields(input, earliest_ms, hash)))
     return false;
   if (hash.size() == 0) return input.accept_empty("a hash has no fields");
   value = data::Version(data::Type::kHash, std::move(trees));

@@ -67,8 +67,8 @@ void append_string(std::string& out, std::string_view text) {
   out.append(text);
 }
 
-// How many bytes store the length of an element with `size` bytes. Redis's limits are one too low
-// for two and more bytes. That is harmless: readers start at the front, or count the same way.
+// How many bytes store the length of an element with `size` bytes. The limits of Redis 7 are one
+// too low for two and more bytes, so the length at such a limit begins with a needless zero.
 size_t backward_length_bytes(size_t size) {
   if (size <= 127) return 1;
   if (size < 16383) return 2;
@@ -108,6 +108,14 @@ std::optional<Element> integer_element(std::string_view bytes, size_t size) {
 std::optional<Element> string_element(std::string_view bytes, size_t header, size_t length) {
   if (bytes.size() < header || bytes.size() - header < length) return std::nullopt;
   return Element{header + length, std::nullopt, bytes.substr(header, length)};
+}
+
+// The size of the first element with its length, which has no needless zero in Redis 8 and
+// Valkey 9.
+size_t size_with_length(std::string_view bytes, size_t size) {
+  const size_t length_bytes = backward_length_bytes(size);
+  const bool at_limit = size >> 7 * (length_bytes - 1) == 0;
+  return size + length_bytes - (at_limit && size < bytes.size() && bytes[size] != 0 ? 1 : 0);
 }
 
 std::optional<Element> first_element(std::string_view bytes) {
@@ -187,7 +195,7 @@ ListpackReader::ListpackReader(std::string_view bytes) {
 bool ListpackReader::next(std::string_view& element) {
   if (rest_.empty()) return false;
   const std::optional<Element> found = first_element(rest_);
-  const size_t all = found ? found->size + backward_length_bytes(found->size) : 0;
+  const size_t all = found ? size_with_length(rest_, found->size) : 0;
   if (!found || all > rest_.size()) {
     damaged_ = true;
     rest_ = {};

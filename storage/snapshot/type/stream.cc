@@ -1,5 +1,5 @@
 // Streams: nodes of entries (stream_node.h), the facts about the stream, and the groups. Redis 5,
-// 7.0 and 7.2 each have a format of their own, with some more numbers than the one before.
+// 7.0, 7.2, 8.6 and 8.8 each have a format of their own, which adds to the one before.
 
 #include "storage/data/type/stream.h"
 
@@ -21,7 +21,10 @@ using data::StreamId;
 constexpr uint8_t kFirst = 15;
 constexpr uint8_t kWithCounts = 19;
 constexpr uint8_t kWithActiveTimes = 21;
-constexpr uint8_t kStreamCodes[] = {kFirst, kWithCounts, kWithActiveTimes};
+constexpr uint8_t kWithProducers = 26;  // the IDs by which XADD IDMP notices a repeated entry
+constexpr uint8_t kWithReleased = 27;   // pending entries that XNACK has taken from their consumer
+constexpr uint8_t kStreamCodes[] = {kFirst, kWithCounts, kWithActiveTimes, kWithProducers,
+                                    kWithReleased};
 
 uint8_t stream_code(const data::Version&) {
   return kWithCounts;
@@ -171,7 +174,7 @@ bool read_head(ValueInput& input, Stream::Editor& stream) {
 struct PendingEntry {
   StreamId id;
   StreamGroups::Delivery delivery;
-  bool taken = false;  // by a consumer
+  bool taken = false;  // by a consumer, or released
 };
 
 bool read_pending(ValueInput& input, std::vector<PendingEntry>& pending) {
@@ -194,9 +197,9 @@ bool read_pending(ValueInput& input, std::vector<PendingEntry>& pending) {
   return true;
 }
 
-// Reads the pending entries of one consumer, which are among those of its group.
-bool read_owned(ValueInput& input, uint64_t group, uint64_t consumer,
-                std::vector<PendingEntry>& pending, StreamGroups::Editor& groups) {
+// Reads a list of IDs, which are among the pending entries of the group, and calls visit(entry).
+template <typename Visit>
+bool take_pending(ValueInput& input, std::vector<PendingEntry>& pending, Visit visit) {
   uint64_t left = 0;
   if (!input.bytes.length(left, "the number of a consumer's entries")) return false;
   for (; left != 0; --left) {
@@ -207,8 +210,7 @@ bool read_owned(ValueInput& input, uint64_t group, uint64_t consumer,
       return input.refuse("a consumer has an entry that its group has not given to it");
     }
     at->taken = true;
-    at->delivery.consumer = consumer;
-    groups.deliver(group, id, at->delivery);
+    visit(*at);
   }
   return true;
 }
@@ -226,15 +228,21 @@ bool read_consumers(ValueInput& input, uint64_t group, StreamGroups::Editor& gro
     if (!in.string(text, memory, "a consumer")) return false;
     const std::string name(text);
     if (!in.integer(seen_ms, 8, "the time of a consumer")) return false;
-    if (input.code == kWithActiveTimes && !in.integer(active_ms, 8, "the time of a consumer")) {
+    if (input.code >= kWithActiveTimes && !in.integer(active_ms, 8, "the time of a consumer")) {
       return false;
     }
     if (groups.find_consumer(group, name) || !groups.can_be_told_apart(group, name)) {
       return input.refuse("a consumer comes twice");
     }
     const uint64_t consumer = groups.see_consumer(group, name, input.time(seen_ms));
-    if (!read_owned(input, group, consumer, pending, groups)) return false;
+    const auto deliver = [&](PendingEntry& entry) {
+      entry.delivery.consumer = consumer;
+      groups.deliver(group, entry.id, entry.delivery);
+    };
+    if (!take_pending(input, pending, deliver)) return false;
   }
+  const auto release = [&](PendingEntry&) { input.unsupported = "with entries released by XNACK"; };
+  if (input.code >= kWithReleased && !take_pending(input, pending, release)) return false;
   return std::ranges::all_of(pending, &PendingEntry::taken) ||
          input.refuse("a pending entry has no consumer");
 }
@@ -266,6 +274,28 @@ bool read_groups(ValueInput& input, Stream::Editor& stream) {
   return true;
 }
 
+// Each stream has the two settings and the two counters of XADD IDMP, also if it never used that.
+// Without a producer they have no effect.
+bool skip_producers(ValueInput& input) {
+  constexpr const char* kWhat = "the producers of a stream";
+  RdbInput& in = input.bytes;
+  uint64_t ignored = 0;
+  const auto skip_two_numbers = [&] {
+    return in.length(ignored, kWhat) && in.length(ignored, kWhat);
+  };
+  uint64_t producers = 0;
+  if (!skip_two_numbers() || !in.length(producers, kWhat)) return false;
+  for (; producers != 0; --producers) {
+    uint64_t ids = 0;
+    if (!in.skip_string(kWhat) || !in.length(ids, kWhat)) return false;
+    if (ids != 0) input.unsupported = "with IDs of XADD IDMP";
+    for (; ids != 0; --ids) {
+      if (!in.skip_string(kWhat) || !skip_two_numbers()) return false;
+    }
+  }
+  return skip_two_numbers();
+}
+
 bool decode_stream(ValueInput& input, data::Version& value) {
   data::Trees trees;
   data::Trash trash;
@@ -274,6 +304,7 @@ bool decode_stream(ValueInput& input, data::Version& value) {
       !read_groups(input, stream)) {
     return false;
   }
+  if (input.code >= kWithProducers && !skip_producers(input)) return false;
   value = data::Version(Stream::kType, std::move(trees));
   return true;
 }
@@ -320,9 +351,10 @@ size_t group_records(uint8_t code, PayloadWalk& in) {
     }
     for (uint64_t left = in.length(); left != 0 && !in.failed(); --left, ++records) {
       in.string();  // a consumer, then its times and the IDs of its entries
-      in.take(code == kWithActiveTimes ? 16 : 8);
+      in.take(code >= kWithActiveTimes ? 16 : 8);
       in.take(in.length() * sizeof(StreamId));
     }
+    if (code >= kWithReleased) in.take(in.length() * sizeof(StreamId));
   }
   return records;
 }

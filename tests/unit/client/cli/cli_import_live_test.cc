@@ -82,17 +82,21 @@ TEST_F(CliLiveImport, ALargeKeyIsHandledBeforeTheNextOneIsDumped) {
   EXPECT_THAT(asked_, ::testing::Not(::testing::Contains(Args{"DUMP", "b"})));
 }
 
-TEST_F(CliLiveImport, OnlyKeysOfModulesCanBeSkipped) {
-  std::string payload = "\x07json";
-  storage::append_footer(payload);
-  answers_["EXEC"] = executed(bulk(payload), -1);
-  EXPECT_THAT(import().err, HasSubstr("--skip-unsupported leaves it out"));
-  EXPECT_THAT(import({"--skip-unsupported"}).err, HasSubstr("left out: 2 keys of modules"));
+TEST_F(CliLiveImport, OnlyKeysThatAreKnownToBeUnsupportedCanBeSkipped) {
+  const auto dump_all_as = [&](std::string payload) {
+    storage::append_footer(payload);
+    answers_["EXEC"] = executed(bulk(payload), -1);
+  };
+  dump_all_as({7, 1, 0});  // a value of a module, without fields
+  EXPECT_THAT(import().err,
+              HasSubstr("the key 'a' in database 0 can't be imported: RaftKV can't hold keys of "
+                        "the module AAAAAAAAA. --skip-unsupported leaves it out"));
+  EXPECT_THAT(import({"--skip-unsupported"}).err,
+              HasSubstr("left out: 2 keys of the module AAAAAAAAA ('a', 'b')"));
 
-  payload = dumped("v");
-  payload[payload.size() - storage::kFooterBytes] = 12;
-  answers_["EXEC"] = executed(bulk(payload), -1);
-  EXPECT_THAT(import({"--skip-unsupported"}).err, HasSubstr("version 12 is not known"));
+  dump_all_as({99, 0});
+  EXPECT_THAT(import({"--skip-unsupported"}).err,
+              HasSubstr("the type 0x63 of RDB version 10 is not known"));
   EXPECT_THAT(node_.requests_but_info(), IsEmpty());
 }
 

@@ -146,7 +146,7 @@ TEST_F(CliImport, AllThatHasNoPlaceHereIsCountedAndCanBeLeftOut) {
   const CliRun refused = import(node);
   EXPECT_EQ(refused.exit_code, kExitFailed);
   EXPECT_THAT(refused.err,
-              HasSubstr("1 data of the module AAAAAAAAA, 2 keys of the module AAAAAAAAA. "
+              HasSubstr("2 keys of the module AAAAAAAAA ('q', 'r'), data of the module AAAAAAAAA. "
                         "--skip-unsupported"));
   EXPECT_THAT(node.requests_but_info(), IsEmpty());
   const CliRun run = import(node, {"--skip-unsupported"});
@@ -154,6 +154,16 @@ TEST_F(CliImport, AllThatHasNoPlaceHereIsCountedAndCanBeLeftOut) {
   EXPECT_THAT(run.err, HasSubstr("left out: "));
   EXPECT_THAT(node.requests_but_info(),
               ElementsAre(Args{"SET", "a", "1", "NX"}, Args{"SET", "b", "2", "NX"}));
+}
+
+TEST_F(CliImport, OnlyTheFirstKeysThatAreLeftOutAreNamed) {
+  FakeNode node([](const Args&) { return ok(); });
+  std::string arrays = "\xfe\x02";
+  for (char name = 'a'; name <= 'z'; ++name) arrays += {28, 1, name, 0, 0};
+  write(arrays);
+  const std::string error = import(node).err;
+  EXPECT_THAT(error, HasSubstr("26 keys of the type array ('a' in database 2, 'b' in"));
+  EXPECT_THAT(error, HasSubstr("'j' in database 2, ...)."));
 }
 
 TEST_F(CliImport, LibrariesOfFunctionsAreLoaded) {

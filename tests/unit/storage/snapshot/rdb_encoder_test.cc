@@ -199,7 +199,7 @@ TEST(RdbPayload, RestoresWhatRedisDumped) {
   EXPECT_EQ(text->string(), "hello");
 }
 
-TEST(RdbPayload, DamageAndUnknownVersionsAreNoticed) {
+TEST(RdbPayload, DamageIsNoticed) {
   using Kind = storage::PayloadError::Kind;
   const std::string payload = dump("value");
   for (size_t size = 0; size < payload.size(); ++size) {
@@ -214,8 +214,24 @@ TEST(RdbPayload, DamageAndUnknownVersionsAreNoticed) {
     ASSERT_FALSE(restored.has_value());
     EXPECT_EQ(restored.error().kind, Kind::kFooter);
   }
-  EXPECT_FALSE(storage::restore_value(with_checksum("\0\x01v\x0c\0"s)).has_value());  // version 12
-  EXPECT_TRUE(storage::restore_value(with_checksum("\0\x01v\x0b\0"s)).has_value());
+}
+
+TEST(RdbPayload, AKnownTypeIsReadInAnyVersion) {
+  for (const char version : {11, 12, 20, 80, 81}) {
+    EXPECT_TRUE(storage::restore_value(with_checksum("\0\x01v"s + version + '\0')).has_value());
+  }
+}
+
+TEST(RdbPayload, WhatCanNotBeHeldIsNamed) {
+  const auto why = [](const std::string& body) {
+    const auto restored = storage::restore_value(with_checksum(body + "\x0e\0"s));
+    const bool named =
+        !restored && restored.error().kind == storage::PayloadError::Kind::kUnsupported;
+    return named ? restored.error().text : "";
+  };
+  // The module's string would unpack to 30 bytes. It is damaged, so it must not be unpacked.
+  EXPECT_EQ(why("\x07\x01\x05\xc3\x02\x1e\xff\xff\0"s), "of the module AAAAAAAAA");
+  EXPECT_EQ(why("\xf3\x01name\0\0\x01v"s), "with metadata of a module");
 }
 
 TEST(RdbPayload, AnythingButOneValueIsABadFormat) {
@@ -226,8 +242,6 @@ TEST(RdbPayload, AnythingButOneValueIsABadFormat) {
     ASSERT_FALSE(restored.has_value());
     EXPECT_EQ(restored.error().kind, Kind::kFormat) << restored.error().text;
   }
-  const auto module = storage::restore_value(with_checksum("\x07\x01x\x09\0"s));
-  EXPECT_NE(module.error().text.find("a module value"), std::string::npos) << module.error().text;
 }
 
 }  // namespace

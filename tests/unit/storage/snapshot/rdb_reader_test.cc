@@ -112,17 +112,19 @@ TEST(RdbReader, SkipsEmptyContainersOfOthersAsRedisDoes) {
   }
 }
 
-TEST(RdbReader, ReadsEveryVersionUpToRedis72) {
-  for (int version = 1; version <= 11; ++version) {
+TEST(RdbReader, ReadsKnownRecordsInAFileOfAnyVersion) {
+  for (int version = 1; version <= 20; ++version) {
     char digits[5];
     std::snprintf(digits, sizeof(digits), "%04d", version);
     std::string file = rdb_file("\xfe\x00"s + string_key("k", "\x01v"), digits);
     if (version < 5) file.resize(file.size() - 8);
     EXPECT_EQ(read_rdb(file).error, "") << version;
   }
-  EXPECT_THAT(read_rdb(rdb_file("", "0012")).error, HasSubstr("version 12"));
-  EXPECT_THAT(read_rdb(rdb_file("", "0000")).error, HasSubstr("version 0"));
-  EXPECT_THAT(read_rdb(rdb_file("", "00x9")).error, HasSubstr("four digits"));
+  EXPECT_EQ(read_rdb(with_checksum("VALKEY081" + string_key("k", "\x01v") + "\xff")).keys.size(),
+            1u);
+  for (const char* header : {"REDIS0000", "REDIS00x9", "VALKEY011"}) {
+    EXPECT_THAT(read_rdb(with_checksum(header + "\xff"s)).error, HasSubstr("is no version"));
+  }
 }
 
 TEST(RdbReader, TellsTheDatabaseOfEachKey) {
@@ -156,12 +158,26 @@ TEST(RdbReader, TellsHowManyKeysAreAnnounced) {
 // --- what it refuses ---------------------------------------------------------------------------
 
 TEST(RdbReader, AKeyOfATypeThatDoesNotExistHereIsNamed) {
-  for (const char type : {6, 7}) {
-    const std::string error = error_of(type + "\x01q\x01\x01x"s);
-    EXPECT_THAT(error, HasSubstr("at byte 9: key 'q' is a module value")) << int{type};
-  }
-  EXPECT_THAT(error_of("\x08\x01q"s), HasSubstr("0x08 is neither"));
-  EXPECT_THAT(error_of("\xf4\x01q"s), HasSubstr("0xf4 is neither"));
+  EXPECT_EQ(error_of("\x07\x01q\x01\0"s),
+            "at byte 9: key 'q': RaftKV can't hold keys of the module AAAAAAAAA");
+  EXPECT_EQ(error_of("\x08\x01q"s),
+            "at byte 9: key 'q': the type 0x08 of RDB version 10 is not known here");
+  EXPECT_THAT(error_of("\xf2\x01q"s), HasSubstr("the record 0xf2 of RDB version 10 is not known"));
+}
+
+TEST(RdbReader, RedisAndValkeyNumberTheirNewTypesAndRecordsIndependently) {
+  const auto in_valkey = [](const std::string& records) {
+    return read_rdb(with_checksum("VALKEY080" + records + "\xff")).error;
+  };
+  const std::string hash_of_valkey = "\x16\x01q\x01\x01x\x01y" + std::string(8, '\xff');
+  EXPECT_EQ(in_valkey(hash_of_valkey), "");
+  EXPECT_THAT(error_of(hash_of_valkey), HasSubstr("the type 0x16"));
+  const std::string hash_of_redis = "\x18\x01q" + std::string(8, '\0') + "\x01\0\x01x\x01y"s;
+  EXPECT_EQ(error_of(hash_of_redis), "");
+  EXPECT_THAT(in_valkey(hash_of_redis), HasSubstr("the type 0x18"));
+  const std::string with_metadata = "\xf3\x01name\x02\x05\0"s + string_key("q", "\x01v");
+  EXPECT_THAT(error_of(with_metadata), HasSubstr("'q': RaftKV can't hold keys with metadata"));
+  EXPECT_THAT(in_valkey(with_metadata), HasSubstr("while slots were moved"));
 }
 
 TEST(RdbReader, TheKeyOfADamagedContainerIsNamed) {
@@ -187,7 +203,7 @@ TEST(RdbReader, LibrariesOfFunctionsAreItems) {
 TEST(RdbReader, OldLibrariesAndDataOfModulesAreNamed) {
   EXPECT_THAT(error_of("\xf6\x03lib\x03LUA\x00\x01x"s), HasSubstr("functions ('lib')"));
   // The id of "ReJSON-RL", as Redis packs it.
-  EXPECT_THAT(error_of("\xf7\x81\x45\xe2\x49\x38\xdf\x91\x22\xe5\x02"s),
+  EXPECT_THAT(error_of("\xf7\x81\x45\xe2\x49\x38\xdf\x91\x22\xe5\x02\x02\0"s),
               HasSubstr("data of the module"));
 }
 

@@ -1,7 +1,11 @@
-// Lists, sets and sorted sets in the forms that other versions than Redis 7.0 write.
+// Values in the forms that other versions than Redis 7.0 write.
+// tests/integration/storage/newer_servers_test.py has files that Redis 8 and Valkey 9 wrote.
 
 #include <gtest/gtest.h>
 
+#include <tuple>
+
+#include "storage/data/type/hash.h"
 #include "storage/data/type/list.h"
 #include "storage/data/type/set.h"
 #include "storage/data/type/sorted_set.h"
@@ -64,6 +68,22 @@ TEST_F(VersionsOfRedis, SetsInListpacksAreRead) {
   EXPECT_EQ(set.size(), 2u);
   EXPECT_TRUE(set.has("x"));
   EXPECT_TRUE(set.has("7"));
+}
+
+TEST_F(VersionsOfRedis, HashesInTheFormsForTtlsAreReadIfNoFieldHasOne) {
+  const std::string earliest(8, '\x01');
+  // The value is 30 bytes in LZF, which the estimate of the memory must find.
+  const std::string field = "\x01x\xc3\x05\x1e\0a\xe0\x14\0"s;
+  const std::string listpack = "\xc3\x10\x0f\x0e\x0f\0\0\0\x03\0\x81x\x02\x81y\x02\0\x01\xff"s;
+  const std::tuple<std::string, char, size_t> kForms[] = {
+      {"\x16\x02\x01y\x01v" + std::string(8, '\xff') + field + std::string(8, '\xff'), 80, 30},
+      {"\x18" + earliest + "\x02\0\x01y\x01v\0"s + field, 12, 30},
+      {"\x19" + earliest + listpack, 12, 15}};
+  for (const auto& [body, version, unpacked] : kForms) {
+    const data::Version value = read(body, version);
+    EXPECT_EQ(data::view_of<data::Hash>(value).size(), unpacked == 30 ? 2u : 1u);
+    EXPECT_EQ(storage::unpacked_bytes_max(with_checksum(body + version + '\0')), unpacked);
+  }
 }
 
 }  // namespace

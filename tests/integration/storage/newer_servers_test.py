@@ -1,0 +1,133 @@
+"""RDB files and DUMP payloads that Redis 7.4 to 8.8 and Valkey 9 wrote. scripts/dev/rdb_fixtures.py makes them."""
+
+import hashlib
+import json
+import os
+import subprocess
+import tempfile
+
+from tests.harness.cluster import HOST, ONE_LEADER, SERVER, TIME_FACTOR, Cluster, ClusterTestCase, free_port_base, main
+
+FIXTURES = os.path.normpath(os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../fixtures/rdb"))
+SERVERS = ("redis-7.4", "redis-8.6", "redis-8.8", "valkey-9.1")
+REASONS = {
+    "small-ttls": "with TTLs of hash fields",
+    "large-ttls": "with TTLs of hash fields",
+    "idmp": "with IDs of XADD IDMP",
+    "released": "with entries released by XNACK",
+    "array": "of the type array",
+    "vectors": "of the module vectorset",
+}
+
+
+def fields_of(reply, *names):
+    fields = dict(zip(reply[::2], reply[1::2]))
+    return [fields[name.encode()] for name in names]
+
+
+def read_stream(server, key):
+    info = server.call("XINFO", "STREAM", key, "FULL")
+    *stream, groups = fields_of(info, "last-generated-id", "max-deleted-entry-id", "entries-added", "entries", "groups")
+    names = ("name", "last-delivered-id", "entries-read", "pending", "consumers")
+    return stream + [fields_of(group, *names) for group in groups]
+
+
+def shortened(reply):
+    if isinstance(reply, (list, tuple)):
+        return [shortened(part) for part in reply]
+    return "sha1 " + hashlib.sha1(reply).hexdigest() if isinstance(reply, bytes) and len(reply) > 50 else reply
+
+
+def read_key(server, key):
+    """All that a client can see of a key, as text."""
+
+    def read_hash():
+        reply = server.call("HGETALL", key)
+        return sorted(zip(reply[::2], reply[1::2]))
+
+    read = {
+        "string": lambda: server.call("GET", key),
+        "list": lambda: server.call("LRANGE", key, 0, -1),
+        "set": lambda: sorted(server.call("SMEMBERS", key)),
+        "zset": lambda: server.call("ZRANGE", key, 0, -1, "WITHSCORES"),
+        "hash": read_hash,
+        "stream": lambda: read_stream(server, key),
+    }
+    kind = server.call("TYPE", key)
+    return repr(shortened([kind, server.call("PEXPIRETIME", key), read[kind]()]))
+
+
+def path_of(name):
+    return os.path.join(FIXTURES, name)
+
+
+class NewerServers(ClusterTestCase):
+    NODES = 1
+    FLAGS = ONE_LEADER
+
+    def setUp(self):
+        super().setUp()
+        self.ours = self.enterContext(self.cluster.wait_leader().connect())
+
+    def fixtures(self):
+        """The name and the facts of each server. The cluster is empty each time."""
+        for name in SERVERS:
+            self.ours.pipeline([("FLUSHALL",), ("FUNCTION", "FLUSH")])
+            with open(path_of(name + ".json")) as file:
+                yield name, json.load(file)
+
+    def assert_holds(self, server, contents, name):
+        keys = [key.decode() for key in server.call("KEYS", "*")]
+        self.assertEqual({key: read_key(server, key) for key in keys}, contents, name)
+
+    def test_import_brings_every_key_and_library(self):
+        for name, facts in self.fixtures():
+            result = self.cluster.run_cli("import", path_of(name + ".rdb"))
+            self.assertEqual(result.returncode, 0, result)
+            self.assert_holds(self.ours, facts["contents"], name)
+            self.assertEqual(self.ours.call("FCALL", "one", 0), 1)
+
+    def test_a_file_begins_a_new_cluster(self):
+        for name, facts in self.fixtures():
+            with Cluster(1, (*ONE_LEADER, "--import_rdb=" + path_of(name + ".rdb"))) as cluster:
+                with cluster.wait_leader().connect() as server:
+                    self.assert_holds(server, facts["contents"], name)
+
+    def test_restore_takes_every_payload(self):
+        for name, facts in self.fixtures():
+            for key, payload in facts["dumps"].items():
+                expiry = 4102444800000 if key == "string" else 0
+                self.assertEqual(self.ours.call("RESTORE", key, expiry, bytes.fromhex(payload), "ABSTTL"), "OK", key)
+            self.assert_holds(self.ours, facts["contents"], name)
+
+    def test_restore_says_what_it_cannot_hold(self):
+        refused = set()
+        for name, facts in self.fixtures():
+            for key, payload in facts["unsupported"].items():
+                reply = self.ours.call("RESTORE", key, 0, bytes.fromhex(payload))
+                self.assertEqual(reply, "ERR RaftKV can't hold keys " + REASONS[key], name)
+                refused.add(key)
+            self.assertEqual(self.ours.call("DBSIZE"), 0)
+        self.assertEqual(refused, set(REASONS))
+
+    def test_import_names_what_it_cannot_hold_and_leaves_it_out_only_if_told_to(self):
+        for name, facts in self.fixtures():
+            for flags, exit_code, keys in (((), 1, []), (("--skip-unsupported",), 0, [b"plain"])):
+                result = self.cluster.run_cli("import", path_of(name + "-unsupported.rdb"), *flags)
+                self.assertEqual(result.returncode, exit_code, result)
+                for key in facts["unsupported"]:
+                    self.assertRegex(result.stderr, rf"{REASONS[key]} \([^)]*'{key}'")
+                self.assertEqual(self.ours.call("KEYS", "*"), keys)
+
+    def test_a_file_with_what_we_cannot_hold_begins_no_cluster(self):
+        data = os.path.join(self.enterContext(tempfile.TemporaryDirectory()), "data")
+        flags = ["--import_rdb=" + path_of("valkey-9.1-unsupported.rdb"), f"--data_dir={data}"]
+        flags.append(f"--listen={HOST}:{free_port_base(1)}")
+        result = subprocess.run([SERVER, *flags], capture_output=True, text=True, timeout=20 * TIME_FACTOR)
+        self.assertEqual(result.returncode, 1)
+        self.assertRegex(result.stderr, "key '.*-ttls': RaftKV can't hold keys with TTLs of hash fields")
+        self.assertFalse(os.path.exists(data))
+
+
+if __name__ == "__main__":
+    main()
