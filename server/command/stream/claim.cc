@@ -28,9 +28,9 @@ struct Claim {
 };
 
 struct Outcome {
-  std::optional<uint64_t> consumer;  // set once an entry was claimed
-  std::vector<StreamId> claimed;
-  std::vector<StreamId> deleted;  // no longer in the stream, and so no longer pending
+  uint64_t consumer = 0;  // the number of the one that claims
+  std::vector<StreamId> claimed = {};
+  std::vector<StreamId> deleted = {};  // no longer in the stream, and so no longer pending
 };
 
 std::optional<int64_t> option_or_reply(DataContext& context, std::string_view name,
@@ -112,7 +112,13 @@ bool repeats_too_much(const Stream& stream, std::vector<StreamId> ids) {
   return repeats.too_many();
 }
 
-// Gives the entry to the consumer args[3], if the terms allow it.
+// The consumer args[3] is created and counts as seen, also if it gets no entry.
+Outcome begin_claim(DataContext& context, Stream::Editor& stream, uint64_t group) {
+  StreamGroups::Editor groups = stream.groups();
+  return {.consumer = see_consumer(context, groups, group, context.args[1], context.args[3])};
+}
+
+// Gives the entry to the consumer, if the terms allow it.
 void claim_entry(DataContext& context, Stream::Editor& stream, uint64_t group, StreamId id,
                  const Terms& terms, Outcome& outcome) {
   StreamGroups::Editor groups = stream.groups();
@@ -125,11 +131,9 @@ void claim_entry(DataContext& context, Stream::Editor& stream, uint64_t group, S
   // An entry that was not pending counts as delivered once before, as in Redis.
   const uint64_t before = delivery ? delivery->count : 1;
   const uint64_t count = terms.count.value_or(before + (terms.only_ids ? 0 : 1));
-  // The consumer is looked up only once: its name may be long, and there may be many entries.
-  if (!outcome.consumer) {
-    outcome.consumer = see_consumer(context, groups, group, context.args[1], context.args[3]);
-  }
-  groups.deliver(group, id, {*outcome.consumer, terms.time_ms, count});
+  // Only once: this writes the consumer's name, which may be long, and there may be many entries.
+  if (outcome.claimed.empty()) groups.set_active(group, outcome.consumer, context.clock.now);
+  groups.deliver(group, id, {outcome.consumer, terms.time_ms, count});
   outcome.claimed.push_back(id);
 }
 
@@ -162,7 +166,7 @@ void xclaim(DataContext& context) {
     group.last_id = claim->last_id;
     stream->groups().set(group);
   }
-  Outcome outcome;
+  Outcome outcome = begin_claim(context, *stream, group.number);
   for (const StreamId id : claim->ids) {
     claim_entry(context, *stream, group.number, id, claim->terms, outcome);
   }
@@ -218,7 +222,7 @@ void xautoclaim(DataContext& context) {
   if (!found || !consumer_may_be_told_apart_or_reply(context, *found, args[3])) return;
   const uint64_t group = found->group.number;
   auto stream = context.keyspace.edit<Stream>(args[1]);
-  Outcome outcome;
+  Outcome outcome = begin_claim(context, *stream, group);
   std::optional<StreamId> next = claim->from;
   const auto found_all = [&] {
     return outcome.claimed.size() + outcome.deleted.size() == claim->count;

@@ -31,7 +31,8 @@ bool consumer_may_be_told_apart_or_reply(DataContext& context, const FoundGroup&
 inline constexpr char kSameNumber[] =
     "ERR this name can't be told from another one here; choose a different one";
 
-// Notes that the consumer is active, and returns its number. Creates it if it does not exist.
+// Notes that the consumer has tried to get entries, and returns its number. Creates it if it does
+// not exist.
 uint64_t see_consumer(DataContext& context, StreamGroups::Editor& groups, uint64_t group,
                       std::string_view key, std::string_view name);
 

@@ -31,7 +31,11 @@ void reply_entries_read(DataContext& context, const StreamGroups::Group& group) 
 std::optional<int64_t> lag_of(const Stream& stream, const StreamGroups::Group& group) {
   const Stream::Extent extent = stream.extent();
   const uint64_t added = extent.head.entries_added;
-  if (added == 0) return 0;
+  if (added == 0 || extent.size == 0) return 0;
+  // The counter does not know of the entries that were trimmed before the group read them.
+  if (group.last_id < extent.first_id && !extent.is_fragmented_from(extent.first_id)) {
+    return static_cast<int64_t>(extent.size);
+  }
   const bool known = group.entries_read != -1 && !extent.is_fragmented_from(group.last_id);
   const int64_t read = known ? group.entries_read : extent.entries_added_at(group.last_id);
   if (read == -1) return std::nullopt;
@@ -81,10 +85,13 @@ void reply_consumer_in_full(DataContext& context, const StreamGroups& groups, ui
                             std::string_view name, const StreamGroups::Consumer& consumer,
                             uint64_t count) {
   const uint64_t pending = groups.pending_count(group, consumer.number);
-  context.reply.map(4);
+  const bool was_active = consumer.active_ms != StreamGroups::Consumer::kNever;
+  context.reply.map(5);
   context.reply.bulk("name");
   context.reply.bulk(name);
   reply_number(context, "seen-time", static_cast<uint64_t>(context.to_unix(consumer.seen_ms)));
+  context.reply.bulk("active-time");
+  context.reply.integer(was_active ? context.to_unix(consumer.active_ms) : -1);
   reply_number(context, "pel-count", pending);
   context.reply.bulk("pending");
   uint64_t left = at_most(count, pending);
@@ -204,11 +211,14 @@ void xinfo_consumers(DataContext& context) {
   const auto consumers = groups.consumers(found->group.number);
   context.reply.array(consumers.size());
   for (const auto& [name, consumer] : consumers) {
-    context.reply.map(3);
+    const bool was_active = consumer.active_ms != StreamGroups::Consumer::kNever;
+    context.reply.map(4);
     context.reply.bulk("name");
     context.reply.bulk(name);
     reply_number(context, "pending", groups.pending_count(found->group.number, consumer.number));
     reply_number(context, "idle", static_cast<uint64_t>(idle_ms(context, consumer.seen_ms)));
+    context.reply.bulk("inactive");
+    context.reply.integer(was_active ? idle_ms(context, consumer.active_ms) : -1);
   }
 }
 

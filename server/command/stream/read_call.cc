@@ -33,8 +33,10 @@ const char* take_count(std::string_view text, ReadCall& call) {
 
 const char* take_streams(Args streams, ReadCall& call) {
   if (streams.size() % 2 != 0) {
-    return "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be "
-           "specified.";
+    return call.in_group ? "ERR Unbalanced 'xreadgroup' list of streams: for each stream key an ID "
+                           "or '>' must be specified."
+                         : "ERR Unbalanced 'xread' list of streams: for each stream key an ID or "
+                           "'$' must be specified.";
   }
   call.keys = streams.first(streams.size() / 2);
   call.ids = streams.subspan(streams.size() / 2);

@@ -86,7 +86,8 @@ std::optional<std::vector<Part>> parts_or_reply(DataContext& context, const Read
   Repeats repeats;
   for (size_t i = 0; i < call.keys.size(); ++i) {
     const auto found = read_group_or_reply(context, call.keys[i], call.group);
-    if (!found) return std::nullopt;
+    if (!found || !consumer_may_be_told_apart_or_reply(context, *found, call.consumer))
+      return std::nullopt;
     Part part{call.keys[i], std::nullopt};
     if (call.ids[i] == "$") {
       context.reply.error(
@@ -111,7 +112,6 @@ std::optional<std::vector<Part>> parts_or_reply(DataContext& context, const Read
       context.reply.error(Repeats::kError);
       return std::nullopt;
     }
-    if (!consumer_may_be_told_apart_or_reply(context, *found, call.consumer)) return std::nullopt;
     parts.push_back(part);
   }
   return parts;
@@ -119,7 +119,9 @@ std::optional<std::vector<Part>> parts_or_reply(DataContext& context, const Read
 
 // Updates the group after it has read one more entry.
 void advance(const Stream::Extent& stream, StreamGroups::Group& group, StreamId id) {
-  if (group.entries_read != -1 && !stream.is_fragmented_from(id)) {
+  // Counting on is right only if no entry after the last one read was trimmed or deleted.
+  if (group.entries_read != -1 && group.last_id >= stream.first_id &&
+      !stream.is_fragmented_from(group.last_id)) {
     // Clients can set the counter to any value. It wraps around, as in Redis.
     group.entries_read = static_cast<int64_t>(static_cast<uint64_t>(group.entries_read) + 1);
   } else if (stream.head.entries_added != 0) {
@@ -145,8 +147,9 @@ void read_new(DataContext& context, const ReadCall& call, const Part& part) {
   }
   StreamGroups::Editor groups = stream->groups();
   groups.set(group);
-  const uint64_t consumer = see_consumer(context, groups, group.number, part.key, call.consumer);
   if (call.no_ack) return;
+  const uint64_t consumer = groups.find_consumer(group.number, call.consumer)->number;
+  groups.set_active(group.number, consumer, context.clock.now);
   for (const StreamId id : ids) groups.deliver(group.number, id, {consumer, context.clock.now, 1});
 }
 
@@ -154,7 +157,7 @@ void read_pending(DataContext& context, const ReadCall& call, const Part& part) 
   auto stream = context.keyspace.edit<Stream>(part.key);
   StreamGroups::Editor groups = stream->groups();
   const uint64_t group = groups.find(call.group)->number;
-  const uint64_t consumer = see_consumer(context, groups, group, part.key, call.consumer);
+  const uint64_t consumer = groups.find_consumer(group, call.consumer)->number;
   const std::vector<StreamId> ids = pending_ids(call, groups, group, consumer, *part.pending_after);
   context.reply.array(ids.size());
   for (const StreamId id : ids) {
@@ -177,6 +180,12 @@ void xreadgroup(DataContext& context) {
   if (!call) return context.reply.error(call.error());
   const auto parts = parts_or_reply(context, *call);
   if (!parts) return;
+  // Also without entries: a consumer that polls an empty stream is alive.
+  for (const std::string_view key : call->keys) {
+    auto stream = context.keyspace.edit<Stream>(key);
+    StreamGroups::Editor groups = stream->groups();
+    see_consumer(context, groups, groups.find(call->group)->number, key, call->consumer);
+  }
   if (parts->empty()) return context.reply.null_array();
   begin_streams(context, parts->size());
   for (const Part& part : *parts) {

@@ -285,6 +285,10 @@ void xsetid(DataContext& context) {
   const auto stream = data::view_of<Stream>(entry);
   Stream::Head head = stream.head();
   const uint64_t size = stream.size();
+  if (*id < head.max_deleted_id) {
+    return context.reply.error(
+        "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id");
+  }
   if (size != 0 && *id < stream.at(size - 1).id()) {
     return context.reply.error(
         "ERR The ID specified in XSETID is smaller than the target stream top item");

@@ -54,12 +54,14 @@ uint64_t Stream::count_after(StreamId id) const {
 
 bool Stream::Extent::is_fragmented_from(StreamId id) const {
   const StreamId deleted = head.max_deleted_id;
-  return size != 0 && deleted != StreamId{} && id <= deleted && first_id <= deleted;
+  return size != 0 && deleted != StreamId{} && id <= deleted;
 }
 
 int64_t Stream::Extent::entries_added_at(StreamId id) const {
   const auto added = static_cast<int64_t>(head.entries_added);
-  if (added == 0 || (size == 0 && id <= head.last_id) || id == head.last_id) return added;
+  if (added == 0 || (size == 0 && id <= head.last_id)) return added;
+  if (id != StreamId{} && id < head.max_deleted_id) return -1;
+  if (id == head.last_id) return added;
   if (id > head.last_id || id > first_id || is_fragmented_from(first_id)) return -1;
   return static_cast<int64_t>(head.entries_added - size + (id == first_id ? 1 : 0));
 }

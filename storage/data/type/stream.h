@@ -50,7 +50,7 @@ class Stream {
     // How many entries had been added when `id` was the last ID. -1 if that is not known, because
     // entries were deleted, or because `id` is neither the first nor the last one.
     int64_t entries_added_at(StreamId id) const;
-    // Whether an entry from this ID on may be missing among the present ones.
+    // Whether an entry from this ID on was deleted by itself. False for an empty stream.
     bool is_fragmented_from(StreamId id) const;
   };
   // The fields of an entry, one after the other.

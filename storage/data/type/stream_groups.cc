@@ -22,6 +22,12 @@ struct GroupState {
   int64_t entries_read;
 };
 
+// What the record of a consumer has before the name.
+struct ConsumerState {
+  int64_t seen_ms;
+  int64_t active_ms;
+};
+
 struct Span {
   uint64_t first;
   uint64_t size;
@@ -63,6 +69,18 @@ uint64_t last_number_of(std::string_view key) {
 StreamGroups::Group group_in(uint64_t number, std::string_view& value) {
   const auto state = take_plain<GroupState>(value);
   return {number, state.last_id, state.entries_read};
+}
+
+StreamGroups::Consumer consumer_in(uint64_t number, std::string_view& value) {
+  const auto state = take_plain<ConsumerState>(value);
+  return {number, state.seen_ms, state.active_ms};
+}
+
+void put_consumer(Pages& rest, uint64_t group, const StreamGroups::Consumer& consumer,
+                  std::string_view name) {
+  std::string value;
+  append_plain(value, ConsumerState{consumer.seen_ms, consumer.active_ms});
+  rest.put({record_key(Kind::kConsumer, group, consumer.number), value.append(name)});
 }
 
 StreamGroups::Delivery delivery_in(std::string_view value) {
@@ -122,7 +140,7 @@ std::optional<StreamGroups::Consumer> StreamGroups::find_consumer(uint64_t group
   const Cursor at = rest_.find(record_key(Kind::kConsumer, group, number));
   if (!at) return std::nullopt;
   std::string_view value = at.value();
-  const Consumer consumer{number, take_plain<int64_t>(value)};
+  const Consumer consumer = consumer_in(number, value);
   return value == name ? std::optional(consumer) : std::nullopt;
 }
 
@@ -157,7 +175,7 @@ std::vector<StreamGroups::Named<StreamGroups::Consumer>> StreamGroups::consumers
   std::vector<Named<Consumer>> consumers;
   for_each(rest_, record_key(Kind::kConsumer, group),
            [&](std::string_view key, std::string_view value) {
-             const Consumer consumer{last_number_of(key), take_plain<int64_t>(value)};
+             const Consumer consumer = consumer_in(last_number_of(key), value);
              consumers.push_back({value, consumer});
            });
   return by_name(std::move(consumers));
@@ -166,7 +184,7 @@ std::vector<StreamGroups::Named<StreamGroups::Consumer>> StreamGroups::consumers
 std::string_view StreamGroups::consumer_name(uint64_t group, uint64_t consumer) const {
   const Cursor at = rest_.find(record_key(Kind::kConsumer, group, consumer));
   RAFTKV_CHECK(static_cast<bool>(at), "what is pending has a consumer");
-  return at.value().substr(sizeof(int64_t));
+  return at.value().substr(sizeof(ConsumerState));
 }
 
 std::optional<StreamGroups::Delivery> StreamGroups::delivery(uint64_t group, StreamId id) const {
@@ -230,11 +248,18 @@ void StreamGroups::Editor::destroy(uint64_t group) {
 }
 
 uint64_t StreamGroups::Editor::see_consumer(uint64_t group, std::string_view name, int64_t now_ms) {
-  const uint64_t number = number_of(name);
-  std::string value;
-  append_plain(value, now_ms);
-  rest_.put({record_key(Kind::kConsumer, group, number), value.append(name)});
-  return number;
+  Consumer consumer = find_consumer(group, name).value_or(Consumer{.number = number_of(name)});
+  consumer.seen_ms = now_ms;
+  put_consumer(rest_, group, consumer, name);
+  return consumer.number;
+}
+
+void StreamGroups::Editor::set_active(uint64_t group, uint64_t consumer, int64_t active_ms) {
+  const Cursor at = rest_.find(record_key(Kind::kConsumer, group, consumer));
+  std::string_view value = at.value();
+  Consumer changed = consumer_in(consumer, value);
+  changed.active_ms = active_ms;
+  put_consumer(rest_, group, changed, value);
 }
 
 uint64_t StreamGroups::Editor::erase_consumer(uint64_t group, uint64_t consumer) {

@@ -8,6 +8,7 @@
 #pragma once
 
 #include <cstdint>
+#include <limits>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -29,8 +30,11 @@ class StreamGroups {
     int64_t entries_read = -1;
   };
   struct Consumer {
+    static constexpr int64_t kNever = std::numeric_limits<int64_t>::min();
+
     uint64_t number = 0;
-    int64_t seen_ms = 0;
+    int64_t seen_ms = 0;         // when it last tried to read or claim entries
+    int64_t active_ms = kNever;  // when an entry last became pending for it
   };
   struct Delivery {
     uint64_t consumer = 0;
@@ -100,8 +104,9 @@ class StreamGroups::Editor : public StreamGroups {
   void set(const Group& group);
   void destroy(uint64_t group);
 
-  // Notes that the consumer was active, and creates it if it is absent. Returns its number.
+  // Sets seen_ms of the consumer, and creates it if it is absent. Returns its number.
   uint64_t see_consumer(uint64_t group, std::string_view name, int64_t now_ms);
+  void set_active(uint64_t group, uint64_t consumer, int64_t active_ms);
   // Returns how many pending entries the consumer had. They are not pending any more.
   uint64_t erase_consumer(uint64_t group, uint64_t consumer);
 

@@ -1,10 +1,15 @@
 // Streams: nodes of entries (stream_node.h), the facts about the stream, and the groups. Redis 5,
 // 7.0, 7.2, 8.6 and 8.8 each have a format of their own, which adds to the one before.
+//
+// We write the format of 7.0, which lacks the time when a consumer was last active. Those times
+// follow the value as AUX fields, in the order of the consumers, unless each equals the time when
+// its consumer was last seen. Redis and Valkey ignore these fields in a file and in a DUMP payload.
 
 #include "storage/data/type/stream.h"
 
 #include <algorithm>
 #include <optional>
+#include <utility>
 #include <vector>
 
 #include "storage/data/type/packing.h"
@@ -25,6 +30,12 @@ constexpr uint8_t kWithProducers = 26;  // the IDs by which XADD IDMP notices a 
 constexpr uint8_t kWithReleased = 27;   // pending entries that XNACK has taken from their consumer
 constexpr uint8_t kStreamCodes[] = {kFirst, kWithCounts, kWithActiveTimes, kWithProducers,
                                     kWithReleased};
+
+// The opcode of an AUX field, and its name as a string.
+constexpr std::string_view kActiveTimesField = "\xfa\x0draftkv-active";
+constexpr size_t kTimesOfFieldMax = 1024;
+constexpr size_t kTimeBytes = 8;
+constexpr uint64_t kNeverInFile = ~uint64_t{0};
 
 uint8_t stream_code(const data::Version&) {
   return kWithCounts;
@@ -97,6 +108,29 @@ void write_groups(const StreamGroups& groups, RdbEncoder& out) {
   }
 }
 
+void write_active_times(const StreamGroups& groups, RdbEncoder& out) {
+  std::vector<int64_t> times;
+  bool needed = false;
+  for (const auto& group : groups.all()) {
+    for (const auto& [name, consumer] : groups.consumers(group.facts.number)) {
+      times.push_back(consumer.active_ms);
+      needed |= consumer.active_ms != consumer.seen_ms;
+    }
+  }
+  for (size_t i = 0; needed && i < times.size(); ++i) {
+    if (i % kTimesOfFieldMax == 0) {
+      out.pause();
+      for (const char byte : kActiveTimesField) out.little_endian(static_cast<uint8_t>(byte), 1);
+      out.length(std::min(times.size() - i, kTimesOfFieldMax) * kTimeBytes);
+    }
+    if (times[i] == StreamGroups::Consumer::kNever) {
+      out.little_endian(kNeverInFile, kTimeBytes);
+    } else {
+      out.time(times[i]);
+    }
+  }
+}
+
 void encode_stream(const data::Version& value, RdbEncoder& out) {
   const auto stream = data::view_of<Stream>(value);
   uint64_t nodes = 0;
@@ -115,6 +149,7 @@ void encode_stream(const data::Version& value, RdbEncoder& out) {
   write_lengths(head.max_deleted_id, out);
   out.length(head.entries_added);
   write_groups(stream.groups(), out);
+  write_active_times(stream.groups(), out);
 }
 
 // --- reading -----------------------------------------------------------------------------------
@@ -215,6 +250,10 @@ bool take_pending(ValueInput& input, std::vector<PendingEntry>& pending, Visit v
   return true;
 }
 
+int64_t active_time(const ValueInput& input, uint64_t unix_ms) {
+  return unix_ms == kNeverInFile ? StreamGroups::Consumer::kNever : input.time(unix_ms);
+}
+
 bool read_consumers(ValueInput& input, uint64_t group, StreamGroups::Editor& groups) {
   RdbInput& in = input.bytes;
   std::vector<PendingEntry> pending;
@@ -224,10 +263,10 @@ bool read_consumers(ValueInput& input, uint64_t group, StreamGroups::Editor& gro
   if (!read_pending(input, pending) || !in.length(left, "the number of consumers")) return false;
   for (; left != 0; --left) {
     uint64_t seen_ms = 0;
-    uint64_t active_ms = 0;
     if (!in.string(text, memory, "a consumer")) return false;
     const std::string name(text);
     if (!in.integer(seen_ms, 8, "the time of a consumer")) return false;
+    uint64_t active_ms = seen_ms;
     if (input.code >= kWithActiveTimes && !in.integer(active_ms, 8, "the time of a consumer")) {
       return false;
     }
@@ -235,6 +274,7 @@ bool read_consumers(ValueInput& input, uint64_t group, StreamGroups::Editor& gro
       return input.refuse("a consumer comes twice");
     }
     const uint64_t consumer = groups.see_consumer(group, name, input.time(seen_ms));
+    groups.set_active(group, consumer, active_time(input, active_ms));
     const auto deliver = [&](PendingEntry& entry) {
       entry.delivery.consumer = consumer;
       groups.deliver(group, entry.id, entry.delivery);
@@ -274,6 +314,31 @@ bool read_groups(ValueInput& input, Stream::Editor& stream) {
   return true;
 }
 
+bool read_active_times(ValueInput& input, StreamGroups::Editor groups) {
+  constexpr const char* kWhat = "the active times of consumers";
+  RdbInput& in = input.bytes;
+  if (!in.skip_if(kActiveTimesField)) return !in.failed();
+  std::vector<std::pair<uint64_t, uint64_t>> consumers;  // the numbers of group and consumer
+  for (const auto& group : groups.all()) {
+    for (const auto& consumer : groups.consumers(group.facts.number)) {
+      consumers.emplace_back(group.facts.number, consumer.facts.number);
+    }
+  }
+  size_t done = 0;
+  do {
+    uint64_t bytes = 0;
+    if (!in.length(bytes, kWhat)) return false;
+    for (uint64_t unix_ms = 0; bytes >= kTimeBytes && done < consumers.size();
+         bytes -= kTimeBytes) {
+      if (!in.integer(unix_ms, kTimeBytes, kWhat)) return false;
+      const auto [group, consumer] = consumers[done++];
+      groups.set_active(group, consumer, active_time(input, unix_ms));
+    }
+    if (bytes != 0) return input.refuse("there are more active times than consumers");
+  } while (in.skip_if(kActiveTimesField));
+  return done == consumers.size() ? !in.failed() : input.refuse("a consumer has no active time");
+}
+
 // Each stream has the two settings and the two counters of XADD IDMP, also if it never used that.
 // Without a producer they have no effect.
 bool skip_producers(ValueInput& input) {
@@ -305,6 +370,7 @@ bool decode_stream(ValueInput& input, data::Version& value) {
     return false;
   }
   if (input.code >= kWithProducers && !skip_producers(input)) return false;
+  if (!read_active_times(input, stream.groups())) return false;
   value = data::Version(Stream::kType, std::move(trees));
   return true;
 }
@@ -362,7 +428,7 @@ size_t group_records(uint8_t code, PayloadWalk& in) {
 }  // namespace
 
 size_t stream_bytes_on_top(uint8_t code, PayloadWalk& value) {
-  constexpr size_t kRecordBytes = 48;
+  constexpr size_t kRecordBytes = 56;
   const size_t of_entries = entry_bytes_on_top(value);
   return of_entries + group_records(code, value) * kRecordBytes;
 }

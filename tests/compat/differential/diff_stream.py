@@ -104,13 +104,13 @@ XREAD STREAMS s 0
 XINFO STREAM s
 TYPE s
 OBJECT ENCODING s
-XSETID s 9-0
+XSETID s 10-0
 XSETID s 20-0
 XSETID s 20-0 ENTRIESADDED -1
 XSETID s 20-0 ENTRIESADDED x
 XSETID s 20-0 ENTRIESADDED 100 MAXDELETEDID 5-0
 XSETID s 20-0 MAXDELETEDID 21-0
-XSETID s 4-0
+XSETID s 5-0
 XSETID s x
 XSETID s 20-0 FOO
 XSETID absent 1-0
@@ -148,6 +148,9 @@ XREADGROUP GROUP g c STREAMS s x
 XREADGROUP GROUP g c STREAMS s made >
 XREADGROUP FOO g c STREAMS s >
 XREADGROUP COUNT 1 NOACK NOACK STREAMS s >
+# Redis 7.0 creates no consumer for a command that finds no entry.
+XGROUP CREATECONSUMER made g c
+XGROUP CREATECONSUMER s h c
 XREADGROUP GROUP g c STREAMS made >
 XREADGROUP GROUP h c STREAMS s >
 XREADGROUP GROUP g c COUNT 1 STREAMS s >
@@ -288,28 +291,49 @@ def by_hand():
             yield [word.encode() for word in shlex.split(line)]
 
 
-def timeless(value):
-    """The reply without values that depend on the time of the command or on the form of the tree."""
+# Fields that Redis 7.0 does not have.
+NEWER = (b"inactive", b"active-time")
+# Redis 7.0 miscounts these once entries were trimmed or deleted ahead of a group. Here they are as in Redis 8.
+MISCOUNTED = (b"entries-read", b"lag")
+
+
+def timeless(value, ignored):
+    """The reply without values that depend on the time of the command or on the form of the tree, without the values
+    of the fields in `ignored`, and without NEWER."""
     if isinstance(value, int):
         return 0 if value > 10**12 else value
     if not isinstance(value, list):
         return value
-    value = list(value)
+    value = [part for i, part in enumerate(value) if part not in NEWER and (i == 0 or value[i - 1] not in NEWER)]
     for i, part in enumerate(value[:-1]):
-        if part in (b"idle", b"radix-tree-keys", b"radix-tree-nodes"):
+        if part in (b"idle", b"radix-tree-keys", b"radix-tree-nodes", *ignored):
             value[i + 1] = 0
     if len(value) == 4 and isinstance(value[1], bytes) and isinstance(value[2], int):
         value[2] = 0  # for a pending entry: how long ago it was delivered
-    return [timeless(part) for part in value]
+    return [timeless(part, ignored) for part in value]
 
 
-def without_times(a, b):
+def without_times(a, b, ignored=MISCOUNTED):
     if not isinstance(a[1], list) or not isinstance(b[1], list):
         return a[0] == b[0]
-    return a[0][:1] == b[0][:1] and timeless(a[1]) == timeless(b[1])
+    return a[0][:1] == b[0][:1] and timeless(a[1], ignored) == timeless(b[1], ignored)
 
 
-COMPARE = {b"xinfo": without_times, b"xpending": without_times}
+def unbalanced(a, b):
+    """Since Redis 7.2, this error names the command that was called."""
+    return a[0] == b[0] or (a[0].startswith(b"-ERR Unbalanced XREAD ") and b[0].startswith(b"-ERR Unbalanced 'xread"))
+
+
+COMPARE = {b"xinfo": without_times, b"xpending": without_times, b"xread": unbalanced, b"xreadgroup": unbalanced}
+
+
+def with_consumer(command):
+    """The command, after one that creates its consumer. Redis 7.0 creates none for a command that finds no entry."""
+    if command[0] == b"XREADGROUP":
+        return [[b"XGROUP", b"CREATECONSUMER", command[-2], *command[2:4]], command]
+    if command[0] in (b"XCLAIM", b"XAUTOCLAIM"):
+        return [[b"XGROUP", b"CREATECONSUMER", *command[1:4]], command]
+    return [command]
 
 
 class Generator:
@@ -326,6 +350,11 @@ class Generator:
     def id(self):
         r = self.random
         return b"%d-%d" % (r.randrange(max(0, self.time - 12), self.time + 1), r.randrange(4))
+
+    def last_id(self):
+        """An id that no deleted entry is above. Redis 7.0 would take a lower one for XSETID."""
+        self.time += 1
+        return b"%d-0" % self.time
 
     def ids(self):
         return [self.id() for _ in range(self.random.randrange(1, 5))]
@@ -367,7 +396,7 @@ class Generator:
                 lambda: [b"XADD", key] + self.trim() + [self.new_id()] + self.fields(),
                 lambda: [b"XTRIM", key] + self.trim(),
                 lambda: [b"XDEL", key] + self.ids(),
-                lambda: [b"XSETID", key, self.id()]
+                lambda: [b"XSETID", key, self.last_id()]
                 + r.choice([[], [b"ENTRIESADDED", b"%d" % r.randrange(30)], [b"MAXDELETEDID", self.id()]]),
                 lambda: [b"XRANGE", key] + self.range() + self.count(),
                 lambda: [b"XREVRANGE", key] + self.range()[::-1] + self.count(),
@@ -399,7 +428,7 @@ class Generator:
 
     def round(self):
         self.time = 0
-        commands = [[b"FLUSHALL"]] + [self.command() for _ in range(300)]
+        commands = [[b"FLUSHALL"]] + [part for _ in range(300) for part in with_consumer(self.command())]
         for key in STREAMS:
             commands += [[b"XINFO", b"STREAM", key, b"FULL", b"COUNT", b"0"], [b"XINFO", b"CONSUMERS", key, b"g"]]
         return commands
@@ -417,5 +446,5 @@ def exchange(pair):
             if b[1] == ("+", b"OK"):
                 b = taker.call(b"XINFO", b"STREAM", b"restored", b"FULL", b"COUNT", b"0")
             pair.sent += 3
-            if not without_times(a, b):
+            if not without_times(a, b, ignored=[b"lag"]):  # entries-read is in the dump
                 pair.report("RESTORE", [], [b"RESTORE", key], a, b)

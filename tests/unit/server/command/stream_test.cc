@@ -1,10 +1,99 @@
-// Short calls of stream commands that could keep all replicas busy for very long, or use up their
-// memory.
+// Stream commands: where they follow Redis 8 and Valkey 9 rather than Redis 7.0, and short calls
+// that could keep all replicas busy for very long, or use up their memory.
 #include "server/command/growth.h"
 #include "tests/unit/server/command/data_world.h"
 
 namespace raftkv::test {
 namespace {
+
+// The stream s has the entries 1-0, 2-0 and 3-0, and the consumer c of its group g has read the
+// first.
+class StreamGroup : public testing::Test {
+ protected:
+  StreamGroup() {
+    for (const char* id : {"1", "2", "3"}) world.call({"XADD", "s", id, "a", "1"});
+    world.run("XGROUP CREATE s g 0");
+    read_one();
+  }
+
+  void read_one() { world.run("XREADGROUP GROUP g c COUNT 1 STREAMS s >"); }
+  std::string progress() {
+    const std::string info = world.run("XINFO GROUPS s");
+    return info.substr(info.find("'entries-read'"));
+  }
+
+  DataWorld world;
+};
+
+TEST_F(StreamGroup, HasNoLagAfterItReadPastTrimmedEntries) {
+  world.run("XTRIM s MAXLEN 1");
+  EXPECT_EQ(progress(), "'entries-read', 1, 'lag', 1]]");
+  read_one();
+  EXPECT_EQ(progress(), "'entries-read', 3, 'lag', 0]]");
+}
+
+TEST_F(StreamGroup, HasNoLagAfterItReadPastADeletedEntry) {
+  world.run("XDEL s 2-0");
+  EXPECT_EQ(progress(), "'entries-read', 1, 'lag', nil]]");
+  read_one();
+  EXPECT_EQ(progress(), "'entries-read', 3, 'lag', 0]]");
+}
+
+TEST_F(StreamGroup, HasNoLagInAnEmptyStream) {
+  world.run("XTRIM s MAXLEN 0");
+  EXPECT_EQ(progress(), "'entries-read', 1, 'lag', 0]]");
+}
+
+TEST_F(StreamGroup, ATryWithoutEntriesCreatesItsConsumerAndCountsAsSeenButNotAsActive) {
+  world.run("XREADGROUP GROUP g c STREAMS s >");
+  for (const char* command :
+       {"XREADGROUP GROUP g d STREAMS s >", "XCLAIM s g d 0 9-0", "XAUTOCLAIM s g d 999999 0"}) {
+    for (const char* state : {"absent", "present"}) {
+      world.now += 1000;
+      world.run(command);
+      EXPECT_TRUE(world.run("XINFO CONSUMERS s g")
+                      .ends_with("['name', 'd', 'pending', 0, 'idle', 0, 'inactive', -1]]"))
+          << command << ", " << state;
+    }
+    EXPECT_TRUE(world.run("XINFO STREAM s FULL").contains("'active-time', -1"));
+    world.run("XGROUP DELCONSUMER s g d");
+  }
+}
+
+TEST_F(StreamGroup, AConsumerIsActiveWhenAnEntryBecomesPendingForIt) {
+  const auto times_after = [&](const char* command) {
+    world.now += 1000;
+    world.run(command);
+    const std::string info = world.run("XINFO CONSUMERS s g");
+    return info.substr(info.find("'idle'"));
+  };
+  EXPECT_EQ(times_after("PING"), "'idle', 1000, 'inactive', 1000]]");
+  EXPECT_EQ(times_after("XREADGROUP GROUP g c STREAMS s 0"), "'idle', 0, 'inactive', 2000]]");
+  EXPECT_EQ(times_after("XREADGROUP GROUP g c COUNT 1 NOACK STREAMS s >"),
+            "'idle', 0, 'inactive', 3000]]");
+  EXPECT_TRUE(world.run("XINFO STREAM s FULL")
+                  .contains("'seen-time', 1700000003000, 'active-time', 1700000000000"));
+  for (const char* command :
+       {"XREADGROUP GROUP g c STREAMS s >", "XCLAIM s g c 0 1-0 JUSTID", "XAUTOCLAIM s g c 0 0"}) {
+    EXPECT_EQ(times_after(command), "'idle', 0, 'inactive', 0]]") << command;
+  }
+}
+
+TEST_F(StreamGroup, AReadThatFailsCreatesNoConsumer) {
+  EXPECT_TRUE(world.run("XREADGROUP GROUP g d STREAMS s absent > >").starts_with("-NOGROUP"));
+  EXPECT_EQ(world.run("XREADGROUP GROUP g d STREAMS s absent >"),
+            "-ERR Unbalanced 'xreadgroup' list of streams: for each stream key an ID or '>' must "
+            "be specified.");
+  EXPECT_FALSE(world.run("XINFO CONSUMERS s g").contains("'d'"));
+}
+
+TEST_F(StreamGroup, TheIdOfADeletedEntryCanNotBeUsedAgain) {
+  world.run("XDEL s 3-0");
+  EXPECT_EQ(world.run("XSETID s 2-0"),
+            "-ERR The ID specified in XSETID is smaller than current max_deleted_entry_id");
+  EXPECT_TRUE(world.run("XADD s 3-0 a 1").starts_with("-ERR"));
+  EXPECT_EQ(world.run("XSETID s 3-0"), "OK");
+}
 
 TEST(StreamCommands, CanNotBeAskedForTheSameWithoutEnd) {
   DataWorld world;

@@ -38,7 +38,7 @@ std::string stream_of(Form form) {
   body +=
       "\x01\x01"
       "c"s +
-      kTime + (form == kRedis72 ? kTime : ""s);
+      kTime + (form == kRedis72 ? "\xbc" + kTime.substr(1) : ""s);
   return body + "\x02"s + kId + kId2;
 }
 
@@ -95,6 +95,7 @@ TEST(StreamCodec, ReadsTheThreeFormsOfRedis) {
     const auto consumer = stream.groups().find_consumer(group->number, "c");
     ASSERT_TRUE(consumer);
     EXPECT_EQ(consumer->seen_ms, 1797507037885);
+    EXPECT_EQ(consumer->active_ms, form == kRedis72 ? 1797507037884 : 1797507037885);
     EXPECT_EQ(stream.groups().pending_count(group->number, consumer->number), 2u);
     EXPECT_EQ(stream.groups().delivery(group->number, {2, 0})->count, 1u);
   }
@@ -109,6 +110,21 @@ TEST(StreamCodec, CountsTheEntriesIfRedisHasStoredAWrongLength) {
     const auto stream = data::view_of<Stream>(*value);
     EXPECT_EQ(stream.size(), 3u);
     EXPECT_EQ(stream.head().entries_added, form == kRedis5 ? 3u : 4u);
+  }
+}
+
+TEST(StreamCodec, ADumpHasActiveTimesAfterAValueOfRedis70) {
+  const auto dumped = [](Form form) {
+    const std::string payload = storage::dump_value(*restore(stream_of(form))).str();
+    return payload.substr(0, payload.size() - storage::kFooterBytes);
+  };
+  const std::string field = dumped(kRedis70) + "\xfa\x0draftkv-active";
+  const std::string time = "\xbc" + kTime.substr(1);
+  EXPECT_EQ(dumped(kRedis72), field + "\x08" + time);
+  EXPECT_EQ(storage::dump_value(*restore(dumped(kRedis72))).str(),
+            with_checksum(dumped(kRedis72) + "\x0a\0"s));
+  for (const std::string& times : {""s, "\0"s, "\x09" + time + "x", "\x10" + time + time}) {
+    EXPECT_FALSE(restore(field + times).has_value()) << times.size();
   }
 }
 
@@ -218,6 +234,10 @@ TEST(StreamCodec, ASnapshotHoldsAllThatCanBeSeen) {
       for (uint64_t i = 0; i < 300; ++i) {
         const uint64_t consumer = groups.see_consumer(group, std::to_string(i % 3), 5);
         groups.deliver(group, {1'700'000'000'000 + i, 0}, {consumer, 1'700'000'000'000, i});
+      }
+      // More than fit into one field of active times. The first three were never active.
+      for (int i = 3; i < 500; ++i) {
+        groups.set_active(group, groups.see_consumer(group, std::to_string(i), 1000), i);
       }
     }
     keyspace.edit<Stream>("empty")->set_head({{5, 0}, {}, 1});
