@@ -2,10 +2,11 @@
 
 #include <algorithm>
 #include <charconv>
-#include <cmath>
 #include <cstdio>
 #include <cstdlib>
 #include <utility>
+
+#include "resp/double_text.h"
 
 namespace raftkv::resp {
 namespace {
@@ -20,28 +21,6 @@ void append_line(std::string& out, char mark, std::string_view text) {
     if (out[i] == '\r' || out[i] == '\n') out[i] = ' ';
   }
   out.append(kCrlf);
-}
-
-struct DoubleText {
-  char bytes[32];  // "-1.7976931348623157e+308" has 24
-  size_t size;
-
-  std::string_view view() const { return {bytes, size}; }
-};
-
-DoubleText format_double(double value) {
-  DoubleText text{};
-  std::string_view special;
-  if (std::isnan(value)) special = "nan";
-  if (std::isinf(value)) special = value > 0 ? "inf" : "-inf";
-  if (!special.empty()) {
-    text.size = special.copy(text.bytes, sizeof text.bytes);
-    return text;
-  }
-  const auto end = std::to_chars(text.bytes, text.bytes + sizeof text.bytes, value,
-                                 std::chars_format::general, 17);
-  text.size = static_cast<size_t>(end.ptr - text.bytes);
-  return text;
 }
 
 }  // namespace
@@ -145,7 +124,7 @@ void ReplyWriter::boolean(bool value) {
 }
 
 void ReplyWriter::double_value(double value) {
-  const DoubleText number = format_double(value);
+  const DoubleText number(value);
   if (protocol_ == Protocol::kResp2) return bulk(number.view());
   text().push_back(',');
   text().append(number.view());

@@ -46,7 +46,7 @@ class ReplyWriter {
   void set(size_t count);
   void push(size_t count);
   void boolean(bool value);         // ":1" in RESP2
-  void double_value(double value);  // as Redis: shortest %.17g form, "inf", "-inf", "nan"
+  void double_value(double value);  // as DoubleText writes it
   void big_number(std::string_view digits);
   void verbatim(std::string_view format,
                 std::string_view bytes);  // format has 3 characters ("txt")

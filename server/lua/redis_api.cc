@@ -1,8 +1,8 @@
 // The table `redis`, with the functions by which a script uses the server.
 
-#include <cstdio>
 #include <cstring>
 
+#include "resp/double_text.h"
 #include "server/lua/context.h"
 #include "server/lua/string_builder.h"
 
@@ -14,9 +14,8 @@ constexpr int kReplicateAll = 3;
 
 // Replaces the number by a string, in the form that Redis uses for arguments of commands.
 void make_string_of_number(lua_State* lua, int index) {
-  char text[32];
-  std::snprintf(text, sizeof text, "%.17g", lua_tonumber(lua, index));
-  lua_pushstring(lua, text);
+  const resp::DoubleText text(lua_tonumber(lua, index) + 0.0);  // turns -0 into 0
+  lua_pushlstring(lua, text.view().data(), text.view().size());
   lua_replace(lua, index);
 }
 

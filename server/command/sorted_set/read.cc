@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "resp/double_text.h"
 #include "server/command/args/container_args.h"
 #include "server/command/args/repeated_values.h"
 #include "server/command/args/scan_args.h"
@@ -132,8 +133,7 @@ void zscan(DataContext& context) {
   std::deque<std::string> scores;
   const auto visit = [&](std::string_view member, double score) {
     if (!options->matches(member)) return;
-    data::ScoreBuffer text;
-    found.insert(found.end(), {member, scores.emplace_back(data::score_text(score, text))});
+    found.insert(found.end(), {member, scores.emplace_back(resp::DoubleText(score).view())});
   };
   const uint64_t next = set->scan(*cursor, options->count, visit);
   reply_scanned(context, next, found);

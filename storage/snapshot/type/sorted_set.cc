@@ -26,7 +26,7 @@ uint8_t sorted_set_code(const data::Version& value) {
   return data::view_of<SortedSet>(value).is_small() ? kSortedSetListpack : kBinaryScores;
 }
 
-// Redis packs a whole number up to 2^62 as an integer, also if a reply has it with an exponent.
+// Redis packs a whole number up to 2^62 as an integer, also if its text has an exponent.
 void append_score(double score, ListpackWriter& packed) {
   constexpr double kExponentFrom = 1e17;
   constexpr double kIntegerMax = 0x1p62;

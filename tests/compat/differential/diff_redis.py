@@ -8,6 +8,7 @@ all keys are compared. Exit code 0: no difference; 1: differences, each printed 
 """
 
 import argparse
+import re
 import socket
 import sys
 import time
@@ -99,21 +100,26 @@ def unordered(a, b):
     return sorted(a[1]) == sorted(b[1])
 
 
-def scanned(a, b):
+def scanned(a, b, normalized=bytes):
     """A complete iteration in one call: the cursor is 0 on both sides."""
     if not isinstance(a[1], list) or not isinstance(b[1], list):
         return exact(a, b)
-    found = [sorted(b"0" if text == b"-0" else text for text in side[1][1]) for side in (a, b)]  # see scored()
+    found = [sorted(map(normalized, side[1][1])) for side in (a, b)]
     return a[1][0] == b[1][0] and found[0] == found[1]
 
 
-def zero(raw):
-    return raw.replace(b"$2\r\n-0\r\n", b"$1\r\n0\r\n").replace(b",-0\r\n", b",0\r\n")
+DOUBLE = re.compile(rb"(?:\$\d+\r\n|(,))(-?\d+(?:\.\d+)?(?:e[+-]\d+)?)\r\n")
+
+
+def same_digits(text):
+    """One text for each double. Redis 7.0 writes 17 digits; we write the fewest, as later releases do. And a score of
+    -0 is stored as 0 here. Redis stores -0 in large sorted sets, but not in small ones."""
+    return b"%.17g" % (float(text) + 0.0) if DOUBLE.fullmatch(b",%s\r\n" % text) else text
 
 
 def scored(a, b):
-    """A score of -0 is stored as 0 here. Redis stores -0 in large sorted sets, but not in small ones."""
-    return zero(a[0]) == zero(b[0])
+    ones, twos = (DOUBLE.sub(lambda match: (match[1] or b"$") + same_digits(match[2]) + b" ", side[0]) for side in (a, b))
+    return ones == twos
 
 
 def in_pairs(values):
@@ -164,7 +170,8 @@ COMPARE = {
     b"randomkey": same_nullness,
     # Large sets have another order here.
     **dict.fromkeys([b"smembers", b"sinter", b"sunion", b"sdiff", b"spop"], unordered),
-    **dict.fromkeys([b"sscan", b"zscan"], scanned),
+    b"sscan": scanned,
+    b"zscan": lambda a, b: scanned(a, b, same_digits),
     # Large hashes have another order here.
     b"hgetall": pairs,
     b"hkeys": unordered,
@@ -183,7 +190,7 @@ def comparison(args, special):
         return special[name]
     if name == b"object" and len(args) > 1:
         return COMPARE_OBJECT.get(args[1].lower(), exact)
-    return COMPARE.get(name, scored if name.startswith(b"z") else exact)
+    return COMPARE.get(name, scored if name.startswith((b"z", b"bz")) else exact)
 
 
 class Pair:

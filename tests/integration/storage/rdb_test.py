@@ -43,7 +43,7 @@ CONTAINERS = [
     (("SADD", "integers", "3", "-1", "70000"), ("SMEMBERS", "integers")),
     (("SADD", "set", "a"), ("SMEMBERS", "set")),
     (("ZADD", "sorted", "1.5", "a", "-2", "b"), ("ZRANGE", "sorted", 0, -1, "WITHSCORES")),
-    (("ZADD", "large sorted", "1", "a", "0.1", "x" * 70), ("ZRANGE", "large sorted", 0, -1, "WITHSCORES")),
+    (("ZADD", "large sorted", "1", "a", "0.125", "x" * 70), ("ZRANGE", "large sorted", 0, -1, "WITHSCORES")),
     (("XADD", "stream", "5-1", "a", "1", "b", "x" * 300), ("XRANGE", "stream", "-", "+")),
     (("XADD", "empty stream", "MAXLEN", "0", "5-1", "a", "1"), ("XINFO", "STREAM", "empty stream")),
 ]

@@ -83,7 +83,7 @@ TEST(ReplyWriter, BooleansAreIntegersInResp2) {
   expect_written([](auto& w) { w.boolean(false); }, ":0\r\n", "#f\r\n");
 }
 
-// The expected texts are those of redis-server 7.0.15.
+// The expected texts are those of Redis 8.8 and Valkey 9.1.
 TEST(ReplyWriter, DoublesArePrintedAsRedisDoes) {
   const auto both = [](double value, const std::string& text) {
     expect_written([value](auto& w) { w.double_value(value); },
@@ -93,13 +93,27 @@ TEST(ReplyWriter, DoublesArePrintedAsRedisDoes) {
   both(-0.0, "-0");
   both(3, "3");
   both(-1.5, "-1.5");
-  both(3.1, "3.1000000000000001");
+  both(3.1, "3.1");
+  both(1700000000.123, "1700000000.123");
+  both(0.1234567891, "0.1234567891");
+  both(0.0012345678901234567, "0.0012345678901234567");
+  both(0.00012345678901234567, "1.2345678901234567e-4");
+  both(12345.6789012, "1.23456789012e+4");
+  both(0.000001, "0.000001");
+  both(-1.5e-6, "-1.5e-6");
+  both(200000000, "200000000");
+  both(111611290811449344.0, "111611290811449344");
+  both(0x1p62, "4611686018427387904");
+  both(0x1p62 + 1024, "4611686018427389000");
+  both(5e18, "5e+18");
+  both(-1.2345678901234567e23, "-123456789012345670000000");
+  both(1.2345678901234568e24, "1.2345678901234568e+24");
   both(1e20, "1e+20");
   both(1e16, "10000000000000000");
-  both(1e-7, "9.9999999999999995e-08");
+  both(1e-7, "1e-7");
   both(17179869184, "17179869184");
   both(std::numeric_limits<double>::max(), "1.7976931348623157e+308");
-  both(std::numeric_limits<double>::denorm_min(), "4.9406564584124654e-324");
+  both(std::numeric_limits<double>::denorm_min(), "5e-324");
   both(std::numeric_limits<double>::infinity(), "inf");
   both(-std::numeric_limits<double>::infinity(), "-inf");
   both(std::numeric_limits<double>::quiet_NaN(), "nan");

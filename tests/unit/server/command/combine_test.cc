@@ -21,6 +21,14 @@ TEST(CombineSets, LooksAtASetOnceHoweverOftenItIsNamed) {
   EXPECT_EQ(world.call(sorted), "-ERR a call can combine the same set 16 times at most");
 }
 
+TEST(Scores, HaveTheFewestDigitsThatReadBackInEachReply) {
+  DataWorld world;
+  EXPECT_EQ(world.run("ZINCRBY z 1.1 a"), "'1.1'");
+  world.run("ZADD z 1e17 b");
+  EXPECT_EQ(world.run("ZUNION 1 z WITHSCORES"), "['a', '1.1', 'b', '100000000000000000']");
+  EXPECT_EQ(world.run("ZSCAN z 0"), "['0', ['a', '1.1', 'b', '100000000000000000']]");
+}
+
 TEST(CombineSets, SubtractsManySmallSets) {
   DataWorld world;
   for (int i = 0; i < 1000; ++i) world.run("SADD s " + std::to_string(i));

@@ -57,7 +57,7 @@ TEST(Geosearchstore, StoresTheseDistancesOnEveryMachine) {
   world.run("GEOADD g 13.361389 38.115556 Palermo 15.087269 37.502669 Catania");
   EXPECT_EQ(world.run("GEOSEARCHSTORE d g FROMLONLAT 15 37 BYRADIUS 200 km STOREDIST"), "2");
   EXPECT_EQ(world.run("ZRANGE d 0 -1 WITHSCORES"),
-            "['Catania', '56.441257870158204', 'Palermo', '190.44242984775784']");
+            "['Catania', '56.4412578701582', 'Palermo', '190.44242984775784']");
 }
 
 }  // namespace

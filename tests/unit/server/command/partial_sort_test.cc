@@ -81,7 +81,7 @@ TEST(Geosearch, MeasuresAlongAMeridianAsRedisDoes) {
   EXPECT_EQ(world.run("GEOSEARCHSTORE d g FROMMEMBER a BYRADIUS 9000 km STOREDIST"), "4");
   EXPECT_EQ(world.run("ZRANGE d 0 -1 WITHSCORES"),
             "['a', '0', 'b', '111.22609887864708', 'c', '1523.8000919863812', 'd', "
-            "'6687.2588770472712']");
+            "'6687.258877047271']");
 }
 
 TEST(Sort, ChoosesAmongEqualTextsAsRedisDoes) {

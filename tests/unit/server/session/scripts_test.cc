@@ -46,6 +46,13 @@ constexpr std::string_view kIncrement = "return redis.call('INCR', KEYS[1])";
 // This script is stopped when it has taken too much memory.
 constexpr std::string_view kHungry = "local s = 'x' while true do s = s .. s end";
 
+TEST_F(ScriptsInTheLog, PassNumbersToCommandsWithTheFewestDigits) {
+  eval("local zero = 0 redis.call('RPUSH', 'l', 0.1, 2^57, 200000000, 1e21, -zero)");
+  EXPECT_EQ(eval("return table.concat(redis.call('LRANGE', 'l', 0, -1), ' ') == "
+                 "'0.1 144115188075855872 200000000 1e+21 0'"),
+            eval("return true"));
+}
+
 TEST_F(ScriptsInTheLog, HaveEachCommandAndEachErrorCountedOnce) {
   eval(
       "redis.call('SET', 'k', 'v') redis.call('DEL', 'none') redis.pcall('INCR', 'k') "
