@@ -12,14 +12,13 @@ namespace {
 // call that visits millions of elements would delay all other clients, and Raft's heartbeats.
 constexpr uint64_t kScannedMax = 100'000;
 
-// Like C's strtoul, which Redis uses, this reads an empty text as 0, and accepts a sign.
+// A sign is accepted, as in Redis, but no number below 0.
 std::optional<uint64_t> parse_cursor(std::string_view text) {
-  if (text.empty()) return 0;
   const bool minus = text.starts_with('-');
   if (minus || text.starts_with('+')) text.remove_prefix(1);
   uint64_t cursor = 0;
-  if (!parse_number(text, cursor)) return std::nullopt;
-  return minus ? 0 - cursor : cursor;
+  if (!parse_number(text, cursor) || (minus && cursor != 0)) return std::nullopt;
+  return cursor;
 }
 
 }  // namespace

@@ -99,10 +99,6 @@ void getbit(DataContext& context) {
 
 void bitcount(DataContext& context) {
   const Args args = context.args;
-  const data::Entry* entry = lookup_read(context, args[1]);
-  if (!string_or_reply(context, entry)) return;
-  // If the key is absent, wrong arguments are not reported, as in Redis.
-  if (entry == nullptr) return context.reply.integer(0);
   if (args.size() == 3 || args.size() > 5) return context.reply.error(kSyntaxError);
   int64_t start = 0;
   int64_t end = -1;
@@ -114,13 +110,15 @@ void bitcount(DataContext& context) {
     if (!given_end) return;
     start = *given_start;
     end = *given_end;
-    if (start < 0 && end < 0 && start > end) return context.reply.integer(0);
   }
   if (args.size() == 5) {
     const auto given = unit_or_reply(context, args[4]);
     if (!given) return;
     unit = *given;
   }
+  const data::Entry* entry = lookup_read(context, args[1]);
+  if (!string_or_reply(context, entry)) return;
+  if (entry == nullptr || (start < 0 && end < 0 && start > end)) return context.reply.integer(0);
   data::IntBuffer buffer;
   const std::string_view bytes = Keyspace::string_of(*entry, buffer);
   const auto range = bit_range(start, end, unit, bytes.size());
@@ -132,10 +130,6 @@ void bitpos(DataContext& context) {
   const auto bit = integer_or_reply(context, args[2]);
   if (!bit) return;
   if (*bit != 0 && *bit != 1) return context.reply.error("ERR The bit argument must be 1 or 0.");
-  const data::Entry* entry = lookup_read(context, args[1]);
-  // An absent key counts as an endless row of clear bits.
-  if (entry == nullptr) return context.reply.integer(*bit == 1 ? -1 : 0);
-  if (!string_or_reply(context, entry)) return;
   if (args.size() > 6) return context.reply.error(kSyntaxError);
   int64_t start = 0;
   int64_t end = -1;
@@ -156,6 +150,10 @@ void bitpos(DataContext& context) {
     if (!given) return;
     end = *given;
   }
+  const data::Entry* entry = lookup_read(context, args[1]);
+  // An absent key counts as an endless row of clear bits.
+  if (entry == nullptr) return context.reply.integer(*bit == 1 ? -1 : 0);
+  if (!string_or_reply(context, entry)) return;
   data::IntBuffer buffer;
   const std::string_view bytes = Keyspace::string_of(*entry, buffer);
   const auto range = bit_range(start, end, unit, bytes.size());

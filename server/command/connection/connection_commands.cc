@@ -92,6 +92,7 @@ void hello(LocalContext& context) {
     }
     protocol = static_cast<resp::Protocol>(*version);
   }
+  std::optional<std::string_view> name;  // set last, so that a HELLO that fails leaves the old one
   for (size_t i = 2; i < args.size();) {
     if (same_word(args[i], "AUTH") && i + 2 < args.size()) {
       if (!authenticate(context, args[i + 1], args[i + 2])) {
@@ -99,13 +100,14 @@ void hello(LocalContext& context) {
       }
       i += 3;
     } else if (same_word(args[i], "SETNAME") && i + 1 < args.size()) {
-      if (!set_client_name(context.client, args[i + 1])) return context.reply.error(kBadClientName);
+      name = args[i + 1];
       i += 2;
     } else {
       return context.reply.error(fmt::format("ERR Syntax error in HELLO option '{}'", args[i]));
     }
   }
   if (!context.client.authenticated) return context.reply.error(kHelloWithoutPassword);
+  if (name && !set_client_name(context.client, *name)) return context.reply.error(kBadClientName);
   context.client.protocol = protocol;
   hello_reply(context);
 }

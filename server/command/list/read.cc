@@ -1,6 +1,8 @@
 // Commands that return elements by their places, and places by their elements.
 
 #include <algorithm>
+#include <cstdlib>
+#include <limits>
 #include <vector>
 
 #include "server/command/args/container_args.h"
@@ -35,6 +37,12 @@ std::optional<Search> search_or_reply(DataContext& context) {
     if (same_word(words[i], "RANK")) {
       const auto rank = integer_or_reply(context, value);
       if (!rank) return std::nullopt;
+      if (*rank == std::numeric_limits<int64_t>::min()) {
+        context.reply.error(
+            "ERR value is out of range, value must between -9223372036854775807 and "
+            "9223372036854775807");
+        return std::nullopt;
+      }
       if (*rank == 0) {
         context.reply.error(
             "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or "
@@ -42,7 +50,7 @@ std::optional<Search> search_or_reply(DataContext& context) {
         return std::nullopt;
       }
       search.from = *rank < 0 ? ListEnd::kTail : ListEnd::kHead;
-      search.rank = *rank < 0 ? 0 - static_cast<uint64_t>(*rank) : static_cast<uint64_t>(*rank);
+      search.rank = static_cast<uint64_t>(std::abs(*rank));
     } else if (same_word(words[i], "COUNT")) {
       const auto count = number_or_reply(context, value, 0, "ERR COUNT can't be negative");
       if (!count) return std::nullopt;

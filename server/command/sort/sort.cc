@@ -65,16 +65,18 @@ Elements elements_of(const data::Entry* entry) {
   return elements;
 }
 
-// Reads a number like C's strtod: it may begin with spaces, and ends at a zero byte. Empty text is
-// 0.
+// Reads a number like C's strtod, so it ends at a zero byte. It must not be empty or begin with a
+// space.
 std::optional<double> weight_of(std::string_view text) {
   constexpr size_t kDigitsMax = 400;  // the largest double has 309
-  if (text.size() > kDigitsMax) return std::nullopt;
+  if (text.empty() || text.size() > kDigitsMax) return std::nullopt;
+  if (std::string_view(" \t\n\v\f\r").contains(text.front())) return std::nullopt;
   const std::string terminated(text);
   char* end = nullptr;
   errno = 0;
   const double weight = std::strtod(terminated.c_str(), &end);
-  const bool whole = *end == '\0' && errno != ERANGE && !std::isnan(weight);
+  const bool lost = errno == ERANGE && (std::isinf(weight) || weight == 0);
+  const bool whole = *end == '\0' && !lost && !std::isnan(weight);
   return whole ? std::optional(weight) : std::nullopt;
 }
 

@@ -118,8 +118,10 @@ def same_digits(text):
 
 
 def scored(a, b):
-    ones, twos = (DOUBLE.sub(lambda match: (match[1] or b"$") + same_digits(match[2]) + b" ", side[0]) for side in (a, b))
-    return ones == twos
+    def normalized(match):
+        return (match[1] or b"$") + same_digits(match[2]) + b" "
+
+    return DOUBLE.sub(normalized, a[0]) == DOUBLE.sub(normalized, b[0])
 
 
 def in_pairs(values):

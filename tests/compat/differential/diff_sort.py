@@ -58,7 +58,7 @@ LRANGE d 0 -1
 RPUSH words b a '' c
 SORT words
 SORT words ALPHA
-RPUSH odd ' 1' 0x10 1e2 inf -inf
+RPUSH odd +1 0x10 1e2 inf -inf
 SORT odd
 RPUSH odd '1 '
 SORT odd
@@ -130,7 +130,9 @@ class Generator:
         words += r.choice([[], [], [b"LIMIT", b"%d" % r.randrange(-1, 9), b"%d" % r.randrange(-1, 9)]])
         words += r.choice([[], [], [b"DESC"]])
         words += r.choice([[], [], [b"GET", b"#", b"GET", b"w_*"], [b"GET", b"h_*->f"]])
-        return [b"SORT", key] + words + r.choice([[], [], [b"STORE", r.choice([b"d", b"l2"])]])
+        # GET stores an empty text for an absent key. Redis 7.0 would sort that as 0; later releases and we refuse it.
+        target = b"d" if b"GET" in words else r.choice([b"d", b"l2"])
+        return [b"SORT", key] + words + r.choice([[], [], [b"STORE", target]])
 
     def command(self):
         r, element = self.random, self.element

@@ -11,6 +11,20 @@ bool bit_of(const std::string& row, uint64_t place) {
   return (static_cast<uint8_t>(row[place / 8]) >> (7 - place % 8) & 1) != 0;
 }
 
+TEST(BitCommands, CheckTheirArgumentsBeforeTheKey) {
+  DataWorld world;
+  world.run("RPUSH list a");
+  for (const std::string key : {"absent", "list"}) {
+    for (const std::string& call : {"BITCOUNT " + key + " a b", "BITPOS " + key + " 0 a"}) {
+      EXPECT_EQ(world.run(std::string_view(call)), "-ERR value is not an integer or out of range");
+    }
+    EXPECT_EQ(world.call({"BITCOUNT", key, "-1", "-2", "foo"}), "-ERR syntax error");
+    EXPECT_EQ(world.call({"BITPOS", key, "0", "0", "1", "foo"}), "-ERR syntax error");
+  }
+  EXPECT_EQ(world.run("BITCOUNT absent 0 1"), "0");
+  EXPECT_EQ(world.run("BITPOS absent 1 0 1"), "-1");
+}
+
 TEST(BitRow, CountsAndFindsAsIfItLookedAtOneBitAfterTheOther) {
   std::mt19937_64 random(1);
   for (int round = 0; round < 2000; ++round) {

@@ -92,13 +92,12 @@ TEST_F(Walk, ScanVisitsEveryKey) {
   EXPECT_EQ(scan_all(" TYPE hash"), Keys());
 }
 
-TEST_F(Walk, ScanTakesCursorsAsStrtoulDoes) {
+TEST_F(Walk, ScanTakesCursorsWithASignButNoneBelowZero) {
   world.run("SET k v");
-  EXPECT_EQ(world.call({"SCAN", ""}), "['0', ['k']]");
   EXPECT_EQ(world.run("SCAN +0"), "['0', ['k']]");
   EXPECT_EQ(world.run("SCAN -0"), "['0', ['k']]");
   for (const std::string cursor :
-       {"a", " 0", "0 ", "-", "+", "+-0", "0x0", "18446744073709551616"}) {
+       {"", "-1", "a", " 0", "0 ", "-", "+", "+-0", "0x0", "18446744073709551616"}) {
     EXPECT_EQ(world.call({"SCAN", cursor}), "-ERR invalid cursor") << cursor;
   }
 }

@@ -92,6 +92,13 @@ TEST(Hello, TakesUserAndName) {
   EXPECT_EQ(world.client.name, "me");
 }
 
+TEST(Hello, SetsNoNameOnAnError) {
+  LocalWorld world;
+  EXPECT_TRUE(world.run({"HELLO", "2", "SETNAME", "me", "AUTH", "nobody", "x"}).starts_with('-'));
+  EXPECT_TRUE(world.run({"HELLO", "2", "SETNAME", "me", "FOO"}).starts_with('-'));
+  EXPECT_EQ(world.client.name, "");
+}
+
 TEST(Hello, LeavesTheProtocolAloneOnAnError) {
   LocalWorld world;
   EXPECT_EQ(world.run({"HELLO", "4"}), "-NOPROTO unsupported protocol version\r\n");

@@ -8,6 +8,16 @@ std::vector<std::string> with_numbers(std::vector<std::string> words, int count)
   return words;
 }
 
+TEST(Sort, TakesAsNumbersWhatRedis8AndValkey9Take) {
+  const auto sorts = [](const std::string& text) {
+    DataWorld world;
+    world.call({"RPUSH", "l", text});
+    return world.run("SORT l STORE sorted") == "1";
+  };
+  for (const char* text : {"+1", ".5", "-inf", "1e-320"}) EXPECT_TRUE(sorts(text)) << text;
+  for (const char* text : {"", " 1", "1 ", "1e400", "1e-400"}) EXPECT_FALSE(sorts(text)) << text;
+}
+
 TEST(Sort, StoresTheSameWhateverTheOrderInWhichASetIsKept) {
   DataWorld one(0x1234);
   DataWorld two(0xdeadbeefcafe);

@@ -53,6 +53,20 @@ TEST_F(ScriptsInTheLog, PassNumbersToCommandsWithTheFewestDigits) {
             eval("return true"));
 }
 
+TEST_F(ScriptsInTheLog, CallBlockingPopsWhichDoNotWait) {
+  for (const std::string pop :
+       {"'BLPOP', 'l'", "'BRPOP', 'l'", "'BRPOPLPUSH', 'l', 'to'",
+        "'BLMOVE', 'l', 'to', 'LEFT', 'LEFT'", "'BZPOPMIN', 'z'", "'BZPOPMAX', 'z'"}) {
+    const std::string script = "return redis.call(" + pop + ", 0)";
+    call({"FLUSHALL"});
+    EXPECT_EQ(eval(script), eval("return nil")) << pop;
+    call({"RPUSH", "l", "element"});
+    call({"ZADD", "z", "1", "element"});
+    EXPECT_THAT(eval(script), HasSubstr("element")) << pop;
+    EXPECT_EQ(call({"EXISTS", "l", "z"}), eval("return 1")) << pop;
+  }
+}
+
 TEST_F(ScriptsInTheLog, HaveEachCommandAndEachErrorCountedOnce) {
   eval(
       "redis.call('SET', 'k', 'v') redis.call('DEL', 'none') redis.pcall('INCR', 'k') "
