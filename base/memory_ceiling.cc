@@ -42,6 +42,10 @@ void purge() {
   if (mallctl) mallctl("arena.4096.purge", nullptr, nullptr, nullptr, 0);  // all arenas
 }
 
+// Freed pages stay in the process for a while, and a control group counts them. So they are purged
+// around an allocation of this size.
+constexpr size_t kPurgedAroundBytes = size_t{32} << 20;
+
 bool is_available(size_t bytes) {
   void* volatile memory = std::malloc(bytes);  // volatile, or the compiler would remove the call
   const bool available = memory != nullptr;
@@ -56,9 +60,14 @@ class Heap {
  public:
   template <typename Allocate>
   static void* allocate(size_t bytes, Allocate attempt) {
+    if (bytes >= kPurgedAroundBytes) [[unlikely]]
+      purge();
     void* memory = attempt();
-    if (memory == nullptr && release_reserve()) [[unlikely]]
+    if (memory == nullptr) [[unlikely]] {
+      purge();
       memory = attempt();
+      if (memory == nullptr && release_reserve()) memory = attempt();
+    }
     if (memory != nullptr) counters.own_allocated += bytes;
     return memory;
   }
@@ -107,6 +116,8 @@ void* heap_allocate_aligned(size_t alignment, size_t bytes) {
 void heap_free(void* memory, size_t bytes) {
   counters.own_freed += bytes;
   std::free(memory);
+  if (bytes >= kPurgedAroundBytes) [[unlikely]]
+    purge();
 }
 
 MemoryCeiling::MemoryCeiling(size_t allowance) : allowance_(allowance) {

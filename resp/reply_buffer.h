@@ -15,9 +15,10 @@ namespace raftkv::resp {
 class ReplyBuffer {
  public:
   // A buffer for replies that nobody reads. It keeps enough to tell whether one is an error.
+  static constexpr size_t kUnreadBytes = 256;
   static ReplyBuffer unread() {
     ReplyBuffer buffer;
-    buffer.keep_at_most(256);
+    buffer.keep_at_most(kUnreadBytes);
     return buffer;
   }
 
@@ -48,6 +49,8 @@ class ReplyBuffer {
 
   bool empty() const { return size() == 0; }
   size_t size() const { return text_.size() - taken_ + held_bytes_ + dropped_; }
+  // Bytes that were taken from the front, and whose memory is kept until clear().
+  size_t spent_bytes() const { return taken_ + first_ * sizeof(Held); }
   // A copy of the whole content.
   std::string str() const;
   // Empties the buffer. Its memory is kept for the next replies, unless it is large.

@@ -1,4 +1,4 @@
-# The process. `replica` and `command` know neither libuv nor RocksDB, so that the simulator runs them.
+# The process. `session`, `replica` and `command` know neither libuv nor RocksDB, so that the simulator runs them.
 raftkv_module(command DIRS command LINK raftkv_data raftkv_snapshot raftkv_resp fmt::fmt UNIT 20)
 # Replicas on different processors must come to the same numbers: a product and a sum may not become one
 # operation, which rounds once where two would round twice.
@@ -7,7 +7,7 @@ set_source_files_properties(
   command/sorted_set/combine.cc
   PROPERTIES COMPILE_OPTIONS -ffp-contract=off)
 raftkv_module(lua DIRS lua LINK raftkv_resp PkgConfig::crypto lua_libraries fmt::fmt)
-raftkv_module(replica DIRS replica LINK raftkv_command raftkv_lua raftkv_raft raftkv_snapshot PROFILE hot)
+raftkv_module(replica DIRS replica session LINK raftkv_command raftkv_lua raftkv_raft raftkv_snapshot PROFILE hot)
 raftkv_module(server DIRS auth cluster health http net node peer process proxy recovery settings
   LINK raftkv_replica raftkv_log PkgConfig::libuv PkgConfig::crypto http_parser gflags PkgConfig::glog Threads::Threads
   UNIT 12)

@@ -7,7 +7,25 @@
 // new page costs more than a used one.
 //
 // The environment variable MALLOC_CONF overrides these settings.
+#include <sys/resource.h>
+
 extern "C" {
 extern const char* malloc_conf;  // jemalloc looks for a definition of it
 const char* malloc_conf = "background_thread:true,dirty_decay_ms:60000";
 }
+
+namespace {
+
+// jemalloc keeps the address space of each arena for ever, so under `ulimit -v` half of the limit
+// would be lost. Then it gets one arena, and unmaps what it purges.
+void adapt_to_limit(int, char**, char**) {
+  rlimit address_space{};
+  if (getrlimit(RLIMIT_AS, &address_space) != 0 || address_space.rlim_cur == RLIM_INFINITY) return;
+  malloc_conf = "background_thread:true,dirty_decay_ms:1000,narenas:1,retain:false";
+}
+
+// Runs before the constructors of shared libraries, and so before the first allocation.
+[[gnu::used, gnu::section(".preinit_array")]] void (*const kAdaptToLimit)(int, char**,
+                                                                          char**) = adapt_to_limit;
+
+}  // namespace

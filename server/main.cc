@@ -13,6 +13,7 @@
 #include "server/command/table/command.h"
 #include "server/peer/hello.h"
 #include "server/process/server.h"
+#include "server/recovery/crash_report.h"
 #include "server/recovery/new_cluster.h"
 #include "server/settings/config.h"
 #include "server/settings/given_settings.h"
@@ -108,6 +109,7 @@ int main(int argc, char** argv) {
   }
   google::InitGoogleLogging(argv[0]);
   std::signal(SIGPIPE, SIG_IGN);
+  raftkv::server::name_command_at_crash();
   auto config = raftkv::server::make_config(*given);
   if (!config) return fail(given->with_place(config.error()), EX_CONFIG);
   if (FLAGS_force_new_cluster) return make_new_cluster(*config);

@@ -2,7 +2,7 @@
 # Runs a cluster of real processes under load, injects faults, and then checks the replies that clients got.
 #
 #   scripts/dev/chaos.sh [--minutes M] [--nodes 5] [--faults LIST] [--seed S] [--dir DIR] [--netns]
-#                    [--keep] [-- server flags]
+#                    [--eviction] [--keep] [-- server flags]
 #
 #   --minutes M     minutes of load with faults; default 2
 #   --faults LIST   some of kill,pause,partition,slow,disk,members,clock,transfer,rolling; default all. disk
@@ -11,6 +11,7 @@
 #   --dir DIR       the folder for histories, logs and the report; default: a new one in the build folder
 #   --netns         run each node in its own network namespace, and lose, delay, reorder and repeat packets,
 #                   instead of connecting the nodes through a proxy; needs root
+#   --eviction      a small maxmemory, so that keys are evicted all the time; locks are not judged then
 #   --keep          keep that folder also after a PASS
 #   -- ...          flags for every server, e.g. -- --read_mode=lease
 #

@@ -15,7 +15,8 @@
 # The simulator is built in build/. For each mutant, only the units that include a patched file are compiled again,
 # from copies, and are linked before the libraries of build/. A mutant is caught if a seed fails that passes without
 # the patch: by a check of the simulator or of the code itself, by contradictory replies to clients, or because there
-# is no progress in time.
+# is no progress in time. A mistake that seeds reach too seldom names a unit test instead, in a line
+# "Test: PROGRAM FILTER" of its patch.
 #
 # Exit code 0: all were caught; 1: at least one survived, does not apply or does not build.
 set -euo pipefail
@@ -66,10 +67,11 @@ if ((!${#names[@]})); then
 fi
 
 # head_of NAME: the text before the patch. wrong_of NAME: its first part, the mistake, in one line. rule_of NAME:
-# its second part, the rule that the mistake breaks, in one line.
+# its second part, the rule that the mistake breaks, in one line. test_of NAME: its unit test, if any.
 head_of() { awk '/^(diff|---) / { exit } { print }' "$mutants_dir/$1.patch"; }
 wrong_of() { head_of "$1" | awk '/^Breaks: / { exit } NF { printf "%s%s", s, $0; s = " " }'; }
-rule_of() { head_of "$1" | awk '/^Breaks: / { on = 1; sub(/^Breaks: /, "") } on && NF { printf "%s%s", s, $0; s = " " }'; }
+test_of() { head_of "$1" | sed -n 's/^Test: //p'; }
+rule_of() { head_of "$1" | awk '/^Test: / { next } /^Breaks: / { on = 1; sub(/^Breaks: /, "") } on && NF { printf "%s%s", s, $0; s = " " }'; }
 
 for name in "${names[@]}"; do
   [[ -n "$(wrong_of "$name")" && -n "$(rule_of "$name")" ]] ||
@@ -98,7 +100,7 @@ patch_copies() {
   files_of "$1" | (cd "$ROOT" && xargs cp --parents -t "$patched") &&
     patch -p1 -s -f --no-backup-if-mismatch -d "$patched" <"$mutants_dir/$1.patch"
 }
-# objects_of NAME: the simulator's objects that depend on a patched file. The whole unit is compiled again, because
+# objects_of NAME: the program's objects that depend on a patched file. The whole unit is compiled again, because
 # the unit's other files may have inlined the patched function.
 objects_of() {
   files_of "$1" | awk -v root="$ROOT" '
@@ -127,10 +129,21 @@ build_mutant() {
     objects+=("$patched/${#objects[@]}.o")
     compile "$object" "${objects[-1]}" || return
   done
-  ((${#objects[@]})) || { say "error: the simulator has none of the patched files"; return 1; }
+  ((${#objects[@]})) || { say "error: $program has none of the patched files"; return 1; }
   link="$(tail -1 "$dir/commands")"
   objects+=("-Wl,--allow-multiple-definition")
-  (cd "$build" && eval "${link/ -o raftkv-sim /" -o ${dir@Q}/raftkv-sim ${objects[*]@Q} "}")
+  (cd "$build" && eval "${link%% -o *} -o ${dir@Q}/$program ${objects[*]@Q} ${link#* -o * }")
+}
+# use_program PROGRAM: builds it as it is, and lists its commands and dependencies.
+use_program() {
+  [[ "$1" != "$program" ]] || return 0
+  program="$1"
+  if ! ninja -C "$build" -j "$jobs" "$program" >"$dir/build.log" 2>&1; then
+    cat "$dir/build.log" >&2
+    die "the tree does not build"
+  fi
+  ninja -C "$build" -t commands "$program" >"$dir/commands"
+  sed -nE 's/.* -o ([^ ]+\.o) -c .*/\1/p' "$dir/commands" | xargs ninja -C "$build" -t deps >"$dir/deps"
 }
 run_seeds() {
   local from="${start:-$(awk -v name="$1" '$1 == name { print $2 }' "$remembered")}"
@@ -146,13 +159,8 @@ cell() { printf '%s' "${1//|/\\|}"; }
 mkdir -p "$dir"
 exec 9>"$dir/lock"
 flock -n 9 || die "another run uses $dir; choose another with --dir"
-say "building the simulator as it is"
-if ! (cd "$ROOT" && cmake --preset release && ninja -C "$build" -j "$jobs" raftkv-sim) >"$dir/build.log" 2>&1; then
-  cat "$dir/build.log" >&2
-  die "the tree does not build"
-fi
-ninja -C "$build" -t commands raftkv-sim >"$dir/commands"
-sed -nE 's/.* -o ([^ ]+\.o) -c .*/\1/p' "$dir/commands" | xargs ninja -C "$build" -t deps >"$dir/deps"
+(cd "$ROOT" && cmake --preset release) >"$dir/build.log" 2>&1 || die "cmake failed, see $dir/build.log"
+program=""
 
 rows=()
 survivors=0
@@ -163,6 +171,8 @@ for name in "${names[@]}"; do
   log="$dir/$name.log"
   verdict=""
   as=""
+  read -r test_program filter <<<"$(test_of "$name")"
+  use_program "${test_program:-raftkv-sim}"
   if ! patch_copies "$name" >"$log" 2>&1; then
     verdict="does not apply"
     broken=$((broken + 1))
@@ -170,6 +180,17 @@ for name in "${names[@]}"; do
     verdict="does not build"
     as="$(grep -m1 -E 'error:' "$log" || true)"
     broken=$((broken + 1))
+  elif [[ -n "$filter" ]]; then
+    "$(find "$build" -type f -name "$program")" --gtest_filter="$filter" >"$dir/control.log" 2>&1 ||
+      die "$filter fails without a mutant, too"
+    if "$dir/$program" --gtest_filter="$filter" >"$log" 2>&1; then
+      verdict="SURVIVED"
+      survivors=$((survivors + 1))
+    else
+      verdict="by a test"
+      as="$filter"
+      caught=$((caught + 1))
+    fi
   elif run_seeds "$name" >"$log" 2>&1; then
     verdict="SURVIVED"
     survivors=$((survivors + 1))

@@ -1,4 +1,5 @@
 #include "server/net/client_connection.h"
+#include "resp/peek_keys.h"
 
 #include <glog/logging.h>
 #include <time.h>
@@ -49,6 +50,14 @@ resp::ParserLimits parser_limits(const ClientOptions& options) {
 uint64_t source_of_client(const ClientState& client) {
   const auto address = numeric_address(std::string(split_address(client.address).host), 0);
   return address ? source_of(*address) : 0;
+}
+
+// In a large dataset each lookup waits for memory, but a group of prefetches waits only once.
+constexpr size_t kPrefetchedKeys = 16;
+void prefetch_keys(const RequestSink& sink, std::string_view input) {
+  std::string_view keys[kPrefetchedKeys];
+  const size_t count = resp::peek_keys(input, keys);
+  if (count > 1) sink.prefetch_keys({keys, count});
 }
 
 // Asked after each command. The exact clock would take longer than some commands.
@@ -199,7 +208,10 @@ void ClientConnection::execute_from(std::string_view input, bool shared) {
   // Each connection may execute one command in each turn, so none waits for ever. One that has not
   // logged in executes all of its short input, so that it goes to the end of the attention list.
   bool turn_over = false;
-  while (!turn_over && execute_next(input)) turn_over = logged_in_ && context_.turn_is_over();
+  for (size_t executed = 0; !turn_over && execute_next(input); ++executed) {
+    turn_over = logged_in_ && context_.turn_is_over();
+    if (executed % kPrefetchedKeys == 0 && !input.empty()) prefetch_keys(*sink_, input);
+  }
   held_ |= turn_over && !input.empty();
   keep(input, shared);
   sink_->state().input_bytes = input_.size();
@@ -214,7 +226,7 @@ void ClientConnection::execute_from(std::string_view input, bool shared) {
 // Executes the first request of `input` and removes it. False if no other one can be executed now.
 bool ClientConnection::execute_next(std::string_view& input) {
   if (input.empty()) return false;
-  if (held_back() && !sink_->stands_in_line()) {
+  if (held_back()) {
     held_ = true;
     return false;
   }
@@ -287,7 +299,7 @@ void ClientConnection::keep(std::string_view input, bool shared) {
 bool ClientConnection::can_proceed() const {
   if (phase_ != Phase::kOpen || killed_ || sink_->state().close_after_reply) return false;
   if (!blocked_) return held_ && !held_back();
-  return resume_ && (!output_full() || sink_->stands_in_line());
+  return resume_ && !output_full();
 }
 
 void ClientConnection::proceed() {
@@ -315,6 +327,7 @@ void ClientConnection::no_more_requests() {
 void ClientConnection::drain() {
   if (phase_ != Phase::kOpen) return;
   phase_ = Phase::kDraining;
+  sink_->stop_blocking();
   stream_.set_reading(false);
   need_attention();
 }
@@ -330,7 +343,7 @@ bool ClientConnection::held_back() const {
 }
 
 bool ClientConnection::output_full() const {
-  const size_t bytes = sink_->output().size() + writer_.unsent();
+  const size_t bytes = sink_->held_bytes() + sink_->output().size() + writer_.unsent();
   return bytes >= context_.options.output_bytes_soft ||
          (bytes >= kUnauthenticatedOutputBytes && !sink_->state().authenticated);
 }
@@ -427,6 +440,7 @@ void ClientConnection::finish() {
 
 void ClientConnection::kill() {
   killed_ = true;
+  if (sink_ != nullptr) sink_->stop_blocking();
   need_attention();
 }
 

@@ -34,7 +34,7 @@
 #include "server/net/client_source.h"
 #include "server/net/output_writer.h"
 #include "server/net/shed_queue.h"
-#include "server/replica/session/request_sink.h"
+#include "server/session/request_sink.h"
 
 namespace raftkv::server {
 

@@ -17,7 +17,7 @@
 #include "server/net/byte_stream.h"
 #include "server/net/client_options.h"
 #include "server/net/client_source.h"
-#include "server/replica/session/request_sink.h"
+#include "server/session/request_sink.h"
 
 namespace raftkv::server {
 

@@ -296,9 +296,7 @@ void SnapshotService::name_install() {
       [this, named] {
         if (stopped_) return;
         if (!*named) return fail_install(named->error());
-        replica_->lender().when_returned([this] {
-          if (!stopped_) install_loaded();
-        });
+        install_loaded();
       });
 }
 

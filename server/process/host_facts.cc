@@ -48,7 +48,7 @@ std::expected<SnapshotFileFacts, std::string> Server::snapshot_file() {
 }
 
 SessionFacts Server::sessions() const {
-  return replica_->lender().state_facts().sessions;
+  return {replica_->state().once().count(), replica_->state().once().bytes()};
 }
 
 MemoryFacts Server::memory() const {

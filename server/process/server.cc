@@ -19,7 +19,7 @@
 #include "server/process/restart_process.h"
 #include "server/recovery/import_rdb.h"
 #include "server/replica/dataset/recover_log.h"
-#include "server/replica/session/session.h"
+#include "server/session/session.h"
 #include "storage/log/rocksdb/directory_log.h"
 
 namespace raftkv::server {
@@ -185,7 +185,7 @@ std::expected<void, std::string> Server::start() {
       });
   replica_ = std::make_unique<Replica>(config_.replica, std::move(restored), *store_,
                                        snapshots_->store(), stats_, *this);
-  replica_->effects().tracking().set_keys_max(config_.clients.tracked_keys_max);
+  replica_->observers().tracking().set_keys_max(config_.clients.tracked_keys_max);
   snapshot_reads_ = std::make_unique<SnapshotReads>(snapshots_->store());
   snapshots_->start(*replica_, *peer_loop_, *peers_, [this](const std::string& why, bool damaged) {
     if (damaged) return start_over(why);
@@ -470,6 +470,7 @@ void Server::request_shutdown() {
 void Server::continue_shutdown() {
   if (phase_ == Phase::kServing) {
     phase_ = Phase::kHandingOver;
+    kill_script();  // it may never end
     handover_deadline_us_ = now_monotonic_us() + 2 * config_.replica.raft.election_timeout_us;
     handing_over_ = replica_->leadership().transfer(0);
   }
@@ -512,7 +513,7 @@ void Server::drain_clients() {
 }
 
 void Server::wait_for_acks() {
-  if (replica_->effects().bus_awaits_acks() && now_monotonic_us() < acks_deadline_us_) return;
+  if (replica_->pub_sub().awaits_acks() && now_monotonic_us() < acks_deadline_us_) return;
   phase_ = Phase::kClosing;
   standby_.reset();
   const std::lock_guard lock(consensus_lock());
@@ -521,15 +522,6 @@ void Server::wait_for_acks() {
 }
 
 void Server::close_handles() {
-  // A command that runs in another thread can't be stopped, and may take long. The process may end
-  // without it, because the log is complete as soon as its writer has ended.
-  if (replica_->state().lent()) {
-    writer_.reset();
-    LOG(INFO) << "node " << config_.node_id << " ends in the middle of a long command";
-    google::FlushLogFiles(google::INFO);
-    apply_record_->note_clean_end();
-    _exit(0);
-  }
   turns_->close();
   peer_loop_->close();
   for (auto* handle :

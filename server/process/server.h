@@ -48,7 +48,7 @@
 
 namespace raftkv::server {
 
-class Server final : public LendingHost,
+class Server final : public Host,
                      public EventSource,
                      public FindingSource,
                      public ScriptFactsSource,
@@ -83,9 +83,8 @@ class Server final : public LendingHost,
   const std::string& run_id() const override { return run_id_; }
   const data::Databases& databases() const override { return replica_->state().databases(); }
   uint32_t database_count() const override { return replica_->state().database_count(); }
-  DatasetFacts dataset_facts() const override { return replica_->lender().state_facts().dataset; }
-  Tracking& tracking() override { return replica_->effects().tracking(); }
-  TrackingFacts tracking_facts() const override { return replica_->effects().tracking().facts(); }
+  Tracking& tracking() override { return replica_->observers().tracking(); }
+  TrackingFacts tracking_facts() const override { return replica_->observers().tracking().facts(); }
   EventClasses notified_events() const override { return replica_->state().settings().events; }
   uint64_t applied_index() const override { return replica_->state().applied_index(); }
   uint64_t log_time_us() const override { return replica_->state().log_time_us(); }
@@ -104,9 +103,9 @@ class Server final : public LendingHost,
   Stats& stats() override { return stats_; }
   DiskFacts disk() const override;
   SessionFacts sessions() const override;
-  Subscriptions& subscriptions() override { return replica_->effects().subscriptions(); }
+  Subscriptions& subscriptions() override { return replica_->pub_sub().subscriptions(); }
   MemoryFacts memory() const override;
-  ScriptFacts script_facts() const override { return replica_->lender().state_facts().scripts; }
+  ScriptFacts script_facts() const override { return replica_->state().script_facts(); }
   void release_memory() override;
   CommandTiming& command_timing() override { return replica_->state().timing(); }
   uint64_t wall_us() const override;
@@ -120,9 +119,9 @@ class Server final : public LendingHost,
   bool kill_client(uint64_t id) override { return clients_->kill(id); }
   ClientPause& client_pause() override { return replica_->pause(); }
   const RunningScript* running_script() const override {
-    return replica_->scripts().running_script();
+    return replica_->executor().scripts().running();
   }
-  void kill_script() override { replica_->scripts().kill_script(); }
+  void kill_script() override { replica_->executor().scripts().kill(); }
   Monitors& monitors() override { return replica_->monitors(); }
   bool password_required() const override { return passwords_.required(); }
   bool accepts_password(std::string_view given) const override { return passwords_.accept(given); }
@@ -130,7 +129,7 @@ class Server final : public LendingHost,
   std::expected<void, SettingRefusal> change_settings(
       std::span<const SettingChange> changes) override;
   std::expected<void, std::string> rewrite_settings() override;
-  void set_active_expiry(bool on) override { replica_->proposer().set_active_expiry(on); }
+  void set_active_expiry(bool on) override { replica_->executor().set_active_expiry(on); }
   bool transfer_leadership(uint64_t target) override {
     return replica_->leadership().transfer(target);
   }
@@ -155,9 +154,6 @@ class Server final : public LendingHost,
   void persist(raft::DiskWrite persist) override { writer_->submit(std::move(persist)); }
   bool take_note(raft::NodeId from, std::string_view note, uint64_t waited_us) override {
     return monitor_->hear(from, note, waited_us);
-  }
-  void run_beside(std::function<void()> work, std::function<void()> then) override {
-    on_pool(&loop_, std::move(work), std::move(then));
   }
   std::string refusal_by_members() const override;
   std::string refusal_of_peers() const override;

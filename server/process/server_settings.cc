@@ -139,7 +139,7 @@ Config Server::exchange_config(Config config) {
 // Passes on the settings that may change while the server runs.
 void Server::apply_settings() {
   clients_->options() = config_.clients;
-  replica_->effects().tracking().set_keys_max(config_.clients.tracked_keys_max);
+  replica_->observers().tracking().set_keys_max(config_.clients.tracked_keys_max);
   replica_->memory().limits().set_own(config_.replica.maxmemory);
   command_timing().configure(config_.replica.timing);
   replica_->set_busy_reply_ms(config_.replica.busy_reply_ms);

@@ -24,8 +24,6 @@ struct ApplyRecord::Page {
   CommandPlace death;
   uint64_t deaths;
   std::array<CommandPlace, kSkippedCommandsMax> accepted;  // newest first; index 0: none
-  // Not a part of `progress`, which another thread may write until the process is gone.
-  uint64_t ended_cleanly;
 };
 
 std::expected<ApplyRecord, std::string> ApplyRecord::open(const std::string& data_dir) {
@@ -52,8 +50,7 @@ std::expected<ApplyRecord, std::string> ApplyRecord::open(const std::string& dat
   auto* page = static_cast<Page*>(memory);
   const CommandPlace last{page->progress.index, page->progress.place};
   page->progress.tell({});
-  const bool clean = std::exchange(page->ended_cleanly, 0) != 0;
-  if (clean || last.index == 0) return ApplyRecord(page, std::nullopt);
+  if (last.index == 0) return ApplyRecord(page, std::nullopt);
   page->deaths = last == page->death ? page->deaths + 1 : 1;
   page->death = last;
   Death death{.command = last,
@@ -79,10 +76,6 @@ ApplyRecord& ApplyRecord::operator=(ApplyRecord&& other) noexcept {
 
 ApplyProgress* ApplyRecord::progress() const {
   return &page_->progress;
-}
-
-void ApplyRecord::note_clean_end() {
-  page_->ended_cleanly = 1;
 }
 
 bool ApplyRecord::may_skip_in(raft::Index entry, const std::vector<CommandPlace>& named) const {
@@ -113,10 +106,8 @@ std::string command_name(const raft::LogReader& log, const CommandPlace& command
   if (entry.front().kind != raft::EntryKind::kCommands || !entry.front().payload) return {};
   PayloadReader reader(*entry.front().payload);
   for (uint64_t place = 0; !reader.done();) {
-    for (size_t commands = reader.next_item().commands; commands > 0; --commands) {
-      const Args args = reader.next_command();
-      if (++place == command.place) return std::string(args[0]);
-    }
+    if (reader.next() != PayloadReader::Record::kCommand) continue;
+    if (++place == command.place) return std::string(reader.args()[0]);
   }
   return {};
 }

@@ -39,8 +39,6 @@ class ApplyRecord {
   // entry count, too: other nodes may have ended there, and an entry is applied only as a whole.
   bool may_skip_in(raft::Index entry, const std::vector<CommandPlace>& named) const;
   void accept_skipping(const CommandPlace& command);
-  // The process is about to end on purpose. A command that still runs is not to blame for that.
-  void note_clean_end();
   // Valid as long as the record exists.
   ApplyProgress* progress() const;
 

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "server/lua/library.h"
-#include "server/replica/scripts/library_loader.h"
+#include "server/replica/execute/library_loader.h"
 #include "server/replica/state/library_commands.h"
 
 namespace raftkv::server {

@@ -14,6 +14,9 @@ namespace {
 // logs, from when there was only one database, keep their meaning.
 constexpr uint64_t kNamesDatabase = uint64_t{1} << 32;
 
+constexpr uint64_t kStampRecord = 1;
+constexpr uint64_t kExpiryRecord = 2;
+
 }  // namespace
 
 size_t encoded_size(Args args) {
@@ -37,9 +40,14 @@ void append_command(std::string& out, Args args, uint32_t database) {
   });
 }
 
-void append_transaction(std::string& out, size_t commands) {
-  put_varint(out, 0);
-  put_varint(out, commands);
+void append_stamp(std::string& out, const Stamp& stamp) {
+  for (const uint64_t number : {0UL, 0UL, kStampRecord, stamp.time_us, stamp.seed, stamp.writes}) {
+    put_varint(out, number);
+  }
+}
+
+void append_expiry(std::string& out, uint64_t limit) {
+  for (const uint64_t number : {0UL, 0UL, kExpiryRecord, limit}) put_varint(out, number);
 }
 
 uint64_t PayloadReader::varint() {
@@ -54,17 +62,32 @@ uint64_t PayloadReader::varint() {
   die("a log entry's payload holds an overlong number");
 }
 
-PayloadReader::Item PayloadReader::next_item() {
-  RAFTKV_CHECK(!rest_.empty(), "a log entry's payload ends where an item should begin");
-  if (rest_.front() != 0) return Item{};
-  rest_.remove_prefix(1);
-  const uint64_t commands = varint();
-  RAFTKV_CHECK(commands > 0, "a log entry holds an empty transaction");
-  return Item{true, commands};
+PayloadReader::Record PayloadReader::next() {
+  uint64_t head = varint();
+  // In older logs a transaction begins with 0 and the number of its commands.
+  if (head == 0 && varint() != 0) head = varint();
+  if (head != 0) {
+    read_command(head);
+    return Record::kCommand;
+  }
+  const uint64_t kind = varint();
+  if (kind == kStampRecord) {
+    stamp_ = {.time_us = varint(), .seed = varint(), .writes = varint()};
+    return Record::kStamp;
+  }
+  RAFTKV_CHECK(kind == kExpiryRecord,
+               "the log holds a record that this version does not know; upgrade this node");
+  expiry_limit_ = varint();
+  return Record::kExpiry;
 }
 
 Args PayloadReader::next_command() {
-  const uint64_t head = varint();
+  const Record record = next();
+  RAFTKV_CHECK(record == Record::kCommand, "a payload has no command where one was put");
+  return args_;
+}
+
+void PayloadReader::read_command(uint64_t head) {
   const uint64_t database = head >= kNamesDatabase ? varint() : 0;
   RAFTKV_CHECK(database < data::Databases::kMax,
                "the log names a database that this version does not have; upgrade this node");
@@ -80,7 +103,6 @@ Args PayloadReader::next_command() {
     args_.push_back(rest_.substr(0, length));
     rest_.remove_prefix(length);
   }
-  return args_;
 }
 
 }  // namespace raftkv::server

@@ -3,7 +3,6 @@
 #include <utility>
 
 #include "base/check.h"
-#include "server/replica/session/session.h"
 
 namespace raftkv::server {
 
@@ -11,40 +10,31 @@ Replica::Replica(ReplicaOptions options, const raft::RecoveredState& recovered,
                  const raft::LogReader& reader, storage::SnapshotStore& snapshots, Stats& stats,
                  ReplicaPorts& ports)
     : options_(std::move(options)),
-      shares_{.entries = TurnShare(options_.apply_slice_us),
-              .reads = TurnShare(options_.apply_slice_us),
-              .scripts = TurnShare(options_.rehearsal_slice_us)},
       skip_(options_.skip_commands),
       consensus_(options_, recovered, reader, ports),
       state_(options_.hash_seed, stats, options_.precise_clock_ns),
       clock_sync_(consensus_, state_),
       memory_(state_, options_.maxmemory),
-      lender_(consensus_, state_, memory_, shares_,
-              [this](uint64_t us) { reads_.stood_still(us); }),
-      dataset_(consensus_, state_, lender_, skip_, snapshots, recovered),
+      dataset_(consensus_, state_, skip_, snapshots, recovered),
       members_(consensus_, memory_.limits(), recovered),
       leadership_(consensus_, members_, stats),
-      effects_(consensus_, members_, state_),
-      batches_(consensus_, leadership_, memory_, effects_),
-      reads_(consensus_, state_, lender_, dataset_, leadership_, effects_, batches_, shares_.reads),
-      evictions_(consensus_, state_, memory_, dataset_, batches_),
-      scripts_({consensus_, state_, memory_, evictions_, effects_, monitors_}, lender_, dataset_,
-               leadership_, batches_, reads_, shares_.scripts),
-      proposer_(consensus_, state_, dataset_, leadership_, batches_, scripts_),
-      digests_(consensus_, state_, dataset_, members_, leadership_),
+      read_barrier_(consensus_, gates_),
+      batches_(consensus_, state_.databases().undo(), gates_, read_barrier_),
+      pub_sub_(consensus_, members_, gates_),
+      observers_(consensus_, state_, gates_, pub_sub_.subscriptions()),
+      executor_(consensus_, state_, memory_, dataset_, leadership_, gates_, read_barrier_, batches_,
+                observers_, pub_sub_, monitors_),
+      digests_(consensus_, state_, dataset_, members_, leadership_, executor_),
       skipping_(consensus_, state_, dataset_, members_, leadership_, skip_, reader),
-      runner_(state_, lender_, effects_, skip_, options_.progress, recovered.last_index),
-      applier_(consensus_, state_, lender_, dataset_, effects_, batches_, reads_, evictions_,
-               digests_, runner_, shares_.entries) {
+      applier_(consensus_, state_, dataset_, batches_, observers_, digests_, skip_,
+               recovered.last_index) {
   state_.databases().set_count(options_.databases);
   state_.timing().configure(options_.timing);
 }
 
-// Answers all commands: a closed session deletes itself only after its last answer.
+// Ends a paused script, which keeps its session alive.
 Replica::~Replica() {
   if (consensus_.leading()) stop_leading();
-  // A follower's reads may still wait for the leader.
-  reads_.redirect_before();
 }
 
 void Replica::step(raft::Message message) {
@@ -71,7 +61,7 @@ void Replica::visit_core() {
 void Replica::on_side_message(const SharedCore::Note& arrived) {
   const auto& [from, arrived_us, note] = arrived;
   if (consensus_.ports().take_note(from, note, monotonic_us() - arrived_us)) return;
-  if (effects_.on_side_message(from, note) || digests_.on_side_message(from, note)) return;
+  if (pub_sub_.on_side_message(from, note) || digests_.on_side_message(from, note)) return;
   if (clock_sync_.on_side_message(from, note, arrived_us)) return;
   if (const auto skipping = SkipCommand::decode(note)) return skipping_.on_note(from, *skipping);
   const auto limit = MemoryLimits::decode(note);
@@ -82,42 +72,32 @@ void Replica::loaded(LoadedState state) {
   begin_turn();
   if (!dataset_.awaits_snapshot()) return;
   dataset_.load(std::move(state));
-  effects_.tracking().all_changed();
+  observers_.tracking().all_changed();
 }
 
 bool Replica::install(LoadedState state) {
   begin_turn();
-  RAFTKV_CHECK(!state_.lent(), "a dataset is replaced that another thread has");
   if (!dataset_.wants_snapshot(state.meta)) return false;
   dataset_.snapshots().abandon();
   if (!consensus_.node().restore(state.meta)) return false;
-  // Leadership may have been lost in this turn. Only the applier knows which clients have replies.
+  // Leadership may have been lost in this turn.
   follow_core();
   digests_.forget();
   applier_.forget();
   dataset_.install(std::move(state));
-  effects_.snapshot_installed();
+  observers_.snapshot_installed();
   return true;
 }
 
-void Replica::add_transaction(ReplyTo origin, std::unique_ptr<TransactionPlan> plan,
-                              std::string_view arguments, bool read_only, bool watched,
-                              uint16_t slot, const Growth& growth) {
-  if (read_only && !watched && origin.session->reads_after() != batches_.open().number) {
-    reads_.add_transaction(origin, std::move(plan), arguments, slot);
-  } else {
-    batches_.add_transaction(origin, std::move(plan), arguments, read_only, watched, slot, growth);
-  }
-}
-
 size_t Replica::blocked_count() const {
-  return effects_.key_waits().size() + replication_waits_.size() + turn_waits_.blocked_count();
+  return observers_.key_waits().size() + replication_waits_.size() + turn_waits_.blocked_count();
 }
 
 raft::MonotonicUs Replica::next_deadline() const {
-  return std::min({node().next_deadline(), leadership_.next_deadline(batches_.in_log() == 0),
-                   reads_.next_deadline(), dataset_.next_deadline(), proposer_.next_deadline(),
-                   effects_.next_deadline(), replication_waits_.next_deadline(),
+  return std::min({node().next_deadline(), leadership_.next_deadline(is_drained()),
+                   read_barrier_.next_deadline(), dataset_.next_deadline(),
+                   batches_.next_deadline(), executor_.next_deadline(), pub_sub_.next_deadline(),
+                   observers_.key_waits().next_deadline(), replication_waits_.next_deadline(),
                    turn_waits_.next_deadline(),
                    turn_waits_.empty() ? UINT64_MAX : pause_.next_change(monotonic_us())});
 }

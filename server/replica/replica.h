@@ -13,13 +13,13 @@
 #include <string_view>
 #include <vector>
 
+#include "server/command/connection/client_pause.h"
 #include "server/command/inspection/monitors.h"
 #include "server/replica/apply/applier.h"
 #include "server/replica/apply/skipping.h"
 #include "server/replica/clock/clock_sync.h"
-#include "server/replica/session/replication_waits.h"
-#include "server/replica/session/turn_waits.h"
-#include "server/replica/write/proposer.h"
+#include "server/replica/observers/replication_waits.h"
+#include "server/replica/observers/turn_waits.h"
 
 namespace raftkv::server {
 
@@ -48,7 +48,6 @@ class Replica {
   // Replaces the state with that of this snapshot, whose file must be complete and durable in the
   // store. False if the replica has reached that index by itself in the meantime. Then the caller
   // must not remove the file: it may be one of the replica's own, and old files are removed later.
-  // The dataset must not be lent: see Lender::when_returned().
   bool install(LoadedState state);
   // Proposes, sends, persists, applies and answers. True: call it again at once.
   bool end_turn();
@@ -59,19 +58,8 @@ class Replica {
 
   // Whether this node leads, as far as it knows, and takes commands.
   bool is_leader() const { return consensus_.leading() && node().is_leader(); }
-  // True if the queues of writes and of reads have room, and the leader has started the log's
-  // clock. If not, the session waits.
-  bool accepts_commands() const {
-    return std::max(batches_.waiting_bytes(), reads_.bytes()) < options_.queue_bytes_max &&
-           (consensus_.clock().known() || node().leader() == 0);
-  }
-  size_t queued_bytes() const { return batches_.waiting_bytes() + reads_.bytes(); }
-  // `arguments` is one payload item. `read_only` transactions don't enter the log. `watched`: the
-  // session has just checked that its watched keys are unchanged. That holds for this moment only,
-  // so the batch is closed at once, which fixes its time.
-  void add_transaction(ReplyTo origin, std::unique_ptr<TransactionPlan> plan,
-                       std::string_view arguments, bool read_only, bool watched, uint16_t slot,
-                       const Growth& growth);
+  // Bytes of the executed writes that wait to be proposed.
+  size_t queued_bytes() const { return batches_.unproposed_bytes(); }
   // How many sessions have a command that waits for other clients, or for the end of a pause.
   size_t blocked_count() const;
   void set_busy_reply_ms(uint64_t ms) { options_.busy_reply_ms = ms; }
@@ -86,17 +74,17 @@ class Replica {
   const ClockSync& clock_sync() const { return clock_sync_; }
   MemoryBudget& memory() { return memory_; }
   const MemoryBudget& memory() const { return memory_; }
-  Lender& lender() { return lender_; }
   Dataset& dataset() { return dataset_; }
   const Dataset& dataset() const { return dataset_; }
   const Members& members() const { return members_; }
   Leadership& leadership() { return leadership_; }
-  Effects& effects() { return effects_; }
-  WriteBatches& batches() { return batches_; }
-  Reads& reads() { return reads_; }
-  Evictions& evictions() { return evictions_; }
-  ScriptBatches& scripts() { return scripts_; }
-  Proposer& proposer() { return proposer_; }
+  Gates& gates() { return gates_; }
+  ReadBarrier& read_barrier() { return read_barrier_; }
+  const WriteBatches& batches() const { return batches_; }
+  PubSub& pub_sub() { return pub_sub_; }
+  KeyObservers& observers() { return observers_; }
+  Executor& executor() { return executor_; }
+  const Executor& executor() const { return executor_; }
   const DigestChecks& digests() const { return digests_; }
   ClientPause& pause() { return pause_; }
   Monitors& monitors() { return monitors_; }
@@ -111,22 +99,26 @@ class Replica {
   Stats& stats() { return counter().stats(); }
 
  private:
+  // True if no write is being executed or in flight. Batches that only carry a time for reads don't
+  // count: there may always be one.
+  bool is_drained() const {
+    return state_.databases().undo().empty() && !executor_.scripts().paused();
+  }
   void on_side_message(const SharedCore::Note& arrived);
 
   // The phases of end_turn(), in turn.cc.
-  void start_clocks();
   void follow_core();
   void begin_leading(raft::Term term);
   void stop_leading();
   void lead();
+  void propose();
   bool work_in_background();
   bool carry_out_ready();
   void resume_waiting();
-  std::vector<Session*> end_replication_waits();
+  std::vector<Waiter*> end_replication_waits();
 
   // Each part uses only parts that stand above it.
   ReplicaOptions options_;
-  TurnShares shares_;
   ClientPause pause_;
   Monitors monitors_;
   SkipCommand skip_;
@@ -134,19 +126,17 @@ class Replica {
   StateMachine state_;
   ClockSync clock_sync_;
   MemoryBudget memory_;
-  Lender lender_;
   Dataset dataset_;
   Members members_;
   Leadership leadership_;
-  Effects effects_;
+  Gates gates_;
+  ReadBarrier read_barrier_;
   WriteBatches batches_;
-  Reads reads_;
-  Evictions evictions_;
-  ScriptBatches scripts_;
-  Proposer proposer_;
+  PubSub pub_sub_;
+  KeyObservers observers_;
+  Executor executor_;
   DigestChecks digests_;
   Skipping skipping_;
-  ItemRunner runner_;
   Applier applier_;
   TurnWaits turn_waits_;
   ReplicationWaits replication_waits_;

@@ -35,8 +35,7 @@ struct ReplicaOptions {
   size_t batch_bytes = size_t{1} << 20;
   // The largest command, or transaction, that is accepted.
   size_t command_bytes_max = size_t{64} << 20;
-  // Limit for commands that wait to be proposed, and another of the same size for waiting reads.
-  // Above it the replica accepts no more commands, and connections are not read from.
+  // Limit for executed writes that wait to be proposed. Above it, further writes wait unexecuted.
   size_t queue_bytes_max = size_t{8} << 20;
   CommandTimingOptions timing;
   // Bytes that dataset and sessions may use before writes are refused; 0: no limit.
@@ -68,14 +67,14 @@ struct ReplicaOptions {
   // has been away for so long.
   uint64_t main_stall_us = 2'000'000;
   uint64_t main_busy_us = 30'000'000;
-  // Time that a turn may spend on applying entries, and again on reads. The next turn does the
+  // Time that a turn may spend on applying the entries of other leaders. The next turn does the
   // rest.
   uint64_t apply_slice_us = 10'000;
-  // A command that takes at least so many steps (server/command/work.h) runs in another thread.
-  uint64_t lent_steps_min = 20'000;
-  // Time that a turn may spend on running scripts before their batch enters the log. The scripts
-  // that did not run in this time get an entry of their own, which costs another round trip.
-  uint64_t rehearsal_slice_us = 10'000;
+  // A script yields to the loop whenever it has run for this time.
+  uint64_t script_slice_us = 10'000;
+  // A leader undoes its writes in flight if reads wait for them, and the oldest is uncommitted for
+  // this time. Large entries get longer.
+  uint64_t commit_stall_us = 2'000'000;
   // After a script has run for this time, other clients get the error BUSY instead of waiting for
   // its end. 0: they always wait.
   uint64_t busy_reply_ms = 5'000;

@@ -1,4 +1,4 @@
-// What a replica needs from its host: network, disk, clocks, a thread and the event log.
+// What a replica needs from its host: network, disk, clocks and the event log.
 #pragma once
 
 #include <cstdint>
@@ -30,9 +30,6 @@ class ReplicaPorts {
     (void)from, (void)note, (void)waited_us;
     return false;
   }
-  // Runs `work` in another thread, then calls `then` in the replica's thread, as an input of a
-  // turn. Neither is called after the replica has ended.
-  virtual void run_beside(std::function<void()> work, std::function<void()> then) = 0;
   // True: the disk is full or nearly so, and no new write should be accepted. Asked at each write.
   virtual bool disk_full() const { return false; }
   // Why this node can't take part: it waits for other founders, or another member refuses its

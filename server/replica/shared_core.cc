@@ -143,8 +143,11 @@ void SharedCore::watch_absence(uint64_t main_cpu_us) {
   const raft::MonotonicUs now = monotonic_us_;
   if (!absence_) absence_ = {.since_us = now, .cpu_us = main_cpu_us, .ran_at_us = now};
   if (std::exchange(absence_->cpu_us, main_cpu_us) != main_cpu_us) absence_->ran_at_us = now;
-  if (!absence_->hangs &&
-      (now - absence_->ran_at_us >= options_.main_stall_us || away_us() >= options_.main_busy_us)) {
+  // The bound is for one command: a turn may have one of each client.
+  const raft::MonotonicUs began_us =
+      std::max(absence_->since_us, std::min(progress_us_.load(std::memory_order_relaxed), now));
+  if (!absence_->hangs && (now - absence_->ran_at_us >= options_.main_stall_us ||
+                           now - began_us >= options_.main_busy_us)) {
     absence_->hangs = true;
     node_.transfer(0);
   }

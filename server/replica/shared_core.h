@@ -5,6 +5,7 @@
 // The caller of each function must hold ReplicaPorts::consensus_lock().
 #pragma once
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -56,6 +57,8 @@ class SharedCore {
 
   // --- for the main thread ------------------------------------------------------------------
 
+  // The main thread begins another command. Needs no lock.
+  void note_progress(raft::MonotonicUs now) { progress_us_.store(now, std::memory_order_relaxed); }
   // Ends an absence.
   Inbox visit();
   void set_electable(bool electable);
@@ -99,6 +102,7 @@ class SharedCore {
   raft::Term heard_time_in_ = 0;  // the term of the last leader that told the time
   raft::MonotonicUs monotonic_us_ = 0;
   std::optional<Absence> absence_;
+  std::atomic<raft::MonotonicUs> progress_us_ = 0;
   Inbox inbox_;
   // At most one for each read that the main thread has registered, and one for each follower.
   std::vector<raft::ReadGrant> grants_;

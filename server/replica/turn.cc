@@ -7,44 +7,38 @@
 
 #include "base/check.h"
 #include "server/replica/replica.h"
-#include "server/replica/session/session.h"
 
 namespace raftkv::server {
 
 bool Replica::end_turn() {
-  start_clocks();
-  reads_.answer_lent();
-  follow_core();
-  members_.tell_memory_limit();
-  scripts_.advance_long_script();
-  if (consensus_.leading()) lead();
-  // Reads come first: a batch that is proposed after them also confirms them when it commits.
-  reads_.ask_core();
-  skipping_.advance();
-  // An applied entry makes room for the next batch, and a read may ask for a batch.
-  do {
-    applier_.apply_slice();
-    reads_.run_granted();
-    // The next scripts need the memory that the last ones have taken beyond the limit.
-    if (batches_.rehearsal_waits() && !pause_.holds_writes(monotonic_us()))
-      evictions_.evict_excess();
-    proposer_.propose();
-  } while (carry_out_ready());
-  clock_sync_.advance();
-  const bool more_in_background = work_in_background();
-  effects_.end_turn();
-  resume_waiting();
-  consensus_.end_turn();
-  return more_in_background || applier_.more() || reads_.more() || scripts_.more();
-}
-
-void Replica::start_clocks() {
   begin_turn();
   // Messages that were read in this turn may have waited while the process was stopped. Leases must
   // be judged by a later time than theirs, so the clock is read again.
   consensus_.tick();
-  shares_.begin_turn();
-  evictions_.begin_turn();
+  applier_.begin_turn();
+  // A deposed leader first learns which of its batches were committed.
+  if (consensus_.leading() && !node().is_leader()) carry_out_ready();
+  follow_core();
+  members_.tell_memory_limit();
+  if (consensus_.leading()) lead();
+  observers_.key_waits().time_out_due(monotonic_us());
+  skipping_.advance();
+  // A commit makes room for the next batch.
+  do {
+    applier_.apply_slice();
+    read_barrier_.on_applied(state_.applied_index());
+    read_barrier_.start_round();
+    if (consensus_.leading()) propose();
+  } while (carry_out_ready());
+  clock_sync_.advance();
+  const bool more_in_background = work_in_background();
+  executor_.end_turn();
+  observers_.end_turn({.batch = batches_.newest()});
+  gates_.release();
+  pub_sub_.end_turn();
+  resume_waiting();
+  consensus_.end_turn();
+  return more_in_background || applier_.more() || executor_.more();
 }
 
 // Takes over from the core who the members are, and whether this node leads.
@@ -58,33 +52,26 @@ void Replica::follow_core() {
 }
 
 void Replica::begin_leading(raft::Term term) {
-  RAFTKV_CHECK(!batches_.pending(), "a new leader has commands of an earlier term waiting");
   leadership_.begin(term);
-  memory_.lead_from(node().last_index());
   clock_sync_.begin_leading();
-  // Reads that came before may still wait for the last leader. The commit of this entry confirms
-  // them instead.
-  if (!reads_.empty()) batches_.force_open();
+  executor_.begin_leading();
 }
 
-// Answers all waiting commands, in the order of each connection.
 void Replica::stop_leading() {
   leadership_.end();
-  const size_t answered = applier_.stop_answering();
-  scripts_.end_long_script();
-  effects_.key_waits().wake_all({.all = true});
-  batches_.refuse_all(answered, [this](BatchNumber number) { reads_.redirect_before(number); });
-  reads_.redirect_before();
-  memory_.lead_from(0);
-  evictions_.stop_leading();
+  executor_.roll_back();
 }
 
 // What a leader does without being asked.
 void Replica::lead() {
   leadership_.transfer_if_disk_full();
   if (!leadership_.transferring()) members_.promote_learner();
-  proposer_.expire_keys();
-  if (!pause_.holds_writes(monotonic_us())) evictions_.evict_excess();
+  executor_.advance(/*may_evict=*/!pause_.holds_writes(monotonic_us()));
+}
+
+void Replica::propose() {
+  if (!dataset_.diverged()) batches_.propose();
+  leadership_.advance_transfer(is_drained());
 }
 
 // Does a slice of the snapshot, of the digest and of freeing memory, and cuts the log. True if
@@ -92,12 +79,9 @@ void Replica::lead() {
 bool Replica::work_in_background() {
   // These steps free some hundred of the keys that FLUSHALL and installed snapshots have left.
   constexpr size_t kFreeingSteps = 32;
-  bool more = false;
-  if (!state_.lent()) {
-    more |= dataset_.advance_snapshot();
-    more |= digests_.advance();
-    more |= state_.databases().work_slice(kFreeingSteps);
-  }
+  bool more = dataset_.advance_snapshot();
+  more |= digests_.advance();
+  more |= state_.databases().work_slice(kFreeingSteps);
   dataset_.snapshots().tend_log(consensus_.node(), consensus_.ports().disk_full());
   return more || consensus_.node().has_ready(applier_.takes_entries());
 }
@@ -106,22 +90,23 @@ bool Replica::work_in_background() {
 bool Replica::carry_out_ready() {
   if (!consensus_.node().has_ready(applier_.takes_entries())) return false;
   raft::Ready ready = consensus_.node().take_ready(applier_.takes_entries());
+  applier_.take(std::move(ready.apply));
   follow_core();
-  for (const raft::ReadGrant& grant : ready.reads) reads_.grant(grant);
+  for (const raft::ReadGrant& grant : ready.reads) {
+    read_barrier_.on_grant(grant);
+    stats().reads_granted += grant.last - grant.first + 1;
+  }
   dataset_.send_snapshots(ready.snapshots);
-  if (!ready.apply.empty()) applier_.take(std::move(ready.apply));
   return true;
 }
 
 void Replica::resume_waiting() {
-  effects_.key_waits().wake_due(monotonic_us());
-  for (Session* session : effects_.key_waits().take_woken()) session->resume();
-  for (Session* session : end_replication_waits()) session->resume();
+  for (Waiter* waiter : end_replication_waits()) waiter->resume();
   if (turn_waits_.empty()) return;
-  for (Session* session : turn_waits_.take_ready()) session->resume();
+  for (Waiter* waiter : turn_waits_.take_ready()) waiter->resume();
 }
 
-std::vector<Session*> Replica::end_replication_waits() {
+std::vector<Waiter*> Replica::end_replication_waits() {
   if (replication_waits_.empty()) return {};
   if (!consensus_.node().is_leader()) return replication_waits_.take_all();
   std::vector<raft::Index> matches;

@@ -1,6 +1,5 @@
 // How much of a turn one kind of work may take. At least one step runs, however long it takes, and
-// then more until the time is used up. Later turns do the rest. In between, the node answers
-// messages: a leader that is silent for too long is replaced.
+// then more until the time is used up. Later turns do the rest, and clients are served in between.
 #pragma once
 
 #include <cstdint>
@@ -19,25 +18,12 @@ class TurnShare {
     spent_ns_ += ns;
     any_ = true;
   }
-  void end() { add_step(most_ns_); }
   bool over() const { return any_ && spent_ns_ >= most_ns_; }
 
  private:
   const uint64_t most_ns_;
   uint64_t spent_ns_ = 0;
   bool any_ = false;
-};
-
-struct TurnShares {
-  TurnShare entries;
-  TurnShare reads;
-  TurnShare scripts;
-
-  void begin_turn() {
-    entries.begin_turn();
-    reads.begin_turn();
-    scripts.begin_turn();
-  }
 };
 
 }  // namespace raftkv::server

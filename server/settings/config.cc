@@ -198,6 +198,7 @@ void derive_options(Config& config) {
   replica.raft.id = config.node_id;
   replica.raft.random_seed = draw();
   replica.hash_seed = draw();
+  replica.commit_stall_us = std::max(replica.raft.disk_stall_us, replica.raft.election_timeout_us);
   if (replica.script_memory_bytes == 0) replica.script_memory_bytes = usual_script_memory();
   SnapshotLimits& snapshots = replica.snapshots.limits;
   snapshots.first_log_bytes = staggered(config.node_id, snapshots.log_bytes);

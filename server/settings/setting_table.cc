@@ -196,9 +196,10 @@ constexpr SettingSpec kSettingSpecs[] = {
      .max = kEntryBytesMax,
      .field = FIELD(replica.command_bytes_max),
      .meaning =
-         "The largest command or transaction that is accepted; a larger one gets an error. For "
-         "values of tens of MiB on slow machines, increase `--election_timeout_ms` as well. "
-         "Otherwise the followers may elect a new leader while such a value is written."},
+         "The largest command or transaction that is accepted, and the most that a script may "
+         "write; a larger one gets an error. For values of tens of MiB on slow machines, increase "
+         "`--election_timeout_ms` as well. Otherwise the followers may elect a new leader while "
+         "such a value is written."},
     {.name = "batch_bytes",
      .kind = Kind::kBytes,
      .usual = "1MiB",
@@ -214,7 +215,8 @@ constexpr SettingSpec kSettingSpecs[] = {
      .max = 1024,
      .field = FIELD(replica.entries_inflight_max),
      .meaning =
-         "How many log entries may wait to be committed while the next one collects commands."},
+         "How many log entries may wait to be committed while the next one collects commands. "
+         "If commits are slow, one more follows every 2 ms, up to 16 times as many."},
     {.name = "write_gathering_us",
      .usual = "1000",
      .unit = "µs",
@@ -232,8 +234,8 @@ constexpr SettingSpec kSettingSpecs[] = {
      .min = 64 * kKiB,
      .max = kGiB,
      .field = FIELD(replica.queue_bytes_max),
-     .meaning = "Size of the commands that may wait for the log. Above it, the node stops reading "
-                "from clients."},
+     .meaning = "Size of the executed writes that may wait to enter the log. Above it, further "
+                "writes wait unexecuted."},
     {.name = "uncommitted_bytes",
      .kind = Kind::kBytes,
      .usual = "64MiB",
@@ -312,10 +314,12 @@ constexpr SettingSpec kSettingSpecs[] = {
      .max = 1024 * 1024 * kGiB,
      .change = Change::kAtOnce,
      .field = FIELD(replica.maxmemory),
-     .meaning = "Limit for data and sessions. Above it, writes that need memory are refused "
-                "(`OOM`). A size such as `512mb` or `4gb`, or a percentage of this machine's "
-                "memory, or of what a control group or `ulimit -v` allows the process. 0: no "
-                "limit. The smallest value of all members holds for the whole cluster."},
+     .meaning = "Limit for data and sessions. Above it, keys are evicted, or writes that need "
+                "memory are refused (`OOM`). A command is undone if it leaves 1.25 times as much, "
+                "or if the node needs twice as much to run it. A size such as `512mb` or `4gb`, or "
+                "a percentage of this machine's memory, or of what a control group or `ulimit -v` "
+                "allows the process. 0: no limit. The smallest value of all members holds for the "
+                "whole cluster."},
     {.name = "databases",
      .usual = "16",
      .unit = "databases",
@@ -411,8 +415,7 @@ constexpr SettingSpec kSettingSpecs[] = {
      .field = FIELD(replica.script_memory_bytes),
      .meaning = "The memory that a script or function may use. One that needs more is stopped, and "
                 "has changed nothing. 0: 128MiB, but at most an eighth of the memory that the "
-                "process may use. The leader's value counts. With a larger one, increase "
-                "`--election_timeout_ms` in proportion."},
+                "process may use. The leader's value counts."},
     {.name = "slowlog_log_slower_than",
      .usual = "10000",
      .unit = "µs",
@@ -579,8 +582,8 @@ constexpr SettingSpec kSettingSpecs[] = {
      .unit = "index:place",
      .field = FIELD(unparsed.skip_command),
      .meaning = "A command that crashes every node which applies it, as the nodes' logs name it. "
-                "If all nodes have this setting, they skip the command. Commas separate several "
-                "commands."},
+                "If all nodes have this setting, they skip the command, even if it was "
+                "acknowledged. Commas separate several commands."},
     {.name = "shutdown_grace_ms",
      .usual = "1000",
      .unit = "ms",

@@ -152,18 +152,6 @@ size_t Keyspace::write_range(std::string_view key, size_t offset, std::string_vi
   return length;
 }
 
-size_t Keyspace::write_cost(std::string_view key, size_t end) const {
-  const Table& table = impl_->live->table;
-  const uint64_t hash = impl_->look_up(key);
-  const Entry* entry = table.find(key, hash);
-  if (entry == nullptr) return end;
-  if (entry->type() != Type::kString) return 0;
-  const size_t length = entry->string_length();
-  const size_t added = end - std::min(end, length);
-  const bool copies = entry->copies_string(end) || impl_->cut_awaits(*entry, hash);
-  return added + (copies ? length : 0);
-}
-
 // --- containers --------------------------------------------------------------------------------
 
 std::span<const Pages> Keyspace::trees_of(const Entry* entry, Type type) {

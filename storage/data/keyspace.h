@@ -119,9 +119,6 @@ class Keyspace {
   // if it is absent. Amortized O(bytes) for appends. Returns the new length. The encoding becomes
   // "raw" in any case. In Redis, APPEND to an absent key does not do that: use set_string() there.
   size_t write_range(std::string_view key, size_t offset, std::string_view bytes);
-  // How many bytes write_range() up to `end` has to copy or to set to zero. It copies a whole large
-  // string that needs more memory, that is held, or that a cut has not reached yet.
-  size_t write_cost(std::string_view key, size_t end) const;
 
   // --- containers: see container.h, also for how they are read ---------------------------------
 

@@ -6,12 +6,10 @@
 #include <utility>
 
 #include "storage/snapshot/crc64.h"
-#include "storage/snapshot/payload_walk.h"
 #include "storage/snapshot/rdb_encoder.h"
 #include "storage/snapshot/rdb_format.h"
 #include "storage/snapshot/rdb_input.h"
 #include "storage/snapshot/type/codec.h"
-#include "storage/snapshot/type/stream_node.h"
 #include "storage/snapshot/type/unsupported.h"
 
 namespace raftkv::storage {
@@ -113,92 +111,6 @@ std::expected<data::Version, PayloadError> restore_value(std::string_view payloa
     return std::unexpected(PayloadError{PayloadError::Kind::kFormat, input.error()});
   if (unsupported.empty()) return value;
   return std::unexpected(PayloadError{PayloadError::Kind::kUnsupported, std::move(unsupported)});
-}
-
-namespace {
-
-// Goes through the strings of a value that is not a stream.
-void walk_strings(uint8_t type, PayloadWalk& value) {
-  const auto each_element = [&value](auto walk) {
-    for (uint64_t left = value.length(); left != 0 && !value.failed(); --left) walk();
-  };
-  switch (type) {
-    case 1:   // list
-    case 2:   // set
-    case 14:  // list of ziplists
-      return each_element([&] { value.string(); });
-    case 3:  // sorted set with scores as text
-      return each_element([&] {
-        constexpr uint8_t kDigitsMax = 252;  // higher lengths stand for a score without digits
-        value.string();
-        if (const uint8_t digits = value.byte(); digits <= kDigitsMax) value.take(digits);
-      });
-    case 4:  // hash
-      return each_element([&] {
-        value.string();
-        value.string();
-      });
-    case 5:  // sorted set
-      return each_element([&] {
-        value.string();
-        value.take(sizeof(double));
-      });
-    case 18:  // list of listpacks, each after its form
-      return each_element([&] {
-        value.length();
-        value.string();
-      });
-    case kTypeHashOfValkey:
-      return each_element([&] {
-        value.string();
-        value.string();
-        value.take(sizeof(int64_t));
-      });
-    case 24:  // hash with TTLs of fields, after the earliest one
-      value.take(sizeof(int64_t));
-      return each_element([&] {
-        value.length();
-        value.string();
-        value.string();
-      });
-    case 25:  // the same in a listpack
-      value.take(sizeof(int64_t));
-      [[fallthrough]];
-    default:  // one string, perhaps with a whole container packed in it
-      value.string();
-  }
-}
-
-}  // namespace
-
-size_t unpacked_bytes_max(std::string_view payload) {
-  if (payload.size() < kFooterBytes) return 0;
-  PayloadWalk value(payload.substr(0, payload.size() - kFooterBytes));
-  const uint8_t type = value.byte();
-  size_t on_top = 0;
-  if (codec_for(type) == &kStreamCodec) {
-    on_top = stream_bytes_on_top(type, value);
-  } else {
-    walk_strings(type, value);
-  }
-  return value.unpacked_bytes() + on_top;
-}
-
-size_t memory_factor_max(std::string_view payload) {
-  const TypeCodec* codec = payload.empty() ? nullptr : codec_for(static_cast<uint8_t>(payload[0]));
-  if (codec == nullptr) return 1;
-  switch (codec->type) {
-    case data::Type::kList:
-      return 2;
-    case data::Type::kHash:
-      return 4;
-    case data::Type::kSet:
-      return 6;
-    case data::Type::kZset:
-      return 8;
-    default:  // for streams, see stream_bytes_on_top()
-      return 1;
-  }
 }
 
 }  // namespace raftkv::storage

@@ -45,12 +45,4 @@ struct PayloadError {
 [[nodiscard]] std::expected<data::Version, PayloadError> restore_value(std::string_view payload,
                                                                        int64_t unix_epoch = 0);
 
-// The most memory that the payload needs beyond its own size: for its compressed strings, and for
-// names that a stream has only once for many entries. So a leader can tell in advance how much
-// memory RESTORE may need.
-size_t unpacked_bytes_max(std::string_view payload);
-// The value takes at most so many times the size of its unpacked bytes. Small numbers in a packed
-// sorted set need two bytes there, and a place in each of two trees here.
-size_t memory_factor_max(std::string_view payload);
-
 }  // namespace raftkv::storage

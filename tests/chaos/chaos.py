@@ -13,7 +13,7 @@ import time
 import traceback
 
 from tests.chaos.chaos_cluster import CLI, CLIENT, CLOCK, SERVER, TIME_FACTOR, ChaosCluster, Proxy, Router, can_mount
-from tests.chaos.checks import ClockShifts, Problems, check_all, longest_write_gap
+from tests.chaos.checks import ClockShifts, Problems, check_all, kind_of, longest_write_gap
 from tests.chaos.clients import Load
 from tests.chaos.faults import Arena, Clock, Disk, Kill, Partition, Pause, Rolling, Slow, Transfer
 from tests.chaos.finale import checker_available, compare_digests, compare_replicas, read_everything, run_checker, wait_progress
@@ -77,12 +77,17 @@ class Run:
         disks = "disk" in options.faults and can_mount(self.folder) is None
         clocks = "clock" in options.faults and os.path.exists(CLOCK) and TIME_FACTOR == 1
         flags = [f"--cluster_id={options.seed % 16**40:040x}", f"--digest_interval={DIGEST_INTERVAL_S}"]
+        if options.eviction:  # the keys of the history are never evicted, and need more room in a longer run
+            flags.append(f"--maxmemory={8 + math.ceil(options.minutes)}mb")
         flags += options.server_flags
         network = (Router if options.netns else Proxy)(options.seed)
         cluster = ChaosCluster(options.nodes, flags, os.path.join(self.folder, "nodes"), network, disks, clocks)
         with cluster:
             if options.one_address:
                 cluster.add_learner()
+            if options.eviction:
+                reply = cluster.call("CONFIG", "SET", "maxmemory-policy", "volatile-lru")
+                assert reply == "OK", reply
             monitor = Monitor(cluster)
             arena = Arena(cluster, monitor, self.log_fault)
             try:
@@ -113,7 +118,7 @@ class Run:
         steps = schedule.draw(options.seed, max(1.0, seconds - WARM_UP_S - LAST_S), kinds) if kinds else []
         with open(os.path.join(self.folder, "schedule.json"), "w") as file:
             json.dump([step.described() for step in steps], file, indent=1)
-        load = Load(arena.cluster, os.path.join(self.folder, "histories"), options.seed, seconds)
+        load = Load(arena.cluster, os.path.join(self.folder, "histories"), options.seed, seconds, options.eviction)
         begin_ns, end = time.monotonic_ns(), time.monotonic() + seconds
         try:
             time.sleep(WARM_UP_S)
@@ -132,6 +137,9 @@ class Run:
         arena.cluster.take_members()
         took = wait_progress(arena.cluster)
         self.say(f"all healed; the cluster went on within {took:.2f} s")
+        if options.eviction:
+            evicted = max(int(node.info("stats")["evicted_keys"]) for node in arena.cluster.serving)
+            self.say(f"{evicted} keys were evicted since the last start of a node")
         time.sleep(1.0)  # until all locks have expired
         self.operations += read_everything(arena.cluster, self.operations)
         index, types = compare_replicas(arena.cluster, self.problems)
@@ -196,10 +204,11 @@ class Run:
         history = os.path.join(self.folder, "history.jsonl")
         with open(history, "w") as file:
             for op in sorted(operations, key=lambda op: op["call"]):
-                if op["op"] != "lock":
+                if kind_of(op.get("key", "")) not in ("lock", "queue"):  # only for the quick checks
                     line = {name: value for name, value in op.items() if name != "error"}
                     file.write(json.dumps(line) + "\n")
-        found, holdings = check_all(operations, ClockShifts(self.clock_shifts), self.filled_disks)
+        shifts = ClockShifts(self.clock_shifts)
+        found, holdings = check_all(operations, shifts, self.filled_disks, self.options.eviction)
         self.problems.found += found.found
         self.problems.counts.update(found.counts)
         if not operations:
@@ -261,6 +270,7 @@ def parse(arguments):
     parser.add_argument(
         "--one_address", action="store_true", help="only clients that know one address: the single port of a learner"
     )
+    parser.add_argument("--eviction", action="store_true", help="a small maxmemory, and keys that are evicted")
     parser.add_argument("--keep", action="store_true", help="keep the folder after a PASS, too")
     options = parser.parse_args(arguments)
     options.server_flags = flags
@@ -300,6 +310,8 @@ def command_line(options):
         words.append("--netns")
     if options.one_address:
         words.append("--one_address")
+    if options.eviction:
+        words.append("--eviction")
     if options.server_flags:
         words += ["--", *options.server_flags]
     return shlex.join(words)

@@ -151,6 +151,22 @@ class QuickChecks(unittest.TestCase):
         self.assertEqual(found("1"), {"lost write"})
         self.assertEqual(found("3"), {"invented value"})
 
+    def test_a_queue_delivers_each_element_once(self):
+        def found(*popped, left=(), lost_replies=0):
+            story = Story("queue:0:0").add("rpush", value="a").add("rpush", value="b").add("rpush", value="c", ok=False)
+            for value in popped:
+                story.add("blpop", value=value)
+            for _ in range(lost_replies):
+                story.add("blpop", ok="unknown")
+            return self.found(story.add("lrange", value=list(left), client=FINAL_CLIENT))
+
+        self.assertEqual(found("a", None, left=["b"]), set())
+        self.assertEqual(found("a", lost_replies=1), set())
+        self.assertEqual(found("a"), {"lost write"})
+        self.assertEqual(found("a", "b", left=["b"]), {"twice"})
+        self.assertEqual(found("a", "b", "c"), {"refused and done"})
+        self.assertEqual(found("a", "b", "d"), {"invented value"})
+
     def test_errors_that_no_fault_explains(self):
         def found(error):
             return self.found(Story("reg:0:0").set("a", ok=False, error=error))

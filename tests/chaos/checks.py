@@ -211,6 +211,27 @@ def check_members(key, operations, problems):
         check_registers(f"{key}, member '{member}'", writes[member] + gets, problems)
 
 
+def check_queue(key, operations, problems):
+    """queue: an element is delivered once, or is still there at the end. Only a pop without a reply may lose one."""
+    pushes = {op["value"]: op for op in operations if op["op"] == "rpush"}
+    pops = [op for op in operations if op["op"] == "blpop"]
+    last_reads = [op for op in operations if op["op"] == "lrange"]
+    found = [(op["value"], op) for op in pops if op["ok"] is True and op["value"] is not None]
+    found += [(value, op) for op in last_reads for value in op["value"]]
+    seen = {}
+    for value, op in found:
+        if value not in pushes:
+            problems.add("invented value", f"{key}: '{value}' was delivered, which nobody pushed", op)
+        elif pushes[value]["ok"] is False:
+            problems.add("refused and done", f"{key}: '{value}' was refused and is there", pushes[value], op)
+        elif value in seen:
+            problems.add("twice", f"{key}: '{value}' was delivered twice", seen[value], op)
+        seen[value] = op
+    missing = [op for value, op in pushes.items() if op["ok"] is True and value not in seen]
+    if last_reads and len(missing) > sum(op["ok"] == "unknown" for op in pops):
+        problems.add("lost write", f"{key}: {len(missing)} elements were never delivered", *missing)
+
+
 def check_bank(operations, problems):
     """The sum of the accounts must never change."""
     for op in operations:
@@ -273,6 +294,7 @@ CHECKS = {
     "list": check_appends,
     "set": check_members,
     "zset": check_members,
+    "queue": check_queue,
 }
 
 
@@ -294,15 +316,16 @@ def kind_of(key):
     return key.split(":")[0]
 
 
-def check_all(operations, shifts=ClockShifts(), full_disks=False):
-    """Returns (problems, number of times that a lock was held). Errors are allowed if disks were full."""
+def check_all(operations, shifts=ClockShifts(), full_disks=False, eviction=False):
+    """Returns (problems, number of times that a lock was held). Errors are allowed if disks were full. With eviction
+    a lock may end at any time."""
     problems = Problems()
     if not full_disks:
         check_errors(operations, problems)
     for key, of_key in by_key(op for op in operations if op["op"] != "lock").items():
         CHECKS[kind_of(key)](key, of_key, problems)
     check_bank(operations, problems)
-    holdings = check_locks(operations, problems, shifts)
+    holdings = check_locks(operations, Problems() if eviction else problems, shifts)
     return problems, holdings
 
 
@@ -311,7 +334,7 @@ def longest_write_gap(operations, begin, end):
     times = sorted(
         op["return"]
         for op in operations
-        if op["op"] not in (*READS, "lock") and op["ok"] is True and begin <= op["return"] <= end
+        if op["op"] not in (*READS, "lock", "blpop") and op["ok"] is True and begin <= op["return"] <= end
     )
     edges = [begin, *times, end]
     return max((later - earlier, earlier) for earlier, later in zip(edges, edges[1:]))

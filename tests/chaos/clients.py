@@ -21,7 +21,7 @@ FOLLOWING_CLIENTS = 2  # in addition to those with one address
 
 
 class Load:
-    def __init__(self, cluster, folder, seed, seconds):
+    def __init__(self, cluster, folder, seed, seconds, eviction):
         """Starts clients of all kinds. If the cluster has a learner, most clients know only its address."""
         os.makedirs(folder, exist_ok=True)
         self.folder = folder
@@ -30,6 +30,7 @@ class Load:
         self.start_ns = time.monotonic_ns()
         self.seconds = seconds
         self.seed = seed
+        self.eviction = eviction
         self.nodes = cluster.node_list
         self.single_ports = ",".join(f"{node.host}:{node.single_port}" for node in cluster.nodes)
         self.next_id = 1
@@ -87,7 +88,7 @@ class Load:
 
     def _redis_py(self, mode, nodes=None):
         settings = self._common(f"redis-py-{mode}", 1, SLOWER_PAUSE_US)
-        settings["nodes"] = nodes or settings["nodes"]
+        settings.update(nodes=nodes or settings["nodes"], eviction=int(self.eviction))
         arguments = [f"--{name}={value}" for name, value in settings.items()]
         self._run("redis-py", [PYTHON, "-B", "-m", "tests.chaos.load_redis_py", f"--mode={mode}", *arguments])
 

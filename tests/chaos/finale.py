@@ -60,6 +60,7 @@ def read_command(key):
     """The command that reads all of the key. Its name is that of the operation in a history."""
     return {
         "list": ("lrange", key, 0, -1),
+        "queue": ("lrange", key, 0, -1),
         "set": ("smembers", key),
         "zset": ("zrange", key, 0, -1, "WITHSCORES"),
     }.get(kind_of(key), ("get", key))

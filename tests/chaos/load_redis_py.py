@@ -1,6 +1,6 @@
 """One client of a chaos run that uses redis-py: a plain client that follows MOVED by itself, one that knows a
 single address, or RedisCluster. Records what it saw, in the format of chaos_history.h, for the keys of
-chaos_workloads.h."""
+chaos_workloads.h, and for queue:E:K (rpush, blpop)."""
 
 import argparse
 import ctypes
@@ -24,6 +24,8 @@ from redis.exceptions import (
     WatchError,
 )
 
+from tests.harness.wire import Connection, ConnectionLost, ErrorReply, moved_to
+
 DONE, NOT_DONE, UNKNOWN = True, False, "unknown"
 # These errors say that the command has had no effect, and will have none.
 DEFINITE = (BusyLoadingError, ClusterDownError, MasterDownError, MovedError, ReadOnlyError, TryAgainError)
@@ -31,6 +33,13 @@ TIMEOUT_S = 1.0
 ACCOUNTS = 5
 OPENING_BALANCE = 100
 LOCK_MS = 600
+BLOCK_S = 0.1
+EVICTABLE_BYTES = 256 << 10
+# INCR and APPEND, each as a read and a write.
+INCR_SCRIPT = "local n = (redis.call('GET', KEYS[1]) or 0) + 1 redis.call('SET', KEYS[1], n) return n"
+APPEND_SCRIPT = "local s = (redis.call('GET', KEYS[1]) or '') .. ARGV[1] redis.call('SET', KEYS[1], s) return #s"
+GET_SCRIPT = "return redis.call('GET', KEYS[1])"
+EVICTABLE_SCRIPT = "redis.call('SETRANGE', KEYS[1], ARGV[1], 'x') redis.call('EXPIRE', KEYS[1], 1e6)"
 
 
 class Recorder:
@@ -176,6 +185,47 @@ class Clustered:
         return outcome, reply, extra
 
 
+class Tracking:
+    """A client-side cache, with a connection of its own. Reads of its keys must be linearizable if they come after a
+    round trip, because all invalidations for earlier writes precede the reply."""
+
+    def __init__(self, addresses):
+        self.addresses = addresses
+        self.leader = None
+        self.connection = None
+        self.cache = {}
+
+    def get(self, key):
+        """Returns (whether the read has succeeded, value)."""
+        try:
+            if self.connection is None:
+                self.cache.clear()
+                self.connection = Connection(self.leader or random.choice(self.addresses), TIMEOUT_S)
+                self.connection.call("HELLO", 3)
+                self.ask("CLIENT", "TRACKING", "ON")
+            self.ask("GET", "never written")
+            if key not in self.cache:
+                value = self.ask("GET", key)
+                self.cache[key] = value and value.decode()
+            return True, self.cache[key]
+        except (ConnectionLost, OSError, RedisError) as error:
+            self.leader = moved_to(error.args[0]) if isinstance(error, RedisError) else None
+            if self.connection is not None:
+                self.connection.close()
+                self.connection = None
+            return False, None
+
+    def ask(self, *args):
+        reply = self.connection.call(*args)
+        while isinstance(reply, list):  # an invalidation of some keys, or of all
+            for key in list(self.cache) if reply[1] is None else map(bytes.decode, reply[1]):
+                self.cache.pop(key, None)
+            reply = self.connection.read()
+        if isinstance(reply, ErrorReply):
+            raise ResponseError(reply)
+        return reply
+
+
 DRIVERS = {"plain": Plain, "one-address": OneAddress, "cluster": Clustered}
 
 
@@ -187,10 +237,16 @@ class Load:
         self.recorder = Recorder(arguments.history, arguments.first_id)
         self.serial = 0
         self.driver = DRIVERS[arguments.mode](addresses)
+        self.tracking = Tracking(addresses)
         self.stories = [self.register] * 6 + [self.counter] * 3 + [self.append] * 3
         if arguments.mode != "cluster":
             self.stories += [self.pipeline] * 3
             self.stories += [self.swap] * 3 + [self.transfer] * 2 + [self.audit] * 2 + [self.lock] * 2
+            self.stories += [self.script] * 4 + [self.queue] * 3
+        if arguments.mode == "plain":
+            self.stories += [self.cached_get] * 4
+        if arguments.eviction:
+            self.stories += [self.evictable] * 3
 
     def run(self, stopping):
         """Runs until the time is over, or `stopping` is not empty."""
@@ -259,6 +315,36 @@ class Load:
         self.command(
             {"op": "append", "key": key, "value": value}, "APPEND", key, value, result=lambda reply: {"result": reply}
         )
+
+    def script(self):
+        key, value = self.key(self.random.choice(["ctr", "app"])), self.unique() + ";"
+        if self.random.randrange(3) == 0:
+            fields, script, told = {"op": "get"}, GET_SCRIPT, "value"
+        elif key.startswith("ctr"):
+            fields, script, told = {"op": "incr", "value": 1}, INCR_SCRIPT, "result"
+        else:
+            fields, script, told = {"op": "append", "value": value}, APPEND_SCRIPT, "result"
+        self.command({**fields, "key": key}, "EVAL", script, 1, key, value, result=lambda reply: {told: reply})
+
+    def queue(self):
+        """All clients share one queue. There are more pops than pushes, so most pops block."""
+        key = f"queue:{self.epoch()}:0"
+        if self.random.randrange(5) < 2:
+            value = self.unique()
+            self.command({"op": "rpush", "key": key, "value": value}, "RPUSH", key, value)
+        else:
+            fields = {"op": "blpop", "key": key}
+            self.command(fields, "BLPOP", key, BLOCK_S, result=lambda reply: {"value": reply and reply[1]})
+
+    def cached_get(self):
+        key, call = self.key("reg"), time.monotonic_ns()
+        done, value = self.tracking.get(key)
+        if done:
+            self.recorder.record(call, DONE, op="get", key=key, value=value)
+
+    def evictable(self):
+        """Fills the memory with keys that have a TTL. They are not in the history."""
+        self.driver.run("EVAL", EVICTABLE_SCRIPT, 1, f"evictable:{self.unique()}", EVICTABLE_BYTES)
 
     def pipeline(self):
         """Sends several commands at once. If replies were mixed up, keys would have values that were never
@@ -405,7 +491,7 @@ def main():
     parser.add_argument("--mode", choices=list(DRIVERS), required=True)
     parser.add_argument("--nodes", required=True)
     parser.add_argument("--history", required=True)
-    for name in ("first_id", "seed", "start_ns", "epoch_ms", "keys", "pause_us"):
+    for name in ("first_id", "seed", "start_ns", "epoch_ms", "keys", "pause_us", "eviction"):
         parser.add_argument(f"--{name}", type=int, required=True)
     parser.add_argument("--seconds", type=float, required=True)
     Load(parser.parse_args()).run(stopping)

@@ -242,7 +242,6 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   if (size < kSteps) return 0;
   std::string payload(data + kSteps, data + size);
   storage::append_footer(payload);
-  storage::unpacked_bytes_max(payload);  // the leader reads each payload before it is checked
   auto value = storage::restore_value(payload);
   if (!value) {
     require(!value.error().text.empty(), "a refusal says what is wrong");

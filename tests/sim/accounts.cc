@@ -54,8 +54,9 @@ void Accounts::add_transfer(Pipeline& pipeline, Random& random) {
   const std::string to = key((from + 1 + random.below(kAccounts - 1)) % kAccounts);
   if (random.chance(0.2)) {
     if (amount < "4") return add_call(pipeline, key(from), to, amount);
+    // Where slices are short, the script pauses between its two writes.
     pipeline.push_back(plain({"EVAL",
-                              "redis.call('DECRBY', KEYS[1], ARGV[1]) "
+                              "redis.call('DECRBY', KEYS[1], ARGV[1]) for i = 1, 5000 do end "
                               "redis.call('INCRBY', KEYS[2], ARGV[1])",
                               "2", key(from), to, amount}));
     return;

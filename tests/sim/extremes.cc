@@ -77,7 +77,7 @@ Step beyond_limit(Words args) {
 
 Pipeline Extremes::next(Random& random) {
   if (random.chance(0.05)) {
-    return {beyond_limit({"SETRANGE", "x:text", std::to_string(kMemoryBytesMax), "v"})};
+    return {beyond_limit({"SETRANGE", "x:text", std::to_string(2 * kMemoryBytesMax), "v"})};
   }
   if (random.chance(0.05)) {
     const size_t bytes = random.between(kCommandBytesMax - 50, kCommandBytesMax + 10);

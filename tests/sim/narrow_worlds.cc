@@ -177,13 +177,11 @@ void draw_mortals(Random& random, Profile& profile) {
   profile.bankers = 0;
   profile.mortals = 1;
   profile.clients = random.between(2, 4);
-  // A read in another thread has its own way to report an unsettled deadline.
-  if (profile.clients > 2) profile.node.options.lent_steps_min = 1;
 }
 
-// Applying an entry takes several turns, and snapshots follow one another without a pause, so that
-// the next one is due in the middle of an entry. Nodes restart from such snapshots.
-void draw_entries_in_steps(Random& random, Profile& profile) {
+// Batches are large, and snapshots follow one another without a pause, so that the next one is due
+// while the leader has writes in flight. Nodes restart from such snapshots.
+void draw_frequent_snapshots(Random& random, Profile& profile) {
   draw_calm(random, profile);
   spare_nodes(random, profile);
   profile.clients = 8;
@@ -192,7 +190,7 @@ void draw_entries_in_steps(Random& random, Profile& profile) {
   profile.node.turn_us_max = 3'000;
   server::ReplicaOptions& options = profile.node.options;
   options.apply_slice_us = 0;
-  options.rehearsal_slice_us = 20;
+  options.script_slice_us = 20;
   options.batch_bytes = size_t{1} << 20;
   options.queue_bytes_max = size_t{8} << 20;
   options.entries_inflight_max = 1;
@@ -303,7 +301,7 @@ void draw_overtaken_snapshots(Random& random, Profile& profile) {
 }
 
 void draw_narrow_world(Random& random, Faults& faults, Profile& profile) {
-  if (random.chance(0.04)) return draw_entries_in_steps(random, profile);
+  if (random.chance(0.04)) return draw_frequent_snapshots(random, profile);
   const bool trusts_clocks = profile.node.read_mode == server::ReadMode::kLease;
   if (!random.chance(trusts_clocks ? 0.8 : 0.55)) return;
   switch (random.below(trusts_clocks ? 7 : 6)) {

@@ -59,11 +59,25 @@ Step OwnKeys::change_setting() const {
   return plain({"CONFIG", "SET", "notify-keyspace-events", events});
 }
 
+// Writes that only the digests check: random ones, and those that replace a whole database. They
+// use two databases that no client has for its keys.
+Step OwnKeys::change_scratch(Random& random) {
+  static const Words kWrites[] = {{"SADD", "bag", "a", "b", "c", "d", "e"},
+                                  {"SADD", "bag", "a", "f", "g"},
+                                  {"SPOP", "bag"},
+                                  {"SPOP", "bag", "2"},
+                                  {"SWAPDB", "8", "9"},
+                                  {"FLUSHDB"}};
+  Words args = kWrites[random.below(std::size(kWrites))];
+  args.insert(args.begin(), {"EVAL", "redis.call('SELECT', 8) redis.call(unpack(ARGV))", "0"});
+  return plain(std::move(args));
+}
+
 Pipeline OwnKeys::next(Random& random) {
   Pipeline pipeline;
   if (database_ != 0) pipeline.push_back(plain({"SELECT", std::to_string(database_)}));
   for (size_t count = random.between(1, 8); count > 0; --count) {
-    switch (random.below(12)) {
+    switch (random.below(13)) {
       case 0:
         add_transaction(pipeline);
         break;
@@ -78,6 +92,9 @@ Pipeline OwnKeys::next(Random& random) {
       case 5:
       case 6:
         pipeline.push_back(set());
+        break;
+      case 7:
+        pipeline.push_back(change_scratch(random));
         break;
       default:
         pipeline.push_back(get());

@@ -21,6 +21,7 @@ class OwnKeys final : public Workload {
   Step set();
   Step get();
   Step change_setting() const;
+  static Step change_scratch(Random& random);
   void add_transaction(Pipeline& pipeline);
   std::string saw(const std::string& value);
 

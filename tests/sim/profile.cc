@@ -49,10 +49,8 @@ void draw_limits(Random& random, NodeProfile& node) {
   narrow(options.batch_bytes, random.between(1, 200));
   narrow(options.queue_bytes_max, random.between(100, 1000));
   narrow(options.apply_slice_us, 0);
-  // At least some scripts run in each slice: each of the others costs a round trip.
-  if (options.apply_slice_us == 0) options.rehearsal_slice_us = 20;
-  // Then nearly every command runs in another thread.
-  narrow(options.lent_steps_min, random.between(1, 5));
+  narrow(options.script_slice_us, random.between(10, 100));
+  options.busy_reply_ms = 0;
   narrow(options.raft.inflight_messages_max, random.between(1, 4));
   narrow(options.raft.append_bytes_max, random.between(1, 500));
   narrow(options.raft.apply_bytes_max, random.between(1, 500));
@@ -89,6 +87,17 @@ void draw_absences(uint64_t seed, NodeProfile& node) {
   node.interleavings = random.chance(0.5) ? 0.02 : 0.2;
   node.options.main_stall_us = random.between(100'000, 1'000'000);
   node.options.main_busy_us = random.between(1'000'000, 2'000'000);
+}
+
+void draw_undos(uint64_t seed, Profile& profile) {
+  Random random(seed ^ 0x5555'5555'5555'5555);
+  if (random.chance(0.5)) profile.node.memory_stops = random.chance(0.5) ? 0.02 : 0.2;
+  // Longer than a commit takes without faults.
+  if (random.chance(0.4)) {
+    profile.node.options.commit_stall_us =
+        3 * (profile.delay_us_max + profile.node.disk.sync_us_max) + random.below(200'000);
+  }
+  profile.tracking = !profile.applications && !profile.connections && random.chance(0.3);
 }
 
 void draw_members(Faults& faults, Profile& profile) {
@@ -157,6 +166,7 @@ Profile Profile::of_seed(uint64_t seed) {
   } else if (place >= kFirstWithOvertakenSnapshots) {
     draw_overtaken_snapshots(random, profile);
   }
+  draw_undos(seed, profile);
   return profile;
 }
 

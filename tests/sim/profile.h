@@ -31,9 +31,10 @@ struct Profile {
   // Chance that a writing client does only watched transfers, and waits for long between the reads
   // and the writes.
   double bankers = 0;
-  double mortals = 0;   // chance that a client only sets and reads keys that expire
-  bool caches = false;  // memory is short, and clients write keys that may be evicted
-  double restless = 0;  // chance, before each pipeline, that a writing client changes its node
+  double mortals = 0;     // chance that a client only sets and reads keys that expire
+  bool caches = false;    // memory is short, and clients write keys that may be evicted
+  bool tracking = false;  // one more client has a client-side cache
+  double restless = 0;    // chance, before each pipeline, that a writing client changes its node
   uint64_t duration_us = 8'000'000;
   std::optional<ApplicationProfile> applications;  // replaces the load of strings
 

@@ -61,21 +61,20 @@ Step QueueHistory::pop(Random& random) {
                 if (maybe && (waiter == waiters_.end() || !waiter->asleep)) ++unknown_pops_;
                 forget(id);
               },
-          .waits = [this, id](uint64_t node, bool asleep) { return waits(id, node, asleep); }};
+          .waits = [this, id](uint64_t node, bool asleep) { waits(id, node, asleep); }};
 }
 
 void QueueHistory::forget(uint64_t pop) {
   waiters_.remove_if([pop](const Waiter& waiter) { return waiter.pop == pop; });
 }
 
-std::string QueueHistory::waits(uint64_t pop, uint64_t node, bool asleep) {
-  const auto waiter = std::ranges::find(waiters_, pop, &Waiter::pop);
-  if (waiter == waiters_.end()) {
-    if (asleep) waiters_.push_back({.pop = pop, .node = node});
-    return {};
-  }
-  waiter->asleep = asleep;
-  return asleep && waiter->overtaken ? kOvertaken : "";
+void QueueHistory::waits(uint64_t pop, uint64_t node, bool asleep) {
+  if (asleep) return waiters_.push_back({.pop = pop, .node = node});
+  const auto own = std::ranges::find(waiters_, pop, &Waiter::pop);
+  own->asleep = false;
+  own->overtakes = std::any_of(waiters_.begin(), own, [node](const Waiter& earlier) {
+    return earlier.node == node && earlier.asleep;
+  });
 }
 
 std::string QueueHistory::served(uint64_t pop, const Reply& reply) {
@@ -87,13 +86,7 @@ std::string QueueHistory::served(uint64_t pop, const Reply& reply) {
   const auto own = std::ranges::find(waiters_, pop, &Waiter::pop);
   if (own == waiters_.end()) return {};
   ++served_after_waiting_;
-  // An earlier client that is awake may have its reply on the way.
-  for (auto earlier = waiters_.begin(); earlier != own; ++earlier) {
-    if (earlier->node != own->node) continue;
-    if (earlier->asleep) return kOvertaken;
-    earlier->overtaken = true;
-  }
-  return {};
+  return own->overtakes ? kOvertaken : "";
 }
 
 std::string QueueHistory::check_final(const FinalRead& read) const {

@@ -33,11 +33,11 @@ class QueueHistory {
     uint64_t pop = 0;
     uint64_t node = 0;
     bool asleep = true;
-    bool overtaken = false;  // a client that began to wait later has got an element
+    bool overtakes = false;  // its wait has ended before that of an earlier client
   };
 
   Words pop_command(Random& random) const;
-  std::string waits(uint64_t pop, uint64_t node, bool asleep);
+  void waits(uint64_t pop, uint64_t node, bool asleep);
   std::string served(uint64_t pop, const Reply& reply);
   void forget(uint64_t pop);
 

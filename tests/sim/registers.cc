@@ -29,7 +29,8 @@ size_t RegisterHistory::begin(uint64_t client, Kind kind, const std::string& key
     history_.initial.push_back(check::kAbsent);
   }
   check::Action action{.kind = kind, .key = it->second};
-  if (kind == Kind::kSet || kind == Kind::kAppend) action.value = history_.cells.string(value);
+  if (kind != Kind::kGet && kind != Kind::kDel) action.value = history_.cells.string(value);
+  if (kind == Kind::kCas) action.expect = check::kAbsent;
   const size_t number = history_.operations.size();
   history_.operations.push_back({.client = static_cast<int64_t>(client),
                                  .call = static_cast<int64_t>(world_.now_us()) * 1000,
@@ -51,12 +52,16 @@ void RegisterHistory::finish(size_t operation, const Reply& reply) {
     action.value = reply.is_nil() ? check::kAbsent : history_.cells.string(reply.text);
   } else if (action.kind != Kind::kSet) {
     action.has_result = true;
-    action.result = reply.integer;
+    action.result = action.kind == Kind::kCas ? !reply.is_nil() : reply.integer;
   }
 }
 
 void RegisterHistory::lose(size_t operation, bool maybe) {
   if (!maybe) history_.operations[operation].outcome = check::Outcome::kFailed;
+}
+
+void RegisterHistory::read_all(const FinalValue& value_of) {
+  for (const auto& [key, number] : keys_) finish(begin(0, Kind::kGet, key, ""), value_of(key));
 }
 
 std::string RegisterHistory::judge() {
@@ -68,11 +73,31 @@ std::string RegisterHistory::judge() {
          check::violation_text(report.violations.front());
 }
 
+// A read that names no key. It tells the value only if the key is absent.
+Step Registers::look_for(const std::string& key) {
+  const size_t number = history_.begin(client_, RegisterHistory::Kind::kGet, key, "");
+  return {.args = {"KEYS", "?" + key.substr(1)}, .replied = [this, number](const Reply& reply) {
+            if (reply.items.empty()) history_.finish(number, Reply());
+            return std::string();
+          }};
+}
+
 Pipeline Registers::next(Random& random) {
   using Kind = RegisterHistory::Kind;
   Pipeline pipeline;
   for (size_t count = random.between(1, 3); count > 0; --count) {
     const std::string key = history_.key(random.below(keys_));
+    // A write whose condition fails is a read, and needs the same proof of leadership.
+    if (only_reads_ && random.chance(0.2)) {
+      pipeline.push_back({.args = {"SET", "nothing", "1", "XX"}, .replied = [](const Reply& reply) {
+                            return reply.is_nil() ? "" : "SET with XX has created a key";
+                          }});
+      continue;
+    }
+    if (random.chance(0.05)) {
+      pipeline.push_back(look_for(key));
+      continue;
+    }
     const std::string value = history_.new_value() + ";";
     std::vector<std::string> args{"GET", key};
     Kind kind = Kind::kGet;
@@ -87,6 +112,9 @@ Pipeline Registers::next(Random& random) {
           args = {"APPEND", key, value};
           break;
         case 2:
+          kind = Kind::kCas;
+          args = {"SET", key, value, "NX"};
+          break;
         case 3:
         case 4:
           kind = Kind::kSet;

@@ -1,6 +1,6 @@
-// Registers that all clients write, read, delete and append to. All operations and their replies
-// are recorded, and judged in the end as one history: some order of all operations must explain
-// every reply.
+// Registers that all clients write, lock (SET NX), read, delete and append to. All operations and
+// their replies are recorded, and judged in the end as one history: some order of all operations
+// must explain every reply.
 #pragma once
 
 #include <cstdint>
@@ -26,6 +26,8 @@ class RegisterHistory {
   size_t begin(uint64_t client, Kind kind, const std::string& key, const std::string& value);
   void finish(size_t operation, const Reply& reply);
   void lose(size_t operation, bool maybe);
+  // Adds a read of each key at the end. It exposes the reads of writes that never committed.
+  void read_all(const FinalValue& value_of);
   // Returns what is wrong, empty if nothing is. May be called once.
   std::string judge();
 
@@ -47,6 +49,8 @@ class Registers final : public Workload {
   Pipeline next(Random& random) override;
 
  private:
+  Step look_for(const std::string& key);
+
   RegisterHistory& history_;
   uint64_t client_;
   size_t keys_;

@@ -60,8 +60,12 @@ Reply take_reply(std::string_view& bytes) {
       bytes.remove_prefix(static_cast<size_t>(length) + 2);
       return reply;
     }
+    case '_':
+      return reply;
+    case '%':
+    case '>':
     case '*': {
-      const int64_t length = number(line);
+      const int64_t length = number(line) * (type == '%' ? 2 : 1);
       if (length < 0) return reply;
       reply.kind = Reply::Kind::kArray;
       for (int64_t i = 0; i < length; ++i) reply.items.push_back(take_reply(bytes));

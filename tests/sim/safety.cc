@@ -24,6 +24,13 @@ const raft::Node& core_of(const SimNode& node) {
   return const_cast<SimNode&>(node).core().node();
 }
 
+// Keys that are due at `time_us` do not count.
+data::Keyspace::Digest digest_at(const server::StateMachine& state, uint64_t time_us) {
+  const auto keys = state.databases().digest(static_cast<data::TimeMs>(time_us / 1000));
+  const auto parts = state.digest_of_parts();
+  return {keys.low + parts.low, keys.high + parts.high};
+}
+
 // Whether `is` holds for a majority of the voters. While the membership changes, for a majority of
 // the old and of the new voters.
 bool majority(const raft::Membership& membership, const std::function<bool(raft::NodeId)>& is) {
@@ -374,16 +381,49 @@ void Safety::check_vote(const raft::Message& message) {
 
 // --- states and queues -------------------------------------------------------------------------
 
-// Two replicas that have applied the same entries must have the same data.
+// A digest takes long, so it is computed only if the state may have changed. An undo need not
+// change an index: a stopped command leaves no batch, and an undone batch may be in no log.
 void Safety::check_state(SimNode& node, Seen& seen) {
+  const server::Replica& replica = node.replica();
+  if (replica.executor().scripts().paused()) return;
+  const bool ahead = !replica.batches().empty();
+  if (ahead && (replica.queued_bytes() != 0 || !replica.is_leader())) return;
+  const StateVersion now{.ahead = ahead,
+                         .index = ahead ? replica.node().last_index() : node.applied_index(),
+                         .batch = replica.batches().newest(),
+                         .stopped_commands = node.counts().stopped_commands};
+  if (now.index == 0 || now == std::exchange(seen.state, now)) return;
+  ahead ? check_executed(node) : check_applied(node);
+}
+
+// A leader that has proposed all its writes has the state of its last entry. Whoever applies that
+// entry must get the same state.
+void Safety::check_executed(SimNode& node) {
+  const server::CoreHandle& core = node.replica().node();
   const server::StateMachine& state = node.replica().state();
-  if (state.lent()) return;
+  const data::Keyspace::Digest digest = digest_at(state, core.last_time_us());
+  const auto [it, fresh] = executed_.emplace(std::pair(core.last_index(), core.term()), digest);
+  if (it->second != digest) {
+    fail_(fmt::format("leader {} has changed its state after entry {} without a write in the log",
+                      node.id(), core.last_index()));
+  }
+}
+
+// Two replicas that have applied the same entries must have the same data.
+void Safety::check_applied(SimNode& node) {
+  const server::StateMachine& state = node.replica().state();
   const raft::Index applied = state.applied_index();
-  if (applied == 0 || state.in_entry() || applied == std::exchange(seen.applied, applied)) return;
-  const Applied now{state.log_time_us(), state.digest()};
+  const Applied now{state.log_time_us(), digest_at(state, state.log_time_us())};
   const auto [it, fresh] = applied_.emplace(applied, now);
-  if (!fresh && (it->second.time_us != now.time_us || it->second.digest != now.digest)) {
-    fail_(fmt::format("node {} differs from the others at index {}", node.id(), applied));
+  if (it->second.time_us != now.time_us || it->second.digest != now.digest) {
+    return fail_(fmt::format("node {} differs from the others at index {}", node.id(), applied));
+  }
+  const auto entry = committed_.find(applied);
+  if (entry == committed_.end()) return;
+  const auto executed = executed_.find({applied, entry->second.term});
+  if (executed != executed_.end() && executed->second != now.digest) {
+    fail_(fmt::format("node {} differs at index {} from the leader that executed that entry",
+                      node.id(), applied));
   }
 }
 
@@ -394,11 +434,13 @@ void Safety::check_queues(SimNode& node, const Seen& seen) {
     fail_(fmt::format("node {} has {} bytes in its queues", node.id(), queued));
   }
   const raft::Node& core = core_of(node);
-  if (!core.is_leader()) return;
+  // Before the entry of a digest check, a leader proposes all its batches at once.
+  if (!core.is_leader() || replica.options().digest_interval_us != 0) return;
   const raft::Index settled = std::max(core.commit_index(), seen.led_from);
   if (core.last_index() > settled &&
       core.last_index() - settled >
-          replica.options().entries_inflight_max + kOtherEntriesInFlight) {
+          replica.options().entries_inflight_max * server::WriteBatches::kPacedFactor +
+              kOtherEntriesInFlight) {
     fail_(
         fmt::format("leader {} has {} entries in flight", node.id(), core.last_index() - settled));
   }

@@ -45,10 +45,17 @@ class Safety {
     bool on_log = false;    // the next entry for the follower is in the leader's log
     bool given_up = false;  // the leader may cut its log without waiting for the follower
   };
+  struct StateVersion {
+    bool ahead = false;     // it has writes in flight
+    raft::Index index = 0;  // of the last entry whose writes it has
+    server::BatchNumber batch = 0;
+    uint64_t stopped_commands = 0;
+    friend bool operator==(const StateVersion&, const StateVersion&) = default;
+  };
   struct Seen {  // what was seen in one life of a node
     uint64_t life = 0;
     raft::Index commit = 0;
-    raft::Index applied = 0;
+    StateVersion state;             // when its digest was last computed
     raft::MembershipAt membership;  // after the node's last turn
     bool leads = false;
     raft::Term leads_in = 0;
@@ -86,6 +93,8 @@ class Safety {
   void check_progress(const SimNode& node);
   void check_catch_up(const SimNode& node, Seen& seen);
   void check_state(SimNode& node, Seen& seen);
+  void check_executed(SimNode& node);
+  void check_applied(SimNode& node);
   void check_queues(SimNode& node, const Seen& seen);
   void check_election(const SimNode& node, const Seen& seen);
   void check_vote(const raft::Message& message);
@@ -110,6 +119,8 @@ class Safety {
   std::map<std::pair<raft::Index, raft::Term>, Written> written_;
   std::map<raft::Index, Committed> committed_;
   std::map<raft::Index, Applied> applied_;
+  // The leader's digest when it had executed the entry, before the commit.
+  std::map<std::pair<raft::Index, raft::Term>, data::Keyspace::Digest> executed_;
 };
 
 }  // namespace raftkv::sim

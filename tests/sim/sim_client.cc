@@ -99,11 +99,11 @@ void SimClient::act() {
 
 void SimClient::connect() {
   SimNode* node = nodes_[preferred_];
-  if (session_ != nullptr && node_ == node && life_ == node->life()) return;
+  if (session_ != nullptr && node_ == node) return;
   disconnect();
   node_ = node;
-  life_ = node->life();
   session_ = node->connect(*this);
+  counts_input_ = world_.random().chance(0.7);
 }
 
 void SimClient::issue_pipeline() {
@@ -112,11 +112,13 @@ void SimClient::issue_pipeline() {
   } else if (playing_ == nullptr || !playing_->in_conversation()) {
     playing_ = workloads_[world_.random().below(workloads_.size())].get();
   }
+  std::vector<Request> requests;
   for (Step& step : playing_->next(world_.random())) {
     trace_.say("client {} to node {}: {}", number_, node_->id(), fmt::join(step.args, " "));
-    pending_.push_back({std::move(step), safety_.committed()});
+    requests.push_back({step.args, step.waits});
+    pending_.push_back({std::move(step), safety_.committed(), ++commands_sent_});
   }
-  execute_in_next_turn();
+  in_next_turn([this, requests = std::move(requests)] { receive(requests); });
   world_.after(character_.patience_us, [this, patience = ++patience_] {
     if (patience == patience_ && !pending_.empty()) {
       preferred_ = world_.random().below(nodes_.size());
@@ -125,49 +127,67 @@ void SimClient::issue_pipeline() {
   });
 }
 
-void SimClient::execute_in_next_turn() {
-  node_->enqueue([this, connection = connection_] {
-    if (connection == connection_) execute_waiting();
+void SimClient::in_next_turn(std::function<void()> input) {
+  node_->enqueue([this, connection = connection_, input = std::move(input)] {
+    if (connection == connection_) input();
   });
 }
 
-// Blocking pops go on in the order in which the node wakes them, as in the server.
-void SimClient::may_resume() {
-  if (pending_.empty() || !pending_.front().step.waits) {
-    resume_ = true;
-    return;
-  }
-  tell_waiting(pending_.front().step, false);
-  execute_in_next_turn();
+// --- the server's side of the connection, as in server/net/client_connection.cc ------------------
+
+void SimClient::receive(const std::vector<Request>& requests) {
+  input_.insert(input_.end(), requests.begin(), requests.end());
+  if (counts_input_) session_->state().total_input_bytes += requests.size();
+  execute_input();
 }
 
-void SimClient::tell_waiting(const Step& step, bool asleep) {
-  trace_.say("client {} {}", number_, asleep ? "waits for an element" : "goes on with its pop");
-  if (std::string wrong = step.waits(node_->id(), asleep); !wrong.empty()) fail_(wrong);
-}
-
-void SimClient::execute_waiting() {
-  for (Pending& pending : pending_) {
-    if (pending.sent) continue;
-    const std::vector<std::string_view> args(pending.step.args.begin(), pending.step.args.end());
-    if (session_->execute(args) == server::Execution::kWait) {
-      if (session_->awaits_element() && session_->blocked()) tell_waiting(pending.step, true);
-      return;
+// A command that must wait stays in the input, also if it is answered in the meantime.
+void SimClient::execute_input() {
+  while (!blocked_ && !input_.empty()) {
+    resume_ = false;
+    if (node_->execute(*session_, input_.front().args) == server::Execution::kDone) {
+      input_.pop_front();
+      continue;
     }
-    pending.sent = true;
+    blocked_ = true;
+    if (session_->awaits_element()) set_asleep(true);
   }
 }
 
-void SimClient::node_turned() {
-  if (session_ == nullptr || !node_->up() || life_ != node_->life()) return;
-  if (std::exchange(resume_, false)) execute_in_next_turn();
-  if (std::exchange(output_ready_, false)) read_replies();
+void SimClient::may_resume() {
+  if (asleep_) set_asleep(false);
+  resume_ = true;
 }
+
+void SimClient::set_asleep(bool asleep) {
+  asleep_ = asleep;
+  trace_.say("client {} {}", number_, asleep ? "waits for an element" : "waits no more");
+  input_.front().waits(node_->id(), asleep);
+}
+
+void SimClient::node_turned(const SimNode& node) {
+  if (session_ == nullptr || node_ != &node) return;
+  if (std::exchange(resume_, false) && blocked_) {
+    in_next_turn([this] {
+      blocked_ = false;
+      execute_input();
+    });
+  }
+  if (std::exchange(output_ready_, false)) read_replies();
+  if (!node.has_only_committed() || session_->held_bytes() != 0) return;
+  const FinalValue value_of = [this](const std::string& key) { return node_->read({"GET", key}); };
+  if (std::string wrong = playing_->check_cache(value_of); !wrong.empty()) fail_(wrong);
+}
+
+// --- replies -------------------------------------------------------------------------------------
 
 void SimClient::read_replies() {
   const std::string output = std::exchange(session_->output(), {}).str();
-  std::string_view rest = output;
-  while (!rest.empty()) on_reply(take_reply(rest));
+  for (std::string_view rest = output; !rest.empty();) {
+    const bool is_push = rest.starts_with('>');
+    const Reply reply = take_reply(rest);
+    is_push ? playing_->pushed(reply) : on_reply(reply);
+  }
 }
 
 void SimClient::on_reply(const Reply& reply) {
@@ -186,6 +206,7 @@ void SimClient::on_reply(const Reply& reply) {
     if (!unknown && !is_refusal(reply)) {
       return fail_(fmt::format("{} gave an unexpected error: {}", step.args[0], reply.text));
     }
+    if (reply.text.starts_with("UNKNOWN no quorum")) ++totals_.stalled;
     lose(step, unknown);
     if (character_.stays_anywhere) return;
     const uint64_t leader = node_->raft_status().leader;
@@ -216,16 +237,20 @@ void SimClient::lose(const Step& step, bool maybe) {
 }
 
 void SimClient::disconnect() {
-  if (session_ != nullptr && node_->up() && life_ == node_->life()) session_->close();
-  session_ = nullptr;
+  uint64_t begun = 0;
+  if (session_ != nullptr) {
+    begun = session_->state().commands;
+    std::exchange(session_, nullptr)->close();
+  }
   ++connection_;
-  output_ready_ = resume_ = false;
+  commands_sent_ = 0;
+  input_.clear();
+  output_ready_ = resume_ = blocked_ = asleep_ = false;
   if (!pending_.empty()) {
     trace_.say("client {} loses node {} with {} commands open", number_, node_->id(),
                pending_.size());
   }
-  // A blocking pop may enter the log before the session has finished with the command.
-  for (const Pending& pending : pending_) lose(pending.step, pending.sent || pending.step.waits);
+  for (const Pending& pending : pending_) lose(pending.step, pending.number <= begun);
   pending_.clear();
   for (auto& workload : workloads_) workload->disconnected();
   ++patience_;

@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "server/replica/session/session.h"
+#include "server/session/session.h"
 #include "tests/sim/profile.h"
 #include "tests/sim/safety.h"
 #include "tests/sim/sim_node.h"
@@ -25,6 +25,7 @@ class SimClient final : public server::SessionOwner {
     uint64_t acknowledged = 0;
     uint64_t confirmed = 0;  // of these, by a leader that a majority follows
     uint64_t unknown = 0;
+    uint64_t stalled = 0;  // of these, because a commit took too long
     uint64_t refused = 0;
   };
 
@@ -66,18 +67,24 @@ class SimClient final : public server::SessionOwner {
 
   void output_ready() override { output_ready_ = true; }
   void may_resume() override;
-  // Called after each turn of any node. Reads the replies that have come.
-  void node_turned();
+  // Called after each turn of each node. Reads the replies that have come.
+  void node_turned(const SimNode& node);
 
  private:
+  struct Request {
+    Words args;
+    decltype(Step::waits) waits;
+  };
+
   Workload* unfinished() const;
   void think();
   void act();
   void connect();
   void issue_pipeline();
-  void execute_in_next_turn();
-  void execute_waiting();
-  void tell_waiting(const Step& step, bool asleep);
+  void in_next_turn(std::function<void()> input);
+  void receive(const std::vector<Request>& requests);
+  void execute_input();
+  void set_asleep(bool asleep);
   void read_replies();
   void on_reply(const Reply& reply);
   void lose(const Step& step, bool maybe);
@@ -86,7 +93,7 @@ class SimClient final : public server::SessionOwner {
   struct Pending {
     Step step;
     raft::Index committed = 0;  // the last committed entry when the command was sent
-    bool sent = false;
+    uint64_t number = 0;        // among the commands of its connection, from 1
   };
   // Compares places in the log, not values. So a stale read is found even if nobody has written to
   // its key.
@@ -108,12 +115,18 @@ class SimClient final : public server::SessionOwner {
   server::Session* session_ = nullptr;
   // Counts the connections. (A new session may have the same address as an earlier one.)
   uint64_t connection_ = 0;
-  uint64_t life_ = 0;
+  uint64_t commands_sent_ = 0;
   size_t preferred_ = 0;
-  bool output_ready_ = false;
-  bool resume_ = false;
   uint64_t patience_ = 0;  // changes when a pipeline ends, so that its timeout does nothing
   std::deque<Pending> pending_;
+
+  // The server's side of the connection.
+  std::deque<Request> input_;
+  bool counts_input_ = false;  // then the reads of a pipeline share a round on a follower
+  bool blocked_ = false;       // the first request has returned kWait
+  bool asleep_ = false;        // because it waits for an element
+  bool resume_ = false;
+  bool output_ready_ = false;
 };
 
 }  // namespace raftkv::sim

@@ -62,7 +62,7 @@ SimCluster::SimCluster(uint64_t seed, Profile profile)
   for (const server::Member& from : all) link_delay_us_[{from.id, home_}] += profile_.home_delay_us;
   std::vector<SimNode*> nodes;
   for (auto& node : nodes_) nodes.push_back(node.get());
-  for (size_t i = 0; i < profile_.clients; ++i) {
+  for (size_t i = 0; i < profile_.clients + (profile_.tracking ? 1 : 0); ++i) {
     auto character = SimClient::Character::draw(world_.random(), profile_);
     // At least one client must write, or nothing shows whether the cluster makes progress.
     if (i == 0 || applications_) {
@@ -108,7 +108,7 @@ void SimCluster::watch(SimNode& node) {
   node.after_turn = [this](SimNode& turned) {
     safety_.after_turn(turned);
     if (std::string wrong = leader_clocks_.after_turn(turned); !wrong.empty()) fail(wrong);
-    for (auto& client : clients_) client->node_turned();
+    for (auto& client : clients_) client->node_turned(turned);
     if (!applications_) return;
     if (std::string wrong = applications_->after_turn(turned); !wrong.empty()) fail(wrong);
   };
@@ -128,6 +128,10 @@ std::vector<std::unique_ptr<Workload>> SimCluster::draw_workloads(
     uint64_t client, const SimClient::Character& character) {
   if (applications_) return applications_->workloads_of(client);
   std::vector<std::unique_ptr<Workload>> workloads;
+  if (client == profile_.clients) {
+    workloads.push_back(std::make_unique<ClientCache>(profile_.keys, totals_.invalidations));
+    return workloads;
+  }
   if (character.stays_anywhere &&
       profile_.node.follower_reads == server::FollowerReads::kLinearizable) {
     workloads.push_back(std::make_unique<Counters>(counters_, profile_.keys, true, true));
@@ -301,8 +305,7 @@ bool SimCluster::agreed() const {
     }
   }
   return last != 0 && std::all_of(nodes_.begin(), nodes_.end(), [this, last](const auto& node) {
-           return !counts(*node) ||
-                  (node->applied_index() == last && !node->replica().state().lent());
+           return !counts(*node) || (node->applied_index() == last && node->has_only_committed());
          });
 }
 
@@ -357,6 +360,7 @@ std::string SimCluster::check_values(SimNode& node) {
   if (wrong.empty()) wrong = once_.check_final(value_of);
   if (wrong.empty()) wrong = appends_.check_final(value_of);
   if (wrong.empty()) wrong = Accounts::check_final(value_of);
+  registers_.read_all(value_of);
   return wrong;
 }
 
@@ -391,10 +395,12 @@ std::string SimCluster::run() {
     totals_.acknowledged += client->totals().acknowledged;
     totals_.unknown += client->totals().unknown;
     totals_.refused += client->totals().refused;
+    totals_.stalled += client->totals().stalled;
   }
   if (applications_) {
     totals_.large_reads = applications_->large_reads();
     totals_.served_waiters = applications_->queue().served_after_waiting();
+    totals_.key_events = applications_->messages().key_events();
     totals_.deliveries = applications_->messages().deliveries();
   }
   totals_.once_retries = once_.retries;
@@ -408,6 +414,7 @@ std::string SimCluster::run() {
     totals_.damaged_files += counts.damaged_files;
     totals_.digest_checks += counts.digest_checks;
     totals_.failed_syncs += counts.failed_syncs;
+    totals_.stopped_commands += counts.stopped_commands;
   }
   totals_.simulated_us = world_.now_us() - began_us;
   totals_.states = safety_.states();

@@ -15,6 +15,7 @@
 #include "tests/sim/appends.h"
 #include "tests/sim/applications.h"
 #include "tests/sim/cached.h"
+#include "tests/sim/client_cache.h"
 #include "tests/sim/counters.h"
 #include "tests/sim/deadlines.h"
 #include "tests/sim/leader_clocks.h"
@@ -46,6 +47,7 @@ class SimCluster {
     // What clients did and got.
     uint64_t acknowledged = 0;
     uint64_t unknown = 0;
+    uint64_t stalled = 0;  // of the unknown: undone by a leader that stayed the leader
     uint64_t refused = 0;
     uint64_t once_retries = 0;     // commands in sessions that were sent again
     uint64_t once_duplicates = 0;  // of these, commands that had been executed before
@@ -54,6 +56,8 @@ class SimCluster {
     uint64_t large_reads = 0;      // of whole containers that no small encoding holds
     uint64_t served_waiters = 0;   // blocking pops that got an element after they had waited
     uint64_t deliveries = 0;       // of published messages
+    uint64_t key_events = 0;       // keyspace notifications that were checked
+    uint64_t invalidations = 0;    // of a client-side cache
     // What the cluster did.
     uint64_t leaders = 0;
     uint64_t snapshots = 0;
@@ -81,6 +85,7 @@ class SimCluster {
     uint64_t crashes_at_write = 0;
     uint64_t pauses = 0;
     uint64_t clock_jumps = 0;
+    uint64_t stopped_commands = 0;  // at a check point of the memory ceiling
     uint64_t full_disks = 0;
     uint64_t disk_hangs = 0;
     uint64_t failed_syncs = 0;

@@ -176,6 +176,13 @@ void SimCluster::partition() {
 // half of all nodes) the old leader goes on appending entries that the other nodes do not get.
 void SimCluster::isolate(const SimNode& node) {
   Random& random = world_.random();
+  // The main thread then returns with writes in flight, and may find another leader's entries
+  // committed in their place.
+  if (profile_.node.absences > 0 && random.chance(0.5)) {
+    world_.after(kHuntTickUs, [this, id = node.id()] {
+      if (faults_on_) nodes_[id - 1]->go_away_next();
+    });
+  }
   side_ = {node.id()};
   while (2 * (side_.size() + 1) < profile_.nodes && random.chance(profile_.companions)) {
     side_.insert(random.between(1, profile_.nodes));

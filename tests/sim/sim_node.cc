@@ -6,6 +6,7 @@
 #include <stdexcept>
 #include <utility>
 
+#include "base/memory_ceiling.h"
 #include "server/command/cluster/member_context.h"
 #include "server/replica/dataset/recover_log.h"
 #include "server/replica/dataset/start_point.h"
@@ -21,7 +22,6 @@ constexpr uint64_t kLongestSleepUs = 3'600'000'000;
 constexpr uint64_t kFullDiskRetryUs = 50'000;
 constexpr int64_t kWrongClockUsMax = 7'200'000'000;
 constexpr uint64_t kSetRightUsMax = 3'000'000;
-constexpr uint64_t kLongBesideUs = 3'000'000;
 constexpr uint64_t kSleeplessTurnsMax = 100;
 // Two for each follower of the largest simulated cluster.
 constexpr std::ptrdiff_t kReadsForFollowersMax = 18;
@@ -176,7 +176,22 @@ void SimNode::enqueue(std::function<void()> input) {
 }
 
 server::Session* SimNode::connect(server::SessionOwner& owner) {
-  return server::Session::open(*replica_, *this, owner, {});
+  server::ClientState client;
+  client.id = ++connections_;
+  return server::Session::open(*replica_, *this, owner, std::move(client));
+}
+
+// Most commands have few check points, and a transaction or a script may have hundreds.
+server::Execution SimNode::execute(server::Session& session, const Words& command) {
+  const std::vector<std::string_view> args(command.begin(), command.end());
+  Random& random = world_.random();
+  if (profile_.memory_stops == 0 || !random.chance(profile_.memory_stops)) {
+    return session.execute(args);
+  }
+  MemoryCeiling::stop_at_check_point(random.between(1, uint64_t{1} << random.below(7)));
+  const server::Execution execution = session.execute(args);
+  if (MemoryCeiling::stop_at_check_point(0) == 0) ++counts_.stopped_commands;
+  return execution;
 }
 
 void SimNode::ask_for(const raft::MemberChange& change) {
@@ -212,22 +227,6 @@ void SimNode::persist(raft::DiskWrite persist) {
   }
   writing_.push_back(std::move(persist));
   start_sync();
-}
-
-// The work changes the dataset either at the beginning of this time or at its end. The replica must
-// not look at the dataset in between.
-void SimNode::run_beside(std::function<void()> work, std::function<void()> then) {
-  const bool is_long = !faults_ended_ && world_.random().chance(profile_.long_beside);
-  const uint64_t us = world_.random().below(is_long ? kLongBesideUs : profile_.beside_us_max);
-  const bool first = world_.random().chance(0.5);
-  if (first) work();
-  world_.after(us, [this, first, work = std::move(work), then = std::move(then), life = life_] {
-    if (life != life_) return;
-    enqueue([first, work, then] {
-      if (!first) work();
-      then();
-    });
-  });
 }
 
 // One sync runs at a time. It covers all that was staged when it began.
@@ -314,7 +313,7 @@ void SimNode::finish_turn() {
       replica_->visit_core();
     }
   }
-  if (happens(profile_.absences)) return go_away();
+  if (away_next_ || happens(profile_.absences)) return go_away();
   interleaves_ = interleaves;
   end_turn(had_input);
   if (interleaves && up()) schedule_turn();

@@ -17,7 +17,7 @@
 #include "server/cluster/cluster_identity.h"
 #include "server/command/table/host.h"
 #include "server/replica/replica.h"
-#include "server/replica/session/session.h"
+#include "server/session/session.h"
 #include "storage/log/memory_log_store.h"
 #include "storage/snapshot/snapshot_memory.h"
 #include "tests/sim/trace.h"
@@ -57,6 +57,7 @@ struct NodeCounts {
   uint64_t damaged_files = 0;
   uint64_t digest_checks = 0;
   uint64_t failed_syncs = 0;
+  uint64_t stopped_commands = 0;
 };
 
 struct NodeProfile {
@@ -74,10 +75,9 @@ struct NodeProfile {
   // the standby gets the lock between the main thread's uses of the core.
   double absences = 0;
   double interleavings = 0;
-  // The longest time of a command that runs in another thread, and the chance that one takes so
-  // long that leaders change meanwhile.
-  uint64_t beside_us_max = 2000;
-  double long_beside = 0.02;
+  // Chance that a command is stopped at a random check point, as if it had reached the memory
+  // ceiling.
+  double memory_stops = 0;
   // Chance that the wall clock is wrong by hours when the process starts, and is corrected a little
   // later.
   double wrong_at_start = 0;
@@ -148,16 +148,18 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
     next_stop_us_ = us;
     after_stop_ = std::move(then);
   }
+  // The main thread goes away for long in its next turn.
+  void go_away_next() { away_next_ = true; }
   // Ends the faults of this node.
   void stop_faults() {
     faults_ended_ = true;
-    profile_.stops_in_turn = profile_.absences = 0;
+    profile_.stops_in_turn = profile_.absences = profile_.memory_stops = 0;
     set_disk_full(false);
     hung_until_us_ = 0;
     // If snapshots are as slow as the slowest, and due after a few entries, nodes would not catch
     // up in time.
     profile_.disk.snapshot_us_max = std::min<uint64_t>(profile_.disk.snapshot_us_max, 50'000);
-    crash_at_write_ = stops_next_ = false;
+    crash_at_write_ = stops_next_ = away_next_ = false;
     disk_.fail_next_sync(false);
   }
   // While its disk is full nothing becomes durable, and snapshots fail.
@@ -193,10 +195,16 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
   // Runs `input` in the next turn, if the process still lives then.
   void enqueue(std::function<void()> input);
   server::Session* connect(server::SessionOwner& owner);
+  // Call this within a turn.
+  server::Execution execute(server::Session& session, const Words& command);
   // Asks for a change of the members in the next turn. The node may refuse.
   void ask_for(const raft::MemberChange& change);
-  // Answers a read from what the node has applied.
+  // Answers a read from the node's state. That of a leader includes its writes in flight.
   Reply read(const Words& args);
+  // True if the state is that of the applied log: no write is in flight, and no script is paused.
+  bool has_only_committed() const {
+    return replica_->batches().empty() && !replica_->executor().scripts().paused();
+  }
 
   server::Replica& replica() { return *replica_; }
   server::SharedCore& core() { return replica_->consensus().shared(); }
@@ -221,7 +229,6 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
   std::mutex& consensus_lock() const override;
   void send(raft::Message message) override;
   void persist(raft::DiskWrite persist) override;
-  void run_beside(std::function<void()> work, std::function<void()> then) override;
   raft::MonotonicUs now_monotonic_us() override;
   uint64_t now_wall_us() override;
   void leadership_changed(const raft::Status& status) override;
@@ -242,8 +249,8 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
   uint32_t database_count() const override { return replica_->state().database_count(); }
   uint64_t applied_index() const override { return replica_->state().applied_index(); }
   uint64_t log_time_us() const override { return replica_->state().log_time_us(); }
-  server::Subscriptions& subscriptions() override { return replica_->effects().subscriptions(); }
-  server::Tracking& tracking() override { return replica_->effects().tracking(); }
+  server::Subscriptions& subscriptions() override { return replica_->pub_sub().subscriptions(); }
+  server::Tracking& tracking() override { return replica_->observers().tracking(); }
   uint64_t snapshot_index() const override { return replica_->snapshot_status().index; }
   bool loading() const override { return replica_->dataset().loading(); }
   server::Stats& stats() override { return stats_; }
@@ -342,10 +349,12 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
   NodeCounts told_;  // what the trace has reported of this life
   std::unique_ptr<server::Replica> replica_;
   uint64_t life_ = 0;
+  uint64_t connections_ = 0;
   uint64_t incarnation_ = 0;  // how many nodes had this id before
   bool paused_ = false;
   bool turn_scheduled_ = false;
   bool stops_next_ = false;
+  bool away_next_ = false;
   uint64_t next_stop_us_ = 0;
   std::function<void()> after_stop_;
   uint64_t timer_at_us_ = 0;

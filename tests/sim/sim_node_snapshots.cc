@@ -224,11 +224,9 @@ void SimNode::install() {
         (void)snapshots_.remove(id_of(install_->meta));
         return fail_install();
       }
-      replica_->lender().when_returned([this, loaded] {
-        const std::unique_ptr<Install> install = std::move(install_);
-        replica_->install(std::move(**loaded));
-        install->respond(install->meta.index);
-      });
+      const std::unique_ptr<Install> install = std::move(install_);
+      replica_->install(std::move(**loaded));
+      install->respond(install->meta.index);
     });
   });
 }

@@ -20,7 +20,8 @@ constexpr uint64_t kLongAbsenceUs = 3'000'000;
 // The main thread has taken the turn's input, and runs a long command or is blocked.
 void SimNode::go_away() {
   Random& random = world_.random();
-  const uint64_t us = random.below(random.chance(0.2) ? kLongAbsenceUs : kShortAbsenceUs);
+  const bool is_long = std::exchange(away_next_, false) || random.chance(0.2);
+  const uint64_t us = random.below(is_long ? kLongAbsenceUs : kShortAbsenceUs);
   away_ = {.blocked = random.chance(0.5), .standby_from_us = world_.now_us() + kPatienceUs};
   trace_.say("node {}: the main thread is {} for {} us", id_, away_->blocked ? "blocked" : "busy",
              us);

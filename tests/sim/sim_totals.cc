@@ -19,6 +19,7 @@ struct Count {
 constexpr Count kClients[] = {
     {&Totals::acknowledged, "commands acknowledged"},
     {&Totals::unknown, "of unknown outcome"},
+    {&Totals::stalled, "after a stalled commit"},
     {&Totals::refused, "refused"},
     {&Totals::once_retries, "retries in sessions"},
     {&Totals::once_duplicates, "answered from what was kept"},
@@ -27,6 +28,8 @@ constexpr Count kClients[] = {
     {&Totals::large_reads, "reads of large containers"},
     {&Totals::served_waiters, "pops served after waiting"},
     {&Totals::deliveries, "published messages delivered"},
+    {&Totals::key_events, "keyspace notifications"},
+    {&Totals::invalidations, "invalidations"},
 };
 constexpr Count kCluster[] = {
     {&Totals::leaders, "leaders"},
@@ -63,6 +66,7 @@ constexpr Count kProcesses[] = {
     {&Totals::crashes_at_write, "at a write"},
     {&Totals::pauses, "pauses"},
     {&Totals::clock_jumps, "jumps of wall clocks"},
+    {&Totals::stopped_commands, "commands stopped at a check point"},
 };
 constexpr Count kDisks[] = {
     {&Totals::full_disks, "full disks"},

@@ -23,8 +23,8 @@ struct Step {
   // `maybe`, nobody knows whether it had one.
   std::function<void(bool maybe)> lost{};
   // Of a blocking pop: called when `node` makes the client wait for an element (`asleep`), and when
-  // the node wakes the client. Returns what is wrong.
-  std::function<std::string(uint64_t node, bool asleep)> waits{};
+  // that wait ends.
+  std::function<void(uint64_t node, bool asleep)> waits{};
   bool local = false;     // any node answers, without the log
   bool may_fail = false;  // an ERR counts as a refusal
 };
@@ -51,6 +51,11 @@ class Workload {
   virtual bool reads_stale() const { return false; }
   // The connection has ended, and with it the state on the server, such as watched keys.
   virtual void disconnected() {}
+  // A RESP3 push has come.
+  virtual void pushed(const Reply&) {}
+  // Called when the client has read all that its node had for it, and the node has no write in
+  // flight. Returns what is wrong, empty if nothing is.
+  virtual std::string check_cache(const FinalValue&) const { return {}; }
 };
 
 inline Step plain(std::vector<std::string> args) {

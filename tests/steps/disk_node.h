@@ -235,10 +235,6 @@ class DiskNode final : public server::ReplicaPorts {
     on_acknowledged_(reply->match);
   }
   void persist(raft::DiskWrite persist) override { writing_.push_back(std::move(persist)); }
-  void run_beside(std::function<void()> work, std::function<void()> then) override {
-    work();
-    then();
-  }
   raft::MonotonicUs now_monotonic_us() override { return 1'000'000; }
   uint64_t now_wall_us() override { return 1'767'225'600'000'000; }
   void leadership_changed(const raft::Status&) override {}

@@ -57,7 +57,7 @@ MAY_INCLUDE = {
 }
 # The folders of server/ are layers, listed from the bottom up. A file may include its own layer and those below it.
 SERVER_LAYERS = (
-    *("stats", "lua", "command", "replica", "cluster", "net", "auth", "peer", "proxy"),
+    *("stats", "lua", "command", "replica", "session", "cluster", "net", "auth", "peer", "proxy"),
     *("health", "http", "node", "recovery", "settings", "process"),
 )
 # By prefix of a library's header: the only folders that may include it. Other headers may be included everywhere.
@@ -69,7 +69,7 @@ LIBRARY_HOMES = {
     "gflags/": ("server", "client", "tests"),
 }
 # The simulator runs these folders. So they must use neither the loop nor the disk, whatever the rules above allow.
-PURE = dict.fromkeys(("server/command", "server/replica", "server/lua"), ("uv.h", "rocksdb/", "gflags/"))
+PURE = dict.fromkeys(("server/command", "server/replica", "server/session", "server/lua"), ("uv.h", "rocksdb/", "gflags/"))
 
 # In parts, so that this file does not match.
 UNFINISHED = re.compile(r"\b(TO" + r"DO|FIX" + r"ME|X" + r"XX|HA" + r"CK)\b|(?i:not" + r" implemented)")

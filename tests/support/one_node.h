@@ -17,7 +17,7 @@
 #include "server/command/cluster/member_context.h"
 #include "server/replica/dataset/start_point.h"
 #include "server/replica/replica.h"
-#include "server/replica/session/session.h"
+#include "server/session/session.h"
 #include "storage/log/memory_log_store.h"
 #include "storage/snapshot/snapshot_loader.h"
 #include "storage/snapshot/snapshot_memory.h"
@@ -61,7 +61,6 @@ class OneNode final : public server::ReplicaPorts {
     replica_.reset();
     writing_.clear();
     answers_.clear();
-    beside_.clear();
     disk_.crash(0);
     snapshots_.crash();
     raft::RecoveredState restored = *disk_.recover();
@@ -95,7 +94,6 @@ class OneNode final : public server::ReplicaPorts {
     while (more) {
       more = replica_->end_turn();
       if (disk_works_) more |= finish_writes();
-      if (worker_works_) more |= finish_work();
       more |= deliver_answers();
     }
   }
@@ -122,18 +120,6 @@ class OneNode final : public server::ReplicaPorts {
     }
     return any;
   }
-  // Runs the oldest command that waits for the other thread.
-  bool finish_work() {
-    if (beside_.empty()) return false;
-    const auto [work, then] = std::move(beside_.front());
-    beside_.pop_front();
-    work();
-    then();
-    return true;
-  }
-  // From now on such commands run only when the test calls finish_work().
-  void stop_worker() { worker_works_ = false; }
-  void start_worker() { worker_works_ = true; }
   void silence_followers() { followers_answer_ = false; }
   void silence_follower(raft::NodeId id) { silent_.insert(id); }
   void wake_follower(raft::NodeId id) { silent_.erase(id); }
@@ -176,6 +162,7 @@ class OneNode final : public server::ReplicaPorts {
   void answer_reads(bool yes) { reads_answered_ = yes; }
   bool followers_know_time = true;         // false: they have just started, too
   size_t read_requests = 0;                // that this node has sent
+  uint64_t last_read_number = 0;           // of these
   std::vector<raft::NodeId> told_to_lead;  // by this node, as their leader
 
   void stop_disk() { disk_works_ = false; }
@@ -222,6 +209,7 @@ class OneNode final : public server::ReplicaPorts {
       answer.body =
           raft::HeartbeatReply{.round = heartbeat->round, .last_index = follower_last_[message.to]};
     } else if (const auto* request = std::get_if<raft::ReadRequest>(&message.body)) {
+      last_read_number = request->number;
       if (!reads_answered_) return;
       answer.body =
           raft::ReadReply{.number = request->number, .index = replica_->node().commit_index()};
@@ -238,9 +226,6 @@ class OneNode final : public server::ReplicaPorts {
   void fill_disk(bool full) { disk_full_ = full; }
   std::string refusal_by_members() const override { return refusal; }
   std::string refusal;
-  void run_beside(std::function<void()> work, std::function<void()> then) override {
-    beside_.emplace_back(std::move(work), std::move(then));
-  }
   raft::MonotonicUs now_monotonic_us() override { return monotonic_us_; }
   uint64_t now_wall_us() override { return static_cast<uint64_t>(wall_us_); }
   void leadership_changed(const raft::Status&) override {}
@@ -279,8 +264,6 @@ class OneNode final : public server::ReplicaPorts {
   bool followers_answer_ = true;
   bool followers_store_ = true;
   bool disk_works_ = true;
-  std::deque<std::pair<std::function<void()>, std::function<void()>>> beside_;
-  bool worker_works_ = true;
   bool disk_full_ = false;
   // The clocks of the other nodes are right.
   static constexpr uint64_t kEpochUs = 1'767'225'599'000'000;

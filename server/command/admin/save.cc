@@ -55,9 +55,8 @@ std::span<const CommandSpec> save_commands() {
        .summary = "Takes a snapshot of the node's dataset and waits until it is on disk.",
        .since = "1.0.0",
        .complexity = "O(N) where N is the number of keys, in slices between other commands",
-       .remark = "Of the node that is asked, leader or not. Only the connection waits: a node that "
-                 "served nobody, as Redis does, would lose its leadership. `OK` once a snapshot of "
-                 "this moment or later is durable; else the cause."},
+       .remark = "Of the node that is asked, leader or not. Only the connection waits. `OK` once "
+                 "a snapshot of this moment or later is durable; else the cause."},
       {.name = "lastsave",
        .arity = 1,
        .flags = kLoading | kStale | kFast | kAdmin,

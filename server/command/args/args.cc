@@ -41,8 +41,8 @@ uint64_t DataContext::random() {
   return next_random(random_state);
 }
 
-uint64_t DataContext::random_state_at(uint64_t index, uint64_t place) {
-  return mix_bits(mix_bits(index) + place);
+uint64_t DataContext::random_state_at(uint64_t seed, uint64_t place) {
+  return mix_bits(mix_bits(seed) + place);
 }
 
 std::optional<int64_t> integer_or_reply(DataContext& context, std::string_view text) {

@@ -6,8 +6,6 @@
 #include "server/command/bitmap/bit_offset.h"
 #include "server/command/bitmap/bit_row.h"
 #include "server/command/bitmap/handlers.h"
-#include "server/command/growth_parts.h"
-#include "server/command/work_parts.h"
 
 namespace raftkv::server::bitmap {
 namespace {
@@ -77,16 +75,6 @@ void setbit(DataContext& context) {
   }
   context.keyspace.write_range(key, *offset / 8, {&changed, 1});
   context.reply.integer((old & mask) != 0 ? 1 : 0);
-}
-
-Growth growth_of_setbit(const GrowthFacts& facts, Args args) {
-  const std::optional<uint64_t> offset = parse_bit_offset(args[2]);
-  return offset ? growth::of_writing(facts, args[1], *offset / 8 + 1) : Growth();
-}
-
-uint64_t work_of_setbit(DataContext& context) {
-  const std::optional<uint64_t> offset = parse_bit_offset(context.args[2]);
-  return offset ? work_of_writing(context, *offset / 8 + 1) : 0;
 }
 
 void getbit(DataContext& context) {

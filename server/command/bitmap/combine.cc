@@ -7,7 +7,6 @@
 
 #include "server/command/args/args.h"
 #include "server/command/bitmap/handlers.h"
-#include "server/command/growth_parts.h"
 
 namespace raftkv::server::bitmap {
 namespace {
@@ -133,10 +132,6 @@ void bitop(DataContext& context) {
     store_result(context.keyspace, args[2], *operation, *sources);
   }
   context.reply.integer(static_cast<int64_t>(sources->longest));
-}
-
-Growth growth_of_bitop(const GrowthFacts& facts, Args args) {
-  return growth::of_longest(facts, args.subspan(3));
 }
 
 }  // namespace raftkv::server::bitmap

@@ -9,8 +9,6 @@
 #include "server/command/args/args.h"
 #include "server/command/bitmap/bit_offset.h"
 #include "server/command/bitmap/handlers.h"
-#include "server/command/growth_parts.h"
-#include "server/command/work_parts.h"
 
 namespace raftkv::server::bitmap {
 namespace {
@@ -212,18 +210,6 @@ void bitfield(DataContext& context) {
 }
 void bitfield_ro(DataContext& context) {
   run_all(context, false);
-}
-
-Growth growth_of_bitfield(const GrowthFacts& facts, Args args) {
-  const auto steps = parse_steps(args.subspan(2));
-  const uint64_t bytes = steps ? bytes_needed(*steps) : 0;
-  return bytes > 0 ? growth::of_writing(facts, args[1], bytes) : Growth();
-}
-
-uint64_t work_of_bitfield(DataContext& context) {
-  const auto steps = parse_steps(context.args.subspan(2));
-  const uint64_t bytes = steps ? bytes_needed(*steps) : 0;
-  return bytes > 0 ? work_of_writing(context, bytes) : 0;
 }
 
 }  // namespace raftkv::server::bitmap

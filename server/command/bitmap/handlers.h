@@ -10,15 +10,12 @@ void setbit(DataContext& context);
 void getbit(DataContext& context);
 void bitcount(DataContext& context);
 void bitpos(DataContext& context);
-Growth growth_of_setbit(const GrowthFacts& facts, Args args);
 
 // combine.cc
 void bitop(DataContext& context);
-Growth growth_of_bitop(const GrowthFacts& facts, Args args);
 
 // field.cc
 void bitfield(DataContext& context);
 void bitfield_ro(DataContext& context);
-Growth growth_of_bitfield(const GrowthFacts& facts, Args args);
 
 }  // namespace raftkv::server::bitmap

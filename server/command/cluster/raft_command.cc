@@ -1,6 +1,6 @@
 // RAFT.MEMBERS, RAFT.EVENTS, RAFT.FINDINGS and RAFT.TRANSFER. The handlers here only read, and any
 // node runs them. Commands that change the group are handled by the session
-// (server/replica/session/admin.h), because their connection waits until the change is committed.
+// (server/session/admin.h), because their connection waits until the change is committed.
 #include <algorithm>
 
 #include "server/command/admin/eviction.h"

@@ -10,12 +10,6 @@ namespace {
 
 constexpr char kSameObject[] = "ERR source and destination objects are the same";
 
-// The database that `text` names, or `database` if it names none. The check uses the highest number
-// that any node can have, not this node's setting.
-uint32_t named_or(uint32_t database, std::string_view text) {
-  return parse_database(text, data::Databases::kMax).value_or(database);
-}
-
 // An argument of SWAPDB as a number. Whether there is such a database is checked later, once both
 // are known to be numbers, as in Redis.
 std::optional<int64_t> swapped_or_reply(DataContext& context, size_t place, const char* error) {
@@ -30,14 +24,14 @@ std::optional<int64_t> swapped_or_reply(DataContext& context, size_t place, cons
 // FLUSHALL and FLUSHDB. With ASYNC and with SYNC, the memory is freed in slices between turns, so
 // that no client has to wait for it.
 template <typename Contents>
-void flush(DataContext& context, Contents& contents) {
+void flush(DataContext& context, Contents& contents, const Reach& reach) {
   const Args args = context.args;
   const bool known =
       args.size() == 1 ||
       (args.size() == 2 && (same_word(args[1], "SYNC") || same_word(args[1], "ASYNC")));
   if (!known) return context.reply.error(kSyntaxError);
   contents.clear();
-  if (context.listener != nullptr) context.listener->all_changed();
+  if (context.listener != nullptr) context.listener->all_changed(reach);
   context.reply.ok();
 }
 
@@ -67,14 +61,6 @@ void copy(DataContext& context) {
   context.reply.integer(1);
 }
 
-Reach reach_of_copy(uint32_t database, Args args) {
-  Reach reach{.first = database, .second = database};
-  for (size_t i = 3; i + 1 < args.size(); ++i) {
-    if (same_word(args[i], "DB")) reach.second = named_or(database, args[++i]);
-  }
-  return reach;
-}
-
 void move(DataContext& context) {
   const std::string_view key = context.args[1];
   const std::optional<uint32_t> to = database_or_reply(context, context.args[2]);
@@ -89,10 +75,6 @@ void move(DataContext& context) {
   context.reply.integer(1);
 }
 
-Reach reach_of_move(uint32_t database, Args args) {
-  return {.first = database, .second = named_or(database, args[2])};
-}
-
 void swapdb(DataContext& context) {
   const auto one = swapped_or_reply(context, 1, "ERR invalid first DB index");
   if (!one) return;
@@ -102,23 +84,18 @@ void swapdb(DataContext& context) {
   if (*one < 0 || *one >= count || *other < 0 || *other >= count) {
     return context.reply.error(kNoSuchDatabase);
   }
-  context.databases.swap(static_cast<uint32_t>(*one), static_cast<uint32_t>(*other));
-  if (context.listener != nullptr) context.listener->all_changed();
+  const Reach swapped{.first = static_cast<uint32_t>(*one),
+                      .second = static_cast<uint32_t>(*other)};
+  context.databases.swap(swapped.first, swapped.second);
+  if (context.listener != nullptr) context.listener->all_changed(swapped);
   context.reply.ok();
 }
 
-Reach reach_of_swapdb(uint32_t database, Args args) {
-  return {.first = named_or(database, args[1]), .second = named_or(database, args[2])};
-}
-
 void flushdb(DataContext& context) {
-  flush(context, context.keyspace);
+  flush(context, context.keyspace, {.first = context.database, .second = context.database});
 }
 void flushall(DataContext& context) {
-  flush(context, context.databases);
-}
-Reach reach_of_flushall(uint32_t, Args) {
-  return {.all = true};
+  flush(context, context.databases, {.all = true});
 }
 
 }  // namespace raftkv::server::generic

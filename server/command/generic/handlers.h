@@ -23,10 +23,6 @@ void move(DataContext& context);
 void swapdb(DataContext& context);
 void flushdb(DataContext& context);
 void flushall(DataContext& context);
-Reach reach_of_copy(uint32_t database, Args args);
-Reach reach_of_move(uint32_t database, Args args);
-Reach reach_of_swapdb(uint32_t database, Args args);
-Reach reach_of_flushall(uint32_t database, Args args);
 
 // expiry.cc
 void expire(DataContext& context);

@@ -2,7 +2,6 @@
 
 #include "server/command/args/local_text.h"
 #include "server/command/geo/handlers.h"
-#include "server/command/growth_parts.h"
 #include "server/command/table/doc_args.h"
 #include "server/command/table/families.h"
 
@@ -183,8 +182,7 @@ std::span<const CommandSpec> commands() {
        .summary = "Stores the members within a circle or a box as a sorted set.",
        .since = "6.2.0",
        .complexity = kSearchComplexity,
-       .arguments = kGeosearchstoreArguments,
-       .growth = growth::of_part},
+       .arguments = kGeosearchstoreArguments},
       {.name = "georadius",
        .arity = -6,
        .flags = kWrite | kDenyOom | kMovableKeys,
@@ -196,8 +194,7 @@ std::span<const CommandSpec> commands() {
        .complexity = kSearchComplexity,
        .arguments = kGeoradiusArguments,
        .deprecated_since = "6.2.0",
-       .replaced_by = "`GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` argument",
-       .growth = geo::growth_of_georadius},
+       .replaced_by = "`GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` argument"},
       {.name = "georadius_ro",
        .arity = -6,
        .flags = kReadonly,
@@ -222,8 +219,7 @@ std::span<const CommandSpec> commands() {
        .arguments = kByMemberArguments,
        .deprecated_since = "6.2.0",
        .replaced_by =
-           "`GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` and `FROMMEMBER` arguments",
-       .growth = geo::growth_of_georadius},
+           "`GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` and `FROMMEMBER` arguments"},
       {.name = "georadiusbymember_ro",
        .arity = -5,
        .flags = kReadonly,

@@ -18,6 +18,5 @@ void georadius(DataContext& context);
 void georadius_ro(DataContext& context);
 void georadiusbymember(DataContext& context);
 void georadiusbymember_ro(DataContext& context);
-Growth growth_of_georadius(const GrowthFacts& facts, Args args);
 
 }  // namespace raftkv::server::geo

@@ -7,8 +7,6 @@
 #include "server/command/args/partial_sort.h"
 #include "server/command/geo/handlers.h"
 #include "server/command/geo/search_args.h"
-#include "server/command/growth_parts.h"
-#include "server/command/work_parts.h"
 
 namespace raftkv::server::geo {
 namespace {
@@ -89,22 +87,6 @@ void run(DataContext& context, Form form, bool may_store) {
   reply_found(context.reply, found, *search);
 }
 
-// The number of members in the cells that the search visits.
-uint64_t count_candidates(DataContext& context, Form form) {
-  const std::string_view source = context.args[form == Form::kSearchStore ? 2 : 1];
-  const data::Entry* entry = context.keyspace.find(source, context.clock);
-  if (entry == nullptr || !type_or_reply(context, entry, SortedSet::kType)) return 0;
-  const auto set = data::view_of<SortedSet>(entry);
-  const auto search = parse_search(context.args, form, /*may_store=*/true, set);
-  if (!search) return 0;
-  uint64_t count = 0;
-  for (const Cell& cell : covering_cells(search->area)) {
-    count += set.count_before(data::rank_key(cell.end_score()), "") -
-             set.count_before(data::rank_key(cell.first_score()), "");
-  }
-  return count;
-}
-
 }  // namespace
 
 void geosearch(DataContext& context) {
@@ -124,26 +106,6 @@ void georadiusbymember(DataContext& context) {
 }
 void georadiusbymember_ro(DataContext& context) {
   run(context, Form::kMember, false);
-}
-
-uint64_t work_of_geosearch(DataContext& context) {
-  return count_candidates(context, Form::kSearch);
-}
-uint64_t work_of_geosearchstore(DataContext& context) {
-  return count_candidates(context, Form::kSearchStore);
-}
-uint64_t work_of_georadius(DataContext& context) {
-  return count_candidates(context, Form::kRadius);
-}
-uint64_t work_of_georadiusbymember(DataContext& context) {
-  return count_candidates(context, Form::kMember);
-}
-
-Growth growth_of_georadius(const GrowthFacts& facts, Args args) {
-  const bool stores = std::ranges::any_of(args.subspan(4), [](std::string_view word) {
-    return same_word(word, "STORE") || same_word(word, "STOREDIST");
-  });
-  return stores ? growth::of_part(facts, args) : Growth();
 }
 
 }  // namespace raftkv::server::geo

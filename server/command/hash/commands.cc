@@ -1,6 +1,5 @@
 // The declarations of the hash commands.
 
-#include "server/command/growth.h"
 #include "server/command/hash/handlers.h"
 #include "server/command/table/doc_args.h"
 #include "server/command/table/families.h"
@@ -187,8 +186,7 @@ std::span<const CommandSpec> commands() {
        .since = "2.6.0",
        .complexity = "O(1)",
        .arguments = kFloatArguments,
-       .remark = "Computed as by INCRBYFLOAT.",
-       .growth = growth::of_incrbyfloat},
+       .remark = "Computed as by INCRBYFLOAT."},
       {.name = "hrandfield",
        .arity = -2,
        .flags = kReadonly,

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <vector>
 
-#include "server/command/growth_parts.h"
 #include "server/command/hyperloglog/handlers.h"
 #include "server/command/hyperloglog/sketch_args.h"
 
@@ -105,13 +104,6 @@ void pfmerge(DataContext& context) {
   tell_value(context, EventClass::kString, "pfadd", key, entry);
   store(context, key, entry, sketch);
   context.reply.ok();
-}
-
-Growth growth_of_first(const GrowthFacts& facts, Args args) {
-  return growth::of_writing(facts, args[1], kDenseBytes);
-}
-Growth growth_of_second(const GrowthFacts& facts, Args args) {
-  return growth::of_writing(facts, args[2], kDenseBytes);
 }
 
 }  // namespace raftkv::server::hyperloglog

@@ -2,7 +2,10 @@
 
 namespace raftkv::server {
 
-DatasetFacts facts_of(const data::Databases& databases, data::TimeMs now) {
+DatasetFacts facts_of(const Host& host) {
+  const data::Databases& databases = host.databases();
+  const data::TimeMs now =
+      static_cast<data::TimeMs>(host.wall_us() / 1000) + databases.unix_epoch();
   DatasetFacts facts;
   facts.memory_used = databases.memory_used();
   databases.for_each([&](uint32_t number, const data::Keyspace& keyspace) {
@@ -13,13 +16,6 @@ DatasetFacts facts_of(const data::Databases& databases, data::TimeMs now) {
                                .average_ttl_ms = static_cast<uint64_t>(keyspace.average_ttl(now))});
   });
   return facts;
-}
-
-DatasetFacts facts_of(const Host& host) {
-  if (const auto* lending = dynamic_cast<const LendingHost*>(&host)) {
-    return lending->dataset_facts();
-  }
-  return facts_of(host.databases(), static_cast<data::TimeMs>(host.wall_us() / 1000));
 }
 
 }  // namespace raftkv::server

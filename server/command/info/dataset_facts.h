@@ -1,6 +1,4 @@
-// Facts about the dataset, for INFO and its relatives. They are a copy, because nobody may read the
-// dataset while another thread runs a long command on it. The facts from before that command are
-// shown then.
+// The sizes of the databases, for INFO and its relatives.
 #pragma once
 
 #include <cstddef>
@@ -23,16 +21,6 @@ struct DatasetFacts {
   std::vector<DatabaseFacts> databases;  // those that hold keys, in order
 };
 
-DatasetFacts facts_of(const data::Databases& databases, data::TimeMs now);
-
-// A host that lends its dataset to another thread at times. Meanwhile, Host::databases() must not
-// be called.
-class LendingHost : public Host {
- public:
-  virtual DatasetFacts dataset_facts() const = 0;
-};
-
-// The facts of any host, also of a LendingHost.
 DatasetFacts facts_of(const Host& host);
 
 }  // namespace raftkv::server

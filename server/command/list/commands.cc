@@ -1,10 +1,8 @@
 // The declarations of the list commands.
 
-#include "server/command/growth.h"
 #include "server/command/list/handlers.h"
 #include "server/command/table/doc_args.h"
 #include "server/command/table/families.h"
-#include "server/command/table/session_commands.h"
 
 namespace raftkv::server::list {
 namespace {
@@ -160,8 +158,7 @@ std::span<const CommandSpec> commands() {
        .summary = "Moves an element from one end of a list to one end of another, and returns it.",
        .since = "6.2.0",
        .complexity = "O(1)",
-       .arguments = kLmoveArguments,
-       .growth = growth::of_arguments},
+       .arguments = kLmoveArguments},
       {.name = "rpoplpush",
        .arity = 3,
        .flags = kWrite | kDenyOom,
@@ -173,8 +170,7 @@ std::span<const CommandSpec> commands() {
        .complexity = "O(1)",
        .arguments = kRpoplpushArguments,
        .deprecated_since = "6.2.0",
-       .replaced_by = "`LMOVE` with the `RIGHT` and `LEFT` arguments",
-       .growth = growth::of_arguments},
+       .replaced_by = "`LMOVE` with the `RIGHT` and `LEFT` arguments"},
       {.name = "llen",
        .arity = 2,
        .flags = kReadonly | kFast,
@@ -260,7 +256,6 @@ std::span<const CommandSpec> commands() {
        .flags = kWrite | kBlocking,
        .keys = KeySpec{.access = kKeyRw | kKeyAccess | kKeyDelete, .first = 1, .last = -2},
        .data = list::blpop,
-       .session = &SessionCommands::pop,
        .group = "list",
        .summary = "Removes the first element of a list and returns it; waits if there is none.",
        .since = "2.0.0",
@@ -271,7 +266,6 @@ std::span<const CommandSpec> commands() {
        .flags = kWrite | kBlocking,
        .keys = KeySpec{.access = kKeyRw | kKeyAccess | kKeyDelete, .first = 1, .last = -2},
        .data = list::brpop,
-       .session = &SessionCommands::pop,
        .group = "list",
        .summary = "Removes the last element of a list and returns it; waits if there is none.",
        .since = "2.0.0",
@@ -282,20 +276,17 @@ std::span<const CommandSpec> commands() {
        .flags = kWrite | kDenyOom | kBlocking,
        .keys = {one_key(kKeyRw | kKeyAccess | kKeyDelete), key_at(2, kKeyRw | kKeyInsert)},
        .data = list::blmove,
-       .session = &SessionCommands::pop,
        .group = "list",
        .summary =
            "Moves an element from one list to another and returns it; waits if there is none.",
        .since = "6.2.0",
        .complexity = "O(1)",
-       .arguments = kBlmoveArguments,
-       .growth = growth::of_arguments},
+       .arguments = kBlmoveArguments},
       {.name = "brpoplpush",
        .arity = 4,
        .flags = kWrite | kDenyOom | kBlocking,
        .keys = {one_key(kKeyRw | kKeyAccess | kKeyDelete), key_at(2, kKeyRw | kKeyInsert)},
        .data = list::brpoplpush,
-       .session = &SessionCommands::pop,
        .group = "list",
        .summary =
            "Moves the last element of a list to the head of another; waits if there is none.",
@@ -303,14 +294,12 @@ std::span<const CommandSpec> commands() {
        .complexity = "O(1)",
        .arguments = kBrpoplpushArguments,
        .deprecated_since = "6.2.0",
-       .replaced_by = "`BLMOVE` with the `RIGHT` and `LEFT` arguments",
-       .growth = growth::of_arguments},
+       .replaced_by = "`BLMOVE` with the `RIGHT` and `LEFT` arguments"},
       {.name = "blmpop",
        .arity = -5,
        .flags = kWrite | kBlocking | kMovableKeys,
        .keys = counted_keys(2, kKeyRw | kKeyAccess | kKeyDelete),
        .data = list::blmpop,
-       .session = &SessionCommands::pop,
        .group = "list",
        .summary = "Removes elements of the first list that has any; waits if none has.",
        .since = "7.0.0",

@@ -50,15 +50,13 @@ constexpr CommandSpec listening(const char* name, int arity, KeySpecs keys, Loca
           .remark = kNotInMulti};
 }
 
-constexpr CommandSpec publishing(const char* name, KeySpecs keys, SessionStepHandler in_exec,
-                                 const char* summary, const char* since,
-                                 std::span<const ArgDoc> arguments) {
+constexpr CommandSpec publishing(const char* name, KeySpecs keys, const char* summary,
+                                 const char* since, std::span<const ArgDoc> arguments) {
   return {.name = name,
           .arity = 3,
           .flags = kAnytime | kFast,
           .keys = keys,
           .session = &SessionCommands::publish,
-          .session_in_exec = in_exec,
           .group = "pubsub",
           .summary = summary,
           .since = since,
@@ -123,9 +121,9 @@ std::span<const CommandSpec> commands() {
                 "Listens to shard channels.", "7.0.0", kShardChannels),
       listening("sunsubscribe", -1, keys_from(1, kKeyNotKey), pubsub::sunsubscribe,
                 "Listens to shard channels no more.", "7.0.0", kOptionalShardChannels),
-      publishing("publish", {}, &SessionCommands::publish_in_exec,
-                 "Sends a message to all who listen to a channel.", "2.0.0", kMessage),
-      publishing("spublish", one_key(kKeyNotKey), &SessionCommands::shard_publish_in_exec,
+      publishing("publish", {}, "Sends a message to all who listen to a channel.", "2.0.0",
+                 kMessage),
+      publishing("spublish", one_key(kKeyNotKey),
                  "Sends a message to all who listen to a shard channel.", "7.0.0", kShardMessage),
       {.name = "pubsub",
        .arity = -2,

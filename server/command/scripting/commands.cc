@@ -1,7 +1,6 @@
 // The declarations of the commands for scripts, which are carried out in server/replica.
 
 #include "server/command/args/local_text.h"
-#include "server/command/growth.h"
 #include "server/command/scripting/function_commands.h"
 #include "server/command/table/doc_args.h"
 #include "server/command/table/host.h"
@@ -138,8 +137,7 @@ constexpr CommandSpec kScriptSubcommands[] = {
      .complexity = "O(N) with N bytes",
      .arguments = kScriptArguments,
      .remark = "All nodes keep it, also over restarts, until SCRIPT FLUSH.",
-     .tips = "request_policy:all_nodes response_policy:all_succeeded",
-     .growth = growth::of_arguments},
+     .tips = "request_policy:all_nodes response_policy:all_succeeded"},
 };
 
 }  // namespace

@@ -26,17 +26,12 @@ struct EvalCall {
 std::expected<EvalCall, std::string> read_eval(const CommandSpec& spec, Args args);
 
 // If a script is called through RAFT.ONCE, the log holds its outcome instead of the script: the
-// word EVAL, the reply in RESP3, and the write commands that the script called, as a payload
-// (server/replica/payload.h).
-constexpr std::array<std::string_view, 3> outcome_of_eval(std::string_view reply,
-                                                          std::string_view written) {
-  return {"EVAL", reply, written};
+// word EVAL and the reply in RESP3. It lacks EVAL's number of keys, so it has no keys.
+constexpr std::array<std::string_view, 2> outcome_of_eval(std::string_view reply) {
+  return {"EVAL", reply};
 }
 constexpr std::string_view reply_of_outcome(Args args) {
   return args[1];
-}
-constexpr std::string_view written_of_outcome(Args args) {
-  return args[2];
 }
 
 // How the log records a script that came with EVAL: as SCRIPT LOAD with one more argument.

@@ -121,8 +121,8 @@ constexpr CommandSpec kFunctionSubcommands[] = {
      .since = "7.0.0",
      .complexity = "That of running the library's code.",
      .arguments = kFunctionLoadArguments,
-     .remark = "The leader alone runs the code, for 25 ms at most, and "
-               "1 MB at most. There may be 1000 libraries, which may take 16 MB together.",
+     .remark = "The leader alone runs the code, which may have 1 MB. There may be 1000 libraries, "
+               "which may take 16 MB together.",
      .tips = kToAll},
     {.name = "restore",
      .arity = -3,
@@ -134,7 +134,7 @@ constexpr CommandSpec kFunctionSubcommands[] = {
      .since = "7.0.0",
      .complexity = "That of running the code of all of them.",
      .arguments = kFunctionRestoreArguments,
-     .remark = "All of them together may take as long to load as a call of a function may.",
+     .remark = "All of them together may take 2 s to load.",
      .tips = kToAll},
     {.name = "stats",
      .arity = 2,

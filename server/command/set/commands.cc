@@ -1,6 +1,5 @@
 // The declarations of the set commands.
 
-#include "server/command/growth.h"
 #include "server/command/set/handlers.h"
 #include "server/command/table/doc_args.h"
 #include "server/command/table/families.h"
@@ -65,8 +64,7 @@ std::span<const CommandSpec> commands() {
        .summary = "Moves a member from one set to another.",
        .since = "1.0.0",
        .complexity = "O(1)",
-       .arguments = kSmoveArguments,
-       .growth = growth::of_arguments},
+       .arguments = kSmoveArguments},
       {.name = "spop",
        .arity = -2,
        .flags = kWrite | kFast,
@@ -161,8 +159,7 @@ std::span<const CommandSpec> commands() {
        .summary = "Stores the members that all of the sets have.",
        .since = "1.0.0",
        .complexity = "O(N*M) with N members in the smallest of M sets",
-       .arguments = kSinterstoreArguments,
-       .growth = growth::of_intersection},
+       .arguments = kSinterstoreArguments},
       {.name = "sintercard",
        .arity = -3,
        .flags = kReadonly | kMovableKeys,
@@ -193,8 +190,7 @@ std::span<const CommandSpec> commands() {
        .summary = "Stores the members that any of the sets has.",
        .since = "1.0.0",
        .complexity = "O(N) with N members in all sets",
-       .arguments = kSinterstoreArguments,
-       .growth = growth::of_union},
+       .arguments = kSinterstoreArguments},
       {.name = "sdiff",
        .arity = -2,
        .flags = kReadonly,
@@ -215,8 +211,7 @@ std::span<const CommandSpec> commands() {
        .summary = "Stores the members of the first set that no other one has.",
        .since = "1.0.0",
        .complexity = "O(N) with N members in all sets",
-       .arguments = kSinterstoreArguments,
-       .growth = growth::of_part},
+       .arguments = kSinterstoreArguments},
   };
   return kCommands;
 }

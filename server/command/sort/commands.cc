@@ -56,8 +56,7 @@ std::span<const CommandSpec> commands() {
        .complexity = kComplexity,
        .arguments = kSortArguments,
        .remark = "`ALPHA` compares bytes. Several `GET`s may return 16 million values together, "
-                 "copies of 128 MiB, and store 512 MiB.",
-       .growth = sort::growth_of_sort},
+                 "copies of 128 MiB, and store 512 MiB."},
       {.name = "sort_ro",
        .arity = -2,
        .flags = kReadonly | kMovableKeys | kSortCategories | kDangerousCategory,

@@ -7,7 +7,6 @@ namespace raftkv::server::sort {
 
 void sort(DataContext& context);
 void sort_ro(DataContext& context);
-Growth growth_of_sort(const GrowthFacts& facts, Args args);
 
 // The place of the key after the last STORE; 0 if there is none.
 size_t stored_key_place(Args args);

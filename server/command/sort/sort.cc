@@ -8,14 +8,12 @@
 #include <cmath>
 #include <cstdlib>
 #include <expected>
-#include <limits>
 #include <map>
 #include <span>
 #include <vector>
 
 #include "server/command/args/container_args.h"
 #include "server/command/args/partial_sort.h"
-#include "server/command/growth_parts.h"
 #include "server/command/sort/handlers.h"
 #include "server/command/sort/options.h"
 #include "server/command/sort/values.h"
@@ -272,43 +270,6 @@ Options settled(Options options, const data::Entry* entry) {
   return options;
 }
 
-constexpr uint64_t kBytesAround = 16;  // of a value in a list
-
-// A bound for the bytes that a call with GET stores, if to find all values would take too long for
-// the loop. Otherwise nothing.
-std::optional<uint64_t> bound_if_long(const GrowthFacts& facts, const data::Entry* entry,
-                                      const Options& options) {
-  constexpr uint64_t kStepsMax = 200'000;
-  constexpr uint64_t kStepsOfElement = 8;
-  if (entry == nullptr) return std::nullopt;
-  const Type type = data::Keyspace::type_of(*entry);
-  const uint64_t size = data::Keyspace::trees_of(entry, type).front().size();
-  if (size * (kStepsOfElement + options.get.size()) <= kStepsMax) return std::nullopt;
-  const uint64_t chosen = std::min<uint64_t>(size, options.count);
-  // Only the elements of a list can name one value several times.
-  const uint64_t repeats = type == Type::kList ? chosen : 1;
-  const uint64_t any = std::min<uint64_t>(facts.databases.live_memory(), kStringBytesMax) * repeats;
-  uint64_t bytes = 0;
-  for (const std::string_view pattern : options.get) {
-    bytes = std::min<uint64_t>(bytes + (pattern == "#" ? data::Keyspace::memory_of(*entry) : any),
-                               kStringBytesMax);
-  }
-  return bytes + std::min(chosen * options.get.size(), std::max(chosen, kValuesMax)) * kBytesAround;
-}
-
-// With GET, the size of the result is known only after finding all values.
-uint64_t bytes_stored(const GrowthFacts& facts, std::string_view key, const Options& given) {
-  data::Clock clock = data::Clock::at(std::numeric_limits<data::TimeMs>::min());
-  const data::Entry* entry = facts.keyspace.find(key, clock);
-  if (!can_be_sorted(entry)) return 0;
-  const Options options = settled(given, entry);
-  if (const auto most = bound_if_long(facts, entry, options)) return *most;
-  Sorter sorter(facts.keyspace, clock, options);
-  const auto elements = sorter.sorted(entry);
-  if (!elements) return 0;
-  return bytes_of(sorter, *elements) + elements->size() * options.get.size() * kBytesAround;
-}
-
 void run(DataContext& context, bool may_store) {
   const auto given = parse_options(context.args.subspan(2), may_store);
   if (!given) return context.reply.error(given.error());
@@ -329,14 +290,6 @@ void sort(DataContext& context) {
 }
 void sort_ro(DataContext& context) {
   run(context, false);
-}
-
-Growth growth_of_sort(const GrowthFacts& facts, Args args) {
-  const auto given = parse_options(args.subspan(2), true);
-  if (!given || !given->destination) return {};
-  if (given->get.empty()) return growth::of_longest(facts, args.subspan(1, 1));
-  const uint64_t bytes = bytes_stored(facts, args[1], *given);
-  return {.bytes = bytes + bytes / 4, .holds = Growth::Holds::kNow};
 }
 
 }  // namespace raftkv::server::sort

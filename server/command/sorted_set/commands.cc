@@ -1,10 +1,8 @@
 // The declarations of the sorted set commands.
 
-#include "server/command/growth.h"
 #include "server/command/sorted_set/handlers.h"
 #include "server/command/table/doc_args.h"
 #include "server/command/table/families.h"
-#include "server/command/table/session_commands.h"
 
 namespace raftkv::server::sorted_set {
 namespace {
@@ -320,8 +318,7 @@ std::span<const CommandSpec> commands() {
        .summary = "Stores the members from one rank, score or name to another.",
        .since = "6.2.0",
        .complexity = "O(log N + M) with M members stored",
-       .arguments = kZrangestoreArguments,
-       .growth = growth::of_part},
+       .arguments = kZrangestoreArguments},
       {.name = "zrevrange",
        .arity = -4,
        .flags = kReadonly,
@@ -506,8 +503,7 @@ std::span<const CommandSpec> commands() {
        .since = "2.0.0",
        .complexity = "O(N log N) with N members in all sets",
        .arguments = kZunionstoreArguments,
-       .remark = "A call may name the same set 16 times at most.",
-       .growth = growth::of_union},
+       .remark = "A call may name the same set 16 times at most."},
       {.name = "zinter",
        .arity = -3,
        .flags = kReadonly | kMovableKeys,
@@ -529,8 +525,7 @@ std::span<const CommandSpec> commands() {
        .since = "2.0.0",
        .complexity = "O(N log N) with N members in all sets",
        .arguments = kZunionstoreArguments,
-       .remark = "A call may name the same set 16 times at most.",
-       .growth = growth::of_intersection},
+       .remark = "A call may name the same set 16 times at most."},
       {.name = "zintercard",
        .arity = -3,
        .flags = kReadonly | kMovableKeys,
@@ -563,14 +558,12 @@ std::span<const CommandSpec> commands() {
        .since = "6.2.0",
        .complexity = "O(N log N) with N members in all sets",
        .arguments = kZdiffstoreArguments,
-       .remark = "A call may name the same set 16 times at most.",
-       .growth = growth::of_part},
+       .remark = "A call may name the same set 16 times at most."},
       {.name = "bzpopmin",
        .arity = -3,
        .flags = kWrite | kBlocking | kFast,
        .keys = KeySpec{.access = kKeyRw | kKeyAccess | kKeyDelete, .first = 1, .last = -2},
        .data = sorted_set::bzpopmin,
-       .session = &SessionCommands::pop,
        .group = "sorted-set",
        .summary =
            "Removes the member with the lowest score and returns it; waits if there is none.",
@@ -582,7 +575,6 @@ std::span<const CommandSpec> commands() {
        .flags = kWrite | kBlocking | kFast,
        .keys = KeySpec{.access = kKeyRw | kKeyAccess | kKeyDelete, .first = 1, .last = -2},
        .data = sorted_set::bzpopmax,
-       .session = &SessionCommands::pop,
        .group = "sorted-set",
        .summary =
            "Removes the member with the highest score and returns it; waits if there is none.",
@@ -594,7 +586,6 @@ std::span<const CommandSpec> commands() {
        .flags = kWrite | kBlocking | kMovableKeys,
        .keys = counted_keys(2, kKeyRw | kKeyAccess | kKeyDelete),
        .data = sorted_set::bzmpop,
-       .session = &SessionCommands::pop,
        .group = "sorted-set",
        .summary = "Removes members of the first sorted set that has any; waits if none has.",
        .since = "7.0.0",

@@ -4,7 +4,6 @@
 #include "server/command/sorted_set/bounds.h"
 #include "server/command/sorted_set/handlers.h"
 #include "server/command/sorted_set/scored_reply.h"
-#include "server/command/work_parts.h"
 
 namespace raftkv::server::sorted_set {
 namespace {
@@ -162,85 +161,30 @@ void remove(DataContext& context, RangeBy by, std::string_view event) {
   context.reply.integer(static_cast<int64_t>(places.count));
 }
 
-constexpr Preset kZrange{};
-constexpr Preset kZrevrange{.by = RangeBy::kRank, .from_highest = true};
-constexpr Preset kZrangebyscore{.by = RangeBy::kScore, .from_highest = false};
-constexpr Preset kZrevrangebyscore{.by = RangeBy::kScore, .from_highest = true};
-constexpr Preset kZrangebylex{.by = RangeBy::kMember, .from_highest = false};
-constexpr Preset kZrevrangebylex{.by = RangeBy::kMember, .from_highest = true};
-constexpr Preset kZrangestore{.stores = true};
-
-// How many members the command will visit.
-uint64_t count_places(DataContext& context, const Preset& preset) {
-  const auto query = query_or_reply(context, context.args.subspan(preset.stores ? 2 : 1), preset);
-  if (!query) return 0;
-  const data::Entry* entry = context.keyspace.find(query->key, context.clock);
-  if (!type_or_reply(context, entry, SortedSet::kType)) return 0;
-  return places_of(*query, data::view_of<SortedSet>(entry)).count;
-}
-
-uint64_t count_removed(DataContext& context, RangeBy by) {
-  const auto range = range_or_reply(context, by, context.args[2], context.args[3]);
-  const data::Entry* entry = context.keyspace.find(context.args[1], context.clock);
-  if (!range || !type_or_reply(context, entry, SortedSet::kType)) return 0;
-  return range->in(data::view_of<SortedSet>(entry)).count;
-}
-
 }  // namespace
 
 void zrange(DataContext& context) {
-  reply_range(context, kZrange);
+  reply_range(context, {});
 }
 void zrevrange(DataContext& context) {
-  reply_range(context, kZrevrange);
+  reply_range(context, {.by = RangeBy::kRank, .from_highest = true});
 }
 void zrangebyscore(DataContext& context) {
-  reply_range(context, kZrangebyscore);
+  reply_range(context, {.by = RangeBy::kScore, .from_highest = false});
 }
 void zrevrangebyscore(DataContext& context) {
-  reply_range(context, kZrevrangebyscore);
+  reply_range(context, {.by = RangeBy::kScore, .from_highest = true});
 }
 void zrangebylex(DataContext& context) {
-  reply_range(context, kZrangebylex);
+  reply_range(context, {.by = RangeBy::kMember, .from_highest = false});
 }
 void zrevrangebylex(DataContext& context) {
-  reply_range(context, kZrevrangebylex);
-}
-
-uint64_t work_of_zrange(DataContext& context) {
-  return count_places(context, kZrange);
-}
-uint64_t work_of_zrevrange(DataContext& context) {
-  return count_places(context, kZrevrange);
-}
-uint64_t work_of_zrangebyscore(DataContext& context) {
-  return count_places(context, kZrangebyscore);
-}
-uint64_t work_of_zrevrangebyscore(DataContext& context) {
-  return count_places(context, kZrevrangebyscore);
-}
-uint64_t work_of_zrangebylex(DataContext& context) {
-  return count_places(context, kZrangebylex);
-}
-uint64_t work_of_zrevrangebylex(DataContext& context) {
-  return count_places(context, kZrevrangebylex);
-}
-uint64_t work_of_zrangestore(DataContext& context) {
-  return count_places(context, kZrangestore);
-}
-uint64_t work_of_zremrangebyrank(DataContext& context) {
-  return count_removed(context, RangeBy::kRank);
-}
-uint64_t work_of_zremrangebyscore(DataContext& context) {
-  return count_removed(context, RangeBy::kScore);
-}
-uint64_t work_of_zremrangebylex(DataContext& context) {
-  return count_removed(context, RangeBy::kMember);
+  reply_range(context, {.by = RangeBy::kMember, .from_highest = true});
 }
 
 void zrangestore(DataContext& context) {
   const std::string_view destination = context.args[1];
-  const auto query = query_or_reply(context, context.args.subspan(2), kZrangestore);
+  const auto query = query_or_reply(context, context.args.subspan(2), {.stores = true});
   if (!query) return;
   const data::Entry* entry = lookup_read(context, query->key);
   if (!type_or_reply(context, entry, SortedSet::kType)) return;

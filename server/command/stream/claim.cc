@@ -246,18 +246,4 @@ void xautoclaim(DataContext& context) {
   for (const StreamId id : outcome.deleted) reply_id(context, id);
 }
 
-Growth growth_of_xclaim(const GrowthFacts&, Args args) {
-  return {.bytes = args.size() * kPendingBytes};
-}
-
-Growth growth_of_xautoclaim(const GrowthFacts& facts, Args args) {
-  uint64_t count = 100;
-  for (size_t i = 6; i + 1 < args.size(); ++i) {
-    if (same_word(args[i], "COUNT")) {
-      count = static_cast<uint64_t>(std::max<int64_t>(parse_integer(args[i + 1]).value_or(0), 0));
-    }
-  }
-  return growth_of_delivering(facts, args[1], count);
-}
-
 }  // namespace raftkv::server::stream

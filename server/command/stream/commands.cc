@@ -4,7 +4,6 @@
 #include "server/command/stream/handlers.h"
 #include "server/command/table/doc_args.h"
 #include "server/command/table/families.h"
-#include "server/command/table/session_commands.h"
 
 namespace raftkv::server::stream {
 namespace {
@@ -319,7 +318,6 @@ std::span<const CommandSpec> commands() {
                        .last = -1,
                        .limit = 2},
        .data = stream::xread,
-       .session = &SessionCommands::read_stream,
        .group = "stream",
        .summary = "Returns entries of several streams that come after an ID; may wait for them.",
        .since = "5.0.0",
@@ -387,15 +385,13 @@ std::span<const CommandSpec> commands() {
                        .limit = 2,
                        .find = first_stream_place},
        .data = stream::xreadgroup,
-       .session = &SessionCommands::read_stream,
        .group = "stream",
        .summary = "Gives entries of several streams to a consumer of a group; may wait for them.",
        .since = "5.0.0",
        .complexity = "O(log N) for each entry returned",
        .arguments = kXreadgroupArguments,
        .remark = "A call may name the same stream 16 times at most, and repeat 32 MB of entries at "
-                 "most. It takes no more new entries once their field names have 128 MiB.",
-       .growth = stream::growth_of_xreadgroup},
+                 "most. It takes no more new entries once their field names have 128 MiB."},
       {.name = "xack",
        .arity = -4,
        .flags = kWrite | kFast,
@@ -431,8 +427,7 @@ std::span<const CommandSpec> commands() {
        .arguments = kXclaimArguments,
        .remark =
            "A call may name the same entry 16 times at most, and repeat 32 MB of entries at most.",
-       .tips = "nondeterministic_output",
-       .growth = stream::growth_of_xclaim},
+       .tips = "nondeterministic_output"},
       {.name = "xautoclaim",
        .arity = -6,
        .flags = kWrite | kFast,
@@ -443,8 +438,7 @@ std::span<const CommandSpec> commands() {
        .since = "6.2.0",
        .complexity = "O(log N) for each entry looked at",
        .arguments = kXautoclaimArguments,
-       .tips = "nondeterministic_output",
-       .growth = stream::growth_of_xautoclaim},
+       .tips = "nondeterministic_output"},
   };
   return kCommands;
 }

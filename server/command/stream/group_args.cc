@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <limits>
 
 namespace raftkv::server::stream {
 
@@ -46,17 +45,6 @@ uint64_t see_consumer(DataContext& context, StreamGroups::Editor& groups, uint64
 int64_t idle_ms(const DataContext& context, int64_t since_ms) {
   // RESTORE accepts any time, so the plain difference could overflow.
   return context.clock.now - std::clamp<int64_t>(since_ms, 0, context.clock.now);
-}
-
-Growth growth_of_delivering(const GrowthFacts& facts, std::string_view key, uint64_t entries) {
-  // A small COUNT counts in full, so that the usual readers of a group need no rehearsal.
-  constexpr uint64_t kSmallCount = 1000;
-  if (entries <= kSmallCount) return {.bytes = entries * kPendingBytes};
-  data::Clock clock = data::Clock::at(std::numeric_limits<data::TimeMs>::min());
-  const data::Entry* entry = facts.keyspace.find(key, clock);
-  const bool stream = entry != nullptr && data::Keyspace::type_of(*entry) == Stream::kType;
-  const uint64_t present = std::min(entries, stream ? data::view_of<Stream>(entry).size() : 0);
-  return {.bytes = present * kPendingBytes, .holds = Growth::Holds::kNow};
 }
 
 }  // namespace raftkv::server::stream

@@ -6,7 +6,6 @@
 #include <string_view>
 
 #include "server/command/args/container_args.h"
-#include "server/command/growth.h"
 #include "server/command/stream/ids.h"
 
 namespace raftkv::server::stream {
@@ -42,10 +41,5 @@ inline bool is_idle(const DataContext& context, const StreamGroups::Delivery& de
                     uint64_t min_idle_ms) {
   return static_cast<uint64_t>(idle_ms(context, delivery.time_ms)) >= min_idle_ms;
 }
-
-// The memory that an entry takes at most when it becomes pending or is delivered again.
-inline constexpr size_t kPendingBytes = 192;
-// The growth by delivering up to `entries` entries of the stream.
-Growth growth_of_delivering(const GrowthFacts& facts, std::string_view key, uint64_t entries);
 
 }  // namespace raftkv::server::stream

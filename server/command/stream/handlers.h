@@ -27,13 +27,10 @@ void xack(DataContext& context);
 
 // read_group.cc
 void xreadgroup(DataContext& context);
-Growth growth_of_xreadgroup(const GrowthFacts& facts, Args args);
 
 // claim.cc
 void xclaim(DataContext& context);
 void xautoclaim(DataContext& context);
-Growth growth_of_xclaim(const GrowthFacts& facts, Args args);
-Growth growth_of_xautoclaim(const GrowthFacts& facts, Args args);
 
 // pending.cc
 void xpending(DataContext& context);

@@ -8,7 +8,6 @@
 #include "server/command/stream/ids.h"
 #include "server/command/stream/read_call.h"
 #include "server/command/stream/repeats.h"
-#include "server/command/work_parts.h"
 
 namespace raftkv::server::stream {
 namespace {
@@ -29,16 +28,6 @@ std::optional<uint64_t> count_or_reply(DataContext& context) {
   return count;
 }
 
-// The ranks of the entries between two IDs. `end` is not included.
-struct Ranks {
-  uint64_t begin = 0;
-  uint64_t end = 0;
-};
-Ranks ranks_between(const Stream& stream, StreamId first, StreamId last) {
-  const uint64_t begin = stream.count_before(first);
-  return {begin, std::max(begin, stream.size() - stream.count_after(last))};
-}
-
 void range(DataContext& context, bool backward) {
   const Args args = context.args;
   const auto first = bound_or_reply(context, args[backward ? 3 : 2], RangeEnd::kFirst);
@@ -52,24 +41,14 @@ void range(DataContext& context, bool backward) {
   if (!type_or_reply(context, entry, Stream::kType)) return;
   if (*count == 0) return context.reply.null_array();
   const auto stream = data::view_of<Stream>(entry);
-  const auto [begin, end] = ranks_between(stream, *first, *last);
+  // The ranks of the entries in the range. `end` is not included.
+  const uint64_t begin = stream.count_before(*first);
+  const uint64_t end = std::max(begin, stream.size() - stream.count_after(*last));
   const uint64_t found = std::min(*count, end - begin);
   if (!backward) return reply_entries(context, stream, begin, found);
   context.reply.array(found);
   Stream::Place place = stream.at(end - 1);
   for (uint64_t i = 0; i < found; ++i, place.previous()) reply_entry(context, place);
-}
-
-// How many entries range() will return.
-uint64_t count_range(DataContext& context, bool backward) {
-  const Args args = context.args;
-  const auto first = bound_or_reply(context, args[backward ? 3 : 2], RangeEnd::kFirst);
-  const auto last = bound_or_reply(context, args[backward ? 2 : 3], RangeEnd::kLast);
-  const auto count = count_or_reply(context);
-  const data::Entry* entry = context.keyspace.find(args[1], context.clock);
-  if (!first || !last || !count || !type_or_reply(context, entry, Stream::kType)) return 0;
-  const Ranks ranks = ranks_between(data::view_of<Stream>(entry), *first, *last);
-  return std::min(*count, ranks.end - ranks.begin);
 }
 
 // The ID after which to read. Empty after an error reply.
@@ -97,28 +76,6 @@ void xrange(DataContext& context) {
 }
 void xrevrange(DataContext& context) {
   range(context, true);
-}
-
-uint64_t work_of_xrange(DataContext& context) {
-  return count_range(context, false);
-}
-uint64_t work_of_xrevrange(DataContext& context) {
-  return count_range(context, true);
-}
-uint64_t work_of_xread(DataContext& context) {
-  const auto call = parse_read_call(context.args);
-  if (!call) return 0;
-  uint64_t entries = 0;
-  for (size_t i = 0; i < call->keys.size(); ++i) {
-    const data::Entry* entry = context.keyspace.find(call->keys[i], context.clock);
-    const auto start = type_or_reply(context, entry, Stream::kType)
-                           ? start_or_reply(context, entry, call->ids[i])
-                           : std::nullopt;
-    if (!start) return 0;
-    const uint64_t newer = data::view_of<Stream>(entry).count_after(*start);
-    entries += call->count == 0 ? newer : std::min(call->count, newer);
-  }
-  return entries;
 }
 
 void xread(DataContext& context) {

@@ -198,19 +198,4 @@ void xreadgroup(DataContext& context) {
   }
 }
 
-Growth growth_of_xreadgroup(const GrowthFacts& facts, Args args) {
-  Growth growth;
-  const auto call = parse_read_call(args);
-  if (!call) return growth;
-  const uint64_t count = call->count == 0 ? data::kStreamIdMax.seq : call->count;
-  // Each stream stores the consumer's name, but the arguments contain it only once.
-  const size_t consumer = kPendingBytes + call->consumer.size() + call->consumer.size() / 4;
-  for (const std::string_view key : call->keys) {
-    Growth one = growth_of_delivering(facts, key, count);
-    one.bytes += consumer;
-    growth += one;
-  }
-  return growth;
-}
-
 }  // namespace raftkv::server::stream

@@ -19,7 +19,8 @@ bool is_stream(const data::Entry* entry) {
 
 }  // namespace
 
-bool waits(Args args) {
+bool blocks(const CommandSpec& spec, Args args) {
+  if (!(spec.flags & kBlocking) || spec.group != std::string_view("stream")) return false;
   const auto call = parse_read_call(args);
   return call && call->block_ms;
 }
@@ -52,18 +53,6 @@ bool finds(const data::Keyspace& keyspace, data::TimeMs now, Args args) {
     if (after && stream.count_after(*after) != 0) return true;
   }
   return false;
-}
-
-const char* end_of_wait(const data::Keyspace& keyspace, data::TimeMs now, Args args) {
-  const auto call = parse_read_call(args);
-  for (const std::string_view key : call->keys) {
-    const data::Entry* entry = find(keyspace, now, key);
-    if (!is_stream(entry)) return "UNBLOCKED the stream key no longer exists";
-    if (!find_group(entry, call->group)) {
-      return "NOGROUP the consumer group this client was blocked on no longer exists";
-    }
-  }
-  return nullptr;
 }
 
 std::vector<std::string> with_last_ids(const data::Keyspace& keyspace, data::TimeMs now,

@@ -9,9 +9,9 @@
 
 namespace raftkv::server::stream {
 
-// Whether the call has BLOCK, and nothing is wrong with its arguments.
-bool waits(Args args);
-// The timeout of BLOCK; 0: none. This and the functions below need a call for which waits() is
+// True for XREAD or XREADGROUP with BLOCK, if nothing is wrong with its arguments.
+bool blocks(const CommandSpec& spec, Args args);
+// The timeout of BLOCK; 0: none. This and the functions below need a call for which blocks() is
 // true.
 uint64_t timeout_us(Args args);
 // The consumer group that the call reads for; empty without one.
@@ -20,8 +20,6 @@ std::string_view group_of(Args args);
 // Whether the call would return entries now, by the log's time. For XREADGROUP an error counts as
 // well. XREAD ignores keys of another type while it waits.
 bool finds(const data::Keyspace& keyspace, data::TimeMs now, Args args);
-// The error for a consumer that waits for a stream or group that no longer exists, else null.
-const char* end_of_wait(const data::Keyspace& keyspace, data::TimeMs now, Args args);
 // The arguments with the present last IDs of the streams instead of "$", which would mean other IDs
 // later.
 std::vector<std::string> with_last_ids(const data::Keyspace& keyspace, data::TimeMs now, Args args);

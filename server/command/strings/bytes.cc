@@ -6,7 +6,6 @@
 #include "server/command/args/args.h"
 #include "server/command/args/repeated_values.h"
 #include "server/command/strings/handlers.h"
-#include "server/command/work_parts.h"
 
 namespace raftkv::server::strings {
 namespace {
@@ -119,12 +118,6 @@ void setrange(DataContext& context) {
   context.reply.integer(static_cast<int64_t>(length));
 }
 
-uint64_t work_of_setrange(DataContext& context) {
-  const std::optional<int64_t> offset = parse_integer(context.args[2]);
-  if (!offset || *offset < 0 || *offset > kStringBytesMax) return 0;
-  return work_of_writing(context, static_cast<size_t>(*offset) + context.args[3].size());
-}
-
 void append(DataContext& context) {
   const std::string_view key = context.args[1];
   const std::string_view bytes = context.args[2];
@@ -140,13 +133,6 @@ void append(DataContext& context) {
   tell_value(context, EventClass::kString, "append", key, entry);
   const size_t length = context.keyspace.write_range(key, old_length, bytes);
   context.reply.integer(static_cast<int64_t>(length));
-}
-
-uint64_t work_of_append(DataContext& context) {
-  const data::Entry* entry = context.keyspace.find(context.args[1], context.clock);
-  const bool string = entry != nullptr && Keyspace::type_of(*entry) == data::Type::kString;
-  const size_t length = string ? Keyspace::string_length(*entry) : 0;
-  return work_of_writing(context, length + context.args[2].size());
 }
 
 }  // namespace raftkv::server::strings

@@ -2,7 +2,6 @@
 
 #include "server/command/strings/handlers.h"
 
-#include "server/command/growth.h"
 #include "server/command/table/doc_args.h"
 
 namespace raftkv::server {
@@ -118,8 +117,7 @@ std::span<const CommandSpec> string_commands() {
        .summary = "Returns the string of a key and sets or removes its deadline.",
        .since = "6.2.0",
        .complexity = "O(1)",
-       .arguments = kGetexArguments,
-       .growth = growth::of_arguments},
+       .arguments = kGetexArguments},
       {.name = "getdel",
        .arity = 2,
        .flags = kWrite | kFast,
@@ -255,8 +253,7 @@ std::span<const CommandSpec> string_commands() {
        .summary = "Appends to the string of a key, which is created if it does not exist.",
        .since = "2.0.0",
        .complexity = "O(1), amortized, for a short text",
-       .arguments = kKeyValueArguments,
-       .growth = growth::of_append},
+       .arguments = kKeyValueArguments},
       {.name = "strlen",
        .arity = 2,
        .flags = kReadonly | kFast,
@@ -286,8 +283,7 @@ std::span<const CommandSpec> string_commands() {
        .summary = "Overwrites a part of the string of a key, filling a gap with zero bytes.",
        .since = "2.2.0",
        .complexity = "O(N) with N bytes written, and those of a gap",
-       .arguments = kSetrangeArguments,
-       .growth = growth::of_setrange},
+       .arguments = kSetrangeArguments},
       {.name = "substr",
        .arity = 4,
        .flags = kReadonly,
@@ -352,8 +348,7 @@ std::span<const CommandSpec> string_commands() {
        .arguments = kFloatArguments,
        .remark =
            "Computed with the processor's extended precision, as in Redis: all members must run on "
-           "the same kind of processor. A result without decimals has the encoding `int`.",
-       .growth = growth::of_incrbyfloat},
+           "the same kind of processor. A result without decimals has the encoding `int`."},
       {.name = "lcs",
        .arity = -3,
        .flags = kReadonly,

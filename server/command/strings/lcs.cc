@@ -6,7 +6,6 @@
 
 #include "server/command/args/args.h"
 #include "server/command/strings/handlers.h"
-#include "server/command/work_parts.h"
 
 namespace raftkv::server::strings {
 namespace {
@@ -225,18 +224,6 @@ uint64_t bytes_in_redis(std::string_view a, std::string_view b) {
 }
 
 }  // namespace
-
-// A step is the time for about 32 words of the table, each with 64 cells.
-uint64_t work_of_lcs(DataContext& context) {
-  constexpr uint64_t kCellsInStep = 64 * 32;
-  uint64_t cells = 1;
-  for (const std::string_view key : context.args.subspan(1, 2)) {
-    const data::Entry* entry = context.keyspace.find(key, context.clock);
-    if (entry == nullptr || data::Keyspace::type_of(*entry) != data::Type::kString) return 0;
-    cells *= data::Keyspace::string_length(*entry);
-  }
-  return cells / kCellsInStep;
-}
 
 void lcs(DataContext& context) {
   const data::Entry* entries[] = {lookup_read(context, context.args[1]),

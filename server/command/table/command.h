@@ -21,8 +21,6 @@ class SessionCommands;
 enum class Execution : uint8_t;
 struct CommandSpec;
 struct LocalContext;
-struct Growth;
-struct GrowthFacts;
 
 // What a data command runs with, on every replica alike. Nothing else may influence a write.
 struct DataContext {
@@ -31,8 +29,8 @@ struct DataContext {
   data::Clock clock;      // a write: its entry's time. A read: see data::Clock
   Args args;
   resp::ReplyWriter& reply;  // a follower discards the replies of writes
-  // The state of random(). For a write it is computed from the write's place in the log, so that
-  // all replicas draw the same numbers.
+  // The state of random(). For a write it comes from a seed in the log, which advances with each
+  // logged write, so that all replicas draw the same numbers.
   uint64_t random_state = 0;
   uint64_t keyspace_hits = 0;
   uint64_t keyspace_misses = 0;
@@ -59,9 +57,9 @@ struct DataContext {
   }
 
   uint64_t random();
-  // The initial state for the `place`th write of the log entry at `index`. It is a hash of both: a
-  // sum would be the same for many writes, and so would their numbers.
-  static uint64_t random_state_at(uint64_t index, uint64_t place);
+  // The initial state for the `place`th logged write after `seed`. It is a hash of both: a sum
+  // would be the same for many writes, and so would their numbers.
+  static uint64_t random_state_at(uint64_t seed, uint64_t place);
 };
 
 using DataHandler = void (*)(DataContext&);
@@ -133,17 +131,8 @@ struct ArgDoc {
   enum : uint32_t { kOptional = 1, kMultiple = 2, kMultipleToken = 4 };
 };
 
-// The databases in which a call may change something: two at most, or all.
-struct Reach {
-  uint32_t first = 0;
-  uint32_t second = 0;  // perhaps the same
-  bool all = false;
-
-  bool covers(uint32_t database) const { return all || database == first || database == second; }
-};
-
 // What a command does with scripts and libraries. These commands have no handlers on the keyspace:
-// the leader's rehearsal and the state machine act on this value.
+// the leader's run of a script and the state machine act on this value.
 enum class Scripting : uint8_t {
   kNone,
   kRunSource,
@@ -166,8 +155,8 @@ struct CommandSpec {
   uint32_t flags;
   KeySpecs keys;
   // Exactly one of the three is set. Exceptions: a container may have none. A kStateMachine command
-  // has none, or `local`, which replies while a long script uses the dataset. A kBlocking command
-  // has `session`, which may wait, and `data`, which does not.
+  // has none, or `local`, which replies while a script is paused. The `data` of a kBlocking command
+  // never waits: if it replies null, the session blocks and runs it again later.
   DataHandler data = nullptr;
   LocalHandler local = nullptr;
   SessionHandler session = nullptr;
@@ -191,11 +180,6 @@ struct CommandSpec {
   // An additional check of the arguments before the call enters the log, so that replicas need not
   // check them again. Returns the error, or an empty text.
   std::string (*refusal)(Args) = nullptr;
-  // How much memory a write may add beyond the bytes of its arguments (growth.h). Set for commands
-  // that may add more than these, and for commands without kDenyOom that add anything at all.
-  Growth (*growth)(const GrowthFacts&, Args) = nullptr;
-  // The databases that a write may change. Null: only `database`, in which it runs.
-  Reach (*reach)(uint32_t database, Args) = nullptr;
   // For a command that carries another one (RAFT.ONCE): the place of the carried command's name in
   // the arguments, or a place beyond their end if there is none.
   size_t (*wrapped_at)(Args) = nullptr;
@@ -271,9 +255,6 @@ void for_each_key_place(const CommandSpec& spec, Args args,
 // Calls visit(key) for each key argument, also of a carried command.
 void for_each_key(const CommandSpec& spec, Args args,
                   const std::function<void(std::string_view)>& visit);
-
-// The databases that a call in `database` may change, also through a command that it carries.
-Reach reach_of(const CommandSpec& spec, Args args, uint32_t database);
 
 // CRC16 (XMODEM) of the key, modulo 16384. If the key has a '{' and a later '}' with at least one
 // byte in between, only the bytes in between count (the hash tag).

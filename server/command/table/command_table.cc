@@ -74,14 +74,12 @@ size_t place_of(const PackedName& name, uint64_t multiplier) {
 // called.
 void check(const CommandSpec& spec, bool has_parent) {
   const bool container = !spec.subcommands.empty();
-  // A blocking command has two handlers: `session` waits, and `data` does not.
-  const bool waits = spec.data != nullptr && (spec.flags & kBlocking) != 0;
-  const int handlers =
-      (spec.data != nullptr) + (spec.local != nullptr) + (spec.session != nullptr && !waits);
+  const int handlers = (spec.data != nullptr) + (spec.local != nullptr) + (spec.session != nullptr);
   if (spec.arity == 0) refuse_table("no arity", spec.name);
   if (handlers > 1) refuse_table("two handlers", spec.name);
+  // In a transaction, PUBLISH is a part of its item.
   const bool queued =
-      spec.session != nullptr && !waits && !(spec.flags & (kActsInMulti | kNoMulti));
+      spec.session != nullptr && !(spec.flags & (kActsInMulti | kNoMulti | kPubsub));
   if (queued != (spec.session_in_exec != nullptr)) refuse_table("EXEC needs a handler", spec.name);
   // One that a client may send during a long script has a second handler, for that time.
   const bool during_script = spec.local != nullptr && (spec.flags & kAllowBusy) != 0;

@@ -43,13 +43,22 @@ class EventClasses {
   uint16_t bits_ = 0;
 };
 
+// The databases that a command has changed as a whole: two at most, or all.
+struct Reach {
+  uint32_t first = 0;
+  uint32_t second = 0;  // perhaps the same
+  bool all = false;
+
+  bool covers(uint32_t database) const { return all || database == first || database == second; }
+};
+
 class KeyListener {
  public:
   // `event` as Redis names it: "lpush".
   virtual void happened(uint32_t database, EventClass event_class, std::string_view event,
                         std::string_view key) = 0;
-  // Whole databases were emptied or exchanged. There are no events for the single keys.
-  virtual void all_changed() = 0;
+  // Called after whole databases were emptied or exchanged. There are no events for their keys.
+  virtual void all_changed(const Reach& databases) = 0;
 
  protected:
   ~KeyListener() = default;

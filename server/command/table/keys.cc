@@ -139,13 +139,6 @@ void for_each_key(const CommandSpec& spec, Args args,
                      [&](size_t place, uint32_t) { visit(call.args[place]); });
 }
 
-Reach reach_of(const CommandSpec& spec, Args args, uint32_t database) {
-  const WrappedCommand call = unwrap(spec, args);
-  if (call.spec == nullptr || call.spec->reach == nullptr) [[likely]]
-    return {.first = database, .second = database};
-  return call.spec->reach(database, call.args);
-}
-
 uint16_t key_slot(std::string_view key) {
   return crc16(hashed_part(key)) % kSlots;
 }

@@ -1,7 +1,7 @@
 // The commands that a session executes itself, because they affect the commands before and after
 // them, or wait. Their declarations (transactions.cc, save.cc, raft_command.cc) name a function of
 // this interface as the handler, so they do not depend on the session, which implements it
-// (server/replica/session/session.h).
+// (server/session/session.h).
 #pragma once
 
 #include <cstdint>
@@ -13,8 +13,8 @@ namespace raftkv::server {
 
 // What the session has done with a command.
 enum class Execution : uint8_t {
-  kDone,    // the command is on its way or answered; go on with the next one
-  kWait,    // nothing was done: keep the command, stop parsing, and call again after may_resume()
+  kDone,    // the command is executed or refused; go on with the next one
+  kWait,    // keep the command, stop parsing, and call again with it after may_resume()
   kHangUp,  // the sender is a web browser, not a Redis client: close the connection without a reply
 };
 
@@ -29,10 +29,6 @@ class SessionCommands {
   virtual Execution save(const CommandSpec& spec, Args args) = 0;
   virtual Execution publish(const CommandSpec& spec, Args args) = 0;
   virtual Execution debug(const CommandSpec& spec, Args args) = 0;
-  // BLPOP and its relatives. They also have a data handler, which pops without waiting.
-  virtual Execution pop(const CommandSpec& spec, Args args) = 0;
-  // XREAD and XREADGROUP with BLOCK. They also have a data handler, which reads without waiting.
-  virtual Execution read_stream(const CommandSpec& spec, Args args) = 0;
   virtual Execution add_member(const CommandSpec& spec, Args args) = 0;
   virtual Execution remove_member(const CommandSpec& spec, Args args) = 0;
   virtual Execution promote_member(const CommandSpec& spec, Args args) = 0;
@@ -43,9 +39,7 @@ class SessionCommands {
   // The same commands in a transaction. EXEC calls these functions, which must not wait.
   virtual void unwatch_in_exec(Args args, resp::ReplyWriter& reply) = 0;
   virtual void wait_in_exec(Args args, resp::ReplyWriter& reply) = 0;
-  virtual void publish_in_exec(Args args, resp::ReplyWriter& reply) = 0;
   virtual void debug_in_exec(Args args, resp::ReplyWriter& reply) = 0;
-  virtual void shard_publish_in_exec(Args args, resp::ReplyWriter& reply) = 0;
 
  protected:
   ~SessionCommands() = default;

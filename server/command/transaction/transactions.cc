@@ -37,9 +37,8 @@ std::span<const CommandSpec> transaction_commands() {
        .summary = "Executes the queued commands as one, unless a watched key has changed.",
        .since = "1.2.0",
        .complexity = "Depends on the queued commands.",
-       .remark = "A transaction is one item of the log. A watched key counts as changed as soon as "
-                 "a write to it is proposed, so that EXEC may answer null although that write came "
-                 "to nothing in the end."},
+       .remark = "A transaction that needs too much memory is undone as a whole. A change of "
+                 "leaders counts as a change of all watched keys."},
       {.name = "discard",
        .arity = 1,
        .flags = kTransactionFlags | kActsInMulti,

@@ -14,14 +14,12 @@ class KeysAhead {
  public:
   static constexpr size_t kCommands = 16;  // are prefetched together
 
-  // `key_place`: the argument that is a key in nearly all commands. For other commands the prefetch
-  // is useless, and does no harm.
-  explicit KeysAhead(const data::Databases& databases, size_t key_place = 1)
-      : databases_(databases), key_place_(key_place) {}
+  // The first argument is a key in nearly all commands. For others the prefetch does no harm.
+  explicit KeysAhead(const data::Databases& databases) : databases_(databases) {}
 
   void begin(std::string_view payload) {
     reader_.reset(payload);
-    in_item_ = fetched_ = 0;
+    fetched_ = 0;
   }
   // Call this before each command.
   void next() {
@@ -34,8 +32,6 @@ class KeysAhead {
 
   PayloadReader reader_{""};
   const data::Databases& databases_;
-  const size_t key_place_;
-  size_t in_item_ = 0;
   size_t fetched_ = 0;
 };
 

@@ -7,11 +7,10 @@
 
 namespace raftkv::server {
 
-Dataset::Dataset(Consensus& consensus, StateMachine& state, Lender& lender, const SkipCommand& skip,
+Dataset::Dataset(Consensus& consensus, StateMachine& state, const SkipCommand& skip,
                  storage::SnapshotStore& store, const raft::RecoveredState& recovered)
     : consensus_(consensus),
       state_(state),
-      lender_(lender),
       skip_(skip),
       snapshots_(consensus.options().snapshots, store, recovered.snapshot, recovered.lost_snapshot,
                  [&consensus] { return consensus.ports().now_monotonic_us(); }),
@@ -22,7 +21,7 @@ void Dataset::mark_diverged(const DigestDifference& difference) {
   diverged_ = true;
   CoreHandle& node = consensus_.node();
   node.set_electable(false);
-  lender_.when_returned([this] { snapshots_.abandon(); });
+  snapshots_.abandon();
   if (node.is_leader()) node.transfer(0);
   consensus_.ports().dataset_differs(difference);
 }

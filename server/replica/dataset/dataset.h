@@ -8,7 +8,6 @@
 #include <cstdint>
 #include <vector>
 
-#include "server/replica/apply/lender.h"
 #include "server/replica/apply/skip_command.h"
 #include "server/replica/consensus.h"
 #include "server/replica/dataset/snapshot_keeper.h"
@@ -18,7 +17,7 @@ namespace raftkv::server {
 
 class Dataset {
  public:
-  Dataset(Consensus& consensus, StateMachine& state, Lender& lender, const SkipCommand& skip,
+  Dataset(Consensus& consensus, StateMachine& state, const SkipCommand& skip,
           storage::SnapshotStore& store, const raft::RecoveredState& recovered);
 
   // True until the snapshot from which this process starts is loaded.
@@ -33,10 +32,9 @@ class Dataset {
   bool waits_to_skip() const {
     return !awaits_snapshot() && skip_.holds(state_.applied_index() + 1);
   }
-  // Whether the next command of the log may be applied now.
+  // Whether the next entry of the log may be applied now.
   bool may_apply() const {
-    return !state_.lent() && !awaits_snapshot() && !diverged_ && !snapshots_.stalled() &&
-           !waits_to_skip();
+    return !awaits_snapshot() && !diverged_ && !snapshots_.stalled() && !waits_to_skip();
   }
 
   // This node's data are wrong. From here on it answers, applies and proposes nothing. The next
@@ -70,7 +68,6 @@ class Dataset {
  private:
   Consensus& consensus_;
   StateMachine& state_;
-  Lender& lender_;
   const SkipCommand& skip_;
   SnapshotKeeper snapshots_;
   const raft::Index load_until_;

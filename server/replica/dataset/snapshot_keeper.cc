@@ -43,9 +43,8 @@ SnapshotKeeper::SnapshotKeeper(SnapshotKeeperOptions options, storage::SnapshotS
   status_.index = status_.recorded_index = newest.index;
 }
 
-bool SnapshotKeeper::wants_to_begin(const StateMachine& state) const {
+bool SnapshotKeeper::is_due(const StateMachine& state) const {
   if (job_ != nullptr || !recorded_ || !(status_.requested || pace_.due())) return false;
-  if (state.in_entry()) return false;
   if (!status_.requested && clock_() < retry_at_us_) return false;
   return state.applied_index() > newest_.index && state.applied_index() >= lost_ &&
          state.databases().cut_may_begin(data::CutKind::kSnapshot);

@@ -51,8 +51,11 @@ class SnapshotKeeper {
   void entry_applied(const raft::Entry& entry, uint64_t total_us) {
     pace_.applied(entry, total_us);
   }
-  // Whether to call begin() now. True only between two entries.
-  bool wants_to_begin(const StateMachine& state) const;
+  bool is_due(const StateMachine& state) const;
+  // Whether to call begin() now: a snapshot is due, and the state has no write in flight.
+  bool wants_to_begin(const StateMachine& state) const {
+    return is_due(state) && state.databases().undo().empty();
+  }
   // Begins a snapshot. False if none can be taken yet.
   bool begin(const CoreHandle& node, StateMachine& state, uint64_t wall_us);
   // How fast the file of a dataset of this size is written, in bytes per second. At most `most`, or

@@ -16,12 +16,13 @@ constexpr uint64_t kReportAgainUsMax = 32'000'000;
 }  // namespace
 
 DigestChecks::DigestChecks(Consensus& consensus, StateMachine& state, Dataset& dataset,
-                           const Members& members, const Leadership& leadership)
+                           const Members& members, const Leadership& leadership, Executor& executor)
     : consensus_(consensus),
       state_(state),
       dataset_(dataset),
       members_(members),
       leadership_(leadership),
+      executor_(executor),
       taker_(consensus.options().digest_slice_us,
              [&consensus] { return consensus.ports().now_monotonic_us(); }),
       poll_(consensus.options().digest_interval_us, consensus.ports().now_monotonic_us()) {}
@@ -73,7 +74,7 @@ void DigestChecks::lead_digests() {
 
 void DigestChecks::propose(const InternalEntry& entry) {
   proposed_term_ = consensus_.leading_term();
-  proposed_index_ = consensus_.propose(entry);
+  proposed_index_ = executor_.propose_barrier(entry);
 }
 
 void DigestChecks::report_digest() {

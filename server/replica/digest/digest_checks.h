@@ -12,6 +12,7 @@
 #include "server/replica/digest/digest_codec.h"
 #include "server/replica/digest/digest_poll.h"
 #include "server/replica/digest/digest_taker.h"
+#include "server/replica/execute/executor.h"
 #include "server/replica/group/leadership.h"
 #include "server/replica/group/members.h"
 
@@ -20,15 +21,15 @@ namespace raftkv::server {
 class DigestChecks {
  public:
   DigestChecks(Consensus& consensus, StateMachine& state, Dataset& dataset, const Members& members,
-               const Leadership& leadership);
+               const Leadership& leadership, Executor& executor);
 
   // Call one of these for each entry that is applied.
   void apply(raft::Index index, const DigestCheck& check);
   void apply(const DigestVerdict& verdict);
   void other_entry_applied() { poll_.entry_applied(); }
 
-  // Computes a slice of the digest, reports it, and on the leader proposes checks and verdicts. The
-  // dataset must not be lent. True if there is more to do at once.
+  // Computes a slice of the digest, reports it, and on the leader proposes checks and verdicts.
+  // True if there is more to do at once.
   bool advance();
   // Takes another member's report. False if the note is of another kind.
   bool on_side_message(raft::NodeId from, std::string_view note);
@@ -58,6 +59,7 @@ class DigestChecks {
   Dataset& dataset_;
   const Members& members_;
   const Leadership& leadership_;
+  Executor& executor_;
   DigestTaker taker_;
   DigestPoll poll_;
   SentReport report_;

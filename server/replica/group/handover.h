@@ -1,5 +1,5 @@
 // Hands over leadership so that clients do not notice it. First the commands in the log are
-// answered, while new ones gather. Then the core is told to transfer leadership (thesis 3.10).
+// answered, while new ones wait. Then the core is told to transfer leadership (thesis 3.10).
 // Without the first step this node would step down with entries whose outcome it could not tell its
 // clients.
 #pragma once
@@ -17,7 +17,7 @@ class Handover {
   // if the commands in the log are not answered within `patience_us`.
   bool begin(const CoreHandle& node, raft::NodeId target, raft::MonotonicUs now,
              uint64_t patience_us);
-  // While a handover is under way, this node proposes nothing.
+  // While a handover is under way, this node executes no write.
   bool active() const { return active_; }
   // Call this once a turn while this node leads. `drained`: all its entries are applied.
   void advance(CoreHandle& node, bool drained, raft::MonotonicUs now);

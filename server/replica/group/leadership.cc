@@ -2,8 +2,6 @@
 
 #include <fmt/format.h>
 
-#include "server/replica/session/session.h"
-
 namespace raftkv::server {
 
 void Leadership::begin(raft::Term term) {
@@ -51,6 +49,9 @@ std::string Leadership::redirect(uint16_t slot) {
     default:
       break;
   }
+  if (consensus_.leading() && consensus_.node().is_leader() && !transferring()) {
+    return "CLUSTERDOWN the leader can't commit, because no quorum stores its log; try again";
+  }
   raft::NodeId id = consensus_.node().leader();
   if (id == 0) id = handover_.successor(consensus_.monotonic_us());
   const Member* leader = id == consensus_.id() ? nullptr : members_.find(id);
@@ -62,17 +63,6 @@ std::string Leadership::redirect(uint16_t slot) {
   ++stats_.moved_replies;
   const Member reached = consensus_.ports().reached(*leader);
   return fmt::format("MOVED {} {}:{}", slot, reached.client_host, reached.client_port);
-}
-
-void Leadership::redirect(const ReplyTo& origin, uint16_t slot) {
-  origin.session->fail(origin, redirect(slot));
-}
-
-void Leadership::answer_unknown(const ReplyTo& origin) {
-  ++stats_.unknown_outcomes;
-  origin.session->fail(origin,
-                       "UNKNOWN leadership was lost while this command was being replicated; it "
-                       "may or may not take effect");
 }
 
 }  // namespace raftkv::server

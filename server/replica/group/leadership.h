@@ -6,7 +6,6 @@
 #include <expected>
 #include <string>
 
-#include "server/replica/batch.h"
 #include "server/replica/consensus.h"
 #include "server/replica/group/handover.h"
 #include "server/replica/group/members.h"
@@ -24,9 +23,9 @@ class Leadership {
   // Begins to hand leadership to `target`, or to the voter with the most recent log if that is 0.
   // False if that is not possible now.
   bool transfer(raft::NodeId target);
-  // While this is true, the node proposes nothing.
+  // While this is true, the node executes no write.
   bool transferring() const { return handover_.active(); }
-  // `drained`: all entries of this leader are applied.
+  // `drained`: all writes of this leader are committed.
   void advance_transfer(bool drained) {
     handover_.advance(consensus_.node(), drained, consensus_.monotonic_us());
   }
@@ -39,10 +38,6 @@ class Leadership {
   // The error that says where a client should send its command: "MOVED 16287 127.0.0.1:7002", or
   // "CLUSTERDOWN ..." if no leader is known.
   std::string redirect(uint16_t slot);
-  // Answers an accepted command that has had no effect with that error.
-  void redirect(const ReplyTo& origin, uint16_t slot);
-  // Answers a write that is in the log, and that the next leader may commit or drop.
-  void answer_unknown(const ReplyTo& origin);
 
  private:
   Consensus& consensus_;

@@ -15,7 +15,7 @@ constexpr size_t kPoolMax = 16;
 constexpr size_t kSamplesMax = 64;
 // If few keys have a deadline, at most so many keys are looked at to find one sample.
 constexpr size_t kLookedAtPerSample = 16;
-// A key that is drawn may be leaving already. When a large value needs room, most keys are.
+// A key that is drawn may be spared, or due.
 constexpr int kDrawsMax = 16;
 
 size_t weight_of(const Keyspace& keyspace, const EvictionPolicy& policy) {
@@ -27,7 +27,6 @@ size_t weight_of(const Keyspace& keyspace, const EvictionPolicy& policy) {
 bool Evictor::has_candidates() const {
   const EvictionPolicy& policy = state_.settings().eviction.policy;
   if (policy.keys == Keys::kNone) return false;
-  if (state_.lent()) return true;
   bool any = false;
   state_.databases().for_each(
       [&](uint32_t, const Keyspace& keyspace) { any = any || weight_of(keyspace, policy) != 0; });
@@ -117,7 +116,6 @@ void Evictor::consider(uint32_t database, const data::Entry& entry, data::TimeMs
   const Score score = score_of(entry, now);
   if (pool_.size() == kPoolMax && score <= pool_.front().score) return;
   const PlacedKeyView key{database, Keyspace::key_of(entry)};
-  if (leaving_.find(key) != leaving_.end()) return;
   const auto same = [&](const Candidate& one) { return PlacedKeyView(one.key) == key; };
   if (std::ranges::any_of(pool_, same)) return;
   if (pool_.size() == kPoolMax) pool_.erase(pool_.begin());
@@ -127,58 +125,30 @@ void Evictor::consider(uint32_t database, const data::Entry& entry, data::TimeMs
 
 // A key that was used since it was drawn has a lower score now. It is dropped, and may be drawn
 // again.
-std::optional<Evictor::Choice> Evictor::take_best(data::TimeMs now,
-                                                  std::span<const PlacedKeyView> spared) {
+std::optional<PlacedKey> Evictor::take_best(data::TimeMs now, std::span<const PlacedKey> spared) {
   while (!pool_.empty()) {
     Candidate best = std::move(pool_.back());
     pool_.pop_back();
-    if (std::ranges::binary_search(spared, PlacedKeyView(best.key))) continue;
-    data::Clock clock = data::Clock::at(state_.log_time_ms());
+    if (std::binary_search(spared.begin(), spared.end(), best.key, PlacedKeyLess())) continue;
+    data::Clock clock = data::Clock::at(now);
     const data::Entry* entry = state_.databases().at(best.key.database).find(best.key.key, clock);
-    if (entry == nullptr || !may_go(*entry) || score_of(*entry, now) < best.score) continue;
-    const size_t bytes = Keyspace::memory_of(*entry);
-    const auto [at, fresh] = leaving_.emplace(std::move(best.key), bytes);
-    if (!fresh) continue;
-    leaving_bytes_ += bytes;
-    return Choice{at->first.database, at->first.key, bytes};
+    if (entry != nullptr && may_go(*entry) && score_of(*entry, now) >= best.score) {
+      return std::move(best.key);
+    }
   }
   return std::nullopt;
 }
 
-std::optional<Evictor::Choice> Evictor::choose(data::TimeMs now,
-                                               std::span<const PlacedKeyView> spared) {
-  constexpr uint64_t kEstimatedNs = 1'000;
-  if (share_.over()) return std::nullopt;
-  const uint64_t began_ns = clock_ns_ != nullptr ? clock_ns_() : 0;
-  const auto choice = find_choice(now, spared);
-  share_.add_step(clock_ns_ != nullptr ? clock_ns_() - began_ns : kEstimatedNs);
-  return choice;
-}
-
-std::optional<Evictor::Choice> Evictor::find_choice(data::TimeMs now,
-                                                    std::span<const PlacedKeyView> spared) {
+std::optional<PlacedKey> Evictor::choose(data::TimeMs now, std::span<const PlacedKey> spared) {
   if (const EvictionPolicy& policy = state_.settings().eviction.policy; policy != pool_policy_) {
     pool_.clear();
     pool_policy_ = policy;
   }
   for (int draws = 0; draws < kDrawsMax; ++draws) {
     if (!draw(now)) break;
-    if (const auto choice = take_best(now, spared)) return choice;
+    if (auto choice = take_best(now, spared)) return choice;
   }
   return std::nullopt;
-}
-
-void Evictor::applied(const PlacedKeyView& key) {
-  const auto at = leaving_.find(key);
-  if (at == leaving_.end()) return;
-  leaving_bytes_ -= at->second;
-  leaving_.erase(at);
-}
-
-void Evictor::forget() {
-  pool_.clear();
-  leaving_.clear();
-  leaving_bytes_ = 0;
 }
 
 }  // namespace raftkv::server

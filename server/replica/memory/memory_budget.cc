@@ -1,112 +1,79 @@
 #include "server/replica/memory/memory_budget.h"
 
-#include <cstdlib>
-
-#include "base/check.h"
+#include <algorithm>
+#include <utility>
 
 namespace raftkv::server {
 
 namespace {
 
-constexpr uint64_t kLargeShare = 64;
+constexpr size_t kHeadroomMin = size_t{64} << 20;
+// For code and stacks, the log's cache and memtables, and the copies of a large entry in flight.
+constexpr size_t kProcessBytes = size_t{512} << 20;
+constexpr size_t kSlackMin = size_t{16} << 20;
+// Small commands always run: clients must be able to delete keys, whatever takes the memory.
+constexpr size_t kAllowanceMin = size_t{256} << 10;
 
-// Asks the allocator. If the system promises memory only when it exists (`ulimit -v`,
-// vm.overcommit_memory=2), this is more reliable than any limit.
-bool can_be_had(size_t bytes) {
-  constexpr size_t kWorthAsking = size_t{1} << 20;
-  if (bytes < kWorthAsking) return true;
-  void* volatile memory = std::malloc(bytes);  // volatile, or the compiler would remove the call
-  std::free(memory);
-  return memory != nullptr;
+size_t add_saturating(size_t one, size_t other) {
+  return one + std::min(other, SIZE_MAX - one);
 }
+
+// Owns the bytes of a reply, and counts them for as long as it exists.
+class CountedReply {
+ public:
+  CountedReply(resp::ReplyBuffer reply, std::shared_ptr<size_t> total)
+      : reply_(std::move(reply)), total_(std::move(total)) {
+    *total_ += reply_.text().capacity();
+  }
+  ~CountedReply() { *total_ -= reply_.text().capacity(); }
+  CountedReply(const CountedReply&) = delete;
+  CountedReply& operator=(const CountedReply&) = delete;
+
+  const resp::ReplyBuffer& reply() const { return reply_; }
+
+ private:
+  const resp::ReplyBuffer reply_;
+  const std::shared_ptr<size_t> total_;
+};
 
 }  // namespace
 
-Growth MemoryBudget::growth_of(const CommandSpec& spec, Args args, uint32_t database,
-                               size_t bytes) const {
-  if (spec.wrapped_at != nullptr && !state_.lent()) {
-    const OnceCall call = read_once(args);
-    if (state_.once().is_duplicate(call.session, call.sequence)) return {};
-  }
-  static const data::Databases kNotLookedAt(0);
-  return server::growth_of(
-      spec, args, bytes,
-      {.databases = state_.lent() ? kNotLookedAt : state_.databases(), .database = database});
+size_t MemoryBudget::headroom() const {
+  const size_t limit = limits_.smallest();
+  const size_t unused = add_saturating(limit, limit / 2);  // of the memory, if `limit` is 40 %
+  const size_t left = std::min(limit, unused - std::min(unused, kProcessBytes));
+  return std::max({left, limit / 4, kHeadroomMin});
 }
 
-MemoryBudget::Room MemoryBudget::room_for(const Growth& growth) const {
-  uint64_t limit = limits_.smallest();
-  if (limit == 0 || growth.need == Growth::Need::kNothing) return Room::kFits;
-  // Commands that Redis runs without free memory run here as well, but they have a limit, too:
-  // RENAME could give every key a name of megabytes.
-  if (growth.need == Growth::Need::kLittle) limit += limit / 4;
-  const size_t taken = kept();
-  if (taken > limit) return Room::kNone;
-  const size_t left = limit - taken;
-  if (begun() && growth.bytes <= left && bytes_ <= left - growth.bytes) {
-    return can_be_had(bytes_ + growth.bytes) ? Room::kFits : Room::kNone;
-  }
-  const bool certain = known() || (growth.bytes > left && growth.holds != Growth::Holds::kNow);
-  return certain ? Room::kNone : Room::kUnclear;
+size_t MemoryBudget::most_after(MemoryClass write) const {
+  const size_t limit = limits_.smallest();
+  if (write == MemoryClass::kAllowOom) return add_saturating(limit, headroom());
+  return add_saturating(limit, std::max(limit / 4, write == MemoryClass::kSlack ? kSlackMin : 0));
 }
 
-bool MemoryBudget::fits_script(const Growth& growth) const {
-  const Room room = room_for(growth);
-  if (room != Room::kUnclear) return room == Room::kFits;
-  return kept() + growth.bytes <= limits_.smallest() && bears(growth);
+size_t MemoryBudget::allowance() const {
+  if (limits_.smallest() == 0) return SIZE_MAX;
+  const data::Databases& databases = state_.databases();
+  // The data exceed their bound if the limit was lowered. Reads must go on then.
+  const size_t data =
+      std::min(databases.memory_used() + table_bytes(), most_after(MemoryClass::kLimited));
+  const size_t taken = data + databases.undo().bytes() + *reply_bytes_;
+  const size_t ceiling = most_after(MemoryClass::kAllowOom);
+  return std::max(ceiling - std::min(ceiling, taken), kAllowanceMin);
 }
 
-bool MemoryBudget::overflows(const Growth& growth, size_t taken, size_t batch_bytes) const {
-  const uint64_t limit = limits_.smallest();
-  if (limit == 0 || growth.need == Growth::Need::kNothing) return false;
-  // A write that multiplies a value gets the answer that it would get if it had waited.
-  if (growth.holds == Growth::Holds::kNow && growth.need == Growth::Need::kMemory &&
-      taken > limit && !state_.settings().eviction.evicts()) {
+size_t MemoryBudget::allowance_beside_replay() const {
+  if (limits_.smallest() == 0) return SIZE_MAX;
+  const size_t share = headroom() / 4;
+  return std::max(share - std::min(share, *reply_bytes_), kAllowanceMin);
+}
+
+void MemoryBudget::count_large_reply(resp::ReplyBuffer& reply) {
+  const auto owner = std::make_shared<CountedReply>(std::exchange(reply, {}), reply_bytes_);
+  owner->reply().for_each_piece([&](std::string_view piece) {
+    reply.hold(owner, piece);
     return true;
-  }
-  // Later batches are accepted already, and may not be rehearsed.
-  const size_t later = bytes_ - std::min(bytes_, batch_bytes + leaving_);
-  return taken + later > limit + limit / 4;
-}
-
-bool MemoryBudget::is_large(const Growth& growth) const {
-  return growth.bytes > limits_.smallest() / kLargeShare;
-}
-
-bool MemoryBudget::far_exceeded() const {
-  const uint64_t limit = limits_.smallest();
-  return limit != 0 && used() > limit + limit / kLargeShare;
-}
-
-bool MemoryBudget::bears(const Growth& growth) const {
-  const uint64_t limit = limits_.smallest();
-  return kept() + bytes_ + growth.bytes <= limit + limit / 4 && can_be_had(bytes_ + growth.bytes);
-}
-
-size_t MemoryBudget::excess(const Growth& growth) const {
-  const uint64_t limit = limits_.smallest();
-  if (limit == 0) return 0;
-  const double expected = static_cast<double>(bytes_ + growth.bytes) * taken_ / most_;
-  const size_t wanted =
-      kept() + std::max(static_cast<size_t>(expected), is_large(growth) ? growth.bytes : size_t{0});
-  return wanted <= limit ? 0 : wanted - limit;
-}
-
-MemoryBudget::Room MemoryBudget::room_by_eviction(const Growth& growth) const {
-  if (excess(growth) == 0 && bears(growth)) return Room::kFits;
-  return known() ? Room::kNone : Room::kUnclear;
-}
-
-void MemoryBudget::learn(size_t most, size_t before, size_t after) {
-  constexpr double kKept = 0.9;
-  if (most == 0) return;
-  most_ = most_ * kKept + static_cast<double>(most);
-  taken_ = taken_ * kKept + static_cast<double>(std::min(after - std::min(before, after), most));
-}
-
-void MemoryBudget::remove(size_t bytes) {
-  RAFTKV_CHECK(bytes <= bytes_, "memory that was not asked for is given back");
-  bytes_ -= bytes;
+  });
 }
 
 }  // namespace raftkv::server

@@ -35,13 +35,6 @@ CommandStats& CommandCounter::of(const CommandSpec& spec) {
   return fresh;
 }
 
-// Counts an error by its code, the first word. A script may use any bytes as a code, and
-// count_errors() replaces some: INFO has a colon after a code, and Prometheus rejects all metrics
-// of a node if one label is not valid UTF-8.
-void CommandCounter::count_error(std::string_view reply) {
-  count_errors(reply.substr(1, reply.find_first_of(" \r") - 1), 1);
-}
-
 void CommandCounter::count_call(const CommandSpec& spec, std::string_view reply) {
   CommandStats& stats = of(spec);
   ++stats.calls;
@@ -53,9 +46,12 @@ void CommandCounter::take_back_call(const CommandSpec& spec) {
   if (stats.calls > 0) --stats.calls;  // CONFIG RESETSTAT may have come meanwhile
 }
 
-// Scripts can invent codes of any length, and each is kept until CONFIG RESETSTAT. So codes that
-// are too many or too long are counted together.
-void CommandCounter::count_errors(std::string_view code, uint64_t count) {
+// Counts an error by its code, the first word. Scripts can invent any codes, and each is kept until
+// CONFIG RESETSTAT. So codes that are too many or too long are counted together, and some bytes are
+// replaced: INFO has a colon after a code, and Prometheus rejects all metrics of a node if one
+// label is not valid UTF-8.
+void CommandCounter::count_error(std::string_view reply) {
+  const std::string_view code = reply.substr(1, reply.find_first_of(" \r") - 1);
   constexpr size_t kCodesMax = 128;
   constexpr size_t kCodeBytesMax = 64;
   auto it = stats_.errors.find(code);
@@ -63,25 +59,7 @@ void CommandCounter::count_errors(std::string_view code, uint64_t count) {
     const bool fits = stats_.errors.size() < kCodesMax && code.size() <= kCodeBytesMax;
     it = stats_.errors.emplace(fits ? printable(code) : "OTHER", 0).first;
   }
-  it->second += count;
-}
-
-void CommandCounter::take(CommandCounter& other) {
-  Stats& from = other.stats_;
-  for (const auto& [name, counted] : from.commands) {
-    if (counted.calls == 0) continue;
-    CommandStats& into = stats_.commands[name];
-    into.calls += counted.calls;
-    into.times.add_all(counted.times);
-    into.us = into.times.sum() / 1000;
-    into.failed += counted.failed;
-  }
-  for (const auto& [code, count] : from.errors) count_errors(code, count);
-  stats_.keyspace_hits += from.keyspace_hits;
-  stats_.keyspace_misses += from.keyspace_misses;
-  stats_.commands_applied += from.commands_applied;
-  stats_.once_duplicates += from.once_duplicates;
-  from.reset();
+  ++it->second;
 }
 
 }  // namespace raftkv::server

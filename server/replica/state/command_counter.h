@@ -1,5 +1,4 @@
-// Counts calls and errors of commands. Only one thread at a time may use a counter and its Stats,
-// so a thread that runs commands beside the loop has its own.
+// Counts calls and errors of commands. Loop thread only.
 #pragma once
 
 #include <cstdint>
@@ -22,15 +21,10 @@ class CommandCounter {
   void count_error(std::string_view reply);
   // Counts a call that ran elsewhere, by its reply. An error needs count_error() as well.
   void count_call(const CommandSpec& spec, std::string_view reply);
-  // Undoes the count of a call that found nothing. Its client waits, and the call counts when it is
-  // answered.
+  // Undoes the count of a call that was undone, or whose client blocks and will call again.
   void take_back_call(const CommandSpec& spec);
-  // Adds the counts of `other`, and resets them.
-  void take(CommandCounter& other);
 
  private:
-  void count_errors(std::string_view code, uint64_t count);
-
   Stats& stats_;
   // Points to each command's entry in Stats::commands, so that counting a call needs no search by
   // name.

@@ -1,5 +1,4 @@
-// FUNCTION and its subcommands, on a set of libraries. That is the set of a replica, or the one
-// with which the leader tries out a batch before it enters the log.
+// FUNCTION and its subcommands, on a set of libraries.
 #pragma once
 
 #include <string>

@@ -10,7 +10,6 @@
 #include "resp/translate_reply.h"
 #include "server/command/admin/shared_setting.h"
 #include "server/command/scripting/eval_command.h"
-#include "server/replica/payload.h"
 #include "server/replica/state/state_machine.h"
 
 namespace raftkv::server {
@@ -89,61 +88,66 @@ std::string refusal_of(const OnceCall& call, const OnceTable::Answer& answer) {
 
 }  // namespace
 
-bool StateMachine::run_own(const CommandSpec& spec, DataContext& context,
-                           const ClientState* client) {
-  if (spec.wrapped_at != nullptr) return run_once(context, client);
+void StateMachine::run_own(const CommandSpec& spec, DataContext& context) {
   if (std::string_view(spec.group) == "scripting") {
     run_on_scripts(spec, context);
-    return false;
+    if (spec.is_write()) scripts_changed_at_ = databases_.undo().position();
+    return;
   }
   if (is_shared_setting(spec)) {
-    SharedValues& settings = lent_ ? lent_settings_ : settings_;
     settings_.record_change(databases_.undo(), access_meter_);
-    RAFTKV_CHECK(settings.set(context.args[1], context.args[2]),
+    RAFTKV_CHECK(settings_.set(context.args[1], context.args[2]),
                  "the log holds a setting that this version does not know; upgrade this node");
-    access_meter_.follow(settings.eviction.access);
+    access_meter_.follow(settings_.eviction.access);
     context.reply.ok();
   } else if (is_session_open(spec)) {
-    open_session(once_, context.args, log_time_us_, context.reply);
+    open_session(once_, context.args, stamp_.time_us, context.reply);
   } else if (spec.is_write()) {
-    const bool open = once_.close(read_session_id(context.args), log_time_us_);
+    const bool open = once_.close(read_session_id(context.args), stamp_.time_us);
     context.reply.integer(open ? 1 : 0);
   } else {
-    list_sessions(once_, read_session_id(context.args), log_time_us_, context.reply);
+    const uint64_t now_us = std::max(stamp_.time_us, log_time_us_);
+    list_sessions(once_, read_session_id(context.args), now_us, context.reply);
   }
-  return false;
 }
 
-bool StateMachine::run_once(DataContext& context, const ClientState* client) {
+bool StateMachine::is_fresh(const OnceCall& call) {
+  data::UndoLog& undo = databases_.undo();
+  const data::UndoLog::Position savepoint = undo.savepoint();
+  const OnceTable::Verdict verdict =
+      once_.arrived(call.session, call.sequence, call.lowest_needed, stamp_.time_us).verdict;
+  undo.roll_back(savepoint);
+  return verdict == OnceTable::Verdict::kFresh;
+}
+
+// False if the ceiling has stopped the command that it carries.
+bool StateMachine::run_once(DataContext& context, const Caller& caller) {
   const OnceCall call = read_once(context.args);
   const OnceTable::Answer answer =
-      once_.arrived(call.session, call.sequence, call.lowest_needed, log_time_us_);
+      once_.arrived(call.session, call.sequence, call.lowest_needed, stamp_.time_us);
   if (answer.verdict == OnceTable::Verdict::kKept) {
-    ++running_->stats().once_duplicates;
+    ++counter_.stats().once_duplicates;
+    if (answer.reply.starts_with('-')) counter_.count_error(answer.reply);
     once_reply_.text().assign(answer.reply);
     resp::translate_reply(once_reply_, answer.protocol, context.reply);
-    return false;
+    return true;
   }
   if (answer.verdict != OnceTable::Verdict::kFresh) {
-    context.reply.error(refusal_of(call, answer));
-    return false;
+    const std::string refusal = refusal_of(call, answer);
+    counter_.count_error("-" + refusal);
+    context.reply.error(refusal);
+    return true;
   }
-  const CommandSpec* spec = call.command.spec;
-  RAFTKV_CHECK(spec != nullptr && (spec->data != nullptr || spec->runs_script()),
-               "the log holds a command that this version does not know; upgrade this node");
   // The reply is replicated state, so all replicas write it in the session's protocol, and not in
   // that of the present client.
   resp::ReplyWriter reply(once_reply_, answer.protocol);
   const bool awaited = context.reply.buffer().keeps_all();
-  once_reply_.keep_at_most(awaited ? SIZE_MAX : std::max<size_t>(answer.reply_bytes_max, 256));
-  if (spec->runs_script()) {
-    apply_outcome(call.command.args, reply);
-  } else {
-    DataContext carried{
-        context.databases,   context.database, context.clock, call.command.args, reply,
-        context.random_state};
-    carried.listener = context.listener;
-    run(*spec, carried, client);
+  once_reply_.keep_at_most(
+      awaited ? SIZE_MAX
+              : std::max<size_t>(answer.reply_bytes_max, resp::ReplyBuffer::kUnreadBytes));
+  if (!run_carried(call.command, context, reply, caller)) {
+    once_reply_.clear();
+    return false;
   }
   std::optional<std::string> kept;
   if (once_reply_.size() <= answer.reply_bytes_max) kept = once_reply_.str();
@@ -157,22 +161,24 @@ bool StateMachine::run_once(DataContext& context, const ClientState* client) {
   return true;
 }
 
-// Applies the outcome of a script that ran before its batch entered the log.
-void StateMachine::apply_outcome(Args outcome, resp::ReplyWriter& reply) {
-  PayloadReader written(written_of_outcome(outcome));
-  auto unread = resp::ReplyBuffer::unread();
-  while (!written.done()) {
-    written.next_item();
-    const Args args = written.next_command();
-    const CommandSpec* spec = CommandTable::instance().resolve(args);
-    RAFTKV_CHECK(spec != nullptr, "a script wrote by a command that does not exist");
-    resp::ReplyWriter ignored(unread);
-    run_write(*spec, args, written.database(), ignored);
-    unread.clear();
+// Of a script the log has only the reply here. Its writes are the commands before this one.
+bool StateMachine::run_carried(const WrappedCommand& command, DataContext& context,
+                               resp::ReplyWriter& reply, const Caller& caller) {
+  const CommandSpec* spec = command.spec;
+  RAFTKV_CHECK(spec != nullptr && (spec->data != nullptr || spec->runs_script()),
+               "the log holds a command that this version does not know; upgrade this node");
+  if (!spec->runs_script()) {
+    DataContext carried{context.databases,   context.database, context.clock, command.args, reply,
+                        context.random_state};
+    return run(*spec, carried, caller);
   }
+  RAFTKV_CHECK(command.args.size() == outcome_of_eval("").size(),
+               "the log holds a script of RAFT.ONCE in an older form; start the release that "
+               "wrote it, and send SAVE before the upgrade");
   resp::ReplyBuffer text;
-  text.text().assign(reply_of_outcome(outcome));
+  text.text().assign(reply_of_outcome(command.args));
   resp::translate_reply(text, resp::Protocol::kResp3, reply);
+  return true;
 }
 
 data::Keyspace::Digest StateMachine::digest() const {

@@ -8,7 +8,7 @@
 namespace raftkv::server {
 
 ScriptFacts StateMachine::script_facts() const {
-  const LibrarySet& libraries = own().libraries_.libraries();
+  const LibrarySet& libraries = libraries_.libraries();
   return {.scripts = scripts_.count(),
           .libraries = libraries.all().size(),
           .functions = libraries.functions_count(),

@@ -5,7 +5,7 @@
 #include <cstring>
 
 #include "base/check.h"
-#include "server/command/generic/handlers.h"
+#include "server/replica/state/running_command.h"
 
 namespace raftkv::server {
 
@@ -77,7 +77,7 @@ void StateMachine::restore(LoadedState state) {
   applied_index_ = state.meta.index;
   log_time_us_ = state.meta.time_us;
   access_meter_.set_start(log_time_ms());
-  in_entry_ = false;
+  stamp_ = {.time_us = log_time_us_};
 }
 
 std::string StateMachine::encode_opening(uint64_t hash_seed, uint32_t databases) {
@@ -105,162 +105,124 @@ void StateMachine::open_term(const raft::Entry& entry) {
 
 namespace {
 
-// Limit for replies that are made of small parts, to one client in one turn. The commands of a
-// pipeline, or of one EXEC, may ask for more than fits into any memory.
-constexpr size_t kUnsentBytesMax = size_t{1} << 30;
+// Passes key events on, and notices whether one of them reports a change.
+class ChangeSpotter final : public KeyListener {
+ public:
+  explicit ChangeSpotter(KeyListener* next) : next_(next) {}
 
-void run_unanswered(const CommandSpec& spec, DataContext& context) {
-  if (!spec.is_write()) {
-    return context.reply.error(
-        "ERR the replies before this one have more than 1 GB; ask for less at a time");
+  KeyListener* listener() { return next_ != nullptr ? this : nullptr; }
+  bool spotted() const { return spotted_; }
+
+ private:
+  void happened(uint32_t database, EventClass event_class, std::string_view event,
+                std::string_view key) override {
+    spotted_ |= event_class != EventClass::kMiss;
+    next_->happened(database, event_class, event, key);
   }
-  auto unread = resp::ReplyBuffer::unread();
-  resp::ReplyWriter writer(unread);
-  DataContext unanswered{context.databases, context.database, context.clock,
-                         context.args,      writer,           context.random_state};
-  spec.data(unanswered);
-  context.reply.error(
-      "REPLYGONE the command was executed, but the replies before this one have more than 1 GB");
-}
+  void all_changed(const Reach& databases) override { next_->all_changed(databases); }
+
+  KeyListener* const next_;
+  bool spotted_ = false;
+};
 
 }  // namespace
 
-void StateMachine::begin_entry(const raft::Entry& entry) {
+void StateMachine::advance_to(const raft::Entry& entry) {
   RAFTKV_CHECK(entry.index == applied_index_ + 1, "an entry was handed out of order");
   RAFTKV_CHECK(entry.time_us >= log_time_us_, "the log's clock ran backwards");
+  applied_index_ = entry.index;
   log_time_us_ = entry.time_us;
-  writes_in_entry_ = 0;
-  ttls_before_entry_ = databases_.size_with_expiry();
-  in_entry_ = true;
-  emptying_ = nullptr;
+  ++counter_.stats().entries_applied;
   if (entry.kind == raft::EntryKind::kNoop && entry.payload) open_term(entry);
 }
 
-void StateMachine::end_entry(const raft::Entry& entry,
-                             const data::Databases::OnExpired& on_expired) {
-  if (data::is_due(databases_.earliest_expiry(), log_time_ms())) expire_due(on_expired);
-  once_.expire(log_time_us_, kSessionsExpirePerEntry);
-  applied_index_ = entry.index;
-  in_entry_ = false;
-  ++counter_.stats().entries_applied;
-}
-
-void StateMachine::expire_due(const data::Databases::OnExpired& on_expired) {
-  KeyListener* told = listener();
-  const size_t ttls = databases_.size_with_expiry();
-  const size_t limit = kExpirePerEntry + (ttls - std::min(ttls, ttls_before_entry_));
-  counter_.stats().expired_keys +=
-      databases_.expire_due(log_time_ms(), limit, [&](uint32_t database, std::string_view key) {
-        if (on_expired) on_expired(database, key);
-        if (told) told->happened(database, EventClass::kExpired, "expired", key);
+size_t StateMachine::expire(size_t limit, KeyListener* listener) {
+  constexpr size_t kSessionsMax = 100;
+  once_.expire(stamp_.time_us, kSessionsMax);
+  const size_t keys =
+      databases_.expire_due(stamp_.time_ms(), limit, [&](uint32_t database, std::string_view key) {
+        if (listener) listener->happened(database, EventClass::kExpired, "expired", key);
       });
+  counter_.stats().expired_keys += keys;
+  return keys;
 }
 
-void StateMachine::run(const CommandSpec& spec, DataContext& context, const ClientState* client) {
-  CommandStats& stats = running_->of(spec);
+bool StateMachine::run(const CommandSpec& spec, DataContext& context, const Caller& caller) {
   const std::string& out = context.reply.buffer().text();
   const size_t before = out.size();
-  if (before > kUnsentBytesMax && spec.data != nullptr) [[unlikely]] {
-    return run_unanswered(spec, context);
-  }
   const uint64_t started = precise_clock_ns_ ? precise_clock_ns_() : 0;
-  const uint64_t busy_before = busy_ns_;
-  const bool counted = spec.data == nullptr && run_own(spec, context, client);
-  if (spec.data != nullptr) spec.data(context);
+  const RunningCommand running(spec.name);
+  context.listener = caller.listener;
+  bool done = true;
+  if (spec.data == nullptr) {
+    databases_.undo().depend_on_all();
+    if (spec.wrapped_at != nullptr) {
+      done = run_once(context, caller);
+    } else {
+      run_own(spec, context);
+    }
+  } else if (caller.ceiling != nullptr) {
+    done = caller.ceiling->guard([&] { spec.data(context); });
+  } else {
+    spec.data(context);
+  }
+  CommandStats& stats = counter_.of(spec);
   if (precise_clock_ns_) {
     const uint64_t took = precise_clock_ns_() - started;
     stats.add_time(took);
-    busy_ns_ = busy_before + took;  // includes the command that RAFT.ONCE carries
-    if (lent_) [[unlikely]] {
-      lent_notes_.see(spec, context.args, took, client);
-    } else {
-      timing_.see(spec, context.args, took, client);
-    }
+    if (spec.data != nullptr && spec.is_write()) apply_ns_ += took;
+    timing_.see(spec, context.args, took, caller.client);
   }
   ++stats.calls;
+  if (!done) {
+    ++stats.failed;
+    return false;
+  }
   RAFTKV_CHECK(out.size() > before, "a command gave no reply");
   if (out[before] == '-') {
     ++stats.failed;
-    if (!counted) running_->count_error(std::string_view(out).substr(before));
-  } else if (spec.data == generic::flushall || spec.data == generic::flushdb) {
-    emptying_ = &spec;
+    // RAFT.ONCE passes on errors that are counted already.
+    if (spec.wrapped_at == nullptr) counter_.count_error(std::string_view(out).substr(before));
   }
-  Stats& all = running_->stats();
-  all.keyspace_hits += context.keyspace_hits;
-  all.keyspace_misses += context.keyspace_misses;
+  counter_.stats().keyspace_hits += context.keyspace_hits;
+  counter_.stats().keyspace_misses += context.keyspace_misses;
+  return true;
 }
 
-void StateMachine::run_write(const CommandSpec& spec, Args args, uint32_t database,
-                             resp::ReplyWriter& reply, const ClientState* client) {
-  DataContext context{databases_, database, data::Clock::at(log_time_ms()), args, reply};
-  context.listener = listener();
-  // Reads within a transaction run only on the leader, so they must not count: otherwise the random
-  // numbers of later writes would differ between replicas.
-  context.random_state = spec.is_write()
-                             ? DataContext::random_state_at(applied_index_ + 1, ++writes_in_entry_)
-                             : random_state_of_read();
+RunResult StateMachine::run_write(const CommandSpec& spec, Args args, uint32_t database,
+                                  resp::ReplyWriter& reply, const Caller& caller) {
+  const data::TimeMs now = stamp_.time_ms();
+  DataContext context{databases_, database, {std::min(log_time_ms(), now), now}, args, reply};
+  context.random_state = DataContext::random_state_at(stamp_.seed, stamp_.writes + 1);
   // For a write, only the keys that it changes count as accessed.
-  const data::AccessScope uses(access_meter_, log_time_ms(), !spec.is_write());
-  const auto [busy_before, apply_before] = std::pair(busy_ns_, apply_ns_);
-  databases_.run_write([&] { run(spec, context, client); });
-  apply_ns_ = apply_before + (busy_ns_ - busy_before);  // RAFT.ONCE may have come here, too
-  ++running_->stats().commands_applied;
+  const data::AccessScope uses(access_meter_, now, false);
+  data::UndoLog& undo = databases_.undo();
+  const data::UndoLog::Position before = undo.position();
+  bool done = true;
+  ChangeSpotter events(caller.listener);
+  databases_.run_write([&] {
+    done = run(spec, context, {caller.client, events.listener(), caller.ceiling});
+  });
+  if (!done) return RunResult::kStopped;
+  // Some writes send events although they change nothing, such as LTRIM 0 -1. They are logged, so
+  // that the subscribers of all nodes get the same events.
+  if (events.spotted() && undo.recording() && undo.position() == before) undo.add([] {}, 0);
+  if (!undo.recording() || undo.position() != before) {
+    ++stamp_.writes;
+    ++counter_.stats().commands_applied;
+  }
+  return context.clock.unsettled ? RunResult::kUnsettled : RunResult::kDone;
 }
 
-bool StateMachine::try_write(const CommandSpec& spec, Args args, uint32_t database,
-                             data::TimeMs time, uint64_t writes, resp::ReplyWriter& reply) {
-  DataContext context{databases_, database, {std::min(log_time_ms(), time), time}, args, reply};
-  context.random_state = DataContext::random_state_at(applied_index_ + 1, writes + 1);
-  databases_.run_write([&] { spec.data(context); });
-  return !context.clock.unsettled;
-}
-
-bool StateMachine::run_read(const CommandSpec& spec, Args args, uint32_t database,
-                            data::Clock clock, resp::ReplyWriter& reply,
-                            const ClientState* client) {
+RunResult StateMachine::run_read(const CommandSpec& spec, Args args, uint32_t database,
+                                 data::Clock clock, resp::ReplyWriter& reply,
+                                 const Caller& caller) {
   DataContext context{databases_, database, clock, args, reply};
-  context.listener = listener();
-  const data::AccessScope uses(access_meter_, clock.now, client == nullptr || !client->no_touch);
-  context.random_state = random_state_of_read();
-  run(spec, context, client);
-  return !context.clock.unsettled;
-}
-
-uint64_t StateMachine::random_state_of_read() {
-  return DataContext::random_state_at(read_seed_, ++reads_);
-}
-
-void StateMachine::count_script(const CommandSpec& spec, Args args, std::string_view reply,
-                                uint64_t took_ns, const ClientState& client) {
-  counter_.count_call(spec, reply);
-  counter_.of(spec).add_time(took_ns);
-  timing_.see(spec, args, took_ns, &client);
-}
-
-KeyListener* StateMachine::listener() {
-  if (lent_) return lent_notes_.wants_events() ? &lent_notes_ : nullptr;
-  return tracked_ || settings_.events.any() ? listener_ : nullptr;
-}
-
-void StateMachine::tell_lent_events() {
-  if (listener_ != nullptr) lent_notes_.tell_events(*listener_);
-}
-
-void StateMachine::lend() {
-  RAFTKV_CHECK(!lent_, "the dataset was lent twice");
-  lent_settings_ = settings_;
-  lent_notes_.begin(listener_ != nullptr, tracked_, timing_.from_ns());
-  lent_ = true;
-  running_ = &counter_beside_;
-}
-
-void StateMachine::take_back() {
-  RAFTKV_CHECK(lent_, "the dataset was not lent");
-  lent_ = false;
-  static_cast<SharedValues&>(settings_) = lent_settings_;
-  running_ = &counter_;
-  counter_.take(counter_beside_);
-  lent_notes_.tell_slow(timing_);
+  context.random_state = DataContext::random_state_at(read_seed_, ++reads_);
+  const bool touches = caller.client == nullptr || !caller.client->no_touch;
+  const data::AccessScope uses(access_meter_, clock.now, touches);
+  if (!run(spec, context, caller)) return RunResult::kStopped;
+  return context.clock.unsettled ? RunResult::kUnsettled : RunResult::kDone;
 }
 
 }  // namespace raftkv::server

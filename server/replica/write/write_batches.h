@@ -1,108 +1,103 @@
-// The writes that a leader has accepted and not yet answered. They pass three stages in batches:
-//
-//   open     collects the writes that arrive;
-//   queued   has its time, and waits for a place in the log;
-//   in log   is one entry, and waits until that is committed and applied.
+// The writes that a leader has executed, and that are not committed yet. They enter the log in
+// batches (group commit): few entries are in flight at a time, so that under load batches become
+// large and syncs few. Each batch knows its part of the undo log. Loop thread only.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <functional>
-#include <memory>
 #include <optional>
+#include <string>
 #include <string_view>
 
-#include "server/replica/batch.h"
 #include "server/replica/consensus.h"
-#include "server/replica/effects/effects.h"
-#include "server/replica/group/leadership.h"
-#include "server/replica/memory/memory_budget.h"
+#include "server/replica/gate/gates.h"
+#include "server/replica/gate/read_barrier.h"
+#include "server/replica/payload.h"
 #include "server/replica/write/write_gathering.h"
+#include "storage/data/undo_log.h"
 
 namespace raftkv::server {
 
+// What the batches remember of a client that writes.
+struct Writer {
+  BatchNumber last_batch = 0;
+  WriteGathering::Wrote wrote = 0;
+};
+
 class WriteBatches {
  public:
-  WriteBatches(Consensus& consensus, Leadership& leadership, MemoryBudget& memory,
-               Effects& effects);
+  // While commits are slow, up to this multiple of entries_inflight_max may be in flight.
+  static constexpr size_t kPacedFactor = 16;
 
-  // --- the open batch
+  WriteBatches(Consensus& consensus, data::UndoLog& undo, Gates& gates, ReadBarrier& barrier);
 
-  // `growth`: the result of MemoryBudget::growth_of() for this command.
-  void add_write(ReplyTo origin, const CommandSpec& spec, Args args, const Growth& growth);
-  // Adds encoded writes of this node itself, for which no client waits. If they are `urgent`, they
-  // get an entry before the queued scripts, where that is possible.
-  void add_own_writes(std::string_view commands, bool urgent);
-  // Adds a read that follows a write of its connection in this batch. It takes no room in the log.
-  void attach_read(ReplyTo origin, const CommandSpec& spec, Args args);
-  // See Replica::add_transaction().
-  void add_transaction(ReplyTo origin, std::unique_ptr<TransactionPlan> plan,
-                       std::string_view arguments, bool read_only, bool watched, uint16_t slot,
-                       const Growth& growth);
-  const Batch& open() const { return open_; }
-  // The batch will be proposed even if it stays empty, because its time settles deadlines.
-  void force_open() { open_.forced = true; }
-  // Until when the batch should wait for more writes (write_gathering.h); nothing if it should not.
-  std::optional<raft::MonotonicUs> gathers_until();
-  void close_open();
+  // Adds the records of an item that has just run at `stamp`, and whose undo records begin at
+  // `begin`. `writer` is null for an item of the node itself. Returns the item's batch.
+  BatchNumber add(const Stamp& stamp, std::string_view records, data::UndoLog::Position begin,
+                  Writer* writer);
+  // Returns a batch whose commit moves the log's time to that of `stamp`.
+  BatchNumber add_time(const Stamp& stamp);
 
-  // --- the first queued batch
+  // The batch that has the change at this position of the undo log; 0 if that is committed.
+  BatchNumber batch_of(data::UndoLog::Position position) const;
+  // The newest batch, committed or not.
+  BatchNumber newest() const { return newest_; }
+  bool empty() const { return batches_.empty(); }
+  size_t in_flight() const { return in_flight_; }
+  // True if the newest batch takes more writes.
+  bool has_open() const { return !batches_.empty() && batches_.back().sealed == nullptr; }
+  size_t unproposed_bytes() const { return unproposed_bytes_; }
 
-  Batch* first_queued() { return queued_.empty() ? nullptr : &queued_.front(); }
-  // The batch is in the log at `index` now.
-  void proposed(raft::Index index);
-  // Queues the part of the last proposed batch that was left out of its entry.
-  void requeue(Batch rest);
-  // The batch needs no entry, and its replies are taken care of.
-  void drop_first_queued();
+  // Proposes the batches for which there is room, unless the open one should wait for more writes.
+  void propose();
+  // Proposes all batches. False if the log has no room for some.
+  bool propose_all();
+  // When propose() must be called even without input, on the monotonic clock.
+  raft::MonotonicUs next_deadline() const { return gathers_until_.value_or(UINT64_MAX); }
 
-  // --- the first batch in the log
-
-  size_t in_log() const { return in_log_.size(); }
-  Batch& first_in_log() { return in_log_.front(); }
-  void begin_applying();
-  void end_applying();
-
-  // --- all batches
-
-  bool pending() const { return !in_log_.empty() || !queued_.empty() || open_.wanted(); }
-  // Bytes of the commands that wait to be proposed.
-  size_t waiting_bytes() const { return queued_bytes_ + open_.bytes(); }
-  // Whether some scripts have not run yet, so that their writes are unknown.
-  bool scripts_wait() const;
-  bool rehearsal_waits() const;
-  // The newest batch that holds a command, proposed or not.
-  BatchNumber newest() const { return open_.items.empty() ? open_.number - 1 : open_.number; }
-  BatchNumber applied() const { return applied_; }
-
-  // Leadership is lost: answers all commands and forgets them. A write in the log may still take
-  // effect, so its outcome is unknown. Other commands are redirected. `answered`: the items of the
-  // first batch in the log that have their replies already. `before` is called before each batch,
-  // for the reads that must be answered first.
-  void refuse_all(size_t answered, const std::function<void(BatchNumber)>& before);
+  // True if the committed `entry` is the oldest batch.
+  bool is_oldest(const raft::Entry& entry) const;
+  // Drops the undo records of the oldest batch, and opens its gates.
+  void commit_oldest();
+  // True if the oldest batch is at most `last`, and has been in flight for far too long.
+  bool is_stalled(BatchNumber last) const;
+  // Undoes all batches, also those that may still commit.
+  void roll_back();
 
  private:
-  // Whether a write that is added now is rehearsed, because earlier writes may make its growth
-  // wrong. The rehearsal leaves it out if there is no memory for it.
-  bool needs_trial(const Growth& growth) const;
-  void keep_apart(bool scripts, bool trial, bool once);
-  void count_growth(const Growth& growth);
-  void close_if_ended();
-  void note_writer(Session& session);
-  void refuse(const Batch& batch, size_t first_item, bool in_log);
-  void open_next();
+  struct Batch {
+    BatchNumber number = 0;
+    data::UndoLog::Position begin = 0;
+    data::UndoLog::Position end = 0;
+    uint64_t time_us = 0;  // of its last stamp
+    std::string payload{};
+    raft::Payload sealed{};  // the payload, once the batch is closed
+    size_t writers = 0;
+    // Set when it is proposed.
+    raft::Index index = 0;
+    raft::MonotonicUs proposed_us = 0;
+    bool alone = false;   // no other batch was in flight
+    ReadRound round = 0;  // its commit proves that this node led after this round was requested
+  };
+
+  Batch& open_batch(data::UndoLog::Position begin);
+  void close(Batch& batch);
+  bool should_gather();
+  bool propose_next();
 
   Consensus& consensus_;
-  Leadership& leadership_;
-  MemoryBudget& memory_;
-  Effects& effects_;
+  data::UndoLog& undo_;
+  Gates& gates_;
+  ReadBarrier& barrier_;
   WriteGathering gathering_;
-  Batch open_;
-  std::deque<Batch> queued_;
-  std::deque<Batch> in_log_;
-  size_t queued_bytes_ = 0;
-  BatchNumber applied_ = 0;
+  std::deque<Batch> batches_;  // the first `in_flight_` are in the log
+  size_t in_flight_ = 0;
+  BatchNumber newest_ = 0;
+  raft::MonotonicUs committed_us_ = 0;  // of the last commit
+  size_t unproposed_bytes_ = 0;
+  size_t last_bytes_ = 0;  // of the last batch that was closed
+  std::optional<raft::MonotonicUs> gathers_until_;
 };
 
 }  // namespace raftkv::server

@@ -375,63 +375,7 @@ bool decode_stream(ValueInput& input, data::Version& value) {
   return true;
 }
 
-// --- estimating --------------------------------------------------------------------------------
-
-// How much the entries take on top of their nodes: mostly their copies of the names of fields.
-size_t entry_bytes_on_top(PayloadWalk& in) {
-  constexpr size_t kEntryBytes = 32;
-  constexpr size_t kTextFactorMax = 3;           // of a packed number that becomes text
-  constexpr size_t kBytesMax = size_t{1} << 50;  // so that no sum or product overflows
-  std::optional<std::string> kept;               // the names that the stream stores once
-  size_t bytes = 0;
-  for (uint64_t left = in.length(); left != 0 && !in.failed(); --left) {
-    in.take(in.length());  // the ID
-    const PayloadWalk::String node = in.string();
-    const auto [entries, names] = head_of_node(node);
-    if (entries == 0) continue;
-    if (!kept) kept = names && names->size() <= Stream::kNamesBytesMax ? *names : "";
-    size_t copies = 0;
-    if (!names) {
-      copies = (entries - 1) * node.size * kTextFactorMax;  // the node itself counts for one
-    } else if (*names != *kept) {
-      copies = entries * names->size();
-    }
-    bytes = std::min(bytes + copies + entries * kEntryBytes, kBytesMax);
-  }
-  return bytes;
-}
-
-// How many records the groups of a stream will have. `in` is after the nodes.
-size_t group_records(uint8_t code, PayloadWalk& in) {
-  const auto skip = [&](int numbers) {
-    for (; numbers != 0; --numbers) in.length();
-  };
-  size_t records = 0;
-  skip(code == kFirst ? 3 : 8);
-  for (uint64_t groups = in.length(); groups != 0 && !in.failed(); --groups, ++records) {
-    in.string();
-    skip(code == kFirst ? 2 : 3);
-    for (uint64_t left = in.length(); left != 0 && !in.failed(); --left, records += 2) {
-      in.take(sizeof(StreamId) + 8);  // of a pending entry, and the time of its delivery
-      in.length();
-    }
-    for (uint64_t left = in.length(); left != 0 && !in.failed(); --left, ++records) {
-      in.string();  // a consumer, then its times and the IDs of its entries
-      in.take(code >= kWithActiveTimes ? 16 : 8);
-      in.take(in.length() * sizeof(StreamId));
-    }
-    if (code >= kWithReleased) in.take(in.length() * sizeof(StreamId));
-  }
-  return records;
-}
-
 }  // namespace
-
-size_t stream_bytes_on_top(uint8_t code, PayloadWalk& value) {
-  constexpr size_t kRecordBytes = 56;
-  const size_t of_entries = entry_bytes_on_top(value);
-  return of_entries + group_records(code, value) * kRecordBytes;
-}
 
 const TypeCodec kStreamCodec = {.type = Stream::kType,
                                 .codes = kStreamCodes,

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <charconv>
-#include <cstring>
 #include <iterator>
 #include <optional>
 #include <utility>
@@ -48,32 +47,6 @@ bool has_names(Stream::Fields fields, std::string_view names) {
     if (data::take_text(names) != fields.next().name) return false;
   }
   return fields.left() == 0 && names.empty();
-}
-
-bool read_number(ListpackReader& elements, uint64_t& value) {
-  std::string_view text;
-  if (!elements.next(text)) return false;
-  const std::optional<int64_t> number = data::canonical_integer(text);
-  value = static_cast<uint64_t>(number.value_or(0));
-  return number.has_value();
-}
-
-bool read_names(ListpackReader& elements, uint64_t count, std::string& names) {
-  std::string_view name;
-  for (; count != 0; --count) {
-    if (!elements.next(name)) return false;
-    data::append_text(names, name);
-  }
-  return true;
-}
-
-// A listpack of the first bytes of a node. Its last element may be cut off. The size depends on the
-// bytes in the payload, so that many small nodes take no longer than one large one.
-std::string beginning_of(const PayloadWalk::String& node) {
-  std::string listpack = node.beginning(std::min(2 * node.bytes.size(), kNodeBytesMax)) + '\xff';
-  const auto size = static_cast<uint32_t>(listpack.size());
-  std::memcpy(listpack.data(), &size, std::min(sizeof(size), listpack.size()));
-  return listpack;
 }
 
 }  // namespace
@@ -131,28 +104,15 @@ std::string StreamNodeWriter::finish() {
 
 // --- reading -----------------------------------------------------------------------------------
 
-StreamNodeHead head_of_node(const PayloadWalk::String& node) {
-  const std::string beginning = beginning_of(node);
-  ListpackReader elements(beginning);
-  StreamNodeHead head{.entries_max = node.size / kEntryBytesMin, .names = std::nullopt};
-  uint64_t entries = 0;
-  if (!read_number(elements, entries)) return head;
-  head.entries_max = std::min(head.entries_max, entries);
-  uint64_t deleted = 0;
-  uint64_t name_count = 0;
-  std::string names;
-  if (read_number(elements, deleted) && read_number(elements, name_count) &&
-      read_names(elements, name_count, names)) {
-    head.names = std::move(names);
-  }
-  return head;
-}
-
 StreamNodeReader::StreamNodeReader(StreamId id, std::string_view listpack)
     : id_(id), bytes_(listpack.size()), elements_(listpack) {}
 
 bool StreamNodeReader::number(uint64_t& value) {
-  return read_number(elements_, value);
+  std::string_view text;
+  if (!elements_.next(text)) return false;
+  const std::optional<int64_t> integer = data::canonical_integer(text);
+  value = static_cast<uint64_t>(integer.value_or(0));
+  return integer.has_value();
 }
 
 bool StreamNodeReader::skip(uint64_t elements) {
@@ -167,14 +127,17 @@ bool StreamNodeReader::read_head() {
   uint64_t deleted = 0;
   uint64_t end = 0;
   if (!number(entries_) || !number(deleted) || !number(name_count_)) return false;
-  if (!read_names(elements_, name_count_, names_)) return false;
+  for (uint64_t left = name_count_; left != 0; --left) {
+    std::string_view name;
+    if (!elements_.next(name)) return false;
+    data::append_text(names_, name);
+  }
   return number(end) && end == 0 && entries_ <= bytes_ / kEntryBytesMin;
 }
 
 bool StreamNodeReader::read_entries(Stream::Editor& stream) {
   const uint64_t before = stream.size();
   names_kept_ = before == 0 ? 0 : count_same(stream.names(), names_);
-  // Not more than announced, because only so much memory was counted (stream_bytes_on_top()).
   while (!elements_.is_whole()) {
     if (!read_entry(stream) || stream.size() - before > entries_) return false;
   }

@@ -8,12 +8,10 @@
 #pragma once
 
 #include <cstddef>
-#include <optional>
 #include <string>
 #include <string_view>
 
 #include "storage/data/type/stream.h"
-#include "storage/snapshot/payload_walk.h"
 #include "storage/snapshot/type/listpack.h"
 
 namespace raftkv::storage {
@@ -61,18 +59,5 @@ class StreamNodeReader {
   std::string names_;
   uint64_t names_kept_ = 0;  // how many of the first names the stream has stored once, too
 };
-
-// What the first bytes of a node tell. The rest of it is not unpacked: a short payload may unpack
-// to gigabytes.
-struct StreamNodeHead {
-  uint64_t entries_max = 0;          // that are not deleted
-  std::optional<std::string> names;  // nothing if they are not among the first bytes
-};
-StreamNodeHead head_of_node(const PayloadWalk::String& node);
-
-// How much more than their bytes in `value`, its form in an RDB file, the entries of a stream take.
-// The file has the names of a node once for many entries, and shorter records of groups. Computed
-// without making the stream.
-size_t stream_bytes_on_top(uint8_t code, PayloadWalk& value);
 
 }  // namespace raftkv::storage

@@ -5,24 +5,10 @@ import unittest
 import urllib.request
 
 from tests.harness.cluster import HOST, TIME_FACTOR, Cluster, main, until
+from tests.harness.rdb_payloads import crc64
 from tests.integration.storage.recovery_test import check_everywhere, has_snapshot, log_of, save, write
 
 FLAGS = ["--digest_interval=1", "--snapshot_entries=50", "--log_tail_entries=10", "--follower_reads=stale"]
-
-# The CRC-64 at the end of RDB files: reflected, with this polynomial, without a final inversion.
-CRC_POLYNOMIAL = 0x95AC9329AC4BC9B5
-CRC_TABLE = []
-for byte in range(256):
-    for _ in range(8):
-        byte = (byte >> 1) ^ (CRC_POLYNOMIAL if byte & 1 else 0)
-    CRC_TABLE.append(byte)
-
-
-def crc64(data):
-    crc = 0
-    for byte in data:
-        crc = CRC_TABLE[(crc ^ byte) & 0xFF] ^ (crc >> 8)
-    return crc
 
 
 def alter(path, old, new):

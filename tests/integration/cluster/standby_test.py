@@ -85,6 +85,49 @@ class StandbyTest(unittest.TestCase):
     def test_a_leader_that_spins_for_good_is_replaced(self):
         self.check_is_replaced("SPIN", "--main_thread_busy_ms=2000", "--main_thread_stall_ms=3600000")
 
+    def test_a_command_that_costs_the_leadership_is_undone_and_not_redirected(self):
+        with Cluster(3, (*FLAGS, "--main_thread_busy_ms=2000")) as cluster:
+            leader = cluster.wait_leader(agreed=True)
+            with leader.connect(timeout=60 * TIME_FACTOR) as connection:
+                for command in (("MULTI",), ("SET", "k", "v"), ("DEBUG", "SPIN", 2 * LONG_S)):
+                    connection.call(*command)
+                self.assertRegex(str(connection.call("EXEC")), "^EXECABORT .*main_thread_busy_ms")
+            self.assertIsNone(cluster.call("GET", "k"))
+
+    def test_the_long_last_slice_of_an_item_is_not_taken_for_a_stalled_commit(self):
+        with Cluster(3, FLAGS) as cluster:
+            leader = cluster.wait_leader(agreed=True)
+            with leader.connect(timeout=60 * TIME_FACTOR) as writer:
+                pauses = ("EVAL", "for i = 1, 3e7 do end", 0)
+                for command in (("MULTI",), pauses, ("SET", "k", "v"), ("DEBUG", "SPIN", 3)):
+                    writer.call(*command)
+                writer.send("EXEC")
+                self.assertIn(leader.call("GET", "k", timeout=60 * TIME_FACTOR), (b"v", None))
+                self.assertEqual(writer.read(), [None, "OK", "OK"])
+
+    def test_many_commands_in_one_turn_do_not_count_as_one_long_command(self):
+        with Cluster(3, (*FLAGS, "--main_thread_busy_ms=3000", "--main_thread_stall_ms=60000")) as cluster:
+            leader = cluster.wait_leader(agreed=True)
+            before = terms(cluster)
+            connections = [leader.connect(timeout=60 * TIME_FACTOR) for _ in range(25)]
+            for connection in connections:
+                self.addCleanup(connection.close)
+                for command in (("MULTI",), ("GET", "k"), ("DEBUG", "SPIN", 0.2)):
+                    connection.call(*command)
+            for connection in connections:
+                connection.send("EXEC")
+            for connection in connections:
+                self.assertEqual(connection.read(), [None, "OK"])
+            self.assertEqual(terms(cluster), before)
+
+    def test_a_node_stops_cleanly_while_a_script_never_ends(self):
+        with Cluster(3, (*FLAGS, "--busy_reply_threshold=100")) as cluster:
+            leader = cluster.wait_leader(agreed=True)
+            with begin(leader, "EVAL", "redis.call('SET', 'k', 'v') while true do end", 0):
+                until(lambda: str(leader.call("PING")).startswith("BUSY"), 20, "the script runs")
+                self.assertEqual(leader.terminate(), 0)
+            self.assertIsNone(cluster.call("GET", "k"))
+
     def test_no_write_is_lost_if_the_standby_takes_over_in_each_turn(self):
         with mock.patch.dict(os.environ, RAFTKV_TEST_ALWAYS_STANDBY="1"), Cluster(3, FLAGS) as cluster:
             leader = cluster.wait_leader(agreed=True)

@@ -1,12 +1,12 @@
-"""A command ends every node that applies it, because the machines have too little memory for it and the settings do
-not say so. This test recovers the cluster."""
+"""A command crashes every node that replays it, because the machines have too little memory for it and the settings do
+not say so. The leader had enough when it executed the command. This test recovers the cluster."""
 
 import re
 import resource
 import unittest
 
 from tests.harness.cluster import TIME_FACTOR, Cluster, die_with_parent, main, until
-from tests.harness.wire import ConnectionLost, encode
+from tests.harness.wire import ConnectionLost
 
 MIB = 1 << 20
 ROOM = 200 * MIB
@@ -19,16 +19,20 @@ def address_space(node):
         return next(int(line.split()[1]) * 1024 for line in status if line.startswith("VmSize:"))
 
 
-def limit_memory(node):
-    """Limits the memory of this process, and of processes that are started later."""
-    limits = (address_space(node) + ROOM,) * 2
-    resource.prlimit(node.process.pid, resource.RLIMIT_AS, limits)
-
+def limit_later_processes(node, limit):
     def at_birth():
         die_with_parent()
-        resource.setrlimit(resource.RLIMIT_AS, limits)
+        resource.setrlimit(resource.RLIMIT_AS, (limit, limit))
 
     node.at_birth = at_birth
+
+
+def make_cluster():
+    """With any limit the allocator takes less address space. So the first processes have one, too."""
+    cluster = Cluster(nodes=3, flags=list(FLAGS))
+    for node in cluster.nodes:
+        limit_later_processes(node, 64 << 30)
+    return cluster
 
 
 def log_of(node):
@@ -57,13 +61,20 @@ class WayOut(unittest.TestCase):
 
     def poison(self, cluster, nodes, times=1):
         """Lets these nodes end in the middle of a command, again and again. Returns the command's place."""
+        leader = cluster.wait_leader()
+        self.assertEqual(leader.call("SET", "early", "1"), "OK")
         for node in nodes:
-            limit_memory(node)
-        with cluster.wait_leader().connect() as leader:
-            self.assertEqual(leader.call("SET", "early", "1"), "OK")
-            commands = (("SET", "before", "1"), *[POISON] * times, ("SET", "after", "1"))
-            leader.send_raw(b"".join(encode(*command) for command in commands))
-            return self.wait_for_advice(nodes, r"\d+:2")
+            limit = address_space(node) + ROOM
+            limit_later_processes(node, limit)
+            if node is not leader:
+                resource.prlimit(node.process.pid, resource.RLIMIT_AS, (limit, limit))
+        with leader.connect(60) as connection:
+            for command in (("MULTI",), ("SET", "before", "1"), *[POISON] * times, ("SET", "after", "1")):
+                connection.call(*command)
+            self.assertEqual(connection.call("EXEC")[-1], "OK")
+        if leader in nodes:
+            leader.kill()
+        return self.wait_for_advice(nodes, r"\d+:2")
 
     def wait_for_advice(self, nodes, flag):
         """Stops the nodes when one of them advises such a value of --skip_command, and returns the value."""
@@ -97,7 +108,7 @@ class WayOut(unittest.TestCase):
             cluster.wait_caught_up(node, 120)  # perhaps by a snapshot of 300 MB
 
     def test_all_nodes_go_on_without_a_command_that_was_sent_twice(self):
-        with Cluster(nodes=3, flags=list(FLAGS)) as cluster:
+        with make_cluster() as cluster:
             command = self.poison(cluster, cluster.nodes, times=2)
             cluster.flags.append(f"--skip_command={command}")
             cluster.flags[-1] = "--skip_command=" + self.wait_for_advice(cluster.nodes, rf"{command},\d+:\d")
@@ -111,9 +122,9 @@ class WayOut(unittest.TestCase):
             self.expect_data(cluster, 0)
 
     def test_a_node_that_has_applied_it_gives_its_data_to_the_others(self):
-        with Cluster(nodes=3, flags=list(FLAGS)) as cluster:
-            cluster.wait_leader()
-            small, large = cluster.nodes[:2], cluster.nodes[2]
+        with make_cluster() as cluster:
+            large = cluster.wait_leader(agreed=True)
+            small = cluster.followers()
             command = self.poison(cluster, small)
             self.assertTrue(large.alive())
             cluster.flags.append(f"--skip_command={command}")

@@ -223,9 +223,10 @@ class Blocking(ClusterTestCase):
     def test_a_consumer_learns_that_its_group_or_stream_is_gone(self):
         ends = {
             "NOGROUP": lambda c: c.xgroup_destroy("s", "g"),
-            "UNBLOCKED": lambda c: c.delete("s"),
-            "UNBLOCKED ": lambda c: c.flushall(),
-            "UNBLOCKED  ": lambda c: c.pexpire("s", 50),
+            "NOGROUP ": lambda c: c.delete("s"),
+            "NOGROUP  ": lambda c: c.flushall(),
+            "NOGROUP   ": lambda c: c.pexpire("s", 50),
+            "WRONGTYPE": lambda c: c.set("s", "v"),
         }
         for error, end in ends.items():
             with self.subTest(error=error):

@@ -44,7 +44,8 @@ class Memory(unittest.TestCase):
             node.start()
             cluster.wait_all()
             self.assertAlmostEqual(int(node.info("memory")["maxmemory"]), 0.4 * allowed, delta=MIB)
-            self.assertEqual(str(node.call("SETRANGE", "k", 500 * MIB, "x")), OUT_OF_MEMORY)
+            self.assertEqual(node.call("SETRANGE", "a", 300 * MIB, "x"), 300 * MIB + 1)
+            self.assertIn(OUT_OF_MEMORY, str(node.call("SETRANGE", "k", 500 * MIB, "x")))
 
     def test_the_leader_keeps_to_the_node_that_has_least(self):
         with Cluster(nodes=3, flags=[*ONE_LEADER, "--maxmemory=1gb"]) as cluster:
@@ -54,10 +55,10 @@ class Memory(unittest.TestCase):
             self.assertEqual(small.call("CONFIG", "GET", "maxmemory"), [b"maxmemory", str(50 * MIB).encode()])
             until(lambda: leader.info("memory")["maxmemory_of_members"] == str(50 * MIB), 10, "the leader knows")
             self.assertEqual(leader.info("memory")["maxmemory_human"], "1.00G")
-            self.assertEqual(str(leader.call("SETRANGE", "k", 60_000_000, "x")), OUT_OF_MEMORY)
+            self.assertEqual(str(leader.call("SETRANGE", "k", 70_000_000, "x")), OUT_OF_MEMORY)
             self.assertEqual(small.call("CONFIG", "SET", "maxmemory", "0"), "OK")
             until(lambda: leader.info("memory")["maxmemory_of_members"] == str(1 << 30), 10, "the leader knows")
-            self.assertEqual(leader.call("SETRANGE", "k", 60_000_000, "x"), 60_000_001)
+            self.assertEqual(leader.call("SETRANGE", "k", 70_000_000, "x"), 70_000_001)
             refused = leader.call("CONFIG", "SET", "maxmemory", "much")
             self.assertIn("argument must be a memory value", str(refused))
 

@@ -11,6 +11,7 @@ import shutil
 import unittest
 
 from tests.harness.cluster import HOST, TIME_FACTOR, Cluster, Node, main, until
+from tests.harness.rdb_payloads import crc64
 from tests.integration.storage.recovery_test import (
     SNAPSHOTS,
     check_everywhere,
@@ -234,19 +235,6 @@ class OnlyCopy(unittest.TestCase):
             until(node.answers, 20, f"{node} answers")
             node.kill()
             self.begin_anew(cluster, node, written)
-
-
-def crc64(data):
-    """The same checksum as in Redis."""
-    table = []
-    for byte in range(256):
-        for _ in range(8):
-            byte = byte >> 1 ^ (0x95AC9329AC4BC9B5 if byte & 1 else 0)
-        table.append(byte)
-    crc = 0
-    for byte in data:
-        crc = table[(crc ^ byte) & 0xFF] ^ crc >> 8
-    return crc
 
 
 class SnapshotOfAnotherRelease(unittest.TestCase):

@@ -113,6 +113,10 @@ TEST(ClusterSim, NothingIsLostAndNothingIsStaleUnderFaults) {
   EXPECT_GT(sum.large_reads, 50u);
   EXPECT_GT(sum.served_waiters, 500u);
   EXPECT_GT(sum.deliveries, 1000u);
+  EXPECT_GT(sum.key_events, 1000u);
+  EXPECT_GT(sum.invalidations, 1000u);
+  EXPECT_GT(sum.stopped_commands, 1000u);
+  EXPECT_GT(sum.stalled, 100u);
   for (const uint64_t faults : {sum.lost,       sum.duplicated,    sum.reordered,
                                 sum.cut_off,    sum.crashes,       sum.crashes_at_write,
                                 sum.partitions, sum.one_way,       sum.hunts,

@@ -6,6 +6,7 @@
 #include <sstream>
 #include <stdexcept>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "raft/codec.h"
@@ -19,7 +20,8 @@ constexpr uint64_t kSecond = 1'000'000;
 class Client final : public server::SessionOwner {
  public:
   void output_ready() override {}
-  void may_resume() override {}
+  void may_resume() override { resumes = true; }
+  bool resumes = true;  // its command must be executed in the next turn
 };
 
 class Group {
@@ -66,13 +68,14 @@ class Group {
     server::Session* session = node.connect(client);
     const uint64_t life = node.life();
     node.before_end = [&](SimNode&) { session->close(); };
-    node.enqueue([&, command] {
-      std::istringstream words(command);
-      std::vector<std::string> owned;
-      for (std::string word; words >> word;) owned.push_back(word);
-      session->execute(std::vector<std::string_view>(owned.begin(), owned.end()));
-    });
-    for (int i = 0; i < 500 && life == node.life() && session->output().empty(); ++i) pass(10'000);
+    std::istringstream text(command);
+    Words words;
+    for (std::string word; text >> word;) words.push_back(word);
+    for (int i = 0; i < 500 && life == node.life() && session->output().empty(); ++i) {
+      if (std::exchange(client.resumes, false))
+        node.enqueue([&] { node.execute(*session, words); });
+      pass(10'000);
+    }
     if (life != node.life()) return "";
     const std::string reply = session->output().str();
     session->close();

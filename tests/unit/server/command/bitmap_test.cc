@@ -1,5 +1,4 @@
 #include "server/command/bitmap/bit_row.h"
-#include "server/command/growth.h"
 #include "tests/unit/server/command/data_world.h"
 
 namespace raftkv::test {
@@ -77,23 +76,6 @@ TEST(Bitmaps, AreCombinedWithManyAbsentKeysInNoTime) {
     EXPECT_EQ(world.call(words), "10000001");
     EXPECT_EQ(world.run("BITCOUNT result"), bits) << operation;
   }
-}
-
-TEST(Bitmaps, TellBeforeTheLogHowFarTheyWouldGrow) {
-  DataWorld world;
-  world.run("SETBIT long 80000000 1");
-  const auto bytes = [&](const std::string& line) {
-    const std::vector<std::string> words = split_words(line);
-    const std::vector<std::string_view> args(words.begin(), words.end());
-    const auto* spec = server::CommandTable::instance().resolve(args);
-    return server::growth_of(*spec, args, 100, {.databases = world.databases}).bytes;
-  };
-  constexpr size_t kHalfOfAGigabyte = 512 << 20;
-  EXPECT_GE(bytes("SETBIT k 4294967295 1"), kHalfOfAGigabyte);
-  EXPECT_LE(bytes("SETBIT k 4294967296 1"), 4096u);  // only an error, so it needs no memory
-  EXPECT_GE(bytes("BITFIELD k GET u8 0 SET u8 4294967288 1"), kHalfOfAGigabyte);
-  EXPECT_LE(bytes("BITFIELD k GET u8 4294967288"), 4096u);
-  EXPECT_GE(bytes("BITOP NOT k long"), 10'000'000u);
 }
 
 // BITFIELD may write a few bytes after the greatest length of a string, as in Redis.

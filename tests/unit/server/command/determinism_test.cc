@@ -233,7 +233,7 @@ class ToldKeys final : public server::KeyListener {
                 std::string_view key) override {
     if (event_class != server::EventClass::kMiss) keys.emplace(key);
   }
-  void all_changed() override {}
+  void all_changed(const server::Reach&) override {}
   std::set<std::string, std::less<>> keys;
 };
 

@@ -109,25 +109,39 @@ TEST_F(GenericDatabases, FlushdbEmptiesItsOwnAndFlushallEmptiesAll) {
   EXPECT_EQ(in(2, "DBSIZE"), "0");
 }
 
-server::Reach reach(const std::vector<std::string_view>& args, uint32_t database) {
-  return server::reach_of(*server::CommandTable::instance().resolve(args), args, database);
-}
+// Notes which of the first four databases have changed as a whole, and how many keys are left then.
+class WholeChanges final : public server::KeyListener {
+ public:
+  explicit WholeChanges(const data::Databases& databases) : databases_(databases) {}
 
-TEST(Reach, IsKnownBeforeTheLog) {
-  const auto two = [](const server::Reach& reach) {
-    EXPECT_FALSE(reach.all);
-    return std::pair(reach.first, reach.second);
-  };
-  using Two = std::pair<uint32_t, uint32_t>;
-  EXPECT_EQ(two(reach({"SET", "k", "v"}, 4)), Two(4, 4));
-  EXPECT_EQ(two(reach({"FLUSHDB"}, 4)), Two(4, 4));
-  EXPECT_EQ(two(reach({"MOVE", "k", "2"}, 4)), Two(4, 2));
-  EXPECT_EQ(two(reach({"MOVE", "k", "99999"}, 4)), Two(4, 4));
-  EXPECT_EQ(two(reach({"COPY", "a", "b"}, 4)), Two(4, 4));
-  EXPECT_EQ(two(reach({"COPY", "a", "b", "REPLACE", "db", "1"}, 4)), Two(4, 1));
-  EXPECT_EQ(two(reach({"SWAPDB", "1", "2"}, 4)), Two(1, 2));
-  EXPECT_EQ(two(reach({"RAFT.ONCE", "1", "1", "MOVE", "k", "2"}, 4)), Two(4, 2));
-  EXPECT_TRUE(reach({"FLUSHALL"}, 4).all);
+  void happened(uint32_t, server::EventClass, std::string_view, std::string_view) override {}
+  void all_changed(const server::Reach& reach) override {
+    for (const uint32_t database : {0, 1, 2, 3}) {
+      if (!reach.covers(database)) continue;
+      told_ +=
+          std::to_string(database) + ":" + std::to_string(databases_.at(database).size()) + " ";
+    }
+  }
+  std::string take() { return std::exchange(told_, ""); }
+
+ private:
+  const data::Databases& databases_;
+  std::string told_;
+};
+
+TEST_F(GenericDatabases, TheListenerLearnsAfterwardsWhichHaveChangedAsAWhole) {
+  for (const uint32_t database : {0, 1, 2}) in(database, "SET k v");
+  WholeChanges changes(world.databases);
+  world.listener = &changes;
+  in(0, "SWAPDB 1 3");
+  EXPECT_EQ(changes.take(), "1:0 3:1 ");
+  in(2, "FLUSHDB");
+  EXPECT_EQ(changes.take(), "2:0 ");
+  in(0, "SWAPDB 0 99999");
+  in(0, "FLUSHALL NOW");
+  EXPECT_EQ(changes.take(), "");
+  in(2, "FLUSHALL");
+  EXPECT_EQ(changes.take(), "0:0 1:0 2:0 3:0 ");
 }
 
 }  // namespace

@@ -2,6 +2,7 @@
 // inside RAFT.ONCE.
 #include "server/command/transaction/once_command.h"
 
+#include "server/command/scripting/eval_command.h"
 #include "tests/support/run_local.h"
 #include "tests/unit/server/command/data_world.h"
 
@@ -129,6 +130,19 @@ TEST(OnceOpening, OfALogThatKnewNoLimitOfBytesHasNone) {
   ASSERT_TRUE(read.has_value());
   EXPECT_EQ(read->sessions_max, 5u);
   EXPECT_EQ(read->table_bytes_max, 0u);
+}
+
+// Behind the outcome are words that would be taken for EVAL's keys by a read beyond the arguments.
+TEST(OnceOutcome, OfAScriptHasItsReplyAndNoKeys) {
+  const auto outcome = server::outcome_of_eval(":1\r\n");
+  const std::string_view words[] = {"RAFT.ONCE", "17", "5", outcome[0], outcome[1], "1", "key"};
+  const server::Args args = server::Args(words).first(3 + outcome.size());
+  const server::OnceCall call = server::read_once(args);
+  ASSERT_EQ(call.command.spec, CommandTable::instance().find("eval"));
+  EXPECT_EQ(server::reply_of_outcome(call.command.args), ":1\r\n");
+  const CommandSpec& once = *CommandTable::instance().resolve(args);
+  server::for_each_key(once, args, [](std::string_view key) { ADD_FAILURE() << key; });
+  EXPECT_EQ(server::command_slot(once, args), 0);
 }
 
 }  // namespace

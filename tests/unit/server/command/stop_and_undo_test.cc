@@ -162,9 +162,9 @@ class StoppedWorld final : public KeyListener {
 
   // Like the real listener, these allocate, so they have check points.
   void happened(uint32_t, EventClass, std::string_view, std::string_view) override {
-    all_changed();
+    all_changed({});
   }
-  void all_changed() override { event_ = std::make_unique<int>(); }
+  void all_changed(const Reach&) override { event_ = std::make_unique<int>(); }
 
  private:
   void fill(int size, std::string_view calls) {

@@ -1,6 +1,5 @@
 // Stream commands: where they follow Redis 8 and Valkey 9 rather than Redis 7.0, and short calls
 // that could keep all replicas busy for very long, or use up their memory.
-#include "server/command/growth.h"
 #include "tests/unit/server/command/data_world.h"
 
 namespace raftkv::test {
@@ -109,25 +108,6 @@ TEST(StreamCommands, CanNotBeAskedForTheSameWithoutEnd) {
     EXPECT_EQ(world.call(read).starts_with("-ERR a call can read the same stream"), times == 17);
     EXPECT_EQ(world.call(claim).starts_with("-ERR XCLAIM can claim the same entry"), times == 17);
   }
-}
-
-TEST(StreamCommands, CountTheNameOfAConsumerForEachStreamThatKeepsIt) {
-  DataWorld world;
-  std::vector<std::string> words = {"XREADGROUP", "GROUP", "g", std::string(1'000'000, 'c'),
-                                    "STREAMS"};
-  for (int i = 0; i < 20; ++i) {
-    words.push_back("s" + std::to_string(i));
-    world.call({"XGROUP", "CREATE", words.back(), "g", "0", "MKSTREAM"});
-  }
-  words.resize(words.size() + 20, "0");
-  const std::vector<std::string_view> args(words.begin(), words.end());
-  const server::CommandSpec* spec = server::CommandTable::instance().resolve(args);
-  const server::Growth counted = spec->growth({.databases = world.databases}, args);
-  const size_t before = world.keyspace.live_memory();
-  world.call(words);
-  const size_t taken = world.keyspace.live_memory() - before;
-  EXPECT_GE(taken, 20'000'000u);
-  EXPECT_LE(taken, counted.bytes);
 }
 
 // Writing the name again for each entry would keep all replicas busy for minutes.

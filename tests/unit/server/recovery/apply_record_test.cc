@@ -23,8 +23,9 @@ class TwoEntries final : public raft::LogReader {
     const std::vector<std::string_view> set = {"SET", "k", "v"};
     const std::vector<std::string_view> append = {"append", "k", "v"};
     append_command(payload, set, 0);
-    append_transaction(payload, 2);
+    append_stamp(payload, {.time_us = 1});
     append_command(payload, set, 0);
+    append_expiry(payload, 1);
     append_command(payload, append, 0);
     out.push_back({.term = 1,
                    .index = first,
@@ -69,17 +70,6 @@ TEST_F(ApplyRecords, NameTheCommandWithinWhichAProcessEndedWhateverEndedIt) {
   EXPECT_THAT(describe(*death, log, restored),
               HasSubstr("ended while it applied command 3 of entry 12 (append)"));
   EXPECT_FALSE(start()) << "the start before this one ended well";
-}
-
-TEST_F(ApplyRecords, BlameNoCommandForACleanEnd) {
-  {
-    auto record = ApplyRecord::open(dir.path());
-    record->note_clean_end();
-    record->progress()->tell({.index = 12, .place = 3});  // a long transaction goes on
-  }
-  EXPECT_FALSE(start());
-  die_within({.index = 12, .place = 3});
-  EXPECT_TRUE(start());
 }
 
 TEST_F(ApplyRecords, CountHowManyEndedThereInARow) {

@@ -343,7 +343,8 @@ TEST_F(DigestFollower, AReadThatWaitsIsNotAnsweredFromWhatDiffers) {
   node.answer_reads(true);
   pass_ms(1000);
   EXPECT_GE(node.read_requests, 2U) << "it asks again, and is answered";
-  EXPECT_THAT(client.take(), StartsWith("-MOVED"));
+  ASSERT_TRUE(client.may_resume_called());
+  EXPECT_THAT(client.call("GET key:1"), StartsWith("-MOVED"));
 }
 
 TEST_F(DigestFollower, WithoutAMajorityAllGoOn) {

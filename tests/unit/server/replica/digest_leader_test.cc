@@ -234,26 +234,7 @@ TEST_F(DigestLeader, ALeaderInTheMinorityServesNothingAndHandsOver) {
   EXPECT_TRUE(node.replica().dataset().may_be_discarded());
 }
 
-TEST_F(DigestLeader, WhatStandsBehindTheVerdictIsNotAnsweredFromTheWrongData) {
-  pass_interval();
-  client.take();
-  report(2, other());
-  // The verdict is before the write in the log. Both are committed together.
-  node.stop_followers_disks();
-  report(3, other());
-  EXPECT_TRUE(client.send("INCR a"));
-  node.settle();
-  node.wake_followers();
-  node.pass_ms(60);
-  node.settle();
-  ASSERT_EQ(node.differences.size(), 1U);
-  EXPECT_EQ(client.take(), "") << "nothing is answered";
-  node.depose();
-  node.settle();
-  EXPECT_THAT(client.take(), StartsWith("-UNKNOWN"));
-}
-
-TEST_F(DigestLeader, WhatHasNotEnteredTheLogBeforeTheVerdictDoesNotAfterIt) {
+TEST_F(DigestLeader, AWriteAfterTheVerdictIsNotExecutedOnTheWrongData) {
   server::ReplicaOptions narrow = digest_options();
   narrow.entries_inflight_max = 1;
   OneNode leader(narrow, 3);
@@ -269,8 +250,8 @@ TEST_F(DigestLeader, WhatHasNotEnteredTheLogBeforeTheVerdictDoesNotAfterIt) {
   for (const raft::NodeId from : {2, 3}) {
     report_digest(leader, from, {leader.replica().digests().status().last_index, theirs});
   }
-  second.send("INCR b");
   leader.settle();
+  EXPECT_FALSE(second.send("INCR b"));
   const raft::Index verdict = leader.replica().node().last_index();
   leader.wake_followers();
   leader.pass_ms(60);
@@ -281,7 +262,8 @@ TEST_F(DigestLeader, WhatHasNotEnteredTheLogBeforeTheVerdictDoesNotAfterIt) {
   EXPECT_EQ(leader.replica().node().last_index(), verdict);
   leader.depose();
   leader.settle();
-  EXPECT_THAT(second.take(), StartsWith("-MOVED"));
+  ASSERT_TRUE(second.may_resume_called());
+  EXPECT_THAT(second.call("INCR b"), StartsWith("-MOVED"));
 }
 
 class DigestLeaderWithShortLog : public testing::Test {

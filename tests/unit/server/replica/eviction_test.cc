@@ -2,10 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include <deque>
-
-#include "server/replica/payload.h"
-#include "tests/support/one_node.h"
+#include "tests/unit/server/replica/log_kit.h"
 
 namespace raftkv {
 namespace {
@@ -124,29 +121,18 @@ TEST_F(Eviction, LetsGoWhoseDeadlineComesFirst) {
   }
 }
 
-// So each replica evicts the same keys, and none uses too much memory in between.
-TEST_F(Eviction, StandsInTheLogBeforeTheWriteThatNeedsTheRoom) {
+// So each replica evicts the same keys, and a write never commits without its evictions.
+TEST_F(Eviction, FollowsTheWriteThatNeedsTheRoomInTheSameEntry) {
   choose("allkeys-lru");
   write("k", 0, 39);
-  node.stop_disk();
   const raft::Index last = node.replica().node().last_index();
-  ASSERT_TRUE(client.send("SETRANGE large 999999 x"));
-  node.turn();
+  EXPECT_EQ(client.call("SETRANGE large 999999 x"), ":1000000\r\n");
   ASSERT_EQ(node.replica().node().last_index(), last + 1);
-  node.start_disk();
-  node.settle();
-  EXPECT_EQ(client.take(), ":1000000\r\n");
-  std::vector<raft::Entry> entries;
-  node.log_store().read(last + 1, last + 1, 1 << 20, entries);
-  std::vector<std::string> names;
-  server::for_each_command(*entries.front().payload,
-                           [&](const server::CommandSpec& spec, server::Args, uint32_t) {
-                             names.emplace_back(spec.name);
-                           });
+  const std::vector<std::string> names = test::commands_after(node, last);
   ASSERT_GE(names.size(), 4u);
-  EXPECT_EQ(names.back(), "setrange");
-  names.pop_back();
-  EXPECT_THAT(names, testing::Each("raft.evict"));
+  EXPECT_EQ(names.front(), "setrange");
+  EXPECT_THAT(std::vector(names.begin() + 1, names.end()), testing::Each("raft.evict"));
+  EXPECT_TRUE(test::Follower().agrees_with(node));
 }
 
 TEST_F(Eviction, IsTheLeadersAlone) {
@@ -186,7 +172,6 @@ TEST_F(Eviction, SavesAKeyThatHasLostItsDeadlineBefore) {
   EXPECT_EQ(client.call("RAFT.EVICT ANY k"), "-ERR syntax error\r\n");
 }
 
-// More keys must be evicted than one turn can choose.
 TEST_F(Eviction, MakesRoomForALargeValue) {
   choose("allkeys-lru");
   const std::string value(400, 'v');
@@ -198,7 +183,7 @@ TEST_F(Eviction, MakesRoomForALargeValue) {
   client.take();
   EXPECT_EQ(client.call("SETRANGE large 5999999 x"), ":6000000\r\n");
   EXPECT_LE(used(), kLimit);
-  EXPECT_EQ(client.call("SETRANGE larger 10000000 x"), test::kOutOfMemory);
+  EXPECT_EQ(client.call("SETRANGE larger 13000000 x"), test::kOutOfMemory);
   EXPECT_TRUE(has("large")) << "nothing goes for what can't be had";
 }
 
@@ -221,31 +206,59 @@ TEST_F(Eviction, SparesTheKeyThatIsChanged) {
   EXPECT_FALSE(has("k1"));
 }
 
-// While a leader chooses keys, it sends no heartbeats.
-TEST(EvictionOfATurn, TakesALimitedTimeForAllClientsTogether) {
-  static uint64_t clock_ns = 0;
-  server::ReplicaOptions options = limited();
-  options.precise_clock_ns = [] { return clock_ns += 50'000; };  // for each choice
-  OneNode node(options);
-  Client first(node);
-  first.call("CONFIG SET maxmemory-policy allkeys-random");
-  for (int i = 0; i < 3000; ++i) first.call("SET k" + std::to_string(i) + " v");
-  const raft::Index last = node.replica().node().last_index();
-  node.replica().memory().limits().set_own(50'000);
-  std::deque<Client> clients;
-  for (int i = 0; i < 20; ++i) {
-    clients.emplace_back(node).send("SET new" + std::to_string(i) + " v");
-  }
+// Each write evicts only for itself. Otherwise the first one would stall all clients.
+TEST_F(Eviction, OfALargeExcessTakesManyTurns) {
+  choose("allkeys-random");
+  for (int i = 0; i < 10'000; ++i) ASSERT_TRUE(client.send("SET k" + std::to_string(i) + " v"));
   node.settle();
-  std::vector<raft::Entry> entries;
-  node.log_store().read(last + 1, last + 1, 1 << 20, entries);
-  size_t evicted = 0;
-  server::for_each_command(*entries.front().payload,
-                           [&](const server::CommandSpec& spec, server::Args, uint32_t) {
-                             if (spec.name == std::string_view("raft.evict")) ++evicted;
-                           });
-  EXPECT_GT(evicted, 0u);
-  EXPECT_LE(evicted, 200u);
+  const data::Keyspace& keyspace = node.replica().state().keyspace();
+  const size_t limit = used() / 10;
+  node.replica().memory().limits().set_own(limit);
+  ASSERT_TRUE(client.send("SET new v"));
+  node.turn();
+  EXPECT_THAT(keyspace.size(), testing::AllOf(testing::Gt(8'500u), testing::Lt(10'000u)));
+  node.settle();
+  EXPECT_LE(used(), limit);
+  EXPECT_THAT(client.take(), testing::Not(HasSubstr("OOM")));
+}
+
+TEST(EvictionOfLongNames, MakesNoEntryLargerThanACommandMayBe) {
+  server::ReplicaOptions options;
+  options.maxmemory = 1'000'000;
+  options.command_bytes_max = 100'000;
+  options.batch_bytes = 1;  // each item is an entry
+  OneNode node(options);
+  Client client(node);
+  client.call("CONFIG SET maxmemory-policy allkeys-random");
+  for (int i = 0; i < 20; ++i) {
+    ASSERT_EQ(client.call("SET " + std::string(90'000, 'k') + std::to_string(i) + " v"), "+OK\r\n");
+  }
+  EXPECT_LE(node.replica().memory().used(), options.maxmemory);
+  for (const raft::Entry& entry : test::entries_after(node, 0)) {
+    EXPECT_LE(entry.payload->size(), options.command_bytes_max);
+  }
+}
+
+TEST_F(Eviction, TakesNoKeyForAWriteThatIsStoppedOrUndone) {
+  choose("volatile-lru");
+  client.call("CONFIG SET notify-keyspace-events Ee");
+  write("k", 0, 36);
+  for (int i = 0; i < 5; ++i) client.call("EXPIRE k" + std::to_string(i) + " 100000");
+  Client listener(node);
+  node.replica().pub_sub().subscriptions().add(listener.session(), server::ChannelKind::kPattern,
+                                               "*");
+  Client watcher(node);
+  watcher.call("WATCH k0 k1 k2 k3 k4");
+  const raft::Index last = node.replica().node().last_index();
+  EXPECT_THAT(client.call("SETRANGE large 200000000 x"), StartsWith("-OOM ")) << "the ceiling";
+  EXPECT_EQ(client.call("SETRANGE large 6000000 x"), test::kOutOfMemory) << "five are too few";
+  EXPECT_THAT(missing("k", 36), testing::IsEmpty());
+  EXPECT_EQ(node.replica().node().last_index(), last);
+  EXPECT_EQ(listener.take(), "");
+  const server::CommandSpec& evict = *server::CommandTable::instance().find("raft.evict");
+  EXPECT_EQ(node.replica().counter().of(evict).calls, 0u);
+  watcher.call("MULTI");
+  EXPECT_EQ(watcher.call("EXEC"), "*0\r\n");
 }
 
 TEST_F(Eviction, MakesRoomForTransactionsAndScripts) {
@@ -272,13 +285,13 @@ TEST_F(Eviction, MakesRoomBetweenTheScriptsOfABatch) {
   write("k", 0, 36);
   std::string replies;
   for (int i = 0; i < 100; ++i) {
-    ASSERT_TRUE(client.send("EVAL return(redis.call('SETRANGE',KEYS[1],249999,'x')) 1 new" +
-                            std::to_string(i)));
+    const std::string script = "EVAL return(redis.call('SETRANGE',KEYS[1],249999,'x')) 1 new";
+    while (!client.send(script + std::to_string(i))) node.settle();
     replies += ":250000\r\n";
   }
   node.settle();
   EXPECT_EQ(client.take(), replies);
-  EXPECT_LE(used(), kLimit * 11 / 10);
+  EXPECT_LE(used(), kLimit);
 }
 
 TEST_F(Eviction, DoesNotOvertakeATransactionThatHasWatchedTheKey) {
@@ -299,7 +312,7 @@ TEST_F(Eviction, IsToldToWhoeverWatchesTheKey) {
   choose("allkeys-lru");
   client.call("CONFIG SET notify-keyspace-events Ee");
   Client listener(node);
-  node.replica().effects().subscriptions().add(listener.session(), server::ChannelKind::kPattern,
+  node.replica().pub_sub().subscriptions().add(listener.session(), server::ChannelKind::kPattern,
                                                "*");
   Client watcher(node);
   write("k", 0, 30);

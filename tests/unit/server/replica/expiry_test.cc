@@ -28,7 +28,7 @@ TEST(Expiry, ADueKeyIsNeitherShownNorCalledGoneBeforeTheLogSettlesIt) {
   EXPECT_EQ(client.take(), "$-1\r\n");
 }
 
-TEST(Expiry, ReadsBehindAPostponedOneKeepTheirOrder) {
+TEST(Expiry, ReadsBehindAHeldOneKeepTheirOrder) {
   OneNode node;
   Client client(node);
   client.call("SET x 1 PX 100");
@@ -72,7 +72,7 @@ TEST(Expiry, NoDeadlineIsSoFarAheadThatItIsTakenForOneThatHasPassed) {
   expect_rest(static_cast<uint64_t>(INT64_MAX) - node.now_ms() - 1000);
 }
 
-TEST(Expiry, AWriteIsJudgedByItsEntrysTime) {
+TEST(Expiry, AWriteIsJudgedByItsOwnTime) {
   OneNode node;
   Client client(node);
   client.call("SET x 5 PX 100");
@@ -133,11 +133,11 @@ TEST(Expiry, KeepsUpWithEntriesThatSetManyTtls) {
 TEST(Expiry, AWriteOfAScriptThatMissesADueKeySettlesIt) {
   OneNode node;
   Client client(node);
-  node.replica().proposer().set_active_expiry(false);
+  node.replica().executor().set_active_expiry(false);
   client.call("SET x 1 PX 100");
   node.pass_ms(150);
   EXPECT_EQ(client.call("EVAL return(redis.call('SORT','x')) 0"), "*0\r\n");
-  EXPECT_EQ(node.replica().state().keyspace().size(), 0u);
+  EXPECT_EQ(node.replica().state().log_time_ms(), node.replica().consensus().log_now_ms());
 }
 
 }  // namespace

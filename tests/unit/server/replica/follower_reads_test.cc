@@ -28,37 +28,46 @@ class FollowerReads : public ::testing::Test {
     next_entry();
     node_.settle();
   }
+  // Like a connection that has received these commands at once: sends them as far as they run, and
+  // keeps the others for the next call. Returns the replies.
+  std::string receive(std::vector<std::string> commands = {}) {
+    client_.session().state().total_input_bytes += commands.size();
+    std::ranges::move(commands, std::back_inserter(input_));
+    do {
+      while (!input_.empty() && client_.send(input_.front())) input_.pop_front();
+      node_.settle();
+    } while (client_.may_resume_called());
+    return client_.take();
+  }
   void next_entry() { node_.follow_entry(node_.now_ms() * 1000); }
 
   test::OneNode node_;
   test::Client client_;
+  std::deque<std::string> input_;
 };
 
 TEST_F(FollowerReads, AsksTheLeaderAndAnswersOnceItHasApplied) {
   node_.answer_reads(false);
-  EXPECT_TRUE(client_.send("GET a"));
-  node_.settle();
-  EXPECT_EQ(client_.take(), "");
+  EXPECT_EQ(receive({"GET a"}), "");
   EXPECT_EQ(node_.read_requests, 1U);
   node_.answer_reads(true);
   node_.pass_ms(110);
   next_entry();  // the leader is heard from, so it is asked again
   node_.settle();
   EXPECT_EQ(node_.read_requests, 2U);
-  EXPECT_EQ(client_.take(), "$1\r\n1\r\n");
+  EXPECT_EQ(receive(), "$1\r\n1\r\n");
 }
 
 TEST_F(FollowerReads, ReadsOfATurnShareAQuestion) {
   test::Client other(node_);
   other.call("READONLY");
   const size_t before = node_.read_requests;
-  EXPECT_TRUE(client_.send("GET a"));
-  EXPECT_TRUE(client_.send("GET b"));
-  EXPECT_TRUE(other.send("GET a"));
-  node_.settle();
+  EXPECT_FALSE(other.send("GET a"));
+  EXPECT_EQ(receive({"GET a", "GET b"}), "$1\r\n1\r\n$-1\r\n");
+  EXPECT_EQ(other.call("GET a"), "$1\r\n1\r\n");
   EXPECT_EQ(node_.read_requests, before + 1);
-  EXPECT_EQ(client_.take(), "$1\r\n1\r\n$-1\r\n");
-  EXPECT_EQ(other.take(), "$1\r\n1\r\n");
+  EXPECT_EQ(receive({"GET a"}), "$1\r\n1\r\n");
+  EXPECT_EQ(node_.read_requests, before + 2) << "it has come after the first question";
 }
 
 TEST_F(FollowerReads, WithoutReadonlyTheLeaderIsNamed) {
@@ -74,29 +83,29 @@ TEST_F(FollowerReads, WithoutReadonlyTheLeaderIsNamed) {
 
 TEST_F(FollowerReads, ALeaderThatDoesNotAnswerIsGivenUp) {
   node_.answer_reads(false);
-  EXPECT_TRUE(client_.send("GET a"));
-  EXPECT_TRUE(client_.send("PING"));
+  EXPECT_EQ(receive({"GET a", "PING"}), "");
   for (int i = 0; i < 17; ++i) {
     node_.pass_ms(50);
     next_entry();
     node_.settle();
   }
-  EXPECT_EQ(client_.take(), "-MOVED 15495 127.0.0.1:7002\r\n+PONG\r\n");
+  EXPECT_EQ(receive(), "-MOVED 15495 127.0.0.1:7002\r\n+PONG\r\n");
 }
 
 // The follower must not answer from a state that is older than the index that the leader named.
 TEST_F(FollowerReads, WaitsUntilTheIndexIsApplied) {
   node_.answer_reads(false);
-  EXPECT_TRUE(client_.send("GET a"));
-  node_.turn();
+  EXPECT_EQ(receive({"GET a"}), "");
   node_.replica().step(
       {.from = 2,
        .to = 1,
        .term = node_.replica().node().term(),
-       .body = raft::ReadReply{.number = 1'000'000,
+       .body = raft::ReadReply{.number = node_.last_read_number,
                                .index = node_.replica().node().commit_index() + 1}});
   node_.settle();
-  EXPECT_EQ(client_.take(), "");
+  EXPECT_EQ(receive(), "");
+  next_entry();
+  EXPECT_EQ(receive(), "$1\r\n1\r\n");
 }
 
 TEST_F(FollowerReads, AKeyThatIsDueIsSettledByTheNextEntry) {
@@ -105,15 +114,12 @@ TEST_F(FollowerReads, AKeyThatIsDueIsSettledByTheNextEntry) {
                         .to = 1,
                         .term = node_.replica().node().term(),
                         .body = raft::Heartbeat{.commit = 0, .round = 5}});
-  EXPECT_TRUE(client_.send("GET short"));
-  EXPECT_TRUE(client_.send("GET a"));
-  node_.settle();
   // The follower does not know yet whether the key is gone. The reply to the next command waits,
   // too.
-  EXPECT_EQ(client_.take(), "");
+  EXPECT_EQ(receive({"GET short", "GET a"}), "");
   next_entry();
   node_.settle();
-  EXPECT_EQ(client_.take(), "$-1\r\n$1\r\n1\r\n");
+  EXPECT_EQ(receive(), "$-1\r\n$1\r\n1\r\n");
 }
 
 TEST_F(FollowerReads, AKeyThatNobodySettlesSendsToTheLeader) {
@@ -122,17 +128,14 @@ TEST_F(FollowerReads, AKeyThatNobodySettlesSendsToTheLeader) {
                         .to = 1,
                         .term = node_.replica().node().term(),
                         .body = raft::Heartbeat{.commit = 0, .round = 5}});
-  EXPECT_TRUE(client_.send("GET short"));
-  EXPECT_TRUE(client_.send("GET a"));
-  node_.settle();
-  EXPECT_EQ(client_.take(), "");
+  EXPECT_EQ(receive({"GET short", "GET a"}), "");
   node_.pass_ms(150);
   node_.replica().step({.from = 2,
                         .to = 1,
                         .term = node_.replica().node().term(),
                         .body = raft::Heartbeat{.commit = 0, .round = 6}});
   node_.settle();
-  EXPECT_EQ(client_.take(), "-MOVED 2103 127.0.0.1:7002\r\n$1\r\n1\r\n");
+  EXPECT_EQ(receive(), "-MOVED 2103 127.0.0.1:7002\r\n$1\r\n1\r\n");
 }
 
 class StaleFollowerReads : public FollowerReads {

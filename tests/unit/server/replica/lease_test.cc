@@ -6,7 +6,7 @@
 
 #include "server/command/cluster/member_context.h"
 #include "server/replica/replica.h"
-#include "server/replica/session/session.h"
+#include "server/session/session.h"
 #include "storage/log/memory_log_store.h"
 #include "storage/snapshot/snapshot_memory.h"
 #include "tests/support/fake_host.h"
@@ -99,10 +99,6 @@ class Member final : public server::ReplicaPorts, public server::SessionOwner {
   void persist(raft::DiskWrite persist) override {
     disk_.stage(persist);
     writing_.push_back(std::move(persist));
-  }
-  void run_beside(std::function<void()> work, std::function<void()> then) override {
-    work();
-    then();
   }
   raft::MonotonicUs now_monotonic_us() override { return now_us_; }
   uint64_t now_wall_us() override { return now_us_; }

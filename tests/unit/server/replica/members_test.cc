@@ -345,7 +345,7 @@ TEST(Transfer, WaitsForWhatIsOnItsWayThroughTheLog) {
   EXPECT_TRUE(writer.send("SET a 1"));
   node.settle();
   EXPECT_FALSE(client.send("RAFT.TRANSFER 2"));
-  EXPECT_TRUE(late.send("SET a 2"));
+  EXPECT_FALSE(late.send("SET a 2"));
   node.settle();
   EXPECT_TRUE(node.told_to_lead.empty());
   node.wake_followers();
@@ -353,11 +353,12 @@ TEST(Transfer, WaitsForWhatIsOnItsWayThroughTheLog) {
   node.settle();
   EXPECT_EQ(writer.take(), "+OK\r\n");
   EXPECT_THAT(node.told_to_lead, ElementsAre(2));
-  // The later write has not entered the log. Its client must send it to the next leader.
-  EXPECT_EQ(late.take(), "");
+  // The later write is not executed. Its client must send it to the next leader.
+  EXPECT_FALSE(late.may_resume_called());
   node.depose();
   node.settle();
-  EXPECT_EQ(late.take(), "-MOVED 15495 127.0.0.1:7002\r\n");
+  ASSERT_TRUE(late.may_resume_called());
+  EXPECT_EQ(late.call("SET a 2"), "-MOVED 15495 127.0.0.1:7002\r\n");
 }
 
 // The target has all entries, but a majority does not. If this node stepped down now, no node could
@@ -380,14 +381,15 @@ TEST(Transfer, ThatNobodyTakesLeavesLeadershipHere) {
   test::Client writer(node);
   test::Client client(node);
   EXPECT_FALSE(client.send("RAFT.TRANSFER 2"));
-  EXPECT_TRUE(writer.send("SET a 1"));
+  EXPECT_FALSE(writer.send("SET a 1"));
   node.settle();
-  EXPECT_EQ(writer.take(), "");
+  EXPECT_FALSE(writer.may_resume_called());
   for (int i = 0; i < 10; ++i) {
     node.pass_ms(50);
     node.settle();
   }
-  EXPECT_EQ(writer.take(), "+OK\r\n");
+  ASSERT_TRUE(writer.may_resume_called());
+  EXPECT_EQ(writer.call("SET a 1"), "+OK\r\n");
   EXPECT_TRUE(client.send("RAFT.TRANSFER 2"));
   EXPECT_THAT(client.take(), StartsWith("-ERR leadership was not taken over"));
 }

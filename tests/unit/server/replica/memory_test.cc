@@ -1,9 +1,11 @@
-// Which writes a leader lets into the log when memory is short.
+// Which commands a leader refuses, stops or undoes when memory is short (memory_budget.h).
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <deque>
+
 #include "server/replica/memory/memory_limits.h"
-#include "tests/support/one_node.h"
+#include "tests/unit/server/replica/log_kit.h"
 
 namespace raftkv {
 namespace {
@@ -20,6 +22,11 @@ server::ReplicaOptions limited(uint64_t bytes) {
   return options;
 }
 
+auto stopped_by_ceiling() {
+  return testing::AllOf(HasSubstr("OOM command not allowed"), HasSubstr("has changed nothing"));
+}
+
+// M is 10 MB. So a write may leave 12.5 MB, and the ceiling is at 77 MB.
 class Memory : public testing::Test {
  protected:
   OneNode node{limited(10'000'000)};
@@ -32,6 +39,16 @@ class Memory : public testing::Test {
       ASSERT_EQ(client.call("SETRANGE full:" + std::to_string(i) + " 499999 x"), ":500000\r\n");
     }
   }
+  void exhaust() {
+    fill();
+    ASSERT_EQ(client.call("SETRANGE last 1200000 x"), ":1200001\r\n");
+    ASSERT_TRUE(node.replica().memory().exhausted());
+  }
+  std::string call(const std::vector<std::string_view>& words) {
+    while (client.session().execute(words) != server::Execution::kDone) node.settle();
+    node.settle();
+    return client.take();
+  }
 };
 
 TEST_F(Memory, AnExecutedOnceIsAnsweredAgainWithoutFreeMemory) {
@@ -39,10 +56,21 @@ TEST_F(Memory, AnExecutedOnceIsAnsweredAgainWithoutFreeMemory) {
   const std::string once = "RAFT.ONCE " + opened.substr(1, opened.size() - 3);
   const std::string push = " RPUSH jobs " + std::string(6'000'000, 'x');
   EXPECT_EQ(client.call(once + " 1" + push), ":1\r\n");
+  exhaust();
   EXPECT_EQ(client.call(once + " 1" + push), ":1\r\n");
   EXPECT_THAT(client.call(once + " 2" + push), StartsWith("-OOM"));
   node.fill_disk(true);
   EXPECT_THAT(client.call(once + " 1" + push), HasSubstr("it may have been executed"));
+}
+
+TEST_F(Memory, AOnceWhoseScriptWasRefusedForMemoryRunsWhenItIsRetried) {
+  const std::string opened = client.call("RAFT.SESSION OPEN");
+  const std::string once = "RAFT.ONCE " + opened.substr(1, opened.size() - 3) +
+                           " 1 EVAL return(redis.call('INCR','n')) 0";
+  exhaust();
+  EXPECT_THAT(client.call(once), StartsWith("-OOM "));
+  client.call("FLUSHALL");
+  EXPECT_EQ(client.call(once), ":1\r\n");
 }
 
 TEST_F(Memory, AScriptIsNotRefusedForWhatOtherWritesMightTake) {
@@ -55,21 +83,15 @@ TEST_F(Memory, AScriptIsNotRefusedForWhatOtherWritesMightTake) {
   EXPECT_EQ(client.take(), ":600000\r\n");
 }
 
-TEST_F(Memory, AClientThatIsWokenForNothingIsNotRefused) {
+TEST_F(Memory, ABlockedClientStaysBlockedWhenMemoryRunsOut) {
   Client waiting(node);
-  const auto resume = [&] {
-    for (int i = 0; i < 3 && !waiting.send("BLMOVE from to LEFT LEFT 0"); ++i) node.settle();
-    return waiting.take();
-  };
-  EXPECT_EQ(resume(), "");
-  node.fill_disk(true);
-  node.replica().effects().key_waits().wake_all({.all = true});
-  node.settle();
-  EXPECT_EQ(resume(), "");
-  node.fill_disk(false);
+  ASSERT_FALSE(waiting.send("BLMOVE from to LEFT LEFT 0"));
+  exhaust();
+  client.call("SWAPDB 0 1");
+  EXPECT_EQ(waiting.take(), "");
+  client.call("FLUSHALL");
   client.call("RPUSH from job");
-  node.fill_disk(true);
-  EXPECT_THAT(resume(), StartsWith("-MISCONF"));
+  EXPECT_EQ(waiting.take(), "$3\r\njob\r\n");
 }
 
 TEST_F(Memory, ATransactionCanNotMultiplyItsOwnWrites) {
@@ -80,7 +102,8 @@ TEST_F(Memory, ATransactionCanNotMultiplyItsOwnWrites) {
     client.call("SORT list BY nosort GET * STORE sorted");
     return client.call("EXEC");
   };
-  EXPECT_EQ(sort(50), test::kOutOfMemory);
+  EXPECT_THAT(sort(20), StartsWith("-EXECABORT Transaction discarded because of: OOM "));
+  EXPECT_THAT(sort(500), stopped_by_ceiling());
   EXPECT_EQ(client.call("DBSIZE"), ":0\r\n");
   EXPECT_EQ(sort(2), "*4\r\n:1000001\r\n:1\r\n:2\r\n:2\r\n");
 }
@@ -94,8 +117,7 @@ TEST_F(Memory, WritesAfterAScriptAreJudgedByWhatItWrote) {
   EXPECT_EQ(client.take(), std::string("$-1\r\n:1\r\n") + test::kOutOfMemory + "+OK\r\n");
 }
 
-// The transaction itself needs no rehearsal, but it shares its batch with a write that does.
-TEST_F(Memory, ARefusedTransactionChoosesNoDatabaseForTheCommandsAfterIt) {
+TEST_F(Memory, AnUndoneTransactionChoosesNoDatabaseForTheCommandsAfterIt) {
   client.call("SETRANGE v 1000000 x");
   for (const char* command :
        {"RPUSH list v v v v v v", "SORT list BY nosort GET * STORE sorted", "MULTI", "SELECT 5"}) {
@@ -103,8 +125,7 @@ TEST_F(Memory, ARefusedTransactionChoosesNoDatabaseForTheCommandsAfterIt) {
   }
   ASSERT_TRUE(client.send("SET b " + std::string(7'000'000, 'x')));
   ASSERT_TRUE(client.send("EXEC"));
-  EXPECT_THAT(client.call("SET k 1"),
-              testing::EndsWith(test::kOutOfMemory + std::string("+OK\r\n")));
+  EXPECT_THAT(client.call("SET k 1"), testing::EndsWith("'maxmemory'.\r\n+OK\r\n"));
   EXPECT_EQ(Client(node).call("GET k"), "$1\r\n1\r\n") << "in database 0";
 }
 
@@ -112,52 +133,101 @@ TEST_F(Memory, IsNotAskedForByAWriteBeyondTheLongestString) {
   EXPECT_THAT(client.call("SETRANGE k 536870912 x"), StartsWith("-ERR string exceeds maximum"));
 }
 
-TEST_F(Memory, AWriteIsRefusedForWhatItsArgumentsWouldTakeAndNotForTheirOwnSize) {
+TEST_F(Memory, AWriteMayLeaveAQuarterMoreThanTheLimit) {
   const raft::Index last = node.replica().node().last_index();
-  EXPECT_EQ(client.call("SETRANGE k 200000000 x"), test::kOutOfMemory);
+  EXPECT_THAT(client.call("SETRANGE k 200000000 x"), stopped_by_ceiling());
+  EXPECT_EQ(client.call("SETRANGE k 12600000 x"), test::kOutOfMemory);
   EXPECT_EQ(node.replica().node().last_index(), last) << "it entered the log";
-  EXPECT_EQ(client.call("SETRANGE k 5000000 x"), ":5000001\r\n");
-  EXPECT_EQ(client.call("COPY k copy"), test::kOutOfMemory);
-  EXPECT_EQ(client.call("RENAME k other"), "+OK\r\n");
-  EXPECT_EQ(client.call("COPY other copy"), test::kOutOfMemory);
-  EXPECT_EQ(client.call("APPEND other " + std::string(5000, 'x')), test::kOutOfMemory)
-      << "it would take half as much again";
-  EXPECT_EQ(client.call("SETRANGE other 100 x"), ":5000001\r\n") << "there is room within it";
-  EXPECT_EQ(client.call("DEL other"), ":1\r\n");
-  EXPECT_EQ(client.call("SETRANGE k 5000000 x"), ":5000001\r\n");
+  EXPECT_EQ(client.call("DBSIZE"), ":0\r\n");
+  EXPECT_EQ(client.call("SETRANGE k 12000000 x"), ":12000001\r\n");
+  EXPECT_EQ(client.call("SET small 1"), test::kOutOfMemory);
+  EXPECT_EQ(client.call("DEL k"), ":1\r\n");
+  EXPECT_EQ(client.call("SET small 1"), "+OK\r\n");
 }
 
-TEST_F(Memory, AScriptGetsAQuarterMoreWithAllowOomOrAfterItsFirstWrite) {
-  const auto call = [&](const std::vector<std::string_view>& words) {
-    while (client.session().execute(words) != server::Execution::kDone) node.settle();
+TEST_F(Memory, TheCeilingStopsAReadWhoseReplyIsTooLarge) {
+  client.call("SADD set " + std::string(1000, 'm'));
+  const std::string_view script = "return #redis.call('SRANDMEMBER', 'set', -1000000)";
+  EXPECT_THAT(client.call("SRANDMEMBER set -1000000"), stopped_by_ceiling());
+  EXPECT_THAT(call({"EVAL_RO", script, "0"}), stopped_by_ceiling());
+  client.call("MULTI");
+  client.call("INCR n");
+  for (int i = 0; i < 100; ++i) client.call("SRANDMEMBER set -1000");
+  EXPECT_THAT(client.call("EXEC"), stopped_by_ceiling());
+  EXPECT_EQ(client.call("EXISTS n"), ":0\r\n");
+  EXPECT_THAT(client.call("SRANDMEMBER set -1000"), StartsWith("*1000\r\n"));
+}
+
+TEST_F(Memory, UnsentRepliesOfAllClientsCountTogether) {
+  client.call("SADD set " + std::string(1000, 'm'));
+  std::deque<Client> readers;
+  size_t unsent = 0;
+  for (int i = 0; i < 30; ++i) {
+    ASSERT_TRUE(readers.emplace_back(node).send("SRANDMEMBER set -5000"));
     node.settle();
-    std::string reply = client.take();
-    client.call("DEL k");
-    return reply;
-  };
-  const std::string write = "return redis.call('SETRANGE', 'k', 1200000, 'x')";
-  const std::string flag = "#!lua flags=allow-oom\n";
+    unsent += readers.back().session().output().size();
+  }
+  EXPECT_THAT(unsent, testing::AllOf(testing::Gt(20'000'000u), testing::Lt(77'000'000u)));
+  EXPECT_THAT(readers.back().take(), stopped_by_ceiling());
+  EXPECT_EQ(client.call("SET small 1"), "+OK\r\n") << "small commands always run";
+  readers.clear();
+  EXPECT_THAT(client.call("SRANDMEMBER set -5000"), StartsWith("*5000\r\n"));
+}
+
+TEST_F(Memory, AfterTheLimitIsLoweredClientsCanReadAndDelete) {
+  node.replica().memory().limits().set_own(0);
+  for (int i = 0; i < 10; ++i) client.call("SETRANGE k" + std::to_string(i) + " 9999999 x");
+  client.call("SADD set " + std::string(1000, 'm'));
+  node.replica().memory().limits().set_own(1'000'000);
+  EXPECT_EQ(client.call("SET small 1"), test::kOutOfMemory);
+  EXPECT_THAT(client.call("SRANDMEMBER set -5000"), StartsWith("*5000\r\n"));
+  EXPECT_EQ(client.call("DEL k0"), ":1\r\n");
+  EXPECT_EQ(client.call("FLUSHALL"), "+OK\r\n");
+  EXPECT_EQ(client.call("SET small 1"), "+OK\r\n");
+}
+
+// Replicas differ in their memory, and must not differ in their data.
+TEST_F(Memory, AReplayHasNoLimit) {
+  OneNode unlimited;
+  EXPECT_EQ(Client(unlimited).call("SETRANGE k 79999999 x"), ":80000000\r\n");
+  EXPECT_EQ(Client(unlimited).call("SET small 1"), "+OK\r\n");
+  test::Follower follower(limited(1'000'000));
+  follower.catch_up(unlimited);
+  EXPECT_EQ(follower.state().keyspace().size(), 2u);
+  EXPECT_GE(follower.node.replica().memory().used(), 80'000'000u);
+}
+
+TEST_F(Memory, AScriptWithAllowOomIsBoundOnlyByTheCeiling) {
+  const std::string write = "return redis.call('SETRANGE', 'k', ARGV[1], 'x')";
+  const std::string flagged = "#!lua flags=allow-oom\n" + write;
   call({"FUNCTION", "LOAD",
-        "#!lua name=l\nlocal function f() " + write +
+        "#!lua name=l\nlocal function f(_, ARGV) " + write +
             " end "
             "redis.register_function{function_name='f', callback=f, flags={'allow-oom'}}"});
-  fill();
-  EXPECT_THAT(call({"EVAL", write, "0"}), StartsWith("-OOM "));
-  EXPECT_EQ(call({"EVAL", flag + write, "0"}), ":1200001\r\n");
-  EXPECT_EQ(call({"FCALL", "f", "0"}), ":1200001\r\n");
-  EXPECT_EQ(call({"EVAL", "redis.call('INCR', 'n') " + write, "0"}), ":1200001\r\n");
-  EXPECT_THAT(call({"EVAL", flag + "redis.call('SETRANGE', 'k', 4000000, 'x')", "0"}),
-              StartsWith("-OOM "));
+  exhaust();
+  EXPECT_THAT(call({"EVAL", write, "0", "1"}), StartsWith("-OOM "));
+  EXPECT_EQ(call({"EVAL", flagged, "0", "30000000"}), ":30000001\r\n");
+  client.call("DEL k");
+  EXPECT_EQ(call({"FCALL", "f", "0", "30000000"}), ":30000001\r\n");
+  client.call("DEL k");
+  EXPECT_THAT(call({"EVAL", flagged, "0", "70000000"}), stopped_by_ceiling());
+  EXPECT_EQ(client.call("EXISTS k"), ":0\r\n");
 }
 
-TEST_F(Memory, AScriptThatLacksMemoryAfterItsFirstWriteChangesNothing) {
-  for (const std::string call : {"call", "pcall"}) {
+TEST_F(Memory, AScriptThatHasWrittenGoesOnUpToAQuarterMore) {
+  exhaust();
+  const std::string_view script =
+      "redis.call('DEL', KEYS[1]) return redis.call('SETRANGE', 'k', ARGV[1], 'x')";
+  EXPECT_EQ(call({"EVAL", script, "1", "full:0", "4000000"}), test::kOutOfMemory);
+  EXPECT_EQ(client.call("EXISTS full:0"), ":1\r\n");
+  EXPECT_EQ(call({"EVAL", script, "1", "full:0", "1000000"}), ":1000001\r\n");
+}
+
+TEST_F(Memory, AScriptThatHitsTheCeilingChangesNothing) {
+  for (const std::string how : {"call", "pcall"}) {
     const std::string script =
-        "redis.call('INCR', 'n') redis." + call + "('SETRANGE', 'large', 400000000, 'x')";
-    const std::vector<std::string_view> words = {"EVAL", script, "0"};
-    while (client.session().execute(words) != server::Execution::kDone) node.settle();
-    node.settle();
-    EXPECT_THAT(client.take(), HasSubstr("'maxmemory'. The script has changed nothing"));
+        "redis.call('INCR', 'n') redis." + how + "('SETRANGE', 'large', 400000000, 'x')";
+    EXPECT_THAT(call({"EVAL", script, "0"}), stopped_by_ceiling());
     EXPECT_EQ(client.call("EXISTS n"), ":0\r\n");
   }
 }
@@ -165,105 +235,53 @@ TEST_F(Memory, AScriptThatLacksMemoryAfterItsFirstWriteChangesNothing) {
 TEST_F(Memory, ScriptsRunWithoutAnyButAreNotKept) {
   for (int i = 0; i < 30; ++i) {
     const std::string script = "return " + std::to_string(i) + "--" + std::string(900'000, 'x');
-    const std::vector<std::string_view> words{"EVAL", script, "0"};
-    ASSERT_EQ(client.session().execute(words), server::Execution::kDone);
-    node.settle();
-    EXPECT_EQ(client.take(), ":" + std::to_string(i) + "\r\n");
+    EXPECT_EQ(call({"EVAL", script, "0"}), ":" + std::to_string(i) + "\r\n");
   }
-  EXPECT_LT(used(), 10'000'000u);
+  EXPECT_LT(used(), 11'000'000u);
 }
 
-TEST_F(Memory, WhatIsOnItsWayCountsAndWhoeverMustKnowMoreWaitsForIt) {
+TEST_F(Memory, WritesInFlightCount) {
   node.stop_disk();
-  ASSERT_TRUE(client.send("SETRANGE a 4000000 x"));
-  ASSERT_TRUE(client.send("SETRANGE b 4000000 x"));
-  Client other(node);
-  EXPECT_FALSE(other.send("SETRANGE c 4000000 x"));
-  Client small(node);
-  EXPECT_FALSE(small.send("SET d 1")) << "nobody overtakes whoever waits to know";
-  EXPECT_TRUE(small.send("GET d")) << "but reads go on";
+  for (const char* key : {"a", "b", "c"}) {
+    ASSERT_TRUE(client.send(std::string("SETRANGE ") + key + " 5100000 x"));
+  }
   node.start_disk();
-  EXPECT_EQ(other.call("SETRANGE c 4000000 x"), test::kOutOfMemory);
-  EXPECT_EQ(small.call("SET d 1"), "$-1\r\n+OK\r\n");
-  EXPECT_EQ(client.take(), ":4000001\r\n:4000001\r\n");
+  node.settle();
+  EXPECT_EQ(client.take(), ":5100001\r\n:5100001\r\n" + std::string(test::kOutOfMemory));
 }
 
-// When COPY arrives, the writes that make its source are not applied yet.
-TEST_F(Memory, CopiesOfWhatIsOnItsWayAreCounted) {
-  ASSERT_TRUE(client.send("SETRANGE a 3000000 x"));
-  ASSERT_TRUE(client.send("RENAME a b"));
-  ASSERT_TRUE(client.send("COPY b c"));
-  std::string replies;
-  for (const char* copy : {"COPY c d", "COPY d e", "COPY c f", "COPY c g"}) {
-    while (!client.send(copy)) node.settle();
+// Otherwise a write could hit the ceiling only because of the writes before it.
+TEST_F(Memory, WritesWaitWhileTheUndoLogIsLarge) {
+  node.stop_disk();
+  int accepted = 0;
+  while (client.send(accepted % 2 == 0 ? "SETRANGE k 4000000 x" : "DEL k")) {
+    ASSERT_LT(++accepted, 20);
+    node.settle();
   }
+  EXPECT_EQ(Client(node).call("GET other"), "$-1\r\n");
+  node.start_disk();
   node.settle();
-  EXPECT_EQ(client.take(), ":3000001\r\n+OK\r\n:1\r\n:1\r\n" + std::string(test::kOutOfMemory) +
-                               test::kOutOfMemory + test::kOutOfMemory);
-  EXPECT_LE(used(), 10'000'000u);
+  EXPECT_TRUE(client.may_resume_called());
+  EXPECT_EQ(node.replica().state().databases().undo().bytes(), 0u);
+  EXPECT_THAT(client.call("SETRANGE k 4000000 x"), testing::Not(HasSubstr("OOM")));
 }
 
 // Otherwise a few small commands could fill the memory of all nodes with copies of one large set.
-TEST_F(Memory, WhatIsMadeOfSetsIsCountedBeforeItIsMade) {
+TEST_F(Memory, AStoreThatLeavesTooMuchIsUndone) {
   const std::string member(300'000, 'm');
   for (int i = 0; i < 10; ++i) {
     client.call("SADD set " + member + std::to_string(i));
     client.call("SADD other " + std::to_string(i));
   }
-  EXPECT_EQ(client.call("SDIFFSTORE copy set other"), ":10\r\n");
+  client.call("SET new old");
+  fill();
+  const auto digest = node.replica().state().digest();
   for (const char* command :
-       {"SUNIONSTORE new other set", "SINTERSTORE new set copy", "SDIFFSTORE new set other",
-        "ZUNIONSTORE new 2 other set", "ZINTERSTORE new 2 set copy", "ZDIFFSTORE new 1 set"}) {
+       {"ZUNIONSTORE new 2 other set", "ZINTERSTORE new 2 set set", "ZDIFFSTORE new 1 set"}) {
     EXPECT_EQ(client.call(command), test::kOutOfMemory) << command;
   }
-  EXPECT_EQ(client.call("SINTERSTORE new set other"), ":0\r\n") << "no more than the smallest";
-  EXPECT_EQ(client.call("SDIFFSTORE new other set"), ":10\r\n") << "no more than the first";
-  client.call("DEL copy set");
-  for (int i = 0; i < 10; ++i) client.call("ZADD sorted 1 " + member + std::to_string(i));
-  EXPECT_EQ(client.call("ZRANGESTORE new sorted 0 -1"), test::kOutOfMemory);
-}
-
-// The writes that fill the set are not applied yet.
-TEST_F(Memory, WhatIsMadeOfSetsThatGrowMeanwhileIsCounted) {
-  const std::string member(100'000, 'm');
-  for (int i = 0; i < 20; ++i) ASSERT_TRUE(client.send("SADD set " + member + std::to_string(i)));
-  for (int i = 0; i < 20; ++i) {
-    while (!client.send("SUNIONSTORE copy" + std::to_string(i) + " set")) node.settle();
-  }
-  node.settle();
-  EXPECT_LE(used(), 10'000'000u);
-}
-
-TEST_F(Memory, CopiesOfAnElementThatIsBeingMovedAreCounted) {
-  client.call("RPUSH a " + std::string(900'000, 'x'));
-  client.call("MULTI");
-  client.call("RPOPLPUSH a b");
-  client.call("RENAME b c");
-  for (int i = 0; i < 20; ++i) client.call("COPY c " + std::to_string(i));
-  EXPECT_THAT(client.call("EXEC"), HasSubstr("OOM"));
-  ASSERT_TRUE(client.send("RPOPLPUSH a b"));
-  for (int i = 0; i < 20; ++i) {
-    while (!client.send("COPY b " + std::to_string(i))) node.settle();
-  }
-  node.settle();
-  EXPECT_LE(used(), 10'000'000u);
-}
-
-TEST_F(Memory, SortedCopiesOfASetOnItsWayAreCounted) {
-  ASSERT_TRUE(client.send("SADD set " + std::string(500'000, 'x')));
-  for (int i = 0; i < 20; ++i) {
-    while (!client.send("ZUNIONSTORE " + std::to_string(i) + " 1 set")) node.settle();
-  }
-  node.settle();
-  EXPECT_LE(used(), 10'000'000u);
-}
-
-TEST_F(Memory, SortWaitsForTheWritesThatDecideHowMuchItStores) {
-  client.call("SETRANGE a 3000000 x");
-  ASSERT_TRUE(client.send("RPUSH list a a a a a"));
-  while (!client.send("SORT list BY nosort GET * STORE copy")) node.settle();
-  node.settle();
-  EXPECT_EQ(client.take(), std::string(":5\r\n") + test::kOutOfMemory);
+  EXPECT_EQ(node.replica().state().digest(), digest);
+  EXPECT_EQ(client.call("SDIFFSTORE new other set"), ":10\r\n");
 }
 
 // Few bytes of commands that would take many times the limit. The last ones depend on the first.
@@ -289,7 +307,7 @@ class MemoryOfSeries : public Memory, public testing::WithParamInterface<bool> {
     }
   }
   // Sends the commands as a transaction or as a pipeline.
-  void expect_refusal() {
+  void expect_refusal(size_t most = 12'500'000) {
     if (GetParam()) {
       commands_.insert(commands_.begin(), "MULTI");
       add("EXEC");
@@ -299,7 +317,7 @@ class MemoryOfSeries : public Memory, public testing::WithParamInterface<bool> {
     }
     node.settle();
     EXPECT_THAT(client.take(), GetParam() ? HasSubstr("\r\n-") : HasSubstr("-OOM "));
-    EXPECT_LE(used(), 12'500'000u);
+    EXPECT_LE(used(), most);
   }
 
  private:
@@ -319,21 +337,9 @@ TEST_P(MemoryOfSeries, AListThatIsMadeOfCopiesIsCounted) {
   expect_refusal();
 }
 
-TEST_P(MemoryOfSeries, AHashOfLongNumbersIsCounted) {
-  repeat(200, {"HINCRBYFLOAT h # 1e4900"});
-  repeat(50, {"COPY h c#"});
-  expect_refusal();
-}
-
 TEST_P(MemoryOfSeries, AStringThatIsRenamedLeavesNoRoomAtItsKey) {
   client.call("SETRANGE k 2000000 x");
   repeat(20, {"RENAME k c#", "SETRANGE k 2000000 x"});
-  expect_refusal();
-}
-
-TEST_P(MemoryOfSeries, CopiesAfterAScriptThatRunsOnceAreCounted) {
-  add(once("EVAL redis.call('SETRANGE','a',3000000,'x') 0"));
-  repeat(20, {"COPY a c#"});
   expect_refusal();
 }
 
@@ -343,57 +349,16 @@ TEST_P(MemoryOfSeries, CopiesThatRunOnceAfterAScriptAreCounted) {
   expect_refusal();
 }
 
-TEST_P(MemoryOfSeries, CopiesOfWhatIsWrittenOnceAreCounted) {
-  for (int i = 0; i < 200; ++i) add(once("HINCRBYFLOAT h " + std::to_string(i) + " 1e4900"));
-  repeat(50, {"COPY h c#"});
-  expect_refusal();
-}
-
 TEST_P(MemoryOfSeries, PendingEntriesOfWhatAScriptAddsAreCounted) {
   for (int i = 0; i < 100; ++i)
     client.call("XGROUP CREATE s g" + std::to_string(i) + " 0 MKSTREAM");
   // Lua's comments stand for spaces, which would split the command.
   add("EVAL for--[[]]i=1,5000--[[]]do--[[]]redis.call('XADD','s','*','a','b')end 0");
   repeat(100, {"XREADGROUP GROUP g# c STREAMS s >"});
-  expect_refusal();
+  expect_refusal(10'000'000 + (16 << 20));  // Redis never refuses XREADGROUP
 }
 
-// The last write is accepted before the copies are rehearsed, and is in a later batch.
-TEST_P(MemoryOfSeries, CopiesLeaveRoomForWritesThatAreAcceptedAlready) {
-  add("SETRANGE a 1000000 x");
-  repeat(8, {"COPY a c#"});
-  add(once("SETRANGE b 8000000 x"));
-  expect_refusal();
-}
-
-TEST_F(Memory, ACommandThatRunsOnceIsRehearsedWithoutBeingExecutedTwice) {
-  const std::string opened = client.call("RAFT.SESSION OPEN");
-  const std::string once = "RAFT.ONCE " + opened.substr(1, opened.size() - 3);
-  for (const std::string& command :
-       {std::string("SET a 1"), once + " 1 COPY a b", std::string("DEL b"), once + " 1 COPY a b",
-        std::string("EXISTS b"), std::string("MULTI"), std::string("COPY a c"), once + " 2 INCR c",
-        std::string("EXEC")}) {
-    while (!client.send(command)) node.settle();
-  }
-  node.settle();
-  EXPECT_EQ(client.take(),
-            "+OK\r\n:1\r\n:1\r\n:1\r\n:0\r\n+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:1\r\n:2\r\n");
-}
-
-TEST_F(Memory, OrdinaryWritesNeitherWaitNorAreRehearsed) {
-  client.call("XGROUP CREATE s g 0 MKSTREAM");
-  for (int i = 0; i < 50; ++i) {
-    for (const char* command :
-         {"SET k v", "LPUSH a x", "LMOVE a b LEFT LEFT", "RPOPLPUSH b a", "XADD s * a 1",
-          "XREADGROUP GROUP g c COUNT 100 STREAMS s >", "APPEND k v", "SETBIT bits 99 1"}) {
-      ASSERT_TRUE(client.send(command)) << command;
-      ASSERT_FALSE(node.replica().batches().open().rehearsed()) << command;
-    }
-  }
-  node.settle();
-}
-
-TEST_F(Memory, ACacheEvictsForCopiesOfWhatIsOnItsWay) {
+TEST_F(Memory, ACacheEvictsForCopiesOfAKeyInFlight) {
   client.call("CONFIG SET maxmemory-policy volatile-lru");
   for (int i = 0; i < 900; ++i) {
     client.call("SET " + std::to_string(i) + " " + std::string(9000, 'x') + " EX 1000");
@@ -421,20 +386,12 @@ TEST_F(Memory, ALongTransactionOnSmallValuesIsNotRefused) {
 }
 
 TEST_F(Memory, WithoutMemoryRedisRefusesTheSameCommands) {
-  fill();
-  int written = 0;
-  const auto write = [&](const std::string& name) {
-    return client.call("SET " + name + std::to_string(written++) + " v");
-  };
-  while (write(std::string(5000, 'k')) != test::kOutOfMemory) {
-  }
-  while (write("k") != test::kOutOfMemory) {
-  }
+  exhaust();
   for (const char* refused : {"SET k v", "MSET k v", "INCR n", "APPEND log x", "SETEX k 10 v"}) {
     EXPECT_EQ(client.call(refused), test::kOutOfMemory) << refused;
   }
   for (const char* fine : {"GET full:1", "EXPIRE full:1 100", "PERSIST full:1", "RENAME full:1 f",
-                           "GETEX f EX 100", "DEL f"}) {
+                           "GETEX f EX 100", "DEL f last"}) {
     EXPECT_THAT(client.call(fine), testing::Not(StartsWith("-"))) << fine;
   }
   EXPECT_EQ(client.call("SET k v"), "+OK\r\n");
@@ -445,19 +402,19 @@ TEST_F(Memory, WhatMayGoOnWithoutMemoryDoesNotGoOnForEver) {
   for (int i = 0; i < 100; ++i) client.call("SET small:" + std::to_string(i) + " v");
   fill();
   std::string reply;
-  const std::string name(100'000, 'n');
+  const std::string name(400'000, 'n');
   for (int i = 0; i < 100 && reply != test::kOutOfMemory; ++i) {
     reply = client.call("RENAME small:" + std::to_string(i) + " " + name + std::to_string(i));
   }
   EXPECT_EQ(reply, test::kOutOfMemory);
-  EXPECT_LE(used(), 12'500'000u);
+  EXPECT_LE(used(), 10'000'000u + (16 << 20));
 }
 
 TEST_F(Memory, ATransactionNeedsMemoryForAllOfIt) {
   client.call("MULTI");
   client.call("SETRANGE a 4000000 x");
   client.call("SETRANGE b 4000000 x");
-  EXPECT_EQ(client.call("SETRANGE c 4000000 x"), "+QUEUED\r\n");
+  EXPECT_EQ(client.call("SETRANGE c 5000000 x"), "+QUEUED\r\n");
   EXPECT_EQ(
       client.call("EXEC"),
       "-EXECABORT Transaction discarded because of: OOM command not allowed when used memory > "
@@ -473,7 +430,7 @@ TEST_F(Memory, ACommandThatIsExecutedOnceNeedsWhatItCarriesNeeds) {
   const std::string opened = client.call("RAFT.SESSION OPEN");
   const std::string once = "RAFT.ONCE " + opened.substr(1, opened.size() - 3);
   EXPECT_THAT(client.call(once + " 1 SETRANGE k 200000000 x"), StartsWith("-OOM "));
-  EXPECT_EQ(client.call(once + " 1 SETRANGE k 5000000 x"), ":5000001\r\n") << "it was not executed";
+  EXPECT_EQ(client.call(once + " 1 SETRANGE k 7000000 x"), ":7000001\r\n") << "it was not executed";
   EXPECT_THAT(client.call(once + " 2 COPY k l"), StartsWith("-OOM "));
   EXPECT_EQ(client.call(once + " 2 DEL k"), ":1\r\n");
 }
@@ -504,7 +461,7 @@ TEST_F(Memory, ANewLeaderKnowsWhatIsUsedWhenItsFirstEntryIsApplied) {
   three.wake_followers();
   three.become_leader();
   EXPECT_EQ(next.call("SETRANGE b 4000000 x"), ":4000001\r\n");
-  EXPECT_EQ(next.call("SETRANGE c 4000000 x"), test::kOutOfMemory);
+  EXPECT_EQ(next.call("SETRANGE c 5000000 x"), test::kOutOfMemory);
 }
 
 // --- the limits of other nodes -----------------------------------------------------------------
@@ -583,14 +540,6 @@ TEST(MemoryOfMembers, TheLeaderKeepsToTheSmallestAndTellsItsOwn) {
   EXPECT_EQ(client.call("SETRANGE k 2000000 x"), test::kOutOfMemory);
   EXPECT_EQ(node.replica().memory().limits().smallest(), 1'000'000u);
   EXPECT_EQ(node.replica().memory().limits().own(), 10'000'000u);
-}
-
-TEST_F(Memory, ALargeSortIsJudgedByABoundAndNotSortedInTheLoop) {
-  std::string push = "RPUSH list";
-  for (int i = 0; i < 30'000; ++i) push += " 1";
-  client.call(push);
-  EXPECT_EQ(client.call("SORT list GET # STORE sorted"), ":30000\r\n");
-  EXPECT_EQ(client.call("SORT list GET absent:* STORE sorted"), test::kOutOfMemory);
 }
 
 }  // namespace

@@ -23,15 +23,16 @@ TEST(Order, AReadBehindAWatchedTransactionOfReadsWaitsForIt) {
   client.call("SET y 2");
   client.call("WATCH x");
   client.call("MULTI");
-  client.call("GET x");
+  client.call("GET z");
   node.stop_disk();
+  ASSERT_TRUE(Client(node).send("SET z 3"));
   ASSERT_TRUE(client.send("EXEC"));
   ASSERT_TRUE(client.send("GET y"));
   node.turn();
   EXPECT_EQ(client.take(), "");
   node.start_disk();
   node.settle();
-  EXPECT_EQ(client.take(), "*1\r\n$1\r\n1\r\n$1\r\n2\r\n");
+  EXPECT_EQ(client.take(), "*1\r\n$1\r\n3\r\n$1\r\n2\r\n");
 }
 
 TEST(Order, ALeaseIsJudgedByTheTimeAtWhichItsReadsHadCome) {
@@ -95,10 +96,6 @@ TEST(Order, AClientOfOneAddressGetsNoAnswerInsteadOfAnotherAddress) {
   const size_t second = output.find("\r\n") + 2;
   EXPECT_EQ(output.compare(second, 9, "-UNKNOWN "), 0) << output;
   EXPECT_EQ(output.find("\r\n", second), output.size() - 2) << output;
-  EXPECT_FALSE(client.session().finished());
-  // Later commands get no reply either.
-  ASSERT_TRUE(client.send("SET x 3"));
-  EXPECT_EQ(client.take(), "");
   EXPECT_TRUE(client.session().finished());
 }
 
@@ -107,14 +104,11 @@ TEST(Order, WhatAClientOfOneAddressHasBegunIsAnsweredBeforeItMustLeave) {
   Client client(node, of_one_address());
   client.call("RPUSH queue element");
   node.silence_followers();
-  ASSERT_FALSE(client.send("BLPOP queue 0"));
+  ASSERT_TRUE(client.send("BLPOP queue 0"));
   node.turn();  // the command enters the log
   node.depose();
   node.turn();
   client.session().send_off();
-  EXPECT_FALSE(client.session().state().close_after_reply);
-  ASSERT_TRUE(client.may_resume_called());
-  ASSERT_TRUE(client.send("BLPOP queue 0"));
   EXPECT_TRUE(client.take().starts_with("-UNKNOWN "));
   EXPECT_TRUE(client.session().finished());
 }
@@ -123,11 +117,9 @@ TEST(Order, APopThatDidNotEnterTheLogHasNoAnswer) {
   OneNode node({}, 3);
   Client client(node, of_one_address());
   client.call("RPUSH queue element");
-  ASSERT_FALSE(client.send("BLPOP queue 0"));
+  ASSERT_TRUE(client.send("BLPOP queue 0"));
   node.depose();
   node.turn();
-  ASSERT_TRUE(client.may_resume_called());
-  ASSERT_TRUE(client.send("BLPOP queue 0"));
   EXPECT_EQ(client.take(), "");
   EXPECT_TRUE(client.session().finished());
 }
@@ -139,7 +131,7 @@ TEST(Order, AConnectionThatClosedMeanwhileIsForgottenWithItsLeader) {
     Client client(node);
     for (const char* command : {"SET x 1", "GET x"}) ASSERT_TRUE(client.send(command));
     node.turn();
-    ASSERT_FALSE(client.send("WATCH y"));
+    ASSERT_TRUE(client.send("WATCH y"));
   }
   {
     Client client(node);
@@ -174,7 +166,7 @@ TEST(Order, LeadershipLostAndWonInOneTurnRefusesWhatWaited) {
   EXPECT_EQ(client.call("GET x"), "$1\r\n2\r\n");
 }
 
-TEST(Order, APostponedReadIsRefusedWithTheRestWhenLeadershipEnds) {
+TEST(Order, AHeldReadIsRefusedWithTheRestWhenLeadershipEnds) {
   OneNode node({}, 3);
   Client client(node);
   client.call("SET x 1 PX 100");

@@ -23,8 +23,7 @@ TEST(WakeUp, AReadThatNeedsALaterTimeGetsItsEntryThoughTheTurnBeganWithLeftovers
   ASSERT_TRUE(client.send("SET b 1"));
   node.turn();
   node.pass_ms(150);
-  // The read waits for the second write, and finds that x is due. The time of these writes is too
-  // early to settle that.
+  // The read finds that x is due. The time of the writes in flight is too early to settle that.
   ASSERT_TRUE(client.send("GET x"));
   node.turn();
   node.start_disk();
@@ -45,20 +44,20 @@ TEST(WakeUp, WaitEndsWithARedirectWhenLeadershipDoes) {
   EXPECT_TRUE(client.call("WAIT 5 0").starts_with("-MOVED "));
 }
 
-TEST(WakeUp, AReadThatWaitsForRepliesIsNotTriedAgainBeforeTheyAreThere) {
+TEST(WakeUp, ACommandThatWaitsForRepliesIsNotTriedAgainBeforeTheyAreThere) {
   OneNode node({}, 3);
   Client client(node);
   client.call("SET x 1");
   node.silence_followers();
   ASSERT_TRUE(client.send("GET x"));
-  ASSERT_FALSE(client.send("KEYS *"));
+  ASSERT_FALSE(client.send("CLIENT SETNAME me"));
   for (int i = 0; i < 3; ++i) node.turn();
   EXPECT_FALSE(client.may_resume_called()) << "the loop would spin until the first read is granted";
   node.wake_followers();
   node.pass_ms(60);
   node.settle();
   EXPECT_TRUE(client.may_resume_called());
-  EXPECT_EQ(client.call("KEYS *"), "$1\r\n1\r\n*1\r\n$1\r\nx\r\n");
+  EXPECT_EQ(client.call("CLIENT SETNAME me"), "$1\r\n1\r\n+OK\r\n");
 }
 
 TEST(WakeUp, TheConnectionHearsThatSilentCommandsAreDone) {

@@ -259,6 +259,7 @@ TEST(SnapshotLife, ManySessionsAreWrittenInSlicesAndAsTheyWereWhenItBegan) {
   const std::string before = node.replica().state().once().encode();
   const raft::Index index = node.replica().state().applied_index();
   ASSERT_TRUE(node.replica().dataset().request_snapshot());
+  node.turn();
   for (const std::string& id : ids) ASSERT_TRUE(client.send("RAFT.ONCE " + id + " 2 GETEX value"));
   ASSERT_TRUE(client.send("RAFT.SESSION CLOSE " + ids[50]));
   node.turn();

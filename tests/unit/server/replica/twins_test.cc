@@ -1,21 +1,18 @@
-// Two replicas apply the same entries. They contain all write commands, with arguments according to
-// the documentation of each command, and numbers near which sums and products overflow. Replies and
-// data must stay the same, and the process must not end. No write may take more memory than the
-// leader counts for it before it enters the log.
+// A leader executes all write commands, with arguments according to the documentation of each
+// command, and numbers near which sums and products overflow. Some of them are stopped and undone,
+// and now and then the leader is deposed with writes in flight. A follower that replays its log
+// must have the same data, and the process must not end.
 #include <gtest/gtest.h>
 
+#include <array>
 #include <cstdlib>
 #include <iostream>
 #include <random>
 
-#include "server/replica/memory/memory_budget.h"
-#include "server/replica/payload.h"
-#include "server/replica/state/library_commands.h"
-#include "server/replica/state/state_machine.h"
+#include "base/memory_ceiling.h"
 #include "storage/data/type/stream.h"
 #include "storage/snapshot/rdb_payload.h"
-#include "storage/snapshot/snapshot_cut_job.h"
-#include "storage/snapshot/snapshot_memory.h"
+#include "tests/unit/server/replica/log_kit.h"
 
 namespace raftkv::server {
 namespace {
@@ -43,9 +40,9 @@ std::vector<Callable> writes() {
 }
 
 // Makes the words of a call from the documentation of its arguments.
-class Writer {
+class CallWriter {
  public:
-  explicit Writer(uint32_t seed) : random_(seed) {}
+  explicit CallWriter(uint32_t seed) : random_(seed) {}
 
   uint64_t below(uint64_t bound) { return random_() % bound; }
 
@@ -97,8 +94,7 @@ class Writer {
   void write(const Callable& command, std::vector<std::string>& words) {
     family = command.spec->group;
     if (command.name.front() == "function" && command.name.back() == "load") {
-      const std::vector<std::string> call = loading(*library());
-      words.insert(words.end(), call.begin(), call.end());
+      words.insert(words.end(), {"function", "load", "replace", library()});
       return;
     }
     words.insert(words.end(), command.name.begin(), command.name.end());
@@ -115,7 +111,7 @@ class Writer {
     }
   }
 
-  static constexpr int64_t kStartMs = 1'700'000'000'000;
+  static constexpr int64_t kStartMs = 1'767'225'600'000;  // of a OneNode
 
  private:
   // The possible words for an argument that accepts only a few, by the argument's name.
@@ -123,6 +119,8 @@ class Writer {
     static const std::map<std::string_view, std::vector<std::string_view>> kWords = {
         {"operation", {"AND", "OR", "XOR", "NOT"}},
         {"library-name", {"v", "l", "ll"}},
+        {"script", {"return 1", "return 2", "return redis.call('INCR', 'a')"}},
+        {"min-idle-time", {"0", "1", "9223372036854775807"}},
         {"encoding", {"u1", "i5", "u8", "i64"}},
         {"setting",
          {"notify-keyspace-events", "maxmemory-policy", "lfu-log-factor", "lfu-decay-time"}},
@@ -177,12 +175,10 @@ class Writer {
     return id ? kIds[below(std::size(kIds))] : "";
   }
 
-  // The leader has run its code already, and the log has what it found.
-  LibraryRef library() {
+  std::string library() {
     const std::string name = below(2) == 0 ? "v" : std::string(1 + below(3), 'l');
-    const std::string code = "#!lua name=" + name + "\n" + std::string(below(600), ' ');
-    const lua::Functions functions = {{name, {.name = name, .flags = lua::kNoWrites}}};
-    return make_library(*lua::read_library_head(code), code, functions);
+    return "#!lua name=" + name + "\nredis.register_function('" + name + "', function() end)" +
+           std::string(below(600), ' ');
   }
 
   std::string dump() {
@@ -204,130 +200,166 @@ class Writer {
   std::mt19937_64 random_;
 };
 
-class Replica {
- public:
-  explicit Replica(uint64_t hash_seed) : state(hash_seed, stats_, nullptr) {}
-
-  std::string apply(const raft::Entry& entry, const CommandSpec& spec, Args args,
-                    uint32_t database) {
-    resp::ReplyBuffer reply;
-    resp::ReplyWriter writer(reply);
-    state.begin_entry(entry);
-    state.run_write(spec, args, database, writer);
-    state.end_entry(entry, {});
-    while (state.databases().work_slice(1000)) {
-    }
-    return reply.str();
-  }
-
-  // Replaces the state by one that was loaded from a snapshot, as after a restart.
-  void come_back(raft::Index index, uint64_t time_us) {
-    storage::SnapshotMemory files;
-    const storage::SnapshotId id{.term = 1, .index = index};
-    storage::SnapshotFacts facts;
-    facts.meta = {.index = index, .term = 1, .time_us = time_us, .membership = {}};
-    facts.hash_seed = state.databases().hash_seed();
-    storage::SnapshotCutJob job(state.databases(), files, facts, {}, state.parts());
-    while (job.advance(1000)) {
-    }
-    ASSERT_EQ(job.state(), storage::SnapshotCutJob::State::kDone) << job.error();
-    auto loaded = storage::load_snapshot(**files.open(id), id, "");
-    ASSERT_TRUE(loaded.has_value()) << loaded.error();
-    auto held = state_from(std::move(*loaded));
-    ASSERT_TRUE(held.has_value()) << held.error();
-    state.restore(std::move(*held));
-  }
-
-  StateMachine state;
-
- private:
-  Stats stats_;
-};
-
 // A long run sets the environment variable (docs/testing.md).
 uint64_t twin_commands_min() {
   const char* given = std::getenv("RAFTKV_TWIN_COMMANDS");
-  return given == nullptr ? 140'000 : std::stoull(given);
+  return given == nullptr ? 60'000 : std::stoull(given);
 }
 
 class Twins : public testing::Test {
  protected:
-  // The bytes that the leader counts for a command. Nothing if it would refuse the command.
-  std::optional<size_t> admitted(const CommandSpec& spec, Args args, uint32_t database) {
-    const CommandSpec* known = nullptr;
-    if (!CommandTable::instance().admission_error(args, &known).empty()) return std::nullopt;
-    const Growth growth = growth_of(spec, args, encoded_size(args),
-                                    {.databases = one.state.databases(), .database = database});
-    return growth.bytes <= kMemoryMax ? std::optional(growth.bytes) : std::nullopt;
+  using Words = std::vector<std::string>;
+
+  static ReplicaOptions options_with(uint64_t hash_seed) {
+    ReplicaOptions options;
+    options.hash_seed = hash_seed;
+    options.maxmemory = 8 << 20;
+    options.once.table_bytes_max = 1 << 20;
+    options.snapshots.limits.log_entries = 200;
+    options.snapshots.limits.tail_entries = 100;
+    options.snapshots.slice_us = 0;
+    return options;
   }
 
-  static constexpr size_t kMemoryMax = 8 << 20;
-  // A container allocates room for several elements at once.
-  static constexpr size_t kPageBytes = 32 << 10;
+  Words draw_call() {
+    const Callable* command = nullptr;
+    do {
+      command = &commands[writer.below(commands.size())];
+    } while (command->name[0].starts_with("flush") && writer.below(50) != 0);
+    Words words;
+    if (command->spec->wrapped_at != nullptr) {
+      words = command->name;
+      words.push_back(writer.sessions[writer.below(writer.sessions.size())]);
+      words.push_back(std::to_string(1 + writer.below(200)));
+      command = &commands[writer.below(commands.size())];
+    }
+    writer.write(*command, words);
+    return words;
+  }
 
-  Replica one{0x1234};
-  Replica two{0xdeadbeefcafe};
+  // A command, a script or a transaction. A client that blocks stays until its next turn comes.
+  void send_item() {
+    std::optional<test::Client>& client = clients[writer.below(clients.size())];
+    if (!client || client->session().awaits_element() || client->may_resume_called() ||
+        client->session().state().multi_queued >= 0) {
+      client.emplace(leader);
+    }
+    const auto send = [&](const Words& words) {
+      trace.push_back(words);
+      client->session().execute(std::vector<std::string_view>(words.begin(), words.end()));
+    };
+    send({"SELECT", std::to_string(writer.below(4) == 0 ? writer.below(3) : 0)});
+    const bool stops = writer.below(5) == 0;
+    if (stops) MemoryCeiling::stop_at_check_point(1 + writer.below(1 + writer.below(12)));
+    const uint64_t kind = writer.below(10);
+    if (kind == 0) {
+      send({"MULTI"});
+      for (int i = 0; i < 3; ++i) send(draw_call());
+      send({"EXEC"});
+    } else if (kind == 1) {
+      Words words = {"EVAL", "redis.pcall(unpack(ARGV)) return redis.pcall(unpack(ARGV))", "0"};
+      std::ranges::move(draw_call(), std::back_inserter(words));
+      send(words);
+    } else {
+      send(draw_call());
+    }
+    if (MemoryCeiling::stop_at_check_point(0) == 0 && stops) ++stopped;
+    client->take();
+    ++items;
+  }
+
+  // Several batches are in flight afterwards.
+  void send_items() {
+    for (uint64_t count = writer.below(60); count > 0; --count) {
+      send_item();
+      leader.pass_us(writer.below(700));
+      if (writer.below(10) == 0) leader.turn();
+    }
+  }
+
+  void compare() {
+    for (const raft::Entry& entry : test::entries_after(leader, follower.copied())) {
+      if (entry.kind != raft::EntryKind::kCommands) continue;
+      for_each_command(*entry.payload,
+                       [&](const CommandSpec& spec, Args, uint32_t) { logged.insert(&spec); });
+    }
+    ASSERT_TRUE(follower.agrees_with(leader)) << testing::PrintToString(trace);
+  }
+
+  // What it has proposed commits in its next term, and then it replays that itself.
+  void depose_with_writes_in_flight() {
+    leader.stop_followers_disks();
+    send_items();
+    leader.depose();
+    leader.settle();
+    ASSERT_NO_FATAL_FAILURE(compare()) << "after the undo";
+    leader.wake_followers();
+    leader.become_leader();
+  }
+
+  void restart_follower_from_a_snapshot() {
+    ASSERT_TRUE(follower.node.replica().dataset().request_snapshot());
+    follower.node.settle();
+    const StartPoint start = follower.node.restart();
+    auto state = follower.node.read_snapshot(start.snapshot);
+    ASSERT_TRUE(state.has_value()) << state.error();
+    follower.node.replica().loaded(std::move(*state));
+  }
+
+  void open_session() {
+    const std::string reply = test::Client(leader).call("RAFT.SESSION OPEN");
+    if (reply[0] == ':') writer.sessions.push_back(reply.substr(1, reply.size() - 3));
+  }
+
+  // Random calls seldom get so far.
+  void make_pending_entries() {
+    test::Client client(leader);
+    for (const char* command :
+         {"DEL stream", "XADD stream 1-1 f v", "XADD stream 2-1 f v", "XADD stream 5 f v",
+          "XGROUP CREATE stream g 0", "XREADGROUP GROUP g a STREAMS stream >"}) {
+      client.call(command);
+    }
+  }
+
+  std::vector<std::string> never_logged() const {
+    std::vector<std::string> names;
+    for (const Callable& command : commands) {
+      if (!logged.contains(command.spec)) names.push_back(command.name.back());
+    }
+    return names;
+  }
+
+  const std::vector<Callable> commands = writes();
+  CallWriter writer{0};
+  test::OneNode leader{options_with(0x1234), 3};
+  test::Follower follower{options_with(0xdeadbeefcafe)};
+  std::array<std::optional<test::Client>, 8> clients;
+  std::vector<Words> trace;  // of this round
+  std::set<const CommandSpec*> logged;
+  uint64_t items = 0;
+  uint64_t stopped = 0;
 };
 
-TEST_F(Twins, ComeToTheSameWhateverIsWrittenAndTakeNoMoreThanWasCounted) {
-  const std::vector<Callable> commands = writes();
-  std::map<std::string, int> applied;
-  const auto all_took_effect = [&] {
-    return std::ranges::all_of(commands, [&](const auto& c) { return applied[c.name.back()] > 0; });
-  };
-  uint64_t compared = 0;
-  // Some commands seldom get valid arguments, so there are more rounds until each has taken effect.
-  for (uint32_t seed = 0; compared < twin_commands_min() || (seed < 40 && !all_took_effect());
-       ++seed) {
-    Writer writer(seed);
-    uint64_t time_us = static_cast<uint64_t>(Writer::kStartMs) * 1000;
-    if (one.state.log_time_us() > time_us) time_us = one.state.log_time_us();
-    for (int step = 0; step < 40'000; ++step) {
-      const Callable& command = commands[writer.below(commands.size())];
-      if (command.name[0].starts_with("flush") && writer.below(50) != 0) continue;
-      std::vector<std::string> words;
-      if (command.spec->wrapped_at != nullptr) {
-        words = command.name;
-        words.push_back(writer.sessions[writer.below(writer.sessions.size())]);
-        words.push_back(std::to_string(1 + writer.below(200)));
-        writer.write(commands[writer.below(commands.size())], words);
-      } else {
-        writer.write(command, words);
-      }
-      std::vector<std::string_view> args(words.begin(), words.end());
-      const auto database = static_cast<uint32_t>(writer.below(4) == 0 ? writer.below(3) : 0);
-      const std::optional<size_t> counted = admitted(*command.spec, args, database);
-      if (!counted) continue;
-      if (is_session_open(*command.spec)) {
-        words =
-            opening_for_log(args, OnceLimits{.table_bytes_max = 1 << 20}, resp::Protocol::kResp2);
-        args.assign(words.begin(), words.end());
-      }
-      time_us += writer.below(4) == 0 ? writer.below(3'000'000) : 0;
-      const raft::Entry entry{
-          .term = 1, .index = one.state.applied_index() + 1, .time_us = time_us, .payload = {}};
-      const size_t before = one.state.databases().live_memory();
-      const std::string reply = one.apply(entry, *command.spec, args, database);
-      ASSERT_EQ(two.apply(entry, *command.spec, args, database), reply)
-          << testing::PrintToString(words);
-      ASSERT_LE(one.state.databases().live_memory(), before + *counted + kPageBytes)
-          << testing::PrintToString(words);
-      if (is_session_open(*command.spec) && reply[0] == ':') {
-        writer.sessions.push_back(reply.substr(1, reply.size() - 3));
-      }
-      ++compared;
-      if (reply[0] != '-') ++applied[command.name.back()];
-      if (step % 100 == 0) {
-        ASSERT_EQ(one.state.digest(), two.state.digest()) << testing::PrintToString(words);
-      }
-      if (step % 3000 == 0) two.come_back(entry.index, time_us);
+TEST_F(Twins, AFollowerReplaysWhatTheLeaderHasExecutedAndNotUndone) {
+  // Some commands seldom get valid arguments, so there are more rounds until each was logged.
+  for (int round = 1; items < twin_commands_min() || (round < 30'000 && !never_logged().empty());
+       ++round) {
+    trace.clear();
+    if (round % 20 == 0) {
+      ASSERT_NO_FATAL_FAILURE(depose_with_writes_in_flight());
     }
-    ASSERT_EQ(one.state.digest(), two.state.digest());
+    if (round % 5 == 0) make_pending_entries();
+    if (round % 100 == 0) {
+      ASSERT_NO_FATAL_FAILURE(restart_follower_from_a_snapshot());
+      open_session();
+    }
+    send_items();
+    test::run_for_ms(leader, writer.below(4) == 0 ? 1000 : 50);
+    ASSERT_NO_FATAL_FAILURE(compare()) << "round " << round;
   }
-  std::cout << compared << " commands of " << commands.size() << " kinds were compared\n";
-  for (const Callable& command : commands) {
-    EXPECT_GT(applied[command.name.back()], 0) << command.name.back() << " never took effect";
-  }
+  std::cout << items << " items, of which " << stopped << " were stopped\n";
+  EXPECT_GT(stopped, items / 100);
+  EXPECT_EQ(never_logged(), std::vector<std::string>());
 }
 
 }  // namespace

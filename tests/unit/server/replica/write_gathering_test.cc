@@ -201,13 +201,13 @@ TEST(GatheringReplica, NobodyWaitsForReaders) {
   EXPECT_EQ(world.last(), before + 1);
 }
 
-TEST(GatheringReplica, AReadDoesNotWaitForTheWritesThatGather) {
+TEST(GatheringReplica, AReadOfAnotherKeyDoesNotWaitForTheWritesThatGather) {
   GatheringWorld world;
   world.finish();
   world.send_one();
   const raft::Index before = world.last();
   Client reader(world.node);
-  EXPECT_EQ(reader.call("GET key"), "$5\r\nvalue\r\n");
+  EXPECT_EQ(reader.call("GET other"), "$-1\r\n");
   EXPECT_EQ(world.last(), before);
 }
 

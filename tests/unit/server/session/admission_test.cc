@@ -1,6 +1,6 @@
 // Checks before a command runs come in the same order as in Redis: for single commands, in MULTI
 // and at EXEC.
-#include "server/replica/session/admission.h"
+#include "server/session/admission.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,4 +1,4 @@
-// Clients that wait for elements, while the node may not know yet whether there are any.
+// Blocked clients: who is served, in which order, and when a wait ends without an element.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -64,22 +64,19 @@ TEST(BlockingPop, DoesNotCountOnAnElementThatANewClientIsTaking) {
 }
 
 // The connection asks this when its client disconnects. A client that has gone must not pop.
-TEST(BlockingPop, StillAwaitsItsElementWhileALongCommandHasTheDataset) {
-  server::ReplicaOptions options;
-  options.lent_steps_min = 1;
-  OneNode node(options);
+TEST(BlockingPop, StillAwaitsItsElementWhileAScriptThatHasPushedIsPaused) {
+  OneNode node;
   Client waiter(node);
   Client other(node);
-  EXPECT_EQ(reply_to(node, waiter, "BLPOP q 0", 20), "");
-  other.call("RPUSH q job");
-  node.stop_worker();
-  other.call("KEYS *");
-  ASSERT_TRUE(node.replica().state().lent());
   ASSERT_FALSE(waiter.send("BLPOP q 0"));
+  ASSERT_EQ(other.session().execute(std::vector<std::string_view>{
+                "EVAL", "redis.call('RPUSH', 'q', 'job') for i = 1, 3000000 do end", "0"}),
+            server::Execution::kWait);
   EXPECT_TRUE(waiter.session().awaits_element());
   EXPECT_TRUE(waiter.session().may_wait_for_ever());
-  node.start_worker();
+  waiter.session().stop_blocking();
   node.settle();
+  EXPECT_EQ(Client(node).call("LLEN q"), ":1\r\n");
 }
 
 TEST(BlockingPop, FindsWhatAnEarlierLeaderHadAcknowledged) {
@@ -113,51 +110,59 @@ TEST(BlockingPop, DoesNotSayThatThereIsNothingWhenAnotherNodeMayLead) {
   Client client(node);
   node.silence_followers();
   EXPECT_EQ(reply_to(node, client, "BLPOP q 0.001", 50), "");
-  EXPECT_THAT(reply_to(node, client, "BLPOP q 0.001", 5000), StartsWith("-"));
+  while (node.replica().is_leader()) {
+    node.pass_ms(50);
+    node.settle();
+  }
+  EXPECT_THAT(client.take(), StartsWith("-CLUSTERDOWN "));
 }
 
-TEST(BlockingPop, WhoLeavesBeforeTakingItsElementLeavesItToOthers) {
+TEST(BlockingPop, AClientThatIsBeingDisconnectedLeavesTheElementToOthers) {
+  OneNode node;
+  Client closed(node);
+  Client killed(node);
+  Client last(node);
+  for (Client* client : {&closed, &killed, &last}) ASSERT_FALSE(client->send("BLPOP q 0"));
+  closed.close();
+  killed.session().disconnect();
+  EXPECT_EQ(Client(node).call("RPUSH q job"), ":1\r\n");
+  EXPECT_EQ(killed.take(), "");
+  EXPECT_EQ(reply_to(node, last, "BLPOP q 0"), "*2\r\n$1\r\nq\r\n$3\r\njob\r\n");
+}
+
+TEST(BlockingPop, IsServedEvenIfThePushFillsTheQueueOfWrites) {
   server::ReplicaOptions options;
   options.queue_bytes_max = 1000;
   OneNode node(options);
-  Client first(node);
-  Client second(node);
-  for (Client* client : {&first, &second}) EXPECT_EQ(reply_to(node, *client, "BLPOP q 0", 50), "");
+  Client waiter(node);
   Client other(node);
-  EXPECT_EQ(other.call("RPUSH q job"), ":1\r\n");
-  ASSERT_TRUE(first.may_resume_called());
-  node.stop_disk();
-  // Too many writes wait for the disk, so the first client has to wait once more.
-  for (int i = 0; node.replica().accepts_commands(); ++i) {
-    ASSERT_TRUE(other.send("SET k " + std::string(400, 'v')));
-    node.turn();
-  }
-  EXPECT_FALSE(first.send("BLPOP q 0"));
-  first.close();
-  node.start_disk();
-  EXPECT_EQ(reply_to(node, second, "BLPOP q 0"), "*2\r\n$1\r\nq\r\n$3\r\njob\r\n");
+  ASSERT_FALSE(waiter.send("BLPOP q 0"));
+  ASSERT_TRUE(other.send("RPUSH q " + std::string(2000, 'j')));
+  ASSERT_FALSE(other.send("LPOP q"));
+  EXPECT_THAT(reply_to(node, waiter, "BLPOP q 0"), HasSubstr("jjj"));
 }
 
-TEST(BlockingPop, ALaterClientDoesNotTakeTheElementOfAWokenOne) {
+TEST(BlockingPop, IsServedBeforeTheNextCommandOfThePusher) {
   OneNode node;
   Client first(node);
   Client later(node);
   EXPECT_EQ(reply_to(node, first, "BLPOP q 0", 50), "");
-  EXPECT_EQ(later.call("RPUSH q job"), ":1\r\n");
+  ASSERT_TRUE(later.send("RPUSH q job"));
+  EXPECT_EQ(later.call("LPOP q"), ":1\r\n$-1\r\n");
   EXPECT_THAT(reply_to(node, later, "BLPOP q never"), StartsWith("-ERR timeout"));
-  EXPECT_EQ(reply_to(node, later, "BLPOP q 0.01", 50), "");
-  EXPECT_THAT(reply_to(node, first, "BLPOP q 0"), HasSubstr("job"));
   EXPECT_EQ(reply_to(node, later, "BLPOP q 0.01"), "*-1\r\n");
+  EXPECT_THAT(reply_to(node, first, "BLPOP q 0"), HasSubstr("job"));
 }
 
-TEST(BlockingPop, NoTimeoutHidesAnElementThatAnEarlierClientLeaves) {
+TEST(BlockingPop, GetsAnElementThatAnEarlierClientLeaves) {
   OneNode node;
   Client first(node);
   Client later(node);
-  EXPECT_EQ(reply_to(node, first, "BLPOP a b 0", 50), "");
-  later.call("RPUSH b left");
-  later.call("RPUSH a taken");
-  EXPECT_EQ(reply_to(node, later, "BLPOP b 0.01", 50), "");
+  Client other(node);
+  ASSERT_FALSE(first.send("BLPOP a b 0"));
+  ASSERT_FALSE(later.send("BLPOP b 0.01"));
+  for (const char* command : {"MULTI", "RPUSH b left", "RPUSH a taken", "EXEC"})
+    other.call(command);
   EXPECT_THAT(reply_to(node, first, "BLPOP a b 0"), HasSubstr("taken"));
   EXPECT_THAT(reply_to(node, later, "BLPOP b 0.01"), HasSubstr("left"));
 }
@@ -183,21 +188,24 @@ TEST(BlockingPop, NewClientsTakeFromTheirKeysInOrder) {
   first.call("RPUSH middle b");
   first.call("RPUSH low c d");
   const std::string pop = "BLPOP high middle low 0";
-  EXPECT_FALSE(first.send(pop));
-  EXPECT_FALSE(second.send(pop));
+  EXPECT_TRUE(first.send(pop));
+  EXPECT_TRUE(second.send(pop));
   node.settle();
-  EXPECT_THAT(reply_to(node, first, pop), HasSubstr("high"));
-  EXPECT_THAT(reply_to(node, second, pop), HasSubstr("middle"));
+  EXPECT_THAT(first.take(), HasSubstr("high"));
+  EXPECT_THAT(second.take(), HasSubstr("middle"));
 }
 
-TEST(BlockingPop, AWaitingClientIgnoresAKeyOfAnotherType) {
+// As in Redis 7.2, the command is run again as a whole, but only if it may find something.
+TEST(BlockingPop, IsNotWokenByAKeyOfAnotherType) {
   OneNode node;
   Client client(node);
   Client other(node);
   EXPECT_EQ(reply_to(node, client, "BLMPOP 0 2 a b LEFT", 50), "");
   other.call("SET a text");
+  EXPECT_TRUE(client.session().awaits_element());
   other.call("RPUSH b job");
-  EXPECT_THAT(reply_to(node, client, "BLMPOP 0 2 a b LEFT"), HasSubstr("job"));
+  EXPECT_THAT(reply_to(node, client, "BLMPOP 0 2 a b LEFT"), StartsWith("-WRONGTYPE"));
+  EXPECT_EQ(other.call("LLEN b"), ":1\r\n");
 }
 
 TEST(BlockingPop, AClientOfAnotherTypeDoesNotHoldUpTheLine) {
@@ -271,7 +279,7 @@ TEST(BlockingPop, RedirectingManyClientsTakesTimeForEachOnce) {
   EXPECT_LT(took_ms, 5'000);
 }
 
-TEST(BlockingRead, AConsumerThatLeavesPassesItsEntryOn) {
+TEST(BlockingRead, AConsumerThatHasLeftTakesNoEntry) {
   OneNode node;
   Client first(node);
   Client second(node);
@@ -279,10 +287,8 @@ TEST(BlockingRead, AConsumerThatLeavesPassesItsEntryOn) {
   first.call("XGROUP CREATE s g $ MKSTREAM");
   EXPECT_EQ(reply_to(node, first, read, 50), "");
   EXPECT_EQ(reply_to(node, second, read, 50), "");
-  Client(node).call("XADD s 1-1 f v");
-  ASSERT_FALSE(second.may_resume_called());
   first.close();
-  node.settle();
+  Client(node).call("XADD s 1-1 f v");
   ASSERT_TRUE(second.may_resume_called());
   EXPECT_THAT(reply_to(node, second, read), HasSubstr("1-1"));
 }

@@ -61,11 +61,16 @@ TEST(Database, IsPartOfWhatIsWatched) {
   EXPECT_FALSE(aborted_by("SET k 0"));
   EXPECT_FALSE(aborted_by("FLUSHDB"));
   EXPECT_FALSE(aborted_by("SWAPDB 0 2"));
+  // As in Redis, these do not change a key that is absent before and after them.
+  EXPECT_FALSE(aborted_by("SWAPDB 0 1"));
+  EXPECT_FALSE(aborted_by("FLUSHALL"));
+  other.call("SET k 0");
   EXPECT_TRUE(aborted_by("SWAPDB 0 1"));
   EXPECT_TRUE(aborted_by("SWAPDB 1 2"));
-  EXPECT_TRUE(aborted_by("FLUSHALL"));
   other.call("SET k 0");
   EXPECT_TRUE(aborted_by("COPY k k DB 1"));
+  EXPECT_TRUE(aborted_by("FLUSHALL"));
+  other.call("SET k 0");
   EXPECT_TRUE(aborted_by("MOVE k 1"));
   other.call("SELECT 1");
   EXPECT_TRUE(aborted_by("SET k 1"));

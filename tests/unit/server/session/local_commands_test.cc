@@ -41,7 +41,7 @@ TEST_F(LocalCommands, ThatLibrariesSendBetweenOthersDoNotHoldAPipelineUp) {
 
 TEST_F(LocalCommands, InATransactionDoNotOvertakeEarlierMessages) {
   Client listener(node);
-  node.replica().effects().subscriptions().add(listener.session(), server::ChannelKind::kChannel,
+  node.replica().pub_sub().subscriptions().add(listener.session(), server::ChannelKind::kChannel,
                                                "news");
   send_all({"MULTI", "SET k 1", "PUBLISH news first", "EXEC", "MULTI", "PUBLISH news second"});
   client.call("EXEC");
@@ -74,29 +74,16 @@ TEST_F(LocalCommands, InATransactionThatIsRefusedLeaveTheConnectionAsItWas) {
   EXPECT_EQ(client.call("PING"), "+PONG\r\n");
 }
 
-TEST_F(LocalCommands, InATransactionHaveALimitOfBytesThatSparesSelect) {
-  client.call("MULTI");
-  for (int i = 0; i < 1000; ++i) client.call("COMMAND DOCS");
-  client.call("SELECT 1");
-  client.call("SET k 1");
-  const std::string reply = client.call("EXEC");
-  EXPECT_LT(reply.size(), size_t{34} << 20);
-  EXPECT_TRUE(reply.ends_with("outside of MULTI\r\n+OK\r\n+OK\r\n"));
-  EXPECT_EQ(node.replica().state().keyspace(1).size(), 1u);
-}
-
-TEST(LocalCommandsInATransaction, HaveALimitOfTime) {
+TEST(LocalCommandsInATransaction, AreStoppedByTheMemoryCeiling) {
   server::ReplicaOptions options;
-  options.precise_clock_ns = [] {
-    static uint64_t now_ns = 0;
-    return now_ns += 1'000'000;
-  };
+  options.maxmemory = 1 << 20;
   OneNode node(options);
   Client client(node);
-  client.call("MULTI");
-  for (int i = 0; i < 200; ++i) client.call("PUBSUB CHANNELS");
-  EXPECT_THAT(client.call("EXEC"),
-              testing::AllOf(StartsWith("*200\r\n*0\r\n*0\r\n"), EndsWith("outside of MULTI\r\n")));
+  for (const char* command : {"MULTI", "SELECT 1", "SET k 1"}) client.call(command);
+  for (int i = 0; i < 1000; ++i) client.call("COMMAND DOCS");
+  EXPECT_THAT(client.call("EXEC"), StartsWith("-EXECABORT Transaction discarded because of: OOM "));
+  EXPECT_EQ(client.session().state().database, 0u);
+  EXPECT_EQ(node.replica().state().keyspace(1).size(), 0u);
 }
 
 // The writes of the transaction would be refused, and a client that follows the redirect would

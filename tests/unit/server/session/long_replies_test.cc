@@ -54,31 +54,20 @@ TEST_F(LongReplies, OfWhatCommandsAreAreLimited) {
   EXPECT_THAT(client.call("COMMAND INFO" + names), StartsWith("-ERR COMMAND describes 10000"));
 }
 
-// For example an EXEC with many HGETALL. Writes still take effect, because they also do on the
-// nodes that make no reply.
-TEST_F(LongReplies, EndWhereNoMemoryWouldHoldThem) {
-  client.call("RPUSH l 1 2 3");
-  server::StateMachine& state = node.replica().state();
-  resp::ReplyBuffer out;
-  // Memory that is reserved but never written costs nothing.
-  const auto keep = [](size_t bytes) { return [bytes](char*, size_t) { return bytes; }; };
-  constexpr size_t kGigabyte = size_t{1} << 30;
-  out.text().resize_and_overwrite(kGigabyte + kMegabyte, keep(kGigabyte + 1));
-  resp::ReplyWriter reply(out);
-  const auto call = [&](const std::vector<std::string_view>& words) {
-    const size_t before = out.text().size();
-    const server::CommandSpec& spec = *server::CommandTable::instance().resolve(words);
-    if (spec.is_write()) {
-      state.run_write(spec, words, 0, reply);
-    } else {
-      EXPECT_TRUE(state.run_read(spec, words, 0, data::Clock::at(state.log_time_ms()), reply));
-    }
-    return out.text().substr(before);
-  };
-  EXPECT_THAT(call({"LRANGE", "l", "0", "-1"}), StartsWith("-ERR the replies before this one"));
-  EXPECT_THAT(call({"LPOP", "l", "2"}), StartsWith("-REPLYGONE the command was executed"));
-  out.text().clear();
-  EXPECT_EQ(call({"LRANGE", "l", "0", "-1"}), "*1\r\n$1\r\n3\r\n");
+TEST(LongRepliesOfATransaction, AreStoppedByTheMemoryCeiling) {
+  server::ReplicaOptions options;
+  options.maxmemory = 8 * kMegabyte;
+  OneNode node(options);
+  Client client(node);
+  std::string push = "RPUSH l";
+  for (int i = 0; i < 1000; ++i) push += " " + std::string(1000, 'x');
+  client.call(push);
+  client.call("MULTI");
+  client.call("LPOP l");
+  for (int i = 0; i < 200; ++i) client.call("LRANGE l 0 -1");
+  EXPECT_THAT(client.call("EXEC").substr(0, 100),
+              StartsWith("-EXECABORT Transaction discarded because of: OOM "));
+  EXPECT_EQ(client.call("LLEN l"), ":1000\r\n");
 }
 
 }  // namespace

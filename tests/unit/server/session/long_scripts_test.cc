@@ -31,14 +31,36 @@ class LongScripts : public testing::Test {
       node.deliver_answers();
     }
   }
-  void begin(std::string_view script) {
-    ASSERT_EQ(send(client, {"EVAL", script, "0"}), Execution::kDone);
-    run_turns();
-    ASSERT_NE(node.replica().scripts().running_script(), nullptr);
+  server::ScriptRunner& scripts() { return node.replica().executor().scripts(); }
+  // Sends a command whose script pauses, and does not end within a few turns.
+  void begin_command(const Words& words, int turns = 5) {
+    paused.assign(words.begin(), words.end());
+    ASSERT_EQ(send(client, words), Execution::kWait);
+    run_turns(turns);
+    ASSERT_NE(scripts().running(), nullptr);
+  }
+  void begin(std::string_view script) { begin_command({"EVAL", script, "0"}); }
+  // Lets that command end, and returns its reply.
+  std::string finish() {
+    node.settle();
+    EXPECT_TRUE(client.may_resume_called());
+    EXPECT_EQ(send(client, Words(paused.begin(), paused.end())), Execution::kDone);
+    return client.take();
+  }
+  std::string kill() {
+    scripts().kill();
+    return finish();
+  }
+  // In short steps, so that the node remains the leader.
+  void run_until_busy() {
+    for (int i = 0; i < 60; ++i) {
+      node.pass_ms(100);
+      run_turns(1);
+    }
   }
 
   void listen() {
-    node.replica().effects().subscriptions().add(other.session(), server::ChannelKind::kPattern,
+    node.replica().pub_sub().subscriptions().add(other.session(), server::ChannelKind::kPattern,
                                                  "*");
   }
 
@@ -52,14 +74,14 @@ class LongScripts : public testing::Test {
   OneNode node{{}, 3};
   Client client{node};
   Client other{node};
+  std::vector<std::string> paused;
 };
 
 TEST_F(LongScripts, AreAnsweredLikeOthers) {
   begin(kLong);
   EXPECT_EQ(client.take(), "");
-  node.settle();
-  EXPECT_EQ(client.take(), ":20000000\r\n");
-  EXPECT_EQ(node.replica().scripts().running_script(), nullptr);
+  EXPECT_EQ(finish(), ":20000000\r\n");
+  EXPECT_EQ(scripts().running(), nullptr);
   EXPECT_EQ(call(client, {"GET", "k"}), "$1\r\n2\r\n");
 }
 
@@ -67,18 +89,17 @@ TEST_F(LongScripts, LetOthersBeAnsweredWithoutData) {
   begin(kLong);
   EXPECT_EQ(send(other, {"PING"}), Execution::kDone);
   EXPECT_EQ(other.take(), "+PONG\r\n");
-  EXPECT_EQ(send(other, {"GET", "k"}), Execution::kDone);
+  EXPECT_FALSE(other.send("GET k"));
   run_turns();
-  EXPECT_EQ(other.take(), "");
-  node.settle();
-  EXPECT_EQ(other.take(), "$-1\r\n");  // the read came before the script's writes took effect
+  EXPECT_FALSE(other.may_resume_called());
+  finish();
+  EXPECT_TRUE(other.may_resume_called());
+  EXPECT_EQ(other.call("GET k"), "$1\r\n2\r\n");
 }
 
 TEST_F(LongScripts, ThatAreKilledHaveChangedNothing) {
   begin(kEndless);
-  node.replica().scripts().kill_script();
-  node.settle();
-  EXPECT_THAT(client.take(), StartsWith("-ERR Script killed by user with SCRIPT KILL"));
+  EXPECT_THAT(kill(), StartsWith("-ERR Script killed by user with SCRIPT KILL"));
   EXPECT_EQ(call(client, {"EXISTS", "k"}), ":0\r\n");
   EXPECT_EQ(call(client, {"EVAL", "return 5", "0"}), ":5\r\n");
 }
@@ -86,20 +107,23 @@ TEST_F(LongScripts, ThatAreKilledHaveChangedNothing) {
 // Some libraries send all commands of a program over one connection.
 TEST_F(LongScripts, CanBeKilledOverAConnectionThatWaitsForThem) {
   begin(kEndless);
-  ASSERT_EQ(send(other, {"SET", "k", "1"}), Execution::kDone);
-  EXPECT_EQ(send(other, {"SCRIPT", "KILL"}), Execution::kDone);
-  EXPECT_EQ(send(other, {"FUNCTION", "KILL"}), Execution::kDone);
+  ASSERT_FALSE(other.send("SET k 1"));
+  run_until_busy();
+  EXPECT_TRUE(other.may_resume_called());
+  EXPECT_TRUE(other.send("SET k 1"));
+  EXPECT_THAT(other.take(), StartsWith("-BUSY"));
+  for (const char* command : {"SCRIPT KILL", "FUNCTION KILL"}) {
+    EXPECT_TRUE(other.send(command));
+    EXPECT_THAT(other.take(), StartsWith("-NOTBUSY")) << "the fake host has answered";
+  }
 }
 
 TEST_F(LongScripts, EndATransactionWhenTheyAreKilled) {
   call(client, {"MULTI"});
   call(client, {"SET", "k", "1"});
   call(client, {"EVAL", kEndless, "0"});
-  ASSERT_EQ(send(client, {"EXEC"}), Execution::kDone);
-  run_turns();
-  node.replica().scripts().kill_script();
-  node.settle();
-  EXPECT_THAT(client.take(), StartsWith("-EXECABORT Transaction discarded because of: "));
+  begin_command({"EXEC"});
+  EXPECT_THAT(kill(), StartsWith("-EXECABORT Transaction discarded because of: "));
   EXPECT_EQ(call(client, {"EXISTS", "k"}), ":0\r\n");
 }
 
@@ -108,11 +132,8 @@ TEST_F(LongScripts, ThatAreKilledLetTheirTransactionPublishNothing) {
   call(client, {"MULTI"});
   call(client, {"PUBLISH", "news", "done"});
   call(client, {"EVAL", kEndless, "0"});
-  ASSERT_EQ(send(client, {"EXEC"}), Execution::kDone);
-  run_turns();
-  node.replica().scripts().kill_script();
-  node.settle();
-  EXPECT_THAT(client.take(), StartsWith("-EXECABORT"));
+  begin_command({"EXEC"});
+  EXPECT_THAT(kill(), StartsWith("-EXECABORT"));
   EXPECT_EQ(other.take(), "");
 }
 
@@ -138,108 +159,85 @@ TEST_F(LongScripts, MayBeManyShortOnesOfATransaction) {
     for (int i = 0; i < 100; ++i) {
       call(client, {"EVAL", "for i = 1, 100000 do end return redis.call('INCR', 'k')", "0"});
     }
-    ASSERT_EQ(send(client, {"EXEC"}), Execution::kDone);
-    run_turns(3);
-    ASSERT_NE(node.replica().scripts().running_script(), nullptr);
+    begin_command({"EXEC"}, 3);
   };
   exec();
-  node.replica().scripts().kill_script();
-  node.settle();
-  EXPECT_THAT(client.take(), StartsWith("-EXECABORT Transaction discarded because of: Script kil"));
+  EXPECT_THAT(kill(), StartsWith("-EXECABORT Transaction discarded because of: Script kil"));
   EXPECT_EQ(call(client, {"EXISTS", "k"}), ":0\r\n");
   exec();
-  node.settle();
-  EXPECT_THAT(client.take(), testing::EndsWith(":99\r\n:100\r\n"));
+  EXPECT_THAT(finish(), testing::EndsWith(":99\r\n:100\r\n"));
 }
 
 TEST_F(LongScripts, PauseWhileTheyAreCompiled) {
   const std::string source = "return 5 --" + std::string(1'000'000, 'x');
-  ASSERT_EQ(send(client, {"SCRIPT", "LOAD", source}), Execution::kDone);
-  run_turns(2);
-  ASSERT_NE(node.replica().scripts().running_script(), nullptr);
-  node.settle();
-  EXPECT_THAT(client.take(), StartsWith("$40\r\n"));
+  begin_command({"SCRIPT", "LOAD", source}, 0);
+  EXPECT_THAT(finish(), StartsWith("$40\r\n"));
   EXPECT_EQ(call(client, {"EVAL", source, "0"}), ":5\r\n");
 }
 
-TEST_F(LongScripts, SendNoBlockedClientAwayBeforeItsTimeout) {
+TEST_F(LongScripts, LetBlockedClientsWaitUntilTheirTimeout) {
   Client patient(node);
-  for (int i = 0; i < 2; ++i) {
-    ASSERT_FALSE(other.send("BLPOP q 6"));
-    ASSERT_FALSE(patient.send("BLPOP q 0"));
-    node.settle();
-  }
+  ASSERT_FALSE(other.send("BLPOP q 6.1"));
+  ASSERT_FALSE(patient.send("BLPOP q 0"));
   begin(kEndless);
-  for (int i = 0; i < 61; ++i) {
-    node.pass_ms(100);
-    run_turns(1);
-  }
-  EXPECT_TRUE(other.send("BLPOP q 6"));
-  EXPECT_THAT(other.take(), StartsWith("-BUSY"));
-  run_turns(1);
-  EXPECT_FALSE(patient.send("BLPOP q 0"));
-  node.replica().scripts().kill_script();
-  node.settle();
+  run_until_busy();
+  EXPECT_TRUE(other.session().awaits_element());
+  node.pass_ms(100);
+  run_turns();
+  EXPECT_TRUE(other.send("BLPOP q 6.1"));
+  EXPECT_EQ(other.take(), "*-1\r\n");
+  EXPECT_TRUE(patient.session().awaits_element());
 }
 
 TEST_F(LongScripts, HoldUpAWatchOnlyUntilTheNodeIsBusy) {
   begin(kEndless);
   EXPECT_FALSE(other.send("WATCH unrelated"));
-  for (int i = 0; i < 60; ++i) {
-    node.pass_ms(100);
-    run_turns(1);
-  }
+  run_until_busy();
   EXPECT_TRUE(other.may_resume_called());
   EXPECT_TRUE(other.send("WATCH unrelated"));
   EXPECT_EQ(other.take(), "+OK\r\n");
   EXPECT_TRUE(other.session().watch_broken());
-  node.replica().scripts().kill_script();
-  node.settle();
+  kill();
 }
 
 TEST_F(LongScripts, AreNotWaitedForWithoutEnd) {
   begin(kEndless);
-  for (int i = 0; i < 60; ++i) {  // in short steps, so that the node remains the leader
-    node.pass_ms(100);
-    run_turns(1);
-  }
+  run_until_busy();
   for (const char* word : {"GET k", "PING", "EVAL return(1) 0"}) {
     EXPECT_TRUE(other.send(word));
     EXPECT_THAT(other.take(), StartsWith("-BUSY Redis is busy running a script.")) << word;
   }
   EXPECT_TRUE(other.send("MULTI"));
   EXPECT_EQ(other.take(), "+OK\r\n");
-  node.replica().scripts().kill_script();
-  node.settle();
+  kill();
 }
 
-TEST_F(LongScripts, LetOthersHaveTheDatasetBetweenThem) {
-  constexpr std::string_view kReadsOnly = "for i = 1, 20000000 do end";
-  begin(kReadsOnly);
-  ASSERT_EQ(send(client, {"EVAL", kReadsOnly, "0"}), Execution::kDone);
+// Connections run in the order in which they are resumed.
+TEST_F(LongScripts, ResumeWaitingClientsInTheTurnInWhichTheyEnd) {
+  begin(kLong);
   ASSERT_FALSE(other.send("APPEND a 1"));
-  while (!other.may_resume_called()) run_turns(1);
-  EXPECT_TRUE(node.replica().batches().scripts_wait()) << "both scripts have run first";
-  node.settle();
+  while (!client.may_resume_called()) run_turns(1);
+  EXPECT_TRUE(other.may_resume_called());
 }
 
 TEST_F(LongScripts, EndWithTheLeadership) {
   begin(kEndless);
-  ASSERT_EQ(send(other, {"GET", "k"}), Execution::kDone);
+  ASSERT_FALSE(other.send("GET k"));
   node.depose();
-  node.settle();
-  EXPECT_THAT(client.take(), StartsWith("-MOVED "));
-  EXPECT_THAT(other.take(), StartsWith("-MOVED "));
-  EXPECT_EQ(node.replica().scripts().running_script(), nullptr);
+  EXPECT_THAT(finish(), StartsWith("-MOVED "));
+  EXPECT_TRUE(other.may_resume_called());
+  EXPECT_THAT(other.call("GET k"), StartsWith("-MOVED "));
+  EXPECT_EQ(scripts().running(), nullptr);
   EXPECT_EQ(node.replica().state().keyspace().size(), 0u);
 }
 
-TEST_F(LongScripts, RunAgainIfSomethingElseHasEnteredTheLog) {
+TEST_F(LongScripts, GoOnWhileOtherEntriesAreCommitted) {
+  ASSERT_TRUE(other.send("SET before 1"));
   begin(kLong);
+  EXPECT_EQ(other.take(), "+OK\r\n");
   const raft::MemberChange change{.kind = raft::MemberChange::Kind::kAddLearner, .id = 4};
   ASSERT_TRUE(node.replica().leadership().change_members(change).has_value());
-  node.settle();
-  EXPECT_EQ(client.take(), ":20000000\r\n");
+  EXPECT_EQ(finish(), ":20000000\r\n");
   EXPECT_EQ(call(client, {"GET", "k"}), "$1\r\n2\r\n");
 }
 
@@ -247,47 +245,84 @@ TEST_F(LongScripts, EndWithTheNode) {
   begin(kEndless);
 }
 
-TEST_F(LongScripts, RunALongCommandBesideTheLoop) {
-  call(client, {"SET", "key", "1"});
-  send(client,
-       {"EVAL", "redis.call('INCR', 'key') return redis.call('SCAN', 0, 'COUNT', 100000)[2]", "0"});
-  run_turns(3);
-  EXPECT_TRUE(node.replica().state().lent());
+TEST_F(LongScripts, GoOnIfTheirClientDisconnects) {
+  begin(kLong);
+  client.close();
   node.settle();
-  EXPECT_EQ(client.take(), "*1\r\n$3\r\nkey\r\n");
-  EXPECT_EQ(call(client, {"GET", "key"}), "$1\r\n2\r\n");
+  EXPECT_EQ(other.call("GET k"), "$1\r\n2\r\n");
 }
 
-TEST_F(LongScripts, LeaveNoTraceIfLeadershipEndsInALongCommand) {
-  send(client, {"EVAL", "return redis.call('SETRANGE', 'k', 60000000, 'x')", "0"});
-  run_turns(3);
+TEST_F(LongScripts, LeaveNothingOfAConnectionThatClosesInTheirTransaction) {
+  server::Tracking& tracking = node.replica().observers().tracking();
+  client.session().state().tracker = tracking.start(0, client.session(), {}, nullptr, {});
+  for (const char* command : {"HELLO 3", "WATCH w", "MULTI"}) client.call(command);
+  call(client, {"EVAL", kLong, "0"});
+  for (const char* command : {"GET k", "INCR k"}) client.call(command);
+  begin_command({"EXEC"});
+  client.close();
+  node.settle();
+  EXPECT_EQ(other.call("INCR k"), ":4\r\n");
+  EXPECT_FALSE(tracking.active());
+  EXPECT_TRUE(node.replica().observers().watches().empty());
+}
+
+TEST_F(LongScripts, OfAClosedConnectionEndWithTheLeadership) {
+  begin(kEndless);
+  client.close();
   node.depose();
   node.settle();
-  EXPECT_THAT(client.take(), StartsWith("-MOVED"));
-  EXPECT_EQ(node.replica().state().keyspace().size(), 0U);
+  EXPECT_EQ(scripts().running(), nullptr);
+  EXPECT_EQ(node.replica().state().keyspace().size(), 0u);
 }
 
-TEST_F(LongScripts, BeginNoLongCommandAfterTheyAreKilled) {
-  call(client, {"SETRANGE", "k", "60000000", "x"});
-  begin("for i = 1, 20 do redis.call('BITCOUNT', 'k') end");
-  node.replica().scripts().kill_script();
+TEST_F(LongScripts, OfAClosedConnectionPublishOnlyAfterItsEarlierWrites) {
+  const std::string_view script = "for i = 1, 20000000 do end redis.call('PUBLISH', 'news', 'x')";
+  call(client, {"SCRIPT", "LOAD", script});
+  listen();
+  node.stop_followers_disks();
+  ASSERT_TRUE(client.send("SET k 1"));
+  begin(script);
+  client.close();
   node.settle();
-  EXPECT_THAT(client.take(), StartsWith("-ERR Script killed"));
-  EXPECT_LE(node.replica().counter().stats().commands.at("bitcount").calls, 3U);
+  EXPECT_EQ(other.take(), "");
+  node.wake_followers();
+  for (int i = 0; i < 4; ++i) {
+    node.pass_ms(50);
+    node.settle();
+  }
+  EXPECT_THAT(other.take(), testing::HasSubstr("news"));
 }
 
-TEST_F(LongScripts, SeeALongWriteOfTheirBatch) {
-  send(client, {"SETRANGE", "k", "60000000", "x"});
-  EXPECT_EQ(call(client, {"EVAL", "return redis.call('STRLEN', 'k')", "0"}),
-            ":60000001\r\n:60000001\r\n");
+TEST_F(LongScripts, ThatAreKilledSendNoEventAndServeNoBlockedClient) {
+  Client blocked(node);
+  Client watcher(node);
+  call(client, {"CONFIG", "SET", "notify-keyspace-events", "KEA"});
+  listen();
+  ASSERT_FALSE(blocked.send("BLPOP q 0"));
+  watcher.call("WATCH q");
+  begin("redis.call('RPUSH', 'q', 'job') redis.call('PUBLISH', 'news', 'x') while true do end");
+  EXPECT_THAT(kill(), StartsWith("-ERR Script killed"));
+  EXPECT_EQ(client.call("SET unrelated 1"), "+OK\r\n");
+  const std::string heard = other.take();
+  EXPECT_THAT(heard, testing::HasSubstr("unrelated"));
+  EXPECT_THAT(heard, testing::Not(testing::ContainsRegex("rpush|news")));
+  EXPECT_TRUE(blocked.session().awaits_element());
+  EXPECT_FALSE(watcher.session().watch_broken());
 }
 
-TEST_F(LongScripts, DoNotRunForAClientThatLeavesItsRepliesUnread) {
-  client.session().output().text().append(size_t{129} << 20, 'x');
-  send(client, {"EVAL", "redis.call('SET', 'k', 1)", "0"});
-  node.settle();
-  EXPECT_TRUE(client.session().output().text().ends_with("wait to be read\r\n"));
-  EXPECT_EQ(other.call("EXISTS k"), ":0\r\n");
+TEST_F(LongScripts, ThatAreKilledUseUpNoNumberOfTheirSession) {
+  const std::string opened = client.call("RAFT.SESSION OPEN");
+  const std::string id = opened.substr(1, opened.size() - 3);
+  begin_command({"RAFT.ONCE", id, "1", "EVAL", kEndless, "0"});
+  EXPECT_THAT(kill(), StartsWith("-ERR Script killed"));
+  EXPECT_EQ(client.call("RAFT.ONCE " + id + " 1 INCR k"), ":1\r\n");
+}
+
+TEST_F(LongScripts, RunNoCommandAfterTheyAreKilled) {
+  begin(kEndless);
+  const uint64_t calls = node.replica().stats().commands.at("incr").calls;
+  EXPECT_THAT(kill(), StartsWith("-ERR Script killed"));
+  EXPECT_EQ(node.replica().stats().commands.at("incr").calls, calls);
 }
 
 TEST(ScriptLimits, HoldForMessagesForKeptRepliesAndForWholeTransactions) {

@@ -27,9 +27,9 @@ TEST(Monitors, AreToldOnceOfACommandThatHasToWait) {
   world.node.settle();
   EXPECT_FALSE(world.client.send("BLPOP q 0"));
   EXPECT_THAT(world.monitor.take(), EndsWith("\"BLPOP\" \"q\" \"0\"\r\n"));
-  while (!world.client.send("BLPOP q 0") && world.client.session().blocked() == false) {
-    world.node.settle();
-  }
+  EXPECT_FALSE(world.client.send("BLPOP q 0"));
+  ASSERT_TRUE(world.client.session().unblock(false));
+  EXPECT_TRUE(world.client.send("BLPOP q 0"));
   EXPECT_EQ(world.monitor.take(), "");
 }
 

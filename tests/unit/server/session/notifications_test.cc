@@ -22,11 +22,10 @@ server::ClientState in_resp3() {
   return state;
 }
 
-// The parameter decides whether commands run in the loop or all in another thread.
-class Notifications : public testing::TestWithParam<bool> {
+class Notifications : public testing::Test {
  protected:
   void listen(Client& client, const char* pattern) {
-    node.replica().effects().subscriptions().add(client.session(), ChannelKind::kPattern, pattern);
+    node.replica().pub_sub().subscriptions().add(client.session(), ChannelKind::kPattern, pattern);
   }
   std::string settled(Client& client) {
     node.settle();
@@ -42,18 +41,12 @@ class Notifications : public testing::TestWithParam<bool> {
            bulk(key);
   }
 
-  static server::ReplicaOptions options() {
-    server::ReplicaOptions options;
-    if (GetParam()) options.lent_steps_min = 1;
-    return options;
-  }
-
-  OneNode node{options(), 3};
+  OneNode node{{}, 3};
   Client writer{node};
   Client listener{node, in_resp3()};
 };
 
-TEST_P(Notifications, AreOffUntilTheSettingAsksForThem) {
+TEST_F(Notifications, AreOffUntilTheSettingAsksForThem) {
   listen(listener, "__keyevent*");
   writer.call("SET k 1");
   EXPECT_EQ(listener.take(), "");
@@ -66,14 +59,14 @@ TEST_P(Notifications, AreOffUntilTheSettingAsksForThem) {
   EXPECT_EQ(listener.take(), told("del", "k"));
 }
 
-TEST_P(Notifications, CountFromTheirPlaceInAPipeline) {
+TEST_F(Notifications, CountFromTheirPlaceInAPipeline) {
   listen(listener, "__keyevent*");
   for (const char* command : {"SET a 1", kTellAll, "SET b 1"}) ASSERT_TRUE(writer.send(command));
   EXPECT_EQ(settled(writer), "+OK\r\n+OK\r\n+OK\r\n");
   EXPECT_EQ(listener.take(), told("set", "b"));
 }
 
-TEST_P(Notifications, NeverFallIntoAReply) {
+TEST_F(Notifications, NeverFallIntoAReply) {
   writer.call(kTellAll);
   listen(listener, "__keyevent*");
   for (const char* command : {"MULTI", "SET k 1", "GET k", "DEL k", "EXEC", "SET k 2"}) {
@@ -84,7 +77,7 @@ TEST_P(Notifications, NeverFallIntoAReply) {
                 told("set", "k") + told("del", "k") + "+OK\r\n" + told("set", "k"));
 }
 
-TEST_P(Notifications, TellOfAKeyThatEndsByItself) {
+TEST_F(Notifications, TellOfAKeyThatEndsByItself) {
   writer.call(kTellAll);
   writer.call("SET k 1 PX 50");
   listen(listener, "__keyevent*");
@@ -92,7 +85,7 @@ TEST_P(Notifications, TellOfAKeyThatEndsByItself) {
   EXPECT_EQ(settled(listener), told("expired", "k"));
 }
 
-TEST_P(Notifications, TellOfAnEndBeforeWhatFollowsOnIt) {
+TEST_F(Notifications, TellOfAnEndBeforeWhatFollowsOnIt) {
   writer.call(kTellAll);
   writer.call("SET k 1 PX 50");
   listen(listener, "__keyevent*");
@@ -101,7 +94,7 @@ TEST_P(Notifications, TellOfAnEndBeforeWhatFollowsOnIt) {
   EXPECT_EQ(listener.take(), told("expired", "k") + told("incrby", "k"));
 }
 
-TEST_P(Notifications, ComeOnFollowersFromWhatTheyApply) {
+TEST_F(Notifications, ComeOnFollowersFromWhatTheyApply) {
   writer.call(kTellAll);
   node.depose();
   node.settle();
@@ -110,7 +103,7 @@ TEST_P(Notifications, ComeOnFollowersFromWhatTheyApply) {
   EXPECT_EQ(settled(listener), told("set", "k"));
 }
 
-TEST_P(Notifications, StayAsTheyAreAfterARestartAndWithASnapshot) {
+TEST_F(Notifications, StayAsTheyAreAfterARestartAndWithASnapshot) {
   writer.call("CONFIG SET notify-keyspace-events AKn");
   for (const bool with_snapshot : {false, true}) {
     if (with_snapshot) {
@@ -132,7 +125,7 @@ TEST_P(Notifications, StayAsTheyAreAfterARestartAndWithASnapshot) {
   }
 }
 
-TEST_P(Notifications, AreNotRepeatedWhenTheLogIsReadAgain) {
+TEST_F(Notifications, AreNotRepeatedWhenTheLogIsReadAgain) {
   writer.call(kTellAll);
   writer.call("SET k 1");
   writer.call("SET l 1");  // then the log on the disk says that the write before is committed
@@ -146,7 +139,7 @@ TEST_P(Notifications, AreNotRepeatedWhenTheLogIsReadAgain) {
   EXPECT_THAT(early.take(), testing::Not(HasSubstr(told("set", "k"))));
 }
 
-TEST_P(Notifications, AreASettingOfTheLeader) {
+TEST_F(Notifications, AreASettingOfTheLeader) {
   EXPECT_THAT(writer.call("CONFIG SET notify-keyspace-events x!"),
               HasSubstr("Invalid event class character. Use 'Ag$lshzxeKEtmdn'."));
   EXPECT_THAT(writer.call("CONFIG SET notify-keyspace-events KEA timeout 0"),
@@ -169,9 +162,6 @@ TEST(EventClasses, AreWrittenAsRedisWritesThem) {
   EXPECT_EQ(written("g$lshzxetd"), "A");
   EXPECT_EQ(written("a"), "none");
 }
-
-INSTANTIATE_TEST_SUITE_P(, Notifications, testing::Bool(),
-                         [](const auto& run) { return run.param ? "BesideTheLoop" : "InTheLoop"; });
 
 }  // namespace
 }  // namespace raftkv

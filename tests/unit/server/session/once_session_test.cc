@@ -118,7 +118,7 @@ TEST_F(OnceSession, AnExpiredSessionIsGoneByTheLogsTime) {
   EXPECT_THAT(once(2, "INCR k"), StartsWith("-NOSESSION "));
   EXPECT_THAT(once(3, "INCR k"), StartsWith("-NOSESSION "));
   EXPECT_EQ(client.call("GET k"), "$1\r\n2\r\n");
-  // The entry that found the expired session has also removed it.
+  client.call("SET other 1");  // the next entry removes the expired session
   EXPECT_EQ(node.replica().state().once().count(), 1u);
 }
 
@@ -231,7 +231,7 @@ TEST_F(OnceSession, TouchesTheWatchedKeysOfWhatItCarriesAndNoOthers) {
   const std::string aborted = "*-1\r\n";
   EXPECT_EQ(exec_after("b", [this] { once(1, "MSET a 1 b 2"); }), aborted);
   EXPECT_NE(exec_after("c", [this] { once(2, "MSET a 1 b 2"); }), aborted);
-  EXPECT_EQ(exec_after("c", [this] { once(3, "FLUSHALL"); }), aborted);
+  EXPECT_EQ(exec_after("a", [this] { once(3, "FLUSHALL"); }), aborted);
   EXPECT_NE(exec_after("c", [this] { open(); }), aborted);
 }
 

@@ -17,7 +17,7 @@ using test::Client;
 using test::OneNode;
 
 void subscribe(OneNode& node, Client& client, std::string_view channel = "news") {
-  node.replica().effects().subscriptions().add(client.session(), ChannelKind::kChannel, channel);
+  node.replica().pub_sub().subscriptions().add(client.session(), ChannelKind::kChannel, channel);
 }
 
 // Each of the two nodes takes the other for its member 2. Only their notes are exchanged.
@@ -160,12 +160,12 @@ TEST_F(MessageBus, ALostMessageDisconnectsSubscribersEvenIfNoOtherFollows) {
   Client other(far);
   publisher->call("PUBLISH news lost");
   stay_apart_ms(1000);
-  EXPECT_LE(near.replica().effects().next_deadline(), near.now_monotonic_us() + 100'000);
+  EXPECT_LE(near.replica().pub_sub().next_deadline(), near.now_monotonic_us() + 100'000);
   probe();
   EXPECT_TRUE(disconnected());
   EXPECT_TRUE(subscriber->output_ready_called());
   EXPECT_FALSE(other.session().finished());
-  EXPECT_EQ(near.replica().effects().next_deadline(), UINT64_MAX);
+  EXPECT_EQ(near.replica().pub_sub().next_deadline(), UINT64_MAX);
 }
 
 TEST_F(MessageBus, NoMessageComesAfterALostOne) {
@@ -209,14 +209,14 @@ TEST_F(MessageBus, AMemberLearnsAtOnceOfMessagesThatWaitBehindItsWindow) {
 }
 
 TEST_F(MessageBus, AcksAreAwaitedUnlessTheMemberIsDown) {
-  const server::Effects& effects = near.replica().effects();
+  const server::PubSub& pub_sub = near.replica().pub_sub();
   publisher->call("PUBLISH news first");
-  EXPECT_TRUE(effects.bus_awaits_acks());
+  EXPECT_TRUE(pub_sub.awaits_acks());
   exchange();
-  EXPECT_FALSE(effects.bus_awaits_acks());
+  EXPECT_FALSE(pub_sub.awaits_acks());
   publisher->call("PUBLISH news second");
   stay_apart_ms(server::kBusTimeoutUs / 1000);
-  EXPECT_FALSE(effects.bus_awaits_acks());
+  EXPECT_FALSE(pub_sub.awaits_acks());
 }
 
 TEST_F(MessageBus, ARestartOfTheSenderDisconnectsOnlyIfItOwedMessages) {
@@ -292,7 +292,7 @@ TEST(Subscribers, CostNoCopyOfAMessageThatTheyCannotTake) {
   const server::Publication large{.channel = "news", .message = std::string(33 << 20, 'x')};
   const auto time_of = [&](size_t patterns) {
     Client client(node);
-    server::Subscriptions& subscriptions = node.replica().effects().subscriptions();
+    server::Subscriptions& subscriptions = node.replica().pub_sub().subscriptions();
     for (size_t stars = 1; stars <= patterns; ++stars) {
       subscriptions.add(client.session(), ChannelKind::kPattern, std::string(stars, '*'));
     }

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "server/replica/session/replication_waits.h"
+#include "server/replica/observers/replication_waits.h"
 #include "tests/support/cpu_time.h"
 #include "tests/support/one_node.h"
 
@@ -14,13 +14,13 @@ namespace raftkv {
 namespace {
 
 using server::ReplicationWaits;
-using server::Session;
+using server::Waiter;
 using testing::ElementsAre;
 using testing::IsEmpty;
 
 // Never used, only compared.
-Session* session(uintptr_t number) {
-  return reinterpret_cast<Session*>(number * 64);
+Waiter* session(uintptr_t number) {
+  return reinterpret_cast<Waiter*>(number * 64);
 }
 
 TEST(ReplicationWaits, EndWhenEnoughFollowersHaveTheWrite) {

@@ -15,7 +15,6 @@ namespace {
 
 using test::Client;
 using test::OneNode;
-using testing::HasSubstr;
 using testing::StartsWith;
 using Words = std::vector<std::string_view>;
 
@@ -101,30 +100,14 @@ TEST_F(ScriptsInTheLog, AreNotSeenBeforeTheyAreCommitted) {
   node.silence_followers();
   ASSERT_EQ(send(client, {"EVAL", kIncrement, "1", "k"}), server::Execution::kDone);
   node.settle();
+  Client reader(node);
+  EXPECT_EQ(reader.call("GET k"), "");
   EXPECT_EQ(client.take(), "");
-  EXPECT_EQ(keys(), 1u);
   node.wake_followers();
   node.pass_ms(60);
   node.settle();
   EXPECT_EQ(client.take(), ":1\r\n");
-  EXPECT_EQ(keys(), 2u);
-}
-
-// Each script waits until the one before is committed.
-TEST(ScriptsBeyondATurn, AreEntriesOfTheirOwn) {
-  server::ReplicaOptions options;
-  options.rehearsal_slice_us = 0;
-  OneNode node{options, 3};
-  Client client{node};
-  const auto before = node.replica().state().applied_index();
-  for (int i = 0; i < 3; ++i) {
-    ASSERT_EQ(client.session().execute(Words{"EVAL", kIncrement, "1", "k"}),
-              server::Execution::kDone);
-  }
-  client.session().execute(Words{"GET", "k"});
-  node.settle();
-  EXPECT_EQ(client.take(), ":1\r\n:2\r\n:3\r\n$1\r\n3\r\n");
-  EXPECT_GE(node.replica().state().applied_index(), before + 3);
+  EXPECT_EQ(reader.take(), "$1\r\n1\r\n");
 }
 
 // In this mode reads do not ask other nodes, but a script is not a read.
@@ -195,11 +178,10 @@ TEST_F(ScriptsInTheLog, ThatAreStoppedLeaveNoTraceAndHoldUpNobody) {
   Client other(node);
   ASSERT_EQ(send(other, {"INCR", "n"}), server::Execution::kDone);
   const std::string hungry = "redis.call('SET', 'k', 1) " + std::string(kHungry);
-  ASSERT_EQ(send(client, {"EVAL", hungry, "0"}), server::Execution::kDone);
+  const std::string reply = eval(hungry);
   ASSERT_EQ(send(other, {"INCR", "n"}), server::Execution::kDone);
   node.settle();
-  EXPECT_THAT(client.take(),
-              StartsWith("-ERR the script was stopped because it needs more than 64 MB"));
+  EXPECT_THAT(reply, StartsWith("-ERR the script was stopped because it needs more than 64 MB"));
   EXPECT_EQ(other.take(), ":1\r\n:2\r\n");
   EXPECT_EQ(call({"EXISTS", "k"}), ":0\r\n");
 
@@ -216,10 +198,7 @@ TEST_F(ScriptsInTheLog, ThatAreStoppedChooseNoDatabase) {
   for (const Words& words : {Words{"MULTI"}, Words{"SELECT", "5"}, Words{"EVAL", kHungry, "0"}}) {
     call(words);
   }
-  ASSERT_EQ(send(client, {"EXEC"}), server::Execution::kDone);
-  EXPECT_EQ(send(client, {"SET", "k", "1"}), server::Execution::kWait);
-  node.settle();
-  EXPECT_THAT(client.take(), StartsWith("-EXECABORT "));
+  EXPECT_THAT(call({"EXEC"}), StartsWith("-EXECABORT "));
   EXPECT_EQ(call({"SET", "k", "1"}), "+OK\r\n");
   EXPECT_EQ(keys(), 1u);
 
@@ -296,7 +275,7 @@ TEST_F(ScriptsInTheLog, AreNoticedByWhoWatches) {
   call({"SET", "k", "mine"});
   EXPECT_EQ(call({"EXEC"}), "*-1\r\n");
 
-  // A script that has not run yet when EXEC arrives.
+  // A script that is not committed yet when EXEC arrives.
   call({"WATCH", "k"});
   call({"MULTI"});
   call({"SET", "k", "mine"});
@@ -323,7 +302,6 @@ TEST_F(ScriptsInTheLog, HaveAnUnknownOutcomeWhenLeadershipIsLost) {
   ASSERT_EQ(send(client, {"EVAL", kIncrement, "1", "k"}), server::Execution::kDone);
   node.turn();
   ASSERT_EQ(send(client, {"EVAL", kIncrement, "1", "k"}), server::Execution::kDone);
-  node.turn();
   node.depose();
   node.settle();
   EXPECT_THAT(client.take(), testing::MatchesRegex("-UNKNOWN .*\r\n-MOVED .*\r\n"));
@@ -349,12 +327,14 @@ TEST_F(ScriptsInTheLog, AreExecutedOnceInASession) {
   EXPECT_EQ(call({"RAFT.ONCE", id, "2", "EVAL", "return redis.call('RPUSH', 'other', 'x')", "0"}),
             ":1\r\n");
   EXPECT_TRUE(waits.may_resume_called());
-  call({"MULTI"});
-  EXPECT_THAT(call({"RAFT.ONCE", id, "3", "EVAL", "return 1", "0"}), HasSubstr("transaction"));
+  for (int attempt = 0; attempt < 2; ++attempt) {
+    call({"MULTI"});
+    call({"RAFT.ONCE", id, "3", "EVAL", kIncrement, "1", "n"});
+    EXPECT_EQ(call({"EXEC"}), "*1\r\n:1\r\n");
+  }
 }
 
-// Other writes that were admitted in time may do that, too. RAFT.ONCE would keep an error for ever.
-TEST_F(ScriptsInTheLog, MayWriteThoughTheDiskHasFilledUpSinceTheyCame) {
+TEST_F(ScriptsInTheLog, AreRefusedByAFullDiskOnlyWhenTheyArrive) {
   ASSERT_EQ(send(client, {"EVAL", kIncrement, "1", "k"}), server::Execution::kDone);
   node.fill_disk(true);
   node.settle();
@@ -372,14 +352,13 @@ TEST_F(ScriptsInTheLog, ThatOnlyReadSeeDeadlinesPass) {
   EXPECT_EQ(eval("return redis.call('EXISTS', 'k')"), ":0\r\n");
 }
 
-TEST(ScriptCalls, AreRefusedForTheOptionBlockAndNotForSuchAName) {
+TEST(ScriptCalls, DoNotBlock) {
   test::OneNode node;
   test::Client client(node);
   client.call("XGROUP CREATE s block 0 MKSTREAM");
   const std::string script = "EVAL return(redis.call(unpack(ARGV))) 0 ";
   EXPECT_EQ(client.call(script + "XREADGROUP GROUP block c STREAMS s >"), "$-1\r\n");
-  EXPECT_THAT(client.call(script + "XREADGROUP GROUP streams c BLOCK 0 STREAMS s >"),
-              testing::HasSubstr("not allowed with BLOCK"));
+  EXPECT_EQ(client.call(script + "XREADGROUP GROUP block c BLOCK 0 STREAMS s >"), "$-1\r\n");
 }
 
 }  // namespace

@@ -1,5 +1,5 @@
 // The order of replies and effects on one connection, and what a session does while it waits.
-#include "server/replica/session/session.h"
+#include "server/session/session.h"
 
 #include <fmt/format.h>
 #include <gmock/gmock.h>
@@ -46,7 +46,7 @@ TEST(Session, AReadDoesNotSeeALaterWriteOfItsConnectionThatCameInAnotherTurn) {
   node.stop_disk();
   ASSERT_TRUE(client.send("SET y 1"));
   node.turn();
-  // The read waits for the write before it. Meanwhile the write after the read enters the log.
+  // The reply waits for the write before it. Meanwhile the write after the read enters the log.
   ASSERT_TRUE(client.send("GET x"));
   node.turn();
   ASSERT_TRUE(client.send("SET x new"));
@@ -176,34 +176,25 @@ TEST(Session, ACommandThatIsTooLargeIsRefusedWithWhatToDo) {
   EXPECT_EQ(client.call("GET x"), "$-1\r\n");
 }
 
-TEST(Session, ManyLocalRepliesBehindOneWriteStayWithinALimit) {
+// The connection stops taking commands when one of these two numbers reaches its limit.
+TEST(Session, RepliesBehindAWriteAreCountedWhileTheyWait) {
   OneNode node;
   Client client(node);
+  client.call("SET big " + std::string(400'000, 'b'));
   node.stop_disk();
-  ASSERT_TRUE(client.send("SET x 1"));
-  const std::string echo = "ECHO " + std::string(10'000, 'e');
-  size_t held = 0;
-  while (client.send(echo)) ASSERT_LT(++held, 1000u);
-  EXPECT_GT(held, 50u);
+  for (const std::string& command : std::vector<std::string>{
+           "SET x 1", "ECHO " + std::string(10'000, 'e'), "NOSUCH", "GET big", "KEYS *"}) {
+    ASSERT_TRUE(client.send(command));
+  }
+  node.settle();
+  const size_t held = client.session().held_bytes();
+  EXPECT_GT(held, 410'000u);
+  EXPECT_EQ(client.session().state().outstanding, 5u);
   node.start_disk();
   node.settle();
-  EXPECT_TRUE(client.may_resume_called());
-  EXPECT_GT(client.take().size(), held * 10'000);
-}
-
-TEST(Session, ManyErrorsBehindOneWriteStayWithinALimitToo) {
-  OneNode node;
-  Client client(node);
-  node.stop_disk();
-  ASSERT_TRUE(client.send("SET x 1"));
-  const std::string unknown = "NOSUCH " + std::string(100, 'e');
-  size_t held = 0;
-  while (client.send(unknown)) ASSERT_LT(++held, 100'000u);
-  EXPECT_GT(held, 1000u);
-  node.start_disk();
-  node.settle();
-  EXPECT_TRUE(client.may_resume_called());
-  EXPECT_TRUE(client.call("PING").ends_with("+PONG\r\n"));
+  EXPECT_EQ(client.take().size(), held);
+  EXPECT_EQ(client.session().held_bytes(), 0u);
+  EXPECT_EQ(client.session().state().outstanding, 0u);
 }
 
 // --- large values ------------------------------------------------------------------------------
@@ -260,35 +251,6 @@ TEST(Session, AReplyHoldsALargeValueAndDoesNotCopyIt) {
   }
 }
 
-// The length of such replies is not known in advance, and they can't be held. So the next one waits
-// until the client has read the one before.
-TEST(Session, RepliesAsLongAsTheDatasetComeOneAtATime) {
-  OneNode node;
-  Client client(node);
-  ASSERT_TRUE(client.send("SET x 1"));
-  for (const char* command : {"KEYS *", "RAFT.SESSION LIST"}) {
-    EXPECT_FALSE(client.send(command)) << command;
-    node.settle();
-    EXPECT_TRUE(client.may_resume_called());
-    EXPECT_TRUE(client.send(command));
-  }
-  node.settle();
-  EXPECT_EQ(client.take(), "+OK\r\n*1\r\n$1\r\nx\r\n*0\r\n");
-}
-
-TEST(Session, OfLongValuesOnlyTheLongRepliesComeOneAtATime) {
-  OneNode node;
-  Client client(node);
-  for (int i = 0; i < 300; ++i) client.call("RPUSH l " + std::string(400, 'x'));
-  ASSERT_TRUE(client.send("SET x 1"));
-  EXPECT_TRUE(client.send("LRANGE l 0 9"));
-  EXPECT_FALSE(client.send("LRANGE l 0 -1"));
-  node.settle();
-  ASSERT_TRUE(client.may_resume_called());
-  EXPECT_TRUE(client.send("LRANGE l 0 -1"));
-  node.settle();
-}
-
 // Redis counts these commands as writes. Calls that change nothing need no entry in the log.
 TEST(Session, ACallThatOnlyReadsTakesNoEntry) {
   OneNode node;
@@ -302,12 +264,15 @@ TEST(Session, ACallThatOnlyReadsTakesNoEntry) {
   EXPECT_EQ(client.call("GEORADIUS g 13 38 1 km"), "*1\r\n$1\r\na\r\n");
   EXPECT_EQ(client.call("GEORADIUSBYMEMBER g a 1 km"), "*1\r\n$1\r\na\r\n");
   EXPECT_EQ(client.call("GETEX s"), "$1\r\n5\r\n");
+  for (const char* command :
+       {"GETEX s PERSIST", "SET s 6 NX", "DEL none", "LPUSH s x", "LREM l 0 9"})
+    client.call(command);
   EXPECT_EQ(node.replica().node().last_index(), last);
   EXPECT_EQ(client.call("SORT l STORE m"), ":2\r\n");
   EXPECT_EQ(client.call("BITFIELD s SET u8 0 54"), "*1\r\n:53\r\n");
   EXPECT_EQ(client.call("GEORADIUS g 13 38 1 km STORE h"), ":1\r\n");
   EXPECT_EQ(client.call("GEORADIUSBYMEMBER g a 1 km STOREDIST h"), ":1\r\n");
-  EXPECT_EQ(client.call("GETEX s PERSIST"), "$1\r\n6\r\n");
+  EXPECT_EQ(client.call("GETEX s EX 100"), "$1\r\n6\r\n");
   EXPECT_EQ(node.replica().node().last_index(), last + 5);
 }
 

@@ -37,31 +37,34 @@ server::ClientState client_state(uint64_t id, resp::Protocol protocol = resp::Pr
   return state;
 }
 
-// The parameter decides whether commands run in the loop or all in another thread.
-class ClientTracking : public testing::TestWithParam<bool> {
+class ClientTracking : public testing::Test {
  protected:
   void track(Client& client, uint64_t id, const TrackingOptions& options = {},
              std::vector<std::string_view> prefixes = {}, Client* redirect = nullptr) {
     client.session().state().id = id;
     server::Listener* to = redirect != nullptr ? &redirect->session() : nullptr;
     client.session().state().tracker =
-        node.replica().effects().tracking().start(id, client.session(), options, to, prefixes);
+        node.replica().observers().tracking().start(id, client.session(), options, to, prefixes);
   }
   std::string settled(Client& client) {
     node.settle();
     return client.take();
   }
 
-  static server::ReplicaOptions options() {
-    server::ReplicaOptions options;
-    if (GetParam()) options.lent_steps_min = 1;
-    return options;
-  }
-
-  OneNode node{options(), 3};
+  OneNode node{{}, 3};
   Client writer{node, client_state(1)};
   Client reader{node, client_state(2, resp::Protocol::kResp3)};
 };
+
+TEST_F(ClientTracking, AClientIsDisconnectedIfItsTransactionHasEndedTheTrackingAndIsUndone) {
+  track(reader, 2);
+  for (const char* command : {"MULTI", "CLIENT TRACKING OFF", "SET k v"}) reader.call(command);
+  ASSERT_TRUE(reader.send("EXEC"));
+  ASSERT_EQ(reader.session().state().tracker, nullptr);
+  node.depose();
+  node.settle();
+  EXPECT_TRUE(reader.session().finished());
+}
 
 TEST(TrackingPrefixes, TheFirstPairThatOverlapsIsNamed) {
   OneNode node;
@@ -156,7 +159,7 @@ TEST(TrackingBroadcast, EncodesTheKeysOnceForAllClients) {
   EXPECT_EQ(sink.last, changed({"0", "2", "3"}));
 }
 
-TEST_P(ClientTracking, TellsThatTheReceiverOfItsMessagesHasQuit) {
+TEST_F(ClientTracking, TellsThatTheReceiverOfItsMessagesHasQuit) {
   Client receiver{node, client_state(3)};
   TrackingOptions redirected;
   redirected.redirect = 3;
@@ -167,7 +170,7 @@ TEST_P(ClientTracking, TellsThatTheReceiverOfItsMessagesHasQuit) {
   EXPECT_EQ(reader.take(), ">2\r\n" + bulk("tracking-redir-broken") + ":3\r\n");
 }
 
-TEST_P(ClientTracking, KeepsTheProtocolUntilATransactionWithHelloIsAnswered) {
+TEST_F(ClientTracking, KeepsTheProtocolUntilATransactionWithHelloIsAnswered) {
   track(reader, 2);
   for (const char* command : {"GET k", "MULTI", "HELLO 2", "SET other 1"}) reader.call(command);
   ASSERT_TRUE(writer.send("SET k 1"));
@@ -175,7 +178,7 @@ TEST_P(ClientTracking, KeepsTheProtocolUntilATransactionWithHelloIsAnswered) {
   EXPECT_THAT(settled(reader), testing::StartsWith(changed({"k"}) + "*2\r\n"));
 }
 
-TEST_P(ClientTracking, UsesTheNewProtocolAfterATransactionWithHello) {
+TEST_F(ClientTracking, UsesTheNewProtocolAfterATransactionWithHello) {
   track(writer, 1);
   for (const char* command : {"GET k", "GET l", "MULTI", "HELLO 3", "SET k 1"})
     writer.call(command);
@@ -184,7 +187,7 @@ TEST_P(ClientTracking, UsesTheNewProtocolAfterATransactionWithHello) {
   EXPECT_EQ(writer.take(), changed({"l"}));
 }
 
-TEST_P(ClientTracking, TellsOnceOfAKeyThatWasRead) {
+TEST_F(ClientTracking, TellsOnceOfAKeyThatWasRead) {
   track(reader, 2);
   reader.call("GET k");
   writer.call("SET other 1");
@@ -195,7 +198,7 @@ TEST_P(ClientTracking, TellsOnceOfAKeyThatWasRead) {
   EXPECT_EQ(reader.take(), "");
 }
 
-TEST_P(ClientTracking, TellsOfAStreamThatWasReadWithBlock) {
+TEST_F(ClientTracking, TellsOfAStreamThatWasReadWithBlock) {
   track(reader, 2);
   writer.call("XADD s 1 f v");
   while (!reader.send("XREAD BLOCK 0 STREAMS s 0")) node.settle();
@@ -204,7 +207,7 @@ TEST_P(ClientTracking, TellsOfAStreamThatWasReadWithBlock) {
   EXPECT_EQ(reader.take(), changed({"s"}));
 }
 
-TEST_P(ClientTracking, TellsOfEachWayInWhichAKeyChanges) {
+TEST_F(ClientTracking, TellsOfEachWayInWhichAKeyChanges) {
   track(reader, 2);
   writer.call("SET k 1 PX 50");
   reader.call("MGET a k");
@@ -221,7 +224,7 @@ TEST_P(ClientTracking, TellsOfEachWayInWhichAKeyChanges) {
   EXPECT_EQ(reader.take(), kForgetAll);
 }
 
-TEST_P(ClientTracking, TellsBehindTheReplyThatTheClientGetsMeanwhile) {
+TEST_F(ClientTracking, TellsBehindTheReplyThatTheClientGetsMeanwhile) {
   track(reader, 2);
   for (const char* command : {"MULTI", "GET k", "SET k 1", "GET l", "EXEC", "GET k"}) {
     ASSERT_TRUE(reader.send(command));
@@ -234,7 +237,7 @@ TEST_P(ClientTracking, TellsBehindTheReplyThatTheClientGetsMeanwhile) {
 }
 
 // The reply contains the value, so the client must be told when the key changes.
-TEST_P(ClientTracking, RemembersWhatAScriptReadsInItsPlace) {
+TEST_F(ClientTracking, RemembersWhatAScriptReadsInItsPlace) {
   track(reader, 2);
   ASSERT_TRUE(writer.send("SET k 1"));
   ASSERT_TRUE(reader.send("EVAL return(redis.call('GET',KEYS[1])) 1 k"));
@@ -243,7 +246,7 @@ TEST_P(ClientTracking, RemembersWhatAScriptReadsInItsPlace) {
   EXPECT_EQ(reader.take(), changed({"k"}));
 }
 
-TEST_P(ClientTracking, CountsForWhatCachingSaysWithOptIn) {
+TEST_F(ClientTracking, CountsForWhatCachingSaysWithOptIn) {
   track(reader, 2, {.opt_in = true});
   reader.call("GET k");
   reader.session().state().caching_said = true;
@@ -253,7 +256,7 @@ TEST_P(ClientTracking, CountsForWhatCachingSaysWithOptIn) {
   EXPECT_EQ(reader.take(), changed({"l"}));
 }
 
-TEST_P(ClientTracking, LeavesOutWhatCachingSaysWithOptOut) {
+TEST_F(ClientTracking, LeavesOutWhatCachingSaysWithOptOut) {
   track(reader, 2, {.opt_out = true});
   reader.session().state().caching_said = true;
   for (const char* command : {"MULTI", "GET k", "GET l", "EXEC", "GET m"}) reader.call(command);
@@ -261,7 +264,7 @@ TEST_P(ClientTracking, LeavesOutWhatCachingSaysWithOptOut) {
   EXPECT_EQ(reader.take(), changed({"m"}));
 }
 
-TEST_P(ClientTracking, TellsOfWhatATransactionReadBeforeCachingSaidNo) {
+TEST_F(ClientTracking, TellsOfWhatATransactionReadBeforeCachingSaidNo) {
   track(reader, 2, {.opt_out = true});
   for (const char* command : {"MULTI", "GET k", "CLIENT CACHING NO", "GET l", "EXEC"}) {
     reader.call(command);
@@ -270,7 +273,7 @@ TEST_P(ClientTracking, TellsOfWhatATransactionReadBeforeCachingSaidNo) {
   EXPECT_EQ(reader.take(), changed({"k"}));
 }
 
-TEST_P(ClientTracking, DoesNotCountALongReplyAsUnreadMessages) {
+TEST_F(ClientTracking, DoesNotCountALongReplyAsUnreadMessages) {
   track(reader, 2);
   const std::string element(1000, 'x');
   std::string push = "RPUSH long";
@@ -283,7 +286,7 @@ TEST_P(ClientTracking, DoesNotCountALongReplyAsUnreadMessages) {
   EXPECT_FALSE(reader.session().overrun());
 }
 
-TEST_P(ClientTracking, TellsNobodyOfOwnChangesWithNoLoop) {
+TEST_F(ClientTracking, TellsNobodyOfOwnChangesWithNoLoop) {
   track(reader, 2, {.no_loop = true});
   Client other(node, client_state(3, resp::Protocol::kResp3));
   track(other, 3);
@@ -293,29 +296,28 @@ TEST_P(ClientTracking, TellsNobodyOfOwnChangesWithNoLoop) {
   EXPECT_EQ(other.take(), changed({"k"}));
 }
 
-TEST_P(ClientTracking, TellsOfPrefixesOnceATurn) {
-  if (GetParam()) GTEST_SKIP() << "beside the loop each command takes a turn of its own";
+TEST_F(ClientTracking, TellsOfPrefixesOnceATurn) {
   track(reader, 2, {.broadcast = true}, {"user:", "b"});
   for (const char* command : {"SET user:2 1", "SET user:1 1", "SET user:2 2", "SET a 1", "SET b 1"})
     ASSERT_TRUE(writer.send(command));
   EXPECT_EQ(settled(reader), changed({"b"}) + changed({"user:1", "user:2"}));
 }
 
-TEST_P(ClientTracking, ReachesARedirectInResp2WhileThatListens) {
+TEST_F(ClientTracking, ReachesARedirectInResp2WhileThatListens) {
   Client source(node);
   Client target(node, client_state(4));
   track(source, 3, {.redirect = 4}, {}, &target);
   source.call("GET k");
   writer.call("SET k 1");
   EXPECT_EQ(target.take(), "");
-  node.replica().effects().subscriptions().add(target.session(), ChannelKind::kChannel, "x");
+  node.replica().pub_sub().subscriptions().add(target.session(), ChannelKind::kChannel, "x");
   source.call("GET k");
   writer.call("SET k 1");
   EXPECT_EQ(target.take(),
             "*3\r\n" + bulk("message") + bulk("__redis__:invalidate") + "*1\r\n" + bulk("k"));
 }
 
-TEST_P(ClientTracking, SaysThatARedirectIsGone) {
+TEST_F(ClientTracking, SaysThatARedirectIsGone) {
   auto target = std::make_unique<Client>(node, client_state(4));
   track(reader, 3, {.redirect = 4}, {}, target.get());
   reader.call("GET k");
@@ -325,19 +327,19 @@ TEST_P(ClientTracking, SaysThatARedirectIsGone) {
   EXPECT_TRUE(reader.session().state().tracker->redirect_broken);
 }
 
-TEST_P(ClientTracking, TellsOfTheOldestKeysBeyondTheLimit) {
+TEST_F(ClientTracking, TellsOfTheOldestKeysBeyondTheLimit) {
   track(reader, 2);
-  node.replica().effects().tracking().set_keys_max(2);
+  node.replica().observers().tracking().set_keys_max(2);
   reader.call("GET a");
   reader.call("GET b");
   EXPECT_EQ(reader.call("GET c"), "_\r\n" + changed({"a"}));
-  EXPECT_EQ(node.replica().effects().tracking().facts().keys, 2u);
+  EXPECT_EQ(node.replica().observers().tracking().facts().keys, 2u);
   const std::string longer(2000, 'x');
   EXPECT_THAT(reader.call("GET " + longer), testing::HasSubstr(changed({"b"}) + changed({"c"})));
 }
 
 // The followers may have another leader by now, and this node does not hear of its writes.
-TEST_P(ClientTracking, TellsToForgetAllWhenNobodyLeads) {
+TEST_F(ClientTracking, TellsToForgetAllWhenNobodyLeads) {
   track(reader, 2);
   reader.call("GET k");
   node.silence_followers();
@@ -346,10 +348,10 @@ TEST_P(ClientTracking, TellsToForgetAllWhenNobodyLeads) {
     node.settle();
   }
   EXPECT_EQ(settled(reader), kForgetAll);
-  EXPECT_EQ(node.replica().effects().tracking().facts().keys, 0u);
+  EXPECT_EQ(node.replica().observers().tracking().facts().keys, 0u);
 }
 
-TEST_P(ClientTracking, TellsOnFollowersWhatTheyApply) {
+TEST_F(ClientTracking, TellsOnFollowersWhatTheyApply) {
   track(reader, 2);
   reader.session().state().readonly = true;
   node.depose();
@@ -360,7 +362,7 @@ TEST_P(ClientTracking, TellsOnFollowersWhatTheyApply) {
   EXPECT_EQ(settled(reader), changed({"k"}));
 }
 
-TEST_P(ClientTracking, TellsToForgetAllWhenASnapshotIsInstalled) {
+TEST_F(ClientTracking, TellsToForgetAllWhenASnapshotIsInstalled) {
   OneNode leader;
   Client other(leader);
   for (int i = 0; i < 20; ++i) other.call("SET k 1");
@@ -376,30 +378,57 @@ TEST_P(ClientTracking, TellsToForgetAllWhenASnapshotIsInstalled) {
   EXPECT_EQ(settled(reader), kForgetAll);
 }
 
-INSTANTIATE_TEST_SUITE_P(, ClientTracking, testing::Bool(),
-                         [](const auto& run) { return run.param ? "BesideTheLoop" : "InTheLoop"; });
-
-TEST_P(ClientTracking, AScriptThatOnlyReadsHasItsPlaceInTheLog) {
-  Client cacher(node, client_state(7, resp::Protocol::kResp3));
-  const std::string script = "EVAL return(redis.call('GET',KEYS[1])) 1 k";
-  cacher.call(script);
-  track(cacher, 7);
-  const raft::Index before = node.replica().node().last_index();
-  cacher.call(script);
-  EXPECT_EQ(node.replica().node().last_index(), before + 1);
+TEST_F(ClientTracking, TellsOfAWriteInFlightOnlyAfterTheReplyWithTheOldValue) {
+  track(reader, 2);
+  writer.call("SET k old");
+  node.silence_followers();
+  ASSERT_TRUE(reader.send("GET k"));
+  node.turn();
+  ASSERT_TRUE(writer.send("SET k new"));
+  ASSERT_TRUE(reader.send("GET k"));
+  EXPECT_EQ(settled(reader), "");
+  node.wake_followers();
+  for (int i = 0; i < 4; ++i) {
+    node.pass_ms(50);
+    node.settle();
+  }
+  EXPECT_EQ(reader.take(), bulk("old") + changed({"k"}) + bulk("new"));
+  writer.call("SET k newer");
+  EXPECT_EQ(reader.take(), changed({"k"}));
 }
 
-TEST(TrackingOnFollowers, ALongReadDoesNotMakeItsClientTheAuthorOfTheNextWrite) {
-  server::ReplicaOptions options;
-  options.lent_steps_min = 0;
-  OneNode node(options, 3);
+// Otherwise the client could read the key again from a follower, and cache the old value for good.
+TEST_F(ClientTracking, TellsOfNoChangeBeforeItsCommit) {
+  Client prefixes(node, client_state(3, resp::Protocol::kResp3));
+  track(reader, 2);
+  track(prefixes, 3, {.broadcast = true});
+  reader.call("GET k");
+  node.stop_followers_disks();
+  writer.call("SET k 1");
+  EXPECT_EQ(reader.take(), "");
+  EXPECT_EQ(prefixes.take(), "");
+}
+
+// The write may still commit, and the node has forgotten that the client caches the key.
+TEST_F(ClientTracking, TellsToForgetAllIfAnUndoDropsAnInvalidation) {
+  track(reader, 2);
+  reader.call("GET k");
+  node.stop_followers_disks();
+  writer.call("SET k 1");
+  node.depose();
+  EXPECT_EQ(settled(reader), kForgetAll);
+  EXPECT_EQ(node.replica().observers().tracking().facts().keys, 0u);
+}
+
+TEST(TrackingOnFollowers, AReadDoesNotMakeItsClientTheAuthorOfTheNextWrite) {
+  OneNode node({}, 3);
   node.depose();
   node.settle();
   Client reader(node, client_state(7, resp::Protocol::kResp3));
   TrackingOptions no_loop;
   no_loop.no_loop = true;
   reader.session().state().tracker =
-      node.replica().effects().tracking().start(7, reader.session(), no_loop, nullptr, {});
+      node.replica().observers().tracking().start(7, reader.session(), no_loop, nullptr, {});
   reader.call("READONLY");
   ASSERT_EQ(reader.call("GET k"), "_\r\n");
   std::string payload;
@@ -409,19 +438,14 @@ TEST(TrackingOnFollowers, ALongReadDoesNotMakeItsClientTheAuthorOfTheNextWrite) 
   EXPECT_EQ(reader.take(), changed({"k"}));
 }
 
-TEST(TrackingOnFollowers, TheProtocolChangesOnlyWithTheReplyToALongTransaction) {
-  server::ReplicaOptions options;
-  options.follower_reads = server::FollowerReads::kStale;
-  options.lent_steps_min = 0;
-  OneNode node(options, 3);
-  node.depose();
-  node.settle();
-  Client reader(node);
-  for (const char* command : {"READONLY", "MULTI", "HELLO 3", "KEYS *"}) reader.call(command);
-  ASSERT_FALSE(reader.send("EXEC"));
-  EXPECT_EQ(reader.session().listens_in(), resp::Protocol::kResp2);
-  reader.call("EXEC");
-  EXPECT_EQ(reader.session().listens_in(), resp::Protocol::kResp3);
+TEST_F(ClientTracking, TheProtocolChangesOnlyWithTheReplyToALongTransaction) {
+  writer.call("MULTI");
+  writer.call("HELLO 3");
+  writer.session().execute(std::vector<std::string_view>{"EVAL", "for i = 1, 3000000 do end", "0"});
+  ASSERT_FALSE(writer.send("EXEC"));
+  EXPECT_EQ(writer.session().listens_in(), resp::Protocol::kResp2);
+  writer.call("EXEC");
+  EXPECT_EQ(writer.session().listens_in(), resp::Protocol::kResp3);
 }
 
 }  // namespace

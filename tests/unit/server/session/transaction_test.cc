@@ -135,7 +135,9 @@ TEST(Watch, AWriteThatIsProposedButNotCommittedAborts) {
   node.stop_disk();
   ASSERT_TRUE(other.send("SET x 2"));
   node.turn();
-  ASSERT_TRUE(client.send("EXEC"));
+  EXPECT_EQ(client.call("EXEC"), "") << "the reply shows that write";
+  node.start_disk();
+  node.settle();
   EXPECT_EQ(client.take(), "*-1\r\n");
 }
 
@@ -150,15 +152,12 @@ TEST(Watch, IsAnsweredOnlyWhenEveryConnectionSeesTheWritesBeforeIt) {
   node.stop_disk();
   ASSERT_TRUE(writer.send("SET x 2"));
   node.turn();
-  EXPECT_FALSE(client.send("WATCH x"));
-  EXPECT_EQ(reader.call("GET x"), "$1\r\n1\r\n");
-  EXPECT_FALSE(client.may_resume_called());
-  EXPECT_EQ(client.take(), "");
+  EXPECT_EQ(reader.call("WATCH y"), "+OK\r\n");
+  EXPECT_EQ(client.call("WATCH x"), "");
 
   node.start_disk();
   node.settle();
-  EXPECT_TRUE(client.may_resume_called());
-  EXPECT_EQ(client.call("WATCH x"), "+OK\r\n");
+  EXPECT_EQ(client.take(), "+OK\r\n");
   EXPECT_EQ(reader.call("GET x"), "$1\r\n2\r\n");
   client.call("MULTI");
   client.call("SET x 3");
@@ -171,9 +170,10 @@ TEST(Watch, ThatWaitsIsAnsweredWhenLeadershipIsLost) {
   Client writer(node);
   node.stop_followers_disks();
   ASSERT_TRUE(writer.send("SET x 2"));
-  ASSERT_FALSE(client.send("WATCH x"));
+  ASSERT_EQ(client.call("WATCH x"), "");
   node.depose();
-  EXPECT_EQ(client.call("WATCH x"), "+OK\r\n");
+  node.settle();
+  EXPECT_THAT(client.take(), testing::StartsWith("-MOVED 16287 "));
   client.call("MULTI");
   EXPECT_THAT(client.call("EXEC"), testing::StartsWith("-MOVED"));
 }
@@ -188,13 +188,14 @@ TEST(Watch, IsNotBrokenByAnEarlierScriptOfItsPipeline) {
   EXPECT_EQ(client.call("EXEC"), "*1\r\n:2\r\n");
 }
 
-TEST(Watch, OtherKeysOrReadsDoNotAbort) {
+TEST(Watch, OtherKeysReadsAndWritesThatChangeNothingDoNotAbort) {
   OneNode node;
   Client client(node);
   Client other(node);
+  client.call("SADD x a");
   client.call("WATCH x");
-  other.call("SET y 2");
-  other.call("GET x");
+  for (const char* command : {"SET y 2", "SCARD x", "SADD x a", "SREM x b", "SET x 1 NX", "INCR x"})
+    other.call(command);
   client.call("MULTI");
   client.call("SET x 3");
   EXPECT_EQ(client.call("EXEC"), "*1\r\n+OK\r\n");

@@ -142,43 +142,6 @@ TEST(RdbPayload, ADumpIsRestored) {
   }
 }
 
-// A payload of a few kilobytes may unpack to half a gigabyte.
-TEST(RdbPayload, TellsHowMuchItMayBecomeBeforeItIsUnpacked) {
-  RdbBlock block;
-  RdbEncoder(block).string_entry("k", std::string(1'000'000, 'x'), data::kNoExpiry);
-  const std::string record = packed(block);
-  ASSERT_LT(record.size(), 20'000u);
-  const std::string payload = with_checksum("\0"s + record.substr(3) + "\x09\0"s);
-  ASSERT_TRUE(storage::restore_value(payload).has_value());
-  EXPECT_EQ(storage::unpacked_bytes_max(payload), 1'000'000u);
-  // A container may have many such strings, and other fields between them.
-  const std::string text = record.substr(3);
-  const auto told = [](const std::string& value) {
-    return storage::unpacked_bytes_max(with_checksum(value + "\x09\0"s));
-  };
-  const std::string score(8, '\xc3');
-  for (const char type : {'\x01', '\x02', '\x0e'}) {
-    EXPECT_EQ(told(type + ("\x05" + text) + "\xc0.\xc1..\xc2...." + text), 2'000'000u);
-  }
-  EXPECT_EQ(told("\x03\x03" + text + "\xfe\x01m\x03-.5" + text + "\xff"), 2'000'000u);
-  EXPECT_EQ(told("\x04\x01" + text + text), 2'000'000u);
-  EXPECT_EQ(told("\x05\x02" + text + score + text + score), 2'000'000u);
-  EXPECT_EQ(told("\x12\x02\x01" + text + "\x02" + text), 2'000'000u);
-  EXPECT_EQ(storage::unpacked_bytes_max(dump(std::string(100, 'x'))), 0u);
-  for (size_t size = 0; size < 12; ++size) {
-    EXPECT_EQ(storage::unpacked_bytes_max(payload.substr(0, size)), 0u) << size;
-  }
-}
-
-// The leader evicts keys for as many bytes as it is told.
-TEST(RdbPayload, BytesWithinAStringAreNotTakenForCompressedStrings) {
-  std::string hash = "\x04\x01\x01k";
-  storage::append_rdb_length(hash, 1'000'000);
-  const std::string payload = with_checksum(hash + noise(1'000'000) + "\x09\0"s);
-  ASSERT_TRUE(storage::restore_value(payload).has_value());
-  EXPECT_EQ(storage::unpacked_bytes_max(payload), 0u);
-}
-
 TEST(RdbPayload, IsTheSameEachTime) {
   for (const std::string& value : {std::string(1000, 'x'), noise(500) + noise(500)}) {
     const std::string first = dump(value);

@@ -137,7 +137,6 @@ TEST(StreamCodec, SurvivesEveryChangedByte) {
     for (int byte = 0; byte < 256; ++byte) {
       std::string changed = whole;
       changed[at] = static_cast<char>(byte);
-      (void)storage::unpacked_bytes_max(with_checksum(changed + "\x0b\0"s));
       const auto value = restore(changed);
       if (!value) continue;
       ++accepted;
@@ -148,70 +147,6 @@ TEST(StreamCodec, SurvivesEveryChangedByte) {
     }
   }
   EXPECT_GT(accepted, 1000u);  // changed values and times are accepted
-}
-
-// A string in a file, compressed if that makes it shorter.
-std::string file_string(const std::string& text, bool compress) {
-  storage::RdbBlock block;
-  storage::RdbEncoder(block).string(text);
-  return packed(block, compress);
-}
-
-constexpr int kEntriesOfNode = 50;
-
-// A stream with a node for each name. All entries of a node have one field with this name.
-std::string stream_with(const std::vector<std::string>& names, bool compress) {
-  std::string body = {kRedis5, static_cast<char>(names.size())};
-  char ms = 0;
-  for (const std::string& name : names) {
-    storage::ListpackWriter node;
-    for (const int number : {kEntriesOfNode, 0, 1}) node.append(std::to_string(number));
-    node.append(name);
-    node.append("0");
-    for (int i = 0; i < kEntriesOfNode; ++i) {
-      for (const int number : {2, 0, i, 1, 4}) node.append(std::to_string(number));
-    }
-    body += "\x10\0\0\0\0\0\0\0"s + ++ms + std::string(8, '\0');
-    body += file_string(node.finish(), compress);
-  }
-  storage::append_rdb_length(body, names.size() * kEntriesOfNode);
-  return body + "\x3f\0\0"s;
-}
-
-size_t told_of(const std::string& body) {
-  return storage::unpacked_bytes_max(with_checksum(body + "\x0b\0"s));
-}
-
-// A file contains the names of fields once for about a hundred entries.
-TEST(StreamCodec, TellsHowMuchNamesWillTake) {
-  for (const bool compress : {false, true}) {
-    for (const size_t size : {200, 300, 1000, 100'000}) {
-      for (const char second : {'a', 'b'}) {
-        const std::string body =
-            stream_with({std::string(size, 'a'), std::string(size, second)}, compress);
-        const auto value = restore(body);
-        ASSERT_TRUE(value.has_value()) << value.error().text;
-        const size_t memory = value->trees()[0].memory();
-        EXPECT_LT(memory, (body.size() + told_of(body)) * 3 / 2) << size << second << compress;
-        EXPECT_LT(told_of(body), 6 * memory) << size << second << compress;
-      }
-    }
-  }
-}
-
-// The loop makes the estimate, and to unpack a payload may take 88 times as long as to read it. The
-// end of this node can't be unpacked, so only an estimate that does not try can count its entries.
-TEST(StreamCodec, UnpacksOnlyTheBeginningOfANodeForItsEstimate) {
-  const std::string head = "\0\0\0\0\xff\xff\x64\x01\0\x01\x01\x01\x81n\x02\0\x01"s;
-  std::string steps = static_cast<char>(head.size() - 1) + head;
-  for (int i = 0; i < 100; ++i) steps += "\xe0\xff\x01";
-  std::string body = std::string(1, kRedis5) + "\x01\x10"s + kId + "\xc3";
-  constexpr size_t kAnnounced = 27'000;
-  storage::append_rdb_length(body, steps.size() + 1);
-  storage::append_rdb_length(body, kAnnounced);
-  body += steps + "\x1f\0\0\0\0"s;
-  ASSERT_FALSE(restore(body).has_value());
-  EXPECT_EQ(told_of(body), kAnnounced + 100 * 32);
 }
 
 // A replica that was restored from a snapshot must agree with the others.

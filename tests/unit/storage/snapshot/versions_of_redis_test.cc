@@ -72,17 +72,16 @@ TEST_F(VersionsOfRedis, SetsInListpacksAreRead) {
 
 TEST_F(VersionsOfRedis, HashesInTheFormsForTtlsAreReadIfNoFieldHasOne) {
   const std::string earliest(8, '\x01');
-  // The value is 30 bytes in LZF, which the estimate of the memory must find.
+  // The value is 30 bytes in LZF.
   const std::string field = "\x01x\xc3\x05\x1e\0a\xe0\x14\0"s;
   const std::string listpack = "\xc3\x10\x0f\x0e\x0f\0\0\0\x03\0\x81x\x02\x81y\x02\0\x01\xff"s;
   const std::tuple<std::string, char, size_t> kForms[] = {
-      {"\x16\x02\x01y\x01v" + std::string(8, '\xff') + field + std::string(8, '\xff'), 80, 30},
-      {"\x18" + earliest + "\x02\0\x01y\x01v\0"s + field, 12, 30},
-      {"\x19" + earliest + listpack, 12, 15}};
-  for (const auto& [body, version, unpacked] : kForms) {
+      {"\x16\x02\x01y\x01v" + std::string(8, '\xff') + field + std::string(8, '\xff'), 80, 2},
+      {"\x18" + earliest + "\x02\0\x01y\x01v\0"s + field, 12, 2},
+      {"\x19" + earliest + listpack, 12, 1}};
+  for (const auto& [body, version, fields] : kForms) {
     const data::Version value = read(body, version);
-    EXPECT_EQ(data::view_of<data::Hash>(value).size(), unpacked == 30 ? 2u : 1u);
-    EXPECT_EQ(storage::unpacked_bytes_max(with_checksum(body + version + '\0')), unpacked);
+    EXPECT_EQ(data::view_of<data::Hash>(value).size(), fields);
   }
 }
 

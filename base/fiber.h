@@ -1,0 +1,120 @@
+// A second stack in the calling thread, for work that pauses in the middle and continues later (a
+// stackful coroutine). One piece of work runs at a time, and the stack is kept for the next one.
+#pragma once
+
+#include <sys/mman.h>
+#include <ucontext.h>
+
+#include <cstddef>
+#include <functional>
+#include <utility>
+
+#include "base/check.h"
+
+#ifdef __SANITIZE_ADDRESS__
+#include <sanitizer/common_interface_defs.h>
+#endif
+#ifdef __SANITIZE_THREAD__
+#include <sanitizer/tsan_interface.h>
+#endif
+
+namespace raftkv {
+
+class Fiber {
+ public:
+  Fiber() = default;
+  // No work may be paused.
+  ~Fiber() {
+    if (stack_ == nullptr) return;
+    munmap(stack_, kStackBytes);
+#ifdef __SANITIZE_THREAD__
+    __tsan_destroy_fiber(other_fiber_);
+#endif
+  }
+  Fiber(const Fiber&) = delete;
+  Fiber& operator=(const Fiber&) = delete;
+
+  // Runs `work` until it ends or calls yield(). No exception may leave it.
+  void start(std::function<void()> work) {
+    RAFTKV_CHECK(!paused(), "a fiber runs one piece of work at a time");
+    if (stack_ == nullptr) create();
+    work_ = std::move(work);
+    resume();
+  }
+  // Outside of the work: true if it has called yield(), and waits for resume().
+  bool paused() const {
+    return work_ != nullptr;
+  }
+  void resume() {
+    transfer(outside_, inside_);
+  }
+  // Inside of the work: returns to the caller of start() or resume().
+  void yield() {
+    transfer(inside_, outside_);
+  }
+
+ private:
+  // As large as a thread's stack. Only the pages that are used take memory.
+  static constexpr size_t kStackBytes = size_t{8} << 20;
+  static constexpr size_t kGuardBytes = size_t{64} << 10;
+
+  void create() {
+    stack_ = mmap(nullptr, kStackBytes, PROT_READ | PROT_WRITE,
+                  MAP_PRIVATE | MAP_ANONYMOUS | MAP_STACK, -1, 0);
+    RAFTKV_CHECK(stack_ != MAP_FAILED && mprotect(stack_, kGuardBytes, PROT_NONE) == 0,
+                 "there is no memory for the stack of a fiber");
+    getcontext(&inside_);
+    inside_.uc_stack = {.ss_sp = stack_, .ss_flags = 0, .ss_size = kStackBytes};
+    makecontext(&inside_, run, 0);
+    starting_ = this;
+#ifdef __SANITIZE_ADDRESS__
+    other_stack_ = stack_;
+    other_stack_bytes_ = kStackBytes;
+#endif
+#ifdef __SANITIZE_THREAD__
+    other_fiber_ = __tsan_create_fiber(0);
+#endif
+  }
+
+  static void run() {
+    Fiber& self = *starting_;
+    self.arrive(nullptr);
+    for (;;) {
+      self.work_();
+      self.work_ = nullptr;
+      self.yield();
+    }
+  }
+
+  void transfer(ucontext_t& from, ucontext_t& to) {
+    void* fake_stack = nullptr;
+#ifdef __SANITIZE_ADDRESS__
+    __sanitizer_start_switch_fiber(&fake_stack, other_stack_, other_stack_bytes_);
+#endif
+#ifdef __SANITIZE_THREAD__
+    __tsan_switch_to_fiber(std::exchange(other_fiber_, __tsan_get_current_fiber()), 0);
+#endif
+    swapcontext(&from, &to);
+    arrive(fake_stack);
+  }
+
+  void arrive([[maybe_unused]] void* fake_stack) {
+#ifdef __SANITIZE_ADDRESS__
+    __sanitizer_finish_switch_fiber(fake_stack, &other_stack_, &other_stack_bytes_);
+#endif
+  }
+
+  // makecontext() can't pass a pointer.
+  static inline thread_local Fiber* starting_ = nullptr;
+
+  std::function<void()> work_;
+  void* stack_ = nullptr;
+  ucontext_t outside_{};
+  ucontext_t inside_{};
+  // For sanitizers: the side that does not run.
+  [[maybe_unused]] const void* other_stack_ = nullptr;
+  [[maybe_unused]] size_t other_stack_bytes_ = 0;
+  [[maybe_unused]] void* other_fiber_ = nullptr;
+};
+
+}  // namespace raftkv

@@ -1,0 +1,43 @@
+#include "resp/peek_keys.h"
+
+#include <optional>
+
+namespace raftkv::resp {
+
+namespace {
+
+// A longer request takes much more time than its lookup.
+constexpr size_t kArgsMax = 16;
+constexpr size_t kDigitsMax = 6;
+
+// Takes a line such as "$12\r\n" from the front.
+std::optional<size_t> take_header(std::string_view& input, char mark) {
+  if (!input.starts_with(mark)) return std::nullopt;
+  size_t number = 0;
+  size_t end = 1;
+  for (; end < input.size() && end <= kDigitsMax && input[end] >= '0' && input[end] <= '9'; ++end) {
+    number = number * 10 + static_cast<size_t>(input[end] - '0');
+  }
+  if (end + 2 > input.size() || input[end] != '\r') return std::nullopt;
+  input.remove_prefix(end + 2);
+  return number;
+}
+
+}  // namespace
+
+size_t peek_keys(std::string_view input, std::span<std::string_view> keys) {
+  size_t found = 0;
+  for (size_t requests = 0; requests < keys.size(); ++requests) {
+    const auto args = take_header(input, '*');
+    if (!args || *args > kArgsMax) break;
+    for (size_t arg = 0; arg < *args; ++arg) {
+      const auto size = take_header(input, '$');
+      if (!size || *size + 2 > input.size()) return found;
+      if (arg == 1) keys[found++] = input.substr(0, *size);
+      input.remove_prefix(*size + 2);
+    }
+  }
+  return found;
+}
+
+}  // namespace raftkv::resp

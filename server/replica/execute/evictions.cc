@@ -1,0 +1,67 @@
+#include "server/replica/execute/evictions.h"
+
+#include <algorithm>
+#include <string>
+#include <vector>
+
+#include "server/command/admin/eviction.h"
+
+namespace raftkv::server {
+
+namespace {
+
+constexpr size_t kExcessKeysAtOnce = 1000;
+
+const CommandSpec& evict_command() {
+  static const CommandSpec& spec = *CommandTable::instance().find(kEvictCommand);
+  return spec;
+}
+
+// A write that is acknowledged should not have evicted its own keys.
+std::vector<PlacedKey> keys_of(std::string_view records) {
+  std::vector<PlacedKey> keys;
+  for_each_command(records, [&](const CommandSpec& spec, Args args, uint32_t database) {
+    for_each_key(spec, args, [&](std::string_view key) { keys.emplace_back(database, key); });
+  });
+  std::sort(keys.begin(), keys.end(), PlacedKeyLess());
+  return keys;
+}
+
+}  // namespace
+
+void Evictions::make_room(Item& item, size_t used_before) {
+  if (!memory_.exhausted() || memory_.used() <= used_before) return;
+  const size_t most = memory_.most_after(item.memory_class());
+  size_t evicted = 0;
+  if (memory_.used() - used_before <= most && evictor_.has_candidates()) {
+    const size_t target = std::max<size_t>(memory_.limits().smallest(), used_before);
+    evicted = evict(item, target, SIZE_MAX, keys_of(item.records()));
+  }
+  if (memory_.used() <= std::max(most, used_before)) return;
+  item.stop(kOutOfMemoryError);
+  for (; evicted > 0; --evicted) state_.counter().take_back_call(evict_command());
+}
+
+void Evictions::evict_excess(Item& item) {
+  evict(item, memory_.limits().smallest(), kExcessKeysAtOnce, {});
+}
+
+size_t Evictions::evict(Item& item, size_t target, size_t keys_max,
+                        std::span<const PlacedKey> spared) {
+  const std::string_view scope = eviction_scope(state_.settings().eviction.policy);
+  size_t keys = 0;
+  for (; keys < keys_max && memory_.used() > target; ++keys) {
+    const auto key = evictor_.choose(item.clock().now, spared);
+    if (!key) break;
+    const std::string_view words[] = {kEvictCommand, scope, key->key};
+    // An entry must fit into a frame, and the name of a key may be as large as a command.
+    const size_t bytes = item.records().size() + encoded_size(words);
+    if (item.wrote() && bytes > options_.command_bytes_max) break;
+    resp::ReplyWriter reply(unread_);
+    item.run(evict_command(), words, key->database, reply, nullptr);
+    unread_.clear();
+  }
+  return keys;
+}
+
+}  // namespace raftkv::server

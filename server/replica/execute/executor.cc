@@ -1,0 +1,250 @@
+#include "server/replica/execute/executor.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace raftkv::server {
+
+namespace {
+
+// A turn deletes at most this many expired keys, plus one for each TTL that was added since the
+// last time. This bounds the pause when a million keys expire at once, and yet expiry keeps up with
+// any load. Readers do not see the other keys any more.
+constexpr size_t kExpiredPerTurn = 2000;
+// No turn is planned for later than this. A key may live until the end of 64 bits, and such a time
+// does not fit into microseconds.
+constexpr data::TimeMs kLongestWaitMs = 24 * 3'600'000;
+constexpr uint64_t kLookForRoomUs = 500'000;
+
+constexpr std::string_view kTookTooLong =
+    "ERR the command ran for longer than --main_thread_busy_ms, so this node has handed over its "
+    "leadership. The command has changed nothing; divide it, or raise the limit on every node";
+
+}  // namespace
+
+Executor::Executor(Consensus& consensus, StateMachine& state, MemoryBudget& memory,
+                   const Dataset& dataset, Leadership& leadership, Gates& gates,
+                   ReadBarrier& barrier, WriteBatches& batches, KeyObservers& observers,
+                   PubSub& pub_sub, Monitors& monitors)
+    : consensus_(consensus),
+      state_(state),
+      memory_(memory),
+      dataset_(dataset),
+      leadership_(leadership),
+      gates_(gates),
+      barrier_(barrier),
+      batches_(batches),
+      observers_(observers),
+      item_(consensus, state, memory, observers, pub_sub, gates),
+      evictions_(consensus.options(), state, memory),
+      scripts_(consensus, state, evictions_, monitors, item_) {}
+
+bool Executor::may_read() const {
+  if (!idle()) return false;
+  if (consensus_.leading()) return is_current() || stalled_ || dataset_.diverged();
+  return consensus_.clock().known() || consensus_.node().leader() == 0;
+}
+
+bool Executor::may_write() const {
+  return idle() && is_current() && state_.applied_index() >= barrier_index_ && !snapshot_due_ &&
+         !leadership_.transferring() && !dataset_.snapshots().stalled() &&
+         batches_.unproposed_bytes() < consensus_.options().queue_bytes_max &&
+         !memory_.undo_log_is_full();
+}
+
+// --- items --------------------------------------------------------------------------------------
+
+void Executor::begin(Requester* requester, const View& view) {
+  RAFTKV_CHECK(!scripts_.paused(), "an item begins in the middle of a script");
+  requester_ = requester;
+  if (view.kind == View::Kind::kExecuted) {
+    // A long command may have run since the turn began, and a TTL must not begin in the past.
+    consensus_.read_clock();
+    Stamp stamp = state_.stamp();
+    stamp.seed = consensus_.leading_term();
+    // Items of the same millisecond share a stamp in the log.
+    if (consensus_.log_now_ms() > stamp.time_ms()) stamp.time_us = consensus_.log_now_us();
+    stamp.time_us = std::max(stamp.time_us, state_.log_time_us());
+    state_.set_stamp(stamp);
+    used_before_ = memory_.used();
+  } else {
+    RAFTKV_CHECK(view.kind == View::Kind::kNone || batches_.empty(),
+                 "a read of committed data would see writes in flight");
+  }
+  item_.begin(requester, view);
+}
+
+// True if the item has taken so long that the standby thread has handed leadership over.
+bool Executor::has_cost_leadership() {
+  if (item_.view() != View::Kind::kExecuted) return false;
+  const uint64_t took_us = consensus_.ports().now_monotonic_us() - consensus_.monotonic_us();
+  if (took_us < consensus_.options().main_busy_us) [[likely]]
+    return false;
+  consensus_.tick();
+  return deposed();
+}
+
+Outcome Executor::end() {
+  // Clients repeat a command after a redirect, so it would depose one leader after the other.
+  if (has_cost_leadership()) {
+    item_.stop(kTookTooLong);
+    item_.end();
+    return {};
+  }
+  item_.check_memory();
+  item_.lift_ceiling();
+  if (item_.wrote() && !item_.stopped()) evictions_.make_room(item_, used_before_);
+  item_.end();
+  Outcome outcome{.gate = requester_ != nullptr ? requester_->last_gate : Gate{},
+                  .logged = item_.wrote()};
+  if (outcome.logged) {
+    outcome.gate.batch = batches_.add(item_.stamp(), item_.records(), item_.savepoint(),
+                                      requester_ != nullptr ? &requester_->writer : nullptr);
+  } else if (item_.view() == View::Kind::kExecuted && item_.used_data()) {
+    data::UndoLog& undo = state_.databases().undo();
+    const auto seen =
+        std::min(std::max(undo.take_dependency(), item_.dependency()), undo.position());
+    // A new leader with a slower clock could show a due key again, unless the log has this time.
+    const BatchNumber batch =
+        item_.unsettled() ? batches_.add_time(item_.stamp()) : batches_.batch_of(seen);
+    read_batch_ = std::max(read_batch_, batch);
+    outcome.gate = gate_of_read(both(outcome.gate, {.batch = batch}));
+  }
+  return outcome;
+}
+
+// Adds the proof that this node led when the read ran. The commit of a batch that is proposed only
+// after the read is such a proof, too.
+Gate Executor::gate_of_read(Gate gate) {
+  if (consensus_.options().read_mode != ReadMode::kStale && gates_.is_proposed(gate.batch)) {
+    gate.round = barrier_.request();
+  }
+  return gate;
+}
+
+Gate Executor::gate_of_read() {
+  if (!is_current()) return {};
+  read_batch_ = batches_.newest();
+  return gate_of_read({.batch = read_batch_});
+}
+
+void Executor::deliver(Gate gate, uint64_t author) {
+  observers_.deliver(gate, author);
+  observers_.key_waits().serve_ready();
+}
+
+bool Executor::execute_scripts(Requester& requester, std::function<void(Item&)> run,
+                               Answer answer) {
+  begin(&requester, {.kind = View::Kind::kExecuted});
+  run_scripts_ = std::move(run);
+  answer_scripts_ = std::move(answer);
+  scripts_.start([this] { run_scripts_(item_); });
+  if (scripts_.paused()) return false;
+  finish_scripts();
+  return true;
+}
+
+void Executor::finish_scripts() {
+  const Outcome outcome = end();
+  answer_scripts_(item_, outcome);
+  deliver(outcome.gate, requester_->client.id);
+  if (after_scripts_ != nullptr) std::exchange(after_scripts_, nullptr)();
+}
+
+raft::Index Executor::propose_barrier(const InternalEntry& entry) {
+  if (!idle() || !batches_.propose_all()) return 0;
+  const raft::Index index = consensus_.propose(entry);
+  barrier_index_ = std::max(barrier_index_, index);
+  return index;
+}
+
+// --- the node's own items -----------------------------------------------------------------------
+
+// True if the item has changed something.
+template <typename Run>
+bool Executor::execute_own(Run run) {
+  begin(nullptr, {.kind = View::Kind::kExecuted});
+  run(item_);
+  const Outcome outcome = end();
+  deliver(outcome.gate, 0);
+  return outcome.logged;
+}
+
+void Executor::advance(bool may_evict) {
+  if (scripts_.paused()) {
+    scripts_.resume();
+    if (!scripts_.paused()) finish_scripts();
+  }
+  evicting_ = false;
+  if (!may_write()) return;
+  if (may_evict && evictions_.has_excess() && !consensus_.ports().disk_full()) {
+    evicting_ = execute_own([this](Item& item) { evictions_.evict_excess(item); });
+  }
+  if (batches_.has_open() || expiry_deadline() <= consensus_.monotonic_us()) expire_keys();
+}
+
+void Executor::expire_keys() {
+  const data::Databases& databases = state_.databases();
+  if (data::is_due(databases.earliest_expiry(), consensus_.log_now_ms()) ||
+      state_.once().has_expired(consensus_.log_now_us())) {
+    last_expiry_us_ = consensus_.monotonic_us();
+    const size_t ttls = databases.size_with_expiry();
+    const size_t limit = kExpiredPerTurn + ttls - std::min(ttls, ttls_after_expiry_);
+    execute_own([limit](Item& item) { item.expire(limit); });
+  }
+  ttls_after_expiry_ = databases.size_with_expiry();
+}
+
+// When to begin a batch that only expires keys. UINT64_MAX: never, unless something changes.
+raft::MonotonicUs Executor::expiry_deadline() const {
+  if (!active_expiry_ || !batches_.empty() || !may_write()) return UINT64_MAX;
+  const data::TimeMs earliest = state_.databases().earliest_expiry();
+  if (earliest == data::kNoExpiry) return UINT64_MAX;
+  // Readers do not see these keys any more. Their memory can be freed when the disk has room again.
+  if (consensus_.ports().disk_full()) return consensus_.monotonic_us() + kLookForRoomUs;
+  const data::TimeMs now = consensus_.log_now_ms();
+  const data::TimeMs wait_ms = earliest > now ? std::min(earliest - now, kLongestWaitMs) : 0;
+  return std::max(consensus_.monotonic_us() + static_cast<uint64_t>(wait_ms) * 1000,
+                  last_expiry_us_ + consensus_.options().expire_interval_us);
+}
+
+// --- leadership ---------------------------------------------------------------------------------
+
+void Executor::begin_leading() {
+  RAFTKV_CHECK(batches_.empty(), "a new leader has writes of an earlier term in flight");
+  replay_until_ = consensus_.node().last_index();
+  barrier_index_ = 0;
+  stalled_ = false;
+  ttls_after_expiry_ = SIZE_MAX;
+}
+
+void Executor::end_turn() {
+  snapshot_due_ = !batches_.empty() && dataset_.snapshots().is_due(state_);
+  if (!consensus_.leading()) return;
+  if (is_current()) stalled_ = false;
+  // If no quorum can store the log, as when disks are full, clients can still read what is
+  // committed. The entries stay in the log, and are applied if they commit after all.
+  if (batches_.is_stalled(read_batch_) || (dataset_.diverged() && !batches_.empty())) {
+    roll_back();
+    replay_until_ = consensus_.node().last_index();
+    stalled_ = true;
+  }
+}
+
+void Executor::roll_back() {
+  if (scripts_.paused()) {
+    item_.stop("CLUSTERDOWN leadership was lost while the script ran; it has changed nothing");
+    while (scripts_.paused()) scripts_.resume();
+    finish_scripts();
+  }
+  const bool undone = !batches_.empty();
+  batches_.roll_back();
+  state_.set_stamp({.time_us = state_.log_time_us()});
+  // Some invalidations may be dropped now.
+  if (gates_.roll_back(batches_.newest()) || undone) observers_.tracking().all_changed();
+  observers_.watches().break_all();
+  observers_.key_waits().redirect_all();
+  snapshot_due_ = evicting_ = false;
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,139 @@
+// Executes commands when they arrive (docs/design.md, "The write path").
+//
+// A leader runs each item once, on a state that has all its earlier writes, committed or not. What
+// an item has changed joins the open batch, and its output waits behind a gate for the commit. If
+// the leader is deposed, the undo log takes the state back to the last committed entry. Loop thread
+// only.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+
+#include "server/replica/dataset/dataset.h"
+#include "server/replica/digest/digest_codec.h"
+#include "server/replica/execute/evictions.h"
+#include "server/replica/execute/item.h"
+#include "server/replica/execute/script_runner.h"
+#include "server/replica/gate/read_barrier.h"
+#include "server/replica/group/leadership.h"
+#include "server/replica/write/write_batches.h"
+
+namespace raftkv::server {
+
+// When the reply of an item may leave.
+struct Outcome {
+  Gate gate{};
+  bool logged = false;  // the item is in the gate's batch
+};
+
+class Executor {
+ public:
+  Executor(Consensus& consensus, StateMachine& state, MemoryBudget& memory, const Dataset& dataset,
+           Leadership& leadership, Gates& gates, ReadBarrier& barrier, WriteBatches& batches,
+           KeyObservers& observers, PubSub& pub_sub, Monitors& monitors);
+
+  // --- whether an item may run now; if not, its command waits unexecuted
+
+  // No script is paused, and no undo is due. Each item needs this.
+  bool idle() const { return !scripts_.paused() && !deposed(); }
+  // Items may use View::kExecuted: this node leads, and has applied the entries of others.
+  bool is_current() const {
+    return consensus_.leading() && state_.applied_index() >= replay_until_ &&
+           consensus_.clock().known() && !dataset_.diverged();
+  }
+  // A linearizable read may run: now if is_current(), or else after a round of the ReadBarrier.
+  bool may_read() const;
+  bool may_write() const;
+
+  // --- items
+
+  // Calls run(item), and then answer(item, outcome), which takes the item's reply or error. Then
+  // other clients get the item's effects.
+  template <typename Run, typename Answer>
+  void execute(Requester& requester, const View& view, Run run, Answer answer) {
+    begin(&requester, view);
+    run(item_);
+    const Outcome outcome = end();
+    answer(item_, outcome);
+    deliver(outcome.gate, requester.client.id);
+  }
+  // The same for an item that may call scripts().run(). False if a script has paused: then a later
+  // turn calls `answer`, and the caller must call after_scripts().
+  using Answer = std::function<void(Item&, const Outcome&)>;
+  bool execute_scripts(Requester& requester, std::function<void(Item&)> run, Answer answer);
+  // `then` is called when the paused item is complete. Its requester must live until then.
+  void after_scripts(std::function<void()> then) { after_scripts_ = std::move(then); }
+  // The gate for a reply that no item has made, such as a timeout.
+  Gate gate_of_read();
+
+  ScriptRunner& scripts() { return scripts_; }
+  const ScriptRunner& scripts() const { return scripts_; }
+  const Evictions& evictions() const { return evictions_; }
+
+  // Proposes an entry that must be applied to exactly the writes before it. Later writes wait until
+  // it is applied. Returns its index, or 0 if that is not possible now.
+  raft::Index propose_barrier(const InternalEntry& entry);
+  // If off, no entry is proposed only to delete expired keys. Other entries still delete them. In
+  // both cases readers never see such a key.
+  void set_active_expiry(bool on) { active_expiry_ = on; }
+
+  // --- for the turn
+
+  void begin_leading();
+  // Runs a slice of a paused script, and the node's own items. `may_evict` is false during a pause.
+  void advance(bool may_evict);
+  // Call this when the turn has learned all commits, and has begun a snapshot if it could.
+  void end_turn();
+  // Undoes all that is not committed, and answers all that wait for it.
+  void roll_back();
+  // True if advance() has more to do at once.
+  bool more() const { return scripts_.paused() || evicting_; }
+  raft::MonotonicUs next_deadline() const { return expiry_deadline(); }
+
+ private:
+  // The core has lost the term in which the replica still acts as its leader.
+  bool deposed() const { return consensus_.leading() && !consensus_.node().is_leader(); }
+  void begin(Requester* requester, const View& view);
+  bool has_cost_leadership();
+  Outcome end();
+  Gate gate_of_read(Gate gate);
+  void deliver(Gate gate, uint64_t author);
+  void finish_scripts();
+  template <typename Run>
+  bool execute_own(Run run);
+  void expire_keys();
+  raft::MonotonicUs expiry_deadline() const;
+
+  Consensus& consensus_;
+  StateMachine& state_;
+  MemoryBudget& memory_;
+  const Dataset& dataset_;
+  Leadership& leadership_;
+  Gates& gates_;
+  ReadBarrier& barrier_;
+  WriteBatches& batches_;
+  KeyObservers& observers_;
+  Item item_;
+  Evictions evictions_;
+  ScriptRunner scripts_;
+
+  Requester* requester_ = nullptr;  // of the present item
+  size_t used_before_ = 0;          // MemoryBudget::used() when it began
+  std::function<void(Item&)> run_scripts_;
+  Answer answer_scripts_;
+  std::function<void()> after_scripts_;
+
+  raft::Index replay_until_ = 0;   // the entries up to here are applied like those of other leaders
+  raft::Index barrier_index_ = 0;  // of propose_barrier()
+  bool stalled_ = false;           // it has undone its own entries, which may still commit
+  bool snapshot_due_ = false;      // a snapshot waits until no write is in flight
+  BatchNumber read_batch_ = 0;     // the newest batch that a read has seen
+
+  bool evicting_ = false;
+  bool active_expiry_ = true;
+  raft::MonotonicUs last_expiry_us_ = 0;
+  size_t ttls_after_expiry_ = 0;
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,173 @@
+#include "server/replica/execute/item.h"
+
+#include <fmt/format.h>
+
+#include <utility>
+#include <vector>
+
+#include "server/command/generic/handlers.h"
+#include "server/command/transaction/once_command.h"
+#include "server/replica/execute/only_reads.h"
+
+namespace raftkv::server {
+
+namespace {
+
+// A buffer for records up to this size is kept for the next item.
+constexpr size_t kKeptBytes = size_t{64} << 10;
+
+constexpr std::string_view kBeyondCeiling =
+    "OOM command not allowed when used memory > 'maxmemory'. The command or its reply needs more "
+    "memory than is left, and has changed nothing";
+
+std::string beyond_entry(size_t limit) {
+  return fmt::format(
+      "ERR the script writes more than --max_entry_bytes={} allows, and has changed nothing; raise "
+      "the limit on every node",
+      limit);
+}
+
+}  // namespace
+
+void Item::begin(Requester* requester, const View& view) {
+  data::UndoLog& undo = state_.databases().undo();
+  requester_ = requester;
+  view_ = view.kind;
+  clock_ = view.clock;
+  if (view_ == View::Kind::kExecuted) {
+    stamp_ = state_.stamp();
+    clock_ = {.settled = state_.log_time_ms(), .now = stamp_.time_ms()};
+    savepoint_ = undo.savepoint();
+    undo.set_recording(true);
+    undo.take_dependency();
+  }
+  memory_class_ = MemoryClass::kSlack;
+  used_data_ = unsettled_ = false;
+  published_bytes_ = dependency_ = 0;
+  error_.clear();
+  reply_.clear();
+  records_.clear();
+  if (records_.capacity() > kKeptBytes) records_.shrink_to_fit();
+  if (requester == nullptr) return;
+  ceiling_.emplace(view_ == View::Kind::kCommitted ? memory_.allowance_beside_replay()
+                                                   : memory_.allowance());
+}
+
+void Item::end() {
+  ceiling_.reset();
+  data::UndoLog& undo = state_.databases().undo();
+  undo.set_recording(false);
+  if (!stopped()) {
+    RAFTKV_CHECK(view_ != View::Kind::kExecuted || wrote() == (undo.position() != savepoint_),
+                 "an item is logged if and only if it has changed the state");
+    return;
+  }
+  reply_.clear();
+  records_.clear();
+  observers_.discard();
+  if (view_ != View::Kind::kExecuted) return;
+  undo.roll_back(savepoint_);
+  state_.set_stamp(stamp_);
+}
+
+void Item::stop(std::string_view error) {
+  if (!stopped()) error_ = error;
+}
+
+void Item::check_memory() {
+  if (ceiling_ && ceiling_->exceeded()) stop(kBeyondCeiling);
+}
+
+void Item::note(RunResult result) {
+  if (result == RunResult::kStopped) stop(kBeyondCeiling);
+  unsettled_ |= result == RunResult::kUnsettled;
+}
+
+void Item::run(const CommandSpec& spec, Args args, uint32_t database, resp::ReplyWriter& reply,
+               const ClientState* client) {
+  if (used_data_) check_memory();
+  if (stopped()) return;
+  used_data_ = true;
+  const Caller caller{client, observers_.listener(), ceiling_ ? &*ceiling_ : nullptr};
+  if (!spec.is_write() || only_reads(spec, args)) {
+    return note(state_.run_read(spec, args, database, clock_, reply, caller));
+  }
+  RAFTKV_CHECK(view_ == View::Kind::kExecuted, "only a leader executes writes");
+  if (!is_session_open(spec)) return run_write(spec, args, database, reply, caller);
+  const auto opening =
+      opening_for_log(args, consensus_.options().once, requester_->client.protocol);
+  run_write(spec, std::vector<std::string_view>(opening.begin(), opening.end()), database, reply,
+            caller);
+}
+
+void Item::run_write(const CommandSpec& spec, Args args, uint32_t database,
+                     resp::ReplyWriter& reply, const Caller& caller) {
+  const uint64_t writes = state_.stamp().writes;
+  const size_t used = spec.wrapped_at != nullptr ? state_.databases().live_memory() : 0;
+  note(state_.run_write(spec, args, database, reply, caller));
+  if (stopped() || state_.stamp().writes == writes) return;
+  add_record(args, database);
+  // A retry of RAFT.ONCE is logged, but does not run the command that it carries.
+  const CommandSpec& command = *unwrap(spec, args).spec;
+  const bool ran = &command == &spec || state_.databases().live_memory() != used;
+  if (ran && (command.flags & kDenyOom) != 0) raise_memory_class(MemoryClass::kLimited);
+  if (ran && (command.data == generic::flushall || command.data == generic::flushdb)) {
+    observers_.defer(
+        [this, &command] { consensus_.ports().keys_deleted(command, requester_->client); });
+  }
+}
+
+// Records have their own limit. They don't count for the ceiling, so that a DEL of many keys runs
+// even if there is no memory.
+void Item::add_record(Args args, uint32_t database) {
+  if (!ceiling_) return append_command(records_, args, database);
+  ceiling_->pause();
+  append_command(records_, args, database);
+  ceiling_->resume();
+  const size_t limit = consensus_.options().command_bytes_max;
+  if (records_.size() > limit) stop(beyond_entry(limit));
+}
+
+void Item::expire(size_t limit) {
+  state_.expire(limit, observers_.listener());
+  if (state_.databases().undo().position() != savepoint_) append_expiry(records_, limit);
+}
+
+bool Item::exists(const PlacedKeyView& key) {
+  used_data_ = true;
+  data::Clock clock = clock_;
+  const bool found = state_.keyspace(key.database).find(key.key, clock) != nullptr;
+  unsettled_ |= clock.unsettled;
+  return found;
+}
+
+void Item::depend_on_all() {
+  used_data_ = true;
+  state_.databases().undo().depend_on_all();
+}
+
+size_t Item::publish(Publication publication) {
+  const size_t limit = consensus_.options().command_bytes_max;
+  published_bytes_ += publication.channel.size() + publication.message.size();
+  if (published_bytes_ > limit) stop(beyond_entry(limit));
+  const size_t receivers = pub_sub_.subscriptions().listeners_of(publication);
+  observers_.defer([this, kept = std::move(publication)]() mutable {
+    pub_sub_.publish(std::move(kept), gates_.push_gate());
+  });
+  check_memory();
+  return receivers;
+}
+
+// Deferred like the events, so that a transaction that reads a key and then changes it invalidates
+// the key, and one that does it the other way round does not.
+void Item::remember_keys(const CommandSpec& spec, Args args) {
+  for_each_key(spec, args, [this](std::string_view key) {
+    observers_.defer([this, name = std::string(key)] {
+      if (const Tracker* tracker = requester_->client.tracker) {
+        observers_.tracking().remember(*tracker, name);
+      }
+    });
+  });
+}
+
+}  // namespace raftkv::server

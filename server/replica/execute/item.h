@@ -1,0 +1,149 @@
+// One atomic step of execution: a command, a transaction or a script. An item takes effect as a
+// whole, or it is undone and leaves no event and no message. It collects its reply, and the records
+// for the log: the commands that have changed something. Loop thread only.
+#pragma once
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "base/memory_ceiling.h"
+#include "resp/reply_writer.h"
+#include "server/command/table/client_state.h"
+#include "server/command/table/host.h"
+#include "server/replica/consensus.h"
+#include "server/replica/gate/gates.h"
+#include "server/replica/memory/memory_budget.h"
+#include "server/replica/observers/key_observers.h"
+#include "server/replica/observers/pub_sub.h"
+#include "server/replica/payload.h"
+#include "server/replica/state/state_machine.h"
+#include "server/replica/write/write_batches.h"
+
+namespace raftkv::server {
+
+// The client for which items run.
+struct Requester {
+  ClientState& client;
+  Host& host;
+  Writer writer{};
+  // The gate of its last reply. Later replies and messages can't leave before that one.
+  Gate last_gate{};
+  // One of its scripts has published. So its scripts wait like PUBLISH while the bus is full.
+  bool scripts_publish = false;
+};
+
+// Which data an item sees.
+struct View {
+  enum class Kind : uint8_t {
+    kNone,       // it needs no data
+    kExecuted,   // a leader's state with the writes in flight; it may write
+    kCommitted,  // the applied log; it only reads
+  };
+  Kind kind = Kind::kNone;
+  data::Clock clock{};  // of kCommitted
+};
+
+class Item {
+ public:
+  Item(const Consensus& consensus, StateMachine& state, const MemoryBudget& memory,
+       KeyObservers& observers, PubSub& pub_sub, const Gates& gates)
+      : consensus_(consensus),
+        state_(state),
+        memory_(memory),
+        observers_(observers),
+        pub_sub_(pub_sub),
+        gates_(gates) {}
+
+  // --- for the code that runs in the item
+
+  resp::ReplyBuffer& reply() { return reply_; }
+  // Runs a command that needs data, but no script. `client`: for the slow log, or null. Does
+  // nothing once the item is stopped.
+  void run(const CommandSpec& spec, Args args, uint32_t database, resp::ReplyWriter& reply,
+           const ClientState* client);
+  // True if the key is live. The item's reply depends on that.
+  bool exists(const PlacedKeyView& key);
+  // The item's reply depends on all writes so far.
+  void depend_on_all();
+  // It depends on the change before this position of the undo log.
+  void depend_on(data::UndoLog::Position position) {
+    used_data_ = true;
+    dependency_ = std::max(dependency_, position);
+  }
+  // Publishes the message if the item takes effect. Returns its subscribers on this node.
+  size_t publish(Publication publication);
+  // CLIENT TRACKING: the client may cache the keys of this call.
+  void remember_keys(const CommandSpec& spec, Args args);
+  // Deletes up to `limit` keys that are due.
+  void expire(size_t limit);
+
+  // Ends the item without an effect. The client gets `error`, which has neither '-' nor CRLF.
+  void stop(std::string_view error);
+  bool stopped() const { return !error_.empty(); }
+  const std::string& error() const { return error_; }
+  // Stops the item if its memory is above the ceiling. For work outside of run().
+  void check_memory();
+  // Its writes may take memory as this class allows, or a higher one.
+  void raise_memory_class(MemoryClass write) { memory_class_ = std::max(memory_class_, write); }
+
+  Requester& requester() const { return *requester_; }
+  const data::Clock& clock() const { return clock_; }
+  const Stamp& stamp() const { return stamp_; }  // at its beginning
+  bool wrote() const { return !records_.empty(); }
+
+  // --- for the executor
+
+  // `requester`: null for an item of the node itself, which has no ceiling. For View::kExecuted the
+  // state's stamp must be set.
+  void begin(Requester* requester, const View& view);
+  // What the loop allocates between these two calls does not count.
+  void pause() { ceiling_->pause(); }
+  void resume() { ceiling_->resume(); }
+  // Later commands, such as evictions, run without a ceiling.
+  void lift_ceiling() { ceiling_.reset(); }
+  // Undoes a stopped item. In any case no command may run in it afterwards.
+  void end();
+
+  View::Kind view() const { return view_; }
+  bool used_data() const { return used_data_; }
+  data::UndoLog::Position dependency() const { return dependency_; }
+  // True if it has treated a key as absent that is due, but not by the log's time.
+  bool unsettled() const { return unsettled_; }
+  MemoryClass memory_class() const { return memory_class_; }
+  std::string_view records() const { return records_; }
+  data::UndoLog::Position savepoint() const { return savepoint_; }
+
+ private:
+  void run_write(const CommandSpec& spec, Args args, uint32_t database, resp::ReplyWriter& reply,
+                 const Caller& caller);
+  void note(RunResult result);
+  void add_record(Args args, uint32_t database);
+
+  const Consensus& consensus_;
+  StateMachine& state_;
+  const MemoryBudget& memory_;
+  KeyObservers& observers_;
+  PubSub& pub_sub_;
+  const Gates& gates_;
+
+  Requester* requester_ = nullptr;
+  View::Kind view_ = View::Kind::kNone;
+  data::Clock clock_;
+  Stamp stamp_;
+  data::UndoLog::Position savepoint_ = 0;
+  std::optional<MemoryCeiling> ceiling_;
+  MemoryClass memory_class_ = MemoryClass::kSlack;
+  resp::ReplyBuffer reply_;
+  std::string records_;
+  size_t published_bytes_ = 0;
+  std::string error_;
+  bool used_data_ = false;
+  data::UndoLog::Position dependency_ = 0;  // besides what the undo log has noticed
+  bool unsettled_ = false;
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,18 @@
+// Some commands count as writes in Redis, although many of their calls change nothing. These
+// functions find such calls.
+#pragma once
+
+#include "server/command/table/command.h"
+
+namespace raftkv::server {
+
+class StateMachine;
+
+// Such a call runs as a read: it does not wait for room in the log, and counts as an access.
+bool only_reads(const CommandSpec& spec, Args args);
+
+// For a command with runs_script(): whether its name or the flag no-writes says that no key and no
+// library changes. False for an unknown script.
+bool script_only_reads(const CommandSpec& spec, Args args, const StateMachine& state);
+
+}  // namespace raftkv::server

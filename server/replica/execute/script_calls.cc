@@ -1,0 +1,106 @@
+// The commands that a script calls by redis.call(). They don't pass the session's admission: Redis
+// has other rules for them, and other error texts.
+#include "server/command/args/local_text.h"
+#include "server/replica/execute/script_runner.h"
+
+namespace raftkv::server {
+
+namespace {
+
+constexpr char kReadOnlyScript[] = "ERR Write commands are not allowed from read-only scripts.";
+
+}  // namespace
+
+void ScriptRunner::call(Args args, resp::ReplyWriter& reply) {
+  const CommandSpec* spec = CommandTable::instance().resolve(args);
+  const resp::ReplyBuffer::Place begin = reply.buffer().end();
+  const std::string& text = reply.buffer().text();
+  CommandCounter& counter = state_.counter();
+  if (const std::string error = refusal(spec, args); !error.empty()) {
+    reply.error(error);
+    if (spec != nullptr) ++counter.of(*spec).rejected;
+    counter.count_error(text);
+  } else if (!item_.stopped()) {
+    if (monitors_.any()) [[unlikely]]
+      show(*spec, args);
+    if (spec->data != nullptr) {
+      call_on_data(*spec, args, reply);
+    } else {
+      call_without_data(*spec, args, reply);
+      counter.count_call(*spec, text);
+      if (text.starts_with('-')) counter.count_error(text);
+    }
+  }
+  // A script that catches this error ends with its slice.
+  if (item_.stopped()) {
+    reply.buffer().cut_back(begin);
+    reply.error(item_.error());
+  }
+  if (text.starts_with('-')) script_.last_error.assign(text, 0, text.find('\r'));
+}
+
+// Empty if the script may call the command.
+std::string ScriptRunner::refusal(const CommandSpec* spec, Args args) const {
+  if (spec == nullptr) return "ERR Unknown Redis command called from script";
+  if (!arity_fits(*spec, args.size())) {
+    return "ERR Wrong number of args calling Redis command from script";
+  }
+  if ((spec->flags & (kNoScript | kStateMachine)) != 0 || !spec->subcommands.empty()) {
+    return "ERR This Redis command is not allowed from script";
+  }
+  if (spec->refusal != nullptr) {
+    if (std::string error = spec->refusal(args); !error.empty()) return error;
+  }
+  if (spec->is_write() && script_.read_only) return kReadOnlyScript;
+  if ((spec->flags & kDenyOom) != 0 && lacked_memory_ && !script_.may_exceed_memory) {
+    return std::string(kOutOfMemoryError);
+  }
+  return "";
+}
+
+// Shows a command to clients in MONITOR. SELECT is shown with the database that it selects.
+void ScriptRunner::show(const CommandSpec& spec, Args args) {
+  const uint32_t database =
+      spec.flags & kSelectsDatabase
+          ? parse_database(args[1], state_.database_count()).value_or(script_.database)
+          : script_.database;
+  monitors_.show(spec, args, database, "lua");
+}
+
+void ScriptRunner::call_on_data(const CommandSpec& spec, Args args, resp::ReplyWriter& reply) {
+  const uint64_t writes = state_.stamp().writes;
+  item_.run(spec, args, script_.database, reply, nullptr);
+  if (state_.stamp().writes != writes) {
+    script_.may_exceed_memory = true;
+    script_.remembered = false;
+  } else if (script_.tracked && !spec.is_write() && !std::exchange(script_.remembered, true)) {
+    item_.remember_keys(*script_.spec, script_.args);
+  }
+}
+
+void ScriptRunner::call_without_data(const CommandSpec& spec, Args args, resp::ReplyWriter& reply) {
+  Requester& requester = item_.requester();
+  if (spec.flags & kPubsub && spec.session != nullptr) {  // PUBLISH, SPUBLISH
+    if (script_.read_only) return reply.error(kReadOnlyScript);
+    if (script_.in_once) return reply.error("ERR RAFT.ONCE can't tell whether a message was sent");
+    requester.scripts_publish = true;
+    return reply.integer(static_cast<int64_t>(
+        item_.publish({!spec.keys.empty(), std::string(args[1]), std::string(args[2])})));
+  }
+  if (spec.flags & kTellsTime) {  // stands still, also if the script runs for long
+    const int64_t unix_us = static_cast<int64_t>(script_.time_us) - state_.unix_epoch() * 1000;
+    reply.array(2);
+    reply.bulk_integer(unix_us / 1'000'000);
+    return reply.bulk_integer(unix_us % 1'000'000);
+  }
+  if (spec.flags & kSelectsDatabase) {  // for the rest of the script, and not for its client
+    const auto number = parse_database(args[1], state_.database_count());
+    if (!number) return reply.error(number.error());
+    script_.database = *number;
+    return reply.ok();
+  }
+  LocalContext context{requester.host, requester.client, args, reply};
+  spec.local(context);
+}
+
+}  // namespace raftkv::server

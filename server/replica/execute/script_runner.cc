@@ -1,0 +1,255 @@
+#include "server/replica/execute/script_runner.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "server/command/args/local_text.h"
+#include "server/lua/shebang.h"
+#include "server/replica/execute/library_loader.h"
+
+namespace raftkv::server {
+
+namespace {
+
+// The time that the code of a library may take to register its functions, as in Redis.
+constexpr uint64_t kLoadUs = 500'000;
+
+// The page and the alarms take the count of the code OOM for a lack of memory. So an error that a
+// script has made up must not count there.
+bool imitates_oom(std::string_view error) {
+  return (error.starts_with("-OOM ") || error.starts_with("-OOM\r")) &&
+         !error.substr(1).starts_with(kOutOfMemoryError);
+}
+
+}  // namespace
+
+ScriptRunner::ScriptRunner(const Consensus& consensus, StateMachine& state,
+                           const Evictions& evictions, Monitors& monitors, Item& item)
+    : consensus_(consensus),
+      state_(state),
+      evictions_(evictions),
+      monitors_(monitors),
+      item_(item),
+      interpreter_({.run_us = consensus.options().script_slice_us,
+                    .load_us = kLoadUs,
+                    .memory_bytes = consensus.options().script_memory_bytes,
+                    .clock_ns = consensus.options().precise_clock_ns}) {}
+
+// --- slices -------------------------------------------------------------------------------------
+
+void ScriptRunner::start(std::function<void()> work) {
+  began_us_ = consensus_.monotonic_us();
+  lacked_memory_ = evictions_.lacks_memory();
+  slice_ns_ = 0;
+  fiber_.start(std::move(work));
+}
+
+void ScriptRunner::resume() {
+  fiber_.resume();
+  if (!paused()) running_.reset();
+}
+
+bool ScriptRunner::goes_on() {
+  if (item_.stopped()) return false;
+  if (!running_) {
+    running_ = RunningScript{.function = calls_function(*script_.spec),
+                             .command = {script_.args.begin(), script_.args.end()},
+                             .since_us = began_us_};
+  }
+  item_.pause();
+  fiber_.yield();
+  item_.resume();
+  slice_ns_ = 0;
+  return !item_.stopped();
+}
+
+void ScriptRunner::kill() {
+  if (!running_) return;
+  item_.stop(fmt::format("ERR Script killed by user with {} KILL. It has changed nothing",
+                         running_->function ? "FUNCTION" : "SCRIPT"));
+}
+
+// --- commands -----------------------------------------------------------------------------------
+
+void ScriptRunner::run(const CommandSpec& spec, Args args, bool tracked, resp::ReplyWriter& reply) {
+  item_.check_memory();
+  if (item_.stopped()) return;
+  item_.depend_on(state_.scripts_changed_at());
+  if (spec.wrapped_at == nullptr) {
+    return run_script({.spec = &spec, .args = args, .tracked = tracked}, reply);
+  }
+  // All replicas keep the reply for retries, so the log gets it after the script's writes.
+  const OnceCall once = read_once(args);
+  resp::ReplyBuffer outcome;
+  resp::ReplyWriter writer(outcome, resp::Protocol::kResp3);
+  const uint64_t writes = state_.stamp().writes;
+  if (state_.is_fresh(once)) {
+    run_script({.spec = once.command.spec, .args = once.command.args, .in_once = true}, writer);
+  }
+  const std::string text = outcome.str();
+  // A refusal for lack of memory is not kept, or each retry would get it again.
+  if (lacked_memory_ && state_.stamp().writes == writes && text.starts_with('-') &&
+      std::string_view(text).substr(1).starts_with(kOutOfMemoryError)) {
+    item_.depend_on_all();
+    return reply.error(kOutOfMemoryError);
+  }
+  const Args numbers = args.first(args.size() - once.command.args.size());
+  std::vector<std::string_view> logged(numbers.begin(), numbers.end());
+  std::ranges::copy(outcome_of_eval(text), std::back_inserter(logged));
+  item_.run(spec, logged, item_.requester().client.database, reply, nullptr);
+}
+
+void ScriptRunner::run_script(Script script, resp::ReplyWriter& reply) {
+  script_ = std::move(script);
+  script_.database = item_.requester().client.database;
+  script_.time_us = interpreter_.next_time_us(item_.stamp().time_us);
+  const CommandSpec& spec = *script_.spec;
+  // Each script of a transaction may be short, but there can be a million.
+  if (slice_ns_ > consensus_.options().script_slice_us * 1000 && !goes_on()) return;
+  const auto clock_ns = consensus_.options().precise_clock_ns;
+  const auto now_ns = [&] { return clock_ns != nullptr ? clock_ns() : interpreter_.busy_ns(); };
+  const uint64_t began_ns = now_ns();
+  resp::ReplyWriter own(script_reply_, reply.protocol());
+  if (spec.is_write()) {
+    spec.concerns_libraries() ? load_libraries(own) : load_script(script_.args[2], own);
+  } else {
+    calls_function(spec) ? call_function(own) : evaluate(own);
+  }
+  const uint64_t took_ns = now_ns() - began_ns;
+  slice_ns_ += took_ns;
+  running_.reset();
+  count_script(script_reply_.text(), took_ns);
+  reply.buffer().append(script_reply_);
+}
+
+void ScriptRunner::count_script(std::string_view reply, uint64_t took_ns) {
+  CommandCounter& counter = state_.counter();
+  counter.count_call(*script_.spec, item_.stopped() ? "-" : reply);
+  counter.of(*script_.spec).add_time(took_ns);
+  state_.timing().see(*script_.spec, script_.args, took_ns, &item_.requester().client);
+  // The error of a command that the script has called is counted already.
+  const bool passed_on = !script_.last_error.empty() && reply.starts_with(script_.last_error);
+  if (reply.starts_with('-') && !passed_on && !item_.stopped()) {
+    counter.count_error(imitates_oom(reply) ? "-OTHER" : reply);
+  }
+}
+
+void ScriptRunner::write_unanswered(Args args) {
+  auto unread = resp::ReplyBuffer::unread();
+  resp::ReplyWriter reply(unread);
+  const CommandSpec& spec = *CommandTable::instance().resolve(args);
+  item_.run(spec, args, 0, reply, nullptr);
+  if (!item_.stopped()) state_.counter().take_back_call(spec);
+}
+
+// --- scripts ------------------------------------------------------------------------------------
+
+void ScriptRunner::load_script(std::string_view source, resp::ReplyWriter& reply) {
+  const auto shebang = lua::read_shebang(source);
+  if (!shebang) return reply.error(shebang.error());
+  const std::string sha = lua::sha1_hex(source);
+  const std::string error = interpreter_.compile(sha, source.substr(shebang->bytes), *this);
+  if (!error.empty()) return reply.error(error);
+  const std::string_view command[] = {"SCRIPT", "LOAD", source};
+  write_unanswered(command);
+  reply.bulk(sha);
+}
+
+// Successive EVALs often have the same script, and to compare is faster than to hash.
+const std::string& ScriptRunner::sha_of(std::string_view source) {
+  constexpr size_t kKeptBytesMax = size_t{64} << 10;
+  if (source.empty() || source != last_source_) {
+    last_sha_ = lua::sha1_hex(source);
+    last_source_ = source.size() <= kKeptBytesMax ? source : "";
+  }
+  return last_sha_;
+}
+
+void ScriptRunner::evaluate(resp::ReplyWriter& reply) {
+  const auto call = read_eval(*script_.spec, script_.args);
+  if (!call) return reply.error(call.error());
+  const std::string sha = call->by_sha ? lower_word(call->script) : sha_of(call->script);
+  const ScriptTable::Source known = state_.scripts().find(sha);
+  if (known == nullptr && call->by_sha) {
+    return reply.error("NOSCRIPT No matching script. Please use EVAL.");
+  }
+  const std::string_view source = known != nullptr ? std::string_view(*known) : call->script;
+  const auto shebang = lua::read_shebang(source);
+  if (!shebang) return reply.error(shebang.error());
+  const std::string_view body = source.substr(shebang->bytes);
+  const std::string error = interpreter_.compile(sha, body, *this);
+  if (!error.empty()) return reply.error(error);
+  script_.read_only = call->read_only;
+  // Without free memory EVAL still runs a new script, but EVALSHA will not find it.
+  if (known == nullptr && !lacked_memory_) write_unanswered(remembering(source));
+  if (shebang->bytes != 0 && !apply_flags(*call, shebang->no_writes, shebang->allow_oom, reply)) {
+    return;
+  }
+  interpret({.sha = sha,
+             .source = body,
+             .keys = call->keys,
+             .arguments = call->arguments,
+             .random_seed = script_.time_us},
+            reply);
+}
+
+// A script that declares its flags is checked before it runs. False after an error reply.
+bool ScriptRunner::apply_flags(const EvalCall& call, bool no_writes, bool allow_oom,
+                               resp::ReplyWriter& reply) {
+  script_.read_only = no_writes;
+  script_.may_exceed_memory = true;
+  if (allow_oom) item_.raise_memory_class(MemoryClass::kAllowOom);
+  if (no_writes) return true;
+  if (call.read_only) {
+    reply.error("ERR Can not execute a script with write flag using *_ro command.");
+  } else if (!allow_oom && lacked_memory_) {
+    reply.error(kOutOfMemoryError);
+  } else {
+    return true;
+  }
+  return false;
+}
+
+void ScriptRunner::interpret(const lua::Run& run, resp::ReplyWriter& reply) {
+  if (item_.stopped() || interpreter_.run(run, *this, reply)) return;
+  // The reply names the limit at which the interpreter has stopped the script.
+  const std::string_view error = reply.buffer().text();
+  item_.stop(error.substr(1, error.find('\r') - 1));
+}
+
+// --- functions ----------------------------------------------------------------------------------
+
+void ScriptRunner::load_libraries(resp::ReplyWriter& reply) {
+  LibraryLoader loader(interpreter_, *this);
+  const bool restores = script_.spec->scripting == Scripting::kRestoreLibraries;
+  const auto commands = restores ? loader.restore(state_.libraries(), script_.args)
+                                 : loader.load(state_.libraries(), script_.args);
+  if (!commands) return reply.error(commands.error());
+  for (const LibraryLoader::Command& command : *commands) {
+    write_unanswered(std::vector<std::string_view>(command.begin(), command.end()));
+  }
+  restores ? reply.ok() : reply.bulk(lua::read_library_head(script_.args.back())->name);
+}
+
+void ScriptRunner::call_function(resp::ReplyWriter& reply) {
+  const LibrarySet::Callee callee = state_.libraries().find_function(script_.args[1]);
+  if (callee.library == nullptr) return reply.error("ERR Function not found");
+  const auto call = read_eval(*script_.spec, script_.args);
+  if (!call) return reply.error(call.error());
+  const uint32_t flags = callee.function->flags;
+  if (!apply_flags(*call, (flags & lua::kNoWrites) != 0, (flags & lua::kAllowOom) != 0, reply)) {
+    return;
+  }
+  interpret({.sha = callee.library->sha,
+             .source = callee.library->body(),
+             .function = callee.function->name,
+             .keys = call->keys,
+             .arguments = call->arguments,
+             .random_seed = script_.time_us},
+            reply);
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,103 @@
+// Runs Lua scripts and functions on the leader. The log gets the commands by which a script has
+// changed something, and not the script (Redis calls this effects replication). So followers run no
+// Lua, an entry can't contain an endless loop, and a script that is stopped has no effect.
+//
+// Scripts run on a fiber. One that takes long yields to the loop after each slice of time, so that
+// clients get BUSY and can send SCRIPT KILL. No other item may run until it has ended. Loop thread
+// only.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "base/fiber.h"
+#include "server/command/inspection/monitors.h"
+#include "server/command/scripting/eval_command.h"
+#include "server/command/scripting/running_script.h"
+#include "server/lua/interpreter.h"
+#include "server/replica/execute/evictions.h"
+#include "server/replica/execute/item.h"
+
+namespace raftkv::server {
+
+class ScriptRunner final : private lua::Caller {
+ public:
+  ScriptRunner(const Consensus& consensus, StateMachine& state, const Evictions& evictions,
+               Monitors& monitors, Item& item);
+
+  // Runs `work`, which may call run(), until it ends or pauses.
+  void start(std::function<void()> work);
+  bool paused() const { return fiber_.paused(); }
+  // Runs the next slice of the work that is paused.
+  void resume();
+  // The script that has paused at least once, and has not ended; null if there is none.
+  const RunningScript* running() const { return running_ ? &*running_ : nullptr; }
+  // That script ends in its next slice, without an effect.
+  void kill();
+
+  // Runs a command with runs_script() in the item, or a RAFT.ONCE that carries one. `tracked`: the
+  // client may cache what it reads.
+  void run(const CommandSpec& spec, Args args, bool tracked, resp::ReplyWriter& reply);
+
+ private:
+  // The script that runs now.
+  struct Script {
+    const CommandSpec* spec = nullptr;
+    Args args{};
+    uint32_t database = 0;  // SELECT changes it for the rest of the script
+    uint64_t time_us = 0;   // what TIME replies, and the seed of its random numbers
+    bool in_once = false;
+    bool read_only = false;
+    // It has the flag allow-oom, or has written: an error now would leave its work half done.
+    bool may_exceed_memory = false;
+    bool tracked = false;      // its client may cache the keys of its call once it has read
+    bool remembered = false;   // these keys, since its last write
+    std::string last_error{};  // of the commands that it has called, without the line end
+  };
+
+  // script_runner.cc
+  void run_script(Script script, resp::ReplyWriter& reply);
+  void count_script(std::string_view reply, uint64_t took_ns);
+  void evaluate(resp::ReplyWriter& reply);
+  void call_function(resp::ReplyWriter& reply);
+  void load_script(std::string_view source, resp::ReplyWriter& reply);
+  void load_libraries(resp::ReplyWriter& reply);
+  bool apply_flags(const EvalCall& call, bool no_writes, bool allow_oom, resp::ReplyWriter& reply);
+  void interpret(const lua::Run& run, resp::ReplyWriter& reply);
+  void write_unanswered(Args args);
+  const std::string& sha_of(std::string_view source);
+  bool goes_on() override;
+
+  // script_calls.cc: the commands that a script calls by redis.call()
+  void call(Args args, resp::ReplyWriter& reply) override;
+  bool knows(Args args) override { return CommandTable::instance().resolve(args) != nullptr; }
+  void log(int level, std::string_view text) override {
+    consensus_.ports().log_script_message(level, text);
+  }
+  std::string refusal(const CommandSpec* spec, Args args) const;
+  void show(const CommandSpec& spec, Args args);
+  void call_on_data(const CommandSpec& spec, Args args, resp::ReplyWriter& reply);
+  void call_without_data(const CommandSpec& spec, Args args, resp::ReplyWriter& reply);
+
+  const Consensus& consensus_;
+  StateMachine& state_;
+  const Evictions& evictions_;
+  Monitors& monitors_;
+  Item& item_;
+  lua::Interpreter interpreter_;
+  Fiber fiber_;
+  Script script_;
+  resp::ReplyBuffer script_reply_;
+  // Of the item. As in Redis, its scripts are judged by the memory when it began.
+  raft::MonotonicUs began_us_ = 0;
+  bool lacked_memory_ = false;
+  uint64_t slice_ns_ = 0;  // that the scripts have taken which have ended since the last pause
+  std::optional<RunningScript> running_;
+  std::string last_source_;  // of sha_of()
+  std::string last_sha_;
+};
+
+}  // namespace raftkv::server

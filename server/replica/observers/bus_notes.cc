@@ -1,0 +1,74 @@
+#include "server/replica/observers/bus_notes.h"
+
+#include <utility>
+
+#include "base/wire.h"
+
+namespace raftkv::server {
+namespace {
+
+// digest_codec.h lists the other types of notes.
+constexpr uint8_t kBusFragmentNote = 8;
+constexpr uint8_t kBusAckNote = 9;
+
+}  // namespace
+
+std::string encode_bus_note(const BusFragment& fragment) {
+  std::string note;
+  note.reserve(2 + 4 * kVarintBytesMax + fragment.bytes.size());
+  put_byte(note, kBusFragmentNote);
+  put_varint(note, fragment.stream);
+  put_varint(note, fragment.offset);
+  put_varint(note, fragment.acknowledged);
+  put_varint(note, fragment.end);
+  put_flags(note, fragment.first, fragment.last);
+  note += fragment.bytes;
+  return note;
+}
+
+std::string encode_bus_note(const BusAck& ack) {
+  std::string note;
+  put_byte(note, kBusAckNote);
+  put_varint(note, ack.stream);
+  put_varint(note, ack.offset);
+  return note;
+}
+
+std::optional<BusFragment> decode_bus_fragment(std::string_view note) {
+  WireReader in(note);
+  if (in.byte("the note's type") != kBusFragmentNote) return std::nullopt;
+  BusFragment fragment{.stream = in.varint("the stream"),
+                       .offset = in.varint("the offset"),
+                       .acknowledged = in.varint("the acknowledged offset"),
+                       .end = in.varint("the end")};
+  const uint8_t flags = in.flags(2, "the flags");
+  fragment.first = (flags & 1) != 0;
+  fragment.last = (flags & 2) != 0;
+  fragment.bytes = in.rest();
+  return in.failed() ? std::nullopt : std::optional(fragment);
+}
+
+std::optional<BusAck> decode_bus_ack(std::string_view note) {
+  WireReader in(note);
+  if (in.byte("the note's type") != kBusAckNote) return std::nullopt;
+  const BusAck ack{.stream = in.varint("the stream"), .offset = in.varint("the offset")};
+  return in.failed() ? std::nullopt : std::optional(ack);
+}
+
+std::string encode_publication_header(const Publication& publication) {
+  std::string header;
+  put_flags(header, publication.to_shard, false);
+  put_varint(header, publication.channel.size());
+  return header;
+}
+
+std::optional<Publication> decode_publication(std::string_view bytes) {
+  WireReader in(bytes);
+  Publication publication;
+  publication.to_shard = in.flags(1, "the flags") != 0;
+  publication.channel = in.take(in.varint("the channel's length"), "the channel");
+  publication.message = in.rest();
+  return in.failed() ? std::nullopt : std::optional(std::move(publication));
+}
+
+}  // namespace raftkv::server

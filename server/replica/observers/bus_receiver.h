@@ -1,0 +1,49 @@
+// Delivers the messages that were published on other nodes (bus_notes.h). If one is lost, all
+// subscribers of this node are disconnected: its channel is not known, and a closed connection is
+// the only way in which Redis's protocol tells a subscriber that it has missed something. Loop
+// thread only.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string>
+
+#include "server/replica/consensus.h"
+#include "server/replica/observers/bus_notes.h"
+
+namespace raftkv::server {
+
+class BusReceiver {
+ public:
+  BusReceiver(Consensus& consensus, const Subscriptions& subscriptions)
+      : consensus_(consensus), subscriptions_(subscriptions) {}
+
+  void on_fragment(raft::NodeId from, const BusFragment& fragment);
+  // Call this at the end of each turn.
+  void acknowledge();
+  // When acknowledge() must be called again, on the monotonic clock. UINT64_MAX: never.
+  raft::MonotonicUs next_deadline() const;
+
+ private:
+  struct Sender {
+    uint64_t stream = 0;
+    uint64_t offset = 0;  // of the fragment that must come next
+    uint64_t end = 0;     // of what it has announced
+    raft::MonotonicUs timeout_us = 0;
+    bool ack_due = false;
+    // The fragments of a message that is not complete. The sender's --max_entry_bytes limits it.
+    std::string partial{};
+
+    bool owes_messages() const { return offset < end; }
+  };
+
+  Sender& sender_of(raft::NodeId from, const BusFragment& fragment);
+  void assemble(Sender& sender, const BusFragment& fragment);
+  void give_up(raft::NodeId id, Sender& sender);
+
+  Consensus& consensus_;
+  const Subscriptions& subscriptions_;
+  std::map<raft::NodeId, Sender> senders_;
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,101 @@
+#include "server/replica/observers/key_observers.h"
+
+#include <fmt/format.h>
+
+#include <string>
+#include <utility>
+
+namespace raftkv::server {
+
+namespace {
+
+// As in Redis, a change of a stream's consumer groups or of its last ID does not break a WATCH.
+bool changes_value(std::string_view event) {
+  if (event == "xgroup-create") return true;  // it may create the stream
+  return !event.starts_with("xgroup-") && event != "xsetid";
+}
+
+}  // namespace
+
+void KeyObservers::happened(uint32_t database, EventClass event_class, std::string_view event,
+                            std::string_view name) {
+  const PlacedKeyView key{database, name};
+  const bool change = event_class != EventClass::kMiss && event_class != EventClass::kNew &&
+                      (tracking_.active() || watches_.contains(key) || key_waits_.contains(key));
+  // A later command of the same transaction may change the setting.
+  const EventClasses wanted = state_.settings().events;
+  const bool notifies = wanted.has(event_class) && !subscriptions_.empty();
+  if (!change && !notifies) return;
+  defer([=, this, kept = PlacedKey(key), what = std::string(event)] {
+    if (change) notify_change(kept, event_class, what);
+    if (notifies) notify_subscribers(wanted, kept, what);
+  });
+}
+
+void KeyObservers::notify_change(const PlacedKeyView& key, EventClass event_class,
+                                 std::string_view event) {
+  key_waits_.mark_ready(key);
+  if (tracking_.active()) tracking_.changed(key.key, author_);
+  if (event_class == EventClass::kExpired) {
+    watches_.expired(key);
+  } else if (changes_value(event)) {
+    watches_.changed(key);
+  }
+}
+
+void KeyObservers::notify_subscribers(EventClasses wanted, const PlacedKeyView& key,
+                                      std::string_view event) {
+  const auto send = [&](const char* kind, std::string_view about, std::string_view message) {
+    subscriptions_.deliver({.to_shard = false,
+                            .channel = fmt::format("__{}@{}__:{}", kind, key.database, about),
+                            .message = std::string(message)});
+  };
+  if (wanted.has(EventClass::kToKeyspace)) send("keyspace", key.key, event);
+  if (wanted.has(EventClass::kToEvent)) send("keyevent", event, key.key);
+}
+
+void KeyObservers::all_changed(const Reach& databases) {
+  defer([this, databases] {
+    tracking_.all_changed();
+    key_waits_.mark_ready(databases);
+    watches_.replaced(databases, [this](const PlacedKeyView& key) {
+      data::Clock clock = data::Clock::at(state_.stamp().time_ms());
+      return state_.keyspace(key.database).find(key.key, clock) != nullptr;
+    });
+  });
+}
+
+void KeyObservers::deliver_deferred(Gate gate, uint64_t author) {
+  author_ = author;
+  gates_.push_behind(gate, [this] {
+    for (const auto& effect : std::exchange(deferred_, {})) effect();
+  });
+}
+
+void KeyObservers::snapshot_installed() {
+  tracking_.all_changed();
+  key_waits_.mark_ready(Reach{.all = true});
+  key_waits_.serve_ready();
+  // Subscribers have missed the notifications of the entries that the snapshot replaces.
+  const EventClasses& events = state_.settings().events;
+  if (events.has(EventClass::kToKeyspace) || events.has(EventClass::kToEvent)) {
+    subscriptions_.disconnect_all();
+  }
+}
+
+void KeyObservers::end_turn(Gate newest) {
+  if (tracking_.active()) gates_.push_behind(newest, [this] { tracking_.broadcast(); });
+  // Without a leader this node does not learn what changes. So its clients must forget what they
+  // cache. If that lasts longer than an election, blocked readers get an error.
+  const raft::MonotonicUs now_us = consensus_.monotonic_us();
+  const bool knows_leader = consensus_.node().leader() != 0;
+  if (std::exchange(knows_leader_, knows_leader) && !knows_leader) {
+    tracking_.all_changed();
+    cut_off_at_us_ = now_us + 2 * consensus_.options().raft.election_timeout_us;
+  }
+  if (knows_leader || now_us < cut_off_at_us_) return;
+  cut_off_at_us_ = UINT64_MAX;
+  key_waits_.redirect_all();
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,80 @@
+// The clients of this node that want to know of changes to keys: WATCH, blocked clients, CLIENT
+// TRACKING and keyspace notifications. All of them follow the key events of the handlers.
+//
+// A command may still be undone while it runs. So its effects on other clients are deferred until
+// deliver(). Each node tells its own clients, so the nodes exchange no messages for it. Loop thread
+// only.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string_view>
+#include <vector>
+
+#include "server/command/connection/tracking.h"
+#include "server/command/pubsub/subscriptions.h"
+#include "server/command/table/key_events.h"
+#include "server/replica/consensus.h"
+#include "server/replica/gate/gates.h"
+#include "server/replica/observers/key_waits.h"
+#include "server/replica/observers/watch_table.h"
+#include "server/replica/state/state_machine.h"
+
+namespace raftkv::server {
+
+class KeyObservers final : private KeyListener {
+ public:
+  KeyObservers(const Consensus& consensus, const StateMachine& state, Gates& gates,
+               const Subscriptions& subscriptions)
+      : consensus_(consensus), state_(state), gates_(gates), subscriptions_(subscriptions) {}
+
+  WatchTable& watches() { return watches_; }
+  KeyWaits& key_waits() { return key_waits_; }
+  const KeyWaits& key_waits() const { return key_waits_; }
+  Tracking& tracking() { return tracking_; }
+  const Tracking& tracking() const { return tracking_; }
+
+  // The listener for the next command. Null if no client cares.
+  KeyListener* listener() {
+    const bool observed = !watches_.empty() || !key_waits_.empty() || tracking_.active() ||
+                          state_.settings().events.any();
+    return observed ? this : nullptr;
+  }
+
+  // Adds an effect after those of the key events so far.
+  void defer(std::function<void()> effect) { deferred_.push_back(std::move(effect)); }
+  // Runs the deferred effects. Their pushes wait behind `gate`. `author`: the id of the client of
+  // this node that has caused them, or 0.
+  void deliver(Gate gate, uint64_t author) {
+    if (!deferred_.empty()) deliver_deferred(gate, author);
+  }
+  void discard() { deferred_ = {}; }
+
+  // The dataset was replaced by another node's, so any key may have changed.
+  void snapshot_installed();
+  // `newest`: the gate of the last write that this node has executed.
+  void end_turn(Gate newest);
+
+ private:
+  void happened(uint32_t database, EventClass event_class, std::string_view event,
+                std::string_view key) override;
+  void all_changed(const Reach& databases) override;
+
+  void deliver_deferred(Gate gate, uint64_t author);
+  void notify_change(const PlacedKeyView& key, EventClass event_class, std::string_view event);
+  void notify_subscribers(EventClasses wanted, const PlacedKeyView& key, std::string_view event);
+
+  const Consensus& consensus_;
+  const StateMachine& state_;
+  Gates& gates_;
+  const Subscriptions& subscriptions_;
+  WatchTable watches_;
+  KeyWaits key_waits_;
+  Tracking tracking_;
+  std::vector<std::function<void()>> deferred_;
+  uint64_t author_ = 0;  // of the effects that are being delivered
+  bool knows_leader_ = false;
+  raft::MonotonicUs cut_off_at_us_ = UINT64_MAX;  // if there is still no leader by then
+};
+
+}  // namespace raftkv::server

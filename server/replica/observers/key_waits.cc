@@ -1,0 +1,76 @@
+#include "server/replica/observers/key_waits.h"
+
+namespace raftkv::server {
+
+KeyWaits::Ticket KeyWaits::add(KeyWaiter& waiter, uint64_t deadline_us, Line line,
+                               std::vector<PlacedKey> keys) {
+  const Ticket ticket = ++last_ticket_;
+  for (const PlacedKey& key : keys) keys_[key].lines[line].insert(ticket);
+  deadlines_.emplace(deadline_us, ticket);
+  waits_.emplace(ticket, Wait{&waiter, deadline_us, std::move(line), std::move(keys)});
+  return ticket;
+}
+
+void KeyWaits::remove(Ticket ticket) {
+  const Wait wait = std::move(waits_.extract(ticket).mapped());
+  deadlines_.erase({wait.deadline_us, ticket});
+  for (const PlacedKey& key : wait.keys) {
+    const auto at = keys_.find(key);
+    if (at == keys_.end()) continue;  // the client has named the key twice
+    auto& lines = at->second.lines;
+    lines[wait.line].erase(ticket);
+    if (lines[wait.line].empty()) lines.erase(wait.line);
+    if (lines.empty()) keys_.erase(at);
+  }
+}
+
+void KeyWaits::mark_ready(const PlacedKeyView& key) {
+  const auto at = keys_.find(key);
+  if (at != keys_.end() && !std::exchange(at->second.ready, true)) ready_.push_back(at->first);
+}
+
+void KeyWaits::mark_ready(const Reach& databases) {
+  for (const auto& [key, clients] : keys_) {
+    if (databases.covers(key.database)) mark_ready(key);
+  }
+}
+
+void KeyWaits::serve_all_ready() {
+  serving_ = true;
+  for (; !ready_.empty(); ready_.pop_front()) {
+    const PlacedKey& key = ready_.front();
+    const auto at = keys_.find(key);
+    if (at == keys_.end()) continue;
+    at->second.ready = false;
+    std::vector<Line> lines;
+    for (const auto& [line, tickets] : at->second.lines) lines.push_back(line);
+    for (const Line& line : lines) serve_line(key, line);
+  }
+  serving_ = false;
+}
+
+// A client that is served removes itself, so the line is looked up anew for each.
+void KeyWaits::serve_line(const PlacedKey& key, const Line& line) {
+  for (Ticket ticket = 0;;) {
+    const auto at = keys_.find(key);
+    if (at == keys_.end()) return;
+    const auto tickets = at->second.lines.find(line);
+    if (tickets == at->second.lines.end()) return;
+    const auto next = tickets->second.upper_bound(ticket);
+    if (next == tickets->second.end()) return;
+    ticket = *next;
+    if (!waits_.at(ticket).waiter->serve(key) && line.competes) return;
+  }
+}
+
+void KeyWaits::time_out_due(uint64_t now_us) {
+  while (!empty() && next_deadline() <= now_us) {
+    waits_.at(deadlines_.begin()->second).waiter->time_out();
+  }
+}
+
+void KeyWaits::redirect_all() {
+  while (!empty()) waits_.begin()->second.waiter->redirect();
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,91 @@
+// Clients that are blocked on keys (BLPOP, XREAD and their relatives). As in Redis, a change marks
+// its key as ready, and after the command the clients of ready keys are served in the order in
+// which they blocked. A blocked client costs nothing until then. Loop thread only.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "server/command/table/key_events.h"
+#include "server/replica/placed_key.h"
+#include "storage/data/type.h"
+
+namespace raftkv::server {
+
+// A blocked command. When it ends, it removes itself from KeyWaits.
+class KeyWaiter {
+ public:
+  // `key` has changed. Runs the command again if it may find something now. True if it has ended.
+  virtual bool serve(const PlacedKeyView& key) = 0;
+  // Each of these ends the command.
+  virtual void time_out() = 0;
+  virtual void redirect() = 0;
+
+ protected:
+  ~KeyWaiter() = default;
+};
+
+class KeyWaits {
+ public:
+  // The clients of a key that wait for the same thing.
+  struct Line {
+    data::Type type = data::Type::kList;
+    // True if they take elements from each other. Then none is served unless the first one is.
+    bool competes = true;
+    std::string group{};  // of XREADGROUP
+
+    friend auto operator<=>(const Line&, const Line&) = default;
+  };
+  // Grows with each client that blocks.
+  using Ticket = uint64_t;
+
+  // `deadline_us` is on the monotonic clock; UINT64_MAX: none.
+  Ticket add(KeyWaiter& waiter, uint64_t deadline_us, Line line, std::vector<PlacedKey> keys);
+  void remove(Ticket ticket);
+
+  bool empty() const { return waits_.empty(); }
+  size_t size() const { return waits_.size(); }
+  bool contains(const PlacedKeyView& key) const { return !empty() && keys_.contains(key); }
+  uint64_t next_deadline() const {
+    return deadlines_.empty() ? UINT64_MAX : deadlines_.begin()->first;
+  }
+
+  void mark_ready(const PlacedKeyView& key);
+  void mark_ready(const Reach& databases);
+  // Serves the clients of the ready keys, also of those that become ready by that (BLMOVE).
+  void serve_ready() {
+    if (!ready_.empty() && !serving_) serve_all_ready();
+  }
+  void time_out_due(uint64_t now_us);
+  void redirect_all();
+
+ private:
+  struct Wait {
+    KeyWaiter* waiter;
+    uint64_t deadline_us;
+    Line line;
+    std::vector<PlacedKey> keys;
+  };
+  struct Key {
+    std::map<Line, std::set<Ticket>> lines;
+    bool ready = false;
+  };
+
+  void serve_all_ready();
+  void serve_line(const PlacedKey& key, const Line& line);
+
+  Ticket last_ticket_ = 0;
+  std::map<Ticket, Wait> waits_;
+  std::map<PlacedKey, Key, PlacedKeyLess> keys_;
+  std::set<std::pair<uint64_t, Ticket>> deadlines_;
+  std::deque<PlacedKey> ready_;
+  bool serving_ = false;
+};
+
+}  // namespace raftkv::server

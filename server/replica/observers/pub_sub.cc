@@ -1,0 +1,59 @@
+#include "server/replica/observers/pub_sub.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "server/replica/observers/bus_notes.h"
+
+namespace raftkv::server {
+
+size_t PubSub::publish(Publication publication, Gate gate) {
+  size_t receivers = 0;
+  gates_.push_behind(gate, [&] { receivers = subscriptions_.deliver(publication); });
+  if (gates_.is_open(gate)) {
+    sender_.add(publication);
+  } else {
+    held_bytes_ += held_.emplace_back(std::move(publication), gate).bytes();
+    gates_.wait(*this, {});
+  }
+  return receivers;
+}
+
+// The gates of different clients open in any order, so all messages are checked each time. Those of
+// one client open in the order of its messages.
+std::optional<Gate> PubSub::release() {
+  std::erase_if(held_, [this](const Held& held) {
+    if (!gates_.is_open(held.gate)) return false;
+    sender_.add(held.publication);
+    held_bytes_ -= held.bytes();
+    return true;
+  });
+  return held_.empty() ? std::nullopt : std::optional(Gate{});
+}
+
+void PubSub::roll_back() {
+  held_.clear();
+  held_bytes_ = 0;
+}
+
+bool PubSub::on_side_message(raft::NodeId from, std::string_view note) {
+  const auto fragment = decode_bus_fragment(note);
+  if (fragment) receiver_.on_fragment(from, *fragment);
+  const auto ack = decode_bus_ack(note);
+  if (ack) sender_.on_ack(from, *ack);
+  return fragment || ack;
+}
+
+void PubSub::end_turn() {
+  receiver_.acknowledge();
+  sender_.send();
+  // A node that was removed gets no messages any more.
+  const bool is_member = members_.belongs();
+  if (std::exchange(is_member_, is_member) && !is_member) subscriptions_.disconnect_all();
+}
+
+raft::MonotonicUs PubSub::next_deadline() const {
+  return std::min(sender_.next_deadline(), receiver_.next_deadline());
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,55 @@
+#include "server/replica/observers/turn_waits.h"
+
+#include <algorithm>
+
+namespace raftkv::server {
+namespace {
+
+bool is_same_for_all(WaitReason reason) {
+  switch (reason) {
+    case WaitReason::kIdle:
+    case WaitReason::kReadable:
+    case WaitReason::kWritable:
+    case WaitReason::kBus:
+    case WaitReason::kPause:
+    case WaitReason::kWritePause:
+      return true;
+    default:
+      return false;
+  }
+}
+
+}  // namespace
+
+size_t TurnWaits::blocked_count() const {
+  using enum WaitReason;
+  return of(kAdmin).size() + of(kSaved).size() + of(kPause).size() + of(kWritePause).size();
+}
+
+uint64_t TurnWaits::next_deadline() const {
+  uint64_t next = UINT64_MAX;
+  for (const WaitReason reason : {WaitReason::kAdmin, WaitReason::kReadIndex}) {
+    for (const Waiter* waiter : of(reason)) next = std::min(next, waiter->deadline_us());
+  }
+  return next;
+}
+
+std::vector<Waiter*> TurnWaits::take_ready() {
+  std::vector<Waiter*> ready;
+  for (size_t reason = 0; reason < waits_.size(); ++reason) {
+    std::vector<Waiter*>& sessions = waits_[reason];
+    auto first = sessions.end();  // of those that can go on
+    if (!is_same_for_all(static_cast<WaitReason>(reason))) {
+      first = std::stable_partition(sessions.begin(), sessions.end(),
+                                    [](Waiter* session) { return !session->can_resume(); });
+    } else if (!sessions.empty() && sessions.front()->can_resume()) {
+      first = sessions.begin();
+    }
+    ready.insert(ready.end(), first, sessions.end());
+    sessions.erase(first, sessions.end());
+  }
+  size_ -= ready.size();
+  return ready;
+}
+
+}  // namespace raftkv::server

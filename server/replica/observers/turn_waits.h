@@ -1,0 +1,70 @@
+// The sessions whose commands wait, and that a turn asks whether they can go on. Many waits have a
+// reason that is the same for all clients, such as CLIENT PAUSE. Of these a turn asks only one
+// session, however many wait.
+#pragma once
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <vector>
+
+namespace raftkv::server {
+
+// What a command waits for.
+enum class WaitReason : uint8_t {
+  kNone,
+  kDrained,     // the replies to the commands before it
+  kIdle,        // Executor::idle()
+  kReadable,    // Executor::may_read()
+  kWritable,    // Executor::may_write()
+  kReadIndex,   // its round of the ReadBarrier, or an entry that settles a TTL
+  kReplicated,  // WAIT; in ReplicationWaits
+  kSynced,      // WAITAOF: until this node has synced the last write; in ReplicationWaits
+  kAdmin,       // RAFT.MEMBERS, RAFT.TRANSFER
+  kSaved,       // SAVE
+  kBus,         // room for more published messages
+  kPause,       // the end of a pause of all commands
+  kWritePause,  // the end of a pause of writes
+};
+
+// A session, as the lists of waiting commands see it.
+class Waiter {
+ public:
+  // True if the condition for which its command waits has cleared.
+  virtual bool can_resume() = 0;
+  // It was taken off its list, and executes its command again.
+  virtual void resume() = 0;
+  // When can_resume() may become true without any input, on the monotonic clock; UINT64_MAX: never.
+  virtual uint64_t deadline_us() const = 0;
+
+ protected:
+  ~Waiter() = default;
+};
+
+class TurnWaits {
+ public:
+  void add(Waiter* waiter, WaitReason reason) {
+    of(reason).push_back(waiter);
+    ++size_;
+  }
+  void remove(Waiter* waiter, WaitReason reason) { size_ -= std::erase(of(reason), waiter); }
+
+  bool empty() const { return size_ == 0; }
+  // How many of them wait for other nodes, for a snapshot, or for the end of a pause.
+  size_t blocked_count() const;
+  // The earliest Waiter::deadline_us().
+  uint64_t next_deadline() const;
+  // Removes and returns the sessions that can go on.
+  std::vector<Waiter*> take_ready();
+
+ private:
+  std::vector<Waiter*>& of(WaitReason reason) { return waits_[static_cast<size_t>(reason)]; }
+  const std::vector<Waiter*>& of(WaitReason reason) const {
+    return waits_[static_cast<size_t>(reason)];
+  }
+
+  std::array<std::vector<Waiter*>, static_cast<size_t>(WaitReason::kWritePause) + 1> waits_;
+  size_t size_ = 0;  // of all lists together
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,59 @@
+#include "server/replica/observers/watch_table.h"
+
+#include <algorithm>
+
+namespace raftkv::server {
+
+void WatchTable::changed(const PlacedKeyView& key) {
+  const auto at = keys_.find(key);
+  if (at == keys_.end()) return;
+  for (const Watcher& watcher : at->second) watcher.watches->set_broken();
+}
+
+void WatchTable::expired(const PlacedKeyView& key) {
+  const auto at = keys_.find(key);
+  if (at == keys_.end()) return;
+  for (const Watcher& watcher : at->second) {
+    if (watcher.existed) watcher.watches->set_broken();
+  }
+}
+
+void WatchTable::replaced(const Reach& databases, const Exists& exists) {
+  for (const auto& [key, watchers] : keys_) {
+    if (!databases.covers(key.database)) continue;
+    const bool exists_now = exists(key);
+    for (const Watcher& watcher : watchers) {
+      if (watcher.existed || exists_now) watcher.watches->set_broken();
+    }
+  }
+}
+
+void WatchTable::break_all() {
+  for (const auto& [key, watchers] : keys_) {
+    for (const Watcher& watcher : watchers) watcher.watches->set_broken();
+  }
+}
+
+void Watches::add(const PlacedKeyView& key, bool exists) {
+  auto at = table_.keys_.find(key);
+  if (at == table_.keys_.end()) at = table_.keys_.try_emplace(PlacedKey(key)).first;
+  auto& watchers = at->second;
+  if (std::ranges::find(watchers, this, &WatchTable::Watcher::watches) != watchers.end()) return;
+  watchers.push_back({this, exists});
+  keys_.push_back({&*at, exists});
+}
+
+void Watches::clear() {
+  for (const Key& key : std::exchange(keys_, {})) {
+    std::erase_if(key.entry->second, [this](const auto& one) { return one.watches == this; });
+    if (key.entry->second.empty()) table_.keys_.erase(table_.keys_.find(key.entry->first));
+  }
+  broken_ = false;
+}
+
+bool Watches::any_gone(const WatchTable::Exists& exists) const {
+  return std::ranges::any_of(
+      keys_, [&](const Key& key) { return key.existed && !exists(key.entry->first); });
+}
+
+}  // namespace raftkv::server

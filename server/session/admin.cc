@@ -1,0 +1,387 @@
+#include "server/session/admin.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cmath>
+#include <utility>
+#include <vector>
+
+#include "base/parse_number.h"
+#include "server/command/args/local_text.h"
+#include "server/command/cluster/member_context.h"
+#include "server/replica/group/used_ids.h"
+#include "server/replica/replica.h"
+
+namespace raftkv::server {
+namespace {
+
+constexpr std::string_view kInProgress =
+    "TRYAGAIN another change of members is under way, or this leader has just begun; RAFT.MEMBERS "
+    "LIST says when the phase is stable";
+constexpr std::string_view kTransferring =
+    "TRYAGAIN leadership is being handed over; try again when CLUSTER LEADER names the new leader";
+constexpr std::string_view kUnknownChange =
+    "UNKNOWN leadership was lost while members were being changed; RAFT.MEMBERS LIST on the leader "
+    "shows whether that was done";
+constexpr std::string_view kUnknownTransfer =
+    "UNKNOWN this node has handed over leadership, but knows no leader yet";
+
+// In time, all ids below those of former members count as used (used_ids.h). Above this id, a new
+// member must take the lowest free one, so that ids never run out.
+constexpr raft::NodeId kChosenIdMax = 1'000'000'000'000'000'000;
+
+std::unexpected<std::string> wrong(std::string text) {
+  return std::unexpected(std::move(text));
+}
+
+std::expected<uint64_t, std::string> parse_id(std::string_view text) {
+  uint64_t id = 0;
+  if (!parse_number(text, id) || id == 0) {
+    return wrong(fmt::format("ERR '{}' is not a node id; give a number from 1 on", text));
+  }
+  return id;
+}
+
+std::string describe(const Member& member) {
+  return fmt::format("node {} ({}, clients {}, peers {})", member.id, member_role_text(member.role),
+                     client_endpoint(member).to_string(), peer_endpoint(member).to_string());
+}
+
+std::string not_a_member(uint64_t id) {
+  return fmt::format("ERR node {} is not a member; RAFT.MEMBERS LIST shows the members", id);
+}
+
+std::string change_error(Replica& replica, const raft::MemberChange& change,
+                         raft::ChangeError error) {
+  switch (error) {
+    case raft::ChangeError::kNotLeader:
+      return replica.leadership().redirect(0);
+    case raft::ChangeError::kInProgress:
+      return std::string(kInProgress);
+    case raft::ChangeError::kTransferring:
+      return std::string(kTransferring);
+    case raft::ChangeError::kNotMember:
+      return not_a_member(change.id);
+    case raft::ChangeError::kAlreadyMember: {
+      const Member* member = replica.members().find(change.id);
+      return fmt::format("ERR {} has that role already",
+                         member ? describe(*member) : fmt::format("node {}", change.id));
+    }
+    case raft::ChangeError::kLastVoter:
+      return fmt::format(
+          "ERR node {} is the last voter: nobody would be left to keep the data; add another node "
+          "first",
+          change.id);
+    case raft::ChangeError::kTooMany:
+      break;
+  }
+  return fmt::format("ERR {}", raft::change_error_text(error));
+}
+
+std::vector<raft::NodeId> silent_ones(const Replica& replica,
+                                      const std::vector<raft::NodeId>& voters) {
+  const raft::Status status = replica.node().status();
+  std::vector<raft::NodeId> silent;
+  for (const raft::NodeId id : voters) {
+    const auto peer = std::ranges::find(status.peers, id, &raft::PeerStatus::id);
+    const bool active = id == status.id || (peer != status.peers.end() && peer->active);
+    if (!active) silent.push_back(id);
+  }
+  return silent;
+}
+
+// Says why no majority of the future voters would answer, so that writes would stop. Empty if a
+// majority answers.
+std::string unreachable_majority(const Replica& replica, const std::vector<raft::NodeId>& voters) {
+  const std::vector<raft::NodeId> silent = silent_ones(replica, voters);
+  if (voters.size() - silent.size() > voters.size() / 2) return "";
+  return fmt::format(
+      "the voters would be {}, of whom {} must answer, but nothing is heard from {}: start them "
+      "first, or add FORCE if that is what you want",
+      fmt::join(voters, ", "), voters.size() / 2 + 1, fmt::join(silent, ", "));
+}
+
+// Says why writes would stop while the voter `id` moves to another address. Empty if a majority
+// answers without it, or if there is no other voter.
+std::string needed_meanwhile(const Replica& replica, raft::NodeId id) {
+  const std::vector<raft::NodeId>& voters = replica.node().membership().membership.voters;
+  if (voters.size() == 1 || !std::ranges::binary_search(voters, id)) return "";
+  std::vector<raft::NodeId> silent = silent_ones(replica, voters);
+  std::erase(silent, id);
+  if (voters.size() - silent.size() - 1 > voters.size() / 2) return "";
+  return fmt::format(
+      "nothing can be written until node {} answers at that address, because {}; add "
+      "FORCE if it runs there already, or if that is what you want",
+      id,
+      silent.empty() ? "the others are no majority"
+                     : fmt::format("nothing is heard from {}", fmt::join(silent, ", ")));
+}
+
+// If the leader itself is to be changed, it hands over first, and the next leader makes the change.
+// So no command is left with an unknown outcome, and no client is redirected to an address where
+// nobody listens yet. Null if `id` is another node, or if no other node can take over.
+std::unique_ptr<AdminWait> hand_over_first(Replica& replica, raft::NodeId id) {
+  if (id != replica.options().raft.id || !replica.leadership().transfer(0)) return nullptr;
+  return std::make_unique<AdminWait>(replica, raft::NodeId{0}, true);
+}
+
+BegunAdmin change_members(Replica& replica, raft::MemberChange change) {
+  const auto index = replica.leadership().change_members(change);
+  if (!index) return wrong(change_error(replica, change, index.error()));
+  return std::make_unique<AdminWait>(replica, std::move(change), *index);
+}
+
+std::expected<Member, std::string> parse_member(Args args) {
+  const auto id = parse_id(args[2]);
+  if (!id) return wrong(id.error());
+  const auto client = parse_endpoint(args[3]);
+  if (!client) return wrong("ERR client address: " + client.error());
+  const auto peer = parse_endpoint(args[4]);
+  if (!peer) return wrong("ERR peer address: " + peer.error());
+  return Member{*id, client->host, client->port, peer->host, peer->port};
+}
+
+}  // namespace
+
+// ADD id client_host:port peer_host:port [NOPROMOTE]
+BegunAdmin begin_add(Replica& replica, Args args) {
+  auto member = parse_member(args);
+  if (!member) return wrong(member.error());
+  if (args.size() > 6 || (args.size() == 6 && !same_word(args[5], "nopromote"))) {
+    return wrong(kSyntaxError);
+  }
+  if (const std::string why = replica.consensus().ports().refusal_of_peers(); !why.empty()) {
+    return wrong("ERR " + why);
+  }
+  member->role = MemberRole::kLearner;
+  member->promote = args.size() == 5;
+  // This mark is unique: a term has only one leader, and a leader's log only grows.
+  member->mark = fmt::format("{}.{}", replica.node().term(), replica.node().last_index());
+  if (const Member* known = replica.members().find(member->id)) {
+    return wrong(fmt::format("ERR {} is a member already; a new node needs an id of its own",
+                             describe(*known)));
+  }
+  const raft::Membership& membership = replica.node().membership().membership;
+  const UsedIds used(membership);
+  const raft::NodeId free_id = used.first_free(membership);
+  if (used.contains(member->id)) {
+    return wrong(
+        fmt::format("ERR the id {} can't be used again; start the new node with an empty data "
+                    "directory and a new id, such as {}",
+                    member->id, free_id));
+  }
+  if (member->id > std::max(kChosenIdMax, free_id)) {
+    return wrong(
+        fmt::format("ERR the id {} is too high; start the new node with an empty data "
+                    "directory and a lower id, such as {}",
+                    member->id, free_id));
+  }
+  if (const std::string conflict = address_conflict(replica.members().all(), *member);
+      !conflict.empty()) {
+    return wrong("ERR " + conflict);
+  }
+  return change_members(replica, {.kind = raft::MemberChange::Kind::kAddLearner,
+                                  .id = member->id,
+                                  .context = encode_member_context(*member)});
+}
+
+// UPDATE id client_host:port peer_host:port [FORCE]
+BegunAdmin begin_update(Replica& replica, Args args) {
+  const auto member = parse_member(args);
+  if (!member) return wrong(member.error());
+  const bool force = args.size() == 6 && same_word(args[5], "force");
+  if (args.size() > (force ? 6U : 5U)) return wrong(kSyntaxError);
+  const Member* known = replica.members().find(member->id);
+  if (known == nullptr) return wrong(not_a_member(member->id));
+  if (const std::string conflict = address_conflict(replica.members().all(), *member);
+      !conflict.empty()) {
+    return wrong("ERR " + conflict);
+  }
+  Member moved = *known;
+  moved.client_host = member->client_host;
+  moved.client_port = member->client_port;
+  moved.peer_host = member->peer_host;
+  moved.peer_port = member->peer_port;
+  if (moved == *known) return nullptr;
+  if (!force) {
+    if (const std::string why = needed_meanwhile(replica, moved.id); !why.empty()) {
+      return wrong("ERR " + why);
+    }
+  }
+  if (auto handing_over = hand_over_first(replica, moved.id)) return handing_over;
+  return change_members(replica, {.kind = raft::MemberChange::Kind::kUpdateContext,
+                                  .id = moved.id,
+                                  .context = encode_member_context(moved)});
+}
+
+// REMOVE id [FORCE], PROMOTE id [FORCE]
+static BegunAdmin change_voters(Replica& replica, raft::MemberChange::Kind kind, Args args) {
+  const auto id = parse_id(args[2]);
+  if (!id) return wrong(id.error());
+  const bool force = args.size() == 4 && same_word(args[3], "force");
+  if (args.size() > (force ? 4U : 3U)) return wrong(kSyntaxError);
+  const Member* member = replica.members().find(*id);
+  if (member == nullptr) return wrong(not_a_member(*id));
+  const bool promote = kind == raft::MemberChange::Kind::kPromote;
+  if (promote && member->role != MemberRole::kLearner) {
+    return wrong(fmt::format("ERR {} is a voter already", describe(*member)));
+  }
+  std::vector<raft::NodeId> voters = replica.node().membership().membership.voters;
+  if (promote) {
+    voters.push_back(*id);
+    std::ranges::sort(voters);
+  } else {
+    std::erase(voters, *id);
+  }
+  if (!force && !voters.empty()) {
+    if (const std::string why = unreachable_majority(replica, voters); !why.empty()) {
+      return wrong(
+          fmt::format("ERR with node {} {} {}", *id, promote ? "promoted" : "removed", why));
+    }
+  }
+  if (!promote) {
+    if (auto handing_over = hand_over_first(replica, *id)) return handing_over;
+  }
+  return change_members(replica, {.kind = kind, .id = *id});
+}
+
+BegunAdmin begin_remove(Replica& replica, Args args) {
+  return change_voters(replica, raft::MemberChange::Kind::kRemove, args);
+}
+BegunAdmin begin_promote(Replica& replica, Args args) {
+  return change_voters(replica, raft::MemberChange::Kind::kPromote, args);
+}
+
+// TRANSFER [id]
+BegunAdmin begin_transfer(Replica& replica, Args args) {
+  if (args.size() > 2) return wrong(kSyntaxError);
+  uint64_t target = 0;
+  if (args.size() == 2) {
+    const auto id = parse_id(args[1]);
+    if (!id) return wrong(id.error());
+    target = *id;
+    if (target == replica.options().raft.id) return nullptr;
+    const Member* member = replica.members().find(target);
+    if (member == nullptr) return wrong(not_a_member(target));
+    if (member->role != MemberRole::kVoter) {
+      return wrong(fmt::format("ERR {} can't lead: it does not vote", describe(*member)));
+    }
+  }
+  if (replica.leadership().transferring() && !replica.leadership().transfer(target))
+    return wrong(std::string(kTransferring));
+  if (!replica.leadership().transfer(target)) {
+    return wrong(target == 0
+                     ? "ERR there is no other voter that answers"
+                     : fmt::format("ERR nothing is heard from node {}; start it first", target));
+  }
+  return std::make_unique<AdminWait>(replica, target);
+}
+
+BegunAdmin begin_clock_reset(Replica& replica, Args args) {
+  if (args.size() > 2 || (args.size() == 2 && !same_word(args[1], "CONFIRM")))
+    return wrong("ERR syntax error; RAFT.RESETCLOCK takes only CONFIRM");
+  const std::optional<ClockReset> reset = replica.clock_sync().reset();
+  if (!reset) {
+    return wrong(
+        "ERR no quorum of the voters' wall clocks agrees with the leader's; set the clocks first "
+        "(timedatectl), and try again a second later");
+  }
+  if (args.size() == 1) {
+    const double ahead_s = static_cast<double>(replica.clock_sync().skew_us()) / 1e6;
+    return wrong(
+        fmt::format("ERR nothing was changed: this would set the cluster's time {} by {:.1f} s, "
+                    "and keep the remaining TTLs; send RAFT.RESETCLOCK CONFIRM to do so",
+                    ahead_s > 0 ? "back" : "forward", std::abs(ahead_s)));
+  }
+  if (replica.leadership().transferring()) return wrong(std::string(kTransferring));
+  const raft::Index index = replica.executor().propose_barrier(*reset);
+  if (index == 0) return wrong("TRYAGAIN the log has no room for another entry now");
+  return std::make_unique<AdminWait>(replica, *reset, index);
+}
+
+AdminWait::AdminWait(const Replica& replica, const ClockReset&, raft::Index index)
+    : index_(index), term_(replica.consensus().leading_term()) {}
+
+AdminWait::AdminWait(const Replica& replica, raft::MemberChange change, raft::Index index)
+    : change_(std::move(change)), index_(index), term_(replica.consensus().leading_term()) {}
+
+AdminWait::AdminWait(const Replica& replica, raft::NodeId target, bool then_there)
+    : target_(target), then_there_(then_there), term_(replica.consensus().leading_term()) {}
+
+bool AdminWait::over(Replica& replica) {
+  if (over_) return true;
+  auto judged = change_       ? judge_change(replica)
+                : index_ != 0 ? judge_clock_reset(replica)
+                              : judge_transfer(replica);
+  if (!judged) return false;
+  over_ = true;
+  outcome_ = std::move(*judged);
+  return true;
+}
+
+bool AdminWait::waited_long_enough(const Replica& replica) {
+  const uint64_t now = replica.monotonic_us();
+  if (lost_until_us_ == 0) lost_until_us_ = now + 2 * replica.options().raft.election_timeout_us;
+  return now >= lost_until_us_;
+}
+
+// The change is complete when it is committed, whichever node leads by then. For example, a leader
+// that removes itself does not lead any more when its removal is committed.
+std::optional<std::string> AdminWait::judge_change(Replica& replica) {
+  using Kind = raft::MemberChange::Kind;
+  const CoreHandle& node = replica.node();
+  const raft::MembershipAt& at = node.membership();
+  const raft::Membership& now = at.membership;
+  if (at.index >= index_ && at.index <= node.commit_index() && !now.joint()) {
+    const auto context = now.contexts.find(change_->id);
+    const bool member = context != now.contexts.end();
+    switch (change_->kind) {
+      case Kind::kAddLearner:
+        if (member) return "";
+        break;
+      case Kind::kRemove:
+        if (!member) return "";
+        break;
+      case Kind::kPromote:
+        if (std::ranges::binary_search(now.voters, change_->id)) return "";
+        break;
+      case Kind::kUpdateContext:
+        if (member && context->second == change_->context) return "";
+        break;
+    }
+  }
+  if (node.is_leader() && node.term() == term_) return std::nullopt;
+  // A later leader has replaced the entry. But until the new entry is committed, a third leader may
+  // still have the old one, and commit that.
+  if (at.index < index_ && node.commit_index() >= index_) return replica.leadership().redirect(0);
+  if (!waited_long_enough(replica)) return std::nullopt;
+  return std::string(kUnknownChange);
+}
+
+std::optional<std::string> AdminWait::judge_clock_reset(const Replica& replica) const {
+  if (replica.consensus().leading_term() != term_)
+    return "UNKNOWN leadership was lost while the clock was being reset; it is safe to send the "
+           "command again";
+  if (replica.state().applied_index() < index_) return std::nullopt;
+  return "";
+}
+
+std::optional<std::string> AdminWait::judge_transfer(Replica& replica) {
+  const CoreHandle& node = replica.node();
+  if (node.is_leader() && node.term() == term_) {
+    if (replica.leadership().transferring()) return std::nullopt;
+    return "ERR leadership was not taken over, and stays here: the node lags behind, or can't lead "
+           "yet";
+  }
+  const raft::NodeId leader = node.leader();
+  if (leader == 0) {
+    if (!waited_long_enough(replica)) return std::nullopt;
+    return std::string(kUnknownTransfer);
+  }
+  if (then_there_) return replica.leadership().redirect(0);
+  if (target_ == 0 || leader == target_) return "";
+  return fmt::format("ERR node {} leads now, not node {}", leader, target_);
+}
+
+}  // namespace raftkv::server

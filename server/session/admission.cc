@@ -1,0 +1,213 @@
+#include "server/session/admission.h"
+
+#include <fmt/format.h>
+
+#include "server/command/pubsub/handlers.h"
+#include "server/command/pubsub/subscriptions.h"
+#include "server/replica/payload.h"
+#include "server/replica/replica.h"
+#include "server/session/reply_queue.h"
+
+namespace raftkv::server {
+
+namespace {
+
+constexpr std::string_view kLoadingError = "LOADING Redis is loading the dataset in memory";
+
+std::string too_large(size_t bytes, size_t limit) {
+  return fmt::format(
+      "ERR the command has {} bytes, more than --max_entry_bytes={} allows; send smaller values or "
+      "raise the limit on every node",
+      bytes, limit);
+}
+
+bool in_transaction(const ClientState& client) {
+  return client.multi_queued >= 0;
+}
+
+bool is_queued(const ClientState& client, const CommandSpec& spec) {
+  return in_transaction(client) && !(spec.flags & kActsInMulti);
+}
+
+Needs needs_of(const CommandSpec& spec) {
+  const bool may_write = spec.is_write() || spec.runs_script();
+  if (spec.is_data()) {
+    return kNeedsData | kNeedsLoaded | (may_write ? kNeedsDisk : 0) |
+           (spec.flags & kDenyOom ? kNeedsMemory : 0) | (spec.runs_script() ? kNeedsScripts : 0);
+  }
+  if (spec.session == nullptr) return 0;
+  return (spec.flags & kLeaderOnly ? kNeedsLeader : 0) | (spec.flags & kLoading ? 0 : kNeedsLoaded);
+}
+
+// In RESP2 a client that listens to channels can't tell a reply from a message.
+bool is_only_listening(const ClientState& client) {
+  return client.protocol == resp::Protocol::kResp2 && client.listener != nullptr &&
+         client.listener->subscribed_to_any();
+}
+
+// What Redis refuses to a client in MONITOR, because it treats that client as a replica.
+bool touches_keys(const CommandSpec& spec) {
+  return (spec.flags & (kReadonly | kWrite)) != 0 || spec.runs_script() || is_publish(spec);
+}
+
+// Whether the command counts on the messages that the members exchange.
+bool uses_bus(const CommandSpec& spec) {
+  return (spec.flags & kPubsub) != 0 &&
+         (is_publish(spec) || spec.local == pubsub::subscribe || spec.local == pubsub::psubscribe ||
+          spec.local == pubsub::ssubscribe);
+}
+
+// Finds mistakes in the command itself, whatever the node's state is. The result goes into
+// `verdict`, because nearly all commands pass, and returning a string would cost time for each.
+void judge_command(const ClientState& client, Args args, Verdict& verdict) {
+  const CommandTable& table = CommandTable::instance();
+  verdict.spec = table.resolve(args);
+  if (verdict.spec == nullptr || !arity_fits(*verdict.spec, args.size())) {
+    verdict.error = table.lookup_error(args, &verdict.spec);
+    return;
+  }
+  const CommandSpec& spec = *verdict.spec;
+  if (!client.authenticated && !(spec.flags & kNoAuth)) {
+    verdict.error = "NOAUTH Authentication required.";
+  } else if (client.standalone && spec.group == std::string_view("cluster")) {
+    verdict.error = "ERR This instance has cluster support disabled";
+  } else if (!(spec.flags & kWhileListening) && is_only_listening(client)) {
+    verdict.error = fmt::format(
+        "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are "
+        "allowed in this context",
+        table.full_name(spec));
+  } else if (client.monitors && touches_keys(spec)) {
+    verdict.error = "ERR Replica can't interact with the keyspace";
+  } else if ((spec.flags & kNoMulti) && is_queued(client, spec)) {
+    verdict.error = "ERR Command not allowed inside a transaction";
+  } else if (spec.refusal != nullptr) {
+    verdict.error = spec.refusal(args);
+  }
+}
+
+}  // namespace
+
+Verdict Admission::judge(const ClientState& client, Args args) const {
+  Verdict verdict;
+  judge_command(client, args, verdict);
+  if (!verdict.error.empty()) return verdict;
+  const CommandSpec& spec = *verdict.spec;
+  if (holds_up(spec)) {
+    verdict.error = refusal_for_now(spec, busy_error(*replica_.executor().scripts().running()));
+    return verdict;
+  }
+  if (uses_bus(spec) && !replica_.members().belongs()) {
+    verdict.error = replica_.leadership().redirect(command_slot(spec, args));
+    return verdict;
+  }
+  // RAFT.ONCE needs what the command needs that it carries.
+  verdict.needs = needs_of(*unwrap(spec, args).spec);
+  if (verdict.needs == 0 && !is_queued(client, spec) && !is_publish(spec)) return verdict;
+  verdict.route = route(client, verdict.needs);
+  const size_t bytes = client.multi_bytes + encoded_size(args);
+  // Whatever a queued command is, it takes memory in the queue of the transaction.
+  const bool needs_memory = (verdict.needs & kNeedsMemory) != 0 || is_queued(client, spec);
+  if (redirects(verdict.route)) {
+    verdict.error = replica_.leadership().redirect(command_slot(spec, args));
+  } else if (needs_memory && lacks_memory() && !is_duplicate(spec, args)) {
+    verdict.error = refusal_for_now(spec, kOutOfMemoryError);
+  } else if (const std::string_view lack = node_error(verdict.route, verdict.needs);
+             !lack.empty()) {
+    verdict.error = refusal_for_now(spec, lack);
+  } else if (bytes > replica_.options().command_bytes_max) {
+    verdict.error = too_large(bytes, replica_.options().command_bytes_max);
+  }
+  return verdict;
+}
+
+Verdict Admission::judge_queued(const ClientState& client, Needs needs, uint16_t slot) const {
+  Verdict verdict;
+  verdict.needs = needs;
+  verdict.route = route(client, needs);
+  if (redirects(verdict.route)) {
+    verdict.error = replica_.leadership().redirect(slot);
+  } else if ((needs & kNeedsMemory) != 0 && lacks_memory()) {
+    verdict.error = exec_abort(kOutOfMemoryError);
+  } else if (const std::string_view lack = node_error(verdict.route, needs); !lack.empty()) {
+    verdict.error = exec_abort(lack);
+  }
+  return verdict;
+}
+
+Route Admission::route(const ClientState& client, Needs needs) const {
+  if ((needs & (kNeedsData | kNeedsLeader)) == 0 || replica_.is_leader()) return Route::kLeader;
+  if ((needs & (kNeedsLeader | kNeedsDisk)) != 0) return Route::kElsewhere;
+  if (!replica_.members().belongs() || replica_.dataset().diverged()) return Route::kElsewhere;
+  if (replica_.options().read_mode == ReadMode::kStale) return Route::kStale;
+  if (!client.readonly) return Route::kElsewhere;
+  switch (replica_.options().follower_reads) {
+    case FollowerReads::kOff:
+      return Route::kElsewhere;
+    case FollowerReads::kStale:
+      return Route::kStale;
+    case FollowerReads::kLinearizable:
+      break;
+  }
+  // The leader can be asked about single reads only.
+  const bool may_ask = !in_transaction(client) && replica_.node().leader() != 0;
+  return may_ask ? Route::kAskLeader : Route::kElsewhere;
+}
+
+bool Admission::busy() const {
+  const RunningScript* script = replica_.executor().scripts().running();
+  const uint64_t most_us = replica_.options().busy_reply_ms * 1000;
+  return script != nullptr && most_us != 0 && replica_.monotonic_us() - script->since_us >= most_us;
+}
+
+// Whether the command must be refused because a script runs for too long. Commands that show or
+// change the state of the node are still answered, unlike in Redis, so that users can find out what
+// is wrong.
+bool Admission::holds_up(const CommandSpec& spec) const {
+  if (!busy()) return false;
+  const bool of_node = spec.local != nullptr && spec.group != std::string_view("connection");
+  return !of_node && (spec.flags & kAllowBusy) == 0;
+}
+
+// Whether the client is sent to another node. A node that is loading and knows no leader says
+// instead that it is loading, because clients wait for that.
+bool Admission::redirects(Route route) const {
+  return route == Route::kElsewhere &&
+         (!replica_.dataset().loading() || replica_.node().leader() != 0);
+}
+
+// The error for what this node lacks, in Redis's order; empty if it lacks nothing.
+std::string_view Admission::node_error(Route route, Needs needs) const {
+  if ((needs & kNeedsDisk) != 0 && replica_.consensus().ports().disk_full()) return kDiskFullError;
+  const bool needs_loaded = (needs & kNeedsLoaded) != 0 || route == Route::kElsewhere;
+  if (needs_loaded && replica_.dataset().loading()) return kLoadingError;
+  return {};
+}
+
+// Other nodes don't know the size of the data yet, or don't decide.
+bool Admission::lacks_memory() const {
+  const Executor& executor = replica_.executor();
+  return executor.evictions().lacks_memory() && executor.is_current() && executor.idle();
+}
+
+// A retry of RAFT.ONCE gets its first reply, even if there is no memory to execute it now.
+bool Admission::is_duplicate(const CommandSpec& spec, Args args) const {
+  if (spec.wrapped_at == nullptr) return false;
+  const OnceCall call = read_once(args);
+  return replica_.state().once().is_duplicate(call.session, call.sequence);
+}
+
+std::string refusal_for_now(const CommandSpec& spec, std::string_view error) {
+  if (spec.wrapped_at == nullptr || is_redirect(error)) return std::string(error);
+  return fmt::format(
+      "{} (If an earlier attempt got no reply, it may have been executed: retry with the same "
+      "number)",
+      error);
+}
+
+std::string exec_abort(std::string_view reason) {
+  constexpr std::string_view kPlainCode = "ERR ";
+  if (reason.starts_with(kPlainCode)) reason.remove_prefix(kPlainCode.size());
+  return fmt::format("EXECABORT Transaction discarded because of: {}", reason);
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,83 @@
+// Checks whether a command may run now. The questions come in nearly the same order as in Redis.
+// Does the command exist, with so many arguments? Has the client authenticated? May the command be
+// in a transaction? Are its arguments fit for the log? Has a script run for too long (BUSY, which
+// comes before MOVED here)? Does another node lead? Is there memory for what it writes, and room on
+// the disk? Is the dataset loaded? Is the command small enough?
+//
+// The session itself checks what only delays a command: a full queue, or replies that the client
+// has not read.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "server/command/scripting/running_script.h"
+#include "server/command/table/client_state.h"
+#include "server/command/table/command.h"
+
+namespace raftkv::server {
+
+class Replica;
+
+inline constexpr std::string_view kDiskFullError =
+    "MISCONF the disk of this node is full or nearly so; writes are refused until there is room in "
+    "its data directory. The command did not take effect";
+
+// What a command needs of the node, as bits: a transaction needs what any of its commands needs.
+using Needs = uint8_t;
+enum Need : uint8_t {
+  kNeedsData = 1u << 0,
+  kNeedsLeader = 1u << 1,   // the leader itself: no follower may answer, not even with old data
+  kNeedsDisk = 1u << 2,     // it writes
+  kNeedsLoaded = 1u << 3,   // the whole dataset
+  kNeedsMemory = 1u << 4,   // it is refused above `maxmemory`
+  kNeedsScripts = 1u << 5,  // the interpreter
+};
+
+// Which node can execute the command.
+enum class Route : uint8_t {
+  kLeader,     // this node, which leads; or any node, if the command needs neither data nor leader
+  kStale,      // this node, from the data that it has: the client accepts old data
+  kAskLeader,  // this node, once the leader has said up to which index it must have applied
+  kElsewhere,  // another node
+};
+
+struct Verdict {
+  std::string error;                  // without '-' and CRLF; empty: the command may run
+  const CommandSpec* spec = nullptr;  // null: there is no such command
+  Needs needs = 0;
+  Route route = Route::kLeader;
+};
+
+// The reply to an EXEC that is refused for this reason.
+std::string exec_abort(std::string_view reason);
+// The error for a command that did not take effect this time. For RAFT.ONCE it says that an earlier
+// attempt may have: a client could otherwise send the command again with a new number.
+std::string refusal_for_now(const CommandSpec& spec, std::string_view error);
+
+class Admission {
+ public:
+  explicit Admission(Replica& replica) : replica_(replica) {}
+
+  // Judges a command that is to run now, or to be queued after the client's MULTI.
+  Verdict judge(const ClientState& client, Args args) const;
+  // Judges an EXEC whose commands were admitted when they were queued. `needs`: of all commands
+  // together. `slot`: of their first key.
+  Verdict judge_queued(const ClientState& client, Needs needs, uint16_t slot) const;
+  // True if a script has run for longer than busy-reply-threshold.
+  bool busy() const;
+
+ private:
+  Route route(const ClientState& client, Needs needs) const;
+  bool holds_up(const CommandSpec& spec) const;
+  bool redirects(Route route) const;
+  std::string_view node_error(Route route, Needs needs) const;
+  bool lacks_memory() const;
+  bool is_duplicate(const CommandSpec& spec, Args args) const;
+
+  Replica& replica_;
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,146 @@
+#include "server/session/blocked_command.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "server/command/args/args.h"
+#include "server/command/args/number_args.h"
+#include "server/command/stream/waiting.h"
+#include "server/replica/replica.h"
+
+namespace raftkv::server {
+
+namespace {
+
+data::Type type_of_keys(const CommandSpec& spec) {
+  const std::string_view group = spec.group;
+  if (group == "stream") return data::Type::kStream;
+  return group == "list" ? data::Type::kList : data::Type::kZset;
+}
+
+bool reads_streams(const CommandSpec& spec) {
+  return type_of_keys(spec) == data::Type::kStream;
+}
+
+// 0: none. The handler has found no error in the arguments.
+uint64_t timeout_us(const CommandSpec& spec, Args args) {
+  if (reads_streams(spec)) return stream::timeout_us(args);
+  return *parse_timeout(spec.keys.rows().front().counted ? args[1] : args.back());
+}
+
+// Not the destination of BLMOVE.
+std::vector<PlacedKey> awaited_keys(const CommandSpec& spec, Args args, uint32_t database) {
+  std::vector<PlacedKey> keys;
+  for_each_key_place(spec, args, [&](size_t place, uint32_t access) {
+    if (reads_streams(spec) || (access & kKeyDelete) != 0) keys.emplace_back(database, args[place]);
+  });
+  return keys;
+}
+
+bool found_nothing(Item& item) {
+  const std::string& text = item.reply().text();
+  return text == "*-1\r\n" || text == "$-1\r\n" || text == "_\r\n";
+}
+
+}  // namespace
+
+bool BlockedCommand::must_block(const CommandSpec& spec, Args args, Item& item) {
+  return (spec.flags & kBlocking) != 0 && found_nothing(item) &&
+         (!reads_streams(spec) || stream::blocks(spec, args));
+}
+
+BlockedCommand::BlockedCommand(Replica& replica, ReplyQueue& replies, const Item& item,
+                               const CommandSpec& spec, Args args, bool tracked,
+                               std::function<void()> on_answered)
+    : replica_(replica),
+      replies_(replies),
+      requester_(item.requester()),
+      spec_(spec),
+      tracked_(tracked),
+      slot_(command_slot(spec, args)),
+      on_answered_(std::move(on_answered)) {
+  const uint32_t database = requester_.client.database;
+  KeyWaits::Line line{.type = type_of_keys(spec), .competes = spec.is_write()};
+  if (spec.is_write()) {
+    words_.assign(args.begin(), args.end());
+    if (reads_streams(spec)) line.group = stream::group_of(args);
+  } else {
+    words_ = stream::with_last_ids(replica.state().keyspace(database), item.clock().now, args);
+  }
+  args_.assign(words_.begin(), words_.end());
+  const uint64_t timeout = timeout_us(spec, args);
+  ticket_ = replica.observers().key_waits().add(
+      *this, timeout == 0 ? UINT64_MAX : replica.monotonic_us() + timeout, std::move(line),
+      awaited_keys(spec, args, database));
+  // It is counted when it is answered.
+  replica.counter().take_back_call(spec);
+}
+
+BlockedCommand::~BlockedCommand() {
+  if (waiting()) replica_.observers().key_waits().remove(ticket_);
+}
+
+void BlockedCommand::finish() {
+  replica_.observers().key_waits().remove(std::exchange(ticket_, 0));
+  on_answered_();
+}
+
+bool BlockedCommand::may_find(const PlacedKeyView& key, data::TimeMs now) const {
+  const data::Keyspace& keyspace = replica_.state().keyspace(key.database);
+  if (reads_streams(spec_)) return stream::finds(keyspace, now, args_);
+  data::Clock clock = data::Clock::at(now);
+  const data::Entry* entry = keyspace.find(key.key, clock);
+  return entry != nullptr && data::Keyspace::type_of(*entry) == type_of_keys(spec_);
+}
+
+// A follower needs no further ReadIndex: the first run had one, and it applies only committed data.
+bool BlockedCommand::serve(const PlacedKeyView& key) {
+  // An element would be lost with the connection.
+  if (requester_.client.close_after_reply) {
+    finish();
+    return true;
+  }
+  const StateMachine& state = replica_.state();
+  if (!may_find(key, std::max(state.stamp().time_ms(), state.log_time_ms()))) return false;
+  const bool executes = replica_.executor().is_current() || !replica_.batches().empty();
+  const View view{executes ? View::Kind::kExecuted : View::Kind::kCommitted,
+                  data::Clock::at(state.log_time_ms())};
+  replica_.executor().execute(
+      requester_, view, [this](Item& item) { run(item); },
+      [this](Item& item, const Outcome& outcome) {
+        // The key may have become due since the write.
+        if (found_nothing(item)) return replica_.counter().take_back_call(spec_);
+        replies_.add_item(item, outcome, slot_);
+        finish();
+      });
+  return !waiting();
+}
+
+void BlockedCommand::run(Item& item) {
+  const ClientState& client = requester_.client;
+  resp::ReplyWriter reply(item.reply(), client.protocol);
+  item.run(spec_, args_, client.database, reply, &client);
+  if (tracked_ && (spec_.flags & kReadonly) != 0) item.remember_keys(spec_, args_);
+}
+
+// That there was nothing is the result of a read.
+void BlockedCommand::unblock(bool with_error) {
+  const Outcome outcome{both(requester_.last_gate, replica_.executor().gate_of_read())};
+  replica_.counter().count_call(spec_, with_error ? "-" : "*");
+  if (with_error) {
+    replies_.add_error(kUnblockedError, outcome, slot_);
+  } else {
+    resp::ReplyBuffer reply;
+    resp::ReplyWriter(reply, requester_.client.protocol).null_array();
+    replies_.add(reply, outcome, slot_);
+  }
+  finish();
+}
+
+void BlockedCommand::redirect() {
+  ++replica_.counter().of(spec_).rejected;
+  replies_.add_error(replica_.leadership().redirect(slot_));
+  finish();
+}
+
+}  // namespace raftkv::server

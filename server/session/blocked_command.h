@@ -1,0 +1,60 @@
+// BLPOP, XREAD with BLOCK and their relatives, after they have found nothing. Their handlers never
+// wait. So a blocked command is simply run again, as an item of its own, right after a write has
+// made one of its keys ready. Loop thread only.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/replica/execute/item.h"
+#include "server/replica/observers/key_waits.h"
+#include "server/session/reply_queue.h"
+
+namespace raftkv::server {
+
+class Replica;
+
+class BlockedCommand final : private KeyWaiter {
+ public:
+  // True if the item has run such a call, and has found nothing.
+  static bool must_block(const CommandSpec& spec, Args args, Item& item);
+
+  // Blocks after that item. `tracked`: the client may cache what the command reads. `on_answered`
+  // is called when the reply is in `replies`; it must not destroy this object.
+  BlockedCommand(Replica& replica, ReplyQueue& replies, const Item& item, const CommandSpec& spec,
+                 Args args, bool tracked, std::function<void()> on_answered);
+  ~BlockedCommand();
+  BlockedCommand(const BlockedCommand&) = delete;
+  BlockedCommand& operator=(const BlockedCommand&) = delete;
+
+  bool waiting() const { return ticket_ != 0; }
+  // CLIENT UNBLOCK: ends it like a timeout, or with an error.
+  void unblock(bool with_error);
+
+ private:
+  bool serve(const PlacedKeyView& key) override;
+  void time_out() override { unblock(false); }
+  void redirect() override;
+
+  bool may_find(const PlacedKeyView& key, data::TimeMs now) const;
+  void run(Item& item);
+  void finish();
+
+  Replica& replica_;
+  ReplyQueue& replies_;
+  Requester& requester_;
+  const CommandSpec& spec_;
+  const bool tracked_;
+  const uint16_t slot_;
+  const std::function<void()> on_answered_;
+  std::vector<std::string> words_;
+  std::vector<std::string_view> args_;  // of words_
+  KeyWaits::Ticket ticket_ = 0;         // 0: it has ended
+};
+
+inline constexpr std::string_view kUnblockedError = "UNBLOCKED client unblocked via CLIENT UNBLOCK";
+
+}  // namespace raftkv::server

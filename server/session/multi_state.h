@@ -1,0 +1,71 @@
+// The commands that a client has queued between MULTI and EXEC.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "server/command/table/client_state.h"
+#include "server/replica/payload.h"
+#include "server/session/admission.h"
+
+namespace raftkv::server {
+
+class MultiState {
+ public:
+  // Keeps the fields of `client` up to date that describe the transaction.
+  explicit MultiState(ClientState& client) : client_(client) {}
+
+  bool active() const { return client_.multi_queued >= 0; }
+  void begin() { client_.multi_queued = 0; }
+  void add(const CommandSpec& spec, Args args, Needs needs) {
+    if ((needs & ~needs_ & kNeedsData) != 0) slot_ = command_slot(spec, args);
+    needs_ |= needs;
+    specs_.push_back(&spec);
+    append_command(commands_, args, 0);
+    client_.multi_queued = static_cast<int>(specs_.size());
+    client_.multi_bytes = commands_.size();
+  }
+  // A command was refused, so EXEC will fail.
+  void set_failed() { failed_ = true; }
+  // EXEC as the client has spelled it, for MONITOR.
+  void set_exec_name(std::string_view name) { exec_name_ = name; }
+  std::string_view exec_name() const { return exec_name_; }
+  void end() {
+    failed_ = false;
+    needs_ = slot_ = 0;
+    specs_ = std::vector<const CommandSpec*>();
+    std::string().swap(commands_);
+    client_.multi_queued = -1;
+    client_.multi_bytes = 0;
+    client_.caching_said = false;
+  }
+
+  bool failed() const { return failed_; }
+  size_t size() const { return specs_.size(); }
+  Needs needs() const { return needs_; }   // of all commands together
+  uint16_t slot() const { return slot_; }  // of the first command that needs data
+  bool any(bool (*holds)(const CommandSpec&)) const {
+    return std::ranges::any_of(specs_, [holds](const CommandSpec* spec) { return holds(*spec); });
+  }
+  // Calls visit(spec, args) for each command, until it returns false.
+  template <typename Visit>
+  void for_each(Visit visit) const {
+    PayloadReader reader(commands_);
+    for (const CommandSpec* spec : specs_) {
+      if (!visit(*spec, reader.next_command())) return;
+    }
+  }
+
+ private:
+  ClientState& client_;
+  bool failed_ = false;
+  Needs needs_ = 0;
+  uint16_t slot_ = 0;
+  std::vector<const CommandSpec*> specs_;
+  std::string exec_name_;
+  std::string commands_;  // encoded as in the log
+};
+
+}  // namespace raftkv::server

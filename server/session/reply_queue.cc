@@ -1,0 +1,207 @@
+#include "server/session/reply_queue.h"
+
+#include <string>
+#include <utility>
+
+#include "resp/reply_writer.h"
+#include "server/replica/replica.h"
+
+namespace raftkv::server {
+
+namespace {
+
+// Like Redis's limit for subscribers.
+constexpr size_t kUnreadPushBytesMax = size_t{32} << 20;
+// A queue that is never empty drops its released front from this size on.
+constexpr size_t kCompactedFromBytes = size_t{64} << 10;
+
+constexpr std::string_view kUnknown =
+    "UNKNOWN leadership was lost while this command was being replicated; it may or may not take "
+    "effect";
+constexpr std::string_view kUnknownStalled =
+    "UNKNOWN no quorum has stored this command in time; it may or may not take effect";
+// For a client of the standalone port, which can't follow a redirect.
+constexpr std::string_view kUnanswered =
+    "CLUSTERDOWN leadership was lost before this command; it did not take effect";
+
+}  // namespace
+
+bool is_redirect(std::string_view error) {
+  return error.starts_with("MOVED ") || error.starts_with("CLUSTERDOWN ");
+}
+
+void ReplyQueue::close() {
+  owner_ = nullptr;
+  replica_.gates().forget(*this);
+  // A paused script goes on, and its messages must not overtake the connection's writes.
+  const Gate last_gate = requester_.last_gate;
+  reset();
+  requester_.last_gate = last_gate;
+}
+
+void ReplyQueue::reset() {
+  held_.clear();
+  parts_.clear();
+  first_part_ = held_push_bytes_ = 0;
+  undo_ = nullptr;
+  requester_.last_gate = {};
+}
+
+void ReplyQueue::release_idle_buffers() {
+  if (!parts_.empty()) return;
+  held_ = {};
+  parts_.shrink_to_fit();
+}
+
+// --- adding -------------------------------------------------------------------------------------
+
+resp::ReplyBuffer& ReplyQueue::begin(const Part& part) {
+  if (parts_.empty() && replica_.gates().is_open(part.gate)) {
+    if (output_.empty()) {
+      unread_push_bytes_ = 0;
+      owner_->output_ready();
+    }
+    if (part.kind == Kind::kPush) unread_push_bytes_ += part.bytes;
+    return output_;
+  }
+  replica_.gates().wait(*this, part.gate);
+  if (part.kind != Kind::kPush) {
+    ++requester_.client.outstanding;
+    requester_.last_gate = both(requester_.last_gate, part.gate);
+  } else {
+    held_push_bytes_ += part.bytes;
+    if (!parts_.empty() && parts_.back().kind == Kind::kPush && parts_.back().gate == part.gate) {
+      parts_.back().bytes += part.bytes;
+      return held_;
+    }
+  }
+  parts_.push_back(part);
+  return held_;
+}
+
+resp::ReplyBuffer& ReplyQueue::begin_reply(size_t bytes, const Outcome& outcome, uint16_t slot) {
+  return begin({outcome.gate, bytes, slot, outcome.logged ? Kind::kWrite : Kind::kReply});
+}
+
+void ReplyQueue::add(resp::ReplyBuffer& reply, const Outcome& outcome, uint16_t slot) {
+  if (silent_ || closed()) reply.clear();
+  if (closed()) return;
+  replica_.memory().count_reply(reply);
+  begin_reply(reply.size(), outcome, slot).append(reply);
+}
+
+void ReplyQueue::add_text(std::string_view reply, const Outcome& outcome, uint16_t slot) {
+  if (closed()) return;
+  if (silent_) reply = {};
+  begin_reply(reply.size(), outcome, slot).text().append(reply);
+}
+
+void ReplyQueue::add_error(std::string_view error, const Outcome& outcome, uint16_t slot) {
+  if (closed()) return;
+  if (requester_.client.standalone && is_redirect(error)) {
+    requester_.client.close_after_reply = true;
+    return owner_->output_ready();
+  }
+  resp::ReplyBuffer reply;
+  resp::ReplyWriter(reply).error(error);
+  replica_.counter().count_error(reply.text());
+  add(reply, outcome, slot);
+}
+
+void ReplyQueue::add_item(Item& item, const Outcome& outcome, uint16_t slot) {
+  item.stopped() ? add_error(item.error(), outcome, slot) : add(item.reply(), outcome, slot);
+}
+
+void ReplyQueue::on_roll_back(std::function<void()> undo) {
+  if (!drained()) undo_ = std::move(undo);
+}
+
+bool ReplyQueue::push(std::string_view bytes) {
+  const size_t unread = output_.empty() ? 0 : unread_push_bytes_;
+  if (unread + held_push_bytes_ + bytes.size() > kUnreadPushBytesMax) return false;
+  begin({.gate = replica_.gates().push_gate(), .bytes = bytes.size(), .kind = Kind::kPush})
+      .text()
+      .append(bytes);
+  return true;
+}
+
+// --- the outcome --------------------------------------------------------------------------------
+
+// The part leaves the queue.
+void ReplyQueue::end(const Part& part) {
+  if (part.kind == Kind::kPush) {
+    held_push_bytes_ -= part.bytes;
+    unread_push_bytes_ += part.bytes;
+    return;
+  }
+  if (part.kind == Kind::kWrite) last_write_index_ = replica_.gates().committed_index();
+  if (--requester_.client.outstanding == 0) undo_ = nullptr;
+}
+
+std::optional<Gate> ReplyQueue::release() {
+  const Gates& gates = replica_.gates();
+  if (output_.empty()) unread_push_bytes_ = 0;
+  size_t bytes = 0;
+  for (; first_part_ < parts_.size() && gates.is_open(parts_[first_part_].gate); ++first_part_) {
+    bytes += parts_[first_part_].bytes;
+    end(parts_[first_part_]);
+  }
+  owner_->output_ready();
+  if (first_part_ == parts_.size()) {
+    output_.append(held_);
+    reset();
+    return std::nullopt;
+  }
+  held_.move_front(bytes, output_);
+  if (first_part_ > parts_.size() / 2) {
+    parts_.erase(parts_.begin(), parts_.begin() + static_cast<ptrdiff_t>(first_part_));
+    first_part_ = 0;
+  }
+  if (held_.spent_bytes() > std::max(kCompactedFromBytes, held_.text().size() / 2)) {
+    resp::ReplyBuffer rest;
+    held_.move_front(held_.size(), rest);
+    held_ = std::move(rest);
+  }
+  return parts_[first_part_].gate;
+}
+
+// A write in the log may still commit. Every other command is in no log, and may be sent again.
+std::string ReplyQueue::error_instead_of(const Part& part) {
+  if (part.kind == Kind::kWrite && replica_.gates().is_proposed(part.gate.batch)) {
+    ++replica_.stats().unknown_outcomes;
+    return std::string(replica_.is_leader() ? kUnknownStalled : kUnknown);
+  }
+  if (requester_.client.standalone) return std::string(kUnanswered);
+  return replica_.leadership().redirect(part.slot);
+}
+
+// A client of the standalone port is disconnected instead of redirected, and sends its commands
+// again by itself. It gets errors for them only if a later command has an outcome to report,
+// because clients match replies to commands by their order.
+void ReplyQueue::roll_back() {
+  resp::ReplyBuffer unanswered;
+  for (const Part& part : std::span(parts_).subspan(first_part_)) {
+    const bool open = replica_.gates().is_open(part.gate);
+    if (open) {
+      held_.move_front(part.bytes, unanswered.empty() ? output_ : unanswered);
+    } else {
+      held_.drop_front(part.bytes);
+    }
+    if (!open && part.kind != Kind::kPush) {
+      if (undo_ != nullptr && requester_.client.outstanding == 1) undo_();
+      const std::string error = error_instead_of(part);
+      replica_.counter().count_error("-" + error);
+      if (part.bytes != 0) resp::ReplyWriter(unanswered).error(error);
+      if (error == kUnanswered) {
+        requester_.client.close_after_reply = true;
+      } else {
+        output_.append(unanswered);
+      }
+    }
+    end(part);
+  }
+  reset();
+  owner_->output_ready();
+}
+
+}  // namespace raftkv::server

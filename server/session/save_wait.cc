@@ -1,0 +1,30 @@
+#include "server/session/save_wait.h"
+
+#include "server/replica/replica.h"
+
+namespace raftkv::server {
+
+std::expected<SaveWait, std::string> SaveWait::begin(Replica& replica) {
+  const raft::Index applied = replica.state().applied_index();
+  if (applied == 0) return std::unexpected(std::string("ERR this node has nothing to save yet"));
+  // No new snapshot is needed then, but the request moves LASTSAVE.
+  if (replica.snapshot_status().index >= applied) replica.dataset().request_snapshot();
+  return SaveWait(applied, replica.snapshot_status().failures);
+}
+
+bool SaveWait::over(Replica& replica) {
+  if (over_) return true;
+  const SnapshotStatus& status = replica.snapshot_status();
+  if (status.recorded_index >= wanted_) return over_ = true;
+  // The failure of an older snapshot, which was under way before, does not count.
+  if (status.failures > failures_ && status.failed_index >= wanted_) {
+    outcome_ = "ERR the snapshot failed: " + status.error;
+    return over_ = true;
+  }
+  if (status.index < wanted_ && !status.in_progress && !status.requested) {
+    replica.dataset().request_snapshot();
+  }
+  return false;
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,282 @@
+"""Three nodes under a real limit of memory, with data at 90 % of the default maxmemory, take snapshots all the time.
+Clients ask for more memory than there is. No node may crash, the term must stay, and all nodes must start again.
+
+Which commands get OOM depends on timing, so that is not checked here.
+
+RAFTKV_CEILING_MINUTES=60 goes on for so long in each case, with all attacks in random orders.
+RAFTKV_CEILING_SEED=N chooses other orders and calls.
+RAFTKV_CEILING_CGROUP=FOLDER names a control group in which the test may make groups with a limit of memory."""
+
+import contextlib
+import functools
+import os
+import random
+import resource
+import select
+import time
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from tests.harness import rdb_payloads
+from tests.harness.any_command import MIB, read_commands
+from tests.harness.cluster import ONE_LEADER, TIME_FACTOR, Cluster, die_with_parent, main, until
+from tests.harness.hostile_client import NOT_SENT, Client
+from tests.harness.wire import ConnectionLost, ErrorReply, encode
+
+MINUTES = float(os.environ.get("RAFTKV_CEILING_MINUTES", "0"))
+SEED = int(os.environ.get("RAFTKV_CEILING_SEED", "1"))
+CGROUP = os.environ.get("RAFTKV_CEILING_CGROUP")
+
+LIMIT = 1024 * MIB
+MAXMEMORY = LIMIT * 40 // 100
+PATIENCE_S = 300
+FLAGS = [
+    *ONE_LEADER,
+    # On a loaded machine a command may take any time, and that is no reason to hand over here.
+    f"--main_thread_busy_ms={PATIENCE_S * 1000}",
+    f"--main_thread_stall_ms={PATIENCE_S * 1000}",
+    "--snapshot_entries=20",
+    "--digest_interval=5",
+]
+# These would change the leader or the limit, or delete the ballast.
+NOT_RANDOM = (*NOT_SENT, "raft.transfer", "failover", "cluster failover", "config set", "flushall", "flushdb", "swapdb")
+
+TEXT = "x" * 1000
+ELEMENTS = 10_000
+LIST_ELEMENTS = 700_000
+RANDOM_CALLS_S = 10 if MINUTES else 1
+
+
+def repeated(call):
+    """A script that makes a call for each i."""
+    return ("EVAL", f"for i = 1, {ELEMENTS} do redis.call({call}) end", 0, TEXT)
+
+
+def transaction(commands):
+    return [("MULTI",), *commands, ("EXEC",)]
+
+
+# The command that makes each key. The list has 140 MB, the others have 10 to 30 MB.
+VALUES = {
+    "string": ("SETRANGE", "string", 30 * MIB, "x"),
+    "list": ("RESTORE", "list", 0, rdb_payloads.list_of_text(LIST_ELEMENTS // 1000)),
+    "numbers": ("RESTORE", "numbers", 0, rdb_payloads.list_of_numbers(1000)),
+    "stream": ("RESTORE", "stream", 0, rdb_payloads.stream_of_numbers(5)),
+    "hash": repeated("'HSET', 'hash', i, ARGV[1]"),
+    "set": repeated("'SADD', 'set', i .. ARGV[1]"),
+    "zset": ("ZUNIONSTORE", "zset", 1, "set"),
+}
+LARGE_READS = [
+    ("LRANGE", "list", 0, 100_000),
+    ("HGETALL", "hash"),
+    ("SMEMBERS", "set"),
+    ("ZRANGE", "zset", 0, -1, "WITHSCORES"),
+    ("XRANGE", "stream", "-", "+"),
+    ("GETRANGE", "string", 1, -2),
+    ("DUMP", "hash"),
+    ("EVAL", "return redis.call('GET', 'string')", 0),
+]
+
+
+@functools.cache
+def attacks():
+    """Pipelines by name. They may change the keys of VALUES, and write to keys that begin with "out"."""
+    outs = [f"out{i}" for i in range(40)]
+    grow = "for i = 1, 1000 do redis.call('SETRANGE', 'out' .. i, 5e6, 'x') end"
+    return {
+        "random members": [("SRANDMEMBER", "set", -1_000_000), ("HRANDFIELD", "hash", -1_000_000, "WITHVALUES")],
+        "repeated names": [("HMGET", "hash", *[1] * 600_000)],
+        "reads in a transaction": transaction(LARGE_READS * 4),
+        "reads in a script": [("EVAL", "local t = {} for i = 1, 99 do t[i] = redis.call('GET', 'string') .. i end", 0)],
+        "pops of everything": [("SPOP", "set", ELEMENTS), ("ZPOPMIN", "zset", ELEMENTS)],
+        "pop of a long list": [("LPOP", "list", count) for count in (1_000_000, 150_000)],
+        "long strings": [("SETRANGE", "out", size * MIB, "x") for size in (500, 300, 130, 100)],
+        "growing string": [("SETBIT", "string", size * MIB * 8, 1) for size in (60, 120, 160, 400)],
+        "bit operations": [("BITOP", "NOT", out, "string") for out in outs],
+        "changed copies": transaction(c for out in outs for c in (("COPY", "string", out), ("APPEND", out, "x"))),
+        "overwrites": [("BITOP", "NOT", "string", "string")] * 20,
+        "overwrites in a transaction": transaction([("BITOP", "NOT", "string", "string")] * 20),
+        "temporary values": [
+            command
+            for size in (350, 200, 120, 60)
+            for command in transaction([("SETRANGE", "out", size * MIB, "x"), ("DEL", "out")])
+        ],
+        "stores": [("SUNIONSTORE", "out1", "set", "set"), ("ZUNIONSTORE", "out2", 2, "zset", "set")],
+        "stores in a transaction": transaction(("ZRANGESTORE", out, "zset", 0, -1) for out in outs),
+        "sort": [("SORT", "numbers", "LIMIT", 0, 10, "STORE", "out")],
+        "sort with patterns": [("SORT", "list", "BY", "nosort", *["GET", "#"] * 3, "STORE", "out")],
+        "common subsequence": [("SETRANGE", "out", 11_000, "x"), ("LCS", "out", "out")],
+        "writes in a script": [("EVAL", grow, 0), ("EVAL", "#!lua flags=allow-oom\n" + grow, 0)],
+        "memory of a script": [("EVAL", "local t = {} for i = 1, 1e4 do t[i] = string.rep('y', 1e5) .. i end", 0)],
+        "large requests": [("SET", out, bytes(60 * MIB)) for out in outs[:2]],
+        "restored string": [("RESTORE", f"out{size}", 0, rdb_payloads.long_string(size * MIB)) for size in (400, 120)],
+        "restored list": [("RESTORE", "out", 0, rdb_payloads.list_of_numbers(10_000))],
+        "restored stream": [("RESTORE", "out", 0, rdb_payloads.stream_of_numbers(90))],
+        "restored long entry": [("RESTORE", "out", 0, rdb_payloads.stream_with_long_value(250 * MIB))],
+    }
+
+
+SHORT_RUN = ("pop of a long list", "changed copies", "writes in a script", "restored long entry")
+SHORT_RUN_BESIDE_REPLIES = ("sort", "temporary values")
+
+
+class Clients:
+    """The clients of one cluster."""
+
+    def __init__(self, cluster):
+        self.cluster = cluster
+        self.leader = cluster.wait_leader(agreed=True)
+        self.term = self.leader.raft()["raft_term"]
+        self.random = random.Random(SEED)
+        self.ballast = 0  # keys of 1 MiB
+
+    def ask(self, commands):
+        """Returns the codes of the errors among the replies. An error inside of an array may be missed."""
+        with self.leader.connect(PATIENCE_S) as connection:
+            connection.send_raw(b"".join(encode(*command) for command in commands))
+            replies = [connection.skim() for _ in commands]
+        return {reply.code for reply in replies if isinstance(reply, ErrorReply)}
+
+    def call(self, *command):
+        reply = self.leader.call(*command, timeout=PATIENCE_S)
+        assert not isinstance(reply, ErrorReply), f"{command[0]}: {reply}"
+        return reply
+
+    def delete_new_keys(self):
+        kept = {name.encode() for name in VALUES}
+        self.call("DEL", "out", *(k for k in self.call("KEYS", "*") if k not in kept and not k.startswith(b"ballast")))
+
+    def fill(self):
+        """Repairs what clients have changed, and brings the data to 90 % of maxmemory."""
+        self.delete_new_keys()
+        if self.call("STRLEN", "string") > 31 * MIB:
+            self.call("DEL", "string")
+        if self.call("LLEN", "list") < LIST_ELEMENTS:
+            self.call("DEL", "list")
+        for key, command in VALUES.items():
+            if not self.call("EXISTS", key):
+                self.call(*command)
+        for node in self.cluster.nodes:
+            self.cluster.wait_caught_up(node, PATIENCE_S)
+        missing = MAXMEMORY * 9 // 10 - int(self.leader.info("memory")["used_memory_dataset"])
+        added = range(self.ballast, self.ballast + max(0, missing // MIB))
+        errors = self.ask([("SETRANGE", f"ballast{i}", MIB - 100, "x") for i in added])
+        assert not errors, f"there is no room for 90 % of maxmemory: {errors}"
+        self.ballast += len(added)
+
+    @contextlib.contextmanager
+    def unread_replies(self, nodes):
+        """Clients of these nodes ask for more than the limit, and never read."""
+        with contextlib.ExitStack() as stack:
+            sockets = []
+            for node in nodes:
+                for command in LARGE_READS * 5:
+                    connection = stack.enter_context(node.connect(PATIENCE_S))
+                    assert connection.call("READONLY") == "OK"
+                    connection.send_raw(encode(*command) * 3)
+                    sockets.append(connection.socket)
+            for one in sockets:
+                assert select.select([one], [], [], PATIENCE_S)[0], "a client gets no reply"
+            yield
+
+    def random_calls(self, seconds):
+        """The hostile client, with keys of its own."""
+        with self.leader.connect(PATIENCE_S) as connection:
+            commands = [c for c in read_commands(connection) if repr(c) not in NOT_RANDOM]
+        addresses = [self.leader.address] * 3 + self.cluster.addresses
+        clients = [Client(addresses, commands, self.random.getrandbits(32), self.cluster.home) for _ in range(2)]
+        with ThreadPoolExecutor() as pool:
+            runs = [pool.submit(client.run, time.monotonic() + seconds) for client in clients]
+            while not all(run.done() for run in runs):
+                self.end_scripts()
+                time.sleep(0.2)
+            for run in runs:
+                run.result()
+        # The node may still have commands of connections that are closed.
+        until(lambda: self.end_scripts(("CLIENT", "KILL", "TYPE", "normal")), PATIENCE_S, "the last script has ended")
+        other_databases = [command for i in range(1, 16) for command in (("SELECT", i), ("FLUSHDB",))]
+        assert not self.ask([*other_databases, ("SCRIPT", "FLUSH"), ("FUNCTION", "FLUSH")])
+
+    def end_scripts(self, *before):
+        """Some of the random scripts never end. True if none runs."""
+        with contextlib.suppress(ConnectionLost):  # by CLIENT KILL
+            return self.ask([*before, ("SCRIPT", "KILL"), ("FUNCTION", "KILL")]) == {"NOTBUSY"}
+
+    def attack(self, name):
+        began = time.monotonic()
+        print(f"{name}: ", end="", flush=True)
+        errors = self.ask(attacks()[name])
+        print(f"{' '.join(errors) or 'done'}, {time.monotonic() - began:.1f} s", flush=True)
+        assert errors <= {"OOM", "ERR", "EXECABORT"}, errors
+        self.check()
+
+    def round(self, alone, beside_replies):
+        for name in alone:
+            self.fill()
+            self.attack(name)
+        self.fill()
+        # At first the leader has room for a command, but the followers, which must replay it, have none.
+        with contextlib.ExitStack() as stack:
+            for nodes in ([node for node in self.cluster.nodes if node is not self.leader], [self.leader]):
+                stack.enter_context(self.unread_replies(nodes))
+                for name in beside_replies:
+                    self.attack(name)
+                    self.delete_new_keys()
+        self.fill()
+        self.random_calls(RANDOM_CALLS_S)
+        self.fill()
+        self.check()
+
+    def run(self):
+        end = time.monotonic() + MINUTES * 60
+        self.round(SHORT_RUN, SHORT_RUN_BESIDE_REPLIES)
+        while time.monotonic() < end:
+            names = self.random.sample(list(attacks()), len(attacks()))
+            self.round(names[4:], names[:4])
+
+    def check(self):
+        for node in self.cluster.nodes:
+            self.cluster.wait_caught_up(node, PATIENCE_S)
+            assert node.alive(), f"{node} ended, exit code {node.process.returncode}"
+            with node.connect(PATIENCE_S) as connection:
+                fields = connection.call("INFO", "raft").decode().split()
+            assert f"raft_term:{self.term}" in fields, f"{node} has seen an election"
+            assert "raft_digest_mismatches:0" in fields, f"{node} has other data"
+
+
+@unittest.skipIf(TIME_FACTOR > 1, "sanitizers need more memory")
+class Ceiling(unittest.TestCase):
+    def survive(self, limit_memory):
+        """`limit_memory(node)` runs in each new server process."""
+        cluster = Cluster(3, FLAGS)
+        for node in cluster.nodes:
+            node.at_birth = lambda node=node: (die_with_parent(), limit_memory(node))
+        with cluster:
+            self.assertAlmostEqual(int(cluster.nodes[0].info("memory")["maxmemory"]), MAXMEMORY, delta=MIB)
+            Clients(cluster).run()
+            for node in cluster.nodes:
+                self.assertGreater(int(node.raft()["raft_snapshot_index"]), 0)
+                node.kill()
+            for node in cluster.nodes:
+                node.start()
+            cluster.wait_all(PATIENCE_S)
+            cluster.wait_compared(PATIENCE_S)
+
+    def test_with_a_limit_of_the_address_space(self):
+        self.survive(lambda _: resource.setrlimit(resource.RLIMIT_AS, (LIMIT, LIMIT)))
+
+    @unittest.skipUnless(CGROUP, "RAFTKV_CEILING_CGROUP names no control group that the test may use")
+    def test_in_control_groups(self):
+        """Here malloc never fails: the kernel kills the process."""
+        groups = {node_id: Path(CGROUP, f"raftkv-{os.getpid()}-{node_id}") for node_id in (1, 2, 3)}
+        for group in groups.values():
+            group.mkdir()
+            self.addCleanup(group.rmdir)
+            version_2 = group / "memory.max"
+            (version_2 if version_2.exists() else group / "memory.limit_in_bytes").write_text(str(LIMIT))
+        self.survive(lambda node: (groups[node.id] / "cgroup.procs").write_text(str(os.getpid())))
+
+
+if __name__ == "__main__":
+    main()
