@@ -8,13 +8,13 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <sys/socket.h>
+#include <sys/un.h>
 #include <unistd.h>
 #include <uv.h>
 
 #include <cerrno>
 #include <cstdint>
 #include <functional>
-#include <random>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -159,12 +159,29 @@ class Acceptor {
   uint16_t port_ = 0;
 };
 
-// A port that is free now, and below the range (from 32768 on) from which the kernel takes ports
-// for outgoing connections. One of those could take the port before the test listens.
+inline constexpr int kPortsPerProcess = 200;
+
+// The first port of a range that no other test process uses. The lock is the name of an abstract
+// socket, which ends with the process. All ranges are above those of the Python tests, and below
+// 32768, from where the kernel takes the ports of outgoing connections.
+inline int claim_ports() {
+  const int lock = ::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+  for (int first = 24'000; first < 30'000; first += kPortsPerProcess) {
+    sockaddr_un name{.sun_family = AF_UNIX, .sun_path = {}};
+    ("raftkv-test-ports-" + std::to_string(first))
+        .copy(name.sun_path + 1, sizeof name.sun_path - 1);
+    if (::bind(lock, reinterpret_cast<const sockaddr*>(&name), sizeof name) == 0) return first;
+  }
+  ADD_FAILURE() << "other test processes have claimed all ports";
+  return 24'000;
+}
+
+// A port that is free now. Ports are handed out round-robin, so a test never gets one twice.
 inline uint16_t free_port() {
-  static std::mt19937 random{std::random_device{}()};
-  for (int attempt = 0; attempt < 1000; ++attempt) {
-    const auto port = static_cast<uint16_t>(std::uniform_int_distribution(23'000, 30'000)(random));
+  static const int first = claim_ports();
+  static int handed_out = 0;
+  for (int attempt = 0; attempt < kPortsPerProcess; ++attempt) {
+    const auto port = static_cast<uint16_t>(first + handed_out++ % kPortsPerProcess);
     const int fd = ::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     const int on = 1;
     ::setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
@@ -173,7 +190,7 @@ inline uint16_t free_port() {
     ::close(fd);
     if (free) return port;
   }
-  ADD_FAILURE() << "no free port between 23000 and 30000";
+  ADD_FAILURE() << "no free port from " << first << " on";
   return 0;
 }
 

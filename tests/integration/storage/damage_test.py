@@ -248,7 +248,7 @@ class SnapshotOfAnotherRelease(unittest.TestCase):
                 whole = file.read()
             self.assertEqual(crc64(whole[:-8]).to_bytes(8, "little"), whole[-8:])
             self.assertTrue(whole.startswith(b"REDIS00"))
-            other = b"REDIS0099" + whole[9:-8]
+            other = b"REDIS0099" + b"\xf2" + whole[9:-8]  # a record that this release does not know
             with open(newest, "wb") as file:
                 file.write(other + crc64(other).to_bytes(8, "little"))
             for _ in range(2):

@@ -194,8 +194,8 @@ TEST_F(ImportRdb, ABadFileIsNamedAndNothingIsCreated) {
                                HasSubstr("No such file or directory")));
   write_file("nonsense");
   EXPECT_THAT(refusal(), HasSubstr("--import_rdb=" + options_.file));
-  write_file(test::rdb_file("\x07\x05queue\x01x"));
-  EXPECT_THAT(refusal(), HasSubstr("key 'queue' is a module value"));
+  write_file(test::rdb_file(std::string("\x07\x05queue\x01") + '\0'));
+  EXPECT_THAT(refusal(), HasSubstr("key 'queue': RaftKV can't hold keys of the module"));
   std::string damaged = test::rdb_file("");
   damaged[10] ^= 1;
   write_file(damaged);
