@@ -256,7 +256,8 @@ class Ceiling(unittest.TestCase):
             self.assertAlmostEqual(int(cluster.nodes[0].info("memory")["maxmemory"]), MAXMEMORY, delta=MIB)
             Clients(cluster).run()
             for node in cluster.nodes:
-                self.assertGreater(int(node.raft()["raft_snapshot_index"]), 0)
+                until(lambda node=node: int(node.raft()["raft_snapshot_index"]) > 0, PATIENCE_S, "a snapshot is complete")
+            for node in cluster.nodes:
                 node.kill()
             for node in cluster.nodes:
                 node.start()
