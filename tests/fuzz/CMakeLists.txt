@@ -62,14 +62,14 @@ target_link_libraries(fuzzed_values PUBLIC PkgConfig::isal PkgConfig::lzf PkgCon
 raftkv_fuzz_target(fuzz_rdb)
 target_link_libraries(fuzz_rdb PRIVATE fuzzed_values)
 
-raftkv_fuzz_target(fuzz_restore resp/reply_*.cc server/command/args/*.cc
+raftkv_fuzz_target(fuzz_restore resp/reply_*.cc resp/double_text.cc server/command/args/*.cc
   server/command/hash/*.cc server/command/hyperloglog/*.cc server/command/list/*.cc
   server/command/set/*.cc server/command/sorted_set/*.cc server/command/stream/*.cc
   server/command/table/keys.cc)
 target_link_libraries(fuzz_restore PRIVATE fuzzed_values)
 
 add_library(fuzzed_lua STATIC)
-raftkv_fuzz_sources(fuzzed_lua server/lua/*.cc resp/reply_*.cc resp/inline_request.cc)
+raftkv_fuzz_sources(fuzzed_lua server/lua/*.cc resp/reply_*.cc resp/double_text.cc resp/inline_request.cc)
 target_link_libraries(fuzzed_lua PUBLIC lua_libraries PkgConfig::crypto)
 foreach(name fuzz_lua_json fuzz_lua_msgpack fuzz_lua_struct fuzz_lua_pattern)
   raftkv_fuzz_target(${name})
