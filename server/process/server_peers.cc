@@ -137,6 +137,7 @@ uint64_t Server::consensus_deadline() {
 // --- main thread, without the lock -------------------------------------------------------------
 
 void Server::take_peer_input() {
+  // Only in tests: the sleep forces the interleaving of the two threads that is otherwise rare.
   if (always_standby_) std::this_thread::sleep_for(kTimeForStandby);
   peer_loop_->run_if_due(now_monotonic_us());
   replica_->visit_core();

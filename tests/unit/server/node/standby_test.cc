@@ -57,6 +57,8 @@ class StandbyTest : public testing::Test {
 
 TEST_F(StandbyTest, MakesNoTurnWhileThereIsNoWork) {
   start(UINT64_MAX);
+  // No event shows that nothing happens, so watch for many times look_us. A slow machine can't
+  // make this fail.
   std::this_thread::sleep_for(100ms);
   EXPECT_EQ(turns_, 0);
 }
