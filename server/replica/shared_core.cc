@@ -101,6 +101,7 @@ void SharedCore::send(raft::Message message) {
 }
 
 SharedCore::Inbox SharedCore::visit() {
+  standby_ran_.store(false, std::memory_order_relaxed);
   const std::optional<Absence> ended = std::exchange(absence_, std::nullopt);
   if (ended && ended->bars_election) follow_electable();
   return std::exchange(inbox_, {});
@@ -135,6 +136,7 @@ raft::Ready SharedCore::take_ready(bool with_apply) {
 
 void SharedCore::standby_turn(uint64_t main_cpu_us) {
   ++inbox_.standby_turns;
+  standby_ran_.store(true, std::memory_order_relaxed);
   monotonic_us_ = std::max(monotonic_us_, ports_.now_monotonic_us());
   watch_absence(main_cpu_us);
   tick();

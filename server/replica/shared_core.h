@@ -60,6 +60,8 @@ class SharedCore {
 
   // The main thread begins another command. Needs no lock.
   void note_progress(raft::MonotonicUs now) { progress_us_.store(now, std::memory_order_relaxed); }
+  // Whether the standby has run since the last visit. Needs no lock.
+  bool standby_ran() const { return standby_ran_.load(std::memory_order_relaxed); }
   // Ends an absence.
   Inbox visit();
   void set_electable(bool electable);
@@ -104,6 +106,7 @@ class SharedCore {
   raft::MonotonicUs monotonic_us_ = 0;
   std::optional<Absence> absence_;
   std::atomic<raft::MonotonicUs> progress_us_ = 0;
+  std::atomic<bool> standby_ran_ = false;
   Inbox inbox_;
   // At most one for each read that the main thread has registered, and one for each follower.
   std::vector<raft::ReadGrant> grants_;

@@ -51,6 +51,7 @@ void Keyspace::prefetch(std::span<const std::string_view> keys) const {
     for (size_t i = 0; i < count; ++i) {
       hashes[i] = table.hash(keys[i]);
       table.prefetch_bucket(hashes[i]);
+      if (impl_->undo != nullptr) impl_->undo->prefetch_key(hashes[i]);
     }
     for (size_t i = 0; i < count; ++i) table.prefetch_entry(hashes[i]);
     keys = keys.subspan(count);

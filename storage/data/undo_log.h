@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "base/check.h"
+#include "base/prefetch.h"
 
 namespace raftkv::data {
 
@@ -87,6 +88,9 @@ class UndoLog {
     return changed_at_[hash % kKeySlots] <= savepoint_ ? nullptr : find_saved_key(hash);
   }
   void saved_key_changed(uint64_t hash);
+  void prefetch_key(uint64_t hash) const {
+    if (!empty()) prefetch(&changed_at_[hash % kKeySlots]);
+  }
   void depend_on_key(uint64_t hash) {
     if (empty()) return;
     dependency_ = std::max({dependency_, all_changed_at_, changed_at_[hash % kKeySlots]});

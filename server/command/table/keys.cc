@@ -14,24 +14,31 @@ namespace {
 constexpr uint16_t kSlots = 16384;
 constexpr uint16_t kPolynomial = 0x1021;  // CRC-16/XMODEM: no reflection, initial value 0
 
-constexpr std::array<uint16_t, 256> make_crc_table() {
-  std::array<uint16_t, 256> table{};
-  for (unsigned byte = 0; byte < table.size(); ++byte) {
+// [n][byte]: the CRC of `byte`, followed by n zero bytes.
+constexpr auto kCrcTables = [] {
+  std::array<std::array<uint16_t, 256>, 4> tables{};
+  for (unsigned byte = 0; byte < 256; ++byte) {
     auto crc = static_cast<uint16_t>(byte << 8);
-    for (int bit = 0; bit < 8; ++bit) {
-      crc = static_cast<uint16_t>(crc & 0x8000 ? (crc << 1) ^ kPolynomial : crc << 1);
+    for (auto& table : tables) {
+      for (int bit = 0; bit < 8; ++bit) {
+        crc = static_cast<uint16_t>(crc & 0x8000 ? (crc << 1) ^ kPolynomial : crc << 1);
+      }
+      table[byte] = crc;
     }
-    table[byte] = crc;
   }
-  return table;
-}
+  return tables;
+}();
 
-constexpr std::array<uint16_t, 256> kCrcTable = make_crc_table();
-
+// Slicing by 4: each reply that waits for a commit needs a slot, in case it becomes a redirect.
 uint16_t crc16(std::string_view bytes) {
+  const auto& t = kCrcTables;
+  const auto at = [&bytes](size_t i) { return static_cast<uint8_t>(bytes[i]); };
   uint16_t crc = 0;
-  for (const char c : bytes) {
-    crc = static_cast<uint16_t>((crc << 8) ^ kCrcTable[(crc >> 8) ^ static_cast<uint8_t>(c)]);
+  for (; bytes.size() >= 4; bytes.remove_prefix(4)) {
+    crc = t[3][(crc >> 8) ^ at(0)] ^ t[2][(crc & 0xff) ^ at(1)] ^ t[1][at(2)] ^ t[0][at(3)];
+  }
+  for (; !bytes.empty(); bytes.remove_prefix(1)) {
+    crc = static_cast<uint16_t>((crc << 8) ^ t[0][(crc >> 8) ^ at(0)]);
   }
   return crc;
 }

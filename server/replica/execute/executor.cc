@@ -80,10 +80,10 @@ void Executor::begin(Requester* requester, const View& view) {
 
 // True if the item has taken so long that the standby thread has handed leadership over.
 bool Executor::has_cost_leadership() {
-  if (item_.view() != View::Kind::kExecuted) return false;
+  // This saves a reading of the clock for nearly all commands.
+  if (item_.view() != View::Kind::kExecuted || !consensus_.shared().standby_ran()) return false;
   const uint64_t took_us = consensus_.ports().now_monotonic_us() - consensus_.monotonic_us();
-  if (took_us < consensus_.options().main_busy_us) [[likely]]
-    return false;
+  if (took_us < consensus_.options().main_busy_us) return false;
   consensus_.tick();
   return deposed();
 }
