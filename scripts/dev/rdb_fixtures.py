@@ -39,8 +39,6 @@ ZADD large-zset 0.1 a 2 {LONG}
 HSET small-hash a 1 b text
 HSET large-hash a 1 b {LONG}
 HSET had-ttls a 1 b 2
-HPEXPIREAT had-ttls {FUTURE} FIELDS 1 a
-HPERSIST had-ttls FIELDS 1 a
 XADD stream 1-1 a 1 b 2
 XADD stream 2-1 a 3 b 4
 XADD stream 3-1 c {AT_LIMIT}
@@ -90,14 +88,15 @@ def write_fixtures(server, folder):
     name = product + "-" + info[product + "_version"].rsplit(".", 1)[0]
     if error := run(server, SUPPORTED):
         sys.exit(f"{name}: {error}")
+    run(server, f"HPEXPIREAT had-ttls {FUTURE} FIELDS 1 a\nHPERSIST had-ttls FIELDS 1 a")  # not in Valkey 8
     dumps = save(server, folder, name + ".rdb")
     contents = {key: read_key(server, key) for key in dumps}
     run(server, "FLUSHALL\nFUNCTION FLUSH\nSET plain value")
     for key, lines in UNSUPPORTED.items():
         if run(server, lines):
             server.call("DEL", key)
-    unsupported = save(server, folder, name + "-unsupported.rdb")
-    del unsupported["plain"]
+    unsupported = save(server, folder, name + "-unsupported.rdb") if server.call("DBSIZE") > 1 else {}
+    unsupported.pop("plain", None)
     with open(os.path.join(FIXTURES, name + ".json"), "w") as file:
         json.dump({"contents": contents, "dumps": dumps, "unsupported": unsupported}, file, indent=1)
         file.write("\n")

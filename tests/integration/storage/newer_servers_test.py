@@ -1,4 +1,4 @@
-"""RDB files and DUMP payloads that Redis 7.4 to 8.8 and Valkey 9 wrote. scripts/dev/rdb_fixtures.py makes them."""
+"""RDB files and DUMP payloads that Redis 7.4 to 8.8 and Valkey 8 and 9 wrote. scripts/dev/rdb_fixtures.py makes them."""
 
 import hashlib
 import json
@@ -9,7 +9,8 @@ import tempfile
 from tests.harness.cluster import HOST, ONE_LEADER, SERVER, TIME_FACTOR, Cluster, ClusterTestCase, free_port_base, main
 
 FIXTURES = os.path.normpath(os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../fixtures/rdb"))
-SERVERS = ("redis-7.4", "redis-8.6", "redis-8.8", "valkey-9.1")
+WITH_FIELD_TTLS = ("redis-7.4", "redis-8.6", "redis-8.8", "valkey-9.1")
+SERVERS = ("valkey-8.0", *WITH_FIELD_TTLS)
 # The files "...-unsupported.rdb" have what cluster version 1 can't hold. These are the deadlines of the fields a and b.
 FIELD_TTLS = {"small-ttls": [-1, 4102444800000], "large-ttls": [4102444800000, -1]}
 REASONS = {
@@ -67,9 +68,9 @@ class NewerServers(ClusterTestCase):
         super().setUp()
         self.ours = self.enterContext(self.cluster.wait_leader().connect())
 
-    def fixtures(self):
+    def fixtures(self, servers=SERVERS):
         """The name and the facts of each server. The cluster is empty each time."""
-        for name in SERVERS:
+        for name in servers:
             self.ours.pipeline([("FLUSHALL",), ("FUNCTION", "FLUSH")])
             with open(path_of(name + ".json")) as file:
                 yield name, json.load(file)
@@ -114,7 +115,7 @@ class NewerServers(ClusterTestCase):
             self.assertEqual(server.call("HPEXPIRETIME", key, "FIELDS", 2, "a", "b"), deadlines, name)
 
     def test_ttls_of_fields_come_by_restore_and_survive_both_forms_of_export(self):
-        for name, facts in self.fixtures():
+        for name, facts in self.fixtures(WITH_FIELD_TTLS):
             for key in FIELD_TTLS:
                 self.assertEqual(self.ours.call("RESTORE", key, 0, bytes.fromhex(facts["unsupported"][key])), "OK")
             self.assert_holds_field_ttls(self.ours, name)
@@ -143,7 +144,7 @@ class NewerServers(ClusterTestCase):
         self.assertEqual(info[info.index(b"iids-added") + 1], 1)
 
     def test_import_names_what_it_cannot_hold_and_leaves_it_out_only_if_told_to(self):
-        for name, facts in self.fixtures():
+        for name, facts in self.fixtures(WITH_FIELD_TTLS):
             left_out = facts["unsupported"].keys() & REASONS.keys()
             for flags, exit_code in [((), 1)] * bool(left_out) + [(("--skip-unsupported",), 0)]:
                 self.assertEqual(self.ours.call("DBSIZE"), 0)
