@@ -29,6 +29,7 @@
 #include "server/net/listener.h"
 #include "server/net/on_pool.h"
 #include "server/node/peer_loop.h"
+#include "server/node/remote_servers.h"
 #include "server/node/snapshot_reads.h"
 #include "server/node/snapshot_service.h"
 #include "server/node/standby.h"
@@ -164,6 +165,9 @@ class Server final : public Host,
   std::string refusal_by_members() const override;
   std::string refusal_of_peers() const override;
   Member reached(const Member& logged) const override;
+  std::shared_ptr<RemoteServer> connect_to(const RemoteServer::Address& address) override {
+    return remote_servers_.connect(&loop_, address);
+  }
   // Without a writer, before the start and after the end, nothing is written.
   size_t dataset_heap_bytes() const override { return data::heap_bytes(); }
   bool disk_full() const override { return writer_ != nullptr && writer_->disk_full(); }
@@ -287,6 +291,7 @@ class Server final : public Host,
   std::unique_ptr<ClientListener> clients_;
   std::unique_ptr<SinglePort> single_;
   std::optional<Sentinel> sentinel_;  // with --sentinel_listen
+  RemoteServers remote_servers_;
   ProcessFacts process_;
   EventWatch watch_{[this](Severity severity, std::string_view kind, const std::string& text) {
     tell(severity, kind, text);

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <mutex>
 #include <string>
 #include <string_view>
@@ -13,6 +14,7 @@
 #include "server/command/table/command.h"
 #include "server/command/table/host.h"
 #include "server/replica/digest/digest_taker.h"
+#include "server/replica/remote_server.h"
 
 namespace raftkv::server {
 
@@ -42,6 +44,8 @@ class ReplicaPorts {
   virtual std::string refusal_of_peers() const { return ""; }
   // `logged` with the addresses at which it is reached now, for redirects.
   virtual Member reached(const Member& logged) const { return logged; }
+  // For MIGRATE. Null if the host can't have another such connection.
+  virtual std::shared_ptr<RemoteServer> connect_to(const RemoteServer::Address&) { return nullptr; }
   virtual raft::MonotonicUs now_monotonic_us() = 0;
   virtual uint64_t now_wall_us() = 0;
   // For the event log: this node became leader, or lost leadership.

@@ -37,7 +37,8 @@ Needs needs_of(const CommandSpec& spec) {
            (spec.flags & kDenyOom ? kNeedsMemory : 0) | (spec.runs_script() ? kNeedsScripts : 0);
   }
   if (spec.session == nullptr) return 0;
-  return (spec.flags & kLeaderOnly ? kNeedsLeader : 0) | (spec.flags & kLoading ? 0 : kNeedsLoaded);
+  return (may_write ? kNeedsDisk : 0) | (spec.flags & kLeaderOnly ? kNeedsLeader : 0) |
+         (spec.flags & kLoading ? 0 : kNeedsLoaded);
 }
 
 // What Redis refuses to a client in MONITOR, because it treats that client as a replica.

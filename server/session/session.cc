@@ -36,6 +36,7 @@ void Session::close() {
   RAFTKV_CHECK(!replies_.closed(), "a session was closed twice");
   replies_.close();
   clear_watches();
+  migration_.reset();
   stop_listening();
   end_wait();
   const std::shared_ptr<Session> last = std::move(self_);
@@ -163,6 +164,7 @@ void Session::prefetch_keys(Args keys) const {
 size_t Session::buffer_bytes() const {
   return replies_.buffer_bytes() + multi_.memory() + watches_.memory() + subscription_bytes() +
          script_call_.capacity() + (blocked_ != nullptr ? blocked_->memory() : 0) +
+         (migration_ != nullptr ? migration_->memory() : 0) +
          (state_.tracker != nullptr ? state_.tracker->prefix_bytes : 0) + state_.name.capacity() +
          state_.library_name.capacity() + state_.library_version.capacity();
 }

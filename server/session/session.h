@@ -22,6 +22,7 @@
 #include "server/session/admin.h"
 #include "server/session/admission.h"
 #include "server/session/blocked_command.h"
+#include "server/session/migration.h"
 #include "server/session/multi_state.h"
 #include "server/session/reply_queue.h"
 #include "server/session/request_sink.h"
@@ -51,7 +52,7 @@ class Session final : public RequestSink, public Listener, private Waiter, priva
   bool awaits_element() const override { return blocked_ != nullptr && blocked_->waiting(); }
   bool awaits_messages() const override { return state_.monitors || subscribed_to_any(); }
   bool may_wait_for_ever() const override {
-    return wait_ == Wait::kReplicated || awaits_element() || paused();
+    return wait_ == Wait::kReplicated || awaits_element() || paused() || migration_ != nullptr;
   }
 
   // Listener
@@ -132,6 +133,7 @@ class Session final : public RequestSink, public Listener, private Waiter, priva
   Execution wait(const CommandSpec& spec, Args args) override;
   void wait_in_exec(Args args, resp::ReplyWriter& reply) override;
   Execution save(const CommandSpec& spec, Args args) override;
+  Execution migrate(const CommandSpec& spec, Args args) override;
   Execution publish(const CommandSpec& spec, Args args) override;
   Execution add_member(const CommandSpec& spec, Args args) override;
   Execution remove_member(const CommandSpec& spec, Args args) override;
@@ -170,6 +172,7 @@ class Session final : public RequestSink, public Listener, private Waiter, priva
   PayloadReader script_args_{""};
   std::unique_ptr<AdminWait> admin_;
   std::optional<SaveWait> save_;
+  std::unique_ptr<Migration> migration_;
   uint64_t slept_since_us_ = 0;  // DEBUG SLEEP
 
   // A round of ReadIndex that a follower has requested. It also counts for the later commands that

@@ -1,4 +1,4 @@
-// WAIT, SAVE, PUBLISH and changes of members.
+// WAIT, SAVE, MIGRATE, PUBLISH and changes of members.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -118,6 +118,27 @@ Execution Session::save(const CommandSpec& spec, Args) {
   if (!error.empty()) return refuse(error, &spec);
   begin_own(spec);
   return answer_ok();
+}
+
+// --- MIGRATE -------------------------------------------------------------------------------------
+
+Execution Session::migrate(const CommandSpec& spec, Args args) {
+  if (migration_ == nullptr) {
+    const auto call = generic::read_migrate(args);
+    if (!call) return refuse(call.error(), &spec);
+    if (!replies_.drained()) return wait_for(Wait::kDrained);
+    if (!replica_.executor().may_write()) return wait_for(Wait::kWritable);
+    begin_own(spec);
+    migration_ = std::make_unique<Migration>(replica_, requester_, replies_, *call);
+    begun_ = &spec;
+  }
+  if (const std::optional<Wait> reason = migration_->advance()) return wait_for(*reason);
+  end_wait();
+  begun_ = nullptr;
+  const std::unique_ptr<Migration> over = std::move(migration_);
+  if (!over->error().empty()) return fail(spec, over->error());
+  replies_.add_text(over->found_keys() ? "+OK\r\n" : "+NOKEY\r\n");
+  return Execution::kDone;
 }
 
 // --- WAIT ----------------------------------------------------------------------------------------

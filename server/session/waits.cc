@@ -15,7 +15,7 @@ Execution Session::wait_for(Wait reason) {
     const size_t followers = reason == Wait::kSynced ? 0 : replica_wait_.replicas;
     replica_.replication_waits().add(this, followers, replies_.last_write_index(),
                                      replica_wait_.deadline_us);
-  } else {
+  } else if (reason != Wait::kNone) {
     replica_.turn_waits().add(this, reason);
   }
   return Execution::kWait;

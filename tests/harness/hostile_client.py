@@ -44,9 +44,10 @@ WITHOUT_LEADER_S = 1.0 * TIME_FACTOR
 ANSWER_S = 60 * TIME_FACTOR
 CLIENTS = 4
 
-# These work as intended: they end the node or the connection, make all clients wait, or change the members.
+# These work as intended: they end the node or the connection, make all clients wait, connect to other machines, or
+# change the members.
 NOT_SENT = (
-    *("shutdown", "client pause"),
+    *("shutdown", "client pause", "migrate"),
     *("raft.members add", "raft.members remove", "raft.members promote", "raft.members update"),
 )
 # After these commands, a connection may get another number of replies, or none for a long time.

@@ -3,8 +3,10 @@
 #include "server/command/generic/handlers.h"
 
 #include "server/command/args/local_text.h"
+#include "server/command/generic/migrate_call.h"
 #include "server/command/table/doc_args.h"
 #include "server/command/table/host.h"
+#include "server/command/table/session_commands.h"
 
 namespace raftkv::server {
 namespace {
@@ -48,6 +50,38 @@ constexpr ArgDoc kRestoreArguments[] = {
     {.name = "absttl", .type = "pure-token", .token = "ABSTTL", .flags = ArgDoc::kOptional},
     {.name = "seconds", .type = "integer", .token = "IDLETIME", .flags = ArgDoc::kOptional},
     {.name = "frequency", .type = "integer", .token = "FREQ", .flags = ArgDoc::kOptional}};
+
+constexpr uint32_t kMigrated = kKeyRw | kKeyAccess | kKeyDelete;
+constexpr KeySpecs kMigratedKeys = {
+    {.access = kMigrated, .first = 3, .find = generic::single_migrated_key},
+    {.access = kMigrated,
+     .first = -2,
+     .keyword = "KEYS",
+     .last = -1,
+     .find = generic::first_migrated_key}};
+constexpr ArgDoc kKeyOrEmpty[] = {{.name = "key", .type = "key"},
+                                  {.name = "empty-string", .type = "pure-token", .token = ""}};
+constexpr ArgDoc kUserAndPassword[] = {{.name = "username", .type = "string"},
+                                       {.name = "password", .type = "string"}};
+constexpr ArgDoc kCredentials[] = {
+    {.name = "auth", .type = "string", .token = "AUTH"},
+    {.name = "auth2", .type = "block", .token = "AUTH2", .children = kUserAndPassword}};
+constexpr ArgDoc kMigrateArguments[] = {
+    {.name = "host", .type = "string"},
+    {.name = "port", .type = "integer"},
+    {.name = "key-selector", .type = "oneof", .children = kKeyOrEmpty},
+    {.name = "destination-db", .type = "integer"},
+    {.name = "timeout", .type = "integer"},
+    {.name = "copy", .type = "pure-token", .token = "COPY", .flags = ArgDoc::kOptional},
+    {.name = "replace", .type = "pure-token", .token = "REPLACE", .flags = ArgDoc::kOptional},
+    {.name = "authentication",
+     .type = "oneof",
+     .flags = ArgDoc::kOptional,
+     .children = kCredentials},
+    {.name = "keys",
+     .type = "key",
+     .token = "KEYS",
+     .flags = ArgDoc::kOptional | ArgDoc::kMultiple}};
 
 constexpr ArgDoc kKeysArguments[] = {{.name = "pattern", .type = "pattern"}};
 constexpr ArgDoc kScanArguments[] = {
@@ -344,6 +378,20 @@ std::span<const CommandSpec> generic_commands() {
        .since = "3.0.0",
        .complexity = "O(N) with N bytes of value",
        .arguments = kRestoreArguments},
+      {.name = "migrate",
+       .arity = -6,
+       .flags = kWrite | kNoScript | kNoMulti | kMovableKeys | kLeaderOnly | kDangerousCategory,
+       .keys = kMigratedKeys,
+       .session = &SessionCommands::migrate,
+       .group = "generic",
+       .summary = "Moves or copies keys to another server.",
+       .since = "2.6.0",
+       .complexity = "O(N) with N bytes of values",
+       .arguments = kMigrateArguments,
+       .remark = "Other clients go on meanwhile. A key that they change is not deleted, and the "
+                 "reply is `IOERR`. Not in transactions or scripts. The connection has no TLS.",
+       .tips = "nondeterministic_output",
+       .secret = generic::is_secret_of_migrate},
       {.name = "keys",
        .arity = 2,
        .flags = kReadonly | kDangerousCategory,

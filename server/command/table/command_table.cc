@@ -93,7 +93,9 @@ void check(const CommandSpec& spec, bool has_parent) {
   }
   if (std::strlen(spec.name) > kNameBytesMax) refuse_table("name too long", spec.name);
   if (has_parent && container) refuse_table("nested container", spec.name);
-  if (spec.is_write() && !spec.is_data()) refuse_table("a write without data", spec.name);
+  // The session may write by data commands, but not from a transaction or a script (MIGRATE).
+  const bool alone = spec.session != nullptr && (spec.flags & kNoMulti) && (spec.flags & kNoScript);
+  if (spec.is_write() && !spec.is_data() && !alone) refuse_table("a write without data", spec.name);
   for (const CommandSpec& subcommand : spec.subcommands) check(subcommand, true);
 }
 

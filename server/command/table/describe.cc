@@ -107,7 +107,7 @@ void reply_key_row(resp::ReplyWriter& reply, const KeySpec& row) {
   reply.map(3);
   reply.bulk("flags");
   reply_statuses(reply, key_access_names(row.access));
-  if (row.find != nullptr && row.keyword == nullptr) {
+  if (row.first == 0) {
     for (const char* part : {"begin_search", "find_keys"}) {
       reply_kind(reply, part, "unknown");
       reply.map(0);

@@ -38,7 +38,7 @@ struct KeySpec {
   int limit = 0;  // with a `last` from the end: only the first 1/limit of what is left are keys
   bool counted = false;  // the argument at `first` is the number of keys, which follow it
   // For a key that no rule describes: returns its place, 0 if there is none. COMMAND INFO shows
-  // such a row as "unknown". With a keyword it shows Redis's rule instead, which fits most calls.
+  // Redis's rule from the fields above, which fits most calls; or "unknown" if `first` is 0.
   size_t (*find)(Args) = nullptr;
 };
 
@@ -61,7 +61,7 @@ constexpr KeySpec key_behind(const char* keyword, int from, uint32_t access) {
   return {.access = access, .first = from, .keyword = keyword};
 }
 constexpr KeySpec found_key(size_t (*find)(Args), uint32_t access) {
-  return {.access = access, .first = 1, .find = find};
+  return {.access = access, .find = find};
 }
 
 // All keys of a command: up to three rows.

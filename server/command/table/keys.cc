@@ -108,7 +108,7 @@ KeyRow find_row(const KeySpec& row, Args args) {
 KeyTriple key_triple(const KeySpecs& keys) {
   const std::span<const KeySpec> rows = keys.rows();
   const auto is_simple = [](const KeySpec& row) {
-    return row.keyword == nullptr && !row.counted && row.find == nullptr;
+    return row.keyword == nullptr && !row.counted && row.first != 0;
   };
   KeyTriple triple;
   for (const KeySpec& row : rows) {

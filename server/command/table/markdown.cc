@@ -21,10 +21,7 @@ constexpr std::string_view kPreface =
     "Generated from the command table by `raftkv-server --print_commands_md`; do not edit.\n"
     "\n"
     "*Arity* counts the command's own name; a negative number means at least that many. *Since* is "
-    "the version of Redis that has the command. *Remarks* tell what differs from Redis.\n"
-    "\n"
-    "There is no `MIGRATE`. Use `raftkv-cli import` ([backup.md](backup.md#moving-from-redis)), or "
-    "`DUMP` and `RESTORE`.\n";
+    "the version of Redis that has the command. *Remarks* tell what differs from Redis.\n";
 
 // Text for a cell of a table, which can't contain a plain '|' or a line's end.
 std::string cell(std::string_view text) {

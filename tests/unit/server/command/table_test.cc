@@ -160,7 +160,9 @@ TEST(Declarations, OfContainersHaveHelpWhereTheyHaveSubcommands) {
 
 TEST(Declarations, SayWhereEachRowOfKeysBegins) {
   visit_all([](const CommandSpec& spec) {
-    for (const KeySpec& row : spec.keys.rows()) EXPECT_NE(row.first, 0) << spec.name;
+    for (const KeySpec& row : spec.keys.rows()) {
+      EXPECT_TRUE(row.first != 0 || row.find != nullptr) << spec.name;
+    }
   });
 }
 

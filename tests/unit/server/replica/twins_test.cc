@@ -31,7 +31,7 @@ bool is_in_the_log(const CommandSpec& spec, std::string_view container) {
 std::vector<Callable> writes() {
   std::vector<Callable> all;
   for (const CommandSpec* spec : CommandTable::instance().all()) {
-    if (spec->is_write()) all.push_back({spec, {spec->name}});
+    if (spec->is_write() && spec->is_data()) all.push_back({spec, {spec->name}});
     for (const CommandSpec& subcommand : spec->subcommands) {
       if (!subcommand.is_write() || !is_in_the_log(subcommand, spec->name)) continue;
       all.push_back({&subcommand, {spec->name, subcommand.name}});

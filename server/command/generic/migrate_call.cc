@@ -1,0 +1,68 @@
+#include "server/command/generic/migrate_call.h"
+
+#include "base/parse_number.h"
+#include "server/command/args/args.h"
+
+namespace raftkv::server::generic {
+namespace {
+
+constexpr size_t kSingleKeyPlace = 3;
+constexpr size_t kMigrateOptionsPlace = 6;
+constexpr int64_t kDefaultTimeoutMs = 1000;
+
+// The number of arguments that belong to this option.
+size_t credentials_after(std::string_view option) {
+  return same_word(option, "AUTH") ? 1 : same_word(option, "AUTH2") ? 2 : 0;
+}
+
+}  // namespace
+
+std::expected<MigrateCall, const char*> read_migrate(Args args) {
+  MigrateCall call{.host = args[1], .database = args[4], .keys = args.subspan(kSingleKeyPlace, 1)};
+  for (size_t i = kMigrateOptionsPlace; i < args.size(); ++i) {
+    const size_t credentials = credentials_after(args[i]);
+    if (same_word(args[i], "COPY")) {
+      call.copy = true;
+    } else if (same_word(args[i], "REPLACE")) {
+      call.replace = true;
+    } else if (credentials != 0 && i + credentials < args.size()) {
+      call.credentials = args.subspan(i + 1, credentials);
+      i += credentials;
+    } else if (!same_word(args[i], "KEYS")) {
+      return std::unexpected(kSyntaxError);
+    } else if (!args[kSingleKeyPlace].empty()) {
+      return std::unexpected(
+          "ERR When using MIGRATE KEYS option, the key argument must be set to the empty string");
+    } else {
+      call.keys = args.subspan(i + 1);
+      break;
+    }
+  }
+  const std::optional<int64_t> timeout_ms = parse_integer(args[5]);
+  if (!timeout_ms || !parse_integer(call.database)) return std::unexpected(kNotAnInteger);
+  call.timeout_ms = static_cast<uint64_t>(*timeout_ms > 0 ? *timeout_ms : kDefaultTimeoutMs);
+  if (!parse_number(args[2], call.port)) call.port = 0;
+  return call;
+}
+
+size_t first_migrated_key(Args args) {
+  for (size_t i = kMigrateOptionsPlace; i < args.size(); i += 1 + credentials_after(args[i])) {
+    if (same_word(args[i], "KEYS")) return i + 1;
+  }
+  return 0;
+}
+
+size_t single_migrated_key(Args args) {
+  return first_migrated_key(args) == 0 ? kSingleKeyPlace : 0;
+}
+
+// It may hide a key that follows one named "auth", too.
+bool is_secret_of_migrate(Args args, size_t place) {
+  const auto is_credential = [&](size_t distance) {
+    return place >= kMigrateOptionsPlace + distance &&
+           credentials_after(args[place - distance]) >= distance;
+  };
+  return is_credential(1) || is_credential(2);
+}
+
+}  // namespace raftkv::server::generic

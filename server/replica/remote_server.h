@@ -1,0 +1,36 @@
+// A connection to a server outside of the cluster, for MIGRATE. Destroying it closes the
+// connection. Loop thread only.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "resp/reply_buffer.h"
+
+namespace raftkv::server {
+
+class RemoteServer {
+ public:
+  struct Address {
+    std::string host;
+    uint16_t port = 0;
+    uint64_t timeout_ms = 0;  // for how long the connection may make no progress
+  };
+  struct Replies {
+    std::vector<bool> ok;  // for each reply that has arrived: whether it was +OK
+    std::string error;     // about the first command that did not get +OK; with a code, without '-'
+  };
+  using Done = std::function<void(Replies)>;
+
+  // Sends `count` commands. `done` is called once, from the loop, unless this object is destroyed
+  // first. It must not destroy this object. It may call send() again if there was no error.
+  virtual void send(resp::ReplyBuffer commands, size_t count, Done done) = 0;
+
+ protected:
+  ~RemoteServer() = default;
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,175 @@
+#include "server/session/migration.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <unordered_set>
+#include <utility>
+
+#include "server/replica/replica.h"
+#include "storage/snapshot/rdb_payload.h"
+
+namespace raftkv::server {
+namespace {
+
+// In Redis, too, IOERR means that a key may be on both servers.
+constexpr char kMigratedAndKept[] =
+    "IOERR the target has the keys, but they could not be deleted here. Repeat the command with "
+    "REPLACE";
+constexpr char kMigratedAndUnknown[] =
+    "UNKNOWN the target has the keys, but their deletion here was not committed in time; it may or "
+    "may not take effect";
+
+std::string changed_meanwhile(std::string_view key) {
+  return fmt::format(
+      "IOERR the key '{}' has changed while it was sent, so it was not deleted, and the target has "
+      "its earlier value. Repeat the command with REPLACE",
+      key.substr(0, 128));
+}
+
+}  // namespace
+
+// The connection's queue of replies knows when an item is committed, and when it is undone. So the
+// item gets an empty reply there, and the next step waits until the queue is drained.
+template <typename Run>
+void Migration::execute(Run run, std::string error_if_undone) {
+  const auto answer = [&](Item& item, const Outcome& outcome) {
+    if (item.stopped()) error_ = step_ == Step::kDumped ? item.error() : kMigratedAndKept;
+    replies_.add_text("", outcome);
+    replies_.on_roll_back([this, error = std::move(error_if_undone)] { error_ = error; });
+  };
+  replica_.executor().execute(requester_, {View::Kind::kExecuted}, run, answer);
+}
+
+Migration::Migration(Replica& replica, Requester& requester, ReplyQueue& replies,
+                     const generic::MigrateCall& call)
+    : replica_(replica),
+      requester_(requester),
+      replies_(replies),
+      address_{std::string(call.host), call.port, call.timeout_ms},
+      copy_(call.copy) {
+  resp::ReplyWriter login(login_);
+  if (!call.credentials.empty()) {
+    ++login_commands_;
+    login.array(1 + call.credentials.size());
+    login.bulk("AUTH");
+    for (const std::string_view word : call.credentials) login.bulk(word);
+  }
+  login.array(2);
+  login.bulk("SELECT");
+  login.bulk(call.database);
+  execute([&](Item& item) { dump_keys(item, call); },
+          "CLUSTERDOWN no quorum has confirmed the keys in time; nothing was sent");
+  bytes_ += login_.memory() + restores_.memory();
+}
+
+Migration::~Migration() {
+  for (Key& key : keys_) key.watch.clear();
+}
+
+std::optional<WaitReason> Migration::advance() {
+  if (!replies_.drained()) return WaitReason::kDrained;
+  if (step_ == Step::kDumped && error_.empty() && found_keys()) send();
+  if (step_ == Step::kSending) return WaitReason::kNone;
+  return step_ == Step::kSent ? begin_deletion() : std::nullopt;
+}
+
+// --- the first step -----------------------------------------------------------------------------
+
+void Migration::dump_keys(Item& item, const generic::MigrateCall& call) {
+  const uint32_t database = requester_.client.database;
+  resp::ReplyWriter restore(restores_);
+  std::unordered_set<std::string_view> seen;
+  for (const std::string_view name : call.keys) {
+    if (item.stopped()) return;
+    if (!item.exists({database, name}) || !seen.insert(name).second) continue;
+    Key& key = keys_.emplace_back(name, replica_.observers().watches());
+    key.watch.add({database, name}, true);
+    bytes_ += sizeof(Key) + name.size() + key.watch.memory();
+    data::Clock clock = item.clock();
+    key.expiry = data::Keyspace::expiry_of(*replica_.state().keyspace(database).find(name, clock));
+    restore.array(call.replace ? 5 : 4);
+    restore.bulk("RESTORE");
+    restore.bulk(name);
+    restore.bulk(std::to_string(
+        key.expiry == data::kNoExpiry ? 0 : std::max<data::TimeMs>(key.expiry - clock.now, 1)));
+    key.checksum = dump(item, key, restores_);
+    if (call.replace) restore.bulk("REPLACE");
+  }
+}
+
+// Appends the dump as a bulk string, and returns the end of that, which has the checksum.
+std::string Migration::dump(Item& item, const Key& key, resp::ReplyBuffer& out) const {
+  const std::string_view args[] = {"DUMP", key.name};
+  resp::ReplyWriter writer(out);
+  item.run(*CommandTable::instance().find("dump"), args, requester_.client.database, writer,
+           nullptr);
+  const std::string& text = out.text();
+  return text.substr(text.size() - std::min(text.size(), storage::kFooterBytes + 2));
+}
+
+// --- the second step ----------------------------------------------------------------------------
+
+// The keys are sent only after SELECT has succeeded. Else they would land in database 0.
+void Migration::send() {
+  target_ = replica_.consensus().ports().connect_to(address_);
+  if (target_ == nullptr) {
+    error_ = "IOERR this node has too many connections for MIGRATE already; nothing was sent";
+    return;
+  }
+  step_ = Step::kSending;
+  target_->send(std::move(login_), login_commands_, [this](RemoteServer::Replies login) {
+    if (!login.error.empty()) return on_sent({.ok = {}, .error = std::move(login.error)});
+    target_->send(std::move(restores_), keys_.size(),
+                  [this](RemoteServer::Replies replies) { on_sent(std::move(replies)); });
+  });
+}
+
+void Migration::on_sent(RemoteServer::Replies replies) {
+  acknowledged_ = std::move(replies.ok);
+  error_ = std::move(replies.error);
+  const bool deletes = !copy_ && std::ranges::count(acknowledged_, true) != 0;
+  step_ = deletes ? Step::kSent : Step::kOver;
+  replies_.owner().may_resume();
+}
+
+// --- the third step -----------------------------------------------------------------------------
+
+std::optional<WaitReason> Migration::begin_deletion() {
+  if (!replica_.is_leader()) {
+    error_ = kMigratedAndKept;
+    return std::nullopt;
+  }
+  if (replica_.pause().holds_writes(replica_.monotonic_us())) return WaitReason::kWritePause;
+  if (!replica_.executor().may_write()) return WaitReason::kWritable;
+  step_ = Step::kOver;
+  execute([this](Item& item) { delete_keys(item); }, kMigratedAndUnknown);
+  return advance();
+}
+
+void Migration::delete_keys(Item& item) {
+  const uint32_t database = requester_.client.database;
+  std::vector<std::string_view> del{"DEL"};
+  for (size_t i = 0; i < acknowledged_.size(); ++i) {
+    const Key& key = keys_[i];
+    if (!acknowledged_[i]) continue;
+    const bool exists = item.exists({database, key.name});
+    if (exists && is_unchanged(item, key)) {
+      del.push_back(key.name);
+    } else if (error_.empty() && (exists || !data::is_due(key.expiry, item.clock().now))) {
+      error_ = changed_meanwhile(key.name);
+    }
+  }
+  if (del.size() == 1) return;
+  resp::ReplyWriter reply(item.reply());
+  item.run(*CommandTable::instance().find("del"), del, database, reply, nullptr);
+}
+
+// It needs both checks. WATCH does not see what XREADGROUP and XACK change. The dump does not show
+// a RESTORE of the same value, which comes if the target is this cluster itself.
+bool Migration::is_unchanged(Item& item, const Key& key) const {
+  resp::ReplyBuffer again;
+  return !key.watch.broken() && dump(item, key, again) == key.checksum;
+}
+
+}  // namespace raftkv::server
