@@ -1,7 +1,8 @@
 #include "base/memory_ceiling.h"
 
-#include <atomic>
 #include <cstdlib>
+
+#include "base/heap_reserve.h"
 
 // Null unless the program is linked with jemalloc.
 extern "C" __attribute__((weak)) int mallctl(const char* name, void* old_value, size_t* old_size,
@@ -25,17 +26,8 @@ const uint64_t* jemalloc_counter(const char* name, const uint64_t* otherwise) {
   return mallctl && mallctl(name, &counter, &size, nullptr, 0) == 0 ? counter : otherwise;
 }
 
-// Address space that is given back if malloc fails where a guard() can't be stopped. It lasts until
-// the next check point, and for the undo. It is never touched, so it takes no physical memory.
-// From 8 MiB on, jemalloc would take it from another arena, where small allocations can't use it.
-constexpr size_t kReserveBytes = size_t{6} << 20;
-constinit std::atomic<void*> reserve = nullptr;
 // A check point tries out whether an allocation of this size would succeed.
-constexpr size_t kTriedBytesMin = kReserveBytes / 8;
-
-void fill_reserve() {
-  std::free(reserve.exchange(std::malloc(kReserveBytes)));
-}
+constexpr size_t kTriedBytesMin = size_t{768} << 10;
 
 // jemalloc uses freed pages only for allocations of a similar size, until it has purged them.
 void purge() {
@@ -66,7 +58,10 @@ class Heap {
     if (memory == nullptr) [[unlikely]] {
       purge();
       memory = attempt();
-      if (memory == nullptr && release_reserve()) memory = attempt();
+    }
+    if (memory == nullptr) [[unlikely]] {
+      release_reserve();
+      memory = attempt();
     }
     if (memory != nullptr) counters.own_allocated += bytes;
     return memory;
@@ -82,12 +77,13 @@ class Heap {
   }
 
  private:
-  static bool release_reserve() {
-    if (MemoryCeiling::guarding_ == nullptr) return false;
-    MemoryCeiling::guarding_->out_of_memory_ = true;
-    std::free(reserve.exchange(nullptr));
-    purge();
-    return true;
+  static void release_reserve() {
+    if (MemoryCeiling::guarding_ != nullptr) {
+      MemoryCeiling::guarding_->out_of_memory_ = true;
+    } else {
+      heap_reserve::report_shortage();
+    }
+    heap_reserve::release();
   }
 };
 
@@ -121,8 +117,7 @@ void heap_free(void* memory, size_t bytes) {
 }
 
 MemoryCeiling::MemoryCeiling(size_t allowance) : allowance_(allowance) {
-  if (reserve.load(std::memory_order_relaxed) == nullptr) [[unlikely]]
-    fill_reserve();
+  heap_reserve::fill();
   base_ = thread_heap_bytes();
 }
 

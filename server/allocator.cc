@@ -7,6 +7,7 @@
 // new page costs more than a used one.
 //
 // The environment variable MALLOC_CONF overrides these settings.
+#include <pthread.h>
 #include <sys/resource.h>
 
 extern "C" {
@@ -16,12 +17,20 @@ const char* malloc_conf = "background_thread:true,dirty_decay_ms:60000";
 
 namespace {
 
+constexpr size_t kThreadStackBytes = size_t{1} << 20;
+
 // jemalloc keeps the address space of each arena for ever, so under `ulimit -v` half of the limit
-// would be lost. Then it gets one arena, and unmaps what it purges.
+// would be lost. Then it gets one arena, and unmaps what it purges. Stacks of the default size
+// would take 100 MB. Only the main thread runs commands, and it keeps its stack.
 void adapt_to_limit(int, char**, char**) {
   rlimit address_space{};
   if (getrlimit(RLIMIT_AS, &address_space) != 0 || address_space.rlim_cur == RLIM_INFINITY) return;
   malloc_conf = "background_thread:true,dirty_decay_ms:1000,narenas:1,retain:false";
+  pthread_attr_t threads;
+  pthread_attr_init(&threads);
+  pthread_attr_setstacksize(&threads, kThreadStackBytes);
+  pthread_setattr_default_np(&threads);
+  pthread_attr_destroy(&threads);
 }
 
 // Runs before the constructors of shared libraries, and so before the first allocation.

@@ -43,6 +43,7 @@ constexpr uint64_t kQuietMs = 2000;
 constexpr uint64_t kMemoryWaitMs = 1000;
 // Then none waits for this time, or stalled clients could delay each large request.
 constexpr uint64_t kNoMemoryWaitMs = 30'000;
+constexpr uint64_t kShortageMs = 10'000;
 
 resp::ParserLimits parser_limits(const ClientOptions& options) {
   resp::ParserLimits limits;
@@ -84,6 +85,16 @@ bool ConnectionContext::turn_is_over() {
   const uint64_t now_ms = coarse_clock_ms();
   if (std::exchange(timed_turn, turn) != turn) turn_began_ms = now_ms;
   return now_ms - turn_began_ms >= kTurnMs;
+}
+
+void ConnectionContext::note_shortage() {
+  LOG_EVERY_T(WARNING, 10) << "the system has refused memory, so clients get only a quarter of "
+                           << "maxmemory-clients; lower maxmemory, or give this node more memory";
+  shortage_until_ms = uv_now(loop) + kShortageMs;
+}
+
+size_t ConnectionContext::buffer_limit() const {
+  return options.buffer_bytes_max / (uv_now(loop) < shortage_until_ms ? 4 : 1);
 }
 
 void DirtyConnections::drop_front(size_t count) {
@@ -183,7 +194,7 @@ std::span<char> ClientConnection::own_space(size_t bytes) {
 }
 
 bool ClientConnection::admit_input(size_t more) {
-  const size_t limit = context_.options.buffer_bytes_max;
+  const size_t limit = context_.buffer_limit();
   if (limit == 0 || (waits_since_ms_ == 0 && more <= wanted_)) return true;
   // The last quarter is left for replies and small requests.
   if (context_.memory.buffers - wanted_ + more > limit - limit / 4) {
@@ -448,7 +459,7 @@ void ClientConnection::set_memory(ClientMemory memory) {
 // One PUBLISH may fill any number of buffers before the turn ends and evicts the largest clients.
 // The margin lets small messages pass until then.
 bool ClientConnection::reserve(size_t bytes) {
-  const size_t limit = context_.options.buffer_bytes_max;
+  const size_t limit = context_.buffer_limit();
   if (limit == 0) return true;
   if (context_.memory.buffers + bytes > limit + limit / 4) {
     ++context_.stats->evicted_clients;

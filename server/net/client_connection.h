@@ -76,6 +76,11 @@ struct ConnectionContext {
   // True if reading, parsing and executing have used up this turn's time. The rest waits for the
   // next turn, because a leader that does not send its heartbeats in time loses its leadership.
   bool turn_is_over();
+  // The system has refused memory. The limits of data, log and clients are independent of each
+  // other, and fragmentation has none, so this can happen although all of them hold.
+  void note_shortage();
+  // maxmemory-clients, or less for a while after a shortage. 0: no limit.
+  size_t buffer_limit() const;
 
   DurationHistogram reply_times;  // ClientListener::reply_times()
 
@@ -93,6 +98,7 @@ struct ConnectionContext {
   ClientMemory memory;
   uint64_t input_freed_ms = 0;    // when a large input buffer was last freed
   uint64_t no_wait_until_ms = 0;  // after a request has waited for memory in vain
+  uint64_t shortage_until_ms = 0;
   bool output_is_scarce = false;  // unsent replies take memory that other clients need
   DirtyConnections attention;
   ShedQueue<ClientConnection> not_logged_in;

@@ -7,6 +7,7 @@
 #include <unordered_map>
 #include <utility>
 
+#include "base/heap_reserve.h"
 #include "server/net/client_connection.h"
 #include "server/net/fd_limit.h"
 #include "server/net/sockets.h"
@@ -287,6 +288,7 @@ void ClientListener::Impl::flush() {
   }
   if (count != 0) context_.attention.drop_front(count);
   evict_clients();
+  heap_reserve::fill();
   ++context_.turn;
   context_.login_bytes = 0;
 }
@@ -295,7 +297,8 @@ void ClientListener::Impl::flush() {
 // replies count only as far as they may be old values, or beyond the memory ceiling.
 void ClientListener::Impl::evict_clients() {
   const ClientMemory& all = context_.memory;
-  const size_t limit = context_.options.buffer_bytes_max;
+  if (heap_reserve::take_shortage()) context_.note_shortage();
+  const size_t limit = context_.buffer_limit();
   if (limit == 0) return;
   trim_clients(limit);
   if (all.buffers + all.unsent <= limit) return;

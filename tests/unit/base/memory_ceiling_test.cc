@@ -2,9 +2,14 @@
 #include "base/memory_ceiling.h"
 
 #include <gtest/gtest.h>
+#include <sys/resource.h>
+#include <unistd.h>
 
+#include <fstream>
 #include <list>
 #include <string>
+
+#include "base/heap_reserve.h"
 
 namespace raftkv {
 namespace {
@@ -73,7 +78,29 @@ TEST(MemoryCeiling, StopsWithoutALimitIfTheSystemHasNoMemory) {
     MemoryCeiling::check_point(0);
   }));
   EXPECT_TRUE(MemoryCeiling(SIZE_MAX).guard([&] { text.reserve(kAllowance); }));
+  EXPECT_FALSE(heap_reserve::take_shortage());
   EXPECT_THROW(text.reserve(kTooMuch), std::bad_alloc);
+  EXPECT_TRUE(heap_reserve::take_shortage());
+}
+
+// Exits with 0 if the shortage is reported before an allocation throws.
+[[noreturn]] void allocate_until_shortage() {
+  heap_reserve::fill();
+  rlim_t pages = 0;
+  std::ifstream("/proc/self/statm") >> pages;
+  const rlimit limit{pages * static_cast<rlim_t>(getpagesize()) + (64 << 20), RLIM_INFINITY};
+  if (setrlimit(RLIMIT_AS, &limit) != 0) _exit(1);
+  std::list<std::string> buffers;
+  while (!heap_reserve::take_shortage()) buffers.emplace_back().reserve(10 << 20);
+  buffers.emplace_back().reserve(10 << 20);
+  _exit(0);
+}
+
+TEST(MemoryCeilingDeathTest, OutsideOfAGuardTheReserveGivesTimeToFreeMemory) {
+#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
+  GTEST_SKIP() << "a sanitizer ends the process instead of returning null";
+#endif
+  EXPECT_EXIT(allocate_until_shortage(), testing::ExitedWithCode(0), "");
 }
 
 TEST(MemoryCeiling, StopsEvenIfTheExceptionIsSwallowed) {

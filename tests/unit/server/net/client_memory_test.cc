@@ -4,6 +4,7 @@
 #include <memory>
 #include <string>
 
+#include "base/heap_reserve.h"
 #include "tests/support/net_listener_kit.h"
 
 namespace raftkv::server {
@@ -55,6 +56,20 @@ TEST_F(ClientMemoryTest, NoEvictProtectsOnlyAClientOfModerateSize) {
   add(100 << 20, true);
   EXPECT_EQ(stats_.evicted_clients, evicted + 1);
   EXPECT_EQ(world_.sinks.front(), moderate);
+}
+
+TEST_F(ClientMemoryTest, ClientsBelowTheLimitAreEvictedIfTheSystemRefusesMemory) {
+  options_.buffer_bytes_max = 16 << 20;
+  start();
+  Socket& large = connect();
+  Socket& small = connect();
+  large.send("*1\r\n$8000000\r\n" + std::string(7 << 20, 'a'));
+  ASSERT_TRUE(until([&] { return world_.sinks.at(0)->state().input_bytes > 7 << 20; }));
+  EXPECT_EQ(stats_.evicted_clients, 0u);
+  heap_reserve::report_shortage();
+  small.send(request({"ECHO", "alive"}));
+  EXPECT_TRUE(answers(small, bulk("alive")));
+  EXPECT_EQ(stats_.evicted_clients, 1u);
 }
 
 TEST_F(ClientMemoryTest, LargeRequestsWaitForEachOther) {

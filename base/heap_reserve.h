@@ -1,0 +1,22 @@
+// Address space that is given back when malloc fails, as under `ulimit -v`. It lasts until the next
+// check point of a memory ceiling and for the undo, or until clients are evicted. It is never
+// touched, so it takes no physical memory. Any thread may call these functions.
+#pragma once
+
+#include <cstddef>
+
+namespace raftkv::heap_reserve {
+
+// On a small machine, the copies of one large write that are made in one turn.
+constexpr size_t kBytes = size_t{48} << 20;
+
+// Takes the reserve, or as much of it as there is room for. Cheap if it is complete.
+void fill();
+void release();
+
+// An allocation has failed that no memory ceiling can answer for, so memory must be freed.
+void report_shortage();
+// True once after report_shortage().
+bool take_shortage();
+
+}  // namespace raftkv::heap_reserve
