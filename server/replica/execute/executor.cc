@@ -7,9 +7,9 @@ namespace raftkv::server {
 
 namespace {
 
-// A turn deletes at most this many expired keys and fields, plus one for each TTL that was added
-// since the last time. This bounds the pause when a million keys expire at once, and yet expiry
-// keeps up with any load. Readers do not see the other keys any more.
+// A turn deletes at most this many expired keys and fields, plus one for each TTL that its writes
+// have added. This bounds the pause when a million keys expire at once, and yet expiry keeps up
+// with any load. Readers do not see the other keys any more.
 constexpr size_t kExpiredPerTurn = 2000;
 // No turn is planned for later than this. A key may live until the end of 64 bits, and such a time
 // does not fit into microseconds.
@@ -49,10 +49,13 @@ bool Executor::may_read() const {
   return consensus_.clock().known() || consensus_.node().leader() == 0;
 }
 
-bool Executor::may_write() const {
+bool Executor::may_log() const {
   return idle() && is_past_barriers() && !snapshot_due_ && !leadership_.transferring() &&
-         !dataset_.waits_for_snapshot() &&
-         batches_.unproposed_bytes() < consensus_.options().queue_bytes_max &&
+         !dataset_.waits_for_snapshot();
+}
+
+bool Executor::may_write() const {
+  return may_log() && batches_.unproposed_bytes() < consensus_.options().queue_bytes_max &&
          !memory_.undo_log_is_full();
 }
 
@@ -102,6 +105,7 @@ Outcome Executor::end() {
   Outcome outcome{.gate = requester_ != nullptr ? requester_->last_gate : Gate{},
                   .logged = item_.wrote()};
   if (outcome.logged) {
+    bytes_since_expiry_ += item_.records().size();
     outcome.gate.batch = batches_.add(item_.stamp(), item_.records(), item_.savepoint(),
                                       requester_ != nullptr ? &requester_->writer : nullptr);
   } else if (item_.view() == View::Kind::kExecuted && item_.used_data()) {
@@ -180,11 +184,12 @@ void Executor::advance(bool may_evict) {
     if (!scripts_.paused()) finish_scripts();
   }
   evicting_ = false;
-  if (!may_write()) return;
-  if (may_evict && evictions_.has_excess() && !consensus_.ports().disk_full()) {
+  if (may_evict && may_write() && evictions_.has_excess() && !consensus_.ports().disk_full()) {
     evicting_ = execute_own([this](Item& item) { evictions_.evict_excess(item); });
   }
-  if (batches_.has_open() || expiry_deadline() <= consensus_.monotonic_us()) expire_keys();
+  // Back-pressure does not hold up expiry, or writers that fill the queue would starve it.
+  const bool wrote = bytes_since_expiry_ != 0 || batches_.has_open();
+  if (wrote ? may_log() : expiry_deadline() <= consensus_.monotonic_us()) expire_keys();
 }
 
 void Executor::expire_keys() {
@@ -193,10 +198,13 @@ void Executor::expire_keys() {
       state_.once().has_expired(consensus_.log_now_us())) {
     last_expiry_us_ = consensus_.monotonic_us();
     const size_t ttls = ttls_in(databases);
-    const size_t limit = kExpiredPerTurn + ttls - std::min(ttls, ttls_after_expiry_);
+    // A COPY adds any number of TTLs in no time, so it must not buy a long pause.
+    const size_t added = std::min(ttls - std::min(ttls, ttls_after_expiry_), bytes_since_expiry_);
+    const size_t limit = kExpiredPerTurn + added;
     execute_own([limit](Item& item) { item.expire(limit); });
   }
   ttls_after_expiry_ = ttls_in(databases);
+  bytes_since_expiry_ = 0;
 }
 
 // When to begin a batch that only expires keys. UINT64_MAX: never, unless something changes.

@@ -94,6 +94,7 @@ class Executor {
   raft::MonotonicUs next_deadline() const { return expiry_deadline(); }
 
  private:
+  bool may_log() const;  // may_write() without back-pressure
   // The core has lost the term in which the replica still acts as its leader.
   bool deposed() const { return consensus_.leading() && !consensus_.node().is_leader(); }
   void begin(Requester* requester, const View& view);
@@ -136,6 +137,7 @@ class Executor {
   bool active_expiry_ = true;
   raft::MonotonicUs last_expiry_us_ = 0;
   size_t ttls_after_expiry_ = 0;
+  size_t bytes_since_expiry_ = 0;  // of the records of writes
 };
 
 }  // namespace raftkv::server

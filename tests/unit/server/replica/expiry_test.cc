@@ -157,6 +157,38 @@ TEST(Expiry, KeepsUpWithEntriesThatSetManyTtls) {
   }
 }
 
+TEST(Expiry, KeepsUpWithWritesThatFillTheirBatchesAndTheQueue) {
+  server::ReplicaOptions options;
+  options.batch_bytes = options.queue_bytes_max = 1;
+  OneNode node(options);
+  Client client(node);
+  for (int i = 0; i < 5; ++i) {
+    client.send(fmt::format("SET {} v PX 10", i));
+    node.replica().end_turn();
+    EXPECT_EQ(node.replica().state().keyspace().size(), 1u);
+    node.settle();
+    node.pass_ms(20);
+  }
+}
+
+TEST(Expiry, NeitherALargeWriteNorItsCopiesExpireInOneStep) {
+  constexpr size_t kFields = 10'000;
+  server::ReplicaOptions options;
+  options.batch_bytes = 1;
+  OneNode node(options);
+  Client client(node);
+  std::string command = fmt::format("HSETEX h PX 100 FIELDS {}", kFields);
+  for (size_t i = 0; i < kFields; ++i) command += fmt::format(" {} v", i);
+  client.call("HSET h stays v");
+  client.call(command);
+  const uint64_t& expired = node.replica().stats().expired_fields;
+  node.pass_ms(100);
+  node.settle();
+  EXPECT_EQ(expired, 2000u);
+  client.call("COPY h copy");
+  EXPECT_LT(expired, 5000u);
+}
+
 // The script changes nothing, but the next leader's clock may be slower.
 TEST(Expiry, AWriteOfAScriptThatMissesADueKeySettlesIt) {
   OneNode node;
