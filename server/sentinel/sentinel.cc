@@ -115,6 +115,11 @@ const SentinelNode* Sentinel::remote_leader() const {
   return !has_leader_ || found == others_.end() || found->second.down ? nullptr : &found->second;
 }
 
+// A long command delays the leader's notes. If it were gone, Raft would have noticed that by now.
+bool Sentinel::leader_is_busy() const {
+  return remote_leader() != nullptr && remote_leader()->silent_ms >= options_.down_after_ms;
+}
+
 // Looks at the links, and tells clients what has changed.
 void Sentinel::update() {
   const std::vector<uint64_t> connected = peers_.connected();
@@ -124,10 +129,11 @@ void Sentinel::update() {
   if (has_leader_) leaderless_ms_ = 0;
   std::erase_if(others_, [this](const auto& one) { return find_member(one.first) == nullptr; });
   for (auto& [id, node] : others_) {
-    const bool down = !is_connected(id) || node.silent_ms >= options_.down_after_ms;
+    const bool silent = id != leader_ && node.silent_ms >= options_.down_after_ms;
+    const bool down = !is_connected(id) || silent;
     if (std::exchange(node.down, down) != down) announce_health(node);
   }
-  if (remote_leader() == nullptr) wake_clients();
+  if (remote_leader() == nullptr || leader_is_busy()) wake_clients();
   if (remote_leader() != nullptr || (leads() && !stopping_)) announce_master();
 }
 
@@ -137,7 +143,7 @@ bool Sentinel::confirm_master(SessionOwner& client, uint64_t& question) {
   if (question == 0) update();
   if (remote_leader() == nullptr) {
     named_itself_ |= !leads();
-  } else if (question == 0 || question > answered_) {
+  } else if (!leader_is_busy() && (question == 0 || question > answered_)) {
     if (question == 0) question = asked_ + 1;
     must_ask_ |= question > asked_;
     waiting_.insert(&client);
@@ -188,6 +194,9 @@ std::string_view Sentinel::fail_over() {
     return host_.transfer_leadership(0) ? "" : "NOGOODSLAVE No suitable replica to promote";
   }
   update();
+  if (has_leader_ && !others_.contains(leader_)) {
+    return "ERR the leader has no Sentinel port (--sentinel_listen); use raftkv-cli transfer";
+  }
   if (remote_leader() == nullptr) return kInProgress;
   SentinelNote note = own_note();
   note.transfer_term = term_;

@@ -84,6 +84,7 @@ class Sentinel {
   bool leads() const { return leader_ == host_.self_id(); }
   // Null if that is this node, or if it is unknown or down.
   const SentinelNode* remote_leader() const;
+  bool leader_is_busy() const;
   const Member* find_member(uint64_t id) const;
   SentinelNode own_node(std::string_view local_host) const;
   SentinelNote own_note() const;

@@ -192,6 +192,11 @@ void check_quorum(Sentinel& sentinel, LocalContext& context) {
 }
 
 void failover(Sentinel& sentinel, LocalContext& context) {
+  // Valkey's option asks for a hand-over without a loss, and there is no other kind here.
+  const Args options = context.args.subspan(3);
+  if (options.size() > 1 || (options.size() == 1 && !same_word(options[0], "coordinated"))) {
+    return context.reply.error("ERR wrong number of arguments for 'sentinel|failover' command");
+  }
   if (!named_view(sentinel, context)) return;
   const std::string_view error = sentinel.fail_over();
   if (!error.empty()) return context.reply.error(error);

@@ -143,11 +143,29 @@ TEST_F(SentinelTest, WithoutALeaderANodeNamesItselfAndLaterNobody) {
   EXPECT_EQ(client.ask(), address_of(2));
 }
 
-TEST_F(SentinelTest, ALeaderThatNeverAnswersKeepsNoClientWaitingForEver) {
+TEST_F(SentinelTest, ABusyLeaderKeepsNoClientWaitingAndIsNoReasonForAFailover) {
+  SentinelClient& subscriber = client_of(2);
+  subscriber.call({"PSUBSCRIBE", "*"});
   SentinelClient& client = client_of(2);
   client.ask();
   nodes_[2]->tick(kDownAfterMs);
-  EXPECT_EQ(client.take(), address_of(2));
+  EXPECT_EQ(client.take(), address_of(1));
+  deliver();
+  EXPECT_THAT(subscriber.take(), testing::Not(HasSubstr("master")));
+}
+
+TEST_F(SentinelTest, TheWordsOfValkeyAreKnown) {
+  SentinelClient& client = client_of(1);
+  EXPECT_EQ(client.call({"SENTINEL", "GET-PRIMARY-ADDR-BY-NAME", "m"}), address_of(1));
+  EXPECT_EQ(client.call({"SENTINEL", "PRIMARIES"}), client.call({"SENTINEL", "MASTERS"}));
+  EXPECT_THAT(client_of(2).call({"SENTINEL", "FAILOVER", "m", "x"}), StartsWith("-ERR wrong"));
+  EXPECT_EQ(client_of(2).call({"SENTINEL", "FAILOVER", "m", "COORDINATED"}), "+OK\r\n");
+}
+
+TEST_F(SentinelTest, AFailoverNeedsALeaderWithASentinelPort) {
+  start(2, "0.0.0.0");
+  nodes_[2]->follow(1, 5);
+  EXPECT_THAT(client_of(2).call({"SENTINEL", "FAILOVER", "m"}), HasSubstr("no Sentinel port"));
 }
 
 TEST_F(SentinelTest, ClientsThatGotTheNodesOwnPortAreToldToReturnToTheSameLeader) {
