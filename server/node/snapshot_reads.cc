@@ -27,12 +27,17 @@ std::expected<std::string, std::string> SnapshotReads::read(storage::SnapshotId 
     return Failure(fmt::format("ERR the snapshot's file ends at byte {}, before its end at {}",
                                offset + *read, file.size()));
   }
+  (*open)->read_to_end = offset + bytes.size() == file.size();
   return bytes;
 }
 
 std::expected<SnapshotReads::OpenFile*, std::string> SnapshotReads::find(storage::SnapshotId id) {
   const auto known = std::ranges::find(files_, id, &OpenFile::id);
   if (known != files_.end()) return &*known;
+  if (files_.size() >= kFilesMax) {
+    const auto done = std::ranges::find(files_, true, &OpenFile::read_to_end);
+    if (done != files_.end()) files_.erase(done);
+  }
   if (files_.size() >= kFilesMax) {
     return Failure(fmt::format(
         "TRYAGAIN {} other snapshots of this node are being read, which is the limit", kFilesMax));

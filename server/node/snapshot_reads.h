@@ -42,6 +42,7 @@ class SnapshotReads {
     storage::SnapshotId id;
     std::shared_ptr<const storage::SnapshotFile> file;
     uint64_t last_read_us = 0;
+    bool read_to_end = false;  // by the last read; then it gives way to another file
   };
 
   std::expected<OpenFile*, std::string> find(storage::SnapshotId id);

@@ -78,11 +78,17 @@ TEST_F(SnapshotReadsTest, ASilentReaderKeepsNoFileOpen) {
 }
 
 TEST_F(SnapshotReadsTest, OnlySoManyFilesAreOpenAtATime) {
-  for (raft::Index i = 1; i <= SnapshotReads::kFilesMax; ++i) EXPECT_EQ(error(add(i, "x")), "");
+  for (raft::Index i = 1; i <= SnapshotReads::kFilesMax; ++i) {
+    EXPECT_EQ(error(add(i, "more than one read")), "");
+  }
   const SnapshotId more = add(99, "x");
   EXPECT_THAT(error(more), StartsWith("TRYAGAIN 4 other snapshots"));
   EXPECT_EQ(error({.term = 3, .index = 1}), "") << "one that is open goes on";
   EXPECT_EQ(error(more, 0, kNow + SnapshotReads::kIdleUs), "");
+}
+
+TEST_F(SnapshotReadsTest, AFileThatWasReadToItsEndGivesWay) {
+  for (raft::Index i = 1; i <= SnapshotReads::kFilesMax + 1; ++i) EXPECT_EQ(error(add(i, "x")), "");
 }
 
 }  // namespace
