@@ -111,6 +111,11 @@ std::expected<std::unique_ptr<Dump>, std::string> read_dump(const ImportRdbOptio
   auto tell_at = Clock::now() + kTellProgressEvery;
   for (;;) {
     const auto item = reader.next();
+    if (!item && item.error().contains("RaftKV can't hold")) {
+      return wrong(item.error() +
+                   ". To leave such data out, start an empty cluster and use "
+                   "raftkv-cli import --skip-unsupported");
+    }
     if (!item) return wrong(item.error());
     if (*item == RdbReader::Item::kEnd) return dump;
     std::string problem;

@@ -14,6 +14,8 @@ void encode_key_for_valkey(const RdbReader& reader, RdbEncoder& out) {
   const data::Version& value = reader.container();
   if (reader.type() == data::Type::kString) {
     out.string_entry(reader.key(), reader.value(), reader.expiry_ms());
+  } else if (reader.type() == data::Type::kStream) {
+    write_stream_for_valkey(reader.key(), value, reader.expiry_ms(), out);
   } else if (has_field_ttls(value)) {
     out.begin_entry(reader.key(), kTypeHashOfValkey, reader.expiry_ms());
     encode_hash_for_valkey(value, out);

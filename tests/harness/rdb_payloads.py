@@ -20,8 +20,8 @@ def crc64(data):
     return crc
 
 
-def _payload(body):
-    body += b"\x0a\x00"  # the version
+def _payload(body, version=10):
+    body += struct.pack("<H", version)
     return body + struct.pack("<Q", crc64(body))
 
 
@@ -91,3 +91,12 @@ def stream_with_long_value(size):
     head = _numbers(1, 0, 1) + b"\x81f\x02" + _numbers(0, 2, 0, 0) + b"\xf0" + struct.pack("<I", size)
     back_length = bytes([(size + 5) >> 21, *((size + 5) >> shift & 127 | 128 for shift in (14, 7, 0))])
     return _stream(_listpack(head, b"x", size, back_length + _numbers(4)), 1)
+
+
+def stream_with_producers(producers, messages_max):
+    """An empty stream of Redis 8.6. `producers`: pairs of a name and the names of its messages."""
+    body = b"\x1a" + bytes(10) + _length(100) + _length(messages_max) + _length(len(producers))
+    for producer, messages in producers:
+        body += _length(len(producer)) + producer + _length(len(messages))
+        body += b"".join(_length(len(name)) + name + b"\1\1" for name in messages)
+    return _payload(body + b"\0\0", version=13)

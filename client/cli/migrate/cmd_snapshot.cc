@@ -136,21 +136,37 @@ class ExportCommand : public SnapshotCommand {
                               file_, outcome->keys, outcome->bytes, snapshot.facts.index,
                               snapshot.facts.node, seconds()));
     }
-    if (!outcome->stream_for_redis_8.empty() && !json) {
-      console.err(
-          fmt::format("The stream {} has used XADD IDMP or XNACK, so besides RaftKV only "
-                      "Redis 8.8 and later load the file.\n",
-                      outcome->stream_for_redis_8));
-    } else if (outcome->needs_newer_server && !json) {
-      console.err(
-          fmt::format("Fields of hashes have TTLs, so besides RaftKV only {} and later load the "
-                      "file; see --format.\n",
-                      format_ == "valkey" ? "Valkey 9" : "Redis 7.4"));
+    if (!json) name_needed_server(*outcome, console);
+    if (outcome->unportable_streams.count != 0) {
+      console.err(fmt::format(
+          "warning: a field of exactly 16,378 or 2,097,146 bytes is in {}. RaftKV and Redis 7 read "
+          "it, but Redis 8.8 and Valkey 9.1 load the file and crash when they read the entry. For "
+          "them, delete such entries and export again.\n",
+          outcome->unportable_streams.text()));
     }
     return kExitOk;
   }
 
  private:
+  void name_needed_server(const ExportOutcome& outcome, const Console& console) const {
+    const bool valkey = format_ == "valkey";
+    if (outcome.newer_streams.count != 0) {
+      const std::string streams = outcome.newer_streams.text();
+      console.err(valkey
+                      ? fmt::format("The file is for Valkey 9 and later. It lacks what XADD IDMP "
+                                    "and XCFGSET have stored in {}.\n",
+                                    streams)
+                      : fmt::format("XADD IDMP, XCFGSET or XNACK was used in {}, so besides RaftKV "
+                                    "only Redis 8.8 and later load the file; see --format.\n",
+                                    streams));
+    } else if (outcome.needs_newer_server) {
+      console.err(
+          fmt::format("Fields of hashes have TTLs, so besides RaftKV only {} and later load the "
+                      "file; see --format.\n",
+                      valkey ? "Valkey 9" : "Redis 7.4"));
+    }
+  }
+
   std::expected<ExportOutcome, std::string> write(const Console& console) const {
     ProgressLine progress(console);
     return run_export(

@@ -104,6 +104,13 @@ class FileAside {
   bool named_ = false;
 };
 
+void note_stream(const storage::RdbReader& reader, ExportOutcome& outcome) {
+  const data::Version& stream = reader.container();
+  if (storage::cluster_version_for(stream) > 1) outcome.newer_streams.add(reader.key());
+  if (storage::has_released_entries(stream)) outcome.released_streams.add(reader.key());
+  if (storage::has_unportable_text(stream)) outcome.unportable_streams.add(reader.key());
+}
+
 // Reads the whole file, which checks it, and notes its facts in `outcome`.
 std::expected<void, std::string> verify(const std::string& path, ExportOutcome& outcome) {
   const auto damaged = [](const std::string& why) {
@@ -112,17 +119,13 @@ std::expected<void, std::string> verify(const std::string& path, ExportOutcome& 
   auto source = storage::RdbFile::open(path);
   if (!source) return damaged(source.error());
   storage::RdbReader reader(*source, {.own = true});
-  outcome.keys = 0;
   for (;;) {
     const auto item = reader.next();
     if (!item) return damaged(item.error());
     if (*item == storage::RdbReader::Item::kEnd) break;
     if (*item != storage::RdbReader::Item::kKey) continue;
     ++outcome.keys;
-    if (reader.type() == data::Type::kStream &&
-        storage::cluster_version_for(reader.container()) > 1) {
-      outcome.stream_for_redis_8 = storage::printable_key(reader.key());
-    }
+    if (reader.type() == data::Type::kStream) note_stream(reader, outcome);
   }
   outcome.bytes = reader.offset();
   outcome.needs_newer_server = reader.version() > storage::rdb::kVersionWritten;
@@ -131,12 +134,21 @@ std::expected<void, std::string> verify(const std::string& path, ExportOutcome& 
 
 // The old content stays readable through its descriptor, and is freed with that.
 std::expected<void, std::string> convert_for_valkey(FileAside& file, ExportOutcome& outcome) {
+  if (outcome.released_streams.count != 0) {
+    return Failure(fmt::format(
+        "Valkey can't load pending entries that XNACK has released, which are in {}. XPENDING "
+        "shows them without a consumer: XCLAIM or XACK them, and export again",
+        outcome.released_streams.text()));
+  }
   auto snapshot = storage::RdbFile::open(file.aside());
   if (!snapshot) return Failure(snapshot.error());
   if (auto emptied = file.begin_again(); !emptied) return emptied;
   const auto append = [&file](std::string_view piece) { return file.append(piece); };
   if (auto written = storage::rewrite_for_valkey(*snapshot, append); !written) return written;
-  return verify(file.aside(), outcome);
+  ExportOutcome converted;
+  auto verified = verify(file.aside(), converted);
+  outcome.bytes = converted.bytes;
+  return verified;
 }
 
 // Downloads the file of a snapshot.
@@ -237,6 +249,15 @@ class Download {
 
 }  // namespace
 
+void NamedStreams::add(std::string_view key) {
+  if (++count <= kNamesMax) names += (count > 1 ? ", " : "") + storage::printable_key(key);
+}
+
+std::string NamedStreams::text() const {
+  return fmt::format("{} stream{} ({}{})", count, count == 1 ? "" : "s", names,
+                     count > kNamesMax ? ", ..." : "");
+}
+
 std::expected<ExportOutcome, std::string> run_export(const ExportPlan& plan,
                                                      const ExportProgress& progress) {
   std::error_code ignored;
@@ -262,13 +283,7 @@ std::expected<ExportOutcome, std::string> run_export(const ExportPlan& plan,
     if (auto emptied = file.begin_again(); !emptied) return Failure(emptied.error());
   }
   if (auto verified = verify(file.aside(), outcome); !verified) return Failure(verified.error());
-  if (plan.for_valkey && !outcome.stream_for_redis_8.empty()) {
-    return Failure(
-        fmt::format("Valkey can't load the stream {}, which has used XADD IDMP or XNACK; "
-                    "copy its entries to a new stream, and delete it",
-                    outcome.stream_for_redis_8));
-  }
-  if (plan.for_valkey && outcome.needs_newer_server) {
+  if (plan.for_valkey && (outcome.needs_newer_server || outcome.newer_streams.count != 0)) {
     if (auto converted = convert_for_valkey(file, outcome); !converted)
       return Failure(converted.error());
   }

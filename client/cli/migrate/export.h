@@ -22,12 +22,23 @@ struct ExportPlan {
   std::chrono::milliseconds patience{10'000};
 };
 
+struct NamedStreams {
+  static constexpr uint64_t kNamesMax = 10;
+  void add(std::string_view key);
+  std::string text() const;  // "2 streams ('a', 'b')"
+
+  uint64_t count = 0;
+  std::string names;
+};
+
 struct ExportOutcome {
   TakenSnapshot snapshot;
   uint64_t keys = 0;
   uint64_t bytes = 0;               // of the file
   bool needs_newer_server = false;  // Redis 7.0 can't load it
-  std::string stream_for_redis_8;   // the quoted name of one that older servers can't load, if any
+  NamedStreams newer_streams;       // with state that only Redis 8 has
+  NamedStreams released_streams;    // see storage::has_released_entries()
+  NamedStreams unportable_streams;  // see storage::has_unportable_text()
 };
 
 struct ExportProgress {

@@ -71,6 +71,10 @@ bool has_field_ttls(const data::Version& value);
 // True for a stream that has used XADD IDMP or has released entries. Only Redis 8 can load it.
 bool has_newer_stream_state(const data::Version& value);
 
+// The whole entry, in the form of Redis 7.0. The stream must have no released entries.
+void write_stream_for_valkey(std::string_view key, const data::Version& value,
+                             data::TimeMs expiry_ms, RdbEncoder& out);
+
 extern const TypeCodec kHashCodec;
 extern const TypeCodec kListCodec;
 extern const TypeCodec kSetCodec;

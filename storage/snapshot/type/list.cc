@@ -41,7 +41,7 @@ void for_each_part(const List& list, Visit visit) {
   for (data::Cursor at = list.at(0); at; at.next()) {
     const std::string_view element = at.key();
     if (part.size() + element.size() + kElementOverhead > kPartBytesMax) end_part();
-    if (element.size() > kPlainAbove) {
+    if (element.size() > kPlainAbove || !is_portable(element)) {
       visit(kPlain, element);
     } else {
       part.append(element);

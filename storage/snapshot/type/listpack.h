@@ -20,6 +20,12 @@ inline void append_number(std::string& out, uint64_t value, size_t bytes) {
   out.append(reinterpret_cast<const char*>(&value), bytes);
 }
 
+// False for the sizes of text whose element has one form in Redis 7, which we write, and another in
+// Redis 8 and Valkey 9. These load the old form, and crash when they read the element.
+inline bool is_portable(std::string_view text) {
+  return text.size() != 16'378 && text.size() != 2'097'146 && text.size() != 268'435'450;
+}
+
 class ListpackWriter {
  public:
   ListpackWriter();

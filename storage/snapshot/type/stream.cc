@@ -16,7 +16,9 @@
 #include <vector>
 
 #include "storage/data/type/packing.h"
+#include "storage/snapshot/rdb_valkey.h"
 #include "storage/snapshot/type/codec.h"
+#include "storage/snapshot/type/listpack.h"
 #include "storage/snapshot/type/stream_node.h"
 
 namespace raftkv::storage {
@@ -42,12 +44,8 @@ constexpr size_t kTimeBytes = 8;
 constexpr uint64_t kNeverInFile = ~uint64_t{0};
 
 uint8_t stream_code(const data::Version& value) {
-  const auto stream = data::view_of<Stream>(value);
-  const StreamGroups groups = stream.groups();
-  for (const auto& group : groups.all()) {
-    if (groups.pending(group.facts.number, StreamGroups::kReleased, {})) return kWithReleased;
-  }
-  return stream.producers().used() ? kWithProducers : kWithCounts;
+  if (has_released_entries(value)) return kWithReleased;
+  return data::view_of<Stream>(value).producers().used() ? kWithProducers : kWithCounts;
 }
 
 // --- writing -----------------------------------------------------------------------------------
@@ -174,7 +172,7 @@ void write_producers(const StreamProducers& producers, RdbEncoder& out) {
   out.length(state.duplicates);
 }
 
-void encode_stream(const data::Version& value, RdbEncoder& out) {
+void encode_stream_as(uint8_t code, const data::Version& value, RdbEncoder& out) {
   const auto stream = data::view_of<Stream>(value);
   uint64_t nodes = 0;
   for_each_node(stream, [&](StreamId, const std::string&) { ++nodes; });
@@ -191,10 +189,13 @@ void encode_stream(const data::Version& value, RdbEncoder& out) {
   write_lengths(stream.first_id(), out);
   write_lengths(head.max_deleted_id, out);
   out.length(head.entries_added);
-  const uint8_t code = stream_code(value);
   write_groups(stream.groups(), code, out);
   if (code == kWithCounts) return write_active_times(stream.groups(), out);
   write_producers(stream.producers(), out);
+}
+
+void encode_stream(const data::Version& value, RdbEncoder& out) {
+  encode_stream_as(stream_code(value), value, out);
 }
 
 // --- reading -----------------------------------------------------------------------------------
@@ -386,18 +387,25 @@ bool read_active_times(ValueInput& input, StreamGroups::Editor groups) {
   return done == consumers.size() ? !in.failed() : input.refuse("a consumer has no active time");
 }
 
-bool read_messages(RdbInput& in, StreamProducers::Editor& producers) {
+// Each message costs time for the name of its producer. None may replace another, so that this time
+// is bounded by the memory that the messages take.
+bool read_messages(ValueInput& input, StreamProducers::Editor& producers) {
+  RdbInput& in = input.bytes;
   std::string memory;
   std::string_view text;
   uint64_t left = 0;
   if (!in.string(text, memory, "a producer")) return false;
   const std::string producer(text);
   if (!in.length(left, "the number of a producer's messages")) return false;
+  if (left > producers.state().messages_max || producers.count(producer) != 0) {
+    return input.refuse("a producer of a stream is there twice, or has too many messages");
+  }
   for (; left != 0; --left) {
     StreamId id;
     if (!in.string(text, memory, "a message of a producer")) return false;
     const std::string name(text);
     if (!read_lengths(in, id)) return false;
+    if (producers.find(producer, name)) return input.refuse("a producer has a message twice");
     producers.add({producer, name, id});
   }
   return true;
@@ -418,7 +426,7 @@ bool read_producers(ValueInput& input, StreamProducers::Editor producers) {
   }
   producers.set_state(state);
   for (; left != 0; --left) {
-    if (!read_messages(in, producers)) return false;
+    if (!read_messages(input, producers)) return false;
   }
   if (!in.length(state.added, kWhat) || !in.length(state.duplicates, kWhat)) return false;
   producers.set_state(state);
@@ -440,6 +448,29 @@ bool decode_stream(ValueInput& input, data::Version& value) {
 }
 
 }  // namespace
+
+bool has_released_entries(const data::Version& value) {
+  const StreamGroups groups = data::view_of<Stream>(value).groups();
+  return std::ranges::any_of(groups.all(), [&groups](const auto& group) {
+    return static_cast<bool>(groups.pending(group.facts.number, StreamGroups::kReleased, {}));
+  });
+}
+
+bool has_unportable_text(const data::Version& value) {
+  for (Stream::Place entry = data::view_of<Stream>(value).at(0); entry; entry.next()) {
+    for (Stream::Fields fields = entry.fields(); fields.left() != 0;) {
+      const auto field = fields.next();
+      if (!is_portable(field.name) || !is_portable(field.value)) return true;
+    }
+  }
+  return false;
+}
+
+void write_stream_for_valkey(std::string_view key, const data::Version& value,
+                             data::TimeMs expiry_ms, RdbEncoder& out) {
+  out.begin_entry(key, kWithCounts, expiry_ms);
+  encode_stream_as(kWithCounts, value, out);
+}
 
 bool has_newer_stream_state(const data::Version& value) {
   return value.type() == Stream::kType && stream_code(value) != kWithCounts;

@@ -3,10 +3,12 @@
 import os
 import shutil
 import subprocess
+import tempfile
 import unittest
 
 from tests.harness.beside_redis import BesideRedis, rounds, seeds, start_redis
-from tests.harness.cluster import BUILD_DIR, ONE_LEADER, main
+from tests.harness.cluster import BUILD_DIR, HOST, ONE_LEADER, main, until
+from tests.harness.wire import Connection
 
 INSTALL = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../../scripts/dev/newer_servers.sh")
 REDIS, VALKEY = (os.path.join(BUILD_DIR, "newer_servers", name, "bin") for name in ("redis", "valkey"))
@@ -28,6 +30,24 @@ class NewerReplies(BesideRedis):
         for seed in seeds():
             with self.subTest(seed=seed):
                 self.compare("diff_redis", leader, "--valkey-port", valkey_port, "--seed", seed, "--rounds", rounds(30))
+
+    def test_both_read_an_export_or_it_warns(self):
+        leader = self.cluster.wait_leader(agreed=True)
+        folder = self.enterContext(tempfile.TemporaryDirectory())
+        # Redis 7 and its successors pack a text of this size differently.
+        elements = [b"a", b"x" * 16378, b"b", b"y" * 2097146]
+        leader.call("RPUSH", "list", *elements)
+        entry_id = leader.call("XADD", "stream", "IDMP", "p", "m", "*", "f", "v")
+        for form, program in (("redis", self.REDIS_PROGRAM), ("valkey", os.path.join(VALKEY, "valkey-server"))):
+            result = self.cluster.run_cli("export", "--out", os.path.join(folder, form), "--format", form)
+            self.assertNotIn("warning", result.stderr)
+            port = start_redis(self, ["--dir", folder, "--dbfilename", form], program=program)
+            with Connection((HOST, port)) as theirs:
+                until(lambda: theirs.call("EXISTS", "list") == 1, 20, "the file is loaded")
+                self.assertEqual(theirs.call("RPOP", "list", 9), elements[::-1])
+                self.assertEqual(theirs.call("XRANGE", "stream", "-", "+"), [[entry_id, [b"f", b"v"]]])
+        leader.call("XADD", "stream", "*", "f", elements[1])
+        self.assertRegex(self.cluster.run_cli("export", "--out", os.path.join(folder, "x")).stderr, "warning: .*'stream'")
 
     def test_all_tests_of_valkey_benchmark_run(self):
         leader = self.cluster.wait_leader(agreed=True)

@@ -6,6 +6,7 @@ import os
 import subprocess
 import tempfile
 
+from tests.harness import rdb_payloads
 from tests.harness.cluster import HOST, ONE_LEADER, SERVER, TIME_FACTOR, Cluster, ClusterTestCase, free_port_base, main
 
 FIXTURES = os.path.normpath(os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../fixtures/rdb"))
@@ -132,16 +133,28 @@ class NewerServers(ClusterTestCase):
             for key, content in facts["contents"].items():
                 self.assertEqual(read_key(self.ours, key), content, form)
 
-    def test_producers_and_released_entries_are_imported_and_exported_but_not_for_valkey(self):
+    def test_producers_and_released_entries_are_imported_and_exported(self):
         path = os.path.join(self.enterContext(tempfile.TemporaryDirectory()), "export")
         self.cluster.run_cli("import", path_of("redis-8.8-unsupported.rdb"), "--skip-unsupported")
-        self.assertIn("Valkey can't load the stream", self.cluster.run_cli("export", "--out", path, "--format", "valkey").stderr)
+        refusal = self.cluster.run_cli("export", "--out", path, "--format", "valkey").stderr
+        self.assertRegex(refusal, r"1 stream \('released'\).*XCLAIM or XACK")
         self.assertIn("only Redis 8.8 and later", self.cluster.run_cli("export", "--out", path).stderr)
         self.ours.call("FLUSHALL")
         self.assertEqual(self.cluster.run_cli("import", path).returncode, 0)
         self.assertEqual(self.ours.call("XPENDING", "released", "g", "-", "+", 9), [[b"1-1", b"", -1, 1]])
         info = self.ours.call("XINFO", "STREAM", "idmp")
         self.assertEqual(info[info.index(b"iids-added") + 1], 1)
+
+    def test_a_payload_that_repeats_a_producer_or_a_message_is_refused(self):
+        """Each repetition would take time for the producer's name, and no memory."""
+        for producers, error in (
+            ([(b"p", [b"m", b"n"]), (b"q", [b"m"])], None),
+            ([(b"p", [b"m", b"m"])], "ERR"),
+            ([(b"p", [b"m"]), (b"p", [b"n"])], "ERR"),
+            ([(b"p", [b"a", b"b", b"c"])], "ERR"),
+        ):
+            payload = rdb_payloads.stream_with_producers(producers, messages_max=2)
+            self.assertEqual(getattr(self.ours.call("RESTORE", "s", 0, payload, "REPLACE"), "code", None), error)
 
     def test_import_names_what_it_cannot_hold_and_leaves_it_out_only_if_told_to(self):
         for name, facts in self.fixtures(WITH_FIELD_TTLS):
@@ -157,7 +170,7 @@ class NewerServers(ClusterTestCase):
             self.assert_holds_field_ttls(self.ours, name)
 
     def test_a_file_with_what_we_cannot_hold_begins_no_cluster(self):
-        self.assert_begins_no_cluster("redis-8.8", "key '.*': RaftKV can't hold keys")
+        self.assert_begins_no_cluster("redis-8.8", "key '.*': RaftKV can't hold keys.*--skip-unsupported")
         self.assert_begins_no_cluster("valkey-9.1", "-ttls' needs a newer cluster version", "--max_cluster_version=1")
 
     def assert_begins_no_cluster(self, name, error, *more_flags):
