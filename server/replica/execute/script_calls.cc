@@ -73,9 +73,9 @@ void ScriptRunner::show(const CommandSpec& spec, Args args) {
 }
 
 void ScriptRunner::call_on_data(const CommandSpec& spec, Args args, resp::ReplyWriter& reply) {
-  const uint64_t writes = state_.stamp().writes;
   item_.run(spec, args, script_.database, reply, nullptr);
-  if (state_.stamp().writes != writes) script_.may_exceed_memory = true;
+  // As in Redis, also if the write has changed nothing.
+  if (spec.is_write()) script_.may_exceed_memory = true;
   if (script_.tracked && !spec.is_write()) item_.remember_keys(spec, args);
 }
 

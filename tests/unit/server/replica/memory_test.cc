@@ -305,6 +305,8 @@ TEST_F(Memory, AScriptThatHasWrittenGoesOnUpToAQuarterMore) {
   exhaust();
   const std::string_view script =
       "redis.call('DEL', KEYS[1]) return redis.call('SETRANGE', 'k', ARGV[1], 'x')";
+  EXPECT_EQ(call({"EVAL", script, "1", "absent", "1"}), ":2\r\n")
+      << "a write without effect counts";
   EXPECT_EQ(call({"EVAL", script, "1", "full:0", "4000000"}), test::kTooMuchData);
   EXPECT_EQ(client.call("EXISTS full:0"), ":1\r\n");
   EXPECT_EQ(call({"EVAL", script, "1", "full:0", "1000000"}), ":1000001\r\n");
