@@ -1,13 +1,17 @@
 #!/usr/bin/env bash
-# Runs Redis's own test suite on a cluster of three nodes, and compares the failures with
-# tests/compat/redis_suite/expected_failures.txt.
+# Runs the test suite of Redis or Valkey on a cluster of three nodes, and compares the failures with the list in
+# tests/compat/redis_suite.
 #
-#   scripts/dev/redis_suite.sh [--unit NAME ...] [--source DIR] [--host HOST --port PORT] [--verbose] [-- server flags]
+#   scripts/dev/redis_suite.sh [--valkey] [--unit NAME ...] [--source DIR] [--stock | --host HOST --port PORT]
+#                              [--jobs N] [--verbose] [-- server flags]
 #
+#   --valkey        the suite of Valkey 9.1 from Debian unstable, instead of that of Redis 7.0
 #   --unit NAME     only this unit, e.g. unit/type/hash; may be given several times
-#   --source DIR    a source tree of Redis 7.0; default: Debian's source package, downloaded into the build
-#                   folder. The package sources of this machine are not changed
+#   --source DIR    a source tree; default: Debian's source package, downloaded into the build folder. The package
+#                   sources of this machine are not changed
+#   --stock         the baseline: build the server of that tree, and use it instead of the cluster
 #   --host, --port  use a server that runs already, such as a stock Redis, instead of the cluster
+#   --jobs N        so many units at once, each with its own cluster
 #   --verbose       also print the expected failures
 #   -- ...          flags for every server
 #
@@ -17,11 +21,16 @@ set -euo pipefail
 # shellcheck source=scripts/lib.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
 
+product=redis
+release=7.0
+stock=0
 source_dir=""
 arguments=()
 while (($#)); do
   case "$1" in
     -h | --help) usage; exit 0 ;;
+    --valkey) product=valkey; release=9.1; shift ;;
+    --stock) stock=1; arguments+=("$1"); shift ;;
     --source)
       (($# >= 2)) || die "--source needs a folder"
       source_dir="$(absolute "$2")"
@@ -33,16 +42,18 @@ while (($#)); do
   esac
 done
 
-# fetch_source DIR: downloads the source package of Redis and unpacks it into DIR/redis-VERSION.
+# fetch_source DIR: downloads the source package and unpacks it into DIR/PRODUCT-VERSION.
 fetch_source() {
   local dir="$1" options
   mkdir -p "$dir/apt/lists" "$dir/apt/cache" "$dir/apt/sources"
   sed -E 's/^Types:.*/Types: deb-src/; s/^deb /deb-src /' /etc/apt/sources.list.d/debian.sources \
     >"$dir/apt/sources/debian.sources"
+  # The first entry is the machine's mirror of Debian itself.
+  [[ "$product" == redis ]] || sed -i -E 's/^Suites:.*/Suites: unstable/; /^$/,$d' "$dir/apt/sources/debian.sources"
   options=(-qq -o Dir::Etc::sourcelist=/dev/null -o Dir::Etc::sourceparts="$dir/apt/sources"
     -o Dir::State::lists="$dir/apt/lists" -o Dir::Cache="$dir/apt/cache" -o APT::Sandbox::User="$(id -un)")
-  say "Fetching the source package of Redis into $dir"
-  (cd "$dir" && apt-get "${options[@]}" update && apt-get "${options[@]}" source --only-source redis) \
+  say "Fetching the source package $product into $dir"
+  (cd "$dir" && apt-get "${options[@]}" update && apt-get "${options[@]}" source --only-source "$product") \
     >"$dir/fetch.log" 2>&1 || { tail -n 20 "$dir/fetch.log" >&2; die "apt-get could not fetch it"; }
   rm -r "$dir/apt"
 }
@@ -50,15 +61,20 @@ fetch_source() {
 ensure_binaries
 [[ -n "${RAFTKV_BUILD_DIR:-}" || "${RAFTKV_SKIP_BUILD:-0}" == 1 ]] || "$ROOT/scripts/bootstrap.sh" run test
 if [[ -z "$source_dir" ]]; then
-  home="$(build_dir)/redis_suite"
-  find_source() { find "$home" -mindepth 1 -maxdepth 1 -type d -name 'redis-7.*' -print -quit 2>/dev/null || true; }
+  home="$(build_dir)/${product}_suite"
+  find_source() { find "$home" -mindepth 1 -maxdepth 1 -type d -name "$product-$release.*" -print -quit 2>/dev/null || true; }
   source_dir="$(find_source)"
   if [[ -z "$source_dir" ]]; then
     fetch_source "$home"
     source_dir="$(find_source)"
   fi
 fi
-[[ -r "$source_dir/tests/test_helper.tcl" ]] || die "'$source_dir' is not a source tree of Redis"
+[[ -r "$source_dir/tests/test_helper.tcl" ]] || die "found no source tree of $product $release; name one with --source"
+if ((stock)); then
+  say "Building $product-server in $source_dir"
+  make -C "$source_dir/src" -j "$(build_jobs)" MALLOC=libc OPTIMIZATION=-O0 OPT=-O0 DEBUG= "$product-server" \
+    >"$source_dir/build.log" 2>&1 || die "that failed; see $source_dir/build.log"
+fi
 export RAFTKV_BUILD_DIR
 RAFTKV_BUILD_DIR="$(build_dir)"
-exec_python tests.compat.redis_suite.suite --source "$source_dir" "${arguments[@]}"
+exec_python tests.compat.redis_suite.suite --product "$product" --source "$source_dir" "${arguments[@]}"

@@ -1,4 +1,4 @@
-"""The tests of Redis that are expected to fail, and the reasons."""
+"""The tests of Redis or Valkey that are expected to fail, and the reasons."""
 
 KINDS = ("fails", "may fail", "skipped", "left out")
 

@@ -1,15 +1,19 @@
-"""Runs the tests of Redis itself against a cluster. For usage: scripts/dev/redis_suite.sh --help."""
+"""Runs the tests of Redis or Valkey against a cluster. For usage: scripts/dev/redis_suite.sh --help."""
 
 import argparse
 import contextlib
+import functools
+import multiprocessing
 import os
 import re
 import shutil
 import subprocess
 import sys
+import tempfile
 import time
 
-from tests.harness.cluster import ONE_LEADER, Cluster, free_port_base
+from tests.harness.beside_redis import redis_answers
+from tests.harness.cluster import HOST, ONE_LEADER, Cluster, die_with_parent, free_port_base, until
 from tests.compat.redis_suite.expectations import Expectations
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -21,6 +25,10 @@ unit/pubsubshard unit/introspection unit/introspection-2 unit/info unit/info-com
 unit/acl unit/acl-v2 unit/other unit/quit unit/limits unit/slowlog unit/latency-monitor unit/tracking
 unit/pause unit/lazyfree
 """.split()
+USER_UNITS = ("unit/acl", "unit/auth")  # Valkey runs these only on servers that it starts itself
+VALKEY_UNITS = [unit for unit in UNITS if not unit.startswith(USER_UNITS)]
+VALKEY_UNITS += ["unit/hashexpire", "unit/commandlog", "unit/wait", "unit/replybufsize"]
+EXPECTED = {"redis": "expected_failures.txt", "valkey": "expected_failures_valkey.txt"}
 
 # A test without output for this long counts as hanging. The slowest one takes 20 s on an idle machine, and minutes
 # on a busy one.
@@ -56,13 +64,28 @@ CHANGES = (
     ("unit/type/stream.tcl", '{"stream needs:debug"}', '{"stream external:skip"}'),
     ("unit/scripting.tcl", '{"scripting needs:debug"}', '{"scripting external:skip"}'),
 )
+VALKEY_CHANGES = (
+    # The suite wants to find Valkey's program, even if it does not start it.
+    ("support/set_executable_path.tcl", "![file executable $::VALKEY_SERVER_BIN]", "0"),
+    # A failed test may also have left clients blocked, which the next test would count.
+    ("support/test.tcl", "r client unpause; ", "r client unpause; r client kill flags b; "),
+)
+# Where Valkey and Redis 8 have other words for the same thing, RaftKV has Redis's. With these changes the tests go on to
+# check the behavior.
+REDIS_WORDS = (
+    ("unit/hashexpire.tcl", "keys_with_volatile_items=", "subexpiry="),
+    ("unit/hashexpire.tcl", "] expired_fields]", "] expired_subkeys]"),
+    ("unit/functions.tcl", "to server.register_function", "to redis.register_function"),
+    ("unit/functions.tcl", "calling server.register_function", "calling redis.register_function"),
+    ("unit/functions.tcl", "*server.register_function must", "*redis.register_function must"),
+)
 
 
-def prepare(source, home):
+def prepare(source, home, changes):
     """Makes a copy of the tests with these changes."""
     shutil.rmtree(home, ignore_errors=True)
     shutil.copytree(os.path.join(source, "tests"), os.path.join(home, "tests"))
-    for name, line, instead in CHANGES:
+    for name, line, instead in changes:
         path = os.path.join(home, "tests", name)
         with open(path) as file:
             text = file.read()
@@ -123,6 +146,21 @@ def run_once(home, address, unit, skipped, log):
 
 
 @contextlib.contextmanager
+def stock_server(options):
+    port = free_port_base(1)
+    command = [os.path.join(options.source, "src", f"{options.product}-server"), "--port", str(port), "--bind", HOST]
+    command += ["--save", "", "--enable-debug-command", "yes", "--enable-protected-configs", "yes"]
+    with tempfile.TemporaryDirectory() as folder:
+        process = subprocess.Popen(command, cwd=folder, stdout=subprocess.DEVNULL, preexec_fn=die_with_parent)
+        try:
+            until(lambda: redis_answers(port), 20, "the stock server answers")
+            yield HOST, port
+        finally:
+            process.kill()
+            process.wait()
+
+
+@contextlib.contextmanager
 def server(options):
     """The address for one run. Each run has a new cluster, because a failed test leaves its settings behind."""
     if options.port:
@@ -135,12 +173,14 @@ def server(options):
         yield leader.host, leader.single_port
 
 
-def run_unit(options, home, unit, expected, log):
+def run_unit(options, home, expected, unit):
     """Runs a unit. A test that hangs hides the ones after it, so then the unit runs again without that test."""
+    begin = time.monotonic()
+    log = os.path.join(home, unit.replace("/", "_") + ".log")
     skipped = expected.skipped(unit)
     hanging = {}
     while True:
-        with server(options) as address:
+        with (stock_server if options.stock else server)(options) as address:
             outcome = run_once(home, address, unit, [*skipped, *hanging], log)
         if outcome.hanging is None or outcome.hanging in hanging:
             break
@@ -148,26 +188,30 @@ def run_unit(options, home, unit, expected, log):
     outcome.failed.update(hanging)
     if not outcome.finished:
         outcome.failed["the unit did not reach its end"] = [f"see {log}"]
-    return outcome
+    return unit, outcome, time.monotonic() - begin
+
+
+def run_units(options, home, expected):
+    units = []
+    for unit in options.unit or (VALKEY_UNITS if options.product == "valkey" else UNITS):
+        if (reason := expected.left_out(unit)) and not options.unit:
+            print(f"{unit}: left out: {reason}", flush=True)
+        else:
+            units.append(unit)
+    with multiprocessing.Pool(options.jobs) as pool:
+        yield from pool.imap_unordered(functools.partial(run_unit, options, home, expected), units)
 
 
 def run_all(options, home, expected):
     bad = passed = failed = 0
-    for unit in options.unit or UNITS:
-        reason = expected.left_out(unit)
-        if reason and not options.unit:
-            print(f"{unit}: left out: {reason}")
-            continue
-        begin = time.monotonic()
-        log = os.path.join(home, unit.replace("/", "_") + ".log")
-        outcome = run_unit(options, home, unit, expected, log)
+    for unit, outcome, seconds in run_units(options, home, expected):
         surprises = expected.compare(unit, outcome)
         bad += len(surprises)
         passed += len(outcome.passed)
         failed += len(outcome.failed)
         print(
             f"{unit}: {len(outcome.passed)} passed, {len(outcome.failed)} failed, {outcome.ignored} not run;"
-            f" {time.monotonic() - begin:.0f} s",
+            f" {seconds:.0f} s",
             flush=True,
         )
         for name, details in surprises.items():
@@ -183,17 +227,24 @@ def run_all(options, home, expected):
 
 def main():
     parser = argparse.ArgumentParser()
+    parser.add_argument("--product", choices=EXPECTED, required=True)
+    parser.add_argument("--stock", action="store_true")
     parser.add_argument("--source", required=True)
     parser.add_argument("--unit", action="append")
     parser.add_argument("--host", default="127.0.0.1")
     parser.add_argument("--port", type=int)
     parser.add_argument("--nodes", type=int, default=3)
+    parser.add_argument("--jobs", type=int, default=1)
     parser.add_argument("--verbose", action="store_true")
     parser.add_argument("flags", nargs="*")
     options = parser.parse_args()
-    expected = Expectations(os.path.join(HERE, "expected_failures.txt"))
-    home = os.path.join(os.environ["RAFTKV_BUILD_DIR"], "redis_suite", "run")
-    prepare(options.source, home)
+    expected = Expectations(os.devnull if options.stock else os.path.join(HERE, EXPECTED[options.product]))
+    home = os.path.join(os.environ["RAFTKV_BUILD_DIR"], f"{options.product}_suite", "stock" if options.stock else "run")
+    changes = CHANGES
+    if options.product == "valkey":
+        changes = tuple(change for change in CHANGES if not change[0].startswith(USER_UNITS))
+        changes += VALKEY_CHANGES + (() if options.stock else REDIS_WORDS)
+    prepare(options.source, home, changes)
     # The tests send many single writes. Each of them would wait for the disk, which is not what they test.
     if os.access("/dev/shm", os.W_OK):
         os.environ.setdefault("RAFTKV_TEST_DIR", "/dev/shm")
