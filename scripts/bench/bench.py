@@ -52,6 +52,7 @@ class RedisSystem:
     """One stock Redis server that syncs each write."""
 
     name = "Redis"
+    program = None  # another one than Debian's Redis
 
     def __init__(self, folder):
         self.folder = tempfile.mkdtemp(prefix="redis-", dir=folder)
@@ -61,7 +62,7 @@ class RedisSystem:
     def start(self, flags):
         self.process = subprocess.Popen(
             ["redis-server", "--port", str(self.port), "--bind", HOST, "--dir", self.folder, "--save", "", *flags],
-            executable=redis_program(),
+            executable=self.program or redis_program(),
             stdout=subprocess.DEVNULL,
             preexec_fn=die_with_parent,
         )

@@ -2,10 +2,14 @@
 """Compares RaftKV with a stock Redis: the memory of containers, and the speed of containers, scripts and messages.
 
    scripts/bench/bench_types.py [--parts memory,speed] [--rounds 3] [--seconds 3] [--only REGEX] [--dir FOLDER]
+                                [--server PATH]
 
    memory  Both servers load the same RDB file. The used_memory of a server without data is subtracted.
    speed   redis-benchmark with 50 clients and a pipeline of 16. It runs in turn on one node, which syncs each write,
            and on a Redis with appendfsync always. The ratio is computed for each round.
+
+--server names another program than Debian's Redis, such as Valkey 9 from scripts/dev/newer_servers.sh. It must have
+HSETEX, because fields with TTLs are measured then, too.
 
 Build first (scripts/build.sh). Writes Markdown tables.
 """
@@ -42,10 +46,19 @@ def element(number):
 # The commands that add the elements with these numbers.
 CONTAINERS = {
     "hash": lambda key, numbers: ["HSET", key, *(part for n in numbers for part in (element(n), "v"))],
+    "hash with TTLs": lambda key, numbers: [
+        *("HSETEX", key, "EX", 86400, "FIELDS", len(numbers)),
+        *(part for n in numbers for part in (element(n), "v")),
+    ],
     "list": lambda key, numbers: ["RPUSH", key, *map(element, numbers)],
     "set": lambda key, numbers: ["SADD", key, *map(element, numbers)],
     "sorted set": lambda key, numbers: ["ZADD", key, *(part for n in numbers for part in (str(n), element(n)))],
 }
+
+
+def chosen(titles, arguments):
+    """Debian's Redis has no TTLs of fields."""
+    return [title for title in titles if re.search(arguments.only, title) and (arguments.server or "TTL" not in title)]
 
 
 def fill(port, commands):
@@ -121,10 +134,10 @@ def measure_memory(arguments):
         return memory_of(lambda: RedisWithFile(arguments.dir, file))
 
     empty = {"ours": ours(), "redis": redis()}
-    yield row_of(["bytes an element", "RaftKV", "Redis", "ratio"])
+    yield row_of(["bytes an element", "RaftKV", RedisSystem.name, "ratio"])
     yield row_of(["---"] * 4)
     for title, make, elements in (("a million in one", large, MANY), (f"{SMALL:,} of {SMALL_SIZE}", small, SMALL * SMALL_SIZE)):
-        for kind in CONTAINERS:
+        for kind in chosen(CONTAINERS, arguments):
             file = write_file(arguments.dir, make(kind, "big") if make is large else make(kind))
             mine = (ours(f"--import_rdb={file}") - empty["ours"]) / elements
             theirs = (redis(file) - empty["redis"]) / elements
@@ -139,6 +152,8 @@ def measure_memory(arguments):
 COMMANDS = {
     "HSET": "HSET hash __rand_int__ value",
     "HGET": "HGET hash __rand_int__",
+    "HSETEX, a TTL": "HSETEX expiring EX 3600 FIELDS 1 __rand_int__ value",
+    "HEXPIRE, a new TTL": "HEXPIRE expiring 7200 FIELDS 1 __rand_int__",
     "SADD": "SADD set __rand_int__",
     "ZADD": "ZADD zset __rand_int__ __rand_int__",
     "ZRANGE 0 9": "ZRANGE zset 0 9",
@@ -188,7 +203,7 @@ def rate(port, command, requests):
 
 def measure_speed(arguments):
     """Both servers get the same number of each command, so that their containers have the same sizes."""
-    commands = {title: command for title, command in COMMANDS.items() if re.search(arguments.only, title)}
+    commands = {title: COMMANDS[title] for title in chosen(COMMANDS, arguments)}
     rates = {}
     for number in range(arguments.rounds):
         with contextlib.closing(RedisSystem(arguments.dir)) as redis:
@@ -200,7 +215,7 @@ def measure_speed(arguments):
                     for name, system in systems:
                         found = rate(system.target(), command, int(probe * arguments.seconds))
                         rates.setdefault((name, title), []).append(found)
-    yield row_of(["c50 P16, commands/s", "RaftKV, one node", "Redis", "ratio"])
+    yield row_of(["c50 P16, commands/s", "RaftKV, one node", RedisSystem.name, "ratio"])
     yield row_of(["---"] * 4)
     for title in commands:
         ours, theirs = rates[("RaftKV", title)], rates[("Redis", title)]
@@ -217,12 +232,15 @@ def main():
     parser.add_argument("--parts", default=",".join(PARTS))
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=3.0)
-    parser.add_argument("--only", default="", help="measure the speed only of commands that match this regex")
+    parser.add_argument("--only", default="", help="measure only the rows that match this regex")
+    parser.add_argument("--server", help="the program to compare with")
     parser.add_argument("--dir", default=os.path.join(BUILD_DIR, "bench"))
     arguments = parser.parse_args()
     unknown = set(arguments.parts.split(",")) - set(PARTS)
     if unknown:
         parser.error(f"there is no part '{unknown.pop()}'; choose from {', '.join(PARTS)}")
+    if arguments.server:
+        RedisSystem.program, RedisSystem.name = os.path.abspath(arguments.server), os.path.basename(arguments.server)
     os.makedirs(arguments.dir, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=arguments.dir) as folder:
         arguments.dir = folder
