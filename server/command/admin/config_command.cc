@@ -78,7 +78,10 @@ void config_get(LocalContext& context) {
   }
   const auto globs = Glob::compile_all(patterns, Case::kIgnored);
   if (!globs) return context.reply.error(globs.error());
-  const std::vector<Setting> settings = all_settings(context.host);
+  std::vector<Setting> settings = all_settings(context.host);
+  if (context.client.standalone) {
+    std::ranges::find(settings, "cluster-enabled", &Setting::name)->value = "no";
+  }
   std::map<size_t, const Setting&> found;  // by place in `settings`
   for (const Glob& glob : *globs) {
     for (size_t i = 0; i < settings.size(); ++i) {

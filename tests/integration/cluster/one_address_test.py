@@ -51,6 +51,7 @@ class OneRedis(ClusterTestCase):
             client = redis.Redis(HOST, node.single_port, decode_responses=True)
             self.assertEqual(client.info("server")["redis_mode"], "standalone")
             self.assertEqual(client.info("cluster")["cluster_enabled"], 0)
+            self.assertEqual(client.config_get("cluster-enabled"), {"cluster-enabled": "no"})
             self.assertEqual(client.info("replication")["role"], "master")
             self.assertEqual(client.execute_command("ROLE")[0], "master")
             raw = self.connect(node)
