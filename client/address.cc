@@ -3,9 +3,67 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <charconv>
+#include <optional>
+
 #include "base/parse_number.h"
 
 namespace raftkv::client {
+namespace {
+
+std::optional<std::string> percent_decoded(std::string_view text) {
+  std::string bytes;
+  for (size_t i = 0; i < text.size(); ++i) {
+    auto byte = static_cast<unsigned char>(text[i]);
+    if (byte == '%') {
+      const std::string_view digits = text.substr(i + 1, 2);
+      const char* end = std::from_chars(digits.begin(), digits.end(), byte, 16).ptr;
+      if (end - digits.begin() != 2) return std::nullopt;
+      i += 2;
+    }
+    bytes += static_cast<char>(byte);
+  }
+  return bytes;
+}
+
+// `login`: "user:password" or ":password". As for redis-cli, a single word is a password.
+std::expected<void, std::string> take_login(std::string_view login, Urls& urls) {
+  const size_t colon = login.find(':');
+  const auto user = percent_decoded(login.substr(0, colon == login.npos ? 0 : colon));
+  const auto password = percent_decoded(login.substr(colon + 1));
+  if (!user || !password) return std::unexpected("write a % in a user or a password as %25");
+  const bool named_before = !urls.user.empty() || !urls.password.empty();
+  if (named_before && (urls.user != *user || urls.password != *password)) {
+    return std::unexpected("all URLs must have the same user and password");
+  }
+  urls.user = *user;
+  urls.password = *password;
+  return {};
+}
+
+}  // namespace
+
+std::expected<Urls, std::string> split_urls(std::string_view text) {
+  Urls urls;
+  while (!text.empty()) {
+    std::string_view one = text.substr(0, text.find(','));
+    text.remove_prefix(std::min(text.size(), one.size() + 1));
+    const bool is_url = one.starts_with("rediss://") || one.starts_with("redis://");
+    if (is_url) {
+      urls.tls |= one.starts_with("rediss://");
+      one.remove_prefix(one.find("://") + 3);
+      if (one.ends_with('/')) one.remove_suffix(1);
+    }
+    if (const size_t at = one.rfind('@'); at != one.npos) {
+      if (!is_url) return std::unexpected("a password needs a URL, in which a comma is %2C");
+      const auto taken = take_login(one.substr(0, at), urls);
+      if (!taken) return std::unexpected(taken.error());
+      one.remove_prefix(at + 1);
+    }
+    urls.addresses.append(urls.addresses.empty() ? "" : ",").append(one);
+  }
+  return urls;
+}
 
 std::string Address::to_string() const {
   const bool v6 = host.find(':') != std::string::npos;

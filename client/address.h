@@ -27,4 +27,16 @@ struct Address {
 [[nodiscard]] std::expected<std::vector<Address>, std::string> parse_addresses(
     std::string_view text);
 
+// What a list of addresses says in which some are URLs: "rediss://user:password@host:port,...".
+// It holds for all of them.
+struct Urls {
+  std::string addresses{};  // for parse_addresses()
+  bool tls = false;
+  std::string user{};  // empty: none is named
+  std::string password{};
+};
+// As in any URL, a ',', '@' or '%' in a password is written as %2C, %40 or %25. The error shows no
+// part of the text.
+[[nodiscard]] std::expected<Urls, std::string> split_urls(std::string_view text);
+
 }  // namespace raftkv::client

@@ -18,9 +18,9 @@ namespace {
 constexpr const char* kTimedOut = "timed out";
 constexpr const char* kClosedByNode = "closed by the node";
 
-std::string& own_password() {
-  static std::string password;
-  return password;
+std::vector<std::string>& own_login() {
+  static std::vector<std::string> login;
+  return login;
 }
 
 TlsOptions& own_tls() {
@@ -74,8 +74,12 @@ void Connection::Close::operator()(redisContext* context) const {
   redisFree(context);
 }
 
-void Connection::use_password(std::string password) {
-  own_password() = std::move(password);
+void Connection::use_password(std::string password, std::string user) {
+  own_login().clear();
+  if (user.empty() && password.empty()) return;
+  own_login().emplace_back("AUTH");
+  if (!user.empty()) own_login().push_back(std::move(user));
+  own_login().push_back(std::move(password));
 }
 
 void Connection::use_tls(TlsOptions tls) {
@@ -90,19 +94,19 @@ std::expected<Connection, std::string> Connection::connect(const Address& addres
 
 Task<std::expected<Connection, std::string>> Connection::connect(IoLoop& loop, Address address,
                                                                  Deadline deadline) {
-  return open(loop, std::move(address), deadline, own_tls(), own_password());
+  return open(loop, std::move(address), deadline, own_tls(), own_login());
 }
 
 std::expected<Connection, std::string> Connection::connect_without_login(const Address& address,
                                                                          const TlsOptions& tls,
                                                                          Deadline deadline) {
   IoLoop loop;
-  return loop.run(open(loop, address, deadline, tls, ""));
+  return loop.run(open(loop, address, deadline, tls, {}));
 }
 
 Task<std::expected<Connection, std::string>> Connection::open(IoLoop& loop, Address address,
                                                               Deadline deadline, TlsOptions tls,
-                                                              std::string password) {
+                                                              std::vector<std::string> login) {
   redisContext* context = redisConnectNonBlock(address.host.c_str(), address.port);
   if (context == nullptr) co_return std::unexpected("out of memory");
   Connection connection(context);
@@ -120,9 +124,8 @@ Task<std::expected<Connection, std::string>> Connection::open(IoLoop& loop, Addr
     const auto done = co_await connection.shake_hands(loop, deadline);
     if (!done) co_return std::unexpected("TLS: " + done.error());
   }
-  if (!password.empty()) {
+  if (!login.empty()) {
     // The reply to AUTH is read together with that to the first command. This saves a round trip.
-    const std::string login[] = {"AUTH", password};
     connection.append(login);
     connection.logging_in_ = true;
   }
@@ -204,7 +207,10 @@ std::optional<std::expected<Reply, std::string>> Connection::received() {
     return received();
   }
   // The error from AUTH tells the user more than NOAUTH, which only says that a password is needed.
-  if (reply.is_error() && reply.text.starts_with("NOAUTH ") && !login_error_.empty()) {
+  // NOPERM would be about the user `default`.
+  if (reply.is_error() &&
+      (reply.text.starts_with("NOAUTH ") || reply.text.starts_with("NOPERM ")) &&
+      login_error_.starts_with("WRONGPASS ")) {
     reply.text = login_error_;
   }
   return reply;

@@ -9,6 +9,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/tls/session.h"
 #include "client/address.h"
@@ -35,9 +36,10 @@ struct TlsOptions {
 // have a meaning. Raises no SIGPIPE.
 class Connection {
  public:
-  // Sets the password with which each later connection of this process logs in. Empty: none. To be
-  // called before the first connection is made.
-  static void use_password(std::string password);
+  // Sets the password with which each later connection of this process logs in. Without a `user` it
+  // is that of `default`; if both are empty, there is no login. To be called before the first
+  // connection is made.
+  static void use_password(std::string password, std::string user = "");
   // The same for TLS.
   static void use_tls(TlsOptions tls);
 
@@ -83,9 +85,10 @@ class Connection {
 
   explicit Connection(redisContext* context) : context_(context) {}
 
-  // An empty `password`: no login.
+  // `login`: the words of AUTH; none if there is no login.
   [[nodiscard]] static Task<std::expected<Connection, std::string>> open(
-      IoLoop& loop, Address address, Deadline deadline, TlsOptions tls, std::string password);
+      IoLoop& loop, Address address, Deadline deadline, TlsOptions tls,
+      std::vector<std::string> login);
   [[nodiscard]] Task<std::expected<void, std::string>> shake_hands(IoLoop& loop, Deadline deadline);
   [[nodiscard]] Task<std::expected<void, std::string>> exchange(IoLoop& loop, Deadline deadline);
   void append_size(char mark, size_t size);

@@ -219,6 +219,20 @@ bool Session::has_verified_certificate() const {
   return SSL_get0_peer_certificate(ssl_) != nullptr && SSL_get_verify_result(ssl_) == X509_V_OK;
 }
 
+std::string Session::verified_name() const {
+  if (!has_verified_certificate()) return {};
+  const X509_NAME* subject = X509_get_subject_name(SSL_get0_peer_certificate(ssl_));
+  const int place = X509_NAME_get_index_by_NID(subject, NID_commonName, -1);
+  if (place < 0 || X509_NAME_get_index_by_NID(subject, NID_commonName, place) >= 0) return {};
+  unsigned char* text = nullptr;
+  const int size =
+      ASN1_STRING_to_UTF8(&text, X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, place)));
+  std::string name;
+  if (size > 0 && static_cast<size_t>(size) <= kNameBytesMax) name.assign(text, text + size);
+  OPENSSL_free(text);
+  return name;
+}
+
 std::string Session::channel_binding() const {
   constexpr std::string_view kLabel = "EXPORTER-Channel-Binding";
   std::string bytes(kChannelBindingBytes, '\0');

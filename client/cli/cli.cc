@@ -151,6 +151,13 @@ std::string command_help(const Entry& entry, const Flags& flags) {
                      entry.name, entry.summary, entry.details, flags.help(), kExitCodes);
 }
 
+// Not the default of the flag, because the help would show the password of a URL.
+std::string default_nodes() {
+  const char* from_environment = std::getenv("RAFTKV_NODES");
+  return from_environment != nullptr && *from_environment != '\0' ? from_environment
+                                                                  : "127.0.0.1:7001";
+}
+
 int run_command(const Entry& entry, std::span<const std::string> args, const Console& console) {
   const std::unique_ptr<CliCommand> command = entry.make();
   CommonFlags common;
@@ -167,7 +174,8 @@ int run_command(const Entry& entry, std::span<const std::string> args, const Con
   if (const auto parsed = flags.parse(args); !parsed) {
     return usage_error(console, fmt::format("{}: {}", entry.name, parsed.error()), see);
   }
-  const auto nodes = parse_addresses(common.tls.without_schemes(common.nodes));
+  const auto urls = common.tls.read_urls(common.nodes.empty() ? default_nodes() : common.nodes);
+  const auto nodes = urls ? parse_addresses(urls->addresses) : std::unexpected(urls.error());
   if (!nodes) {
     return usage_error(console, fmt::format("{}: --nodes: {}", entry.name, nodes.error()), see);
   }
@@ -181,23 +189,23 @@ int run_command(const Entry& entry, std::span<const std::string> args, const Con
   auto tls = common.tls.options();
   if (!tls) return usage_error(console, fmt::format("{}: {}", entry.name, tls.error()), see);
   Connection::use_tls(std::move(*tls));
-  Connection::use_password(std::move(*password));
+  Connection::use_password(urls->password.empty() ? *password : urls->password,
+                           urls->user.empty() ? common.user : urls->user);
   return command->run(console, *nodes, common);
 }
 
 }  // namespace
 
 CommonFlags::CommonFlags() {
-  const char* from_environment = std::getenv("RAFTKV_NODES");
-  const bool set = from_environment != nullptr && *from_environment != '\0';
-  nodes = set ? from_environment : "127.0.0.1:7001";
+  if (const char* from_environment = std::getenv("RAFTKV_USER")) user = from_environment;
 }
 
 void CommonFlags::declare(Flags& flags) {
   flags.text(
       "nodes", &nodes,
-      "host:port or rediss://host:port of the nodes, separated by commas; one that is up is\n"
-      "      enough to find the others. The environment variable RAFTKV_NODES sets the default");
+      "host:port or rediss://user:password@host:port of the nodes, separated by commas; one that\n"
+      "      is up is enough to find the others (default: RAFTKV_NODES, or else 127.0.0.1:7001)");
+  flags.text("user", &user, "the user to log in as; or the environment variable RAFTKV_USER");
   flags.text(
       "password_file", &password_file,
       "a file whose first line is the password of the nodes. Without it the environment variable\n"

@@ -35,7 +35,8 @@ int run_cli(std::span<const std::string> args, const Console& console);
 
 // The flags every command has.
 struct CommonFlags {
-  std::string nodes;  // default: the environment variable RAFTKV_NODES, else a local node
+  std::string nodes;  // empty: the environment variable RAFTKV_NODES, else a local node
+  std::string user;
   std::string password_file;
   TlsFlags tls{""};
   int64_t timeout_ms = 5000;

@@ -23,6 +23,9 @@ constexpr std::array kKnown = {
          "Check REDISCLI_AUTH or --password_file (or RAFTKV_PASSWORD). If other nodes accept that "
          "password, write it into this node's --requirepass_file, and send the node SIGHUP "
          "(systemctl reload raftkv)."}},
+    Known{"NOPERM ",
+          {"password",
+           "Give a --user that may run this command, or change its rules with ACL SETUSER."}},
     Known{"DENIED ",
           {"protected",
            "This node has no password, so it answers its own machine only: ask it there, or start "
@@ -67,6 +70,7 @@ std::string_view password_advice(std::string_view error) {
     return "give the password with --password_file, or in RAFTKV_PASSWORD";
   if (error.starts_with("WRONGPASS "))
     return "check the password in --password_file, or in RAFTKV_PASSWORD";
+  if (error.starts_with("NOPERM ")) return "give a --user that may do that";
   return {};
 }
 

@@ -1,6 +1,5 @@
 #include "client/cli/tls_flags.h"
 
-#include <algorithm>
 #include <cstdlib>
 #include <utility>
 
@@ -33,19 +32,10 @@ void TlsFlags::declare(Flags& flags) {
   flags.toggle(prefix_ + "insecure", &insecure_, "accept any certificate of a server");
 }
 
-std::string TlsFlags::without_schemes(std::string_view addresses) {
-  std::string rest;
-  while (!addresses.empty()) {
-    std::string_view one = addresses.substr(0, addresses.find(','));
-    addresses.remove_prefix(std::min(addresses.size(), one.size() + 1));
-    on_ |= one.starts_with("rediss://");
-    if (one.starts_with("rediss://") || one.starts_with("redis://")) {
-      one.remove_prefix(one.find("://") + 3);
-      if (one.ends_with('/')) one.remove_suffix(1);
-    }
-    rest.append(rest.empty() ? "" : ",").append(one);
-  }
-  return rest;
+std::expected<Urls, std::string> TlsFlags::read_urls(std::string_view addresses) {
+  auto urls = split_urls(addresses);
+  on_ |= urls && urls->tls;
+  return urls;
 }
 
 std::expected<TlsOptions, std::string> TlsFlags::options() const {

@@ -16,8 +16,8 @@ class TlsFlags {
   explicit TlsFlags(std::string prefix);
 
   void declare(Flags& flags);
-  // Removes redis:// and rediss:// from a list of addresses. Any rediss:// turns TLS on for all.
-  std::string without_schemes(std::string_view addresses);
+  // As split_urls(). Any rediss:// turns TLS on for all.
+  [[nodiscard]] std::expected<Urls, std::string> read_urls(std::string_view addresses);
   // Reads the files. Each of the flags turns TLS on, so that a forgotten --tls sends no plain text.
   [[nodiscard]] std::expected<TlsOptions, std::string> options() const;
 

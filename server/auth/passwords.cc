@@ -7,6 +7,8 @@
 #include <sstream>
 #include <system_error>
 
+#include "server/command/acl/user.h"
+
 namespace raftkv::server {
 
 namespace {
@@ -15,21 +17,12 @@ constexpr size_t kPasswordFileBytesMax = 16384;
 constexpr size_t kPasswordBytesMax = 512;
 constexpr size_t kPasswordsMax = 16;
 
-// Takes the same time wherever the two texts differ. Otherwise the time of a refusal would show how
-// much of a guess was right.
-bool same_secret(std::string_view given, std::string_view secret) {
-  unsigned difference = given.size() == secret.size() ? 0 : 1;
-  for (size_t i = 0; i < given.size(); ++i) {
-    difference |= static_cast<unsigned char>(given[i] ^ secret[i % secret.size()]);
-  }
-  return difference == 0;
-}
-
 }  // namespace
 
-std::expected<Passwords, std::string> Passwords::read(const std::string& file) {
-  const auto wrong = [&file](std::string_view what) {
-    return std::unexpected(fmt::format("--requirepass_file={}: {}", file, what));
+std::expected<Passwords, std::string> Passwords::read(const std::string& file,
+                                                      std::string_view prefix) {
+  const auto wrong = [&](std::string_view what) {
+    return std::unexpected(fmt::format("{}{}: {}", prefix, file, what));
   };
   errno = 0;
   std::ifstream stream(file, std::ios::binary);
@@ -44,29 +37,21 @@ std::expected<Passwords, std::string> Passwords::read(const std::string& file) {
   for (std::string line; std::getline(lines, line);) {
     if (line.ends_with('\r')) line.pop_back();
     if (line.empty()) continue;
-    if (const auto added = passwords.add(std::move(line)); !added) return wrong(added.error());
+    if (const auto added = passwords.add(line); !added) return wrong(added.error());
   }
   if (!passwords.required()) return wrong("there is no password in it; write one into a line");
   return passwords;
 }
 
-std::expected<void, std::string> Passwords::add(std::string password) {
+std::expected<void, std::string> Passwords::add(std::string_view password) {
   if (password.size() > kPasswordBytesMax) {
     return std::unexpected(fmt::format("a password has more than {} bytes", kPasswordBytesMax));
   }
-  if (accepted_.size() == kPasswordsMax) {
+  if (hashes_.size() == kPasswordsMax) {
     return std::unexpected(fmt::format("there are more than {} passwords", kPasswordsMax));
   }
-  accepted_.push_back(std::move(password));
+  hashes_.push_back(acl::hash_password(password));
   return {};
-}
-
-bool Passwords::accept(std::string_view given) const {
-  if (!required()) return true;
-  if (given.size() > kPasswordBytesMax) return false;
-  bool accepted = false;
-  for (const std::string& secret : accepted_) accepted |= same_secret(given, secret);
-  return accepted;
 }
 
 }  // namespace raftkv::server

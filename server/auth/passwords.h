@@ -11,18 +11,20 @@ namespace raftkv::server {
 class Passwords {
  public:
   // The file has one password in each line. With several lines, clients can change from one
-  // password to the next while both are valid. The error is one line for the operator.
-  static std::expected<Passwords, std::string> read(const std::string& file);
+  // password to the next while both are valid. The error is one line for the operator, which
+  // begins with `prefix` and the file's name.
+  static std::expected<Passwords, std::string> read(
+      const std::string& file, std::string_view prefix = "--requirepass_file=");
 
   // Adds one. The error is about the password, and does not show it.
-  std::expected<void, std::string> add(std::string password);
+  std::expected<void, std::string> add(std::string_view password);
 
   // False: clients need no password.
-  bool required() const { return !accepted_.empty(); }
-  bool accept(std::string_view given) const;
+  bool required() const { return !hashes_.empty(); }
+  const std::vector<std::string>& hashes() const { return hashes_; }
 
  private:
-  std::vector<std::string> accepted_;
+  std::vector<std::string> hashes_;
 };
 
 }  // namespace raftkv::server

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "server/command/acl/access.h"
 #include "server/command/admin/config_command.h"
 #include "server/command/args/local_text.h"
 #include "server/net/sockets.h"
@@ -13,7 +14,6 @@ namespace raftkv::server {
 namespace {
 
 constexpr size_t kCredentialsMax = 1024;
-constexpr std::string_view kUser = "default";
 
 std::optional<std::string> decode_base64(std::string_view text) {
   if (text.empty() || text.size() % 4 != 0 || text.size() > kCredentialsMax) return std::nullopt;
@@ -28,50 +28,16 @@ std::optional<std::string> decode_base64(std::string_view text) {
   return bytes;
 }
 
-}  // namespace
-
-std::optional<std::string> basic_password(std::string_view authorization) {
-  constexpr std::string_view kScheme = "basic ";
-  if (!same_word(authorization.substr(0, kScheme.size()), kScheme)) return std::nullopt;
-  const auto credentials = decode_base64(authorization.substr(kScheme.size()));
-  if (!credentials) return std::nullopt;
-  const size_t colon = credentials->find(':');
-  if (colon == std::string::npos || credentials->substr(0, colon) != kUser) return std::nullopt;
-  return credentials->substr(colon + 1);
-}
-
-std::string_view host_name(std::string_view header) {
-  if (!header.starts_with('[')) return header.substr(0, header.find(':'));
-  return header.substr(1, header.find(']') - 1);
-}
-
-bool is_safe_from_dns_rebinding(std::string_view name) {
-  return name.find('.') == std::string_view::npos ||
-         numeric_address(std::string(name), 0).has_value();
-}
-
-std::optional<HttpResponse> http_refusal(const Host& host, const HttpRequest& request) {
-  return http_refusal(host, request,
-                      request.from_loopback || setting_value(host, "protected-mode") != "no");
-}
-
 // Without a password the client port serves this machine only, unless protected mode is off, and so
 // does HTTP. But a browser that may connect also runs pages of other sites. Such a page can't read
 // the replies of this node, unless the site's own name resolves to this address (DNS rebinding). So
 // other names are refused, except those of the members.
-std::optional<HttpResponse> http_refusal(const Host& host, const HttpRequest& request,
-                                         bool protected_mode) {
+std::optional<HttpResponse> connection_refusal(const Host& host, const acl::Accounts& accounts,
+                                               const HttpRequest& request, bool protected_mode) {
   if (!request.tls_refusal.empty()) {
     return HttpResponse{.status = 403, .body = std::string(request.tls_refusal)};
   }
-  if (host.password_required()) {
-    const auto password = basic_password(request.authorization);
-    if (password && host.accepts_password(*password)) return std::nullopt;
-    // A browser that gets 401 asks its user for a password. The page asks for the status each
-    // second, and shows this text itself.
-    return HttpResponse{.status = request.has_parameter("no_prompt") ? 403 : 401,
-                        .body = "Give the password of the client port, as user `default`.\n"};
-  }
+  if (accounts.password_required()) return std::nullopt;
   if (!request.from_loopback && protected_mode) {
     return HttpResponse{
         .status = 403,
@@ -90,6 +56,84 @@ std::optional<HttpResponse> http_refusal(const Host& host, const HttpRequest& re
       .body =
           "This node has no password, so its URL must have an IP address, localhost, "
           "or the name of a node in --cluster.\n"};
+}
+
+// A browser that gets 401 asks its user for a password. The page asks for the status each second,
+// and shows this text itself.
+HttpResponse ask_for_password(const HttpRequest& request) {
+  return {.status = request.has_parameter("no_prompt") ? 403 : 401,
+          .body =
+              "Give a user and its password, as at the client port. With `requirepass` the user is "
+              "`default`.\n"};
+}
+
+acl::Denial denial_of_page(const acl::User& user, bool shows_events) {
+  static constexpr std::string_view kCommands[] = {"info", "raft.events"};
+  for (const std::string_view& name : Args(kCommands).first(shows_events ? 2 : 1)) {
+    const acl::Denial denial =
+        acl::authorize(user, *CommandTable::instance().find(name), {&name, 1});
+    if (denial) return denial;
+  }
+  return {};
+}
+
+}  // namespace
+
+std::optional<BasicCredentials> basic_credentials(std::string_view authorization) {
+  constexpr std::string_view kScheme = "basic ";
+  if (!same_word(authorization.substr(0, kScheme.size()), kScheme)) return std::nullopt;
+  const auto credentials = decode_base64(authorization.substr(kScheme.size()));
+  if (!credentials) return std::nullopt;
+  const size_t colon = credentials->find(':');
+  if (colon == std::string::npos) return std::nullopt;
+  return BasicCredentials{credentials->substr(0, colon), credentials->substr(colon + 1)};
+}
+
+std::string_view host_name(std::string_view header) {
+  if (!header.starts_with('[')) return header.substr(0, header.find(':'));
+  return header.substr(1, header.find(']') - 1);
+}
+
+bool is_safe_from_dns_rebinding(std::string_view name) {
+  return name.find('.') == std::string_view::npos ||
+         numeric_address(std::string(name), 0).has_value();
+}
+
+std::optional<HttpResponse> http_refusal(Host& host, const HttpRequest& request,
+                                         bool shows_events) {
+  acl::Access& access = host.access();
+  const acl::Accounts& accounts = *access.accounts();
+  const bool protected_mode =
+      request.from_loopback || setting_value(host, "protected-mode") != "no";
+  if (auto refusal = connection_refusal(host, accounts, request, protected_mode)) return refusal;
+  ClientState client;
+  client.address = request.address;
+  client.from_loopback = request.from_loopback;
+  access.welcome(client);
+  if (const auto given = basic_credentials(request.authorization)) {
+    (void)access.log_in(host, client, {given->user, given->password}, "HTTP");
+  }
+  if (!client.authenticated) return ask_for_password(request);
+  const acl::User& user = *accounts.find(client.login);
+  const acl::Denial denial = denial_of_page(user, shows_events);
+  if (!denial) return std::nullopt;
+  if (client.login.proof == acl::Login::Proof::kNone) return ask_for_password(request);
+  access.record(host, client, denial, "toplevel");
+  return HttpResponse{.status = 403, .body = acl::denial_details(denial, user.name()) + "\n"};
+}
+
+std::optional<HttpResponse> http_refusal(const Host& host, const acl::Accounts& accounts,
+                                         const HttpRequest& request, bool protected_mode) {
+  if (auto refusal = connection_refusal(host, accounts, request, protected_mode)) return refusal;
+  acl::Login login;
+  if (const auto given = basic_credentials(request.authorization)) {
+    login = {.user = given->user,
+             .proof = acl::Login::Proof::kPassword,
+             .password_hash = acl::hash_password(given->password)};
+  }
+  const acl::User* user = accounts.verify(login, request.from_loopback);
+  if (user != nullptr && !denial_of_page(*user, /*shows_events=*/false)) return std::nullopt;
+  return ask_for_password(request);
 }
 
 }  // namespace raftkv::server

@@ -1,18 +1,22 @@
-// Decides who may read a node's data over HTTP: the clients that may call INFO on the client port.
+// Decides who may read a node's data over HTTP: the same users as at the client port.
 #pragma once
 
 #include <optional>
 #include <string>
 #include <string_view>
 
+#include "server/command/acl/accounts.h"
 #include "server/command/table/host.h"
 #include "server/http/http_server.h"
 
 namespace raftkv::server {
 
-// The password of the user `default` in an Authorization header ("Basic ..."). Nothing if the
-// header is another one, or names another user.
-std::optional<std::string> basic_password(std::string_view authorization);
+struct BasicCredentials {
+  std::string user;
+  std::string password;
+};
+// From an Authorization header ("Basic ..."). Nothing if the header is another one.
+std::optional<BasicCredentials> basic_credentials(std::string_view authorization);
 
 // The host in a Host header: "[::1]:8001" names "::1".
 std::string_view host_name(std::string_view header);
@@ -22,10 +26,12 @@ std::string_view host_name(std::string_view header);
 // domain has such a name. Also if the name is missing: no browser leaves the header out.
 bool is_safe_from_dns_rebinding(std::string_view name);
 
-// The response for a client that may not read the data; nothing if it may.
-std::optional<HttpResponse> http_refusal(const Host& host, const HttpRequest& request);
-// The same, but asks `host` only for its passwords and members.
-std::optional<HttpResponse> http_refusal(const Host& host, const HttpRequest& request,
-                                         bool protected_mode);
+// The response for a client that may not read the data; nothing if it may. Its user must be allowed
+// to call INFO, and RAFT.EVENTS if the response shows events.
+std::optional<HttpResponse> http_refusal(Host& host, const HttpRequest& request,
+                                         bool shows_events = false);
+// The same for the standby thread, which asks `host` only for its members, and records nothing.
+std::optional<HttpResponse> http_refusal(const Host& host, const acl::Accounts& accounts,
+                                         const HttpRequest& request, bool protected_mode);
 
 }  // namespace raftkv::server

@@ -19,6 +19,7 @@ struct HttpRequest {
   std::string authorization{};
   bool keep_alive = false;
   // Set by the connection.
+  std::string address{};  // of the client
   bool from_loopback = false;
   std::string_view tls_refusal{};  // why the client port would not take this connection
 

@@ -88,6 +88,7 @@ class HttpServer::Connection final : private ByteStream::Owner {
   // False if the request goes on waiting.
   bool answer(const Answer& answer) {
     HttpRequest& request = parser_.request();
+    request.address = format_address(stream_.remote_end());
     request.from_loopback = is_loopback(stream_.remote_end());
     request.tls_refusal = server_.tls_refusal(stream_.tls());
     const std::optional<HttpResponse> response = answer(request);

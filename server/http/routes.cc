@@ -37,9 +37,12 @@ std::string forwarded_by(const HttpRequest& request) {
 }  // namespace
 
 const Routes::Route Routes::kRoutes[] = {
-    {"/livez", &Routes::alive, true},   {"/readyz", &Routes::ready, true},
-    {"/leader", &Routes::leader, true}, {"/metrics", &Routes::metrics},
-    {"/api/status", &Routes::status},   {"/api/events", &Routes::events},
+    {"/livez", &Routes::alive, true},
+    {"/readyz", &Routes::ready, true},
+    {"/leader", &Routes::leader, true},
+    {"/metrics", &Routes::metrics},
+    {"/api/status", &Routes::status, false, true},
+    {"/api/events", &Routes::events, false, true},
 };
 
 std::vector<ReadyCheck> ready_checks(const Host& host, const ProcessFacts& process,
@@ -72,7 +75,8 @@ std::optional<HttpResponse> answer_while_busy(const Host& host, const raft::Stat
   if (request.path == "/readyz") return verdict(ready, "ok", "not ready");
   if (request.path == "/leader") return verdict(ready && leads, "leader", "not the leader");
   if (request.path != "/metrics") return std::nullopt;
-  if (auto refusal = http_refusal(host, request, busy.protected_mode)) return refusal;
+  if (auto refusal = http_refusal(host, *busy.accounts, request, busy.protected_mode))
+    return refusal;
   return HttpResponse{.type = kMetricsType, .body = busy_metrics_text(status, busy.away_us)};
 }
 
@@ -80,7 +84,8 @@ HttpResponse Routes::answer(const HttpRequest& request) {
   const auto route = std::ranges::find(kRoutes, request.path, &Route::path);
   const bool known = route != std::end(kRoutes);
   if (!known || !route->open) {
-    if (auto refusal = http_refusal(host_, request)) return std::move(*refusal);
+    if (auto refusal = http_refusal(host_, request, known && route->shows_events))
+      return std::move(*refusal);
   }
   if (known) return (this->*route->answer)(request);
   return page_file(request.path).value_or(HttpResponse{.status = 404, .body = "Not Found\n"});

@@ -7,6 +7,7 @@
 #include <string_view>
 #include <vector>
 
+#include "server/command/acl/accounts.h"
 #include "server/command/table/host.h"
 #include "server/health/monitor.h"
 #include "server/http/http_server.h"
@@ -28,9 +29,10 @@ struct BusyFacts {
   bool hangs = false;      // for so long that this node gives up its leadership
   bool was_ready = false;  // by ready_checks(), shortly before
   bool protected_mode = true;
+  const acl::Accounts* accounts = nullptr;
 };
 // The standby's response; nothing if only the main thread can answer. Asks `host` only for its
-// passwords and members.
+// members.
 std::optional<HttpResponse> answer_while_busy(const Host& host, const raft::Status& status,
                                               const BusyFacts& busy, const HttpRequest& request);
 
@@ -54,6 +56,7 @@ class Routes {
     std::string_view path;
     HttpResponse (Routes::*answer)(const HttpRequest& request);
     bool open = false;  // needs no password, because the response has hardly any information
+    bool shows_events = false;
   };
   static const Route kRoutes[];
 

@@ -27,6 +27,8 @@ class Caller {
   virtual void call(std::span<const std::string_view> args, resp::ReplyWriter& reply) = 0;
   // Whether the command exists.
   virtual bool knows(std::span<const std::string_view> args) = 0;
+  // Whether the script's user may make this call of a command that exists.
+  virtual bool permits(std::span<const std::string_view>) { return true; }
   virtual void log(int level, std::string_view text) = 0;
   // Called whenever a run has lasted for another Limits::run_us. False stops the run.
   virtual bool goes_on() { return false; }

@@ -110,7 +110,6 @@ int status_reply(lua_State* lua) {
   return 1;
 }
 
-// True for each command that exists: a client that may run scripts may call all commands.
 int acl_check_cmd(lua_State* lua) {
   if (const char* wrong = check_arguments(lua)) return raise(lua, wrong);
   Context& context = context_of(lua);
@@ -118,7 +117,7 @@ int acl_check_cmd(lua_State* lua) {
   if (!context.caller().knows(context.args)) {
     return raise(lua, "ERR Invalid command passed to redis.acl_check_cmd()");
   }
-  lua_pushboolean(lua, 1);
+  lua_pushboolean(lua, context.caller().permits(context.args) ? 1 : 0);
   return 1;
 }
 

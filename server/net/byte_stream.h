@@ -108,6 +108,7 @@ class ByteStream {
   void await_input();
   // Null if the connection has plain text.
   const tls::Session* tls() const;
+  std::string certificate_name() const { return tls() != nullptr ? tls()->verified_name() : ""; }
   // For a status that this stream has reported.
   std::string error_text(int status) const;
 

@@ -121,6 +121,7 @@ class ClientConnection final : public SessionOwner, private ByteStream::Owner {
   bool from_loopback() const { return is_loopback(stream_.remote_end()); }
   // The id, the addresses and the descriptor, for the new session.
   ClientState describe() const;
+  std::string certificate_name() const { return stream_.certificate_name(); }
   // Begins to read. From now on `sink` belongs to the connection.
   void start(RequestSink* sink);
 

@@ -16,6 +16,8 @@ struct ClientOptions {
   uint16_t listen_port = 0;  // 0: any free one, see ClientListener::port()
   // While no password is set, only clients on this machine are served.
   bool protected_mode = true;
+  // A client is logged in as the user that has the common name of its certificate.
+  bool certificate_names_user = false;
   size_t clients_max = 10'000;
   // The kernel asks after this many seconds of silence whether a client is still there. 0: never.
   unsigned keepalive_s = 300;

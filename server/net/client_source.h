@@ -12,6 +12,7 @@ struct ClientSource {
   std::string local_address{};     // of the node: where the client has connected
   bool from_loopback = false;      // the client runs on the same machine as that node
   bool password_required = false;  // by that node, if it passes the client on
+  std::string certificate_name{};  // tls::Session::verified_name(), as that node has found it
 
   // There is no client: the node only checks that it could pass one on.
   bool is_probe() const { return address.empty(); }

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "base/heap_reserve.h"
+#include "server/command/acl/access.h"
 #include "server/net/client_connection.h"
 #include "server/net/fd_limit.h"
 #include "server/net/sockets.h"
@@ -68,7 +69,7 @@ class ClientListener::Impl {
   std::string_view lend(bool from_loopback);
   void prepare_to_lend() { has_room(kLentDescriptors); }
   void take_back() { --lent_; }
-  bool password_required() const { return host_.password_required(); }
+  bool password_required() const { return host_.access().password_required(); }
   void resume();
   void flush();
   bool kill(uint64_t client_id);
@@ -183,9 +184,10 @@ std::string_view ClientListener::Impl::refusal(bool from_loopback, size_t descri
   std::string_view why;
   if (!has_room(descriptors)) {
     why = kTooManyClients;
-  } else if (relay_has_password && !host_.password_required()) {
+  } else if (relay_has_password && !host_.access().password_required()) {
     why = kLeaderLacksPassword;
-  } else if (!from_loopback && !host_.password_required() && context_.options.protected_mode) {
+  } else if (!from_loopback && !host_.access().password_required() &&
+             context_.options.protected_mode) {
     why = kProtectedMode;
   }
   if (!why.empty()) ++context_.stats->connections_rejected;
@@ -241,8 +243,11 @@ void ClientListener::Impl::welcome(std::unique_ptr<ClientConnection> made, int e
     state.local_address = source->local_address;
   }
   state.created_us = host_.monotonic_us();
-  state.authenticated = !host_.password_required();
   state.from_loopback = from_loopback;
+  // The TLS of a relayed client ends at the other node.
+  const std::string name =
+      source != nullptr ? source->certificate_name : connection.certificate_name();
+  host_.access().welcome(state, context_.options.certificate_names_user ? name : "");
   clients_.emplace_hint(clients_.end(), connection.id(), std::move(made));
   connection.start(open_session(connection, std::move(state)));
   if (context_.not_logged_in.size() > not_logged_in_max(source != nullptr)) shed_one();

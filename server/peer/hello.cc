@@ -7,6 +7,7 @@
 #include <array>
 #include <cstring>
 
+#include "base/tls/session.h"
 #include "raft/membership.h"
 #include "server/peer/tagged_fields.h"
 
@@ -51,6 +52,7 @@ enum Tag : uint8_t {
   kListDigest = 23,
   kListedAddress = 24,
   kTargetAddress = 25,
+  kRelayedCertificateName = 26,
 };
 
 // False if the fields can't be decoded.
@@ -75,7 +77,9 @@ bool get_client(const TaggedFields& fields, std::optional<ClientSource>& client)
   uint8_t password_required = 0;  // an older node does not send this field
   said.password_required =
       fields.get(kRelayedPasswordRequired, password_required) && password_required != 0;
-  return whole;
+  if (!fields.has(kRelayedCertificateName)) return whole;
+  return whole &&
+         fields.get(kRelayedCertificateName, tls::Session::kNameBytesMax, said.certificate_name);
 }
 
 void put_founders(std::string& out, const std::map<uint64_t, uint64_t>& founders) {
@@ -108,6 +112,9 @@ void put_optional(std::string& out, const Hello& hello) {
   if (hello.founding()) put_field(out, kListDigest, hello.list_digest);
   if (!hello.listed_address.empty()) put_field(out, kListedAddress, hello.listed_address);
   if (!hello.target_address.empty()) put_field(out, kTargetAddress, hello.target_address);
+  if (hello.client && !hello.client->certificate_name.empty()) {
+    put_field(out, kRelayedCertificateName, hello.client->certificate_name);
+  }
 }
 
 bool get_optional(const TaggedFields& fields, Hello& hello) {

@@ -124,7 +124,7 @@ void Server::watch_process() {
   const bool in_network = !names_loopback(config_.listen_host) ||
                           (!config_.single_host.empty() && !names_loopback(config_.single_host));
   process_.open_to_network =
-      in_network && !clients_->options().protected_mode && !passwords_.required();
+      in_network && !clients_->options().protected_mode && !access().password_required();
   process_.proxy_error = single_->proxy_error();
   process_.links.clear();
   for (PeerLinkStatus& link : peer_links()) {

@@ -204,7 +204,7 @@ std::expected<void, std::string> Server::start() {
   know_process();
   follow_addresses();
   watch_members();
-  return {};
+  return start_users();
 }
 
 void Server::watch_loop() {
@@ -225,29 +225,12 @@ void Server::watch_loop() {
   uv_signal_init(&loop_, &sigint_);
   uv_signal_start(&sigint_, on_signal, SIGINT);
   uv_signal_init(&loop_, &sighup_);
-  uv_signal_start(
-      &sighup_, [](uv_signal_t* signal, int) { static_cast<Server*>(signal->data)->reload(); },
-      SIGHUP);
-}
-
-// Handles SIGHUP, which would end the process otherwise. A terminal sends it, too, when it closes.
-void Server::reload() {
-  const bool accepted = reload_settings();
-  if (!accepted && config_.requirepass_file.empty()) return;
-  const bool required_before = passwords_.required();
-  if (auto read = read_passwords(); !read) {
-    LOG(ERROR) << "SIGHUP: " << read.error() << ". The previous passwords stay in force";
-  } else if (passwords_.required()) {
-    tell(Severity::kNote, "settings",
-         fmt::format("SIGHUP: the passwords in {} count from now on; clients that are connected "
-                     "stay so",
-                     accepted ? "the files" : config_.requirepass_file));
-  } else if (required_before) {
-    tell(Severity::kWarning, "settings",
-         "SIGHUP: clients need no password from now on: requirepass is no longer in the settings");
-  } else if (config_.given.file().empty()) {
-    LOG(INFO) << "SIGHUP: there is nothing to read again";
-  }
+  // It would end the process otherwise. A terminal sends it, too, when it closes.
+  const auto on_hangup = [](uv_signal_t* signal, int) {
+    Server& server = *static_cast<Server*>(signal->data);
+    server.reload_passwords(server.reload_settings());
+  };
+  uv_signal_start(&sighup_, on_hangup, SIGHUP);
 }
 
 void Server::run() {
@@ -257,11 +240,11 @@ void Server::run() {
               << (config_.tls.mode == TlsMode::kOff ? "http://" : "https://")
               << format_host_port(config_.http_host, http_->port()) << "/";
   }
-  if (!passwords_.required() && !config_.clients.protected_mode) {
+  if (!access().password_required() && !config_.clients.protected_mode) {
     LOG(WARNING) << "protected mode is off and no password is required: everybody who reaches "
                  << config_.listen_host << ":" << config_.listen_port
                  << " can read and change all data. --requirepass_file sets a password";
-  } else if (!passwords_.required() && !listens_on_loopback(bind_hosts_.client)) {
+  } else if (!access().password_required() && !listens_on_loopback(bind_hosts_.client)) {
     LOG(WARNING) << "without a password only clients of the loopback interface are served, but "
                  << "this node listens on " << config_.listen_host
                  << ". All other clients get DENIED. --requirepass_file sets a password";
@@ -291,6 +274,7 @@ TurnLoop::Rest Server::turn() {
   for (int i = 0; i < kTurnsInARow; ++i) {
     clients_->resume();
     more = replica_->end_turn();
+    follow_users();
     const SinglePort::Leader leader = leader_now();
     single_->follow(leader);
     if (sentinel_) sentinel_->follow(leader.id, leader.term);
@@ -448,6 +432,7 @@ void Server::sample_rates() {
   const uint64_t now = now_monotonic_us();
   watch_process();
   watch_certificates();
+  access().audit().tick(now);
   watch_members();
   watch_.see(*this, now);
   monitor_->tick(now);

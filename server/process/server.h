@@ -1,7 +1,7 @@
 // The process: it connects event loop, listeners, log writer and replica. Everything here runs in
 // the main thread, except for the callbacks of the peer loop and the standby's turn
 // (server_peers.cc). Those run under the consensus lock. So the main thread takes that lock to use
-// the peers, HTTP and the members that are marked below, and to change config_, passwords_ and
+// the peers, HTTP and the members that are marked below, and to change config_ and
 // reached_members_.
 #pragma once
 
@@ -18,7 +18,7 @@
 
 #include "server/auth/certificates.h"
 #include "server/auth/cluster_secrets.h"
-#include "server/auth/passwords.h"
+#include "server/auth/user_watch.h"
 #include "server/command/info/dataset_facts.h"
 #include "server/command/table/host.h"
 #include "server/health/event_watch.h"
@@ -129,8 +129,9 @@ class Server final : public Host,
   }
   void kill_script() override { replica_->executor().scripts().kill(); }
   Monitors& monitors() override { return replica_->monitors(); }
-  bool password_required() const override { return passwords_.required(); }
-  bool accepts_password(std::string_view given) const override { return passwords_.accept(given); }
+  acl::Access& access() override { return replica_->access(); }
+  std::expected<std::string, std::string> read_acl_file() const override;
+  std::expected<void, std::string> write_acl_file(std::string_view text) override;
   std::vector<Setting> settings() const override;
   std::expected<void, SettingRefusal> change_settings(
       std::span<const SettingChange> changes) override;
@@ -200,11 +201,13 @@ class Server final : public Host,
   std::expected<void, std::string> start_http();
   std::expected<void, std::string> start_sentinel();
   std::expected<void, std::string> read_passwords();
+  std::expected<void, std::string> start_users();
+  void reload_passwords(bool settings_accepted);
+  void follow_users();
   std::expected<void, std::string> check_secret_for(size_t nodes) const;
   std::expected<void, std::string> use_tls(const TlsSettings& settings);
   void apply_tls(Certificates certificates);
   void watch_certificates();
-  void reload();
   bool reload_settings();
   void apply_settings();
   void apply_log_level();
@@ -249,7 +252,8 @@ class Server final : public Host,
   std::string run_id_;
   uint64_t started_us_ = 0;
   Stats stats_;
-  Passwords passwords_;
+  acl::NodePasswords passwords_;
+  std::optional<UserWatch> user_watch_;  // set by start()
   Certificates certificates_;
   InertSettings inert_settings_;
   LogLevel log_level_ = LogLevel::kNotice;  // as last applied
@@ -277,6 +281,7 @@ class Server final : public Host,
   bool addresses_changed_ = false;  // follow_addresses() is posted
   bool serves_relayed_ = false;     // SinglePort::serves_clients(), as of the last turn
   bool was_ready_ = false;          // for /readyz while the main thread is away
+  std::shared_ptr<const acl::Accounts> standby_accounts_;  // for /metrics then
   uint64_t messages_sent_ = 0;
   uint64_t messages_received_ = 0;
 

@@ -1,11 +1,15 @@
-// Who may connect to the process: passwords and certificates for clients, and the secrets of peers.
+// Who may connect to the process: users, passwords and certificates for clients, and the secrets of
+// peers.
 #include <fmt/format.h>
 #include <glog/logging.h>
 #include <sys/stat.h>
 
 #include <utility>
 
+#include "server/auth/passwords.h"
+#include "server/auth/user_files.h"
 #include "server/process/server.h"
+#include "storage/disk/replace_file.h"
 
 namespace raftkv::server {
 namespace {
@@ -108,9 +112,69 @@ std::expected<void, std::string> Server::read_passwords() {
                    << "o-r " << file;
     }
   }
-  const std::lock_guard lock(consensus_lock());
-  passwords_ = std::move(passwords);
+  auto of_operator = read_operator_passwords(config_.data_dir);
+  if (!of_operator) return std::unexpected(of_operator.error());
+  passwords_ = {.of_default = passwords.hashes(), .of_operator = std::move(*of_operator)};
   return {};
+}
+
+void Server::reload_passwords(bool settings_accepted) {
+  const acl::NodePasswords before = passwords_;
+  if (auto read = read_passwords(); !read) {
+    LOG(ERROR) << "SIGHUP: " << read.error() << ". The previous passwords stay in force";
+    return;
+  }
+  access().set_passwords(passwords_);
+  turns_->hurry();
+  if (passwords_.of_operator != before.of_operator) {
+    tell(Severity::kWarning, "security",
+         passwords_.of_operator.empty() ? "SIGHUP: the operator can't log in any more."
+                                        : "SIGHUP: the operator can log in from this machine.");
+  } else if (!settings_accepted && config_.requirepass_file.empty()) {
+    return;
+  } else if (!passwords_.of_default.empty()) {
+    const bool count = access().users().in_force().find(acl::kDefaultUser)->nopass();
+    tell(count ? Severity::kNote : Severity::kWarning, "settings",
+         fmt::format("SIGHUP: the passwords in {} {}",
+                     settings_accepted ? "the files" : config_.requirepass_file,
+                     count ? "count from now on; clients that are connected stay so"
+                           : "do not count, because the user default has its own (ACL SETUSER)"));
+  } else if (!before.of_default.empty() && !access().password_required()) {
+    tell(Severity::kWarning, "settings",
+         "SIGHUP: clients need no password from now on: requirepass is no longer in the settings");
+  } else if (config_.given.file().empty()) {
+    LOG(INFO) << "SIGHUP: there is nothing to read again";
+  }
+}
+
+std::expected<void, std::string> Server::start_users() {
+  auto read = read_users_at_start(config_.data_dir, config_.acl_file, replica_->state().users());
+  if (!read) return read;
+  access().set_passwords(passwords_);
+  access().denials().set_length_max(config_.acl_log_length);
+  access().audit().set_tell(
+      [this](Severity severity, const std::string& text) { tell(severity, "security", text); });
+  if (!config_.acl_file.empty() && access().users().remembers()) {
+    LOG(INFO) << "the cluster has users of its own, so --aclfile counts only for ACL LOAD";
+  }
+  user_watch_.emplace(&loop_, *this, config_.data_dir);
+  standby_accounts_ = access().accounts();
+  return {};
+}
+
+void Server::follow_users() {
+  if (!user_watch_->follow(monitor_->caught_up() || replica_->executor().is_current())) return;
+  const std::lock_guard lock(consensus_lock());
+  standby_accounts_ = access().accounts();
+}
+
+std::expected<std::string, std::string> Server::read_acl_file() const {
+  return config_.acl_file.empty() ? Host::read_acl_file() : read_acl_text(config_.acl_file);
+}
+
+std::expected<void, std::string> Server::write_acl_file(std::string_view text) {
+  if (config_.acl_file.empty()) return Host::write_acl_file(text);
+  return storage::replace_file(config_.acl_file, text, S_IRUSR | S_IWUSR);
 }
 
 }  // namespace raftkv::server

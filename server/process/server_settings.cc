@@ -74,8 +74,10 @@ std::expected<void, std::string> change_in(Config& config, const SettingChange& 
 std::expected<void, std::string> keep_passwords(std::string_view text, bool required) {
   if (text.empty() && !required) return {};
   return std::unexpected(
-      "passwords come from the files of --requirepass_file and --config: change them on each "
-      "node, and send the node SIGHUP");
+      text.empty()
+          ? "passwords come from the files of --requirepass_file and --config: change them on each "
+            "node, and send the node SIGHUP"
+          : "all nodes have the password in common: set it in a call of its own");
 }
 
 }  // namespace
@@ -95,7 +97,8 @@ std::vector<Setting> Server::settings() const {
   for (const std::string_view name : SharedValues::names()) {
     settings.push_back({std::string(name), shared.text(name), true});
   }
-  settings.push_back({std::string(kRequirepass), passwords_.required() ? "(not shown)" : "", true});
+  settings.push_back({std::string(kRequirepass),
+                      replica_->access().password_required() ? "(not shown)" : "", true});
   settings.push_back({"port", std::to_string(config_.listen_port), false});
   settings.push_back({"bind", config_.listen_host, false});
   settings.push_back({"peer_port", std::to_string(config_.peer_port), false});
@@ -111,7 +114,7 @@ std::expected<void, SettingRefusal> Server::change_settings(
   for (const SettingChange& change : changes) {
     std::expected<void, std::string> changed;
     if (change.name == kRequirepass) {
-      changed = keep_passwords(change.value, passwords_.required());
+      changed = keep_passwords(change.value, access().password_required());
     } else if (InertSettings::has(change.name)) {
       changed = limits.change(change.name, change.value);
     } else {
@@ -158,6 +161,7 @@ void Server::apply_settings() {
   command_timing().configure(config_.replica.timing);
   replica_->set_busy_reply_ms(config_.replica.busy_reply_ms);
   replica_->set_unread_push_bytes_max(config_.clients.output_limits.pubsub->hard_bytes);
+  access().denials().set_length_max(config_.acl_log_length);
   apply_log_level();
 }
 

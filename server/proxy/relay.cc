@@ -39,7 +39,8 @@ int Relay::accept(ListeningSocket& listener, unsigned keepalive_s) {
   // The client of a unix socket has no address of its own.
   source_ = {.address = format_address(local.ss_family == AF_UNIX ? local : remote),
              .local_address = format_address(local),
-             .from_loopback = is_loopback(remote)};
+             .from_loopback = is_loopback(remote),
+             .certificate_name = client_.stream.certificate_name()};
   return 0;
 }
 

@@ -14,6 +14,7 @@
 
 #include "server/recovery/import_libraries.h"
 #include "server/replica/state/library_table.h"
+#include "server/replica/state/user_table.h"
 #include "storage/log/rocksdb/directory_log.h"
 #include "storage/snapshot/rdb_file.h"
 #include "storage/snapshot/rdb_payload.h"
@@ -96,7 +97,20 @@ std::string add_key(const RdbReader& reader, const ImportRdbOptions& options,
 struct Dump {
   data::Databases databases;
   ImportedLibraries libraries{};
+  UserTable users{};
 };
+
+// A file of ours has the users of its cluster. Without them the restored cluster would be open.
+std::string take_users(storage::SnapshotFactsReader& fields, const ImportRdbOptions& options,
+                       UserTable& users) {
+  auto decoded = acl::UserSet::decode(fields.take_parts()[std::string(UserTable::kName)]);
+  if (!decoded) return "its users: " + decoded.error();
+  if (decoded->changes != 0 && options.cluster_version < 2) {
+    return "its users need a newer cluster version than --max_cluster_version allows";
+  }
+  users.restore(std::move(*decoded));
+  return "";
+}
 
 std::expected<std::unique_ptr<Dump>, std::string> read_dump(const ImportRdbOptions& options,
                                                             ImportRdbReport& report) {
@@ -107,6 +121,7 @@ std::expected<std::unique_ptr<Dump>, std::string> read_dump(const ImportRdbOptio
   if (!source) return wrong(source.error());
   const uint64_t size = std::max<uint64_t>(source->remaining().value_or(1), 1);
   RdbReader reader(*source);
+  storage::SnapshotFactsReader fields;
   auto dump = std::make_unique<Dump>(data::Databases(options.hash_seed, options.databases));
   auto tell_at = Clock::now() + kTellProgressEvery;
   for (;;) {
@@ -117,9 +132,14 @@ std::expected<std::unique_ptr<Dump>, std::string> read_dump(const ImportRdbOptio
                    "raftkv-cli import --skip-unsupported");
     }
     if (!item) return wrong(item.error());
-    if (*item == RdbReader::Item::kEnd) return dump;
     std::string problem;
-    if (*item == RdbReader::Item::kLibrary) {
+    if (*item == RdbReader::Item::kEnd) {
+      problem = take_users(fields, options, dump->users);
+      if (problem.empty()) return dump;
+    } else if (*item == RdbReader::Item::kAux && reader.name().ends_with(UserTable::kName)) {
+      if (const auto taken = fields.take(reader.name(), reader.value()); !taken)
+        problem = taken.error();
+    } else if (*item == RdbReader::Item::kLibrary) {
       problem = dump->libraries.add(reader.value());
     } else if (*item == RdbReader::Item::kKey) {
       problem = add_key(reader, options, dump->databases, report);
@@ -152,7 +172,7 @@ std::expected<void, std::string> write_snapshot(const ImportRdbOptions& options,
                                      .databases = options.databases,
                                      .cluster_version = options.cluster_version};
   LibraryTable libraries(dump.libraries.all());
-  storage::SnapshotCutJob job(dump.databases, **directory, facts, cut, {&libraries});
+  storage::SnapshotCutJob job(dump.databases, **directory, facts, cut, {&libraries, &dump.users});
   using State = storage::SnapshotCutJob::State;
   for (uint64_t seen = 0; job.state() == State::kCutting || job.state() == State::kWriting;) {
     constexpr size_t kStep = 4096;

@@ -13,6 +13,7 @@
 #include <string_view>
 #include <vector>
 
+#include "server/command/acl/access.h"
 #include "server/command/connection/client_pause.h"
 #include "server/command/inspection/monitors.h"
 #include "server/replica/apply/applier.h"
@@ -78,6 +79,7 @@ class Replica {
   const Consensus& consensus() const { return consensus_; }
   StateMachine& state() { return state_; }
   const StateMachine& state() const { return state_; }
+  acl::Access& access() { return access_; }
   const ClockSync& clock_sync() const { return clock_sync_; }
   MemoryBudget& memory() { return memory_; }
   const MemoryBudget& memory() const { return memory_; }
@@ -133,6 +135,7 @@ class Replica {
   SkipCommand skip_;
   Consensus consensus_;
   StateMachine state_;
+  acl::Access access_{state_.users()};
   ClockSync clock_sync_;
   MemoryBudget memory_;
   Dataset dataset_;

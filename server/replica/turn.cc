@@ -30,6 +30,8 @@ bool Replica::end_turn() {
     read_barrier_.start_round();
     if (consensus_.leading()) propose();
   } while (carry_out_ready());
+  // A log that an operator has cut may be shorter than what this node had applied before.
+  if (state_.users().remembers() && executor_.is_current()) state_.users().applied(UINT64_MAX);
   versions_.advance();
   clock_sync_.advance();
   const bool more_in_background = work_in_background();

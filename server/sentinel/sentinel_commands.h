@@ -13,7 +13,7 @@ struct SentinelCommand {
   enum class Needs : uint8_t {
     kNothing,
     kMaster,    // its reply names the master: Sentinel::confirm_master() comes first
-    kPassword,  // it changes something, so it needs the password even where others do not
+    kPassword,  // it hands leadership over, so it always needs a user that may do that
   };
 
   const CommandSpec* spec = nullptr;

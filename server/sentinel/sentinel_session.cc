@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "server/command/acl/access.h"
 #include "server/command/connection/tracking.h"
 #include "server/session/admission.h"
 
@@ -40,6 +41,14 @@ std::string SentinelSession::refusal(const SentinelCommand& command) const {
       (flags & kNoAuth) != 0 ||
       (state_.password_optional && command.needs != SentinelCommand::Needs::kPassword);
   if (!state_.authenticated && !is_open) return kNoAuthError;
+  if (command.needs == SentinelCommand::Needs::kPassword) {
+    constexpr std::string_view kTransfer[] = {"raft.transfer"};
+    const CommandSpec& transfer = *CommandTable::instance().resolve(kTransfer);
+    if (const acl::Denial denial = host_.access().check(state_.login, transfer, kTransfer)) {
+      host_.access().record(host_, state_, denial, "toplevel");
+      return acl::denial_error(denial, state_.login.user);
+    }
+  }
   if (!(flags & kWhileListening) && is_only_listening(state_)) {
     return only_listening_error(command.full_name);
   }
@@ -63,6 +72,9 @@ Execution SentinelSession::execute(Args args) {
   state_.last_command_us = host_.monotonic_us();
   // CLIENT LIST can name only the commands that the other ports have, too.
   state_.last_command = CommandTable::instance().resolve(args);
+  if (command.needs == SentinelCommand::Needs::kPassword) {
+    host_.access().audit().command(acl::Audit::describe(state_, args));
+  }
   LocalContext context{host_, state_, args, reply};
   command.run != nullptr ? command.run(sentinel_, context) : command.spec->local(context);
   return Execution::kDone;

@@ -48,14 +48,13 @@ bool touches_keys(const CommandSpec& spec) {
 
 // Whether the command counts on the messages that the members exchange.
 bool uses_bus(const CommandSpec& spec) {
-  return (spec.flags & kPubsub) != 0 &&
-         (is_publish(spec) || spec.local == pubsub::subscribe || spec.local == pubsub::psubscribe ||
-          spec.local == pubsub::ssubscribe);
+  return (spec.flags & kPubsub) != 0 && (is_publish(spec) || is_subscribe(spec));
 }
 
 // Finds mistakes in the command itself, whatever the node's state is. The result goes into
 // `verdict`, because nearly all commands pass, and returning a string would cost time for each.
-void judge_command(const ClientState& client, Args args, Verdict& verdict) {
+void judge_command(const acl::Access& access, const ClientState& client, Args args,
+                   Verdict& verdict) {
   const CommandTable& table = CommandTable::instance();
   verdict.spec = table.resolve(args);
   if (verdict.spec == nullptr || !arity_fits(*verdict.spec, args.size())) {
@@ -73,6 +72,9 @@ void judge_command(const ClientState& client, Args args, Verdict& verdict) {
     verdict.error = "ERR Replica can't interact with the keyspace";
   } else if ((spec.flags & kNoMulti) && is_queued(client, spec)) {
     verdict.error = "ERR Command not allowed inside a transaction";
+  } else if (const acl::Denial denial = access.check(client.login, spec, args)) {
+    verdict.denial = denial;
+    verdict.error = acl::denial_error(denial, client.login.user);
   } else if (spec.refusal != nullptr) {
     verdict.error = spec.refusal(args);
   }
@@ -82,7 +84,7 @@ void judge_command(const ClientState& client, Args args, Verdict& verdict) {
 
 Verdict Admission::judge(const ClientState& client, Args args) const {
   Verdict verdict;
-  judge_command(client, args, verdict);
+  judge_command(replica_.access(), client, args, verdict);
   if (!verdict.error.empty()) return verdict;
   const CommandSpec& spec = *verdict.spec;
   if (holds_up(spec)) {

@@ -1,8 +1,8 @@
 // Checks whether a command may run now. The questions come in nearly the same order as in Redis.
 // Does the command exist, with so many arguments? Has the client authenticated? May the command be
-// in a transaction? Are its arguments fit for the log? Has a script run for too long (BUSY, which
-// comes before MOVED here)? Does another node lead? Is there memory for what it writes, and room on
-// the disk? Is the dataset loaded? Is the command small enough?
+// in a transaction? May its user make this call? Are its arguments fit for the log? Has a script
+// run for too long (BUSY, which comes before MOVED here)? Does another node lead? Is there memory
+// for what it writes, and room on the disk? Is the dataset loaded? Is the command small enough?
 //
 // The session itself checks what only delays a command: a full queue, or replies that the client
 // has not read.
@@ -13,6 +13,7 @@
 #include <string>
 #include <string_view>
 
+#include "server/command/acl/authorize.h"
 #include "server/command/scripting/running_script.h"
 #include "server/command/table/client_state.h"
 #include "server/command/table/command.h"
@@ -49,6 +50,7 @@ struct Verdict {
   const CommandSpec* spec = nullptr;  // null: there is no such command
   Needs needs = 0;
   Route route = Route::kLeader;
+  acl::Denial denial{};  // if that is the reason of the error
 };
 
 // The reply to an EXEC that is refused for this reason.

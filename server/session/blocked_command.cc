@@ -140,6 +140,10 @@ void BlockedCommand::time_out() {
 
 void BlockedCommand::run(Item& item) {
   const ClientState& client = requester_.client;
+  if (const acl::Denial denial = item.check_permission(spec_, args_, "toplevel")) {
+    ++replica_.counter().of(spec_).rejected;
+    return item.stop(acl::denial_error(denial, client.login.user));
+  }
   resp::ReplyWriter reply(item.reply(), client.protocol);
   item.run(spec_, args_, client.database, reply, &client);
   if (tracked_ && (spec_.flags & kReadonly) != 0) item.remember_keys(spec_, args_);

@@ -47,6 +47,8 @@ std::expected<View, WaitReason> Session::view_for(Route route, bool writes) cons
 Execution Session::run_data(const Verdict& verdict, Args args) {
   const CommandSpec& spec = *verdict.spec;
   const bool script = (verdict.needs & kNeedsScripts) != 0;
+  // What a script calls can't wait for the outcome.
+  if (script && replica_.access().is_changing(state_.login)) return wait_for(Wait::kUsers);
   const auto view = view_for(verdict.route, script || (spec.is_write() && !only_reads(spec, args)));
   if (!view && view.error() == Wait::kReadIndex) return run_after_barrier(spec, args);
   if (!view) return wait_for(view.error());

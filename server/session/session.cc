@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "server/command/acl/changes.h"
 #include "server/command/admin/config_command.h"
 #include "server/command/admin/shared_setting.h"
 #include "server/command/args/local_text.h"
@@ -56,12 +57,7 @@ Execution Session::execute(Args args) {
   if (replies_.may_roll_back_connection()) return wait_for(Wait::kDrained);
   if (must_leave()) return leave();
   const Verdict verdict = admission_.judge(state_, args);
-  if (!verdict.error.empty()) {
-    if (begins_http_line(args[0])) return Execution::kHangUp;
-    const bool exec = verdict.spec != nullptr && (verdict.spec->flags & kEndsMulti) != 0;
-    return exec ? refuse_exec(verdict.error, *verdict.spec, args)
-                : refuse(verdict.error, verdict.spec);
-  }
+  if (!verdict.error.empty()) return verdict.denial ? deny(verdict, args) : reject(verdict, args);
   const CommandSpec& spec = *verdict.spec;
   if (replica_.pause().holds_writes(replica_.monotonic_us())) [[unlikely]] {
     const Wait pause = pause_for(spec, args);
@@ -72,11 +68,21 @@ Execution Session::execute(Args args) {
   }
   if (is_config_set(spec)) [[unlikely]] {
     if (const auto setting = shared_setting_of(args)) return set_shared(spec, args, *setting);
+    if (const auto words = acl::setuser_for(args, replica_.state().users())) {
+      return execute(std::vector<std::string_view>(words->begin(), words->end()));
+    }
   }
   if (multi_.active() && !(spec.flags & kActsInMulti)) return queue(verdict, args);
   if (replica_.monitors().any()) [[unlikely]]
     return run_shown(verdict, args);
   return run(verdict, args);
+}
+
+Execution Session::reject(const Verdict& verdict, Args args) {
+  if (begins_http_line(args[0])) return Execution::kHangUp;
+  const bool exec = verdict.spec != nullptr && (verdict.spec->flags & kEndsMulti) != 0;
+  return exec ? refuse_exec(verdict.error, *verdict.spec, args)
+              : refuse(verdict.error, verdict.spec);
 }
 
 // A CONFIG SET that names shared settings runs as `setting`, a write. The settings of this node in
@@ -93,7 +99,9 @@ Execution Session::set_shared(const CommandSpec& spec, Args args, Args setting) 
   }
   if (!replies_.drained()) return wait_for(Wait::kDrained);
   const std::string error = change_node_settings(requester_.host, own);
-  return error.empty() ? execute(setting) : refuse(error, &spec);
+  if (!error.empty()) return refuse(error, &spec);
+  replica_.access().audit().command(acl::Audit::describe(state_, spec, args));
+  return execute(setting);
 }
 
 Execution Session::continue_command(Args args) {
@@ -257,6 +265,7 @@ void Session::show_to_monitors(const CommandSpec& spec, Args args) {
 
 Execution Session::run_local(const CommandSpec& spec, Args args) {
   if (!replies_.drained() && !(spec.flags & kOvertakes)) return wait_for(Wait::kDrained);
+  if ((spec.flags & kNoAuth) != 0 && may_log_in_soon(spec, args)) return wait_for(Wait::kReadIndex);
   begin_command(&spec);
   resp::ReplyBuffer reply;
   run_local_into(spec, args, reply);
@@ -296,6 +305,8 @@ void Session::run_local_into(const CommandSpec& spec, Args args, resp::ReplyBuff
   if (text.size() > before && text[before] == '-') {
     ++stats.failed;
     replica_.counter().count_error(std::string_view(text).substr(before));
+  } else if (spec.audited) {
+    replica_.access().audit().command(acl::Audit::describe(state_, spec, args));
   }
 }
 

@@ -73,6 +73,7 @@ class Session final : public RequestSink, public Listener, private Waiter, priva
   ~Session() override = default;
 
   // session.cc: the steps of a command
+  Execution reject(const Verdict& verdict, Args args);
   Execution set_shared(const CommandSpec& spec, Args args, Args setting);
   Execution continue_command(Args args);
   Execution run(const Verdict& verdict, Args args);
@@ -92,6 +93,11 @@ class Session final : public RequestSink, public Listener, private Waiter, priva
   Execution answer_ok();
   bool must_leave() const;
   Execution leave();
+
+  // denials.cc
+  Execution deny(const Verdict& verdict, Args args);
+  bool may_log_in_soon(const CommandSpec& spec, Args args);
+  bool may_lack_users();
 
   // waits.cc
   Execution wait_for(Wait reason);

@@ -89,6 +89,7 @@ Execution Session::administer(const CommandSpec& spec, Args args, BeginAdmin beg
     auto begun = begin(replica_, args);
     if (!begun) return refuse(begun.error(), &spec);
     admin_ = std::move(*begun);
+    replica_.access().audit().command(acl::Audit::describe(state_, spec, args));
   }
   if (admin_ != nullptr) {
     begun_ = &spec;

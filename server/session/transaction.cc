@@ -25,6 +25,7 @@ bool changes_subscriptions(const CommandSpec& spec) {
 }
 
 void restore_connection(ClientState& client, const ClientState& before) {
+  client.login = before.login;
   client.database = before.database;
   client.protocol = before.protocol;
   client.reply_mode = before.reply_mode;
@@ -91,6 +92,7 @@ Execution Session::exec(const CommandSpec& spec, Args args) {
     return fail(spec, "ERR EXEC without MULTI");
   }
   if (!replies_.drained() && multi_.any(waits_for_replies)) return wait_for(Wait::kDrained);
+  if (replica_.access().is_changing(state_.login)) return wait_for(Wait::kUsers);
   // Only the leader knows whether watched keys have changed, even if no command needs the leader.
   const Needs needs = multi_.needs() | (watches_.empty() ? 0 : kNeedsLeader);
   Verdict verdict = admission_.judge_queued(state_, needs, multi_.slot());
@@ -147,8 +149,14 @@ void Session::run_transaction(Item& item) {
 }
 
 void Session::run_step(Item& item, const CommandSpec& spec, Args args) {
-  if (replica_.monitors().any()) show_to_monitors(spec, args);
   resp::ReplyWriter reply(item.reply(), state_.protocol);
+  if (const acl::Denial denial = item.check_permission(spec, args, "multi")) {
+    const std::string error = acl::denial_error_in_exec(denial, state_.login.user);
+    ++replica_.counter().of(spec).rejected;
+    replica_.counter().count_error("-" + error);
+    return reply.error(error);
+  }
+  if (replica_.monitors().any()) show_to_monitors(spec, args);
   if (spec.is_data()) {
     if (!unwrap(spec, args).spec->runs_script())
       return run_in_item(item, spec, args, tracks_next());

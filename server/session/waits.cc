@@ -53,6 +53,8 @@ bool Session::can_resume() {
       return admin_->over(replica_);
     case Wait::kSaved:
       return save_->over(replica_);
+    case Wait::kUsers:
+      return !replica_.access().is_changing(state_.login);
     case Wait::kBus:
       return !replica_.pub_sub().full();
     case Wait::kPause:

@@ -63,7 +63,9 @@ struct Config {
   std::string cluster_secret_file;  // empty: none
   std::string import_rdb;        // the file that a new cluster of one node begins with; empty: none
   std::string requirepass_file;  // empty: none
-  std::string requirepass;       // a password in the settings file; empty: none
+  std::string acl_file;          // empty: none
+  size_t acl_log_length = 0;
+  std::string requirepass;  // a password in the settings file; empty: none
   TlsSettings tls;
   PeerTls peer_tls = PeerTls::kRequire;
   DebugClients debug_clients = DebugClients::kNone;

@@ -143,6 +143,15 @@ constexpr SettingSpec kPortSettings[] = {
      .field = FIELD(tls.auth_clients),
      .meaning = "Whether a TLS client needs a certificate. `optional`: no, but one that it shows "
                 "must be valid."},
+    {.name = "tls_auth_clients_user",
+     .kind = Kind::kChoice,
+     .usual = "off",
+     .choices = "off cn",
+     .change = SettingSpec::Change::kAtOnce,
+     .redis_name = "tls-auth-clients-user",
+     .field = FIELD(clients.certificate_names_user),
+     .meaning = "`cn`: a client is logged in as the user that has the common name of its "
+                "certificate, if there is one that is `on`."},
     {.name = "tls_protocols",
      .kind = Kind::kText,
      .usual = tls::kDefaultProtocols,

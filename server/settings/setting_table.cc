@@ -251,7 +251,23 @@ constexpr SettingSpec kSettingSpecs[] = {
      .meaning = "A password that clients may use, besides those in `--requirepass_file`. It can't "
                 "be given as a flag, because all users of a machine can see command lines. Write "
                 "it into the file that `--config` names, and let no other users read that file. "
-                "`CONFIG SET` can't change it."},
+                "Both count only while the user `default` has no passwords of its own, such as by "
+                "`CONFIG SET requirepass`."},
+    {.name = "aclfile",
+     .kind = Kind::kText,
+     .usual = "",
+     .unit = "path",
+     .field = FIELD(acl_file),
+     .meaning = "A file of users, as in Redis. It counts until the first change of the cluster's "
+                "users, and later only for `ACL LOAD` and `ACL SAVE`."},
+    {.name = "acllog_max_len",
+     .usual = "128",
+     .unit = "entries",
+     .max = 10'000,
+     .change = Change::kAtOnce,
+     .redis_name = "acllog-max-len",
+     .field = FIELD(acl_log_length),
+     .meaning = "How many denials `ACL LOG` keeps."},
     {.name = "protected_mode",
      .kind = Kind::kSwitch,
      .usual = "true",

@@ -15,8 +15,6 @@
 namespace raftkv::storage {
 namespace {
 
-constexpr mode_t kUsualRights = 0644;
-
 bool write_and_sync(int fd, std::string_view content) {
   while (!content.empty()) {
     const ssize_t put = ::write(fd, content.data(), content.size());
@@ -29,7 +27,8 @@ bool write_and_sync(int fd, std::string_view content) {
 
 }  // namespace
 
-std::expected<void, std::string> replace_file(const std::string& path, std::string_view content) {
+std::expected<void, std::string> replace_file(const std::string& path, std::string_view content,
+                                              unsigned mode) {
   struct stat old {};
   const bool exists = ::stat(path.c_str(), &old) == 0;
   const std::string draft = path + ".tmp";
@@ -38,7 +37,7 @@ std::expected<void, std::string> replace_file(const std::string& path, std::stri
     ::unlink(draft.c_str());
     return std::unexpected(fmt::format("{} can't be written: {}", path, std::strerror(error)));
   };
-  const int fd = ::open(draft.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, kUsualRights);
+  const int fd = ::open(draft.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, mode);
   if (fd < 0) return failed();
   const bool kept_rights = !exists || ::fchmod(fd, old.st_mode & 07777) == 0;
   const bool written = kept_rights && write_and_sync(fd, content);

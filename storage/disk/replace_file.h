@@ -7,9 +7,10 @@
 
 namespace raftkv::storage {
 
-// Keeps the permissions of an existing file. The error names the file, and says why. After an
-// error, the file may have either content.
+// Keeps the permissions of an existing file; a new one gets `mode`. The error names the file, and
+// says why. After an error, the file may have either content.
 [[nodiscard]] std::expected<void, std::string> replace_file(const std::string& path,
-                                                            std::string_view content);
+                                                            std::string_view content,
+                                                            unsigned mode = 0644);
 
 }  // namespace raftkv::storage

@@ -67,8 +67,9 @@ void check_request(const HttpRequest& request) {
   require(!request.path.empty(), "a request has a path");
   require(request.has_parameter("since") || request.parameter("since").empty(),
           "only a parameter that is there has a value");
-  if (const auto password = raftkv::server::basic_password(request.authorization)) {
-    require(password->size() < request.authorization.size(), "a password comes from the header");
+  if (const auto given = raftkv::server::basic_credentials(request.authorization)) {
+    require(given->password.size() < request.authorization.size(),
+            "a password comes from the header");
   }
   const std::string_view name = raftkv::server::host_name(request.host);
   require(request.host.contains(name), "a name comes from the header");

@@ -184,10 +184,12 @@ class Node:
     def connect(self, timeout=10.0):
         connection = Connection(self.address, timeout * TIME_FACTOR, self.cluster.tls)
         if self.cluster.password is not None:
-            reply = connection.call("AUTH", self.cluster.password)
-            if reply != "OK":
+            try:
+                reply = connection.call("AUTH", *filter(None, [self.cluster.user]), self.cluster.password)
+                assert reply == "OK", f"AUTH: {reply}"
+            except BaseException:
                 connection.close()
-                raise AssertionError(f"AUTH: {reply}")
+                raise
         return connection
 
     def call(self, *args, timeout=10.0):
@@ -247,6 +249,7 @@ class Cluster:
         self.single = single or sentinel  # whether each node has a single port
         self.sentinel = sentinel  # and a Sentinel port
         self.password = password  # the password of the nodes, which the tests also use
+        self.user = None  # if a test sets it, `password` is that of this user
         self.known_cluster_id = None
         if home is None:
             root = os.environ.get("RAFTKV_TEST_DIR", os.path.join(BUILD_DIR, "integration"))
@@ -439,7 +442,7 @@ class Cluster:
             capture_output=True,
             text=True,
             timeout=seconds * TIME_FACTOR,
-            env={**os.environ, "RAFTKV_PASSWORD": self.password or ""},
+            env={**os.environ, "RAFTKV_PASSWORD": self.password or "", "RAFTKV_USER": self.user or ""},
         )
 
 

@@ -174,6 +174,7 @@ Profile Profile::of_seed(uint64_t seed) {
   }
   draw_undos(seed, profile);
   draw_upgrades(seed, profile);
+  profile.users = seed % 16 >= 14 && !profile.applications;
   return profile;
 }
 

@@ -34,6 +34,7 @@ struct Profile {
   double mortals = 0;     // chance that a client only sets and reads keys that expire
   bool caches = false;    // memory is short, and clients write keys that may be evicted
   bool tracking = false;  // one more client has a client-side cache
+  bool users = false;     // four more clients change users, and log in as them
   double restless = 0;    // chance, before each pipeline, that a writing client changes its node
   uint64_t duration_us = 8'000'000;
   std::optional<ApplicationProfile> applications;  // replaces the load of strings

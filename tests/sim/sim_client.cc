@@ -143,7 +143,7 @@ void SimClient::receive(const std::vector<Request>& requests) {
 
 // A command that must wait stays in the input, also if it is answered in the meantime.
 void SimClient::execute_input() {
-  while (!blocked_ && !input_.empty()) {
+  while (!blocked_ && !input_.empty() && !session_->state().close_after_reply) {
     resume_ = false;
     if (node_->execute(*session_, input_.front().args) == server::Execution::kDone) {
       input_.pop_front();
@@ -174,6 +174,7 @@ void SimClient::node_turned(const SimNode& node) {
     });
   }
   if (std::exchange(output_ready_, false)) read_replies();
+  if (session_->finished()) return disconnect();
   if (!node.has_only_committed() || session_->held_bytes() != 0) return;
   const FinalValue value_of = [this](const std::string& key) { return node_->read({"GET", key}); };
   if (std::string wrong = playing_->check_cache(value_of); !wrong.empty()) fail_(wrong);
@@ -201,7 +202,9 @@ void SimClient::on_reply(const Reply& reply) {
                to_text(reply));
   }
   if (reply.is_error()) {
-    if (step.may_fail && reply.text.starts_with("ERR ")) return lose(step, false);
+    const std::string code = reply.text.substr(0, reply.text.find(' '));
+    if (step.may_fail && (code == "ERR" || code == "NOPERM" || code == "WRONGPASS"))
+      return lose(step, false);
     const bool unknown = reply.text.starts_with("UNKNOWN ");
     if (!unknown && !is_refusal(reply)) {
       return fail_(fmt::format("{} gave an unexpected error: {}", step.args[0], reply.text));

@@ -73,6 +73,24 @@ SimCluster::SimCluster(uint64_t seed, Profile profile)
         world_, trace_, i, nodes, draw_workloads(i, character), character, safety_,
         [this](std::string what) { fail(std::move(what)); }));
   }
+  if (profile_.users) add_users_clients(nodes);
+}
+
+// An administrator, a user that follows the leader, and two that stay at any node.
+void SimCluster::add_users_clients(const std::vector<SimNode*>& nodes) {
+  const bool linearizable = profile_.node.follower_reads == server::FollowerReads::kLinearizable;
+  for (size_t i = 0; i < 4; ++i) {
+    std::vector<std::unique_ptr<Workload>> workloads;
+    if (i == 0) {
+      workloads.push_back(std::make_unique<UserAdmin>(users_));
+    } else {
+      workloads.push_back(std::make_unique<UserCalls>(users_, linearizable));
+    }
+    const SimClient::Character character{.stays_anywhere = i > 1, .wanders = 0.02};
+    clients_.push_back(std::make_unique<SimClient>(world_, trace_, clients_.size(), nodes,
+                                                   std::move(workloads), character, safety_,
+                                                   std::bind_front(&SimCluster::fail, this)));
+  }
 }
 
 void SimCluster::add_node(const std::vector<server::Member>& members, const server::Member& member,
@@ -369,6 +387,7 @@ std::string SimCluster::check_values(SimNode& node) {
   }
   const FinalValue value_of = [&node](const std::string& key) { return node.read({"GET", key}); };
   std::string wrong = counters_.check_final(value_of);
+  if (wrong.empty()) wrong = UserHistory::check_final(value_of);
   if (wrong.empty()) wrong = once_.check_final(value_of);
   if (wrong.empty()) wrong = appends_.check_final(value_of);
   if (wrong.empty()) wrong = Accounts::check_final(value_of);

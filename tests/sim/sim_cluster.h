@@ -28,6 +28,7 @@
 #include "tests/sim/sim_node.h"
 #include "tests/sim/sim_peers.h"
 #include "tests/sim/trace.h"
+#include "tests/sim/users.h"
 #include "tests/sim/world.h"
 
 namespace raftkv::sim {
@@ -108,6 +109,7 @@ class SimCluster {
   void set_verbose() { trace_.turn_on(); }
 
  private:
+  void add_users_clients(const std::vector<SimNode*>& nodes);
   void add_node(const std::vector<server::Member>& members, const server::Member& member,
                 bool joins);
   void watch(SimNode& node);
@@ -190,6 +192,7 @@ class SimCluster {
   std::vector<std::unique_ptr<SimNode>> nodes_;
   std::vector<std::unique_ptr<SimClient>> clients_;
   CounterHistory counters_;
+  UserHistory users_;
   OnceHistory once_;
   AppendHistory appends_;
   DeadlineHistory deadlines_;

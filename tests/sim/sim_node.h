@@ -269,6 +269,7 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
   size_t blocked_client_count() const override { return 0; }
   bool kill_client(uint64_t) override { return false; }
   server::CommandTiming& command_timing() override { return replica_->state().timing(); }
+  server::acl::Access& access() override { return replica_->access(); }
   server::Monitors& monitors() override { return replica_->monitors(); }
   server::ClientPause& client_pause() override { return replica_->pause(); }
   std::vector<server::Setting> settings() const override { return {}; }

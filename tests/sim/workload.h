@@ -26,7 +26,7 @@ struct Step {
   // that wait ends.
   std::function<void(uint64_t node, bool asleep)> waits{};
   bool local = false;     // any node answers, without the log
-  bool may_fail = false;  // an ERR counts as a refusal
+  bool may_fail = false;  // ERR, NOPERM and WRONGPASS count as refusals
 };
 
 using Pipeline = std::vector<Step>;

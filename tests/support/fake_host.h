@@ -10,6 +10,7 @@
 #include <string_view>
 #include <vector>
 
+#include "server/command/acl/access.h"
 #include "server/command/connection/tracking.h"
 #include "server/command/inspection/monitors.h"
 #include "server/command/pubsub/subscriptions.h"
@@ -94,9 +95,12 @@ class FakeHost : public server::Host {
   server::Monitors& monitors() override { return monitors_field; }
   server::CommandTiming& command_timing() override { return timing_field; }
 
-  bool password_required() const override { return !password_field.empty(); }
-  bool accepts_password(std::string_view given) const override {
-    return password_field.empty() || given == password_field;
+  server::acl::Access& access() override { return *access_field; }
+  void require_password(std::string_view password) {
+    access().set_passwords({.of_default = {server::acl::hash_password(password)}});
+  }
+  std::expected<std::string, std::string> read_acl_file() const override {
+    return acl_file_field.empty() ? Host::read_acl_file() : acl_file_field;
   }
 
   std::vector<server::Setting> settings() const override { return settings_field; }
@@ -171,7 +175,10 @@ class FakeHost : public server::Host {
   server::ClientPause pause_field;
   server::CommandTiming timing_field;
   server::Monitors monitors_field;
-  std::string password_field;
+  server::acl::Users users_field;
+  server::acl::Access own_access{users_field};
+  server::acl::Access* access_field = &own_access;  // that of the replica, if there is one
+  std::string acl_file_field;
   std::vector<server::Setting> settings_field;
   std::vector<uint64_t> transfers_field;
   int shutdowns_field = 0;

@@ -184,7 +184,10 @@ class OneNode final : public server::ReplicaPorts {
   void set_wall_back_ms(int64_t ms) { wall_us_ -= ms * 1000; }
 
   server::Replica& replica() { return *replica_; }
-  FakeHost& host() { return host_; }
+  FakeHost& host() {
+    host_.access_field = &replica_->access();
+    return host_;
+  }
   uint64_t now_ms() const { return static_cast<uint64_t>(wall_us_) / 1000; }
 
   void send(raft::Message message) override {

@@ -86,11 +86,10 @@ class ImportCommand : public CliCommand {
   // Returns what is wrong with the flags, or an empty text.
   std::string read_source_flags() {
     if (file_.empty() == from_.empty()) return "give either an RDB file or --from HOST:PORT";
-    from_ = from_tls_.without_schemes(from_);
-    if (file_.contains("://") || from_.contains("://") || from_.contains('@')) {
-      return "this URL is not accepted: give --from HOST:PORT, with --from_user and "
-             "--from_password_file if that Redis needs them";
-    }
+    if (file_.contains("://")) return "give a URL with --from";
+    const auto url = from_tls_.read_urls(from_);
+    if (!url) return "--from: " + url.error();
+    from_ = url->addresses;
     if (from_.empty()) return "";
     const auto address = parse_address(from_);
     if (!address) return "--from: " + address.error();
@@ -102,7 +101,8 @@ class ImportCommand : public CliCommand {
     if (!tls) return tls.error();
     source_.tls = std::move(*tls);
     source_.address = *address;
-    source_.password = *password;
+    if (!url->user.empty()) source_.user = url->user;
+    source_.password = url->password.empty() ? *password : url->password;
     return "";
   }
 

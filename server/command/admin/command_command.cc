@@ -83,21 +83,6 @@ const CommandSpec* keyed_command_or_reply(LocalContext& context, Args& args) {
   return nullptr;
 }
 
-// The access to a key by this call, in case it depends on the options. `from_key`: the arguments
-// from the key on.
-uint32_t access_of(const CommandSpec& spec, uint32_t access, Args from_key) {
-  if (!(access & kKeyVariable)) return access;
-  const auto has = [&](size_t from, std::string_view wanted) {
-    return std::ranges::any_of(from_key.subspan(std::min(from, from_key.size())),
-                               [&](std::string_view word) { return same_word(word, wanted); });
-  };
-  if (std::string_view(spec.group) == "bitmap") {  // BITFIELD key [GET|SET|INCRBY ...] ...
-    const bool writes = has(1, "SET") || has(1, "INCRBY");
-    return writes ? access & ~kKeyVariable : kKeyRo | kKeyAccess;
-  }
-  return has(2, "GET") ? access & ~kKeyVariable : kKeyOw | kKeyUpdate;  // SET key value ...
-}
-
 struct KeyArgument {
   std::string_view key;
   uint32_t access;
@@ -110,7 +95,7 @@ std::optional<std::vector<KeyArgument>> keys_or_reply(LocalContext& context) {
   if (!spec) return std::nullopt;
   std::vector<KeyArgument> keys;
   for_each_key_place(*spec, args, [&](size_t place, uint32_t access) {
-    keys.push_back({args[place], access_of(*spec, access, args.subspan(place))});
+    keys.push_back({args[place], access_by_call(*spec, access, args.subspan(place))});
   });
   if (keys.empty() && !(spec->flags & kNoMandatoryKeys)) {
     context.reply.error("ERR Invalid arguments specified for command");

@@ -34,6 +34,7 @@ constexpr Fact kFacts[] = {
     {"maxmemory", "0"},
     {"maxmemory-policy", "noeviction"},
     {"tls-port", "0"},
+    {"acl-pubsub-default", "resetchannels"},
     {"daemonize", "no"},
     {"supervised", "no"},
     {"activedefrag", "no"},
@@ -195,10 +196,12 @@ std::span<const CommandSpec> config_subcommands() {
        .remark = "A setting that can't be changed accepts the value that it has. "
                  "`notify-keyspace-events`, `maxmemory-policy`, `maxmemory-samples`, "
                  "`lfu-log-factor` and `lfu-decay-time` count for all nodes, and stay. Within "
-                 "`MULTI` they can't share a call with other settings.",
+                 "`MULTI` they can't share a call with other settings. `requirepass` needs a call "
+                 "of its own, which is `ACL SETUSER default resetpass >password`.",
        .tips = "request_policy:all_nodes response_policy:all_succeeded",
        .refusal = refuse_shared_setting,
-       .secret = is_secret_of_config_set},
+       .secret = is_secret_of_config_set,
+       .audited = true},
       {.name = "resetstat",
        .arity = 2,
        .flags = kAdministration,
@@ -219,7 +222,8 @@ std::span<const CommandSpec> config_subcommands() {
        .complexity = "O(1)",
        .remark =
            "Only of a node that was started with `--config`. Lines and comments stay where they "
-           "are. Refused at `--single_listen`: each node has a file of its own."},
+           "are. Refused at `--single_listen`: each node has a file of its own.",
+       .audited = true},
       {.name = "help",
        .arity = 2,
        .flags = kLoading | kStale,

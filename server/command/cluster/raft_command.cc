@@ -181,7 +181,8 @@ std::span<const CommandSpec> members_subcommands() {
        .arguments = kAddArguments,
        .remark = "`OK` when the change is committed; with `NOPROMOTE` it stays a learner until "
                  "`RAFT.MEMBERS PROMOTE`. `MOVED` on a follower. One change at a time: "
-                 "`TRYAGAIN`."},
+                 "`TRYAGAIN`.",
+       .audited = true},
       {.name = "remove",
        .arity = -3,
        .flags = kChange,
@@ -193,7 +194,8 @@ std::span<const CommandSpec> members_subcommands() {
        .complexity = "O(N) where N is the number of members",
        .arguments = kVoterArguments,
        .remark = "Refused if a majority of the remaining voters does not answer, unless `FORCE`. A "
-                 "leader that removes itself hands over first."},
+                 "leader that removes itself hands over first.",
+       .audited = true},
       {.name = "promote",
        .arity = -3,
        .flags = kChange,
@@ -205,7 +207,8 @@ std::span<const CommandSpec> members_subcommands() {
        .complexity = "O(N) where N is the number of members",
        .arguments = kVoterArguments,
        .remark = "Needed only after `NOPROMOTE`. Refused if a majority of the voters with it does "
-                 "not answer, unless `FORCE`."},
+                 "not answer, unless `FORCE`.",
+       .audited = true},
       {.name = "update",
        .arity = -5,
        .flags = kChange,
@@ -217,7 +220,8 @@ std::span<const CommandSpec> members_subcommands() {
        .complexity = "O(N) where N is the number of members",
        .arguments = kUpdateArguments,
        .remark = "Before the node is started there. Refused if the others are no majority without "
-                 "it, unless `FORCE`. A leader that moves hands over first."},
+                 "it, unless `FORCE`. A leader that moves hands over first.",
+       .audited = true},
       {.name = "help",
        .arity = 2,
        .flags = kStale | kLoading,
@@ -254,7 +258,8 @@ std::span<const CommandSpec> upgrade_subcommands() {
        .since = "7.0.0",
        .complexity = "O(N) where N is the number of members",
        .remark = "After that no node can go back to an older release. All members must run, "
-                 "learners too. `OK` when the change is committed, or if there is nothing to do."},
+                 "learners too. `OK` when the change is committed, or if there is nothing to do.",
+       .audited = true},
       {.name = "help",
        .arity = 2,
        .flags = kStale | kLoading,
@@ -329,7 +334,8 @@ std::span<const CommandSpec> raft_commands() {
        .complexity = "O(1)",
        .arguments = kSettingArguments,
        .remark = "RaftKV's own. What `CONFIG SET` of such a setting becomes in the log.",
-       .refusal = refuse_setting},
+       .refusal = refuse_setting,
+       .audited = true},
       {.name = kEvictCommand,
        .arity = 3,
        .flags = kAdmin | kNoScript | kUnshownWrite,
@@ -355,7 +361,8 @@ std::span<const CommandSpec> raft_commands() {
        .arguments = kResetClockArguments,
        .remark = "RaftKV's own. Remaining TTLs are kept, and expired keys stay expired. Without "
                  "`CONFIRM` the error tells how far the time would move. Refused unless a quorum "
-                 "of the voters' clocks agrees with the leader's."},
+                 "of the voters' clocks agrees with the leader's.",
+       .audited = true},
       {.name = "raft.transfer",
        .arity = -1,
        .flags = kChange,
@@ -367,7 +374,8 @@ std::span<const CommandSpec> raft_commands() {
        .complexity = "O(1)",
        .arguments = kTransferArguments,
        .remark = "RaftKV's own. `OK` once another node leads; commands that come meanwhile wait, "
-                 "and are answered `MOVED`. `MOVED` on a follower."},
+                 "and are answered `MOVED`. `MOVED` on a follower.",
+       .audited = true},
   };
   return kCommands;
 }

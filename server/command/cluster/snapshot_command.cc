@@ -63,8 +63,9 @@ std::span<const CommandSpec> snapshot_subcommands() {
        .arguments = kReadArguments,
        .remark = "At most 1 MiB at a time; empty at the end. A file that is being read stays "
                  "readable when newer ones have replaced it, for a minute after the last read of "
-                 "it; then `NOSNAPSHOT`.",
-       .tips = "nondeterministic_output"},
+                 "it; then `NOSNAPSHOT`. Its user must be allowed to read all keys.",
+       .tips = "nondeterministic_output",
+       .reads_any_key = [](Args) { return ""; }},
       {.name = "help",
        .arity = 2,
        .flags = kStale | kLoading,

@@ -217,14 +217,14 @@ std::string client_line(const ClientState& client, uint64_t now_us) {
   return fmt::format(
       "id={} addr={} laddr={} fd={} name={} age={} idle={} flags={} db={} sub={} psub={} ssub={} "
       "multi={} watch={} qbuf={} qbuf-free=0 argv-mem=0 multi-mem={} rbs=0 rbp=0 obl={} oll=0 "
-      "omem={} tot-mem={} events={} cmd={} user=default redir={} resp={} lib-name={} lib-ver={} "
+      "omem={} tot-mem={} events={} cmd={} user={} redir={} resp={} lib-name={} lib-ver={} "
       "tot-net-in={} tot-net-out={} tot-cmds={}",
       client.id, client.address, client.local_address, client.fd, client.name,
       seconds_between(client.created_us, now_us), seconds_between(client.last_command_us, now_us),
       flags, client.database, names(ChannelKind::kChannel), names(ChannelKind::kPattern),
       names(ChannelKind::kShard), client.multi_queued, client.watched, client.input_bytes,
       client.multi_bytes, client.output_bytes, client.output_bytes, memory,
-      client.output_bytes > 0 ? "rw" : "r", command, redirect_of(client),
+      client.output_bytes > 0 ? "rw" : "r", command, client.login.user, redirect_of(client),
       static_cast<int>(client.protocol), client.library_name, client.library_version,
       client.total_input_bytes, client.total_output_bytes, client.commands);
 }

@@ -6,6 +6,7 @@
 #include <optional>
 #include <utility>
 
+#include "server/command/acl/access.h"
 #include "server/command/args/local_text.h"
 #include "server/command/connection/client_command.h"
 #include "server/command/pubsub/subscriptions.h"
@@ -49,8 +50,11 @@ ParsedTest by_ip(const FilterCall& call) {
 }
 
 ParsedTest by_user(const FilterCall& call) {
-  if (call.value == kDefaultUser) return [](const ClientState&) { return true; };
-  return std::unexpected(fmt::format("ERR No such user '{}'", call.value));
+  const acl::UserSet& users = call.context.host.access().users().in_force();
+  if (users.find(call.value) == nullptr && call.value != acl::kOperator) {
+    return std::unexpected(fmt::format("ERR No such user '{}'", call.value));
+  }
+  return [name = call.value](const ClientState& client) { return client.login.user == name; };
 }
 
 ParsedTest by_skipme(const FilterCall& call) {

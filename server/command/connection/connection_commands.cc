@@ -5,6 +5,7 @@
 #include "server/command/admin/version.h"
 #include "server/command/args/local_text.h"
 #include "server/command/connection/client_command.h"
+#include "server/command/connection/connection_commands.h"
 #include "server/command/pubsub/subscriptions.h"
 #include "server/command/table/host.h"
 #include "server/command/table/secrets.h"
@@ -12,7 +13,6 @@
 namespace raftkv::server {
 namespace {
 
-constexpr char kWrongPassword[] = "WRONGPASS invalid username-password pair or user is disabled.";
 constexpr char kHelloWithoutPassword[] =
     "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH "
     "<user> <pass> option can be used to authenticate the client and select the RESP protocol "
@@ -38,29 +38,53 @@ void echo(LocalContext& context) {
   context.reply.bulk(context.args[1]);
 }
 
-// False if user or password are wrong. The client then stays authenticated if it was before.
-bool authenticate(LocalContext& context, std::string_view user, std::string_view password) {
-  if (user != kDefaultUser || !context.host.accepts_password(password)) {
-    ++context.host.stats().wrong_passwords;
-    return false;
-  }
-  context.client.authenticated = true;
-  return true;
+// False after an error reply. The client then stays who it was.
+bool log_in(LocalContext& context, acl::Credentials credentials) {
+  const auto done = context.host.access().log_in(context.host, context.client, credentials,
+                                                 upper_word(context.args[0]));
+  if (!done) context.reply.error(done.error());
+  return done.has_value();
+}
+
+acl::Credentials credentials_of_auth(Args args) {
+  return {args.size() > 2 ? args[1] : acl::kDefaultUser, args.back()};
 }
 
 void auth(LocalContext& context) {
   if (context.args.size() > 3) return context.reply.error(kSyntaxError);
-  const bool with_user = context.args.size() == 3;
-  if (!with_user && !context.host.password_required()) {
+  const acl::Accounts& accounts = *context.host.access().accounts();
+  if (context.args.size() == 2 &&
+      accounts.takes_any_password(*accounts.users().find(acl::kDefaultUser))) {
     return context.reply.error(
         "ERR AUTH <password> called without any password configured for the default user. Are you "
         "sure your configuration is correct?");
   }
-  const std::string_view user = with_user ? context.args[1] : kDefaultUser;
-  if (!authenticate(context, user, context.args.back())) {
-    return context.reply.error(kWrongPassword);
+  if (log_in(context, credentials_of_auth(context.args))) context.reply.ok();
+}
+
+// Of an option that is given twice, the last counts.
+struct HelloOptions {
+  std::optional<acl::Credentials> credentials;
+  std::optional<std::string_view> name;
+};
+
+std::expected<HelloOptions, std::string> read_hello_options(Args args) {
+  HelloOptions options;
+  for (size_t i = 2; i < args.size();) {
+    if (same_word(args[i], "AUTH") && i + 2 < args.size()) {
+      options.credentials = {args[i + 1], args[i + 2]};
+      i += 3;
+    } else if (same_word(args[i], "SETNAME") && i + 1 < args.size()) {
+      options.name = args[i + 1];
+      if (ClientState unused; !set_client_name(unused, *options.name)) {
+        return std::unexpected(kBadClientName);
+      }
+      i += 2;
+    } else {
+      return std::unexpected(fmt::format("ERR Syntax error in HELLO option '{}'", args[i]));
+    }
   }
-  context.reply.ok();
+  return options;
 }
 
 void hello_reply(LocalContext& context) {
@@ -100,24 +124,13 @@ void hello(LocalContext& context) {
     }
     protocol = static_cast<resp::Protocol>(*version);
   }
-  std::optional<std::string_view> name;  // set last, so that a HELLO that fails leaves the old one
-  for (size_t i = 2; i < args.size();) {
-    if (same_word(args[i], "AUTH") && i + 2 < args.size()) {
-      if (!authenticate(context, args[i + 1], args[i + 2])) {
-        return context.reply.error(kWrongPassword);
-      }
-      i += 3;
-    } else if (same_word(args[i], "SETNAME") && i + 1 < args.size()) {
-      name = args[i + 1];
-      i += 2;
-    } else {
-      return context.reply.error(fmt::format("ERR Syntax error in HELLO option '{}'", args[i]));
-    }
-  }
+  const auto options = read_hello_options(args);
+  if (!options) return context.reply.error(options.error());
+  if (options->credentials && !log_in(context, *options->credentials)) return;
   if (!context.client.authenticated && !context.client.password_optional) {
     return context.reply.error(kHelloWithoutPassword);
   }
-  if (name && !set_client_name(context.client, *name)) return context.reply.error(kBadClientName);
+  if (options->name) set_client_name(context.client, *options->name);
   context.client.protocol = protocol;
   hello_reply(context);
 }
@@ -137,7 +150,7 @@ void quit(LocalContext& context) {
 void reset(LocalContext& context) {
   ClientState& client = context.client;
   client.reset_requested = true;
-  client.authenticated = !context.host.password_required();
+  context.host.access().welcome(client);
   client.name.clear();
   client.database = 0;
   client.protocol = resp::Protocol::kResp2;
@@ -173,6 +186,12 @@ constexpr uint32_t kAnytime = kNoScript | kLoading | kStale | kFast | kNoAuth | 
 
 }  // namespace
 
+std::optional<acl::Credentials> credentials_in(const CommandSpec& spec, Args args) {
+  if (spec.local == auth) return credentials_of_auth(args);
+  if (spec.local != hello) return std::nullopt;
+  return read_hello_options(args).value_or(HelloOptions()).credentials;
+}
+
 std::span<const CommandSpec> connection_commands() {
   static const CommandSpec kCommands[] = {
       {.name = "ping",
@@ -206,7 +225,6 @@ std::span<const CommandSpec> connection_commands() {
        .since = "6.0.0",
        .complexity = "O(1)",
        .arguments = kHelloArguments,
-       .remark = "There is one user, `default`. Its password comes from `--requirepass_file`.",
        .secret = is_secret_of_hello},
       {.name = "auth",
        .arity = -2,
@@ -218,7 +236,7 @@ std::span<const CommandSpec> connection_commands() {
        .since = "1.0.0",
        .complexity = "O(1)",
        .arguments = kAuthArguments,
-       .remark = "There is one user, `default`. Its password comes from `--requirepass_file`.",
+       .remark = "After 30 different wrong passwords, an address may try one each second.",
        .secret = is_secret_of_auth},
       {.name = "select",
        .arity = 2,

@@ -157,6 +157,9 @@ void write_info_stats(const InfoSource& source, InfoText& text) {
   text.field("client_query_buffer_limit_disconnections", stats.query_limit_disconnections);
   text.field("client_output_buffer_limit_disconnections", stats.output_limit_disconnections);
   text.field("acl_access_denied_auth", stats.wrong_passwords);
+  text.field("acl_access_denied_cmd", stats.denied_commands);
+  text.field("acl_access_denied_key", stats.denied_keys);
+  text.field("acl_access_denied_channel", stats.denied_channels);
   text.field("total_error_replies", error_replies);
   text.field("total_standby_turns", stats.standby_turns);
   text.field("total_reads_granted", stats.reads_granted);

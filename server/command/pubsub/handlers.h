@@ -34,3 +34,13 @@ void shard_numbers(LocalContext& context);
 void patterns(LocalContext& context);
 
 }  // namespace raftkv::server::pubsub
+
+namespace raftkv::server {
+
+// SUBSCRIBE, PSUBSCRIBE or SSUBSCRIBE.
+inline bool is_subscribe(const CommandSpec& spec) {
+  return spec.local == pubsub::subscribe || spec.local == pubsub::psubscribe ||
+         spec.local == pubsub::ssubscribe;
+}
+
+}  // namespace raftkv::server

@@ -56,7 +56,8 @@ std::span<const CommandSpec> commands() {
        .complexity = kComplexity,
        .arguments = kSortArguments,
        .remark = "`ALPHA` compares bytes. Several `GET`s may return 16 million values together, "
-                 "copies of 128 MiB, and store 512 MiB."},
+                 "copies of 128 MiB, and store 512 MiB.",
+       .reads_any_key = sort::option_with_pattern},
       {.name = "sort_ro",
        .arity = -2,
        .flags = kReadonly | kMovableKeys | kSortCategories | kDangerousCategory,
@@ -66,7 +67,8 @@ std::span<const CommandSpec> commands() {
        .summary = "Sorts the elements of a list, set or sorted set, and returns them.",
        .since = "7.0.0",
        .complexity = kComplexity,
-       .arguments = kSortRoArguments},
+       .arguments = kSortRoArguments,
+       .reads_any_key = sort::option_with_pattern},
   };
   return kCommands;
 }

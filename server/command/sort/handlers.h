@@ -12,5 +12,7 @@ void sort_ro(DataContext& context);
 size_t stored_key_place(Args args);
 // Always 0. For keys that are not among the arguments: BY and GET make their names from elements.
 size_t unknown_key_place(Args args);
+// "BY" or "GET" if the call reads such keys; else null.
+const char* option_with_pattern(Args args);
 
 }  // namespace raftkv::server::sort

@@ -59,6 +59,13 @@ size_t stored_key_place(Args args) {
   return place;
 }
 
+const char* option_with_pattern(Args args) {
+  const auto options = parse_options(args.subspan(2), /*may_store=*/true);
+  if (!options) return nullptr;
+  if (options->by && options->by->contains('*')) return "BY";
+  return options->get.empty() ? nullptr : "GET";
+}
+
 size_t unknown_key_place(Args) {
   return 0;
 }

@@ -6,6 +6,7 @@
 #include <string>
 
 #include "resp/reply_writer.h"
+#include "server/command/acl/login.h"
 
 namespace raftkv::server {
 
@@ -25,7 +26,8 @@ struct ClientState {
   std::string library_version;
   resp::Protocol protocol = resp::Protocol::kResp2;
   ReplyMode reply_mode = ReplyMode::kOn;
-  uint32_t database = 0;       // SELECT
+  uint32_t database = 0;  // SELECT
+  acl::Login login;
   bool authenticated = true;   // or no password is needed
   bool from_loopback = false;  // on the same machine as this node, or as the node that relays it
   bool readonly = false;       // READONLY: a follower may answer reads

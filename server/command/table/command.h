@@ -197,6 +197,11 @@ struct CommandSpec {
   size_t (*wrapped_at)(Args) = nullptr;
   // Whether the argument at `place` is a password, which SLOWLOG and MONITOR must not show.
   bool (*secret)(Args, size_t place) = nullptr;
+  // For a command that may read keys which it does not name, so that its user must be allowed to
+  // read all keys: the option that makes this call do so ("" if it needs none), or null.
+  const char* (*reads_any_key)(Args) = nullptr;
+  // It changes members or settings, so an event says who has called it.
+  bool audited = false;
 
   bool is_write() const { return flags & (kWrite | kUnshownWrite); }
   bool runs_script() const { return flags & kRunsScript; }
@@ -270,6 +275,9 @@ WrappedCommand unwrap(const CommandSpec& spec, Args args);
 // left out.
 void for_each_key_place(const CommandSpec& spec, Args args,
                         const std::function<void(size_t place, uint32_t access)>& visit);
+// The access to a key by this call, in case it depends on the options (kKeyVariable). `from_key`:
+// the arguments from the key on.
+uint32_t access_by_call(const CommandSpec& spec, uint32_t access, Args from_key);
 // Calls visit(key) for each key argument, also of a carried command.
 void for_each_key(const CommandSpec& spec, Args args,
                   const std::function<void(std::string_view)>& visit);

@@ -23,7 +23,13 @@
 
 namespace raftkv::server {
 
-inline constexpr std::string_view kDefaultUser = "default";  // the only user
+namespace acl {
+class Access;
+}
+
+inline constexpr char kNoAclFile[] =
+    "This Redis instance is not configured to use an ACL file. Users need none here: ACL SETUSER "
+    "changes them on all nodes, and they stay";
 
 enum class MemberRole : uint8_t {
   kVoter,
@@ -101,6 +107,9 @@ struct Stats {
   uint64_t query_limit_disconnections = 0;
   uint64_t output_limit_disconnections = 0;
   uint64_t wrong_passwords = 0;
+  uint64_t denied_commands = 0;
+  uint64_t denied_keys = 0;
+  uint64_t denied_channels = 0;
   uint64_t evicted_scripts = 0;
   uint64_t keyspace_hits = 0;
   uint64_t keyspace_misses = 0;
@@ -314,10 +323,14 @@ class Host {
   virtual void kill_script() {}
   virtual Monitors& monitors() = 0;
 
-  // Whether a client must give a password before it may send other commands.
-  virtual bool password_required() const { return false; }
-  // True for any password if none is required.
-  virtual bool accepts_password(std::string_view) const { return true; }
+  virtual acl::Access& access() = 0;
+  // The file of the setting `aclfile`. The errors have no code.
+  virtual std::expected<std::string, std::string> read_acl_file() const {
+    return std::unexpected(kNoAclFile);
+  }
+  virtual std::expected<void, std::string> write_acl_file(std::string_view) {
+    return std::unexpected(kNoAclFile);
+  }
 
   virtual std::vector<Setting> settings() const = 0;
   // Makes all changes or none. Only the result of all changes must be free of conflicts.

@@ -131,6 +131,19 @@ void for_each_key_place(const CommandSpec& spec, Args args,
   }
 }
 
+uint32_t access_by_call(const CommandSpec& spec, uint32_t access, Args from_key) {
+  if (!(access & kKeyVariable)) return access;
+  const auto has = [&](size_t from, std::string_view wanted) {
+    return std::ranges::any_of(from_key.subspan(std::min(from, from_key.size())),
+                               [&](std::string_view word) { return same_word(word, wanted); });
+  };
+  if (std::string_view(spec.group) == "bitmap") {  // BITFIELD key [GET|SET|INCRBY ...] ...
+    const bool writes = has(1, "SET") || has(1, "INCRBY");
+    return writes ? access & ~kKeyVariable : kKeyRo | kKeyAccess;
+  }
+  return has(2, "GET") ? access & ~kKeyVariable : kKeyOw | kKeyUpdate;  // SET key value ...
+}
+
 WrappedCommand unwrap(const CommandSpec& spec, Args args) {
   if (spec.wrapped_at == nullptr) [[likely]]
     return {&spec, args};

@@ -140,7 +140,7 @@ constexpr CommandSpec kSessionSubcommands[] = {
      .refusal = close_refusal},
     {.name = "list",
      .arity = -2,
-     .flags = kReadonly | kStateMachine,
+     .flags = kReadonly | kStateMachine | kDangerousCategory,
      .keys = {},
      .group = "raft",
      .summary = "Tells of the open sessions, in the order of their numbers.",
@@ -210,27 +210,34 @@ uint64_t read_session_id(Args args) {
   return args.size() > 2 ? known_number(args.back()) : 0;
 }
 
+uint64_t used_session(const CommandSpec& spec, Args args) {
+  if (spec.wrapped_at != nullptr) return known_number(args[1]);
+  return spec.refusal == close_refusal ? read_session_id(args) : 0;
+}
+
 bool is_session_open(const CommandSpec& spec) {
   return spec.refusal == open_refusal;
 }
 
 std::vector<std::string> opening_for_log(Args args, const OnceLimits& limits,
-                                         resp::Protocol protocol) {
+                                         resp::Protocol protocol, uint64_t owner) {
   const uint64_t ttl_s = args.size() == 4 ? known_number(args[3]) : limits.ttl_s;
-  return {std::string(args[0]),
-          std::string(args[1]),
-          std::to_string(ttl_s),
-          std::to_string(static_cast<int>(protocol)),
-          std::to_string(limits.replies_max),
-          std::to_string(limits.reply_bytes_max),
-          std::to_string(limits.sessions_max),
-          std::to_string(limits.table_bytes_max)};
+  std::vector<std::string> words = {std::string(args[0]),
+                                    std::string(args[1]),
+                                    std::to_string(ttl_s),
+                                    std::to_string(static_cast<int>(protocol)),
+                                    std::to_string(limits.replies_max),
+                                    std::to_string(limits.reply_bytes_max),
+                                    std::to_string(limits.sessions_max),
+                                    std::to_string(limits.table_bytes_max)};
+  if (owner != 0) words.push_back(std::to_string(owner));
+  return words;
 }
 
 std::optional<SessionOpening> read_opening(Args args) {
-  // Entries of old releases do not have the last number, table_bytes_max.
-  if (args.size() != 7 && args.size() != 8) return std::nullopt;
-  uint64_t numbers[6] = {};
+  // Entries of old releases do not have table_bytes_max. The owner is left out if it is 0.
+  if (args.size() < 7 || args.size() > 9) return std::nullopt;
+  uint64_t numbers[7] = {};
   for (size_t i = 0; i + 2 < args.size(); ++i) {
     const std::string_view text = args[i + 2];
     if (!parse_number(text, numbers[i])) return std::nullopt;
@@ -242,7 +249,8 @@ std::optional<SessionOpening> read_opening(Args args) {
                         .replies_max = numbers[2],
                         .reply_bytes_max = numbers[3],
                         .sessions_max = numbers[4],
-                        .table_bytes_max = numbers[5]};
+                        .table_bytes_max = numbers[5],
+                        .owner = numbers[6]};
 }
 
 }  // namespace raftkv::server

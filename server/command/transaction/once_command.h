@@ -37,6 +37,9 @@ OnceCall read_once(Args args);
 // The session that RAFT.SESSION CLOSE names, or LIST after FROM (0 without FROM).
 uint64_t read_session_id(Args args);
 
+// The session that a call of RAFT.ONCE or RAFT.SESSION CLOSE uses; 0 for other calls.
+uint64_t used_session(const CommandSpec& spec, Args args);
+
 // RAFT.SESSION OPEN as the log has it, with everything that its result depends on.
 struct SessionOpening {
   uint64_t ttl_s = 0;
@@ -45,11 +48,12 @@ struct SessionOpening {
   uint64_t reply_bytes_max = 0;
   uint64_t sessions_max = 0;
   uint64_t table_bytes_max = 0;  // 0: no limit, in entries of releases that had none
+  uint64_t owner = 0;            // stands for the user's name; 0: `default`
 };
 bool is_session_open(const CommandSpec& spec);
 // Converts a client's call, which admission has accepted, to the form for the log.
 std::vector<std::string> opening_for_log(Args args, const OnceLimits& limits,
-                                         resp::Protocol protocol);
+                                         resp::Protocol protocol, uint64_t owner);
 // Reads that form. Nothing if opening_for_log() did not make it.
 std::optional<SessionOpening> read_opening(Args args);
 

@@ -1,10 +1,13 @@
 #include "server/replica/execute/item.h"
 
 #include <fmt/format.h>
+#include <xxhash.h>
 
 #include <utility>
 #include <vector>
 
+#include "server/command/acl/access.h"
+#include "server/command/acl/changes.h"
 #include "server/command/generic/handlers.h"
 #include "server/command/transaction/once_command.h"
 #include "server/replica/execute/only_reads.h"
@@ -95,11 +98,77 @@ void Item::run(const CommandSpec& spec, Args args, uint32_t database, resp::Repl
     return note(state_.run_read(spec, args, database, clock_, reply, caller), spec, args);
   }
   RAFTKV_CHECK(view_ == View::Kind::kExecuted, "only a leader executes writes");
+  if (spec.data != nullptr) return run_write(spec, args, database, reply, caller);
+  run_own_write(spec, args, database, reply, caller);
+}
+
+// A write of the state machine itself. The log gets some of them in another form.
+void Item::run_own_write(const CommandSpec& spec, Args args, uint32_t database,
+                         resp::ReplyWriter& reply, const Caller& caller) {
+  if (acl::changes_users(spec)) return change_users(spec, args, reply, caller);
+  if (refuses_session(spec, args, reply)) return;
+  if (spec.audited) audit(acl::Audit::describe(requester_->client, spec, args));
   if (!is_session_open(spec)) return run_write(spec, args, database, reply, caller);
-  const auto opening =
-      opening_for_log(args, consensus_.options().once, requester_->client.protocol);
+  const auto opening = opening_for_log(args, consensus_.options().once, requester_->client.protocol,
+                                       session_owner());
   run_write(spec, std::vector<std::string_view>(opening.begin(), opening.end()), database, reply,
             caller);
+}
+
+void Item::change_users(const CommandSpec& spec, Args args, resp::ReplyWriter& reply,
+                        const Caller& caller) {
+  if (spec.cluster_version > state_.cluster_version()) {
+    return note(RunResult::kNeedsUpgrade, spec, args);
+  }
+  depend_on_all();
+  const size_t begin = reply.buffer().text().size();
+  const std::vector<std::string> planned =
+      acl::plan_change(state_.users(), requester_->host, args, reply);
+  if (planned.empty()) {
+    const std::string_view text = std::string_view(reply.buffer().text()).substr(begin);
+    state_.counter().count_call(spec, text);
+    if (text.starts_with('-')) state_.counter().count_error(text);
+    return;
+  }
+  const std::vector<std::string_view> logged(planned.begin(), planned.end());
+  std::vector<std::string_view> without_rules = {logged[0], logged[1]};
+  for (size_t i = 2; i < logged.size(); i += 2) without_rules.push_back(logged[i]);
+  audit(acl::Audit::describe(requester_->client, without_rules));
+  auto unread = resp::ReplyBuffer::unread();
+  resp::ReplyWriter unanswered(unread);
+  run_write(spec, logged, 0, unanswered, caller);
+}
+
+void Item::audit(std::string description) {
+  observers_.defer(
+      [this, text = std::move(description)] { requester_->host.access().audit().command(text); });
+}
+
+acl::Denial Item::check_permission(const CommandSpec& spec, Args args, std::string_view context) {
+  acl::Access& access = requester_->host.access();
+  const acl::Denial denial = access.check(requester_->client.login, spec, args);
+  if (!denial) [[likely]]
+    return denial;
+  access.record(requester_->host, requester_->client, denial, context);
+  if (view_ == View::Kind::kExecuted) depend_on_all();  // the rule may be in flight
+  return denial;
+}
+
+uint64_t Item::session_owner() const {
+  const std::string& user = requester_->client.login.user;
+  if (user == acl::kDefaultUser || state_.cluster_version() < 2) return 0;
+  return XXH3_64bits(user.data(), user.size());
+}
+
+bool Item::refuses_session(const CommandSpec& spec, Args args, resp::ReplyWriter& reply) {
+  const std::optional<uint64_t> owner = state_.once().owner_of(used_session(spec, args));
+  if (!owner || *owner == session_owner()) return false;
+  const acl::User* user = requester_->host.access().accounts()->find(requester_->client.login);
+  if (user != nullptr && user->is_unrestricted()) return false;
+  depend_on_all();
+  reply.error("NOPERM another user has opened this session");
+  state_.counter().count_error("-NOPERM ");
+  return true;
 }
 
 void Item::run_write(const CommandSpec& spec, Args args, uint32_t database,

@@ -12,6 +12,7 @@
 
 #include "base/memory_ceiling.h"
 #include "resp/reply_writer.h"
+#include "server/command/acl/authorize.h"
 #include "server/command/table/client_state.h"
 #include "server/command/table/host.h"
 #include "server/replica/consensus.h"
@@ -66,6 +67,12 @@ class Item {
   // nothing once the item is stopped.
   void run(const CommandSpec& spec, Args args, uint32_t database, resp::ReplyWriter& reply,
            const ClientState* client);
+  // For a call that admission has not judged just now: whether the requester may make it. A denial
+  // is recorded with `context` (acl::DenialLog).
+  acl::Denial check_permission(const CommandSpec& spec, Args args, std::string_view context);
+  // True after an error reply: the call uses a session of RAFT.ONCE that another user has opened.
+  // Its kept replies may show keys of that user.
+  bool refuses_session(const CommandSpec& spec, Args args, resp::ReplyWriter& reply);
   // True if the key is live. The item's reply depends on that.
   bool exists(const PlacedKeyView& key);
   // The item's reply depends on all writes so far.
@@ -121,6 +128,12 @@ class Item {
  private:
   void run_write(const CommandSpec& spec, Args args, uint32_t database, resp::ReplyWriter& reply,
                  const Caller& caller);
+  void run_own_write(const CommandSpec& spec, Args args, uint32_t database,
+                     resp::ReplyWriter& reply, const Caller& caller);
+  void change_users(const CommandSpec& spec, Args args, resp::ReplyWriter& reply,
+                    const Caller& caller);
+  uint64_t session_owner() const;
+  void audit(std::string description);
   void note(RunResult result, const CommandSpec& spec, Args args);
   void add_record(Args args, uint32_t database);
 

@@ -1,5 +1,6 @@
 // The commands that a script calls by redis.call(). They don't pass the session's admission: Redis
 // has other rules for them, and other error texts.
+#include "server/command/acl/access.h"
 #include "server/command/args/local_text.h"
 #include "server/command/table/session_commands.h"
 #include "server/replica/execute/script_runner.h"
@@ -40,14 +41,25 @@ void ScriptRunner::call(Args args, resp::ReplyWriter& reply) {
   if (text.starts_with('-')) script_.last_error.assign(text, 0, text.find('\r'));
 }
 
+bool ScriptRunner::permits(Args args) {
+  const CommandSpec& spec = *CommandTable::instance().resolve(args);
+  const Requester& requester = item_.requester();
+  const acl::Access& access = requester.host.access();
+  if (access.is_changing(requester.client.login)) item_.depend_on_all();
+  return !access.check(requester.client.login, spec, args);
+}
+
 // Empty if the script may call the command.
-std::string ScriptRunner::refusal(const CommandSpec* spec, Args args) const {
+std::string ScriptRunner::refusal(const CommandSpec* spec, Args args) {
   if (spec == nullptr) return "ERR Unknown Redis command called from script";
   if (!arity_fits(*spec, args.size())) {
     return "ERR Wrong number of args calling Redis command from script";
   }
   if ((spec->flags & (kNoScript | kStateMachine)) != 0 || !spec->subcommands.empty()) {
     return "ERR This Redis command is not allowed from script";
+  }
+  if (const acl::Denial denial = item_.check_permission(*spec, args, "lua")) {
+    return acl::denial_error_in_script(denial, item_.requester().client.login.user);
   }
   // A script may catch this error, as it could with a release that lacks the command.
   if (spec->cluster_version > state_.cluster_version()) {

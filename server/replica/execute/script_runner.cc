@@ -81,6 +81,7 @@ void ScriptRunner::run(const CommandSpec& spec, Args args, bool tracked, resp::R
   if (spec.wrapped_at == nullptr) {
     return run_script({.spec = &spec, .args = args, .tracked = tracked}, reply);
   }
+  if (item_.refuses_session(spec, args, reply)) return;
   // All replicas keep the reply for retries, so the log gets it after the script's writes.
   const OnceCall once = read_once(args);
   resp::ReplyBuffer outcome;

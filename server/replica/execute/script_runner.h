@@ -73,10 +73,11 @@ class ScriptRunner final : private lua::Caller {
   // script_calls.cc: the commands that a script calls by redis.call()
   void call(Args args, resp::ReplyWriter& reply) override;
   bool knows(Args args) override { return CommandTable::instance().resolve(args) != nullptr; }
+  bool permits(Args args) override;
   void log(int level, std::string_view text) override {
     consensus_.ports().log_script_message(level, text);
   }
-  std::string refusal(const CommandSpec* spec, Args args) const;
+  std::string refusal(const CommandSpec* spec, Args args);
   void show(const CommandSpec& spec, Args args);
   void call_on_data(const CommandSpec& spec, Args args, resp::ReplyWriter& reply);
   void call_without_data(const CommandSpec& spec, Args args, resp::ReplyWriter& reply);

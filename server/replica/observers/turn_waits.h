@@ -22,6 +22,7 @@ enum class WaitReason : uint8_t {
   kSynced,      // WAITAOF: until this node has synced the last write; in ReplicationWaits
   kAdmin,       // RAFT.MEMBERS, RAFT.TRANSFER
   kSaved,       // SAVE
+  kUsers,       // the outcome of a change of its user
   kBus,         // room for more published messages
   kPause,       // the end of a pause of all commands
   kWritePause,  // the end of a pause of writes

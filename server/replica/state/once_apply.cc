@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "resp/translate_reply.h"
+#include "server/command/acl/changes.h"
 #include "server/command/admin/shared_setting.h"
 #include "server/command/scripting/eval_command.h"
 #include "server/replica/state/state_machine.h"
@@ -102,6 +103,9 @@ void StateMachine::run_own(const CommandSpec& spec, DataContext& context) {
     }
     access_meter_.follow(settings_.eviction.access);
     context.reply.ok();
+  } else if (acl::changes_users(spec)) {
+    acl::apply_change(users_, context.args, databases_.undo());
+    context.reply.ok();
   } else if (is_session_open(spec)) {
     open_session(once_, context.args, stamp_.time_us, context.reply);
   } else if (spec.is_write()) {
@@ -195,8 +199,9 @@ data::Keyspace::Digest StateMachine::digest_of_parts() const {
   const data::Keyspace::Digest scripts = scripts_.digest();
   const data::Keyspace::Digest libraries = libraries_.digest();
   const data::Keyspace::Digest settings = settings_.digest();
-  return {sessions.low + scripts.low + libraries.low + settings.low + cluster_version(),
-          sessions.high + scripts.high + libraries.high + settings.high};
+  const data::Keyspace::Digest users = users_.digest();
+  return {sessions.low + scripts.low + libraries.low + settings.low + users.low + cluster_version(),
+          sessions.high + scripts.high + libraries.high + settings.high + users.high};
 }
 
 }  // namespace raftkv::server

@@ -3,6 +3,7 @@
 //   table   := version (1 byte), last id, bytes_max (not in version 1), number of sessions,
 //              session*
 //   session := id, ttl_us, used_us, protocol, replies_max, reply_bytes_max, executed, acked, next,
+//              owner                                           if 256 is added to the protocol
 //              number of gaps, (first, last)*                  in order
 //              number of replies, (sequence, length, bytes)*   in the order of execution
 //
@@ -23,6 +24,7 @@ namespace {
 
 constexpr char kVersion = 2;
 constexpr char kVersionWithoutLimit = 1;
+constexpr uint64_t kHasOwner = 256;
 constexpr uint64_t kSequenceMax = INT64_MAX;  // the largest that admission accepts
 
 std::unexpected<std::string> damaged(std::string_view what) {
@@ -81,12 +83,14 @@ std::string OnceTable::encode_head() const {
 
 void OnceTable::encode_session(const Numbered& numbered, std::string& out) {
   const OnceSession& session = numbered.second;
+  const uint64_t form =
+      static_cast<uint64_t>(session.protocol) + (session.owner != 0 ? kHasOwner : 0);
   for (const uint64_t number :
-       {numbered.first, session.ttl_us, session.used_us, static_cast<uint64_t>(session.protocol),
-        session.replies_max, session.reply_bytes_max, session.executed, session.acked,
-        session.next}) {
+       {numbered.first, session.ttl_us, session.used_us, form, session.replies_max,
+        session.reply_bytes_max, session.executed, session.acked, session.next}) {
     put_varint(out, number);
   }
+  if (session.owner != 0) put_varint(out, session.owner);
   put_varint(out, session.gaps.size());
   for (const auto& [first, last] : session.gaps) {
     put_varint(out, first);
@@ -147,12 +151,14 @@ std::expected<OnceTable::OnceSession, std::string> OnceTable::decode_session(Rea
   OnceSession session;
   session.ttl_us = reader.number();
   session.used_us = reader.number();
-  session.protocol = static_cast<resp::Protocol>(reader.number());
+  const uint64_t form = reader.number();
+  session.protocol = static_cast<resp::Protocol>(form % kHasOwner);
   session.replies_max = reader.number();
   session.reply_bytes_max = reader.number();
   session.executed = reader.number();
   session.acked = reader.number();
   session.next = reader.number();
+  if (form >= kHasOwner) session.owner = reader.number();
   if (session.protocol != resp::Protocol::kResp2 && session.protocol != resp::Protocol::kResp3) {
     return damaged("an unknown protocol");
   }

@@ -44,9 +44,15 @@ std::optional<uint64_t> OnceTable::open(const SessionOpening& opening, uint64_t 
   session.protocol = opening.protocol;
   session.replies_max = opening.replies_max;
   session.reply_bytes_max = opening.reply_bytes_max;
+  session.owner = opening.owner;
   deadlines_.insert(place_of(added));
   bytes_ += memory_of(session);
   return id;
+}
+
+std::optional<uint64_t> OnceTable::owner_of(uint64_t id) const {
+  const auto at = sessions_.find(id);
+  return at != sessions_.end() ? std::optional(at->second.owner) : std::nullopt;
 }
 
 bool OnceTable::close(uint64_t id, uint64_t now_us) {

@@ -56,6 +56,8 @@ class OnceTable final : public storage::SnapshotPart {
   std::optional<uint64_t> open(const SessionOpening& opening, uint64_t now_us);
   // False if the session was not open.
   bool close(uint64_t id, uint64_t now_us);
+  // SessionOpening::owner; nothing if there is no such session.
+  std::optional<uint64_t> owner_of(uint64_t id) const;
   // Removes at most `limit` expired sessions, the earliest first. The others only take memory,
   // because no client can use them. If the limit of the table was lowered, this also drops some
   // replies.
@@ -140,6 +142,7 @@ class OnceTable final : public storage::SnapshotPart {
     resp::Protocol protocol = resp::Protocol::kResp2;
     uint64_t replies_max = 0;
     uint64_t reply_bytes_max = 0;
+    uint64_t owner = 0;
     uint64_t executed = 0;
     uint64_t acked = 1;
     uint64_t next = 1;

@@ -61,6 +61,12 @@ std::expected<LoadedState, std::string> state_from(storage::LoadedSnapshot snaps
       state.settings = *std::move(settings);
       continue;
     }
+    if (name == UserTable::kName) {
+      auto users = acl::UserSet::decode(bytes);
+      if (!users) return std::unexpected("the snapshot's users: " + users.error());
+      state.users = *std::move(users);
+      continue;
+    }
     if (name != OnceTable::kName) {
       return std::unexpected("the snapshot has a part '" + name +
                              "' that this version does not know; upgrade this node");
@@ -77,6 +83,8 @@ void StateMachine::restore(LoadedState state) {
   scripts_ = std::move(state.scripts);
   libraries_ = std::move(state.libraries);
   settings_ = std::move(state.settings);
+  users_.restore(std::move(state.users));
+  users_.applied(state.meta.index);
   databases_.replace_contents(std::move(state.databases));
   connect_undo_log();
   access_meter_.follow(settings_.eviction.access);
@@ -130,6 +138,7 @@ void StateMachine::advance_to(const raft::Entry& entry) {
   RAFTKV_CHECK(entry.index == applied_index_ + 1, "an entry was handed out of order");
   RAFTKV_CHECK(entry.time_us >= log_time_us_, "the log's clock ran backwards");
   applied_index_ = entry.index;
+  users_.applied(entry.index);
   log_time_us_ = entry.time_us;
   ++counter_.stats().entries_applied;
   if (entry.kind == raft::EntryKind::kNoop && entry.payload) open_term(entry);

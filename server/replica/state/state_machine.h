@@ -1,5 +1,5 @@
 // The replicated state and its place in the log: the dataset, the sessions of RAFT.ONCE, scripts,
-// libraries and settings. The same code runs a write on the leader, before its entry is in
+// libraries, settings and users. The same code runs a write on the leader, before its entry is in
 // the log, and on followers, after it is committed. Loop thread only.
 #pragma once
 
@@ -23,6 +23,7 @@
 #include "server/replica/state/once_table.h"
 #include "server/replica/state/script_table.h"
 #include "server/replica/state/shared_settings.h"
+#include "server/replica/state/user_table.h"
 #include "storage/data/databases.h"
 #include "storage/snapshot/snapshot_loader.h"
 
@@ -36,6 +37,7 @@ struct LoadedState {
   ScriptTable scripts;
   LibraryTable libraries;
   SharedSettings settings;
+  acl::UserSet users{};
 };
 // Decodes the parts of a snapshot that are not keys. With many sessions this takes some time, so
 // call it in the thread that loads the file. The error says what is wrong with these parts.
@@ -101,6 +103,8 @@ class StateMachine {
   uint32_t cluster_version() const { return databases_.cluster_version(); }
   data::TimeMs unix_epoch() const { return databases_.unix_epoch(); }
   const SharedSettings& settings() const { return settings_; }
+  acl::Users& users() { return users_; }
+  const acl::Users& users() const { return users_; }
   // How recently and how often this node has used its keys.
   const data::AccessMeter& access_meter() const { return access_meter_; }
   data::Databases& databases() { return databases_; }
@@ -116,7 +120,7 @@ class StateMachine {
   ScriptFacts script_facts() const;  // of scripts and of libraries
   // The replicated state beside the keys, for a snapshot.
   std::vector<storage::SnapshotPart*> parts() {
-    return {&once_, &scripts_, &libraries_, &settings_};
+    return {&once_, &scripts_, &libraries_, &settings_, &users_};
   }
   // Replaces the state with that of a snapshot. The old dataset is freed later, in slices
   // (data::Databases::work_slice).
@@ -151,6 +155,7 @@ class StateMachine {
   ScriptTable scripts_;
   LibraryTable libraries_;
   SharedSettings settings_;
+  UserTable users_;
   data::AccessMeter access_meter_;
   resp::ReplyBuffer once_reply_;  // for the command that RAFT.ONCE carries, while it runs
   CommandCounter counter_;

@@ -23,7 +23,7 @@ unit/type/zset unit/type/stream unit/type/stream-cgroups unit/keyspace unit/expi
 unit/bitfield unit/geo unit/hyperloglog unit/dump unit/scan unit/multi unit/scripting unit/functions unit/pubsub
 unit/pubsubshard unit/introspection unit/introspection-2 unit/info unit/info-command unit/querybuf unit/protocol
 unit/acl unit/acl-v2 unit/other unit/quit unit/limits unit/slowlog unit/latency-monitor unit/tracking
-unit/pause unit/lazyfree
+unit/pause unit/lazyfree unit/auth
 """.split()
 USER_UNITS = ("unit/acl", "unit/auth")  # Valkey runs these only on servers that it starts itself
 VALKEY_UNITS = [unit for unit in UNITS if not unit.startswith(USER_UNITS)]
@@ -60,6 +60,18 @@ CHANGES = (
     ),
     ("unit/limits.tcl", " external:skip", ""),
     ("unit/info.tcl", ' "external:skip"', ""),
+    ("unit/acl.tcl", '{tags {"acl external:skip"}}', '{tags {"acl"}}'),
+    ("unit/acl-v2.tcl", '{tags {"acl external:skip"}}', '{tags {"acl"}}'),
+    # The words of Redis 8.
+    ("unit/acl.tcl", "NOPERM*channels*", "NOPERM*channel*"),
+    ("unit/acl.tcl", "on nopass resetchannels &foo", "on nopass sanitize-payload resetchannels &foo"),
+    ("unit/acl.tcl", 'assert_equal "This user has', 'assert_match "User * has'),
+    ("unit/acl-v2.tcl", 'assert_equal "This user has', 'assert_match "User * has'),
+    ("unit/acl-v2.tcl", "NOPERM*keys*", "NOPERM*key*"),
+    ("unit/acl-v2.tcl", "this user has no permissions to access one of the keys used as arguments", "No permissions to access a key"),
+    ("unit/auth.tcl", '"auth external:skip"', '"auth"'),
+    # With a password that is set at run time, only new connections must log in.
+    ("unit/auth.tcl", "{requirepass foobar}} {\n", "{requirepass foobar}} {\n    r reset\n"),
     # These parts load an append-only file, or call DEBUG from scripts.
     ("unit/type/stream.tcl", '{"stream needs:debug"}', '{"stream external:skip"}'),
     ("unit/scripting.tcl", '{"scripting needs:debug"}', '{"scripting external:skip"}'),

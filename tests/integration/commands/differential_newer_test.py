@@ -49,6 +49,10 @@ class NewerReplies(BesideRedis):
         leader.call("XADD", "stream", "*", "f", elements[1])
         self.assertRegex(self.cluster.run_cli("export", "--out", os.path.join(folder, "x")).stderr, "warning: .*'stream'")
 
+    def test_users_are_those_of_redis_8(self):
+        self.compare("diff_acl", self.cluster.wait_leader(agreed=True), "--seed", seeds()[-1], "--rounds", rounds(50))
+        self.assertEqual(self.cluster.call("ACL", "DELUSER", "drawn"), 1)
+
     def test_all_tests_of_valkey_benchmark_run(self):
         leader = self.cluster.wait_leader(agreed=True)
         command = [os.path.join(VALKEY, "valkey-benchmark"), "-p", str(leader.port), "-n", "200", "-c", "4", "-q"]

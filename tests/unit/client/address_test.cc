@@ -65,5 +65,23 @@ TEST(Answer, FindsTheAddressOfARedirect) {
   EXPECT_EQ(moved_to("MOVED 1 nowhere", from), std::nullopt);
 }
 
+TEST(Urls, GiveTlsUserAndPasswordToAllAddresses) {
+  const auto urls = split_urls("a:1,rediss://app:p%2C%40:@x@[::1]:2/,redis://c:3");
+  ASSERT_TRUE(urls) << urls.error();
+  EXPECT_EQ(urls->addresses, "a:1,[::1]:2,c:3");
+  EXPECT_TRUE(urls->tls);
+  EXPECT_EQ(urls->user + " " + urls->password, "app p,@:@x");
+  for (const char* url : {"redis://:sesame@a:1", "redis://sesame@a:1"}) {
+    EXPECT_EQ(split_urls(url)->user + split_urls(url)->password, "sesame");
+  }
+  for (const char* wrong :
+       {"redis://a:sesame%@a:1", "redis://a:sesame%4@a:1", "redis://a:sesame,x@a:1",
+        "redis://a:sesame@a:1,redis://b:sesame@b:1"}) {
+    const auto refused = split_urls(wrong);
+    ASSERT_FALSE(refused) << wrong;
+    EXPECT_FALSE(refused.error().contains("sesame"));
+  }
+}
+
 }  // namespace
 }  // namespace raftkv::client

@@ -1,5 +1,6 @@
 // The file of --requirepass_file, and the passwords that it allows.
 #include "server/auth/passwords.h"
+#include "server/command/acl/user.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -33,20 +34,21 @@ class PasswordsTest : public testing::Test {
 TEST_F(PasswordsTest, WithoutAFileNobodyNeedsOne) {
   const Passwords none;
   EXPECT_FALSE(none.required());
-  EXPECT_TRUE(none.accept("anything"));
-  EXPECT_TRUE(none.accept(std::string(100'000, 'x')));
 }
 
 TEST_F(PasswordsTest, EachLineIsAPassword) {
   const auto passwords = read("first one\r\n\nsecond\n");
   ASSERT_TRUE(passwords) << passwords.error();
   EXPECT_TRUE(passwords->required());
-  for (const char* right : {"first one", "second"}) EXPECT_TRUE(passwords->accept(right)) << right;
+  const auto accepts = [&](std::string_view given) {
+    return acl::is_among(acl::hash_password(given), passwords->hashes());
+  };
+  for (const char* right : {"first one", "second"}) EXPECT_TRUE(accepts(right)) << right;
   for (const std::string& wrong :
        {std::string(), std::string("first"), std::string("first one "), std::string("secone"),
         std::string("secondsecond"), std::string("second\0", 7), std::string("first one\r"),
         std::string(100'000, 's')}) {
-    EXPECT_FALSE(passwords->accept(wrong)) << wrong.substr(0, 20);
+    EXPECT_FALSE(accepts(wrong)) << wrong.substr(0, 20);
   }
 }
 

@@ -48,7 +48,7 @@ TEST(Auth, AcceptsAnyPasswordForTheUserWhoHasNone) {
 
 TEST(Auth, WantsThePasswordIfThereIsOne) {
   LocalWorld world;
-  world.host.password_field = "secret";
+  world.host.require_password("secret");
   world.client.authenticated = false;
   const std::string wrong = "-WRONGPASS invalid username-password pair or user is disabled.\r\n";
   EXPECT_EQ(world.run({"AUTH", "other"}), wrong);

@@ -60,8 +60,9 @@ TEST(Bgsave, AsksForASnapshotUnlessOneIsOnItsWay) {
 
 TEST(AclList, SaysNopassOnlyWithoutAPassword) {
   LocalWorld world;
-  world.host.password_field = "secret";
-  EXPECT_EQ(world.run({"ACL", "LIST"}), "*1\r\n$27\r\nuser default on ~* &* +@all\r\n");
+  world.host.require_password("secret");
+  EXPECT_EQ(world.run({"ACL", "LIST"}),
+            "*1\r\n$44\r\nuser default on sanitize-payload ~* &* +@all\r\n");
 }
 
 TEST(PubsubNumsub, IsAFlatArrayInResp3) {
@@ -142,11 +143,12 @@ TEST(MemoryUsage, IsWhatTheKeyspaceSays) {
   EXPECT_EQ(world.run({"MEMORY", "USAGE", "k", "SAMPLES", "-1"}), "-ERR syntax error\r\n");
 }
 
-TEST(Acl, KnowsOneUser) {
+TEST(Acl, BeginsWithOneUser) {
   LocalWorld world;
   EXPECT_EQ(world.run({"ACL", "WHOAMI"}), "$7\r\ndefault\r\n");
   EXPECT_EQ(world.run({"ACL", "USERS"}), "*1\r\n$7\r\ndefault\r\n");
-  EXPECT_EQ(world.run({"ACL", "LIST"}), "*1\r\n$34\r\nuser default on nopass ~* &* +@all\r\n");
+  EXPECT_EQ(world.run({"ACL", "LIST"}),
+            "*1\r\n$51\r\nuser default on nopass sanitize-payload ~* &* +@all\r\n");
 }
 
 TEST(AclCat, ListsCategoriesAndTheirCommands) {

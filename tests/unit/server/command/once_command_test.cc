@@ -109,7 +109,7 @@ TEST(OnceOpening, StandsInTheLogWithTheLeadersLimits) {
   const server::OnceLimits limits{
       .ttl_s = 1, .replies_max = 2, .reply_bytes_max = 3, .sessions_max = 4, .table_bytes_max = 5};
   const auto opening = [&](server::Args args, resp::Protocol protocol) {
-    const std::vector<std::string> words = server::opening_for_log(args, limits, protocol);
+    const std::vector<std::string> words = server::opening_for_log(args, limits, protocol, 0);
     return server::read_opening(std::vector<std::string_view>(words.begin(), words.end())).value();
   };
   EXPECT_EQ(opening(plain, resp::Protocol::kResp2).ttl_s, 1u);

@@ -98,13 +98,14 @@ TEST(HttpRequestParser, RefusesLongHeads) {
   EXPECT_EQ(refusal_of("GET / HTTP/1.1\r\nCookie: " + long_line), 431);
 }
 
-TEST(HttpAccess, TakesThePasswordOfTheDefaultUser) {
-  EXPECT_EQ(basic_password("Basic ZGVmYXVsdDpvcGVuIHNlc2FtZQ=="), "open sesame");
-  EXPECT_EQ(basic_password("basic ZGVmYXVsdDphOmI="), "a:b");
-  EXPECT_EQ(basic_password("Basic ZGVmYXVsdDo="), "");
-  for (const char* wrong : {"", "Basic ", "Basic ZGVm", "Bearer ZGVmYXVsdDphOmI=", "Basic !!!!",
-                            "Basic YWRtaW46YTpi", "Basic ="}) {
-    EXPECT_EQ(basic_password(wrong), std::nullopt) << wrong;
+TEST(HttpAccess, TakesUserAndPassword) {
+  EXPECT_EQ(basic_credentials("Basic ZGVmYXVsdDpvcGVuIHNlc2FtZQ==")->password, "open sesame");
+  EXPECT_EQ(basic_credentials("basic ZGVmYXVsdDphOmI=")->password, "a:b");
+  EXPECT_EQ(basic_credentials("Basic ZGVmYXVsdDo=")->password, "");
+  EXPECT_EQ(basic_credentials("Basic YWRtaW46YTpi")->user, "admin");
+  for (const char* wrong :
+       {"", "Basic ", "Basic ZGVm", "Bearer ZGVmYXVsdDphOmI=", "Basic !!!!", "Basic ="}) {
+    EXPECT_FALSE(basic_credentials(wrong)) << wrong;
   }
 }
 
@@ -135,7 +136,7 @@ TEST_F(AccessTest, ANameOfAStrangerIsRefused) {
 }
 
 TEST_F(AccessTest, WithAPasswordEverybodyGivesIt) {
-  host.password_field = "a:b";
+  host.require_password("a:b");
   EXPECT_EQ(status({.host = "localhost", .from_loopback = true}), 401);
   EXPECT_EQ(status({.authorization = "Basic ZGVmYXVsdDphOmI="}), 200);
   EXPECT_EQ(status({.authorization = "Basic ZGVmYXVsdDo="}), 401);

@@ -113,7 +113,7 @@ TEST_F(RoutesTest, WithoutAPasswordTheNamesOfStrangersAreRefused) {
       EXPECT_EQ(status_for(stranger, false), 403) << stranger;
     }
   }
-  host.password_field = "open sesame";
+  host.require_password("open sesame");
   EXPECT_EQ(status_for("rebind.example", true), 401);
 }
 

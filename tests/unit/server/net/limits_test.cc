@@ -227,7 +227,7 @@ TEST_F(ListenerLimitsTest, ABrowserThatHadToWaitIsCutOffToo) {
 }
 
 TEST_F(ListenerLimitsTest, AStrangerMaySendLittleUntilItHasLoggedIn) {
-  host_.password_field = "secret";
+  host_.require_password("secret");
   start();
   const std::string small(16'384, 's');
   Socket& client = connect();

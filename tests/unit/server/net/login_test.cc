@@ -17,7 +17,7 @@ constexpr uint8_t kAttacker = 2;  // 127.0.0.2
 
 class BeforeLoginTest : public test::ListenerTest {
  protected:
-  BeforeLoginTest() { host_.password_field = "secret"; }
+  BeforeLoginTest() { host_.require_password("secret"); }
 
   bool logs_in(Socket& client) {
     client.send(request({"AUTH", "secret"}));

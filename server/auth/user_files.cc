@@ -1,0 +1,97 @@
+#include "server/auth/user_files.h"
+
+#include <fmt/format.h>
+#include <sys/stat.h>
+
+#include <cerrno>
+#include <filesystem>
+#include <fstream>
+#include <system_error>
+
+#include "base/parse_number.h"
+#include "server/auth/passwords.h"
+#include "server/command/acl/acl_file.h"
+#include "storage/disk/replace_file.h"
+
+namespace raftkv::server {
+namespace {
+
+// Comments, and rules that replace each other, may make a file larger than its users.
+constexpr size_t kUserFileBytesMax = 4 * acl::kUsersBytesMax;
+
+std::string applied_users_path(const std::string& data_dir) {
+  return data_dir + "/users";
+}
+
+std::expected<std::string, std::string> read_user_file(const std::string& path) {
+  std::error_code error;
+  const uintmax_t size = std::filesystem::file_size(path, error);
+  if (error) return std::unexpected(fmt::format("{}: {}", path, error.message()));
+  if (size > kUserFileBytesMax) {
+    return std::unexpected(fmt::format("{} has more than {} bytes", path, kUserFileBytesMax));
+  }
+  std::string text(size, '\0');
+  std::ifstream stream(path, std::ios::binary);
+  if (stream.read(text.data(), static_cast<std::streamsize>(size))) return text;
+  return std::unexpected(fmt::format("{} can't be read", path));
+}
+
+std::expected<void, std::string> remember_applied_users(const std::string& path,
+                                                        acl::Users& users) {
+  if (std::error_code error; !std::filesystem::exists(path, error) && !error) return {};
+  const auto text = read_user_file(path);
+  if (!text) return std::unexpected(text.error());
+  const size_t end = text->find('\n');
+  uint64_t index = 0;
+  auto applied = acl::UserSet::decode(std::string_view(*text).substr(end + 1));
+  if (end == std::string::npos || !parse_number(text->substr(0, end), index) || !applied) {
+    return std::unexpected(fmt::format(
+        "{} is damaged. Remove it; the node then knows its users only when it has applied its log",
+        path));
+  }
+  if (applied->changes != 0) users.remember(std::move(*applied), index);
+  return {};
+}
+
+}  // namespace
+
+std::expected<std::string, std::string> read_acl_text(const std::string& acl_file) {
+  auto text = read_user_file(acl_file);
+  if (!text) return std::unexpected("--aclfile=" + text.error());
+  return text;
+}
+
+std::expected<std::vector<std::string>, std::string> read_operator_passwords(
+    const std::string& data_dir) {
+  const std::string path = data_dir + "/operator_password";
+  struct stat facts = {};
+  if (::stat(path.c_str(), &facts) != 0) return {};
+  if ((facts.st_mode & (S_IRWXG | S_IRWXO)) != 0) {
+    return std::unexpected(fmt::format("{0} is open to other users: chmod 600 {0}", path));
+  }
+  const auto passwords = Passwords::read(path, "");
+  if (!passwords) return std::unexpected(passwords.error());
+  return passwords->hashes();
+}
+
+std::expected<void, std::string> write_applied_users(const std::string& data_dir, uint64_t index,
+                                                     const std::string& encoded) {
+  return storage::replace_file(applied_users_path(data_dir), std::to_string(index) + "\n" + encoded,
+                               S_IRUSR | S_IWUSR);
+}
+
+std::expected<void, std::string> read_users_at_start(const std::string& data_dir,
+                                                     const std::string& acl_file,
+                                                     acl::Users& users) {
+  if (!acl_file.empty()) {
+    const auto text = read_acl_text(acl_file);
+    if (!text) return std::unexpected(text.error());
+    auto initial = acl::parse_acl_file(*text, [](std::string_view) { return uint64_t{0}; });
+    if (!initial)
+      return std::unexpected(fmt::format("--aclfile={}, {}", acl_file, initial.error()));
+    users.set_initial(std::move(*initial));
+  }
+  return remember_applied_users(applied_users_path(data_dir), users);
+}
+
+}  // namespace raftkv::server

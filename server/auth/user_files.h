@@ -1,0 +1,30 @@
+// The files from which a node learns of users besides its log. Each function blocks, and its error
+// is one line for the operator.
+#pragma once
+
+#include <cstdint>
+#include <expected>
+#include <string>
+#include <vector>
+
+#include "server/command/acl/users.h"
+
+namespace raftkv::server {
+
+std::expected<std::string, std::string> read_acl_text(const std::string& acl_file);
+
+// The hashes of the passwords in DATA_DIR/operator_password; none if there is no such file.
+std::expected<std::vector<std::string>, std::string> read_operator_passwords(
+    const std::string& data_dir);
+
+// DATA_DIR/users has the users that this node has applied last. Without it, a node would be open
+// to all while it loads its snapshot. `encoded`: UserSet::encode() at this index of the log.
+std::expected<void, std::string> write_applied_users(const std::string& data_dir, uint64_t index,
+                                                     const std::string& encoded);
+
+// Gives `users` what the aclfile has (empty: there is none), and what that file has.
+std::expected<void, std::string> read_users_at_start(const std::string& data_dir,
+                                                     const std::string& acl_file,
+                                                     acl::Users& users);
+
+}  // namespace raftkv::server

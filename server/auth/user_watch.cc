@@ -1,0 +1,60 @@
+#include "server/auth/user_watch.h"
+
+#include <glog/logging.h>
+
+#include <utility>
+#include <vector>
+
+#include "server/auth/user_files.h"
+#include "server/net/on_pool.h"
+
+namespace raftkv::server {
+
+UserWatch::UserWatch(uv_loop_t* loop, Host& host, std::string data_dir)
+    : loop_(loop),
+      host_(host),
+      data_dir_(std::move(data_dir)),
+      seen_(host.access().accounts()),
+      written_changes_(seen_->users().changes) {
+  host.access().set_catching_up(true);
+}
+
+bool UserWatch::follow(bool caught_up) {
+  acl::Access& access = host_.access();
+  const bool changed = access.accounts() != seen_;
+  if (changed) {
+    access.audit().users_changed(seen_->users(), access.accounts()->users());
+    seen_ = access.accounts();
+    close_revoked();
+    write();
+  }
+  if (caught_up) access.set_catching_up(false);
+  return changed;
+}
+
+void UserWatch::close_revoked() {
+  std::vector<uint64_t> revoked;
+  host_.for_each_client([&](const ClientState& client) {
+    if (host_.access().is_revoked(client)) revoked.push_back(client.id);
+  });
+  for (const uint64_t id : revoked) host_.kill_client(id);
+}
+
+// One write at a time, so that the newest users stay in the file.
+void UserWatch::write() {
+  const acl::UserSet& users = host_.access().users().in_force();
+  if (writing_ || std::exchange(written_changes_, users.changes) == users.changes) return;
+  writing_ = true;
+  const auto work = [this, index = host_.applied_index(), encoded = users.encode()] {
+    if (const auto written = write_applied_users(data_dir_, index, encoded); !written) {
+      LOG(ERROR) << written.error() << ". After a restart, this node has older users until it has "
+                 << "applied its log";
+    }
+  };
+  on_pool(loop_, work, [this] {
+    writing_ = false;
+    write();
+  });
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,36 @@
+// What a node does when the users in force change: it closes the connections that they no longer
+// permit, reports the change, and writes the users into its data directory. Main thread only.
+#pragma once
+
+#include <uv.h>
+
+#include <cstdint>
+#include <memory>
+#include <string>
+
+#include "server/command/acl/access.h"
+
+namespace raftkv::server {
+
+class UserWatch {
+ public:
+  // `host` and this object must live until the loop ends.
+  UserWatch(uv_loop_t* loop, Host& host, std::string data_dir);
+
+  // Call this after each turn, before replies are sent. `caught_up`: the node has applied all that
+  // was committed when it started. True if Access::accounts() has changed.
+  bool follow(bool caught_up);
+
+ private:
+  void close_revoked();
+  void write();
+
+  uv_loop_t* const loop_;
+  Host& host_;
+  const std::string data_dir_;
+  std::shared_ptr<const acl::Accounts> seen_;
+  uint64_t written_changes_;  // UserSet::changes in the file, or being written
+  bool writing_ = false;
+};
+
+}  // namespace raftkv::server

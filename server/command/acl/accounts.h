@@ -1,0 +1,48 @@
+// Who may log in at this node: the users in force, and the passwords in the node's own files. A
+// value that never changes, for any thread.
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/command/acl/login.h"
+#include "server/command/acl/user_set.h"
+
+namespace raftkv::server::acl {
+
+// Has all permissions, but exists only on a node with a password for it, and only for clients on
+// the loopback interface. It is the way in if the users of the cluster lock everybody out.
+inline constexpr std::string_view kOperator = "operator";
+inline constexpr uint64_t kOperatorId = UINT64_MAX;
+
+// As hashes.
+struct NodePasswords {
+  // `requirepass`. They take the place of `nopass` in the rules of the user `default`.
+  std::vector<std::string> of_default{};
+  std::vector<std::string> of_operator{};
+};
+
+class Accounts {
+ public:
+  Accounts(UserSet users, NodePasswords passwords);
+
+  const UserSet& users() const { return users_; }
+  // Whether any password is right for this user.
+  bool takes_any_password(const User& user) const;
+  // False: a new connection is the user `default` at once.
+  bool password_required() const { return password_required_; }
+
+  // The user that the login claims to be, if its proof holds; else null. Ignores Login::user_id.
+  const User* verify(const Login& login, bool from_loopback) const;
+  // The user of a client that has logged in; null if it does not exist any more.
+  const User* find(const Login& login) const;
+
+ private:
+  UserSet users_;
+  NodePasswords passwords_;
+  User operator_ = User::unrestricted(std::string(kOperator), kOperatorId);
+  bool password_required_;
+};
+
+}  // namespace raftkv::server::acl

@@ -1,0 +1,64 @@
+#include "server/command/acl/acl_file.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <set>
+
+namespace raftkv::server::acl {
+namespace {
+
+// `words`: "user", a name, and rules.
+std::expected<User, std::string> user_of_line(Args words, uint64_t id) {
+  if (has_blanks(words[1])) return std::unexpected("the username contains invalid characters");
+  User user(std::string(words[1]), id);
+  const auto applied = user.apply(words.subspan(2));
+  if (applied) return user;
+  const auto& [rule, reason] = applied.error();
+  // Any other word may be a password, or a part of one.
+  if (!rule.starts_with('+') && !rule.starts_with('-')) return std::unexpected(reason);
+  return std::unexpected(fmt::format("Error in applying operation '{}': {}", rule, reason));
+}
+
+}  // namespace
+
+std::string beyond_limits(size_t users, size_t bytes) {
+  if (users <= kUsersMax && bytes <= kUsersBytesMax) return {};
+  return fmt::format("a cluster may have {} users, with {} bytes of rules together", kUsersMax,
+                     kUsersBytesMax);
+}
+
+std::string line_of(const User& user, Args flags) {
+  std::string line = fmt::format("user {} {}", user.name(), fmt::join(flags, " "));
+  for (const std::string& hash : user.password_hashes()) line += " #" + hash;
+  return line + " " + user.permissions_text();
+}
+
+std::expected<UserSet, std::string> parse_acl_file(
+    std::string_view text, const std::function<uint64_t(std::string_view name)>& id_of) {
+  UserSet users;
+  std::set<std::string_view> named;
+  for (size_t number = 1; !text.empty(); ++number) {
+    const std::string_view line = text.substr(0, text.find('\n'));
+    text.remove_prefix(std::min(line.size() + 1, text.size()));
+    const auto wrong = [number](std::string_view what) {
+      return std::unexpected(fmt::format("line {}: {}", number, what));
+    };
+    const std::vector<std::string_view> words = split_words(line, " \t\r");
+    if (words.empty() || words.front().starts_with('#')) continue;
+    if (words.size() < 2 || words.front() != "user") {
+      return wrong("should start with user keyword followed by the username");
+    }
+    if (!named.insert(words[1]).second) {
+      return wrong(fmt::format("Duplicate user '{}' found", words[1]));
+    }
+    auto user = user_of_line(words, id_of(words[1]));
+    if (!user) return wrong(user.error());
+    users.put(words[1], std::make_shared<User>(std::move(*user)));
+    const std::string excess = beyond_limits(users.all().size(), users.bytes());
+    if (!excess.empty()) return wrong(excess);
+  }
+  return users;
+}
+
+}  // namespace raftkv::server::acl

@@ -1,0 +1,27 @@
+// Users as lines of text: Redis's aclfile, and ACL LIST.
+#pragma once
+
+#include <expected>
+#include <functional>
+#include <string>
+#include <string_view>
+
+#include "server/command/acl/user_set.h"
+
+namespace raftkv::server::acl {
+
+// Limits for all users together. Each snapshot and each digest encodes them in one step.
+inline constexpr size_t kUsersMax = 10'000;
+inline constexpr size_t kUsersBytesMax = size_t{4} << 20;
+// The error if so many users are beyond these limits; else empty.
+std::string beyond_limits(size_t users, size_t bytes);
+
+// "user alice on #5e88... ~cache:* resetchannels -@all +get". `flags`: those to show.
+std::string line_of(const User& user, Args flags);
+
+// Each user gets the id that `id_of` gives for its name. The error names the first wrong line, and
+// shows no password.
+std::expected<UserSet, std::string> parse_acl_file(
+    std::string_view text, const std::function<uint64_t(std::string_view name)>& id_of);
+
+}  // namespace raftkv::server::acl

@@ -1,0 +1,90 @@
+#include "server/command/acl/audit.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <vector>
+
+#include "server/command/table/secrets.h"
+
+namespace raftkv::server::acl {
+namespace {
+
+constexpr size_t kAuditedWordsMax = 32;
+constexpr size_t kAuditedUsersMax = 16;
+
+// A client must not be able to forge a line of the log file.
+std::string printable(std::string_view text, size_t bytes_max = 128) {
+  std::string shown(text.substr(0, bytes_max));
+  std::ranges::replace_if(
+      shown, [](char c) { return c < ' ' || c > '~'; }, '?');
+  return text.size() > bytes_max ? shown + "..." : shown;
+}
+
+std::string change_of(const User* before, const User& after) {
+  const bool is_new = before == nullptr || before->id() != after.id();
+  const bool other_passwords =
+      !is_new && !std::ranges::equal(before->password_hashes(), after.password_hashes());
+  return fmt::format("The user {} is {}{}: {}{} {}", printable(after.name()),
+                     is_new ? "created" : "changed", other_passwords ? ", and its passwords" : "",
+                     after.enabled() ? "on" : "off", after.nopass() ? " nopass" : "",
+                     printable(after.permissions_text(), 1024));
+}
+
+}  // namespace
+
+std::string Audit::describe(const ClientState& client, const CommandSpec& spec, Args args) {
+  std::vector<std::string_view> words;
+  for (size_t i = 0; i < std::min(args.size(), kAuditedWordsMax + 1); ++i) {
+    words.push_back(is_secret(spec, args, i) ? kRedacted : args[i]);
+  }
+  return describe(client, words);
+}
+
+std::string Audit::describe(const ClientState& client, Args words) {
+  std::string text =
+      fmt::format("The user {} at {} has sent:", printable(client.login.user), client.address);
+  for (const std::string_view word : words.first(std::min(words.size(), kAuditedWordsMax))) {
+    text += " " + printable(word);
+  }
+  return words.size() > kAuditedWordsMax ? text + " ..." : text;
+}
+
+void Audit::operator_logged_in(const ClientState& client) const {
+  tell_(Severity::kWarning,
+        fmt::format("The client {} has logged in with the operator's password.", client.address));
+}
+
+void Audit::login_failed(const ClientState& client, const User* user, uint64_t now_us) {
+  last_failure_ = fmt::format("The client {} has failed to log in as {}", client.address,
+                              user != nullptr ? printable(user->name()) : "an unknown user");
+  ++failures_;
+  tick(now_us);
+}
+
+void Audit::tick(uint64_t now_us) {
+  if (failures_ == 0 || now_us < quiet_until_us_) return;
+  quiet_until_us_ = now_us + kFailuresApartUs;
+  tell_(Severity::kWarning, failures_ == 1
+                                ? last_failure_ + "."
+                                : fmt::format("{}, the last of {} failed logins; see ACL LOG.",
+                                              last_failure_, failures_));
+  failures_ = 0;
+}
+
+void Audit::users_changed(const UserSet& before, const UserSet& after) const {
+  size_t changed = 0;
+  for (const auto& [name, user] : after.all()) {
+    const UserRef old = before.find(name);
+    if (old == user || (old != nullptr && old->encode() == user->encode())) continue;
+    if (++changed <= kAuditedUsersMax) tell_(Severity::kNote, change_of(old.get(), *user));
+  }
+  for (const auto& [name, user] : before.all()) {
+    if (after.find(name) != nullptr || ++changed > kAuditedUsersMax) continue;
+    tell_(Severity::kNote, fmt::format("The user {} is deleted.", printable(name)));
+  }
+  if (changed <= kAuditedUsersMax) return;
+  tell_(Severity::kNote, fmt::format("{} more users have changed.", changed - kAuditedUsersMax));
+}
+
+}  // namespace raftkv::server::acl

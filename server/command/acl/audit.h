@@ -1,0 +1,48 @@
+// The audit trail: events that say who has changed what, and who has failed to log in. Loop thread
+// only.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <string_view>
+
+#include "server/command/acl/user_set.h"
+#include "server/command/table/client_state.h"
+#include "server/command/table/command.h"
+#include "server/stats/event_log.h"
+
+namespace raftkv::server::acl {
+
+class Audit {
+ public:
+  // Anybody can fail to log in, and must not push the other events out. So such events are at least
+  // this far apart, and each counts the failures since the last one.
+  static constexpr uint64_t kFailuresApartUs = 10'000'000;
+
+  using Tell = std::function<void(Severity, const std::string&)>;
+  void set_tell(Tell tell) { tell_ = std::move(tell); }
+
+  // The event for a command with CommandSpec::audited, without the arguments that are secret.
+  static std::string describe(const ClientState& client, const CommandSpec& spec, Args args);
+  // The same for words that are not secret.
+  static std::string describe(const ClientState& client, Args words);
+  void command(const std::string& description) const { tell_(Severity::kNote, description); }
+
+  void operator_logged_in(const ClientState& client) const;
+  // `user`: null if there is none of that name. Then the name is not shown: it may be a password.
+  // The times are monotonic.
+  void login_failed(const ClientState& client, const User* user, uint64_t now_us);
+  // Reports the failures that are held back, if that is due.
+  void tick(uint64_t now_us);
+  // The users in force have changed.
+  void users_changed(const UserSet& before, const UserSet& after) const;
+
+ private:
+  Tell tell_ = [](Severity, const std::string&) {};
+  std::string last_failure_;
+  uint64_t failures_ = 0;  // that no event has reported
+  uint64_t quiet_until_us_ = 0;
+};
+
+}  // namespace raftkv::server::acl

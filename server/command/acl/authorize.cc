@@ -1,0 +1,147 @@
+#include "server/command/acl/authorize.h"
+
+#include <fmt/format.h>
+
+#include <tuple>
+
+#include "server/command/acl/user.h"
+#include "server/command/admin/shared_setting.h"
+#include "server/command/pubsub/handlers.h"
+#include "server/command/table/describe.h"
+
+namespace raftkv::server::acl {
+namespace {
+
+using Reason = Denial::Reason;
+
+// A Denial, with the place of its object among the arguments.
+struct Objection {
+  Reason reason = Reason::kNone;
+  size_t place = 0;
+};
+
+// Unlike in Redis, PFDEBUG needs the right to write, too: it changes the form of a value.
+uint8_t rights_for(const CommandSpec& spec, uint32_t access) {
+  const bool writes = (access & (kKeyUpdate | kKeyInsert | kKeyDelete)) != 0 ||
+                      ((access & kKeyRw) != 0 && spec.is_write());
+  return ((access & kKeyAccess) != 0 ? kMayRead : 0) | (writes ? kMayWrite : 0);
+}
+
+// The place of the first key that is not permitted; 0 if there is none.
+size_t forbidden_key(const Selector& selector, const CommandSpec& spec, Args args) {
+  if (selector.permits_all_keys() || spec.keys.empty()) return 0;
+  struct {
+    const Selector& selector;
+    const CommandSpec& spec;
+    Args args;
+    size_t found = 0;
+  } call{selector, spec, args};  // one reference fits into a std::function without an allocation
+  for_each_key_place(spec, args, [&call](size_t place, uint32_t access) {
+    if (call.found != 0 || (access & kKeyNotKey) != 0) return;
+    const uint8_t rights =
+        rights_for(call.spec, access_by_call(call.spec, access, call.args.subspan(place)));
+    if (!call.selector.permits_key(call.args[place], rights)) call.found = place;
+  });
+  return call.found;
+}
+
+size_t forbidden_channel(const Selector& selector, const CommandSpec& spec, Args args) {
+  if ((spec.flags & kPubsub) == 0) return 0;
+  const bool patterns = spec.local == pubsub::psubscribe;
+  const size_t end = is_publish(spec) ? 2 : is_subscribe(spec) ? args.size() : 0;
+  for (size_t place = 1; place < end; ++place) {
+    if (!selector.permits_channel(args[place], patterns)) return place;
+  }
+  return 0;
+}
+
+Objection objection_of(const Selector& selector, const CommandFacts& command, Args args) {
+  const CommandSpec& spec = *command.spec;
+  if (!selector.permits_command(command, args)) return {Reason::kCommand};
+  if (!arity_fits(spec, args.size())) return {};  // it will not run
+  if (const size_t place = forbidden_key(selector, spec, args)) return {Reason::kKey, place};
+  if (const size_t place = forbidden_channel(selector, spec, args)) {
+    return {Reason::kChannel, place};
+  }
+  if (spec.reads_any_key != nullptr && !selector.reads_all_keys() && spec.reads_any_key(args)) {
+    return {Reason::kAllKeys};
+  }
+  return {};
+}
+
+// CONFIG SET becomes RAFT.SETTING, so both need the same permission.
+const CommandSpec& judged_as(const CommandSpec& spec) {
+  if ((spec.flags & kAdmin) == 0 || !is_shared_setting(spec)) return spec;
+  return *find_named(CommandTable::instance(), "config|set").spec;
+}
+
+std::string_view kind_of_object(const Denial& denial) {
+  return denial.reason == Reason::kChannel ? "channel" : "key";
+}
+
+bool is_about_option(const Denial& denial) {
+  return denial.reason == Reason::kAllKeys && !denial.object.empty();
+}
+
+std::string denial_summary(const Denial& denial, std::string_view user) {
+  if (denial.reason == Reason::kCommand || denial.reason == Reason::kAllKeys) {
+    return denial_details(denial, user);
+  }
+  return fmt::format("No permissions to access a {}", kind_of_object(denial));
+}
+
+}  // namespace
+
+Denial authorize(const User& user, const CommandSpec& spec, Args args) {
+  if ((spec.flags & kNoAuth) != 0) return {};
+  const WrappedCommand call = unwrap(spec, args);
+  if (call.spec == nullptr) return {};  // CommandSpec::refusal refuses it
+  const CommandFacts& command = facts_of(judged_as(*call.spec));
+  Objection worst;
+  for (const Selector& selector : user.selectors()) {
+    const Objection one = objection_of(selector, command, call.args);
+    if (one.reason == Reason::kNone) return {};
+    if (std::tie(one.reason, one.place) > std::tie(worst.reason, worst.place)) worst = one;
+  }
+  const std::string_view object = worst.reason == Reason::kAllKeys
+                                      ? command.spec->reads_any_key(call.args)
+                                      : call.args[worst.place];
+  return {worst.reason, command.spec, object};
+}
+
+std::string denial_details(const Denial& denial, std::string_view user) {
+  const std::string_view command = CommandTable::instance().full_name(*denial.command);
+  if (denial.reason == Reason::kCommand) {
+    return fmt::format("User {} has no permissions to run the '{}' command", user, command);
+  }
+  if (is_about_option(denial)) {
+    return fmt::format("{} option of SORT denied due to insufficient ACL permissions.",
+                       denial.object);
+  }
+  if (denial.reason == Reason::kAllKeys) {
+    return fmt::format("User {} has no permissions to read all keys, as '{}' does", user, command);
+  }
+  return fmt::format("User {} has no permissions to access the '{}' {}", user, denial.object,
+                     kind_of_object(denial));
+}
+
+std::string denial_error(const Denial& denial, std::string_view user) {
+  return (is_about_option(denial) ? "ERR " : "NOPERM ") + denial_summary(denial, user);
+}
+
+std::string denial_error_in_script(const Denial& denial, std::string_view user) {
+  if (is_about_option(denial)) return denial_error(denial, user);
+  return "ERR ACL failure in script: " + denial_summary(denial, user);
+}
+
+std::string denial_error_in_exec(const Denial& denial, std::string_view user) {
+  if (denial.reason == Reason::kAllKeys) return denial_error(denial, user);
+  return fmt::format(
+      "NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC "
+      "call. This command is no longer allowed for the following reason: no permission to {}",
+      denial.reason == Reason::kCommand ? "execute the command or subcommand"
+      : denial.reason == Reason::kKey   ? "touch the specified keys"
+                                        : "access one of the channels used as arguments");
+}
+
+}  // namespace raftkv::server::acl

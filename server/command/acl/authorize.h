@@ -1,0 +1,39 @@
+// The one function that decides whether a user may make a call.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "server/command/table/command.h"
+
+namespace raftkv::server::acl {
+
+class User;
+
+// Why a call is not permitted. It refers to the call's arguments.
+struct Denial {
+  // If several selectors deny a call, the last of these reasons is reported.
+  enum class Reason : uint8_t { kNone, kCommand, kKey, kChannel, kAllKeys };
+
+  Reason reason = Reason::kNone;
+  const CommandSpec* command = nullptr;
+  // The key or the channel. Of kAllKeys: the option by which the call reads keys that it does not
+  // name; empty if it always does.
+  std::string_view object{};
+
+  explicit operator bool() const { return reason != Reason::kNone; }
+};
+
+// RAFT.ONCE is judged by the command that it carries. Any thread.
+Denial authorize(const User& user, const CommandSpec& spec, Args args);
+
+// The error for the client, without '-' and CRLF. As in Redis, it does not name a key or a channel.
+std::string denial_error(const Denial& denial, std::string_view user);
+// The same for a command that a script calls, and for one that EXEC runs.
+std::string denial_error_in_script(const Denial& denial, std::string_view user);
+std::string denial_error_in_exec(const Denial& denial, std::string_view user);
+// For ACL DRYRUN: without an error code, and with the key or the channel.
+std::string denial_details(const Denial& denial, std::string_view user);
+
+}  // namespace raftkv::server::acl

@@ -1,0 +1,26 @@
+// The categories of commands, as bits, so that a rule is checked without comparing names.
+#pragma once
+
+#include <cstdint>
+#include <span>
+#include <string_view>
+
+#include "server/command/table/command.h"
+
+namespace raftkv::server::acl {
+
+// All of Redis, in its order, without '@'.
+std::span<const std::string_view> all_categories();
+// 0 if there is no category of that name, in any case.
+uint32_t category_bit(std::string_view name);
+
+// What a rule can name of a command.
+struct CommandFacts {
+  const CommandSpec* spec = nullptr;
+  const CommandSpec* container = nullptr;  // of a subcommand
+  uint32_t categories = 0;
+};
+// `spec` must be in the CommandTable. Any thread.
+const CommandFacts& facts_of(const CommandSpec& spec);
+
+}  // namespace raftkv::server::acl

@@ -1,0 +1,127 @@
+#include "server/command/acl/changes.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <expected>
+
+#include "base/check.h"
+#include "server/command/acl/acl_file.h"
+#include "server/command/args/local_text.h"
+
+namespace raftkv::server::acl {
+namespace {
+
+// The users that a call sets, or deletes (null). The error is a reply.
+using Changed = std::expected<UserSet::ByName, std::string>;
+
+// The first change builds on the users of the leader's aclfile.
+const UserSet& base_of(const Users& users) {
+  return users.executed().changes == 0 ? users.initial() : users.executed();
+}
+
+uint64_t id_for(const UserSet& base, std::string_view name) {
+  const UserRef known = base.find(name);
+  return known != nullptr ? known->id() : base.changes + 1;
+}
+
+Changed set_user(const UserSet& base, std::string_view name, Args rules) {
+  if (has_blanks(name)) {
+    return std::unexpected("ERR Usernames can't contain spaces or null characters");
+  }
+  const UserRef known = base.find(name);
+  User user = known != nullptr ? *known : User(std::string(name), id_for(base, name));
+  if (const auto applied = user.apply(rules); !applied) {
+    const auto& [rule, reason] = applied.error();
+    if (rule.empty()) return std::unexpected("ERR " + reason);
+    return std::unexpected(fmt::format("ERR Error in ACL SETUSER modifier '{}': {}", rule, reason));
+  }
+  const UserRef made = std::make_shared<User>(std::move(user));
+  const std::string excess = beyond_limits(base.all().size() + (known == nullptr ? 1 : 0),
+                                           base.bytes() - bytes_of(known) + bytes_of(made));
+  if (!excess.empty()) return std::unexpected("ERR " + excess);
+  return UserSet::ByName{{std::string(name), made}};
+}
+
+Changed delete_users(const UserSet& base, Args names) {
+  UserSet::ByName changed;
+  for (const std::string_view name : names) {
+    if (name == kDefaultUser) return std::unexpected("ERR The 'default' user cannot be removed");
+    if (base.find(name) != nullptr) changed.emplace(name, nullptr);
+  }
+  return changed;
+}
+
+Changed load_users(const UserSet& base, Host& host) {
+  const auto text = host.read_acl_file();
+  if (!text) return std::unexpected("ERR " + text.error());
+  const auto loaded =
+      parse_acl_file(*text, [&](std::string_view name) { return id_for(base, name); });
+  if (!loaded) {
+    return std::unexpected(fmt::format(
+        "ERR aclfile, {}. WARNING: ACL errors detected, no change to the previously active ACL "
+        "rules was performed",
+        loaded.error()));
+  }
+  UserSet::ByName changed = loaded->all();
+  for (const auto& [name, user] : base.all()) changed.emplace(name, nullptr);
+  return changed;
+}
+
+std::string encoded(const UserRef& user) {
+  return user != nullptr ? user->encode() : "";
+}
+
+}  // namespace
+
+bool is_secret_of_change(Args, size_t place) {
+  return place > 1;
+}
+
+std::vector<std::string> plan_change(const Users& users, Host& host, Args args,
+                                     resp::ReplyWriter& reply) {
+  const UserSet& base = base_of(users);
+  const bool deletes = same_word(args[1], "deluser");
+  Changed changed = deletes            ? delete_users(base, args.subspan(2))
+                    : args.size() == 2 ? load_users(base, host)
+                                       : set_user(base, args[2], args.subspan(3));
+  if (!changed) {
+    reply.error(changed.error());
+    return {};
+  }
+  deletes ? reply.integer(static_cast<int64_t>(changed->size())) : reply.ok();
+  if (changed->empty()) return {};
+  // The first change replaces the aclfiles of all nodes, even if it leaves each user as it is.
+  const bool first = users.executed().changes == 0;
+  if (first) changed->insert(base.all().begin(), base.all().end());
+  std::vector<std::string> logged(args.begin(), args.begin() + 2);
+  for (const auto& [name, user] : *changed) {
+    std::string rules = encoded(user);
+    if (!first && rules == encoded(base.find(name))) continue;
+    logged.insert(logged.end(), {name, std::move(rules)});
+  }
+  if (logged.size() == 2) logged.clear();
+  return logged;
+}
+
+void apply_change(Users& users, Args logged, data::UndoLog& undo) {
+  for (size_t i = 2; i + 1 < logged.size(); i += 2) {
+    UserRef changed;
+    if (!logged[i + 1].empty()) {
+      auto user = User::decode(logged[i], logged[i + 1]);
+      RAFTKV_CHECK(user, "the log holds a rule that this version does not know; upgrade this node");
+      changed = std::make_shared<User>(std::move(*user));
+    }
+    users.change(logged[i], std::move(changed), undo);
+  }
+}
+
+std::optional<std::vector<std::string>> setuser_for(Args config_set, const Users& users) {
+  if (config_set.size() != 4 || !same_word(config_set[2], "requirepass")) return std::nullopt;
+  const std::string_view password = config_set[3];
+  if (password.empty() && base_of(users).find(kDefaultUser)->nopass()) return std::nullopt;
+  return {{"ACL", "SETUSER", std::string(kDefaultUser), "resetpass",
+           password.empty() ? "nopass" : "#" + hash_password(password)}};
+}
+
+}  // namespace raftkv::server::acl

@@ -1,0 +1,53 @@
+// ACL LOG: the latest logins and commands that this node has denied. Loop thread only.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <string>
+#include <string_view>
+
+#include "resp/reply_writer.h"
+
+namespace raftkv::server::acl {
+
+class DenialLog {
+ public:
+  // Longer texts are cut, because clients choose them.
+  static constexpr size_t kTextBytesMax = 1024;
+
+  struct Denied {
+    std::string_view reason;   // "auth", "command", "key", "channel"
+    std::string_view context;  // "toplevel", "multi", "lua"
+    std::string_view object;
+    std::string_view user;
+    std::string_view client;  // its line in CLIENT LIST
+  };
+
+  // As in Redis, the limit applies from the next new entry on.
+  void set_length_max(size_t entries) { length_max_ = entries; }
+  // Counts it in a recent entry of the same kind, if there is one. The times are Unix time.
+  void add(const Denied& denied, uint64_t now_ms);
+  void clear() { entries_.clear(); }
+  // The newest entries, up to `count`.
+  void reply(resp::ReplyWriter& reply, size_t count, uint64_t now_ms) const;
+
+ private:
+  struct Entry {
+    std::string reason;
+    std::string context;
+    std::string object;
+    std::string user;
+    std::string client{};
+    uint64_t id = 0;
+    uint64_t count = 0;
+    uint64_t created_ms = 0;
+    uint64_t updated_ms = 0;
+  };
+
+  std::deque<Entry> entries_;  // the newest first
+  size_t length_max_ = 128;
+  uint64_t next_id_ = 0;
+};
+
+}  // namespace raftkv::server::acl

@@ -1,0 +1,196 @@
+#include "server/command/acl/selector.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <ranges>
+
+#include "server/command/args/local_text.h"
+#include "server/command/table/describe.h"
+
+namespace raftkv::server::acl {
+namespace {
+
+constexpr char kBadRule[] = "Syntax error";
+constexpr char kUnknownName[] = "Unknown command or category name in ACL";
+
+std::unexpected<std::string> after_star(std::string_view things, std::string_view list) {
+  return std::unexpected(fmt::format(
+      "Adding a pattern after the * pattern (or the 'all{0}' flag) is not valid and does not have "
+      "any effect. Try 'reset{0}' to start with an empty list of {1}",
+      things, list));
+}
+
+// Takes "~" or "%RW~" from the beginning of the rule. 0 if that is malformed.
+uint8_t take_rights(std::string_view& rule) {
+  const std::string_view prefix = rule.substr(0, rule.find('~'));
+  rule.remove_prefix(std::min(prefix.size() + 1, rule.size()));
+  if (prefix.empty() || same_word(prefix, "%rw") || same_word(prefix, "%wr")) {
+    return kMayReadAndWrite;
+  }
+  if (same_word(prefix, "%r")) return kMayRead;
+  return same_word(prefix, "%w") ? kMayWrite : 0;
+}
+
+void append_word(std::string& text, std::string_view prefix, std::string_view word) {
+  if (!text.empty()) text += ' ';
+  text.append(prefix).append(word);
+}
+
+}  // namespace
+
+bool has_blanks(std::string_view text) {
+  return text.find_first_of(std::string_view(" \t\n\v\f\r\0", 7)) != std::string_view::npos;
+}
+
+RuleResult Selector::apply(std::string_view rule, UnknownNames unknown) {
+  const auto is = [rule](std::string_view word) { return same_word(rule, word); };
+  if (const bool all = is("allkeys") || is("~*"); all || is("resetkeys")) {
+    all_keys_ = all;
+    keys_.clear();
+  } else if (const bool every = is("allchannels") || is("&*"); every || is("resetchannels")) {
+    all_channels_ = every;
+    channels_.clear();
+  } else if (const bool any = is("allcommands") || is("+@all");
+             any || is("nocommands") || is("-@all")) {
+    all_commands_ = any;
+    rules_.clear();
+  } else if (rule.starts_with('~') || rule.starts_with('%')) {
+    return add_key_pattern(rule);
+  } else if (rule.starts_with('&')) {
+    return add_channel_pattern(rule.substr(1));
+  } else if (rule.starts_with('+') || rule.starts_with('-')) {
+    return add_command_rule(rule, unknown);
+  } else {
+    return std::unexpected(kBadRule);
+  }
+  return {};
+}
+
+std::expected<Selector::Pattern*, std::string> Selector::find_or_add(std::vector<Pattern>& patterns,
+                                                                     std::string_view text) {
+  if (has_blanks(text)) return std::unexpected(kBadRule);
+  const auto found = std::ranges::find(patterns, text, &Pattern::text);
+  if (found != patterns.end()) return &*found;
+  auto glob = Glob::compile(text);
+  if (!glob) return std::unexpected(glob.error().substr(glob.error().find(' ') + 1));
+  return &patterns.emplace_back(Pattern{std::string(text), std::move(*glob)});
+}
+
+RuleResult Selector::add_key_pattern(std::string_view rule) {
+  if (all_keys_) return after_star("keys", "patterns");
+  const uint8_t rights = take_rights(rule);
+  if (rights == 0) return std::unexpected(kBadRule);
+  const auto pattern = find_or_add(keys_, rule);
+  if (!pattern) return std::unexpected(pattern.error());
+  (*pattern)->rights |= rights;
+  // This is shown as "~*", after which no other pattern could be read back.
+  if (rule == "*" && (*pattern)->rights == kMayReadAndWrite) {
+    all_keys_ = true;
+    keys_.clear();
+  }
+  return {};
+}
+
+RuleResult Selector::add_channel_pattern(std::string_view text) {
+  if (all_channels_) return after_star("channels", "channels");
+  const auto pattern = find_or_add(channels_, text);
+  if (!pattern) return std::unexpected(pattern.error());
+  return {};
+}
+
+// Finds what the rule's name means.
+RuleResult Selector::resolve(CommandRule& rule) {
+  const std::string_view name = rule.name;
+  if (name.starts_with('@')) {
+    rule.category = category_bit(name.substr(1));
+    if (rule.category == 0) return std::unexpected(kUnknownName);
+    return {};
+  }
+  const CommandTable& table = CommandTable::instance();
+  rule.command = find_named(table, name).spec;
+  if (rule.command != nullptr) return {};
+  const size_t bar = name.rfind('|');
+  const NamedCommand before = find_named(table, name.substr(0, bar));
+  if (!rule.allows || before.spec == nullptr) return std::unexpected(kUnknownName);
+  if (before.parent != nullptr) {
+    return std::unexpected("Allowing first-arg of a subcommand is not supported");
+  }
+  if (bar + 1 == name.size() || has_blanks(name)) return std::unexpected(kBadRule);
+  if (!before.spec->subcommands.empty()) return std::unexpected(kUnknownName);
+  rule.command = before.spec;
+  rule.first_argument = name.substr(bar + 1);
+  return {};
+}
+
+RuleResult Selector::add_command_rule(std::string_view text, UnknownNames unknown) {
+  CommandRule rule{.allows = text.front() == '+', .name = lower_word(text.substr(1))};
+  if (auto resolved = resolve(rule); !resolved && unknown == UnknownNames::kRefused) {
+    return resolved;
+  }
+  const std::string part = rule.name + '|';
+  std::erase_if(rules_, [&](const CommandRule& earlier) {
+    return earlier.name == rule.name ||
+           (rule.first_argument.empty() && earlier.name.starts_with(part));
+  });
+  rules_.push_back(std::move(rule));
+  return {};
+}
+
+bool Selector::permits_command(const CommandFacts& command, Args args) const {
+  for (const CommandRule& rule : std::views::reverse(rules_)) {
+    if ((rule.category & command.categories) != 0) return rule.allows;
+    if (rule.command == nullptr) continue;
+    if (rule.command != command.spec && rule.command != command.container) continue;
+    if (rule.first_argument.empty()) return rule.allows;
+    if (args.size() > 1 && same_word(args[1], rule.first_argument)) return rule.allows;
+  }
+  return all_commands_;
+}
+
+bool Selector::permits_key(std::string_view key, uint8_t rights) const {
+  return all_keys_ || std::ranges::any_of(keys_, [&](const Pattern& pattern) {
+           return (pattern.rights & rights) == rights && pattern.glob.matches(key);
+         });
+}
+
+bool Selector::reads_all_keys() const {
+  return all_keys_ || std::ranges::any_of(keys_, [](const Pattern& pattern) {
+           return (pattern.rights & kMayRead) != 0 && pattern.text == "*";
+         });
+}
+
+bool Selector::permits_channel(std::string_view name, bool is_pattern) const {
+  return all_channels_ || std::ranges::any_of(channels_, [&](const Pattern& pattern) {
+           return is_pattern ? pattern.text == name : pattern.glob.matches(name);
+         });
+}
+
+std::string Selector::commands_text() const {
+  std::string text = all_commands_ ? "+@all" : "-@all";
+  for (const CommandRule& rule : rules_) append_word(text, rule.allows ? "+" : "-", rule.name);
+  return text;
+}
+
+std::string Selector::keys_text() const {
+  constexpr std::string_view kPrefixes[] = {"", "%R~", "%W~", "~"};
+  std::string text = all_keys_ ? "~*" : "";
+  for (const Pattern& pattern : keys_) append_word(text, kPrefixes[pattern.rights], pattern.text);
+  return text;
+}
+
+std::string Selector::channels_text() const {
+  std::string text = all_channels_ ? "&*" : "";
+  for (const Pattern& pattern : channels_) append_word(text, "&", pattern.text);
+  return text;
+}
+
+std::string Selector::text() const {
+  std::string text = keys_text();
+  if (!all_channels_) append_word(text, "", "resetchannels");
+  if (all_channels_ || !channels_.empty()) append_word(text, "", channels_text());
+  append_word(text, "", commands_text());
+  return text;
+}
+
+}  // namespace raftkv::server::acl

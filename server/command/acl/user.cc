@@ -1,0 +1,173 @@
+#include "server/command/acl/user.h"
+
+#include <fmt/format.h>
+#include <openssl/crypto.h>
+#include <openssl/sha.h>
+
+#include <algorithm>
+
+#include "base/parse_number.h"
+#include "server/command/args/local_text.h"
+
+namespace raftkv::server::acl {
+namespace {
+
+constexpr size_t kHashDigits = 2 * SHA256_DIGEST_LENGTH;
+
+// Joins the words of each selector that is given in several arguments.
+std::expected<std::vector<std::string>, RuleError> join_selectors(Args words) {
+  std::vector<std::string> rules;
+  std::string_view opening;
+  for (const std::string_view word : words) {
+    if (opening.empty()) {
+      rules.emplace_back(word);
+      if (word.starts_with('(')) opening = word;
+    } else {
+      rules.back().append(" ").append(word);
+    }
+    if (word.ends_with(')')) opening = {};
+  }
+  if (opening.empty()) return rules;
+  return std::unexpected(RuleError{
+      "", fmt::format("Unmatched parenthesis in acl selector starting at '{}'.", opening)});
+}
+
+std::unexpected<RuleError> too_many_rules() {
+  return std::unexpected(RuleError{
+      "", fmt::format("The name and the rules of a user may have {} bytes", User::kBytesMax)});
+}
+
+}  // namespace
+
+std::string hash_password(std::string_view password) {
+  unsigned char digest[SHA256_DIGEST_LENGTH];
+  SHA256(reinterpret_cast<const unsigned char*>(password.data()), password.size(), digest);
+  return fmt::format("{:02x}", fmt::join(digest, ""));
+}
+
+bool is_among(std::string_view hash, std::span<const std::string> hashes) {
+  bool found = false;
+  for (const std::string& each : hashes) {
+    found |=
+        each.size() == hash.size() && CRYPTO_memcmp(each.data(), hash.data(), hash.size()) == 0;
+  }
+  return found;
+}
+
+std::vector<std::string_view> split_words(std::string_view text, std::string_view separators) {
+  std::vector<std::string_view> words;
+  while (!text.empty()) {
+    const std::string_view word = text.substr(0, text.find_first_of(separators));
+    if (!word.empty()) words.push_back(word);
+    text.remove_prefix(std::min(word.size() + 1, text.size()));
+  }
+  return words;
+}
+
+User User::unrestricted(std::string name, uint64_t id) {
+  constexpr std::string_view kRules[] = {"on", "nopass", "~*", "&*", "+@all"};
+  User user(std::move(name), id);
+  (void)user.apply(kRules);
+  return user;
+}
+
+std::expected<void, RuleError> User::apply(Args words) {
+  size_t bytes = 0;
+  for (const std::string_view word : words) bytes += word.size() + 1;
+  if (bytes > kBytesMax) return too_many_rules();
+  const auto rules = join_selectors(words);
+  if (!rules) return std::unexpected(rules.error());
+  for (const std::string& rule : *rules) {
+    const RuleResult applied = apply(rule, UnknownNames::kRefused);
+    if (!applied) return std::unexpected(RuleError{rule, applied.error()});
+  }
+  if (name_.size() + encode().size() > kBytesMax) return too_many_rules();
+  return {};
+}
+
+RuleResult User::apply(std::string_view rule, UnknownNames unknown) {
+  const auto is = [rule](std::string_view word) { return same_word(rule, word); };
+  if (rule.empty()) return {};
+  if (is("on") || is("off")) {
+    enabled_ = is("on");
+  } else if (is("sanitize-payload") || is("skip-sanitize-payload")) {
+    skips_sanitizing_ = !is("sanitize-payload");
+  } else if (is("nopass") || is("resetpass")) {
+    nopass_ = is("nopass");
+    hashes_.clear();
+  } else if (is("clearselectors")) {
+    selectors_.resize(1);
+  } else if (is("reset")) {
+    *this = User(name_, id_);
+  } else if (std::string_view("><#!").contains(rule.front())) {
+    return change_password(rule);
+  } else if (rule.starts_with('(') && rule.ends_with(')')) {
+    return add_selector(rule.substr(1, rule.size() - 2), unknown);
+  } else {
+    return selectors_.front().apply(rule, unknown);
+  }
+  return {};
+}
+
+RuleResult User::change_password(std::string_view rule) {
+  const bool hashed = rule.front() == '#' || rule.front() == '!';
+  const std::string hash = hashed ? std::string(rule.substr(1)) : hash_password(rule.substr(1));
+  if (hash.size() != kHashDigits || hash.find_first_not_of("0123456789abcdef") != hash.npos) {
+    return std::unexpected(
+        "The password hash must be exactly 64 characters and contain only lowercase hexadecimal "
+        "characters");
+  }
+  if (rule.front() == '>' || rule.front() == '#') {
+    if (!is_among(hash, hashes_)) hashes_.push_back(hash);
+    nopass_ = false;
+  } else if (std::erase(hashes_, hash) == 0) {
+    return std::unexpected("The password you are trying to remove from the user does not exist");
+  }
+  return {};
+}
+
+RuleResult User::add_selector(std::string_view rules, UnknownNames unknown) {
+  Selector selector;
+  for (const std::string_view rule : split_words(rules, " ")) {
+    if (RuleResult applied = selector.apply(rule, unknown); !applied) return applied;
+  }
+  selectors_.push_back(std::move(selector));
+  return {};
+}
+
+std::vector<std::string_view> User::flags() const {
+  std::vector<std::string_view> flags = {enabled_ ? "on" : "off"};
+  if (nopass_) flags.emplace_back("nopass");
+  flags.emplace_back(skips_sanitizing_ ? "skip-sanitize-payload" : "sanitize-payload");
+  return flags;
+}
+
+std::string User::permissions_text() const {
+  std::string text = selectors_.front().text();
+  for (const Selector& selector : selectors().subspan(1)) text += " (" + selector.text() + ")";
+  return text;
+}
+
+std::string User::encode() const {
+  std::string own = selectors_.front().text();
+  std::ranges::replace(own, ' ', '\n');
+  std::string bytes = fmt::format("{}\n{}\n{}", id_, fmt::join(flags(), "\n"), own);
+  for (const std::string& hash : hashes_) bytes += "\n#" + hash;
+  for (const Selector& selector : selectors().subspan(1)) bytes += "\n(" + selector.text() + ")";
+  return bytes;
+}
+
+std::expected<User, std::string> User::decode(std::string_view name, std::string_view bytes) {
+  const std::vector<std::string_view> lines = split_words(bytes, "\n");
+  uint64_t id = 0;
+  if (lines.empty() || !parse_number(lines.front(), id)) return std::unexpected("a user has no id");
+  User user(std::string(name), id);
+  for (const std::string_view rule : std::span(lines).subspan(1)) {
+    if (const RuleResult applied = user.apply(rule, UnknownNames::kKept); !applied) {
+      return std::unexpected(fmt::format("a rule of the user {}: {}", name, applied.error()));
+    }
+  }
+  return user;
+}
+
+}  // namespace raftkv::server::acl

@@ -1,0 +1,76 @@
+// A user: its passwords and its selectors. Users that are shared never change, so any thread may
+// read them.
+#pragma once
+
+#include <cstdint>
+#include <expected>
+#include <memory>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/command/acl/selector.h"
+
+namespace raftkv::server::acl {
+
+// SHA-256, as 64 hexadecimal digits. No password is kept in any other form.
+std::string hash_password(std::string_view password);
+// Takes the same time wherever the hashes differ.
+bool is_among(std::string_view hash, std::span<const std::string> hashes);
+
+// The parts of a text between separators, without empty ones.
+std::vector<std::string_view> split_words(std::string_view text, std::string_view separators);
+
+struct RuleError {
+  std::string rule;  // may be a password. Empty: the reason is about all rules together
+  std::string reason;
+};
+
+class User {
+ public:
+  static constexpr size_t kBytesMax = size_t{64} << 10;  // of name and rules
+
+  // A new user is off, and may do nothing.
+  User(std::string name, uint64_t id) : name_(std::move(name)), id_(id) {}
+  // The user `default` of a new cluster, under any name: it needs no password, and may do all.
+  static User unrestricted(std::string name, uint64_t id);
+
+  // Applies the rules of ACL SETUSER. After an error, some of them have been applied.
+  std::expected<void, RuleError> apply(Args rules);
+
+  const std::string& name() const { return name_; }
+  // Tells this user from an earlier one of the same name, which was deleted.
+  uint64_t id() const { return id_; }
+  bool enabled() const { return enabled_; }
+  bool nopass() const { return nopass_; }
+  std::span<const std::string> password_hashes() const { return hashes_; }
+  std::vector<std::string_view> flags() const;
+  // The first is that of the rules outside of parentheses.
+  std::span<const Selector> selectors() const { return selectors_; }
+  bool is_unrestricted() const { return selectors_.front().permits_all(); }
+  // The rules of all selectors, as in ACL LIST.
+  std::string permissions_text() const;
+
+  // For the log and for snapshots: the id and the rules, one in each line. decode() reads what
+  // any release has encoded, also if it does not know a command in it.
+  std::string encode() const;
+  static std::expected<User, std::string> decode(std::string_view name, std::string_view bytes);
+
+ private:
+  RuleResult apply(std::string_view rule, UnknownNames unknown);
+  RuleResult change_password(std::string_view rule);
+  RuleResult add_selector(std::string_view rules, UnknownNames unknown);
+
+  std::string name_;
+  uint64_t id_;
+  bool enabled_ = false;
+  bool nopass_ = false;
+  bool skips_sanitizing_ = false;  // only shown: RESTORE always checks its payload
+  std::vector<std::string> hashes_;
+  std::vector<Selector> selectors_{1};
+};
+
+using UserRef = std::shared_ptr<const User>;
+
+}  // namespace raftkv::server::acl

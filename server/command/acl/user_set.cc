@@ -1,0 +1,67 @@
+// The bytes of a set are fields that end with a zero byte: the number of changes, and then the name
+// and the encoded rules of each user.
+#include "server/command/acl/user_set.h"
+
+#include <optional>
+#include <utility>
+
+#include "base/parse_number.h"
+#include "server/command/acl/login.h"
+
+namespace raftkv::server::acl {
+namespace {
+
+std::optional<std::string_view> take_field(std::string_view& bytes) {
+  const size_t end = bytes.find('\0');
+  if (end == std::string_view::npos) return std::nullopt;
+  return std::exchange(bytes, bytes.substr(end + 1)).substr(0, end);
+}
+
+}  // namespace
+
+size_t bytes_of(const UserRef& user) {
+  return user != nullptr ? user->name().size() + user->encode().size() : 0;
+}
+
+UserSet::UserSet() {
+  put(kDefaultUser, std::make_shared<User>(User::unrestricted(std::string(kDefaultUser), 0)));
+}
+
+UserRef UserSet::find(std::string_view name) const {
+  const auto found = users_.find(name);
+  return found != users_.end() ? found->second : nullptr;
+}
+
+void UserSet::put(std::string_view name, UserRef user) {
+  const auto place = users_.try_emplace(std::string(name)).first;
+  bytes_ = bytes_ - bytes_of(place->second) + bytes_of(user);
+  place->second = std::move(user);
+  if (place->second == nullptr) users_.erase(place);
+}
+
+std::string UserSet::encode() const {
+  if (changes == 0) return {};
+  std::string bytes = std::to_string(changes) + '\0';
+  for (const auto& [name, user] : users_) bytes += name + '\0' + user->encode() + '\0';
+  return bytes;
+}
+
+std::expected<UserSet, std::string> UserSet::decode(std::string_view bytes) {
+  UserSet set;
+  if (bytes.empty()) return set;
+  const auto changes = take_field(bytes);
+  if (!changes || !parse_number(*changes, set.changes)) {
+    return std::unexpected("they begin in a form that this version does not know");
+  }
+  while (!bytes.empty()) {
+    const auto name = take_field(bytes);
+    const auto rules = take_field(bytes);
+    if (!rules) return std::unexpected("they are cut off");
+    auto user = User::decode(*name, *rules);
+    if (!user) return std::unexpected(user.error());
+    set.put(*name, std::make_shared<User>(std::move(*user)));
+  }
+  return set;
+}
+
+}  // namespace raftkv::server::acl

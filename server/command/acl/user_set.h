@@ -1,0 +1,45 @@
+// Users by name. There is always one with the name `default`.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <map>
+#include <string>
+#include <string_view>
+
+#include "server/command/acl/user.h"
+
+namespace raftkv::server::acl {
+
+class UserSet {
+ public:
+  using ByName = std::map<std::string, UserRef, std::less<>>;
+
+  UserSet();
+
+  // Null if there is none.
+  UserRef find(std::string_view name) const;
+  const ByName& all() const { return users_; }
+  // A null `user` removes the name.
+  void put(std::string_view name, UserRef user);
+  // Of all names and encoded rules.
+  size_t bytes() const { return bytes_; }
+
+  // How many changes the log has had. 0: the cluster has no users of its own.
+  uint64_t changes = 0;
+
+  // Empty while `changes` is 0, so that releases without users can read the snapshot.
+  std::string encode() const;
+  // The error says what is wrong with the bytes.
+  static std::expected<UserSet, std::string> decode(std::string_view bytes);
+
+ private:
+  ByName users_;
+  size_t bytes_ = 0;
+};
+
+// What a user counts in UserSet::bytes(); 0 for null.
+size_t bytes_of(const UserRef& user);
+
+}  // namespace raftkv::server::acl

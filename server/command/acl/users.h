@@ -1,0 +1,67 @@
+// The users of the cluster as replicated state. A leader executes a change before it is committed,
+// so this class keeps both states apart. Loop thread only.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "server/command/acl/user_set.h"
+#include "storage/data/undo_log.h"
+
+namespace raftkv::server::acl {
+
+class Users {
+ public:
+  // The users by which this node judges logins and commands. No change in them can be undone.
+  const UserSet& in_force() const;
+  // Grows when in_force() changes.
+  uint64_t revision_in_force() const { return revision_in_force_; }
+  // Grows with any change, also one that is not committed, or is undone.
+  uint64_t revision() const { return revision_; }
+
+  // The state machine's users, with the changes in flight.
+  const UserSet& executed() const { return executed_; }
+  // What the changes in flight make of a user, the oldest first; a null version is a deletion. Null
+  // if there are none.
+  const std::deque<UserRef>* in_flight(std::string_view name) const;
+
+  // Sets or deletes (null) a user. While `undo` is recording, the change is in flight until the
+  // undo log commits it.
+  void change(std::string_view name, UserRef user, data::UndoLog& undo);
+  // Takes the users of a snapshot. No change may be in flight.
+  void restore(UserSet users);
+
+  // The users of this node's aclfile. They are in force while the cluster has none of its own.
+  const UserSet& initial() const { return initial_; }
+  void set_initial(UserSet users);
+  // Users that this node had applied before it started. They are in force until it has applied the
+  // log up to `index` again.
+  void remember(UserSet users, uint64_t index);
+  void applied(uint64_t index) {
+    if (remembered_ && index >= remembered_index_) [[unlikely]]
+      forget_remembered();
+  }
+  bool remembers() const { return remembered_.has_value(); }
+
+ private:
+  class Change;
+
+  void commit(std::string_view name, UserRef user);
+  void forget_remembered();
+  void note_change_in_force() { revision_in_force_ = ++revision_; }
+
+  UserSet executed_;
+  UserSet committed_;
+  std::map<std::string, std::deque<UserRef>, std::less<>> in_flight_;
+  UserSet initial_;
+  std::optional<UserSet> remembered_;
+  uint64_t remembered_index_ = 0;
+  uint64_t revision_ = 1;
+  uint64_t revision_in_force_ = 1;
+};
+
+}  // namespace raftkv::server::acl

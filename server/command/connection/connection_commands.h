@@ -1,0 +1,13 @@
+// What a session needs to know of the commands about the connection.
+#pragma once
+
+#include <optional>
+
+#include "server/command/acl/access.h"
+
+namespace raftkv::server {
+
+// With which a call of AUTH or HELLO logs in. Nothing for other calls.
+std::optional<acl::Credentials> credentials_in(const CommandSpec& spec, Args args);
+
+}  // namespace raftkv::server

@@ -1,0 +1,304 @@
+"""Users on real nodes: equal on all, through failovers and restarts, and no way to a key that a user may not have."""
+
+import base64
+import contextlib
+import os
+import pathlib
+import re
+import signal
+import subprocess
+import tempfile
+import unittest
+import urllib.error
+import urllib.request
+
+from tests.harness.any_command import GROUPS_OF_KEYS, Calls, read_commands
+from tests.harness.beside_redis import rounds, seeds
+from tests.harness.cluster import CLI, HOST, ONE_LEADER, ROOT, TIME_FACTOR, Cluster, ClusterTestCase, main, until
+from tests.harness.wire import Connection, ErrorReply
+
+ALL = ("~*", "&*", "+@all")
+
+
+def login(address, *credentials):
+    connection = Connection(address, 20 * TIME_FACTOR)
+    reply = connection.call("AUTH", *credentials)
+    if reply != "OK":
+        connection.close()
+        raise AssertionError(reply)
+    return connection
+
+
+def anonymous(node, *command):
+    with Connection(node.address, 20 * TIME_FACTOR) as connection:
+        return connection.call(*command)
+
+
+def logs_in(node):
+    with contextlib.suppress(AssertionError):
+        return node.answers()
+
+
+def http_status(node, path, credentials=None):
+    headers = {"Authorization": "Basic " + base64.b64encode(credentials.encode()).decode()} if credentials else {}
+    request = urllib.request.Request(f"http://{HOST}:{node.http_port}{path}", headers=headers)
+    try:
+        with urllib.request.urlopen(request, timeout=20 * TIME_FACTOR) as response:
+            return response.status
+    except urllib.error.HTTPError as error:
+        with error:
+            return error.code
+
+
+def lock(cluster):
+    """Leaves only the user admin, as whom the tests go on."""
+    assert cluster.call("ACL", "SETUSER", "admin", "on", ">admin-sesame", *ALL) == "OK"
+    cluster.user, cluster.password = "admin", "admin-sesame"
+    assert cluster.call("ACL", "SETUSER", "default", "off") == "OK"
+    for node in cluster.nodes:
+        cluster.wait_caught_up(node)
+
+
+class Locked(ClusterTestCase):
+    NODES = 3
+    SENTINEL = True
+    FLAGS = [*ONE_LEADER, "--slowlog_log_slower_than=0"]
+
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        lock(cls.cluster)
+
+    def setUp(self):
+        self.leader, self.follower = self.cluster.wait_leader(), self.cluster.followers()[0]
+
+    def set_user(self, name, *rules):
+        self.assertEqual(self.leader.call("ACL", "SETUSER", name, "reset", "on", f">{name}-sesame", *rules), "OK")
+        return name, f"{name}-sesame"
+
+    def test_a_user_counts_at_once_on_all_ports_and_its_deletion_closes_them(self):
+        credentials = self.set_user("app", "~app:*", "+@all", "-@admin")
+        addresses = [address for node in self.cluster.nodes for address in (node.address, (HOST, node.single_port))]
+        with contextlib.ExitStack() as stack:
+            connections = [stack.enter_context(login(address, *credentials)) for address in addresses]
+            for connection in connections:
+                self.assertEqual(connection.call("ACL", "WHOAMI"), b"app")
+                self.assertEqual(connection.call("GET", "other"), "NOPERM No permissions to access a key")
+            sentinel = stack.enter_context(login(self.follower.sentinel_address, *credentials))
+            self.assertIn("'raft.transfer'", sentinel.call("SENTINEL", "FAILOVER", "mymaster"))
+            self.assertTrue(self.follower.call("ACL", "DELUSER", "app").startswith("MOVED"))
+            self.assertEqual(self.leader.call("ACL", "DELUSER", "app"), 1)
+            self.assertTrue(all(connection.closed_within(20 * TIME_FACTOR) for connection in [*connections, sentinel]))
+
+    def test_a_user_that_deletes_itself_gets_the_reply(self):
+        with login((HOST, self.follower.single_port), *self.set_user("self", *ALL)) as connection:
+            self.assertEqual(connection.call("ACL", "DELUSER", "self"), 1)
+            self.assertTrue(connection.closed_within(20 * TIME_FACTOR))
+
+    def test_http_needs_a_user_that_may_call_info(self):
+        self.set_user("metrics", "+info")
+        self.set_user("nothing")
+        users = (None, "metrics:wrong", "nothing:nothing-sesame", "metrics:metrics-sesame", "admin:admin-sesame")
+        self.assertEqual([http_status(self.leader, "/metrics", user) for user in users], [401, 401, 403, 200, 200])
+        self.assertEqual([http_status(self.leader, "/api/events", user) for user in users], [401, 401, 403, 403, 200])
+
+    def test_the_audit_trail_says_who_and_from_where_but_no_password_is_anywhere(self):
+        with self.leader.connect() as monitor:
+            monitor.call("MONITOR")
+            with login(self.leader.address, *self.set_user("eve", *ALL)) as eve:
+                address = re.search(r"addr=(\S+)", eve.call("CLIENT", "INFO").decode())[1]
+                eve.call("AUTH", "eve", "wrong-sesame")
+                eve.call("HELLO", "2", "AUTH", "eve", "eve-sesame")
+                eve.call("ACL", "DRYRUN", "eve", "AUTH", "tried-sesame")
+                eve.pipeline([["MULTI"], ["ACL", "SETUSER", "bob", ">bob-sesame"], ["EXEC"]])
+                eve.call("CONFIG", "SET", "requirepass", "default-sesame")
+                eve.call("CONFIG", "SET", "maxmemory-samples", "7")
+                eve.call("CONFIG", "SET", "acllog-max-len", "99")
+                eve.call("SAVE")
+                eve.call("ECHO", "end")
+            shown = [monitor.read()]
+            while '"end"' not in shown[-1]:
+                shown.append(monitor.read())
+        events = str(self.leader.call("RAFT.EVENTS"))
+        for sent in ("ACL SETUSER bob", "ACL SETUSER default", "raft.setting maxmemory-samples 7", "CONFIG SET acllog-max-len 99"):
+            self.assertIn(f"The user eve at {address} has sent: {sent}", events)
+        self.cluster.wait_caught_up(self.follower)
+        self.assertIn("The user bob is created", str(self.follower.call("RAFT.EVENTS")))
+        self.assertNotIn("sesame", f"{shown} {events} {self.leader.call('SLOWLOG', 'GET', '-1')} {self.leader.call('ACL', 'LOG')}")
+        for node in self.cluster.nodes:
+            found = subprocess.run(["grep", "-rlF", "sesame", node.home], capture_output=True, text=True)
+            self.assertEqual(found.stdout, "")
+
+    def test_a_locked_out_operator_has_a_way_in(self):
+        path = pathlib.Path(self.leader.data_dir, "operator_password")
+        path.touch(0o600)
+        path.write_text("way-in\n")
+        self.leader.process.send_signal(signal.SIGHUP)
+        until(lambda: anonymous(self.leader, "AUTH", "operator", "way-in") == "OK", 20, "the operator logs in")
+        with login(self.leader.address, "operator", "way-in") as operator:
+            self.assertEqual(operator.call("ACL", "SETUSER", "rescued", "on", "nopass"), "OK")
+            self.assertIn("has logged in with the operator's password", self.leader.log_tail())
+            path.unlink()
+            self.leader.process.send_signal(signal.SIGHUP)
+            self.assertTrue(operator.closed_within(20 * TIME_FACTOR))
+
+
+class ReadyUsers(unittest.TestCase):
+    def test_the_users_of_the_page_on_security_can_do_their_work_and_a_backup_keeps_them(self):
+        lines = re.findall(r"^ACL SETUSER .*", pathlib.Path(ROOT, "docs/security.md").read_text(), re.MULTILINE)
+        with Cluster(1) as cluster, tempfile.TemporaryDirectory() as home:
+            node, dump = cluster.nodes[0], os.path.join(home, "dump.rdb")
+            with node.connect() as connection:
+                self.assertEqual(connection.pipeline([line.replace("PASSWORD", "p@ss").split() for line in lines]), ["OK"] * 5)
+                listed = connection.call("ACL", "LIST")
+
+            def run(user, *words):
+                environment = {**os.environ, "RAFTKV_NODES": f"redis://{user}:p%40ss@{HOST}:{node.port}"}
+                done = subprocess.run([CLI, *words], capture_output=True, text=True, env=environment, timeout=60 * TIME_FACTOR)
+                return done.returncode, done.stdout + done.stderr
+
+            for call in ("app incr app:n", "app get app:n", "monitoring status", "monitoring events", f"backup export --out {dump}"):
+                self.assertEqual((told := run(*call.split()))[0], 0, told)
+            self.assertNotIn("NOPERM", run("monitoring", "doctor")[1])
+            self.assertEqual([http_status(node, path, "monitoring:p@ss") for path in ("/metrics", "/api/status")], [200, 200])
+            with login(node.address, "admin", "p@ss") as admin:
+                self.assertEqual(admin.call("ACL", "LOG"), [])
+            for call in ("app get other", "monitoring get app:n", "backup put app:n 2", f"app export --replace --out {dump}"):
+                self.assertIn("NOPERM", run(*call.split())[1])
+            self.assertNotIn("p%40ss", run("app", "help", "get")[1])
+
+            restored = Cluster(1, [f"--import_rdb={dump}"])
+            restored.user, restored.password = "admin", "p@ss"
+            new = restored.nodes[0]
+            self.addCleanup(restored.close)
+            new.start()
+            until(lambda: logs_in(new), 30, "the restored node knows admin")
+            self.assertEqual(new.call("ACL", "LIST"), listed)
+
+
+class Lasting(unittest.TestCase):
+    def test_users_last_through_failovers_restarts_and_new_nodes(self):
+        with Cluster(3, spare=1) as cluster:
+            lock(cluster)
+            listed = cluster.call("ACL", "LIST")
+            cluster.call("SAVE")
+            old = cluster.wait_leader()
+            until(lambda: b"off" in read_if_there(old, "users").partition(b"default")[2], 20, "the node has written its users")
+            old.kill()
+            self.assertEqual(cluster.call("ACL", "LIST"), listed)
+
+            # It has no quorum, and may not know that the last change is committed.
+            others = [node for node in cluster.nodes if node is not old]
+            for node in others:
+                node.pause()
+            until(old.start().answers, 20, "the node knows admin")
+            self.assertTrue(anonymous(old, "CONFIG", "GET", "port").startswith("NOAUTH"))
+            for node in others:
+                node.resume()
+
+            cluster.wait_all()
+            new = cluster.new_node(4)
+            until(lambda: "waits to be added" in new.log_tail(), 20, "the new node runs")
+            with Connection(new.address) as early:
+                self.assertEqual(early.call("PING"), "PONG")
+                added = cluster.run_cli("members", "add", "--id", "4", "--client", f"{HOST}:{new.port}", "--peer", f"{HOST}:{new.peer_port}")
+                self.assertEqual(added.returncode, 0, added.stdout + added.stderr)
+                self.assertTrue(early.closed_within(20 * TIME_FACTOR), "it came before the node knew its users")
+            self.assertEqual(new.call("ACL", "LIST"), listed)
+            self.assertRegex("".join(node.log_tail(200) for node in cluster.nodes), r"The user admin at \S+ has sent: RAFT.MEMBERS ADD 4")
+
+    def test_an_aclfile_counts_from_the_start_and_can_be_saved_and_loaded(self):
+        with tempfile.TemporaryDirectory() as home:
+            path = pathlib.Path(home, "users.acl")
+            path.write_text("user default off\nuser admin on >admin-sesame ~* &* +@all\nuser old on nopass (~a* +get)\n")
+            cluster = Cluster(1, [f"--aclfile={path}"])
+            cluster.user, cluster.password = "admin", "admin-sesame"
+            with cluster:
+                node = cluster.nodes[0]
+                self.assertTrue(anonymous(node, "GET", "a").startswith("NOAUTH"))
+                listed = node.call("ACL", "LIST")
+                self.assertEqual([node.call("ACL", *words) for words in (["SAVE"], ["DELUSER", "old"], ["LOAD"])], ["OK", 1, "OK"])
+                self.assertEqual(node.call("ACL", "LIST"), listed)
+                node.kill()
+                path.write_text("user admin on >admin-sesame +@nothing\n")
+                node.start().expected_to_end = True
+                self.assertNotEqual(node.process.wait(20 * TIME_FACTOR), 0)
+                self.assertIn("line 1: Error in applying operation '+@nothing'", node.log_tail())
+
+
+def read_if_there(node, name):
+    path = pathlib.Path(node.data_dir, name)
+    return path.read_bytes() if path.exists() else b""
+
+
+class AnyCommand(unittest.TestCase):
+    """Keys that end with 0 are the user's own. It may only write those with 1, and only read those with 2. The server's
+    keyspace notifications show which keys a call has used, whatever the declaration of the command says."""
+
+    CANARY = "canary"
+    # These concern all keys without naming any, as in Redis, or would end the connection's conversation.
+    LEFT_OUT = ("flushall", "flushdb", "swapdb", "select", "function", "script")
+    LIBRARY = "#!lua name=any\nredis.register_function('any', function(keys, args) return redis.pcall(unpack(args)) end)"
+
+    def fill(self, admin, suffix, text):
+        for command in (
+            ("SET", "string", text), ("SET", "generic", text), ("SET", "bitmap", text), ("PFADD", "hyperloglog", text),
+            ("RPUSH", "list", text, 1, 3), ("SADD", "set", text, 1, 3), ("ZADD", "sorted-set", 1, text, 2, 3),
+            ("HSET", "hash", "word1", text), ("XADD", "stream", "*", "word1", text), ("GEOADD", "geo", 13.36, 38.11, text),
+        ):  # fmt: skip
+            admin.pipeline([("DEL", command[1] + suffix), (command[0], command[1] + suffix, *command[2:])])
+
+    def wrapped(self, calls, call):
+        return calls.random.choice((
+            [call], [call], [["MULTI"], call, ["EXEC"]],
+            [["EVAL", "return redis.pcall(unpack(ARGV))", 0, *call]], [["FCALL", "any", 0, *call]],
+        ))  # fmt: skip
+
+    def test_a_user_neither_reads_nor_changes_a_key_without_the_right_to_it(self):
+        with Cluster(1) as cluster, contextlib.ExitStack() as stack:
+            admin, events = (stack.enter_context(cluster.nodes[0].connect()) for _ in range(2))
+            admin.call("ACL", "SETUSER", "app", "on", "nopass", "~*0", "%W~*1", "%R~*2", "+@all")
+            admin.call("FUNCTION", "LOAD", self.LIBRARY)
+            self.fill(admin, "2", "readable")
+            self.fill(admin, "3", self.CANARY)
+            dump = [("DUMP", group + suffix) for group in GROUPS_OF_KEYS for suffix in "23"]
+            before = admin.pipeline(dump)
+            admin.call("CONFIG", "SET", "notify-keyspace-events", "KAmn")
+            events.call("PSUBSCRIBE", "__keyspace@*")
+            user = stack.enter_context(login(cluster.nodes[0].address, "app", "x"))
+            commands = [
+                command
+                for command in read_commands(admin)
+                if command.flags & {"write", "readonly"} and command.words[0] not in self.LEFT_OUT and command.group != "scripting"
+            ]
+            calls = Calls(commands, seeds()[-1])
+            calls.session = user.call("RAFT.SESSION", "OPEN")
+            served = set()
+            for _ in range(rounds(25)):
+                self.fill(admin, "0", "1")
+                self.fill(admin, "1", self.CANARY)
+                sent = [calls.of(command) for command in commands if command.words[0] != "raft.session"]
+                # Only in a transaction they do not wait.
+                sent = [[["MULTI"], call, ["EXEC"]] if "blocking" in self.flags_of(commands, call) else self.wrapped(calls, call) for call in sent]
+                replies = iter(user.pipeline([call for group in sent for call in group]))
+                for group in sent:
+                    reply = [next(replies) for _ in group][-1]
+                    self.assertNotIn(self.CANARY, str(reply), str(group)[:500])
+                    if len(group) == 1 and not isinstance(reply, ErrorReply):
+                        served.add(group[0][0])
+                self.check_events(admin, events)
+            self.assertEqual(admin.pipeline(dump), before)
+            self.assertGreater(len(served), 60 / TIME_FACTOR, "the calls must not all be refused")
+
+    def flags_of(self, commands, call):
+        return next(command.flags for command in commands if command.words[0] == call[0])
+
+    def check_events(self, admin, events):
+        admin.call("PUBLISH", "__keyspace@0__:end0", "end")
+        while (message := events.read())[3] != b"end":
+            key, event = message[2].partition(b"__:")[2], message[3]
+            self.assertIn(key[-1:], (b"0", b"1", b"2") if event == b"keymiss" else (b"0", b"1"), message)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,138 @@
+// Logins: whose password counts, from where, and how fast it can be guessed.
+#include "server/command/acl/access.h"
+
+#include <gmock/gmock.h>
+
+#include <random>
+
+#include "tests/support/run_local.h"
+
+namespace raftkv::server::acl {
+namespace {
+
+using testing::ElementsAre;
+using testing::HasSubstr;
+using testing::StartsWith;
+
+class Logins : public testing::Test {
+ protected:
+  void set_user(std::string_view name, std::string_view rules) {
+    User user(std::string(name), 0);
+    ASSERT_TRUE(user.apply(split_words(rules, " ")));
+    world.host.users_field.change(name, std::make_shared<User>(user), undo);
+  }
+  bool logs_in(std::string_view user, std::string_view password) {
+    return world.run({"AUTH", user, password}) == "+OK\r\n";
+  }
+  void use_up_guesses() {
+    for (uint64_t i = 0; i < GuessLimiter::kBurst; ++i) {
+      ASSERT_THAT(world.run({"AUTH", "app", std::to_string(i)}), StartsWith("-WRONGPASS invalid"));
+    }
+  }
+
+  test::LocalWorld world;
+  Access& access = world.host.access();
+  data::UndoLog undo;
+};
+
+TEST_F(Logins, RequirepassTakesThePlaceOfNopass) {
+  world.host.require_password("file");
+  set_user("default", "on nopass +get");
+  EXPECT_FALSE(logs_in("default", "any"));
+  EXPECT_TRUE(logs_in("default", "file"));
+  set_user("default", "on >own");
+  EXPECT_FALSE(logs_in("default", "file"));
+  EXPECT_TRUE(logs_in("default", "own"));
+}
+
+TEST_F(Logins, TheOperatorNeedsItsFileAndTheLoopbackInterface) {
+  access.set_passwords({.of_operator = {hash_password("way in")}});
+  EXPECT_FALSE(logs_in("operator", "way in"));
+  world.client.from_loopback = true;
+  EXPECT_FALSE(logs_in("operator", ""));
+  EXPECT_TRUE(logs_in("operator", "way in"));
+  EXPECT_FALSE(access.is_revoked(world.client));
+  access.set_passwords({});
+  EXPECT_TRUE(access.is_revoked(world.client));
+}
+
+TEST_F(Logins, OneThatCameBeforeTheNodeKnewItsUsersIsJudgedAgain) {
+  access.welcome(world.client);
+  set_user("default", "on >own +@all");
+  EXPECT_FALSE(access.is_revoked(world.client)) << "as in Redis";
+  access.set_catching_up(true);
+  EXPECT_TRUE(access.is_revoked(world.client));
+  constexpr std::string_view kPing[] = {"ping"};
+  EXPECT_TRUE(access.check(world.client.login, *CommandTable::instance().resolve(kPing), kPing));
+  ASSERT_TRUE(logs_in("default", "own"));
+  EXPECT_FALSE(access.is_revoked(world.client));
+}
+
+TEST_F(Logins, ACertificateNamesOnlyAUserThatIsOn) {
+  set_user("default", "off");
+  set_user("app", "on");
+  set_user("old", "off");
+  for (const char* name : {"app", "old", "default", "operator", "unknown"}) {
+    access.welcome(world.client, name);
+    EXPECT_EQ(world.client.authenticated, name == std::string("app")) << name;
+  }
+}
+
+TEST_F(Logins, GuessesAreSlowedDownForTheirAddressAlone) {
+  set_user("app", "on >right");
+  world.client.address = "[2001:db8::1]:5000";
+  use_up_guesses();
+  world.client.address = "[2001:db8::2]:5001";
+  EXPECT_THAT(world.run({"AUTH", "app", "right"}), StartsWith("-WRONGPASS too many"));
+  world.host.monotonic_us_field += GuessLimiter::kIntervalUs;
+  EXPECT_TRUE(logs_in("app", "right"));
+  EXPECT_FALSE(logs_in("app", "one more"));
+  EXPECT_FALSE(logs_in("app", "right"));
+  world.client.address = "[2001:db8:0:1::1]:5000";
+  EXPECT_TRUE(logs_in("app", "right"));
+}
+
+TEST_F(Logins, AnOutdatedPasswordLocksNobodyOut) {
+  set_user("app", "on >right");
+  for (int i = 0; i < 1000; ++i) ASSERT_FALSE(logs_in("app", "outdated"));
+  EXPECT_TRUE(logs_in("app", "right"));
+}
+
+TEST_F(Logins, FailuresAreFewEventsWithoutWhatWasTyped) {
+  std::vector<std::string> events;
+  access.audit().set_tell([&](Severity, const std::string& text) { events.push_back(text); });
+  set_user("app", "on >right");
+  logs_in("a password in the wrong place", "x");
+  for (int i = 0; i < 5; ++i) logs_in("app", "wrong");
+  access.audit().tick(world.host.monotonic_us_field + Audit::kFailuresApartUs);
+  EXPECT_THAT(events,
+              ElementsAre("The client 127.0.0.1:50007 has failed to log in as an unknown user.",
+                          HasSubstr("as app, the last of 5 failed logins")));
+}
+
+// A follower ends if it can't read what its leader has encoded.
+TEST(UserEncoding, ReadsBackWhateverTheRulesWere) {
+  const std::vector<std::string_view> parts = {
+      "on",     "nopass", ">a b",  "(",    ")",     "~",       "%R~", "%w~", "&",
+      "*",      "a",      " ",     "\n",   "+",     "-",       "|",   "get", "select",
+      "client", "list",   "@read", "@all", "reset", "allkeys", "[",   "\\"};
+  std::minstd_rand random(1);
+  User user("name", 7);
+  size_t accepted = 0;
+  for (int i = 0; i < 30'000; ++i) {
+    std::vector<std::string> words(1 + random() % 2);
+    for (std::string& word : words) {
+      for (size_t n = random() % 5; n > 0; --n) word += parts[random() % parts.size()];
+    }
+    User changed = user;
+    if (!changed.apply(std::vector<std::string_view>(words.begin(), words.end()))) continue;
+    const auto decoded = User::decode("name", changed.encode());
+    ASSERT_TRUE(decoded) << changed.encode();
+    ASSERT_EQ(decoded->encode(), changed.encode());
+    user = ++accepted % 20 == 0 ? User("name", 7) : changed;
+  }
+  EXPECT_GT(accepted, 1000u);
+}
+
+}  // namespace
+}  // namespace raftkv::server::acl
