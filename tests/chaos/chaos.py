@@ -21,7 +21,7 @@ from tests.chaos.members import Members
 from tests.chaos.monitor import Monitor
 from tests.chaos.one_address import apart, longest_wait
 from tests.chaos.upgrade import Upgrade
-from tests.chaos import schedule
+from tests.chaos import login, schedule
 
 KINDS = {
     "kill": Kill,
@@ -84,7 +84,11 @@ class Run:
         network = (Router if options.netns else Proxy)(options.seed)
         home = os.path.join(self.folder, "nodes")
         cluster = ChaosCluster(options.nodes, flags, home, network, disks, clocks, options.upgrade_from)
+        if options.secure:
+            login.secure(cluster)
         with cluster:
+            if options.secure:
+                login.add_user(cluster)
             if options.one_address:
                 cluster.add_learner()
             if options.eviction:
@@ -278,6 +282,7 @@ def parse(arguments):
         "--one_address", action="store_true", help="only clients that know one address: the single port of a learner"
     )
     parser.add_argument("--eviction", action="store_true", help="a small maxmemory, and keys that are evicted")
+    parser.add_argument("--secure", action="store_true", help="clients need TLS, and a user with key patterns")
     parser.add_argument("--upgrade_from", help="the raftkv-server of an older release, with which the nodes begin")
     parser.add_argument("--keep", action="store_true", help="keep the folder after a PASS, too")
     options = parser.parse_args(arguments)
@@ -286,6 +291,8 @@ def parse(arguments):
     unknown = [name for name in options.faults if name not in KINDS]
     if unknown:
         parser.error(f"no fault '{unknown[0]}': {', '.join(KINDS)}")
+    if options.secure and (options.netns or options.upgrade_from):
+        parser.error("--secure works neither with --netns nor with --upgrade_from")
     if not 3 <= options.nodes <= 9:
         parser.error("--nodes takes a number from 3 to 9")
     if not 0.1 <= options.minutes <= 1440:

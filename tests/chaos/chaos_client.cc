@@ -6,12 +6,14 @@
 #include <chrono>
 #include <csignal>
 #include <cstdio>
+#include <cstdlib>
 #include <string>
 #include <thread>
 #include <vector>
 
 #include "client/address.h"
 #include "client/cli/flags.h"
+#include "client/cli/tls_flags.h"
 #include "tests/chaos/chaos_history.h"
 #include "tests/chaos/chaos_workloads.h"
 
@@ -56,6 +58,12 @@ int main(int argc, char** argv) {
   if (!addresses) {
     std::fprintf(stderr, "--nodes: %s\n", addresses.error().c_str());
     return 2;
+  }
+  // A run with --secure.
+  if (const char* password = std::getenv("RAFTKV_PASSWORD"), *user = std::getenv("RAFTKV_USER");
+      password != nullptr && user != nullptr) {
+    client::Connection::use_tls(client::TlsFlags("").options().value());
+    client::Connection::use_password(password, user);
   }
   plan.nodes = *std::move(addresses);
   plan.epoch_ns = epoch_ms * 1'000'000;

@@ -12,7 +12,8 @@ import selectors
 import signal
 import time
 
-from tests.harness.wire import Connection, ConnectionLost, ErrorReply
+from tests.chaos import login
+from tests.harness.wire import ConnectionLost, ErrorReply
 
 CONNECTIONS_MAX = 30
 PATIENCE_S = 4.0
@@ -35,8 +36,8 @@ class Asker:
             if len(self.waiting) >= CONNECTIONS_MAX:
                 return
             try:
-                self.idle.append(Connection(self.address, timeout=0.25))
-            except OSError:
+                self.idle.append(login.connect(self.address, 0.25))
+            except (ConnectionLost, OSError):
                 return
         connection = self.idle.pop()
         epoch = (time.monotonic_ns() - self.arguments.start_ns) // (self.arguments.epoch_ms * 1_000_000)

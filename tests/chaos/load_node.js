@@ -21,6 +21,11 @@ function generator(seed) {
   };
 }
 
+// A run with --secure.
+const {RAFTKV_CACERT: cacert, RAFTKV_USER: username, RAFTKV_PASSWORD: password} = process.env;
+const tls = cacert && {ca: fs.readFileSync(cacert)};
+const login = tls ? {username, password} : {};
+
 const addresses = settings.nodes.split(',').map((address) => {
   const [host, port] = address.split(':');
   return {host, port: Number(port)};
@@ -39,14 +44,14 @@ const libraries = {
       slotsRefreshTimeout: 500,
       slotsRefreshInterval: 500,
       clusterRetryStrategy: () => 50,
-      redisOptions: {autoResendUnfulfilledCommands: false, commandTimeout: 1500, connectTimeout: 250},
+      redisOptions: {autoResendUnfulfilledCommands: false, commandTimeout: 1500, connectTimeout: 250, tls, ...login},
     });
     return {client, isReply: (error) => error.name === 'ReplyError', sendings: () => () => 1};
   },
 
   // The usual client, with one address. Commands without a reply are sent again after a reconnect.
   ioredis() {
-    const client = new (require('ioredis'))(addresses[0]);
+    const client = new (require('ioredis'))({...addresses[0], tls, ...login});
     let connections = 0;
     client.on('ready', () => connections++);
     const sendings = () => {
@@ -60,7 +65,7 @@ const libraries = {
   // ones are sent once.
   'node-redis'() {
     const {createClient, ErrorReply} = require('redis');
-    const client = createClient({socket: addresses[0]});
+    const client = createClient({socket: {...addresses[0], tls: Boolean(tls), ...tls}, ...login});
     client.connect();
     return {client, isReply: (error) => error instanceof ErrorReply, sendings: () => () => 1};
   },

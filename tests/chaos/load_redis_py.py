@@ -24,7 +24,8 @@ from redis.exceptions import (
     WatchError,
 )
 
-from tests.harness.wire import Connection, ConnectionLost, ErrorReply, moved_to
+from tests.chaos import login
+from tests.harness.wire import ConnectionLost, ErrorReply, moved_to
 
 DONE, NOT_DONE, UNKNOWN = True, False, "unknown"
 # These errors say that the command has had no effect, and will have none.
@@ -95,6 +96,7 @@ class Plain:
                 socket_timeout=TIMEOUT_S,
                 socket_connect_timeout=0.25,
                 single_connection_client=True,
+                **login.redis_options(),
             )
         except RedisError:
             return False
@@ -125,7 +127,7 @@ class OneAddress:
     """The usual redis.Redis. It connects again by itself, and sends nothing twice."""
 
     def __init__(self, addresses):
-        self.client = redis.Redis(*addresses[0], decode_responses=True)
+        self.client = redis.Redis(*addresses[0], decode_responses=True, **login.redis_options())
 
     def connect(self):
         return True
@@ -164,6 +166,7 @@ class Clustered:
                 socket_timeout=TIMEOUT_S,
                 socket_connect_timeout=0.25,
                 cluster_error_retry_attempts=1,
+                **login.redis_options(),
             )
         except Exception:  # redis-py 4.3 raises IndexError if there is no leader
             return False
@@ -200,7 +203,7 @@ class Tracking:
         try:
             if self.connection is None:
                 self.cache.clear()
-                self.connection = Connection(self.leader or random.choice(self.addresses), TIMEOUT_S)
+                self.connection = login.connect(self.leader or random.choice(self.addresses), TIMEOUT_S)
                 self.connection.call("HELLO", 3)
                 self.ask("CLIENT", "TRACKING", "ON")
             self.ask("GET", "never written")

@@ -45,7 +45,7 @@ def moved_to(reply):
 
 class Connection:
     """One connection, for RESP2 and RESP3. A read that takes longer than `timeout` raises an error. `tls`: an
-    ssl.SSLContext; then pipeline() can't be used, because it has two threads."""
+    ssl.SSLContext."""
 
     def __init__(self, address, timeout=10.0, tls=None):
         self.address = address
@@ -98,6 +98,8 @@ class Connection:
 
         sender = threading.Thread(target=send, daemon=True)
         sender.start()
+        if hasattr(self.socket, "cipher"):  # TLS is for one thread at a time, so the commands must fit into the buffers
+            sender.join()
         replies = []
         try:
             while len(replies) < count:

@@ -81,6 +81,17 @@ class Required(ClusterTestCase):
             self.assertEqual(secure.call("ROLE")[0], b"sentinel")
             self.assertIn("requires TLS", plain.call("ROLE"))
 
+    def test_a_certificate_names_the_user_also_through_the_proxy(self):
+        leader, follower = self.cluster.wait_leader(), self.cluster.followers()[0]
+        self.assertEqual(leader.call("ACL", "SETUSER", "app", "on", "+acl|whoami"), "OK")
+        named = CA.context(CA.issue("app"))
+        for setting, user in (("CN", b"app"), ("off", b"default")):
+            self.assertEqual(leader.call("CONFIG", "SET", "tls-auth-clients-user", setting), "OK")
+            for port in (leader.port, leader.single_port, follower.single_port):
+                with Connection((HOST, port), 20 * TIME_FACTOR, named) as connection:
+                    self.assertEqual(connection.call("ACL", "WHOAMI"), user)
+            self.assertEqual(leader.call("ACL", "WHOAMI"), b"default")
+
     def test_large_values_pass_through_the_proxy(self):
         value = os.urandom(6 << 20)
         with self.single(self.cluster.followers()[0]) as connection:
@@ -308,6 +319,7 @@ class Capture(unittest.TestCase):
             late.kill()
             with Connection((HOST, proxy.single_port), tls=context) as client:
                 self.assertEqual(client.call("AUTH", password), "OK")
+                self.assertEqual(client.call("ACL", "SETUSER", "app", ">" + password), "OK")
                 self.assertEqual(client.call("SET", key, value), "OK")
                 self.assertEqual(client.call("GET", key), value.encode())
             written = int(cluster.wait_leader().raft()["raft_applied_index"])

@@ -1,0 +1,56 @@
+"""A run with --secure: the nodes require TLS, and the clients log in as a user with key patterns. The load programs
+learn of that from the environment variables of raftkv-cli."""
+
+import functools
+import os
+import ssl
+
+from tests.harness.certificates import Authority
+from tests.harness.wire import Connection
+
+USER, PASSWORD = "load", "load-password"
+ADMIN, ADMIN_PASSWORD = "admin", "admin-password"
+# All keys of the load have a colon, except for one that a cache reads to wait for its invalidations.
+RULES = ("on", f">{PASSWORD}", "~*:*", "%R~never*", "&*", "+@all", "-@admin")
+
+
+def secure(cluster):
+    """Call this before the nodes start. New nodes know the tests' own user from the aclfile."""
+    authority = Authority(cluster.home)
+    path = os.path.join(cluster.home, "users.acl")
+    with open(path, "w") as file:
+        file.write(f"user default off\nuser {ADMIN} on >{ADMIN_PASSWORD} ~* &* +@all\n")
+    cluster.flags += [*authority.server_flags(authority.issue("node")), "--tls_auth_clients=no", f"--aclfile={path}"]
+    cluster.tls, cluster.user, cluster.password = authority.context(), ADMIN, ADMIN_PASSWORD
+    os.environ.update(RAFTKV_CACERT=authority.cert, RAFTKV_USER=USER, RAFTKV_PASSWORD=PASSWORD)
+
+
+def add_user(cluster):
+    reply = cluster.call("ACL", "SETUSER", USER, *RULES)
+    assert reply == "OK", reply
+
+
+def redis_options():
+    """For the clients of redis-py."""
+    if "RAFTKV_CACERT" not in os.environ:
+        return {}
+    return {"ssl": True, "ssl_ca_certs": os.environ["RAFTKV_CACERT"], "username": USER, "password": PASSWORD}
+
+
+@functools.cache
+def _context():
+    return ssl.create_default_context(cafile=os.environ["RAFTKV_CACERT"])
+
+
+def connect(address, timeout):
+    """Raises OSError or ConnectionLost."""
+    if "RAFTKV_CACERT" not in os.environ:
+        return Connection(address, timeout)
+    connection = Connection(address, timeout, _context())
+    try:
+        if connection.call("AUTH", USER, PASSWORD) != "OK":
+            raise ConnectionRefusedError("the node does not know the user yet")
+    except BaseException:
+        connection.close()
+        raise
+    return connection
