@@ -159,7 +159,7 @@ class Http(ClusterTestCase):
     def test_a_setting_that_keeps_its_value_is_no_event(self):
         def changes():
             events = json.loads(get(self.leader, "/api/events")[1])["events"]
-            return [event["text"] for event in events if "slowlog-max-len" in event["text"]]
+            return [event["text"] for event in events if event["text"].startswith("slowlog-max-len")]
 
         for value in (77, 77, "0" * 1000 + "78"):
             self.assertEqual(self.leader.call("CONFIG", "SET", "slowlog-max-len", value), "OK")
