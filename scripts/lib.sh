@@ -82,6 +82,7 @@ setting_in() {
 # raftkv-cli use it.
 use_password() {
   local file config password
+  [[ -z "${RAFTKV_USER:-}" ]] || return 0 # then RAFTKV_PASSWORD is that user's
   config="$(printf '%s\n' "$@" | flag_in config)"
   file="$(printf '%s\n' "$@" | flag_in requirepass_file)"
   [[ -n "$file" ]] || file="$(setting_in "$config" requirepass_file)"
@@ -113,7 +114,7 @@ resp_ask() {
   local password line login=""
   if [[ -n "${RAFTKV_PASSWORD:-}" ]]; then
     password="${RAFTKV_PASSWORD//\\/\\\\}"
-    printf -v login 'AUTH "%s"\r\n' "${password//\"/\\\"}"
+    printf -v login 'AUTH "%s" "%s"\r\n' "${RAFTKV_USER:-default}" "${password//\"/\\\"}"
   fi
   if [[ -n "${RAFTKV_CERT:-}" ]]; then
     exec 3< <(printf '%s%s\r\nQUIT\r\n' "$login" "$2" |

@@ -45,9 +45,10 @@ std::expected<void, std::string> remember_applied_users(const std::string& path,
   uint64_t index = 0;
   auto applied = acl::UserSet::decode(std::string_view(*text).substr(end + 1));
   if (end == std::string::npos || !parse_number(text->substr(0, end), index) || !applied) {
-    return std::unexpected(fmt::format(
-        "{} is damaged. Remove it; the node then knows its users only when it has applied its log",
-        path));
+    return std::unexpected(
+        fmt::format("{} is damaged. Remove it, and keep clients away from this node until it is "
+                    "ready: it knows its users only when it has applied its log",
+                    path));
   }
   if (applied->changes != 0) users.remember(std::move(*applied), index);
   return {};
@@ -80,17 +81,21 @@ std::expected<void, std::string> write_applied_users(const std::string& data_dir
                                S_IRUSR | S_IWUSR);
 }
 
+std::expected<acl::UserSet, std::string> read_initial_users(const std::string& acl_file) {
+  if (acl_file.empty()) return acl::UserSet();
+  const auto text = read_acl_text(acl_file);
+  if (!text) return std::unexpected(text.error());
+  auto users = acl::parse_acl_file(*text, [](std::string_view) { return uint64_t{0}; });
+  if (!users) return std::unexpected(fmt::format("--aclfile={}, {}", acl_file, users.error()));
+  return std::move(*users);
+}
+
 std::expected<void, std::string> read_users_at_start(const std::string& data_dir,
                                                      const std::string& acl_file,
                                                      acl::Users& users) {
-  if (!acl_file.empty()) {
-    const auto text = read_acl_text(acl_file);
-    if (!text) return std::unexpected(text.error());
-    auto initial = acl::parse_acl_file(*text, [](std::string_view) { return uint64_t{0}; });
-    if (!initial)
-      return std::unexpected(fmt::format("--aclfile={}, {}", acl_file, initial.error()));
-    users.set_initial(std::move(*initial));
-  }
+  auto initial = read_initial_users(acl_file);
+  if (!initial) return std::unexpected(initial.error());
+  users.set_initial(std::move(*initial));
   return remember_applied_users(applied_users_path(data_dir), users);
 }
 

@@ -22,6 +22,9 @@ std::expected<std::vector<std::string>, std::string> read_operator_passwords(
 std::expected<void, std::string> write_applied_users(const std::string& data_dir, uint64_t index,
                                                      const std::string& encoded);
 
+// The users of the aclfile; only `default` if its name is empty.
+std::expected<acl::UserSet, std::string> read_initial_users(const std::string& acl_file);
+
 // Gives `users` what the aclfile has (empty: there is none), and what that file has.
 std::expected<void, std::string> read_users_at_start(const std::string& data_dir,
                                                      const std::string& acl_file,

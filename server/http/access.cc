@@ -122,9 +122,13 @@ std::optional<HttpResponse> http_refusal(Host& host, const HttpRequest& request,
   return HttpResponse{.status = 403, .body = acl::denial_details(denial, user.name()) + "\n"};
 }
 
-std::optional<HttpResponse> http_refusal(const Host& host, const acl::Accounts& accounts,
-                                         const HttpRequest& request, bool protected_mode) {
-  if (auto refusal = connection_refusal(host, accounts, request, protected_mode)) return refusal;
+std::optional<HttpResponse> http_refusal(const Host& host, const StandbyAccess& access,
+                                         const HttpRequest& request) {
+  const acl::Accounts& accounts = *access.accounts;
+  if (auto refusal = connection_refusal(host, accounts, request, access.protected_mode)) {
+    return refusal;
+  }
+  if (!access.guesses->admits(request.address, "", access.now_us)) return ask_for_password(request);
   acl::Login login;
   if (const auto given = basic_credentials(request.authorization)) {
     login = {.user = given->user,
@@ -133,6 +137,8 @@ std::optional<HttpResponse> http_refusal(const Host& host, const acl::Accounts& 
   }
   const acl::User* user = accounts.verify(login, request.from_loopback);
   if (user != nullptr && !denial_of_page(*user, /*shows_events=*/false)) return std::nullopt;
+  access.guesses->count_failure(request.address, "", login.user + login.password_hash,
+                                access.now_us);
   return ask_for_password(request);
 }
 

@@ -6,6 +6,7 @@
 #include <string_view>
 
 #include "server/command/acl/accounts.h"
+#include "server/command/acl/guess_limiter.h"
 #include "server/command/table/host.h"
 #include "server/http/http_server.h"
 
@@ -30,8 +31,16 @@ bool is_safe_from_dns_rebinding(std::string_view name);
 // to call INFO, and RAFT.EVENTS if the response shows events.
 std::optional<HttpResponse> http_refusal(Host& host, const HttpRequest& request,
                                          bool shows_events = false);
+
+// What the standby thread has instead of acl::Access, which belongs to the main thread.
+struct StandbyAccess {
+  const acl::Accounts* accounts = nullptr;
+  acl::GuessLimiter* guesses = nullptr;
+  uint64_t now_us = 0;  // monotonic
+  bool protected_mode = true;
+};
 // The same for the standby thread, which asks `host` only for its members, and records nothing.
-std::optional<HttpResponse> http_refusal(const Host& host, const acl::Accounts& accounts,
-                                         const HttpRequest& request, bool protected_mode);
+std::optional<HttpResponse> http_refusal(const Host& host, const StandbyAccess& access,
+                                         const HttpRequest& request);
 
 }  // namespace raftkv::server

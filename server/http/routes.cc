@@ -75,8 +75,7 @@ std::optional<HttpResponse> answer_while_busy(const Host& host, const raft::Stat
   if (request.path == "/readyz") return verdict(ready, "ok", "not ready");
   if (request.path == "/leader") return verdict(ready && leads, "leader", "not the leader");
   if (request.path != "/metrics") return std::nullopt;
-  if (auto refusal = http_refusal(host, *busy.accounts, request, busy.protected_mode))
-    return refusal;
+  if (auto refusal = http_refusal(host, busy.access, request)) return refusal;
   return HttpResponse{.type = kMetricsType, .body = busy_metrics_text(status, busy.away_us)};
 }
 

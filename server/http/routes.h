@@ -10,6 +10,7 @@
 #include "server/command/acl/accounts.h"
 #include "server/command/table/host.h"
 #include "server/health/monitor.h"
+#include "server/http/access.h"
 #include "server/http/http_server.h"
 
 namespace raftkv::server {
@@ -28,8 +29,7 @@ struct BusyFacts {
   uint64_t away_us = 0;
   bool hangs = false;      // for so long that this node gives up its leadership
   bool was_ready = false;  // by ready_checks(), shortly before
-  bool protected_mode = true;
-  const acl::Accounts* accounts = nullptr;
+  StandbyAccess access{};
 };
 // The standby's response; nothing if only the main thread can answer. Asks `host` only for its
 // members.

@@ -473,7 +473,9 @@ bool ClientConnection::reserve(size_t bytes) {
 
 void ClientConnection::write_replies() {
   context_.attention.remove(std::exchange(attention_slot_, DirtyConnections::kNone));
-  if (hung_up_) return close();
+  // The output may have messages from after the moment in which its user lost the right to them.
+  const bool gets_pushes = sink_->awaits_messages() || sink_->state().tracker != nullptr;
+  if (hung_up_ || (killed_ && gets_pushes)) return close();
   if (sink_->overrun()) {
     LOG_EVERY_T(WARNING, 1) << "client " << name()
                             << " closed: it reads its messages too slowly, or all clients "

@@ -282,6 +282,7 @@ class Server final : public Host,
   bool serves_relayed_ = false;     // SinglePort::serves_clients(), as of the last turn
   bool was_ready_ = false;          // for /readyz while the main thread is away
   std::shared_ptr<const acl::Accounts> standby_accounts_;  // for /metrics then
+  acl::GuessLimiter standby_guesses_;
   uint64_t messages_sent_ = 0;
   uint64_t messages_received_ = 0;
 

@@ -31,6 +31,9 @@ std::expected<void, std::string> Server::read_secret_files() {
   auto certificates = Certificates().renewed(config_.tls, std::nullopt);
   if (!certificates) return std::unexpected(certificates.error());
   certificates_ = std::move(*certificates);
+  // It is read again later. Here a mistake in it counts as a wrong setting.
+  if (auto users = read_initial_users(config_.acl_file); !users)
+    return std::unexpected(users.error());
   return read_passwords();
 }
 
@@ -156,6 +159,11 @@ std::expected<void, std::string> Server::start_users() {
       [this](Severity severity, const std::string& text) { tell(severity, "security", text); });
   if (!config_.acl_file.empty() && access().users().remembers()) {
     LOG(INFO) << "the cluster has users of its own, so --aclfile counts only for ACL LOAD";
+  }
+  if (!passwords_.of_operator.empty()) {
+    tell(Severity::kWarning, "security",
+         "The operator can log in from this machine. When that is no longer needed, remove " +
+             config_.data_dir + "/operator_password and send SIGHUP.");
   }
   user_watch_.emplace(&loop_, *this, config_.data_dir);
   standby_accounts_ = access().accounts();

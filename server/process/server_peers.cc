@@ -141,8 +141,10 @@ uint64_t Server::standby_turn(uint64_t main_cpu_us) {
   const BusyFacts busy{.away_us = core().away_us(),
                        .hangs = core().main_thread_hangs(),
                        .was_ready = was_ready_,
-                       .protected_mode = config_.clients.protected_mode,
-                       .accounts = standby_accounts_.get()};
+                       .access = {.accounts = standby_accounts_.get(),
+                                  .guesses = &standby_guesses_,
+                                  .now_us = core().monotonic_us(),
+                                  .protected_mode = config_.clients.protected_mode}};
   if (busy.hangs && !hung_before) {
     LOG(WARNING) << "the main thread has served no client for " << busy.away_us / 1000
                  << " ms, so this node does not lead until it is back (--main_thread_stall_ms, "

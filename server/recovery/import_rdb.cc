@@ -12,6 +12,7 @@
 #include <system_error>
 #include <utility>
 
+#include "server/auth/user_files.h"
 #include "server/recovery/import_libraries.h"
 #include "server/replica/state/library_table.h"
 #include "server/replica/state/user_table.h"
@@ -221,6 +222,13 @@ std::expected<ImportRdbReport, std::string> import_rdb(const ImportRdbOptions& o
                                 .membership = options.membership};
   if (auto written = write_snapshot(options, meta, **dump); !written) {
     return Failure(written.error() + "; solve that, and start again");
+  }
+  // The node serves connections while it loads the snapshot, so it needs the users before that.
+  const std::string users = (*dump)->users.executed().encode();
+  if (!users.empty()) {
+    if (auto written = write_applied_users(options.data_dir, meta.index, users); !written) {
+      return Failure(written.error() + "; solve that, and start again");
+    }
   }
   if (auto recorded = record(*fresh->store, meta); !recorded) {
     return Failure(recorded.error() + "; solve that, and start again");

@@ -9,6 +9,8 @@
 namespace raftkv::server::acl {
 namespace {
 
+constexpr std::string_view kAnyUser = " ";  // no name has a blank
+
 bool may_keep_subscriptions(const User& user, const Listener& listener) {
   for (const ChannelKind kind :
        {ChannelKind::kChannel, ChannelKind::kPattern, ChannelKind::kShard}) {
@@ -54,17 +56,20 @@ void Access::welcome(ClientState& client, std::string_view certificate_name) con
 std::expected<Login, std::string_view> Access::verify(const Host& host, const ClientState& client,
                                                       Credentials credentials) {
   const uint64_t now_us = host.monotonic_us();
-  if (!guesses_.admits(client.address, credentials.user, now_us)) {
-    return std::unexpected(kTooManyGuesses);
-  }
   Login login{.user = std::string(credentials.user),
               .proof = Login::Proof::kPassword,
               .password_hash = hash_password(credentials.password)};
-  if (const User* user = accounts()->verify(login, client.from_loopback)) {
-    login.user_id = user->id();
-    return login;
+  const bool exists = login.user == kOperator || users_.in_force().find(login.user) != nullptr;
+  if (exists && guesses_.admits(client.address, login.user, now_us)) {
+    if (const User* user = accounts()->verify(login, client.from_loopback)) {
+      login.user_id = user->id();
+      return login;
+    }
+    guesses_.count_failure(client.address, login.user, login.password_hash, now_us);
   }
-  guesses_.count_failure(client.address, login.user, login.password_hash, now_us);
+  // The text depends on all failures of the address, so that it does not tell which users exist.
+  if (!guesses_.admits(client.address, kAnyUser, now_us)) return std::unexpected(kTooManyGuesses);
+  guesses_.count_failure(client.address, kAnyUser, login.user + login.password_hash, now_us);
   return std::unexpected(kWrongPassword);
 }
 

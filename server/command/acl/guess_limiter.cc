@@ -10,10 +10,6 @@
 namespace raftkv::server::acl {
 namespace {
 
-// An attacker chooses the names, so it gets only a few entries for all of them. Whether a name
-// exists makes no difference, or the limit would reveal that.
-constexpr size_t kNameGroups = 16;
-
 // A machine can choose the last 64 bits of an IPv6 address freely.
 std::string source_key(std::string_view address, std::string_view user) {
   std::string key(split_address(address).host);
@@ -21,7 +17,7 @@ std::string source_key(std::string_view address, std::string_view user) {
   if (inet_pton(AF_INET6, key.c_str(), &bits) == 1 && !IN6_IS_ADDR_V4MAPPED(&bits)) {
     key.assign(reinterpret_cast<const char*>(&bits), sizeof bits / 2);
   }
-  return key + static_cast<char>(std::hash<std::string_view>()(user) % kNameGroups);
+  return key + ' ' + std::to_string(std::hash<std::string_view>()(user));
 }
 
 }  // namespace

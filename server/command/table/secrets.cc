@@ -1,5 +1,7 @@
 #include "server/command/table/secrets.h"
 
+#include <algorithm>
+
 #include "server/command/args/local_text.h"
 
 namespace raftkv::server {
@@ -24,8 +26,16 @@ bool is_secret_of_hello(Args args, size_t place) {
 }
 
 bool is_secret_of_config_set(Args args, size_t place) {
-  return follows(args, place, "requirepass", 1) || follows(args, place, "masterauth", 1) ||
-         follows(args, place, "masteruser", 1);
+  // Also those of Redis and Valkey that are refused here: the slow log has refused calls, too.
+  constexpr std::string_view kSecretSettings[] = {"requirepass",
+                                                  "masterauth",
+                                                  "masteruser",
+                                                  "primaryauth",
+                                                  "primaryuser",
+                                                  "tls-key-file-pass",
+                                                  "tls-client-key-file-pass"};
+  return std::ranges::any_of(kSecretSettings,
+                             [&](auto name) { return follows(args, place, name, 1); });
 }
 
 }  // namespace raftkv::server

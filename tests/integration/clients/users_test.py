@@ -15,7 +15,7 @@ import urllib.request
 from tests.harness.any_command import GROUPS_OF_KEYS, Calls, read_commands
 from tests.harness.beside_redis import rounds, seeds
 from tests.harness.cluster import CLI, HOST, ONE_LEADER, ROOT, TIME_FACTOR, Cluster, ClusterTestCase, main, until
-from tests.harness.wire import Connection, ErrorReply
+from tests.harness.wire import Connection, ConnectionLost, ErrorReply
 
 ALL = ("~*", "&*", "+@all")
 
@@ -89,6 +89,14 @@ class Locked(ClusterTestCase):
             self.assertTrue(self.follower.call("ACL", "DELUSER", "app").startswith("MOVED"))
             self.assertEqual(self.leader.call("ACL", "DELUSER", "app"), 1)
             self.assertTrue(all(connection.closed_within(20 * TIME_FACTOR) for connection in [*connections, sentinel]))
+
+    def test_a_subscriber_gets_no_message_from_after_its_deletion(self):
+        leader = self.cluster.wait_leader(agreed=True)
+        leader.call("ACL", "SETUSER", "reader", "on", ">p", *ALL)
+        with login(leader.address, "reader", "p") as reader, leader.connect() as admin:
+            reader.call("SUBSCRIBE", "news")
+            admin.pipeline([("ACL", "DELUSER", "reader"), ("PUBLISH", "news", "secret")])
+            self.assertRaises((ConnectionLost, ConnectionError), reader.read)
 
     def test_a_user_that_deletes_itself_gets_the_reply(self):
         with login((HOST, self.follower.single_port), *self.set_user("self", *ALL)) as connection:
@@ -173,6 +181,8 @@ class ReadyUsers(unittest.TestCase):
             self.addCleanup(restored.close)
             new.start()
             until(lambda: logs_in(new), 30, "the restored node knows admin")
+            with open(new.log_path) as log:
+                self.assertNotIn("is created", log.read(), "the node has served connections before it knew its users")
             self.assertEqual(new.call("ACL", "LIST"), listed)
 
 

@@ -69,6 +69,16 @@ class Migrate(ClusterTestCase):
             with node.connect() as connection:
                 self.assertEqual(connection.pipeline([("READONLY",), ("DBSIZE",)]), ["OK", 2])
 
+    def test_a_user_that_has_lost_the_key_meanwhile_does_not_delete_it(self):
+        self.other.call("ACL", "SETUSER", "mover", "on", ">p", "~*", "+@all")
+        self.client.call("AUTH", "mover", "p")
+        target = self.begin("a")
+        target.receive(b"a")
+        self.other.call("ACL", "SETUSER", "mover", "resetkeys")
+        target.send_raw(b"+OK\r\n")
+        self.assertEqual(self.client.read().code, "IOERR")
+        self.assertIn(b"a", self.keys())
+
     def test_copy_replace_and_the_errors_of_the_target(self):
         port, redis = self.redis()
         self.assertEqual(self.client.call("MIGRATE", HOST, port, "a", 0, LONG_MS, "COPY"), "OK")

@@ -92,6 +92,13 @@ TEST_F(Logins, GuessesAreSlowedDownForTheirAddressAlone) {
   EXPECT_TRUE(logs_in("app", "right"));
 }
 
+TEST_F(Logins, GuessesForOtherNamesLockNobodyOutAndShowNoName) {
+  set_user("app", "on >right");
+  for (int i = 0; i < 2000; ++i) ASSERT_FALSE(logs_in(std::to_string(i), "guess"));
+  EXPECT_EQ(world.run({"AUTH", "app", "guess"}), world.run({"AUTH", "nobody", "guess"}));
+  EXPECT_TRUE(logs_in("app", "right"));
+}
+
 TEST_F(Logins, AnOutdatedPasswordLocksNobodyOut) {
   set_user("app", "on >right");
   for (int i = 0; i < 1000; ++i) ASSERT_FALSE(logs_in("app", "outdated"));
