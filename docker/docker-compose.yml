@@ -27,7 +27,7 @@ x-node: &node
     context: ..
     dockerfile: docker/Dockerfile
   # Right for a trial. But it also restarts a node whose disk did not keep a write (exit code 74), and Compose can't
-  # leave one code out. For data that matter, see "In containers" in docs/operations.md.
+  # leave one code out. For data that matter, see "In containers" in docs/operating/nodes.md.
   restart: unless-stopped
   stop_grace_period: 15s
   ulimits:

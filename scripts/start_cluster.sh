@@ -14,7 +14,7 @@
 #   --dir DIR   the folder for data, logs and pid files: DIR/n1 ... DIR/nN. It also has DIR/cluster.secret, by
 #               which the nodes recognize each other
 #   --tls       clients need TLS. Certificates for a trial are made in DIR/tls
-#   -- ...      flags for every server, e.g. -- --read_mode=lease (docs/operations.md lists them)
+#   -- ...      flags for every server, e.g. -- --read_mode=lease (docs/reference/settings.md lists them)
 #
 # If DIR has the data of a cluster already, that cluster is started again, with its present members. If some of
 # its nodes run, the others are started with the same flags.

@@ -24,9 +24,10 @@ DEFINE_bool(force_new_cluster, false,
             "Offline, when a majority is lost for ever: reports what the data of --node_id in "
             "--data_dir holds, and with --yes_i_accept_data_loss makes it a cluster of its own.");
 DEFINE_bool(yes_i_accept_data_loss, false, "Lets --force_new_cluster write.");
-DEFINE_bool(print_commands_md, false, "Print docs/commands.md, generated from the command table.");
+DEFINE_bool(print_commands_md, false,
+            "Print docs/reference/commands.md, generated from the command table.");
 DEFINE_bool(print_settings_md, false,
-            "Print docs/settings.md, generated from the table of settings.");
+            "Print docs/reference/settings.md, generated from the table of settings.");
 
 namespace {
 

@@ -1,4 +1,4 @@
-# The checks that take too long for each change. docs/testing.md describes them.
+# The checks that take too long for each change. docs/internals/testing.md describes them.
 name: nightly
 on:
   schedule:

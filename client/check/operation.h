@@ -1,5 +1,5 @@
 // A recorded history: the operations of all clients, with their times and replies.
-// docs/history-format.md has the format of the file.
+// docs/reference/history-format.md has the format of the file.
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// Reads a history file, which has one JSON object per line (docs/history-format.md).
+// Reads a history file, which has one JSON object per line (docs/reference/history-format.md).
 #pragma once
 
 #include <istream>

@@ -45,7 +45,8 @@ struct Told {
 class CheckCommand : public CliCommand {
  public:
   void declare(Flags& flags) override {
-    flags.argument("HISTORY", &path_, "the file to check; docs/history-format.md has its format");
+    flags.argument("HISTORY", &path_,
+                   "the file to check; docs/reference/history-format.md has its format");
     flags.toggle("stale", &stale_,
                  "reads may be stale: check only that the values they saw were written, and that\n"
                  "      no client goes back in time (read your writes, monotonic reads)");
@@ -103,7 +104,7 @@ class CheckCommand : public CliCommand {
       text += fmt::format("... and {} more lines\n", read.error_count - read.errors.size());
     }
     console.err(text + fmt::format("raftkv-cli: check: {} malformed line(s), so no verdict; "
-                                   "docs/history-format.md has the format\n",
+                                   "docs/reference/history-format.md has the format\n",
                                    read.error_count));
     return kExitNoVerdict;
   }

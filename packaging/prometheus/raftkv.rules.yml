@@ -1,4 +1,4 @@
-# Alarms for Prometheus: what docs/operations.md says is worth one. Scrape each node's /metrics.
+# Alarms for Prometheus: what docs/operating/monitoring.md says is worth one. Scrape each node's /metrics.
 groups:
   - name: raftkv
     rules:
@@ -103,7 +103,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "the data of {{ $labels.instance }} differed from the other nodes'"
-          description: "See 'When data differ' in docs/operations.md: look for the cause."
+          description: "See 'When data differ' in docs/operating/recovery.md: look for the cause."
 
       - alert: RaftkvSnapshotsFail
         expr: increase(raftkv_raft_snapshots_failed_total[1h]) > 0

@@ -17,7 +17,7 @@
 #   --keep          keep that folder also after a PASS
 #   -- ...          flags for every server, e.g. -- --read_mode=lease
 #
-# The last line is PASS or FAIL, and the exit code 0 or 1. docs/testing.md explains how to read a failure.
+# The last line is PASS or FAIL, and the exit code 0 or 1. docs/internals/chaos.md explains how to read a failure.
 # RAFTKV_BUILD_DIR=DIR uses the programs of another build; with RAFTKV_SKIP_BUILD=1 build/ is used as it is.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh

@@ -302,7 +302,7 @@ void compare_members(const ClusterFacts& facts, std::vector<Finding>& all) {
   const Members members = telling(facts);
   if (facts.data_undecided != 0) {
     all.push_back({Severity::kError, "data", 0, "No majority of the nodes has the same data.",
-                   "See *When data differ* in docs/operations.md."});
+                   "See *When data differ* in docs/operating/recovery.md."});
   }
   judge_links(facts, members, all);
   judge_proxies(facts, members, all);

@@ -98,7 +98,7 @@ std::optional<Finding> lost_data(const ClusterFacts& facts, const Quorum& quorum
       fmt::format(
           "{}If the original directory of {}{} still exists, start the node with it. Only if "
           "a majority is permanently lost: raftkv-server --force_new_cluster on {}, which "
-          "can lose acknowledged writes (docs/operations.md).",
+          "can lose acknowledged writes (docs/operating/recovery.md).",
           silent.empty() ? "" : fmt::format("Start {}. ", names(silent)), one ? "" : "one of ",
           names(lost), quorum.answering == 1 ? node_name(facts.self) : "one remaining node")};
 }
@@ -125,7 +125,7 @@ Finding no_majority(const ClusterFacts& facts, const Quorum& quorum) {
           fmt::format("No majority: {}. {}", silence(voters), effect),
           fmt::format("Start {}, or fix the network between the nodes. Only if a majority is "
                       "permanently lost: raftkv-server --force_new_cluster, which can lose "
-                      "acknowledged writes (docs/operations.md).",
+                      "acknowledged writes (docs/operating/recovery.md).",
                       who)};
 }
 

@@ -1,8 +1,8 @@
 // The connections of a node: with clients, with other nodes, and over HTTP. Only this file and
 // byte_stream.cc name libuv's functions for TCP, and a test checks that.
 //
-// The owner of a stream sees plain text, whether or not the connection has TLS (docs/design.md,
-// section "TLS"). Loop thread only.
+// The owner of a stream sees plain text, whether or not the connection has TLS
+// (docs/internals/network.md, section "TLS"). Loop thread only.
 #pragma once
 
 #include <sys/socket.h>

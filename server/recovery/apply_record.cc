@@ -129,7 +129,8 @@ std::string describe(const ApplyRecord::Death& death, const raft::LogReader& log
   return fmt::format(
       "THIS NODE HAS ENDED {} TIMES WHILE IT APPLIED {}. If it ends there again, and the other "
       "nodes "
-      "do, too, start all of them with --skip_command={}{}:{}; docs/operations.md, \"When a "
+      "do, too, start all of them with --skip_command={}{}:{}; docs/operating/recovery.md, \"When "
+      "a "
       "command "
       "ends every node\", says more",
       death.times, which, earlier, command.index, command.place);

@@ -220,7 +220,7 @@ std::optional<std::string> cluster_id_error(const std::string& id) {
 
 // A script, the reply of a command that it calls and its own reply may each have this size. They
 // must fit beside the data, which by default may take 40 %. And the longest step that can't pause
-// grows with this size: see "Scripts" in docs/design.md.
+// grows with this size: see "Scripts" in docs/internals/scripts-and-sessions.md.
 size_t usual_script_memory() {
   constexpr uint64_t kMiB = 1 << 20;
   constexpr uint64_t kShare = 8;

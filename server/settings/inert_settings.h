@@ -18,7 +18,7 @@ class InertSettings {
 
   void add_to(std::vector<Setting>& settings) const;
   static bool has(std::string_view name);
-  // For docs/settings.md. has() must be true for `name`.
+  // For docs/reference/settings.md. has() must be true for `name`.
   static std::string_view why_inert(std::string_view name);
   // `name` must be one for which has() is true. The error is only the reason, in Redis's words.
   std::expected<void, std::string> change(std::string_view name, std::string_view value);

@@ -583,7 +583,8 @@ constexpr SettingSpec kSettingSpecs[] = {
      .min = 1,
      .max = data::kNewestClusterVersion,
      .field = FIELD(replica.cluster_version_max),
-     .meaning = "The newest [cluster version](upgrades.md) that this node supports. With a lower "
+     .meaning = "The newest [cluster version](../operating/upgrades.md) that this node supports. "
+                "With a lower "
                 "value it acts like an older release: for tests, or to found a cluster that can go "
                 "back to that release."},
     {.name = "skip_command",

@@ -1,6 +1,6 @@
 // The table of settings. Each setting has one entry, which defines its flag, its line in the file
 // that --config names, its limits, and its name in CONFIG GET and SET. The texts of --help and
-// docs/settings.md also come from there.
+// docs/reference/settings.md also come from there.
 #pragma once
 
 #include <cstdint>
@@ -84,7 +84,7 @@ void set_setting(const SettingSpec& spec, const SettingValue& value, Config& con
 // As CONFIG GET shows the value: bytes as a number, a switch as yes or no.
 std::string setting_text(const SettingSpec& spec, const SettingValue& value);
 
-// The text of docs/settings.md.
+// The text of docs/reference/settings.md.
 std::string settings_markdown();
 
 }  // namespace raftkv::server

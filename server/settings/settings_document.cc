@@ -1,4 +1,4 @@
-// Prints docs/settings.md from the tables of settings.
+// Prints docs/reference/settings.md from the tables of settings.
 #include <fmt/format.h>
 
 #include "server/command/admin/shared_setting.h"
@@ -13,7 +13,8 @@ constexpr std::string_view kPreface =
     "Generated from the tables of settings by `raftkv-server --print_settings_md`; do not edit.\n\n"
     "## Settings of one node\n\n"
     "A setting is given as a flag, `--name=value`, or as a line `name = value` in the file "
-    "that `--config` names; see [operations.md](operations.md). Sizes may have the units `KiB`, "
+    "that `--config` names; see [configuration.md](../operating/configuration.md). Sizes may have "
+    "the units `KiB`, "
     "`MiB` and `GiB`. Settings with *at once* can be changed while a node runs: by a change of the "
     "file and SIGHUP, or by `CONFIG SET`. A change by `CONFIG SET` is lost at the next start, "
     "unless `CONFIG REWRITE` writes it into the file. `CONFIG GET` and `CONFIG SET` take the name "

@@ -1,6 +1,6 @@
 // The undo log: what is needed to roll back the changes that the leader has executed, but that are
 // not committed yet. It also tells which of these changes a read has seen. There is one for all
-// databases (docs/design.md, "The undo log and the memory ceiling").
+// databases (docs/internals/memory.md, "The undo log and the memory ceiling").
 #pragma once
 
 #include <algorithm>

@@ -1,5 +1,5 @@
-// Prints the table of docs/design.md, "The undo log and the memory ceiling": nanoseconds of
-// processor time for a write, as a follower makes it and as the leader does.
+// Prints the table of docs/internals/memory.md, "The undo log and the memory ceiling": nanoseconds
+// of processor time for a write, as a follower makes it and as the leader does.
 #include <algorithm>
 #include <cstdio>
 #include <random>

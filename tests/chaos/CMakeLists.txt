@@ -1,4 +1,4 @@
-# Chaos: real processes under faults, and checks of what their clients saw (docs/testing.md).
+# Chaos: real processes under faults, and checks of what their clients saw (docs/internals/chaos.md).
 # These are the programs for it. chaos.py runs them.
 foreach(program chaos_proxy chaos_router)
   add_executable(${program} ${program}.cc chaos_rules.cc)

@@ -1,4 +1,4 @@
-"""Runs real nodes and real clients under faults, and then judges what the clients saw. See docs/testing.md."""
+"""Runs real nodes and real clients under faults, and then judges what the clients saw. See docs/internals/chaos.md."""
 
 import argparse
 import json

@@ -1,6 +1,6 @@
-// Records what clients saw, for the later checks: one JSON object in each line (docs/testing.md
-// explains the fields). Times are of CLOCK_MONOTONIC, which is the same for all processes of a
-// machine.
+// Records what clients saw, for the later checks: one JSON object in each line
+// (docs/internals/chaos.md explains the fields). Times are of CLOCK_MONOTONIC, which is the same
+// for all processes of a machine.
 #pragma once
 
 #include <cstdint>

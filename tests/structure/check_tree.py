@@ -3,8 +3,9 @@
     check_tree.py ROOT [--server PATH [--optimized]]
 
 The rules: which files may include which headers, which class alone uses TCP, how large a file and a folder may be, no
-words for unfinished work, and documents that agree with the program. With --server, docs/commands.md and
-docs/settings.md must be what that program prints. With --optimized, its walk over the dataset must contain prefetches.
+words for unfinished work, and documents that agree with the program (see also check_docs.py). With --server, the
+pages of commands and settings must be what that program prints. With --optimized, its walk over the dataset must
+contain prefetches.
 """
 
 import argparse
@@ -14,6 +15,8 @@ import platform
 import re
 import subprocess
 import sys
+
+import check_docs
 
 LINES_MAX = 650
 UNITS_MAX = 24
@@ -91,7 +94,7 @@ WALK = "_ZN6raftkv4data3Cut7advanceEm"  # Cut::advance(size_t)
 GTEST = re.compile(r"^TEST(?:_[FP])?\(\s*(\w+)\s*,\s*(\w+)", re.MULTILINE)
 PYTEST = re.compile(r"^ +def (test_\w+)\(", re.MULTILINE)
 # A test that a document names: `Suite.Case` of GoogleTest (with capital letters), or `test_case` of unittest.
-NAMED_TEST = re.compile(r"`([A-Z]\w+\.[A-Z]\w+|test_\w+)`")
+NAMED_TEST = re.compile(r"`((?!RAFT\.)[A-Z]\w+\.[A-Z]\w+|test_\w+)`")
 
 
 def files_under(root, folders, endings):
@@ -227,34 +230,35 @@ def check_walk(server):
 
 
 def check_flags(root):
-    """Each flag that is not a setting must have a row in docs/operations.md, and each row must be such a flag."""
+    """Each flag that is not a setting must have a row in docs/operating/configuration.md, and each row must be such a flag."""
     flags = set()
     for path in files_under(root, ("server",), (".cc",)):
         flags |= set(FLAG.findall(read(root, path)))
-    rows = set(re.findall(r"^\| `--(\w+)`", read_document(root, "docs/operations.md"), re.MULTILINE))
+    rows = set(re.findall(r"^\| `--(\w+)`", read_document(root, "docs/operating/configuration.md"), re.MULTILINE))
     for flag in sorted(flags - rows):
-        yield f"docs/operations.md: no row for --{flag}"
+        yield f"docs/operating/configuration.md: no row for --{flag}"
     for flag in sorted(rows - flags):
-        yield f"docs/operations.md: --{flag} is no flag of the server"
+        yield f"docs/operating/configuration.md: --{flag} is no flag of the server"
     if not flags:
         yield "server: no flag is defined anywhere; did their form change?"
 
 
 def check_named_tests(root):
-    """Each test that docs/testing.md names must exist."""
+    """Each test that a document names must exist."""
     tests = set()
     for path in files_under(root, ("tests",), (".cc", ".py")):
         text = read(root, path)
         tests |= {f"{suite}.{name}" for suite, name in GTEST.findall(text)}
         tests |= set(PYTEST.findall(text))
-    for name in NAMED_TEST.findall(read_document(root, "docs/testing.md")):
-        if name not in tests:
-            yield f"docs/testing.md: there is no test {name}"
+    for path in files_under(root, ("docs",), (".md",)):
+        for name in NAMED_TEST.findall(read(root, path)):
+            if name not in tests:
+                yield f"{path}: there is no test {name}"
 
 
 def check_printed(root, server, what):
     """The copy in docs/ must be the same as what the server prints."""
-    flag, document = f"--print_{what}_md", f"docs/{what}.md"
+    flag, document = f"--print_{what}_md", f"docs/reference/{what}.md"
     printed = subprocess.run([server, flag], capture_output=True, text=True, timeout=60)
     if printed.returncode != 0:
         yield f"{server} {flag} ended with {printed.returncode}: {printed.stderr.strip()}"
@@ -272,6 +276,7 @@ def problems(root, server=None, optimized=False):
     yield from check_names(root)
     yield from check_flags(root)
     yield from check_named_tests(root)
+    yield from check_docs.problems(root)
     if server:
         for what in ("commands", "settings"):
             yield from check_printed(root, server, what)

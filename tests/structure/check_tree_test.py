@@ -4,6 +4,7 @@ import os
 import tempfile
 import unittest
 
+import check_docs
 import check_tree
 
 
@@ -13,7 +14,7 @@ class Tree(unittest.TestCase):
         self.addCleanup(folder.cleanup)
         self.root = folder.name
         self.write("server/config.cc", 'DEFINE_string(listen, "127.0.0.1:7001", "help");\n')
-        self.write("docs/operations.md", "| `--listen` | x |\n")
+        self.write("docs/operating/configuration.md", "| `--listen` | x |\n")
         self.write("README.md", "fine\n")
         self.write("CMakeLists.txt", "fine\n")
 
@@ -117,9 +118,30 @@ class Tree(unittest.TestCase):
     def test_a_named_test_that_is_not_there_is_found(self):
         self.write("tests/unit/log_test.cc", "TEST(Log, IsCut) {\nTEST_F(Disk,\n       Fails) {\n")
         self.write("tests/integration/x_test.py", "class A:\n    def test_it_works(self):\n")
-        self.write("docs/testing.md", "`Log.IsCut`, `Disk.Fails`, `test_it_works`, `log_test.cc`\n")
+        self.write("docs/internals/testing.md", "`Log.IsCut`, `Disk.Fails`, `test_it_works`, `log_test.cc`\n")
         self.assertEqual(self.found(), [])
-        self.write("docs/testing.md", "`Log.Grows`, `test_it_fails`\n")
+        self.write("docs/internals/testing.md", "`Log.Grows`, `test_it_fails`\n")
+        self.assertEqual(len(self.found()), 2)
+
+    def test_a_link_without_its_page_or_heading_is_found(self):
+        self.write("docs/using/a.md", "# A\n\n## The `SET` command, again\n\n```\n# comment\n[x](y)\n```\n")
+        self.write("README.md", "[a](docs/using/a.md#the-set-command-again) [b](https://example.org/x) [c](docs)\n")
+        self.assertEqual(self.found(), [])
+        self.write("README.md", "[a](docs/using/a.md#comment) [b](b.md) [c\nd](#nowhere)\n")
+        self.assertEqual(len(self.found()), 3)
+
+    def test_a_page_that_code_names_must_exist(self):
+        self.write("raft/node.cc", "// See docs/" + "gone.md.\n")
+        self.assertEqual(len(self.found()), 1)
+        self.write("docs/" + "gone.md", "# Back\n")
+        self.assertEqual(self.found(), [])
+
+    def test_a_page_that_is_too_long_or_not_in_the_index_is_found(self):
+        self.write("docs/README.md", "[c](operating/configuration.md) [a](a.md)\n")
+        self.write("docs/a.md", "\n" * check_docs.PAGE_LINES_MAX)
+        self.assertEqual(self.found(), [])
+        self.write("docs/a.md", "\n" * (check_docs.PAGE_LINES_MAX + 1))
+        self.write("docs/b.md", "# B\n")
         self.assertEqual(len(self.found()), 2)
 
     def test_a_long_file_is_found(self):
@@ -129,7 +151,7 @@ class Tree(unittest.TestCase):
         self.assertEqual(len(self.found()), 1)
 
     def test_unfinished_work_is_found_anywhere(self):
-        for path in ("raft/node.cc", "scripts/x.sh", "README.md", "docs/design.md", "tests/harness/node/a.js"):
+        for path in ("raft/node.cc", "scripts/x.sh", "README.md", "docs/architecture.md", "tests/harness/node/a.js"):
             for word in ("TO" + "DO", "FIX" + "ME", "X" + "XX", "HA" + "CK", "Not" + " Implemented"):
                 with self.subTest(path=path, word=word):
                     self.write(path, f"fine\n# {word}: later\n")
@@ -138,7 +160,7 @@ class Tree(unittest.TestCase):
 
     def test_flags_and_their_rows_must_agree(self):
         self.write("server/config.cc", 'DEFINE_string(listen, "", "h");\nDEFINE_uint64(new_flag, 1, "h");\n')
-        self.assertEqual(self.found(), ["docs/operations.md: no row for --new_flag"])
+        self.assertEqual(self.found(), ["docs/operating/configuration.md: no row for --new_flag"])
         self.write("server/config.cc", "int main() {}\n")
         self.assertEqual(len(self.found()), 2)
 
@@ -146,10 +168,10 @@ class Tree(unittest.TestCase):
         server = os.path.join(self.root, "fake-server")
         self.write("fake-server", "#!/bin/sh\necho $1\n")
         os.chmod(server, 0o755)
-        self.write("docs/commands.md", "--print_commands_md\n")
-        self.write("docs/settings.md", "--print_settings_md\n")
+        self.write("docs/reference/commands.md", "--print_commands_md\n")
+        self.write("docs/reference/settings.md", "--print_settings_md\n")
         self.assertEqual(list(check_tree.problems(self.root, server)), [])
-        self.write("docs/commands.md", "# Commands\nGET\n")
+        self.write("docs/reference/commands.md", "# Commands\nGET\n")
         self.assertEqual(len(list(check_tree.problems(self.root, server))), 1)
 
 

@@ -1,5 +1,5 @@
-// Logs the clients of a node in, and checks their calls (docs/design.md, "Users"). Loop thread
-// only.
+// Logs the clients of a node in, and checks their calls (docs/internals/network.md, "Users"). Loop
+// thread only.
 #pragma once
 
 #include <cstdint>

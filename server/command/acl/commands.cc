@@ -210,7 +210,8 @@ constexpr CommandSpec kSubcommands[] = {
      .cluster_version = 2,
      .complexity = kPerRule,
      .arguments = kSetuserArguments,
-     .remark = "A write: it holds for all nodes, and stays. See [security.md](security.md#users).",
+     .remark = "A write: it holds for all nodes, and stays. See "
+               "[security.md](../operating/security.md#users).",
      .secret = is_secret_of_change},
     {.name = "deluser",
      .arity = -3,

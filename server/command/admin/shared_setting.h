@@ -21,7 +21,7 @@ struct SharedValues {
   EvictionSettings eviction;
 
   static std::span<const std::string_view> names();
-  // For docs/settings.md. `name` must be one of names().
+  // For docs/reference/settings.md. `name` must be one of names().
   static std::string_view meaning(std::string_view name);
   // The value as CONFIG GET shows it. `name` must be one of names(), in any case.
   std::string text(std::string_view name) const;

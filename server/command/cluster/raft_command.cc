@@ -296,7 +296,7 @@ std::span<const CommandSpec> raft_commands() {
        .since = "7.0.0",
        .complexity = "Depends on subcommand.",
        .subcommands = upgrade_subcommands(),
-       .remark = "RaftKV's own. See [upgrades.md](upgrades.md)."},
+       .remark = "RaftKV's own. See [upgrades.md](../operating/upgrades.md)."},
       {.name = "raft.events",
        .arity = -1,
        .flags = kAdmin | kNoScript | kStale | kLoading,

@@ -1,5 +1,5 @@
 // Each command is declared once, as a CommandSpec. Everything else is derived from that: COMMAND
-// and its subcommands, arity and key checks, routing, docs/commands.md.
+// and its subcommands, arity and key checks, routing, docs/reference/commands.md.
 #pragma once
 
 #include <algorithm>
@@ -174,16 +174,17 @@ struct CommandSpec {
   SessionStepHandler session_in_exec = nullptr;
   Scripting scripting = Scripting::kNone;
   // As COMMAND DOCS names it: "string", "sorted-set", "server" ... It also decides the ACL category
-  // and the chapter of docs/commands.md.
+  // and the chapter of docs/reference/commands.md.
   const char* group = "";
   const char* summary = "";  // our own words
   const char* since = "";    // the first version of Redis that has the command
-  // The first cluster version that has the command (docs/upgrades.md). Only for data commands.
+  // The first cluster version that has the command (docs/operating/upgrades.md). Only for data
+  // commands.
   uint32_t cluster_version = 1;
   const char* complexity = "";
   std::span<const ArgDoc> arguments = {};
   std::span<const CommandSpec> subcommands = {};
-  const char* remark = "";  // what differs from Redis, for docs/commands.md
+  const char* remark = "";  // what differs from Redis, for docs/reference/commands.md
   // Hints for clients that route commands or merge replies themselves, as COMMAND INFO lists them,
   // separated by spaces ("request_policy:all_shards nondeterministic_output").
   const char* tips = "";
@@ -288,7 +289,7 @@ uint16_t key_slot(std::string_view key);
 // The slot of the first key, also of a carried command; 0 if there is none.
 uint16_t command_slot(const CommandSpec& spec, Args args);
 
-// docs/commands.md, generated (raftkv-server --print_commands_md).
+// docs/reference/commands.md, generated (raftkv-server --print_commands_md).
 std::string commands_markdown(const CommandTable& table);
 
 }  // namespace raftkv::server

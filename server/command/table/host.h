@@ -73,7 +73,7 @@ struct MembershipFacts {
   MembershipState self = MembershipState::kVoter;
 };
 
-// See docs/upgrades.md.
+// See docs/operating/upgrades.md.
 struct VersionFacts {
   uint32_t cluster = 0;  // 0: this node has applied nothing yet
   uint32_t own = 0;      // the newest version that this node supports

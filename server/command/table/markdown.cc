@@ -1,4 +1,4 @@
-// Writes docs/commands.md from the command table.
+// Writes docs/reference/commands.md from the command table.
 
 #include <fmt/format.h>
 
@@ -50,7 +50,8 @@ std::string upper_name(const NamedCommand& command) {
 
 std::string since(const CommandSpec& spec) {
   if (spec.cluster_version == 1) return spec.since;
-  return fmt::format("{}, [cluster version](upgrades.md) {}", spec.since, spec.cluster_version);
+  return fmt::format("{}, [cluster version](../operating/upgrades.md) {}", spec.since,
+                     spec.cluster_version);
 }
 
 std::string row(const NamedCommand& command) {

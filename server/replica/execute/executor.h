@@ -1,4 +1,4 @@
-// Executes commands when they arrive (docs/design.md, "The write path").
+// Executes commands when they arrive (docs/internals/write-path.md, "The write path").
 //
 // A leader runs each item once, on a state that has all its earlier writes, committed or not. What
 // an item has changed joins the open batch, and its output waits behind a gate for the commit. If

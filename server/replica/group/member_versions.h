@@ -1,5 +1,5 @@
-// Which cluster versions the members support (docs/upgrades.md). Each node tells the others once a
-// second, and at once when it has news or a new leader. Loop thread only.
+// Which cluster versions the members support (docs/operating/upgrades.md). Each node tells the
+// others once a second, and at once when it has news or a new leader. Loop thread only.
 //
 //   note := 10, varint newest supported version, varint cluster version (0: not known yet)
 //

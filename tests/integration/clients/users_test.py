@@ -153,7 +153,7 @@ class Locked(ClusterTestCase):
 
 class ReadyUsers(unittest.TestCase):
     def test_the_users_of_the_page_on_security_can_do_their_work_and_a_backup_keeps_them(self):
-        lines = re.findall(r"^ACL SETUSER .*", pathlib.Path(ROOT, "docs/security.md").read_text(), re.MULTILINE)
+        lines = re.findall(r"^ACL SETUSER .*", pathlib.Path(ROOT, "docs/operating/security.md").read_text(), re.MULTILINE)
         with Cluster(1) as cluster, tempfile.TemporaryDirectory() as home:
             node, dump = cluster.nodes[0], os.path.join(home, "dump.rdb")
             with node.connect() as connection:

@@ -164,7 +164,7 @@ class Members(unittest.TestCase):
             self.assertEqual(cluster.call("SET", "kept", "still"), "OK")
 
     def move(self, cluster, node):
-        """Follows docs/operations.md, "Moving a node to another address"."""
+        """Follows docs/operating/members.md, "Moving a node to another address"."""
         port = cluster.spare_ports.pop(0)
         where = ("--client", f"{HOST}:{port}", "--peer", f"{HOST}:{port + PEER_OFFSET}")
         self.cli(cluster, "members", "update", "--id", str(node.id), *where)

@@ -1,4 +1,4 @@
-"""A real Prometheus, configured as docs/operations.md says, with the alerts of packaging/prometheus."""
+"""A real Prometheus, configured as docs/operating/monitoring.md says, with the alerts of packaging/prometheus."""
 
 import json
 import os
@@ -26,7 +26,7 @@ def write(path, text):
 
 def documented_scrape():
     """The lines that operators copy from the document."""
-    found = re.search(r"^scrape_configs:\n(?: .*\n)+", read(os.path.join(ROOT, "docs", "operations.md")), re.MULTILINE)
+    found = re.search(r"^scrape_configs:\n(?: .*\n)+", read(os.path.join(ROOT, "docs", "operating", "monitoring.md")), re.MULTILINE)
     return found.group(0)
 
 

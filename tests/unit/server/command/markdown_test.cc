@@ -1,4 +1,4 @@
-// The generated page docs/commands.md.
+// The generated page docs/reference/commands.md.
 
 #include <algorithm>
 

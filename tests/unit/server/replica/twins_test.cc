@@ -219,7 +219,7 @@ class CallWriter {
   std::mt19937_64 random_;
 };
 
-// A long run sets the environment variable (docs/testing.md).
+// A long run sets the environment variable (docs/internals/testing.md).
 uint64_t twin_commands_min() {
   const char* given = std::getenv("RAFTKV_TWIN_COMMANDS");
   return given == nullptr ? 60'000 : std::stoull(given);
