@@ -54,7 +54,10 @@ void SharedCore::step(raft::Message message) {
                  .body = raft::VoteReply{.pre = true, .granted = false}});
   }
   const auto [from, term, time_us] = std::tuple(message.from, message.term, message.time_us);
+  const uint64_t floor_us = node_.last_time_us();
   node_.step(std::move(message));
+  // Entries that are truncated now have held the clock above the leader's, so it is set anew.
+  if (node_.last_time_us() < floor_us) heard_time_in_ = 0;
   hear_time(from, term, time_us);
 }
 

@@ -203,6 +203,30 @@ TEST_F(ClusterTime, AFollowerReportsItsWallClockToItsLeader) {
   }));
 }
 
+TEST(FollowerClock, IsNotKeptAheadByEntriesThatAreTruncated) {
+  OneNode node({}, 3);
+  server::Replica& replica = node.replica();
+  const raft::Term term = replica.node().term();
+  const raft::Index last = replica.node().last_index();
+  const uint64_t now_us = replica.consensus().log_now_us();
+  const auto send = [&](raft::NodeId leader, uint64_t time_us, auto body) {
+    raft::Message message{.from = leader, .to = 1, .term = term + leader, .body = std::move(body)};
+    message.time_us = time_us;
+    replica.step(std::move(message));
+    node.settle();
+  };
+  const auto append = [&](raft::NodeId leader, uint64_t time_us) {
+    const raft::Entry entry{
+        .term = term + leader, .index = last + 1, .time_us = time_us, .payload = nullptr};
+    send(leader, time_us, raft::Append{.prev_index = last, .prev_term = term, .entries = {entry}});
+  };
+  append(2, now_us + kHourUs);
+  send(3, now_us, raft::Heartbeat{.commit = 0, .round = 1});
+  append(3, now_us);
+  replica.consensus().tick();
+  EXPECT_EQ(replica.consensus().log_now_us(), now_us);
+}
+
 TEST_F(ClusterTime, AResetNeedsTheWordOfTheOperatorAndOfAQuorum) {
   begin_with_wrong_time(kDayMs);
   EXPECT_THAT(call("RAFT.RESETCLOCK"), HasSubstr("back by 86400.0 s"));
