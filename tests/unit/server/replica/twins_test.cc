@@ -360,6 +360,7 @@ class Twins : public testing::Test {
 };
 
 TEST_F(Twins, AFollowerReplaysWhatTheLeaderHasExecutedAndNotUndone) {
+  leader.host().acl_file_field = "user default on nopass ~* &* +@all\nuser loaded on\n";
   // Some commands seldom get valid arguments, so there are more rounds until each was logged.
   for (int round = 1; items < twin_commands_min() || (round < 30'000 && !never_logged().empty());
        ++round) {
