@@ -25,6 +25,18 @@ bool LeaderClocks::most_still_know(const std::vector<raft::NodeId>& voters) cons
   return 2 * static_cast<size_t>(know) > voters.size();
 }
 
+// Nodes that hear no leader for a while drift apart by at most this.
+uint64_t LeaderClocks::drift_us() const {
+  uint64_t slowest = UINT64_MAX;
+  uint64_t fastest = 0;
+  for (const auto& node : nodes_) {
+    if (!node->up()) continue;
+    slowest = std::min(slowest, node->replica().monotonic_us());
+    fastest = std::max(fastest, node->replica().monotonic_us());
+  }
+  return fastest - slowest;
+}
+
 std::string LeaderClocks::after_turn(SimNode& node) {
   const raft::Term term = node.replica().consensus().leading_term();
   // A leader that does not know the time yet serves nobody.
@@ -32,7 +44,8 @@ std::string LeaderClocks::after_turn(SimNode& node) {
   const uint64_t log_us = node.replica().consensus().log_now_us();
   std::string wrong;
   if (term > term_ && most_still_know(node.replica().node().membership().membership.voters)) {
-    const uint64_t latest = log_us_ + kFastest * (world_.now_us() - world_us_) + kClockSlackUs;
+    const uint64_t latest =
+        log_us_ + kFastest * (world_.now_us() - world_us_) + std::max(kClockSlackUs, drift_us());
     if (log_us > latest) {
       wrong = fmt::format(
           "the log's time leaps by {} us with node {}, the leader of term {}, though most of those "

@@ -24,6 +24,7 @@ class LeaderClocks {
 
  private:
   bool most_still_know(const std::vector<raft::NodeId>& voters) const;
+  uint64_t drift_us() const;
 
   const World& world_;
   const std::vector<std::unique_ptr<SimNode>>& nodes_;
