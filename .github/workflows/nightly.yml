@@ -29,6 +29,8 @@ jobs:
             run: scripts/bootstrap.sh dev && scripts/dev/tidy.sh
           - name: simulator
             run: scripts/build.sh release raftkv-sim && build/raftkv-sim --seeds 10000 --start "$((GITHUB_RUN_NUMBER * 10000))"
+          - name: valkey-suite
+            run: scripts/dev/redis_suite.sh --valkey --jobs 2
           - name: mutants
             run: scripts/dev/mutants.sh
           - name: chaos
