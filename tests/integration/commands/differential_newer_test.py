@@ -34,6 +34,8 @@ class NewerReplies(BesideRedis):
     def test_both_read_an_export_or_it_warns(self):
         leader = self.cluster.wait_leader(agreed=True)
         folder = self.enterContext(tempfile.TemporaryDirectory())
+        leader.call("FLUSHALL")
+        leader.call("FUNCTION", "FLUSH")  # the library of valkey-benchmark uses `server`, which Redis does not know
         # Redis 7 and its successors pack a text of this size differently.
         elements = [b"a", b"x" * 16378, b"b", b"y" * 2097146]
         leader.call("RPUSH", "list", *elements)
