@@ -64,7 +64,8 @@ void expire_fields(DataContext& context, const char* command, TimeForm form) {
   for (const std::string_view field : call->fields) {
     if (!hash->find(field)) {
       context.reply.integer(kNoField);
-    } else if (!ttl_allows(call->condition, hash->expiry(field), call->deadline)) {
+    } else if (call->condition != TtlCall::Condition::kNone &&
+               !ttl_allows(call->condition, hash->expiry(field), call->deadline)) {
       context.reply.integer(kConditionFails);
     } else {
       context.reply.integer(give_deadline(context, *hash, field, call->deadline));

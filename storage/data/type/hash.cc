@@ -12,8 +12,8 @@ constexpr Form kFieldTtls{Order::kBytes, ValueForm::kAny};
 
 // The keys in the tree of TTLs. A deadline has its highest byte first.
 //
-//   0, deadline, field    without a value
-//   1, field              the value is the deadline
+//   0, deadline, field                 without a value
+//   1, two bytes of its hash, field    the value is the deadline
 constexpr char kByDeadline = 0;
 constexpr char kByField = 1;
 constexpr size_t kDeadlineBytes = sizeof(TimeMs);
@@ -28,7 +28,9 @@ std::string key_by_deadline(TimeMs expiry, std::string_view field) {
 }
 
 std::string key_by_field(std::string_view field) {
-  std::string key(1, kByField);
+  // The tree compares the first eight bytes of keys fastest, and fields often begin alike.
+  const uint64_t hash = guide_of(Order::kHash, field);
+  std::string key{kByField, static_cast<char>(hash >> 56), static_cast<char>(hash >> 48)};
   key.append(field);
   return key;
 }
