@@ -2,8 +2,8 @@
 //
 // Check points are each `operator new`, and the calls of check_point() before the dataset changes.
 // So code inside of guard() must be exception safe. Code that must not be interrupted, such as a
-// destructor that allocates, says so with a NoStop. Outside of guard() nothing is stopped, and a
-// failed allocation ends the process.
+// destructor that allocates, says so with a NoStop. Outside of guard() nothing is stopped, and an
+// allocation that fails even with the reserve (heap_reserve.h) ends the process.
 //
 // All of this concerns only the calling thread.
 #pragma once
