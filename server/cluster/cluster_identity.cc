@@ -10,6 +10,15 @@
 #include "server/command/cluster/member_context.h"
 
 namespace raftkv::server {
+namespace {
+
+std::string text_of(const Founders& founders) {
+  std::string text;
+  for (const auto& [id, incarnation] : founders) text += fmt::format("{}={},", id, incarnation);
+  return text;
+}
+
+}  // namespace
 
 std::expected<storage::Identity, std::string> identity_at_start(storage::Identity stored,
                                                                 const ClusterFlags& flags) {
@@ -27,7 +36,9 @@ std::expected<storage::Identity, std::string> identity_at_start(storage::Identit
 storage::Identity as_founder(storage::Identity empty, const ClusterFlags& flags,
                              const Founders& founders) {
   RAFTKV_CHECK(!empty.has_cluster(), "a data directory founds a second cluster");
-  empty.cluster_id = flags.cluster_id.empty() ? cluster_id_of(founders) : flags.cluster_id;
+  empty.cluster_id =
+      flags.cluster_id.empty() ? cluster_id_of(founders, empty.import_digest) : flags.cluster_id;
+  empty.import_pending = !empty.import_digest.empty();
   for (const Member& member : flags.listed) {
     empty.founders.push_back({.id = member.id,
                               .incarnation = founders.at(member.id),
@@ -62,13 +73,17 @@ Founders founders_of(const storage::Identity& identity) {
   return founders;
 }
 
-std::string cluster_id_of(const Founders& founders) {
-  std::string text;
-  for (const auto& [id, incarnation] : founders) text += fmt::format("{}={},", id, incarnation);
+std::string cluster_id_of(const Founders& founders, std::string_view import_digest) {
+  const std::string text = text_of(founders).append(import_digest);
   const XXH128_hash_t first = XXH3_128bits(text.data(), text.size());
   const XXH64_hash_t second = XXH3_64bits_withSeed(text.data(), text.size(), first.low64);
   return fmt::format("{:016x}{:016x}{:08x}", first.high64, first.low64,
                      static_cast<uint32_t>(second));
+}
+
+uint64_t hash_seed_of(const Founders& founders) {
+  const std::string text = "seed of " + text_of(founders);
+  return XXH3_64bits(text.data(), text.size());
 }
 
 storage::Identity new_identity(uint64_t node_id) {

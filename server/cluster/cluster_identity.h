@@ -7,6 +7,7 @@
 #include <expected>
 #include <map>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "server/command/table/host.h"
@@ -47,7 +48,9 @@ std::vector<Member> first_members(const storage::Identity& identity,
 Founders founders_of(const storage::Identity& identity);
 
 // The id of a cluster that was not given one: 40 hexadecimal characters.
-std::string cluster_id_of(const Founders& founders);
+std::string cluster_id_of(const Founders& founders, std::string_view import_digest);
+// The seed of a dataset that the founders make from a file. Unlike the id, no client learns it.
+uint64_t hash_seed_of(const Founders& founders);
 
 // The identity of a new data directory: a random incarnation, and no cluster.
 storage::Identity new_identity(uint64_t node_id);

@@ -18,6 +18,18 @@ std::string different_lists(const Hello& one, const Hello& other) {
       one.node_id, other.node_id);
 }
 
+std::string file_of(const Hello& hello) {
+  if (hello.import_digest.empty()) return fmt::format("node {} has none", hello.node_id);
+  return fmt::format("node {} has {}", hello.node_id, printable(hello.import_digest));
+}
+
+// Raft could not notice later that the first states differ. Empty if they are the same.
+std::string different_files(const Hello& one, const Hello& other) {
+  if (one.import_digest == other.import_digest) return "";
+  return fmt::format("all founders of a cluster need the same file in --import_rdb, but {}, and {}",
+                     file_of(one), file_of(other));
+}
+
 // `empty` has no cluster yet, and `member` has one.
 std::string not_a_founder(const Hello& empty, const Hello& member) {
   const auto founder = member.founders.find(empty.node_id);
@@ -33,7 +45,7 @@ std::string not_a_founder(const Hello& empty, const Hello& member) {
   const bool same =
       std::ranges::equal(std::views::keys(empty.founders), std::views::keys(member.founders)) &&
       (empty.cluster_id.empty() || empty.cluster_id == member.cluster_id);
-  return same ? "" : different_lists(empty, member);
+  return same ? different_files(empty, member) : different_lists(empty, member);
 }
 
 }  // namespace
@@ -49,7 +61,7 @@ uint64_t list_digest(const std::vector<Member>& listed) {
 std::string cluster_mismatch(const Hello& theirs, const Hello& own) {
   if (theirs.founding() && own.founding()) {
     const bool same = theirs.list_digest == own.list_digest && theirs.cluster_id == own.cluster_id;
-    return same ? "" : different_lists(theirs, own);
+    return same ? different_files(theirs, own) : different_lists(theirs, own);
   }
   if (theirs.founding()) return not_a_founder(theirs, own);
   if (own.founding()) return not_a_founder(own, theirs);

@@ -6,7 +6,7 @@
 // incarnations as the founders. A node that was slower, or has crashed, finds its own incarnation
 // in the hello of a founder that has finished, and stores the same. So nothing but the incarnation
 // must be durable before a node answers, and a replaced data directory is never taken for a
-// founder.
+// founder. Founders that begin with a file (server/recovery/import_rdb.h) must all have the same.
 #pragma once
 
 #include <cstdint>

@@ -21,7 +21,7 @@ constexpr size_t kAddressPairBytesMax = 2 * (kHostBytesMax + sizeof "[]:65535@")
 static_assert(kFoundersMax == raft::Configuration::kVotersMax);
 // The long fields, and less than 64 bytes for each of the others.
 static_assert(kMagic.size() + kClusterIdBytesMax + 2 * kHostBytesMax + kMarkBytesMax +
-                  kFoundersBytesMax + 2 * kAddressPairBytesMax + 20 * 64 <
+                  kFoundersBytesMax + 2 * kAddressPairBytesMax + kImportDigestBytesMax + 20 * 64 <
               kHandshakeBytesMax);
 
 // A tag never gets a new meaning. The node's id comes first, so that a proxy (as in the chaos
@@ -53,6 +53,7 @@ enum Tag : uint8_t {
   kListedAddress = 24,
   kTargetAddress = 25,
   kRelayedCertificateName = 26,
+  kImportDigest = 27,
 };
 
 // False if the fields can't be decoded.
@@ -115,18 +116,21 @@ void put_optional(std::string& out, const Hello& hello) {
   if (hello.client && !hello.client->certificate_name.empty()) {
     put_field(out, kRelayedCertificateName, hello.client->certificate_name);
   }
+  if (!hello.import_digest.empty()) put_field(out, kImportDigest, hello.import_digest);
 }
 
 bool get_optional(const TaggedFields& fields, Hello& hello) {
   const auto number = [&](Tag tag, uint64_t& value) {
     return !fields.has(tag) || fields.get(tag, value);
   };
-  const auto address = [&](Tag tag, std::string& value) {
-    return !fields.has(tag) || fields.get(tag, kAddressPairBytesMax, value);
+  const auto text = [&](Tag tag, size_t bytes_max, std::string& value) {
+    return !fields.has(tag) || fields.get(tag, bytes_max, value);
   };
   return number(kRun, hello.run) && get_founders(fields, hello.founders) &&
-         number(kListDigest, hello.list_digest) && address(kListedAddress, hello.listed_address) &&
-         address(kTargetAddress, hello.target_address);
+         number(kListDigest, hello.list_digest) &&
+         text(kListedAddress, kAddressPairBytesMax, hello.listed_address) &&
+         text(kTargetAddress, kAddressPairBytesMax, hello.target_address) &&
+         text(kImportDigest, kImportDigestBytesMax, hello.import_digest);
 }
 
 }  // namespace

@@ -26,6 +26,7 @@ inline constexpr size_t kHandshakeBytesMax = 4096;
 inline constexpr size_t kClusterIdBytesMax = 255;
 inline constexpr size_t kHostBytesMax = 255;
 inline constexpr size_t kMarkBytesMax = 255;
+inline constexpr size_t kImportDigestBytesMax = 127;
 inline constexpr size_t kAddressBytesMax = 127;  // the path of a unix socket fits
 inline constexpr size_t kFoundersMax = 31;
 inline constexpr size_t kNonceBytes = 32;
@@ -71,6 +72,7 @@ struct Hello {
   // joins and has met no member yet. While it is founding: the listed ids, with 0.
   std::map<uint64_t, uint64_t> founders{};
   uint64_t list_digest = 0;  // not 0 while the sender is founding; `cluster_id` may be empty then
+  std::string import_digest{};  // Identity::import_digest
   // Both are "client_host:port@peer_host:port", or empty.
   std::string listed_address{};  // of the sender, in its own --cluster
   std::string target_address{};  // at which the sender dials the target

@@ -72,6 +72,7 @@ void PeerBook::restore(const storage::Identity& identity) {
   options_.incarnation = identity.incarnation;
   options_.joining = first.empty();
   founders_ = founders_of(identity);
+  import_digest_ = identity.import_digest;
   for (const Member& founder : first) {
     founders_.try_emplace(founder.id, 0);
     if (founder.id == self_id()) first_self_ = founder;
@@ -174,7 +175,8 @@ Hello PeerBook::hello(uint64_t target_id, Purpose purpose) const {
               .peer_port = where.peer_port,
               .run = options_.run,
               .founders = founders_,
-              .list_digest = founding_ ? list_digest(options_.listed) : 0};
+              .list_digest = founding_ ? list_digest(options_.listed) : 0,
+              .import_digest = import_digest_};
   if (const auto flagged = listed_self()) hello.listed_address = address_text(*flagged);
   if (const Member* target = reachable_member(target_id)) {
     hello.target_address = address_text(*target);
@@ -201,7 +203,8 @@ void PeerBook::found_if_complete() {
     if (awaits(id)) return;
     founders[id] = peer.incarnation;
   }
-  found(founders, options_.cluster_id.empty() ? cluster_id_of(founders) : options_.cluster_id);
+  found(founders, options_.cluster_id.empty() ? cluster_id_of(founders, import_digest_)
+                                              : options_.cluster_id);
 }
 
 void PeerBook::found(Founders founders, std::string cluster_id) {

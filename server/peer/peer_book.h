@@ -184,6 +184,7 @@ class PeerBook {
   Options options_;
   bool founding_ = false;
   Founders founders_;                   // as in Hello
+  std::string import_digest_;           // as in Hello
   std::optional<Member> first_self_;    // this node in the first membership
   std::optional<Member> own_address_;   // where this node is reached, if the log has it elsewhere
   std::map<uint64_t, Member> members_;  // in force

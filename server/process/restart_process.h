@@ -8,7 +8,8 @@ namespace raftkv::server {
 // started again. Returns only if that is not possible.
 void restart_process(const std::string& why);
 
-// The `why` of the restart_process() that started this process. Empty if it was started otherwise.
+// The `why` of the restart_process() that started this process. Empty if it was started otherwise,
+// or if nothing was wrong.
 std::string why_restarted();
 
 }  // namespace raftkv::server

@@ -17,7 +17,6 @@
 #include "server/net/sockets.h"
 #include "server/node/stagger.h"
 #include "server/process/restart_process.h"
-#include "server/recovery/import_rdb.h"
 #include "server/replica/dataset/recover_log.h"
 #include "server/session/session.h"
 #include "server/settings/machine_memory.h"
@@ -83,27 +82,7 @@ uint64_t Server::wall_us() const {
   return clock_us(CLOCK_REALTIME);
 }
 
-std::expected<void, std::string> Server::import_dump() {
-  const storage::Identity identity =
-      *identity_at_start(new_identity(config_.node_id), {config_.members, config_.cluster_id});
-  const auto report = import_rdb({.file = config_.import_rdb,
-                                  .data_dir = config_.data_dir,
-                                  .identity = identity,
-                                  .membership = bootstrap_membership(config_.members),
-                                  .hash_seed = config_.replica.hash_seed,
-                                  .databases = config_.replica.databases,
-                                  .cluster_version = config_.replica.cluster_version_max,
-                                  .wall_us = now_wall_us()});
-  if (!report) return std::unexpected(report.error());
-  LOG(INFO) << "this cluster begins with the " << report->keys << " keys of " << config_.import_rdb
-            << " (" << report->expired << " more had expired). Leave --import_rdb out from now on";
-  return {};
-}
-
 std::expected<void, std::string> Server::open_log(raft::RecoveredState& restored) {
-  if (!config_.import_rdb.empty()) {
-    if (auto imported = import_dump(); !imported) return imported;
-  }
   if (auto opened = open_directory(); !opened) return opened;
   storage::RocksLogOptions log;
   log.memtable_bytes /= small_machine_divisor(usable_memory());
@@ -156,7 +135,8 @@ std::expected<void, std::string> Server::resolve_hosts() {
 }
 
 // Binds the ports first, so that a node which can't have them does not leave a data directory
-// behind. No connection is accepted before the loop runs.
+// behind. Only an import comes before the peer port, because it runs the peer loop for HTTP.
+// No connection is accepted before the loop runs.
 std::expected<void, std::string> Server::start() {
   watch_loop();
   clients_ = std::make_unique<ClientListener>(
@@ -166,6 +146,7 @@ std::expected<void, std::string> Server::start() {
   if (auto bound = clients_->start(); !bound) return bound;
   if (auto bound = start_http(); !bound) return bound;
   apply_tls(certificates_);
+  if (auto imported = import_dump(); !imported) return imported;
   snapshots_ = std::make_unique<SnapshotService>(&loop_);
   config_.replica.snapshots.cut.writer.on_progress = [this] { snapshots_->wake(); };
   if (auto bound = start_peers(); !bound) return bound;
@@ -434,6 +415,7 @@ void Server::sample_rates() {
   watch_certificates();
   access().audit().tick(now);
   watch_members();
+  restart_for_import();
   watch_.see(*this, now);
   monitor_->tick(now);
   if (sentinel_) sentinel_->tick(kRatesIntervalMs);

@@ -190,6 +190,7 @@ class Server final : public Host,
   void keys_deleted(const CommandSpec& by, const ClientState& client) override;
 
   std::expected<void, std::string> import_dump();
+  void restart_for_import();
   std::expected<void, std::string> open_directory();
   std::expected<void, std::string> check_members_are_stored(
       const raft::RecoveredState& restored) const;
@@ -273,6 +274,7 @@ class Server final : public Host,
 
   // Under the consensus lock.
   storage::OpenedDirectory directory_;
+  uint64_t founded_us_ = 0;                // by this process
   std::optional<ClusterSecrets> secrets_;  // set by read_secret_files()
   // Set by start(). Later, only one thread of the pool at a time changes them.
   std::optional<KnownPeers> known_peers_;

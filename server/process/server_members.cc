@@ -106,6 +106,7 @@ void Server::store_identity(storage::Identity identity) {
 
 void Server::store_founding(const Founders& founders, const std::string& id) {
   store_identity(as_founder(directory_.identity, {config_.members, id}, founders));
+  founded_us_ = now_monotonic_us();
   peer_loop_->post([this, id] {
     cluster_id_ = id;
     replica_->dataset().snapshots().set_cluster_id(id);

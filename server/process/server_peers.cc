@@ -46,7 +46,10 @@ std::expected<void, std::string> Server::start_peers() {
   options.on_known = std::bind_front(&Server::keep_known, this);
   options.queue_bytes_max = config_.peer_queue_bytes_max;
   options.snapshots.rate_bytes_per_s = config_.snapshot_rate_bytes;
-  options.snapshots.offered = std::bind_front(&SnapshotService::offered, snapshots_.get());
+  options.snapshots.offered = [this](uint64_t from, const SnapshotOffer& offer) {
+    if (!directory_.identity.import_pending) return snapshots_->offered(from, offer);
+    return decltype(snapshots_->offered(from, offer))(std::unexpect, "not ready yet");
+  };
   options.snapshots.received = std::bind_front(&SnapshotService::received, snapshots_.get());
   options.serves_clients = [this]() -> std::expected<void, std::string> {
     if (peer_loop_->crowded()) return std::unexpected("this node is busy");
@@ -60,6 +63,7 @@ std::expected<void, std::string> Server::start_peers() {
   };
   options.on_part_of_message = [this](uint64_t id) { core().receiving_from(id); };
   const auto on_message = [this](raft::Message message) {
+    if (directory_.identity.import_pending) return;  // see send()
     ++messages_received_;
     watch_.see_message(message);
     core().step(std::move(message));
@@ -120,7 +124,9 @@ std::expected<void, std::string> Server::start_sentinel() {
   });
 }
 
+// Founders that lack the imported data must not elect one of them.
 void Server::send(raft::Message message) {
+  if (directory_.identity.import_pending) return;
   ++messages_sent_;
   peers_->send(message);
 }

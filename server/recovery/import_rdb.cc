@@ -3,23 +3,15 @@
 #include <fmt/format.h>
 #include <glog/logging.h>
 
-#include <algorithm>
-#include <chrono>
 #include <condition_variable>
-#include <filesystem>
-#include <memory>
 #include <mutex>
-#include <system_error>
 #include <utility>
 
 #include "server/auth/user_files.h"
-#include "server/recovery/import_libraries.h"
+#include "server/command/cluster/member_context.h"
+#include "server/recovery/dump_reader.h"
 #include "server/replica/state/library_table.h"
-#include "server/replica/state/user_table.h"
 #include "storage/log/rocksdb/directory_log.h"
-#include "storage/snapshot/rdb_file.h"
-#include "storage/snapshot/rdb_payload.h"
-#include "storage/snapshot/rdb_reader.h"
 #include "storage/snapshot/snapshot_cut_job.h"
 #include "storage/snapshot/snapshot_directory.h"
 
@@ -27,135 +19,13 @@ namespace raftkv::server {
 
 namespace {
 
-namespace fs = std::filesystem;
 using Failure = std::unexpected<std::string>;
-using Clock = std::chrono::steady_clock;
-using storage::RdbReader;
 
 constexpr raft::Index kFirstIndex = 1;
 constexpr raft::Term kFirstTerm = 1;
-constexpr std::chrono::seconds kTellProgressEvery{2};
-
-// An unused log, in a directory that is locked.
-struct FreshLog {
-  storage::OpenedDirectory directory;
-  std::unique_ptr<storage::RocksLogStore> store;
-};
-
-std::expected<FreshLog, std::string> open_fresh(const ImportRdbOptions& options) {
-  FreshLog fresh;
-  auto directory = storage::open_data_directory(options.data_dir, options.identity);
-  if (!directory) return Failure(directory.error());
-  fresh.directory = std::move(*directory);
-  // The next start will reserve space for more entries.
-  auto store = storage::open_log(options.data_dir, {.spare_wal_files = 0});
-  if (!store) return Failure(store.error());
-  fresh.store = std::move(*store);
-  const auto restored = fresh.store->recover();
-  if (!restored) return Failure(restored.error());
-  // A log with a term has been used: this node may have voted in that term.
-  const bool unused = restored->last_index == 0 && restored->snapshot.index == 0 &&
-                      restored->repair_until == 0 && restored->hard_state.term == 0;
-  if (!unused) {
-    return Failure(fmt::format(
-        "--import_rdb fills only a fresh data directory, but {} is in use (term {}, last index "
-        "{}); leave --import_rdb out to start with what is there, or give another --data_dir",
-        options.data_dir, restored->hard_state.term,
-        std::max(restored->last_index, restored->snapshot.index)));
-  }
-  return fresh;
-}
-
-bool holds_anything(const std::string& data_dir) {
-  std::error_code error;
-  return fs::exists(data_dir, error) && !fs::is_empty(data_dir, error);
-}
-
-// Adds the key at which `reader` stands. Returns the error, or an empty text.
-std::string add_key(const RdbReader& reader, const ImportRdbOptions& options,
-                    data::Databases& databases, ImportRdbReport& report) {
-  const auto now_ms = static_cast<int64_t>(options.wall_us / 1000);
-  if (reader.expiry_ms() != RdbReader::kNoExpiry && reader.expiry_ms() <= now_ms) {
-    ++report.expired;
-    return "";
-  }
-  if (reader.database() >= databases.count()) {
-    return fmt::format("the key {} is in database {}, but --databases={} allows only 0 to {}",
-                       storage::printable_key(reader.key()), reader.database(), databases.count(),
-                       databases.count() - 1);
-  }
-  if (storage::cluster_version_for(reader.container()) > options.cluster_version) {
-    return fmt::format("the key {} needs a newer cluster version than --max_cluster_version={}",
-                       storage::printable_key(reader.key()), options.cluster_version);
-  }
-  if (!storage::store_key(reader, databases)) {
-    return fmt::format("the key {} comes twice", storage::printable_key(reader.key()));
-  }
-  ++report.keys;
-  return "";
-}
-
-struct Dump {
-  data::Databases databases;
-  ImportedLibraries libraries{};
-  UserTable users{};
-};
-
-// A file of ours has the users of its cluster. Without them the restored cluster would be open.
-std::string take_users(storage::SnapshotFactsReader& fields, const ImportRdbOptions& options,
-                       UserTable& users) {
-  auto decoded = acl::UserSet::decode(fields.take_parts()[std::string(UserTable::kName)]);
-  if (!decoded) return "its users: " + decoded.error();
-  if (decoded->changes != 0 && options.cluster_version < 2) {
-    return "its users need a newer cluster version than --max_cluster_version allows";
-  }
-  users.restore(std::move(*decoded));
-  return "";
-}
-
-std::expected<std::unique_ptr<Dump>, std::string> read_dump(const ImportRdbOptions& options,
-                                                            ImportRdbReport& report) {
-  const auto wrong = [&options](const std::string& what) {
-    return Failure(fmt::format("--import_rdb={}: {}", options.file, what));
-  };
-  auto source = storage::RdbFile::open(options.file);
-  if (!source) return wrong(source.error());
-  const uint64_t size = std::max<uint64_t>(source->remaining().value_or(1), 1);
-  RdbReader reader(*source);
-  storage::SnapshotFactsReader fields;
-  auto dump = std::make_unique<Dump>(data::Databases(options.hash_seed, options.databases));
-  auto tell_at = Clock::now() + kTellProgressEvery;
-  for (;;) {
-    const auto item = reader.next();
-    if (!item && item.error().contains("RaftKV can't hold")) {
-      return wrong(item.error() +
-                   ". To leave such data out, start an empty cluster and use "
-                   "raftkv-cli import --skip-unsupported");
-    }
-    if (!item) return wrong(item.error());
-    std::string problem;
-    if (*item == RdbReader::Item::kEnd) {
-      problem = take_users(fields, options, dump->users);
-      if (problem.empty()) return dump;
-    } else if (*item == RdbReader::Item::kAux && reader.name().ends_with(UserTable::kName)) {
-      if (const auto taken = fields.take(reader.name(), reader.value()); !taken)
-        problem = taken.error();
-    } else if (*item == RdbReader::Item::kLibrary) {
-      problem = dump->libraries.add(reader.value());
-    } else if (*item == RdbReader::Item::kKey) {
-      problem = add_key(reader, options, dump->databases, report);
-    }
-    if (!problem.empty()) return wrong(problem);
-    if ((report.keys & 0xfff) == 0 && Clock::now() >= tell_at) {
-      tell_at = Clock::now() + kTellProgressEvery;
-      LOG(INFO) << "read " << 100 * reader.offset() / size << " % of " << options.file << ", "
-                << report.keys << " keys";
-    }
-  }
-}
 
 std::expected<void, std::string> write_snapshot(const ImportRdbOptions& options,
-                                                const raft::SnapshotMeta& meta, Dump& dump) {
+                                                const storage::SnapshotFacts& facts, Dump& dump) {
   auto directory = storage::SnapshotDirectory::open(options.data_dir + "/snapshots");
   if (!directory) return Failure(directory.error());
   std::mutex mutex;
@@ -167,16 +37,16 @@ std::expected<void, std::string> write_snapshot(const ImportRdbOptions& options,
     ++steps;
     progress.notify_one();
   };
-  const storage::SnapshotFacts facts{.meta = meta,
-                                     .cluster_id = options.identity.cluster_id,
-                                     .hash_seed = options.hash_seed,
-                                     .databases = options.databases,
-                                     .cluster_version = options.cluster_version};
   LibraryTable libraries(dump.libraries.all());
-  storage::SnapshotCutJob job(dump.databases, **directory, facts, cut, {&libraries, &dump.users});
+  storage::SnapshotCutJob job(dump.databases, **directory, facts, cut,
+                              {&libraries, &dump.users, &dump.settings});
+  ProgressTimer timer;
   using State = storage::SnapshotCutJob::State;
   for (uint64_t seen = 0; job.state() == State::kCutting || job.state() == State::kWriting;) {
     constexpr size_t kStep = 4096;
+    if (timer.is_due()) {
+      LOG(INFO) << "wrote " << job.keys_done() << " of " << job.keys_total() << " keys";
+    }
     if (job.advance(kStep)) continue;
     if (job.state() == State::kDone || job.state() == State::kFailed) break;
     // Progress that the writer has made before this wait counts as well.
@@ -198,42 +68,111 @@ std::expected<void, std::string> record(storage::LogStore& log, const raft::Snap
   return {};
 }
 
+std::expected<void, std::string> store(const ImportRdbOptions& options,
+                                       const storage::Identity& identity, Dump& dump,
+                                       storage::LogStore& log) {
+  // The time is 0, as in an empty cluster: the first leader starts the log's clock.
+  const raft::SnapshotMeta meta{.index = kFirstIndex,
+                                .term = kFirstTerm,
+                                .membership = bootstrap_membership(first_members(identity, {}))};
+  const storage::SnapshotFacts facts{.meta = meta,
+                                     .cluster_id = identity.cluster_id,
+                                     .hash_seed = dump.databases.hash_seed(),
+                                     .databases = options.databases,
+                                     .cluster_version = options.cluster_version};
+  if (auto written = write_snapshot(options, facts, dump); !written) return written;
+  // The node serves connections while it loads the snapshot, so it needs the users before that.
+  if (const std::string users = dump.users.executed().encode(); !users.empty()) {
+    if (auto written = write_applied_users(options.data_dir, meta.index, users); !written) {
+      return written;
+    }
+  }
+  return record(log, meta);
+}
+
+// Returns the number of keys that it has imported.
+std::expected<uint64_t, std::string> fill_log(const ImportRdbOptions& options,
+                                              const storage::Identity& identity) {
+  // The start that follows will reserve space for more entries.
+  const auto log = storage::open_log(options.data_dir, {.spare_wal_files = 0});
+  if (!log) return Failure(log.error());
+  const auto restored = (*log)->recover();
+  if (!restored) return Failure(restored.error());
+  if (restored->snapshot.index != 0) return 0;  // the last start has crashed after this step
+  if (restored->hard_state.term != 0 || restored->repair_until != 0) {
+    return Failure(
+        fmt::format("the log in {} was used or damaged before it had the imported data: "
+                    "replace this node",
+                    options.data_dir));
+  }
+  const std::string needed = fmt::format(
+      "This node has founded its cluster with the file that has {}, and needs that file in "
+      "--import_rdb until it has stored it. To begin with another one, empty the data directories "
+      "of all founders",
+      identity.import_digest);
+  if (options.file.empty()) return Failure("--import_rdb is missing. " + needed);
+  const auto dump = read_dump(options, hash_seed_of(founders_of(identity)));
+  if (!dump) return Failure(fmt::format("{}. {}", dump.error(), needed));
+  if ((*dump)->digest != identity.import_digest) {
+    return Failure(
+        fmt::format("--import_rdb={} has {}. {}", options.file, (*dump)->digest, needed));
+  }
+  if (auto stored = store(options, identity, **dump, **log); !stored) {
+    return Failure(stored.error() + "; solve that, and start again");
+  }
+  const uint64_t keys = (*dump)->databases.size();
+  LOG(INFO) << "this cluster begins with the " << keys << " keys of " << options.file;
+  return keys;
+}
+
+// `digest` counts only if the directory has no cluster yet.
+std::expected<uint64_t, std::string> advance_import(const ImportRdbOptions& options,
+                                                    const std::string& digest) {
+  const auto directory =
+      storage::open_data_directory(options.data_dir, new_identity(options.node_id));
+  if (!directory) return Failure(directory.error());
+  storage::Identity identity = directory->identity;
+  const auto keep = [&] { return storage::rewrite_identity(options.data_dir, identity); };
+  if (!identity.has_cluster()) {
+    identity.import_digest = digest;
+    identity = *identity_at_start(identity, options.flags);
+    if (auto kept = keep(); !kept) return Failure(kept.error());
+  }
+  if (!identity.import_pending) return 0;
+  const auto keys = fill_log(options, identity);
+  if (!keys) return keys;
+  identity.import_pending = false;
+  if (auto kept = keep(); !kept) return Failure(kept.error());
+  return keys;
+}
+
 }  // namespace
 
 std::expected<ImportRdbReport, std::string> import_rdb(const ImportRdbOptions& options) {
-  CHECK_EQ(options.membership.voters.size(), 1u) << "a state that others lack is not committed";
-  // Checks the directory before it reads a large file.
-  if (holds_anything(options.data_dir)) {
-    if (const auto fresh = open_fresh(options); !fresh) return Failure(fresh.error());
+  const auto found = storage::peek_identity(options.data_dir);
+  if (!found) return Failure(found.error());
+  const storage::Identity identity = found->value_or(storage::Identity{});
+  const bool given = !options.file.empty();
+  if (identity.has_cluster() && !identity.import_pending) {
+    const bool began_empty = identity.import_digest.empty() && !first_members(identity, {}).empty();
+    if (!given || !began_empty) return ImportRdbReport{.ignored = given};
+    return Failure(fmt::format(
+        "--import_rdb fills only a fresh data directory, but {} has the data of cluster {}. To "
+        "restore the file, stop all nodes and move their data directories away. To start with what "
+        "is there, leave --import_rdb out",
+        options.data_dir, identity.cluster_id));
   }
-  ImportRdbReport report;
-  const auto dump = read_dump(options, report);
-  if (!dump) return Failure(dump.error());
-  const auto fresh = open_fresh(options);
-  if (!fresh) return Failure(fresh.error());
-  // An earlier start may have left another identity. Its log is unused, so it has promised nothing.
-  if (fresh->directory.identity != options.identity) {
-    const auto rewritten = storage::rewrite_identity(options.data_dir, options.identity);
-    if (!rewritten) return Failure(rewritten.error());
+  std::string digest;
+  if (given && !identity.has_cluster() && !options.flags.listed.empty()) {
+    auto checked = check_dump(options);
+    if (!checked) return Failure(checked.error());
+    digest = *std::move(checked);
+    LOG(INFO) << options.file << " has " << digest;
   }
-  const raft::SnapshotMeta meta{.index = kFirstIndex,
-                                .term = kFirstTerm,
-                                .time_us = options.wall_us,
-                                .membership = options.membership};
-  if (auto written = write_snapshot(options, meta, **dump); !written) {
-    return Failure(written.error() + "; solve that, and start again");
-  }
-  // The node serves connections while it loads the snapshot, so it needs the users before that.
-  const std::string users = (*dump)->users.executed().encode();
-  if (!users.empty()) {
-    if (auto written = write_applied_users(options.data_dir, meta.index, users); !written) {
-      return Failure(written.error() + "; solve that, and start again");
-    }
-  }
-  if (auto recorded = record(*fresh->store, meta); !recorded) {
-    return Failure(recorded.error() + "; solve that, and start again");
-  }
-  return report;
+  if (digest.empty() && identity.import_digest.empty()) return ImportRdbReport{.ignored = given};
+  const auto keys = advance_import(options, digest);
+  if (!keys) return Failure(keys.error());
+  return ImportRdbReport{.keys = *keys};
 }
 
 }  // namespace raftkv::server

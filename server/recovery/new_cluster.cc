@@ -155,8 +155,9 @@ std::expected<std::string, std::string> begin_anew(const NewClusterOptions& opti
   }
   self->other_parts = used.written_into(self->other_parts);
 
-  const storage::Identity identity =
+  storage::Identity identity =
       *identity_at_start(new_identity(options.node_id), {.listed = {*self}});
+  identity.import_digest = old.import_digest;  // so that --import_rdb may stay in the settings
   if (options.write) {
     if (auto renamed = rename_cluster(options.data_dir, identity); !renamed) {
       return Failure(renamed.error());

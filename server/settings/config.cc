@@ -160,23 +160,6 @@ std::expected<void, std::string> set_sentinel(Config& config) {
   return {};
 }
 
-// See server/recovery/import_rdb.h.
-std::optional<std::string> import_error(const Config& config) {
-  if (config.import_rdb.empty()) return std::nullopt;
-  if (config.join) {
-    return "--import_rdb and --join exclude each other: a node that joins gets the data of the "
-           "cluster";
-  }
-  if (config.members.size() > 1) {
-    return fmt::format(
-        "--import_rdb begins a cluster of one node, but --cluster names {}: leave --cluster out "
-        "here, and have the others --join this node (raftkv-cli members add), which gives them the "
-        "data",
-        config.members.size());
-  }
-  return std::nullopt;
-}
-
 std::expected<void, std::string> set_addresses(Config& config) {
   if (auto error = join_error(config)) return wrong(*error);
   const auto own = config.unparsed.cluster.empty() ? addresses_from_listen(config)
@@ -308,7 +291,6 @@ std::expected<Config, std::string> make_config(GivenSettings given) {
   if (auto set = set_addresses(config); !set) return wrong(set.error());
   if (auto set = set_sentinel(config); !set) return wrong(set.error());
   if (auto set = set_http(config); !set) return wrong(set.error());
-  if (auto error = import_error(config)) return wrong(*error);
   if (auto error = cluster_id_error(config.cluster_id)) return wrong(*error);
   const auto skip_command = parse_skip_command(config.unparsed.skip_command);
   if (!skip_command) return wrong(skip_command.error());

@@ -61,9 +61,9 @@ struct Config {
   bool http_wanted = false;  // --http_listen is given: if that port is occupied, the start fails
   std::string data_dir;
   std::string cluster_secret_file;  // empty: none
-  std::string import_rdb;        // the file that a new cluster of one node begins with; empty: none
-  std::string requirepass_file;  // empty: none
-  std::string acl_file;          // empty: none
+  std::string import_rdb;           // the file that a new cluster begins with; empty: none
+  std::string requirepass_file;     // empty: none
+  std::string acl_file;             // empty: none
   size_t acl_log_length = 0;
   std::string requirepass;  // a password in the settings file; empty: none
   TlsSettings tls;

@@ -74,8 +74,8 @@ constexpr SettingSpec kSettingSpecs[] = {
      .usual = "",
      .unit = "path",
      .field = FIELD(import_rdb),
-     .meaning = "A Redis RDB file that a new cluster of one node begins with; only with a fresh "
-                "`--data_dir`."},
+     .meaning = "An RDB file that a new cluster begins with, the same on all founders. It has no "
+                "effect after that, nor on a node that joins."},
     {.name = "read_mode",
      .kind = Kind::kChoice,
      .usual = "read_index",

@@ -36,6 +36,7 @@ constexpr std::string_view kTitle = "raftkv data directory 2";
 // Its log has no cluster version, and some of its commands had another effect.
 constexpr std::string_view kUnreleasedTitle = "raftkv data directory 1\n";
 constexpr std::string_view kLogMade = "log made\n";
+constexpr std::string_view kImportPending = "import pending\n";
 constexpr std::string_view kNoCluster = "none";
 // The file holds the record twice, in different sectors. If one copy is damaged, the node can still
 // start with its data.
@@ -87,6 +88,8 @@ std::string encode(const Record& record) {
     text += fmt::format("founder {}\nincarnation {}\ncontext {}\n", founder.id, founder.incarnation,
                         founder.context);
   }
+  if (!identity.import_digest.empty()) text += "import_digest " + identity.import_digest + "\n";
+  if (identity.import_pending) text += kImportPending;
   if (record.log_made) text += kLogMade;
   text += fmt::format("checksum {:016x}\n", XXH3_64bits(text.data(), text.size()));
   return text;
@@ -138,6 +141,9 @@ std::optional<Record> decode(std::string_view text) {
   Record record{.identity = {.node_id = *node_id, .incarnation = *incarnation}};
   if (*cluster_id != kNoCluster) record.identity.cluster_id = *cluster_id;
   while (auto founder = take_founder(rest)) record.identity.founders.push_back(*std::move(founder));
+  record.identity.import_digest = take_line(rest, "import_digest").value_or("");
+  record.identity.import_pending = rest.starts_with(kImportPending);
+  if (record.identity.import_pending) rest.remove_prefix(kImportPending.size());
   record.log_made = rest.starts_with(kLogMade);
   if (!text.starts_with(encode(record))) return std::nullopt;
   return record;
@@ -279,7 +285,7 @@ std::expected<std::optional<Record>, std::string> read_record(const std::string&
   const std::string file = path + "/" + kIdentityFile;
   const Descriptor fd(::open(file.c_str(), O_RDONLY | O_CLOEXEC));
   if (!fd.valid()) {
-    if (errno == ENOENT) return std::optional<Record>();
+    if (errno == ENOENT || errno == ENOTDIR) return std::optional<Record>();
     return Failure(
         fmt::format("{} can't be read: {}; give the user that runs this server the rights to it",
                     file, reason(errno)));
@@ -349,6 +355,13 @@ std::expected<OpenedDirectory, std::string> open_data_directory(const std::strin
   }
   opened.lock = std::make_unique<HeldLock>(*std::move(lock));
   return opened;
+}
+
+std::expected<std::optional<Identity>, std::string> peek_identity(const std::string& path) {
+  const auto record = read_record(path);
+  if (!record) return Failure(record.error());
+  if (!*record) return std::optional<Identity>();
+  return (*record)->identity;
 }
 
 std::expected<OpenedDirectory, std::string> open_existing_directory(const std::string& path,

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <expected>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -24,6 +25,9 @@ struct Identity {
   uint64_t node_id = 0;
   uint64_t incarnation = 0;  // random, made with the directory: a wiped node is a different one
   std::vector<Founder> founders{};  // sorted by id; empty until the node has met its cluster
+  // Of the file with which this node founds, or has founded, its cluster; one line. Empty: none.
+  std::string import_digest{};
+  bool import_pending = false;  // the cluster is founded, but the log does not have that file yet
 
   bool has_cluster() const { return !cluster_id.empty(); }
   friend bool operator==(const Identity&, const Identity&) = default;
@@ -47,6 +51,10 @@ struct OpenedDirectory {
 // writable, damaged identity) and what to do.
 std::expected<OpenedDirectory, std::string> open_data_directory(const std::string& path,
                                                                 const Identity& wanted);
+
+// Takes no lock and changes nothing, so the result is only a hint until the directory is opened.
+// Nothing if `path` is missing or has no identity. The error is one line.
+std::expected<std::optional<Identity>, std::string> peek_identity(const std::string& path);
 
 // Like open_data_directory(), but never creates one. The error is one line.
 std::expected<OpenedDirectory, std::string> open_existing_directory(const std::string& path,

@@ -364,7 +364,6 @@ class Rdb(ClusterTestCase):
         redis = self.redis()
         with redis.connect() as theirs:
             expected = self.fill(theirs)
-            theirs.call("SET", "soon", "gone", "PX", 1)
             theirs.call("FUNCTION", "LOAD", LIBRARY)
             libraries = theirs.call("FUNCTION", "LIST", "WITHCODE")
         path = self.saved(redis)
@@ -390,11 +389,6 @@ class Rdb(ClusterTestCase):
                     self.same_data(reader, expected)
                     self.assertEqual(reader.call("FUNCTION", "LIST", "WITHCODE"), libraries)
             first.terminate()
-            again = subprocess.run(
-                [*first.arguments(), f"--import_rdb={path}"], capture_output=True, text=True, timeout=20 * TIME_FACTOR
-            )
-            self.assertEqual(again.returncode, 1)
-            self.assertIn("fills only a fresh data directory", again.stderr)
             first.start()
             cluster.wait_all()
             cluster.wait_caught_up(first)

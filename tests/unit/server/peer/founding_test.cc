@@ -123,6 +123,30 @@ TEST_F(Founding, AllStoreTheSameIdAndMembers) {
   }
 }
 
+TEST_F(Founding, AllFoundersNeedTheSameFile) {
+  const auto give = [this](Machine& machine, const char* digest) {
+    machine.stored.import_digest = digest;
+    machine.restart(flags_);
+  };
+  give(one_, "A");
+  EXPECT_THAT(one_.dials(two_), HasSubstr("node 1 has A, and node 2 has none"));
+  give(two_, "A");
+  give(three_, "A");
+  connect(one_, two_);
+  connect(one_, three_);
+  ASSERT_TRUE(one_.stored.import_pending);
+  // It was counted as a founder, but has not stored that.
+  one_.book->left(2);
+  give(two_, "B");
+  EXPECT_THAT(two_.dials(one_), HasSubstr("node 2 has B, and node 1 has A"));
+  EXPECT_FALSE(two_.stored.has_cluster());
+  give(two_, "A");
+  connect(one_, two_);
+  EXPECT_TRUE(two_.stored.import_pending);
+  EXPECT_EQ(two_.stored.cluster_id, cluster_id_of(founders_of(one_.stored), "A"));
+  EXPECT_NE(two_.stored.cluster_id, cluster_id_of(founders_of(one_.stored), "B"));
+}
+
 TEST_F(Founding, TheSameListGivesAnotherIdEachTime) {
   const ClusterFlags alone{.listed = list_of({1})};
   EXPECT_NE(Machine(1, alone).stored.cluster_id, Machine(1, alone).stored.cluster_id);

@@ -23,8 +23,8 @@ namespace {
 using testing::AllOf;
 using testing::HasSubstr;
 
-constexpr uint64_t kNowUs = 1'800'000'000'000'000;
-constexpr int64_t kNowMs = kNowUs / 1000;
+const Member kSelf{4, "127.0.0.1", 7001, "127.0.0.1", 17001};
+const Member kOther{5, "127.0.0.1", 7002, "127.0.0.1", 17002};
 
 class ImportRdb : public testing::Test {
  protected:
@@ -70,15 +70,21 @@ class ImportRdb : public testing::Test {
     const auto report = import_rdb(options_);
     return report ? "" : report.error();
   }
+  storage::Identity identity() { return **storage::peek_identity(options_.data_dir); }
+  // The first start of one of two founders, and what it stores when the other has answered.
+  void found_with_another_node() {
+    options_.flags.listed = {kSelf, kOther};
+    ASSERT_EQ(refusal(), "");
+    ASSERT_FALSE(identity().has_cluster());
+    ASSERT_TRUE(storage::rewrite_identity(
+        options_.data_dir, as_founder(identity(), options_.flags, {{4, 44}, {5, 55}})));
+  }
 
   test::TempDir folder_;
-  ImportRdbOptions options_{
-      .file = folder_ / "dump.rdb",
-      .data_dir = folder_ / "data",
-      .identity = {.cluster_id = test::kCluster, .node_id = 4, .incarnation = 9},
-      .membership = bootstrap_membership({{4, "127.0.0.1", 7001, "127.0.0.1", 17001}}),
-      .hash_seed = 7,
-      .wall_us = kNowUs};
+  ImportRdbOptions options_{.file = folder_ / "dump.rdb",
+                            .data_dir = folder_ / "data",
+                            .node_id = 4,
+                            .flags = {.listed = {kSelf}, .cluster_id = test::kCluster}};
 };
 
 TEST_F(ImportRdb, LibrariesOfFunctionsAreLoaded) {
@@ -105,7 +111,7 @@ TEST_F(ImportRdb, LibrariesOfFunctionsAreLoaded) {
 }
 
 TEST_F(ImportRdb, TheFileBecomesTheFirstStateOfAClusterOfOneNode) {
-  write_dump({{"a", data::kNoExpiry}, {"b", kNowMs + 1}});
+  write_dump({{"a", data::kNoExpiry}, {"b", 2}});
   const auto report = import_rdb(options_);
   ASSERT_TRUE(report.has_value()) << report.error();
   EXPECT_EQ(report->keys, 2u);
@@ -116,23 +122,54 @@ TEST_F(ImportRdb, TheFileBecomesTheFirstStateOfAClusterOfOneNode) {
   EXPECT_EQ(started.restored.hard_state.term, 1u);
   EXPECT_EQ(started.restored.hard_state.commit, 1u);
   ASSERT_EQ(started.recorded.size(), 1u);
-  EXPECT_EQ(started.recorded[0].membership, options_.membership);
+  EXPECT_EQ(started.recorded[0].membership, bootstrap_membership({kSelf}));
   const storage::LoadedSnapshot loaded = load(started.snapshot);
   EXPECT_EQ(loaded.facts.meta, started.recorded[0]);
-  EXPECT_EQ(loaded.facts.meta.time_us, kNowUs);
-  data::Clock clock = data::Clock::at(kNowMs);
+  EXPECT_EQ(loaded.facts.meta.time_us, 0u);
+  data::Clock clock = data::Clock::at(1);
   EXPECT_EQ(loaded.databases.size(), 2u);
   EXPECT_NE(loaded.databases.at(0).find("a", clock), nullptr);
   EXPECT_NE(loaded.databases.at(0).find("b", clock), nullptr);
 }
 
-TEST_F(ImportRdb, KeysWhoseTimeHasPassedStayOut) {
-  write_dump({{"due", kNowMs}, {"a", data::kNoExpiry}, {"long due", 1}});
-  const auto report = import_rdb(options_);
-  ASSERT_TRUE(report.has_value()) << report.error();
-  EXPECT_EQ(report->keys, 1u);
-  EXPECT_EQ(report->expired, 2u);
-  EXPECT_EQ(load({.term = 1, .index = 1}).databases.size(), 1u);
+TEST_F(ImportRdb, FoundersMakeTheSameSnapshotWheneverTheyImport) {
+  write_dump({{"a", data::kNoExpiry}, {"long due", 1}});
+  std::vector<storage::LoadedSnapshot> made;
+  for (const uint64_t id : {4, 5}) {
+    options_.node_id = id;
+    options_.data_dir = folder_ / std::to_string(id);
+    found_with_another_node();
+    ASSERT_EQ(refusal(), "");
+    made.push_back(load(start().snapshot));
+    EXPECT_EQ(made.back().databases.size(), 2u);
+  }
+  EXPECT_EQ(made[0].facts, made[1].facts);
+  EXPECT_EQ(made[0].facts.meta.membership, bootstrap_membership({kSelf, kOther}));
+}
+
+TEST_F(ImportRdb, AFounderNeedsItsFileUntilItHasStoredIt) {
+  write_dump({{"a", data::kNoExpiry}});
+  found_with_another_node();
+  write_dump({{"b", data::kNoExpiry}});
+  EXPECT_THAT(refusal(), HasSubstr("needs that file"));
+  const std::string file = std::exchange(options_.file, "");
+  EXPECT_THAT(refusal(), HasSubstr("--import_rdb is missing"));
+  options_.file = file;
+  write_dump({{"a", data::kNoExpiry}});
+  EXPECT_EQ(import_rdb(options_)->keys, 1u);
+}
+
+TEST_F(ImportRdb, BeforeTheFoundingTheFileMayChangeOrGo) {
+  options_.flags.listed = {kSelf, kOther};
+  write_dump({{"a", data::kNoExpiry}});
+  ASSERT_EQ(refusal(), "");
+  const std::string first = identity().import_digest;
+  write_dump({{"b", data::kNoExpiry}});
+  ASSERT_EQ(refusal(), "");
+  EXPECT_NE(identity().import_digest, first);
+  options_.file.clear();
+  ASSERT_EQ(refusal(), "");
+  EXPECT_EQ(identity().import_digest, "");
 }
 
 TEST_F(ImportRdb, AnEmptyDumpIsAStateLikeOthers) {
@@ -141,24 +178,30 @@ TEST_F(ImportRdb, AnEmptyDumpIsAStateLikeOthers) {
   EXPECT_EQ(start().snapshot.index, 1u);
 }
 
-TEST_F(ImportRdb, ADirectoryThatIsInUseIsRefusedAndLeftAlone) {
+TEST_F(ImportRdb, AForgottenSettingIsIgnored) {
   write_dump({{"a", data::kNoExpiry}});
-  ASSERT_EQ(refusal(), "");
-  write_dump({{"other", data::kNoExpiry}});
+  ASSERT_FALSE(import_rdb(options_)->ignored);
+  write_dump({{"b", data::kNoExpiry}, {"c", data::kNoExpiry}});
+  EXPECT_TRUE(import_rdb(options_).value().ignored);
+  std::filesystem::remove(options_.file);
+  EXPECT_TRUE(import_rdb(options_).value().ignored);
+  EXPECT_EQ(load(start().snapshot).databases.size(), 1u);
+  std::filesystem::remove_all(options_.data_dir);
+  options_.flags.listed.clear();  // --join
+  EXPECT_TRUE(import_rdb(options_).value().ignored);
+}
+
+TEST_F(ImportRdb, TheDirectoryOfAClusterThatBeganEmptyIsRefusedBeforeTheFileIsRead) {
+  ASSERT_TRUE(storage::open_data_directory(options_.data_dir,
+                                           *identity_at_start(new_identity(4), options_.flags)));
   EXPECT_THAT(refusal(), AllOf(HasSubstr("fills only a fresh data directory"),
-                               HasSubstr(options_.data_dir), HasSubstr("last index 1")));
-  data::Clock clock = data::Clock::at(kNowMs);
-  EXPECT_NE(load({.term = 1, .index = 1}).databases.at(0).find("a", clock), nullptr);
-  // This is refused before the file is read, which may be large.
-  write_file("nonsense");
-  EXPECT_THAT(refusal(), HasSubstr("fills only a fresh data directory"));
+                               HasSubstr(options_.data_dir), HasSubstr(test::kCluster)));
 }
 
 TEST_F(ImportRdb, ANodeThatHasVotedIsNotFresh) {
   write_dump({{"a", data::kNoExpiry}});
+  found_with_another_node();
   {
-    const auto directory = storage::open_data_directory(options_.data_dir, options_.identity);
-    ASSERT_TRUE(directory.has_value()) << directory.error();
     auto log = storage::RocksLogStore::open(options_.data_dir + "/log", {.spare_wal_files = 0});
     ASSERT_TRUE((*log)->recover().has_value());
     raft::DiskWrite persist;
@@ -167,13 +210,13 @@ TEST_F(ImportRdb, ANodeThatHasVotedIsNotFresh) {
     const raft::DiskWrite* const batch[] = {&persist};
     ASSERT_TRUE((*log)->write(batch).has_value());
   }
-  EXPECT_THAT(refusal(), HasSubstr("is in use (term 3, last index 0)"));
+  EXPECT_THAT(refusal(), HasSubstr("was used or damaged"));
 }
 
 TEST_F(ImportRdb, ADirectoryThatWasMadeAndNeverUsedIsFresh) {
   write_dump({{"a", data::kNoExpiry}});
   // The state after a crash before the import was recorded.
-  ASSERT_TRUE(storage::open_data_directory(options_.data_dir, options_.identity).has_value());
+  found_with_another_node();
   ASSERT_TRUE(storage::RocksLogStore::open(options_.data_dir + "/log", {.spare_wal_files = 0}));
   std::filesystem::create_directories(options_.data_dir + "/snapshots");
   std::ofstream(options_.data_dir + "/snapshots/snapshot-1-1.rdb") << "half a";
@@ -181,12 +224,20 @@ TEST_F(ImportRdb, ADirectoryThatWasMadeAndNeverUsedIsFresh) {
   EXPECT_EQ(load(start().snapshot).databases.size(), 1u);
 }
 
-TEST_F(ImportRdb, ADirectoryThatHasLostItsLogIsNotFresh) {
+TEST_F(ImportRdb, ACrashAfterTheRecordNeedsNoFile) {
   write_dump({{"a", data::kNoExpiry}});
+  found_with_another_node();
+  const storage::Identity pending = identity();
   ASSERT_EQ(refusal(), "");
-  std::filesystem::remove_all(options_.data_dir + "/log");
-  EXPECT_THAT(refusal(), HasSubstr("this node's vote and log can't be trusted"));
-  EXPECT_FALSE(std::filesystem::exists(options_.data_dir + "/log"));
+  ASSERT_TRUE(storage::rewrite_identity(options_.data_dir, pending));
+  std::filesystem::remove(options_.file);
+  EXPECT_EQ(refusal(), "");
+  EXPECT_FALSE(identity().import_pending);
+}
+
+TEST_F(ImportRdb, AKeyThatComesTwiceIsRefused) {
+  write_dump({{"a", data::kNoExpiry}, {"a", data::kNoExpiry}});
+  EXPECT_THAT(refusal(), HasSubstr("the key 'a' comes twice"));
 }
 
 TEST_F(ImportRdb, ABadFileIsNamedAndNothingIsCreated) {
@@ -200,8 +251,6 @@ TEST_F(ImportRdb, ABadFileIsNamedAndNothingIsCreated) {
   damaged[10] ^= 1;
   write_file(damaged);
   EXPECT_NE(refusal(), "");
-  write_dump({{"a", data::kNoExpiry}, {"a", data::kNoExpiry}});
-  EXPECT_THAT(refusal(), HasSubstr("the key 'a' comes twice"));
   options_.file = folder_.path();
   EXPECT_THAT(refusal(), HasSubstr("it is no file"));
   EXPECT_FALSE(std::filesystem::exists(options_.data_dir));
@@ -209,9 +258,7 @@ TEST_F(ImportRdb, ABadFileIsNamedAndNothingIsCreated) {
 
 TEST_F(ImportRdb, AnotherNodesDirectoryIsRefused) {
   write_dump({{"a", data::kNoExpiry}});
-  storage::Identity other = options_.identity;
-  other.node_id = 5;
-  ASSERT_TRUE(storage::open_data_directory(options_.data_dir, other).has_value());
+  ASSERT_TRUE(storage::open_data_directory(options_.data_dir, new_identity(5)).has_value());
   EXPECT_THAT(refusal(), HasSubstr("node 5"));
 }
 

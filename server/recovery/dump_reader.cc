@@ -1,0 +1,162 @@
+#include "server/recovery/dump_reader.h"
+
+#include <fmt/format.h>
+#include <glog/logging.h>
+#include <openssl/evp.h>
+#include <openssl/sha.h>
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+#include "storage/snapshot/rdb_file.h"
+#include "storage/snapshot/rdb_payload.h"
+#include "storage/snapshot/rdb_reader.h"
+#include "storage/snapshot/snapshot_facts.h"
+
+namespace raftkv::server {
+namespace {
+
+using storage::RdbReader;
+
+constexpr char kSkipAdvice[] =
+    "To leave such data out, start an empty cluster and use raftkv-cli import --skip-unsupported";
+
+// SHA-256, so that an operator finds the file that differs with sha256sum.
+class HashedSource final : public storage::ByteSource {
+ public:
+  explicit HashedSource(storage::ByteSource& source) : source_(source) {
+    CHECK_EQ(EVP_DigestInit_ex(hash_.get(), EVP_sha256(), nullptr), 1);
+  }
+
+  std::expected<size_t, std::string> read(char* to, size_t size) override {
+    const auto count = source_.read(to, size);
+    if (count) CHECK_EQ(EVP_DigestUpdate(hash_.get(), to, *count), 1);
+    return count;
+  }
+  std::optional<uint64_t> remaining() const override { return source_.remaining(); }
+
+  std::string finish() {
+    std::array<unsigned char, SHA256_DIGEST_LENGTH> bytes{};
+    CHECK_EQ(EVP_DigestFinal_ex(hash_.get(), bytes.data(), nullptr), 1);
+    return fmt::format("{:02x}", fmt::join(bytes, ""));
+  }
+
+ private:
+  storage::ByteSource& source_;
+  std::unique_ptr<EVP_MD_CTX, decltype(&EVP_MD_CTX_free)> hash_{EVP_MD_CTX_new(), EVP_MD_CTX_free};
+};
+
+// The functions that return a text return the error, or an empty one.
+class DumpReader {
+ public:
+  DumpReader(const ImportRdbOptions& options, bool keeps_keys, Dump& dump)
+      : options_(options), keeps_keys_(keeps_keys), dump_(dump) {}
+
+  std::expected<void, std::string> read() {
+    auto file = storage::RdbFile::open(options_.file);
+    const std::string problem = file ? read(*file) : file.error();
+    if (problem.empty()) return {};
+    return std::unexpected(fmt::format("--import_rdb={}: {}", options_.file, problem));
+  }
+
+ private:
+  std::string read(storage::ByteSource& file) {
+    const uint64_t size = std::max<uint64_t>(file.remaining().value_or(1), 1);
+    HashedSource source(file);
+    RdbReader reader(source, {.pass_over = true});
+    for (ProgressTimer progress;;) {
+      const auto item = reader.next();
+      if (!item) return item.error();
+      if (*item == RdbReader::Item::kEnd) break;
+      if (std::string problem = take(*item, reader); !problem.empty()) return problem;
+      if (!progress.is_due()) continue;
+      LOG(INFO) << (keeps_keys_ ? "read " : "checked ") << 100 * reader.offset() / size << " % of "
+                << options_.file;
+    }
+    dump_.digest =
+        fmt::format("SHA-256 {} at cluster version {}", source.finish(), options_.cluster_version);
+    return take_parts();
+  }
+
+  std::string take(RdbReader::Item item, const RdbReader& reader) {
+    switch (item) {
+      case RdbReader::Item::kKey:
+        return take_key(reader);
+      case RdbReader::Item::kLibrary:
+        return dump_.libraries.add(reader.value());
+      case RdbReader::Item::kAux:
+        return take_field(reader.name(), reader.value());
+      case RdbReader::Item::kUnsupportedKey:
+        return fmt::format("key {}: RaftKV can't hold keys {}. {}",
+                           storage::printable_key(reader.key()), reader.value(), kSkipAdvice);
+      case RdbReader::Item::kModuleData:
+        return fmt::format("RaftKV can't hold the data of the module {}. {}",
+                           storage::printable_key(reader.name()), kSkipAdvice);
+      default:
+        return "";
+    }
+  }
+
+  std::string take_key(const RdbReader& reader) {
+    const auto key = [&reader] { return storage::printable_key(reader.key()); };
+    if (reader.database() >= options_.databases) {
+      return fmt::format("the key {} is in database {}, but --databases={} allows only 0 to {}",
+                         key(), reader.database(), options_.databases, options_.databases - 1);
+    }
+    if (storage::cluster_version_for(reader.container()) > options_.cluster_version) {
+      return fmt::format("the key {} needs a newer cluster version than --max_cluster_version={}",
+                         key(), options_.cluster_version);
+    }
+    // Expired by every clock.
+    if (reader.expiry_ms() != RdbReader::kNoExpiry && reader.expiry_ms() <= 0) return "";
+    if (!keeps_keys_ || storage::store_key(reader, dump_.databases)) return "";
+    return fmt::format("the key {} comes twice", key());
+  }
+
+  std::string take_field(std::string_view name, std::string_view value) {
+    if (!name.ends_with(UserTable::kName) && !name.ends_with(SharedSettings::kName)) return "";
+    const auto taken = fields_.take(name, value);
+    return taken ? "" : taken.error();
+  }
+
+  std::string take_parts() {
+    storage::SnapshotParts parts = fields_.take_parts();
+    auto users = acl::UserSet::decode(parts[std::string(UserTable::kName)]);
+    if (!users) return "its users: " + users.error();
+    if (users->changes != 0 && options_.cluster_version < 2) {
+      return "its users need a newer cluster version than --max_cluster_version allows";
+    }
+    dump_.users.restore(std::move(*users));
+    auto settings = SharedSettings::decode(parts[std::string(SharedSettings::kName)]);
+    if (!settings) return "its settings: " + settings.error();
+    dump_.settings = *std::move(settings);
+    return "";
+  }
+
+  const ImportRdbOptions& options_;
+  const bool keeps_keys_;
+  Dump& dump_;
+  storage::SnapshotFactsReader fields_;
+};
+
+}  // namespace
+
+std::expected<std::string, std::string> check_dump(const ImportRdbOptions& options) {
+  Dump dump{data::Databases(0, options.databases)};
+  if (auto read = DumpReader(options, false, dump).read(); !read) {
+    return std::unexpected(read.error());
+  }
+  return dump.digest;
+}
+
+std::expected<std::unique_ptr<Dump>, std::string> read_dump(const ImportRdbOptions& options,
+                                                            uint64_t hash_seed) {
+  auto dump = std::make_unique<Dump>(data::Databases(hash_seed, options.databases));
+  if (auto read = DumpReader(options, true, *dump).read(); !read) {
+    return std::unexpected(read.error());
+  }
+  return dump;
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,49 @@
+// Reads the file of --import_rdb. Both functions block, and log their progress. Their errors name
+// the file.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <expected>
+#include <memory>
+#include <string>
+
+#include "server/recovery/import_libraries.h"
+#include "server/recovery/import_rdb.h"
+#include "server/replica/state/shared_settings.h"
+#include "server/replica/state/user_table.h"
+#include "storage/data/databases.h"
+
+namespace raftkv::server {
+
+// Says when a long step should log its progress again.
+class ProgressTimer {
+ public:
+  bool is_due() {
+    if (Clock::now() - told_ < std::chrono::seconds(2)) return false;
+    told_ = Clock::now();
+    return true;
+  }
+
+ private:
+  using Clock = std::chrono::steady_clock;
+  Clock::time_point told_ = Clock::now();
+};
+
+struct Dump {
+  data::Databases databases;
+  ImportedLibraries libraries{};
+  // Only a file of RaftKV has these two.
+  UserTable users{};
+  SharedSettings settings{};
+  // For Identity::import_digest. It has the cluster version, too, which is part of the state.
+  std::string digest{};
+};
+
+// Keeps no key, so it does not notice a key that comes twice. Returns Dump::digest.
+std::expected<std::string, std::string> check_dump(const ImportRdbOptions& options);
+
+std::expected<std::unique_ptr<Dump>, std::string> read_dump(const ImportRdbOptions& options,
+                                                            uint64_t hash_seed);
+
+}  // namespace raftkv::server

@@ -1,0 +1,86 @@
+"""A restore is one step: the same file and the usual settings on all nodes."""
+
+import hashlib
+import os
+import tempfile
+import unittest
+import urllib.request
+
+from tests.harness.cluster import HOST, Cluster, main, until
+from tests.integration.cluster.founding_test import Unstarted, readiness
+
+LIBRARY = "#!lua name=lib\nredis.register_function('one', function() return 1 end)"
+
+
+class Restore(unittest.TestCase):
+    def setUp(self):
+        self.dump = os.path.join(self.enterContext(tempfile.TemporaryDirectory()), "dump.rdb")
+
+    def export(self, cluster, path):
+        self.assertEqual(cluster.run_cli("export", "--out", path).returncode, 0)
+
+    def test_all_founders_need_the_same_file_and_then_have_the_same_state(self):
+        other = self.dump + ".other"
+        with Cluster(1) as old:
+            self.export(old, other)
+            old.call("SADD", "set", *range(1000), "text")
+            old.call("FUNCTION", "LOAD", LIBRARY)
+            old.call("ACL", "SETUSER", "app", "on", ">secret", "~*", "+get")
+            old.call("CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
+            old.call("SET", "later", "v", "EX", 3600)
+            old.call("SET", "soon", "v", "PX", 1000)
+            self.export(old, self.dump)
+            old_id = old.cluster_id()
+        with Unstarted(3, [f"--import_rdb={self.dump}", "--digest_interval=1"]) as cluster:
+            one, two, three = cluster.nodes
+            three.flags = [f"--import_rdb={other}"]
+            for node in cluster.nodes:
+                node.start()
+            until(one.answers, 20, "n1 answers")
+            with open(other, "rb") as file:
+                refusal = f"node 3 has SHA-256 {hashlib.sha256(file.read()).hexdigest()}"
+            until(lambda: refusal in readiness(one)[1], 20, "the file that differs is named")
+            self.assertIn("need the same file", cluster.run_cli("doctor").stdout)
+            three.kill()
+            three.flags = []
+            three.start()
+            until(lambda: all("begins with" in node.log_tail(999) for node in cluster.nodes), 30, "all import")
+            leader = cluster.wait_all()
+            self.assertNotEqual(cluster.cluster_id(), old_id)
+            until(lambda: cluster.call("DBSIZE") == 2, 20, "the key expires")
+            self.assertEqual(cluster.call("FCALL", "one", 0), 1)
+            self.assertEqual(cluster.call("ACL", "USERS"), [b"app", b"default"])
+            self.assertEqual(cluster.call("CONFIG", "GET", "maxmemory-policy")[1], b"allkeys-lru")
+            self.assertLess(cluster.call("OBJECT", "IDLETIME", "later"), 600)
+            cluster.call("SPOP", "set", 10)
+            cluster.wait_compared(30)
+
+            os.remove(self.dump)
+            leader.kill()
+            leader.start()
+            cluster.wait_all()
+            self.assertIn("is ignored", leader.log_tail(999))
+            self.assertEqual(cluster.call("SCARD", "set"), 991)
+
+    def test_health_checks_are_answered_during_the_import(self):
+        with Cluster(1) as old:
+            self.export(old, self.dump)
+        with Unstarted(1, [f"--import_rdb={self.dump}"]) as cluster:
+            node = cluster.nodes[0]
+            # The import stands still while it opens this for reading.
+            os.makedirs(node.data_dir)
+            os.mkfifo(os.path.join(node.data_dir, "IDENTITY"))
+            node.start()
+
+            def alive():
+                try:
+                    return urllib.request.urlopen(f"http://{HOST}:{node.http_port}/livez", timeout=10).status == 200
+                except OSError:
+                    return False
+
+            until(alive, 20, "/livez answers")
+            self.assertEqual(readiness(node), (503, "not ready: it is reading the file in --import_rdb\n"))
+
+
+if __name__ == "__main__":
+    main()
