@@ -45,6 +45,12 @@ else
   "$ROOT/scripts/start_cluster.sh" --nodes "$nodes" --port "$port" --dir "$dir" \
     -- "${server_flags[@]}" >/dev/null
 fi
+while IFS= read -r home; do
+  pid="$(server_of "$home")" || continue
+  mapfile -d '' -t flags <"/proc/$pid/cmdline"
+  use_password "${flags[@]}"
+  use_tls "${flags[@]}"
+done < <(node_dirs "$dir")
 cluster_nodes="$(<"$dir/addresses")"
 cli="$(build_dir)/raftkv-cli"
 

@@ -16,16 +16,18 @@ constexpr char kClientCertificateAdvice[] =
 
 constexpr std::array kKnown = {
     Known{"NOAUTH ",
-          {"password", "Give the nodes' password with --password_file, or in RAFTKV_PASSWORD."}},
-    Known{
-        "WRONGPASS ",
-        {"password",
-         "Check REDISCLI_AUTH or --password_file (or RAFTKV_PASSWORD). If other nodes accept that "
-         "password, write it into this node's --requirepass_file, and send the node SIGHUP "
-         "(systemctl reload raftkv)."}},
+          {"password",
+           "Give the nodes' password with --password_file, or in RAFTKV_PASSWORD, and a --user "
+           "unless it is that of `default`."}},
+    Known{"WRONGPASS ",
+          {"password",
+           "Check --user, and --password_file (or RAFTKV_PASSWORD, REDISCLI_AUTH). If other nodes "
+           "accept that password without a user, write it into this node's --requirepass_file, and "
+           "send the node SIGHUP (systemctl reload raftkv)."}},
     Known{"NOPERM ",
           {"password",
            "Give a --user that may run this command, or change its rules with ACL SETUSER."}},
+    Known{"DENIED the leader requires", {"tls", "Give all nodes the same settings for TLS."}},
     Known{"DENIED ",
           {"protected",
            "This node has no password, so it answers its own machine only: ask it there, or start "
@@ -67,9 +69,9 @@ const Refusal* refusal_in(std::string_view trouble) {
 
 std::string_view password_advice(std::string_view error) {
   if (error.starts_with("NOAUTH "))
-    return "give the password with --password_file, or in RAFTKV_PASSWORD";
+    return "give the password with --password_file, or in RAFTKV_PASSWORD, and its --user";
   if (error.starts_with("WRONGPASS "))
-    return "check the password in --password_file, or in RAFTKV_PASSWORD";
+    return "check --user, and the password in --password_file, or in RAFTKV_PASSWORD";
   if (error.starts_with("NOPERM ")) return "give a --user that may do that";
   return {};
 }

@@ -26,8 +26,8 @@ bool UserWatch::follow(bool caught_up) {
     access.audit().users_changed(seen_->users(), access.accounts()->users());
     seen_ = access.accounts();
     close_revoked();
-    write();
   }
+  write();
   if (caught_up) access.set_catching_up(false);
   return changed;
 }
@@ -43,17 +43,21 @@ void UserWatch::close_revoked() {
 // One write at a time, so that the newest users stay in the file.
 void UserWatch::write() {
   const acl::UserSet& users = host_.access().users().in_force();
-  if (writing_ || std::exchange(written_changes_, users.changes) == users.changes) return;
+  if (writing_ || written_changes_ == users.changes || uv_now(loop_) < retry_ms_) return;
   writing_ = true;
-  const auto work = [this, index = host_.applied_index(), encoded = users.encode()] {
-    if (const auto written = write_applied_users(data_dir_, index, encoded); !written) {
-      LOG(ERROR) << written.error() << ". After a restart, this node has older users until it has "
-                 << "applied its log";
-    }
+  const auto result = std::make_shared<std::expected<void, std::string>>();
+  const auto work = [this, result, index = host_.applied_index(), encoded = users.encode()] {
+    *result = write_applied_users(data_dir_, index, encoded);
   };
-  on_pool(loop_, work, [this] {
+  on_pool(loop_, work, [this, result, changes = users.changes] {
     writing_ = false;
-    write();
+    if (*result) {
+      written_changes_ = changes;
+      return write();
+    }
+    retry_ms_ = uv_now(loop_) + kRetryMs;
+    LOG_EVERY_T(ERROR, 60) << result->error() << ". If this node restarts before that is fixed, "
+                           << "it has older users until it has applied its log";
   });
 }
 

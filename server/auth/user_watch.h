@@ -22,6 +22,8 @@ class UserWatch {
   bool follow(bool caught_up);
 
  private:
+  static constexpr uint64_t kRetryMs = 1000;
+
   void close_revoked();
   void write();
 
@@ -29,7 +31,8 @@ class UserWatch {
   Host& host_;
   const std::string data_dir_;
   std::shared_ptr<const acl::Accounts> seen_;
-  uint64_t written_changes_;  // UserSet::changes in the file, or being written
+  uint64_t written_changes_;  // UserSet::changes in the file
+  uint64_t retry_ms_ = 0;     // loop time; after a write has failed
   bool writing_ = false;
 };
 

@@ -147,7 +147,7 @@ void compare_settings(const Members& members, std::vector<Finding>& all) {
       text += fmt::format("{}{} on {}", text.empty() ? "" : ", ", value, node_names(ids));
     }
     // Clients that are let in by one node and refused by the next notice that at a failover.
-    const bool access = name == "requirepass" || name == "protected-mode";
+    const bool access = name == "requirepass" || name == "protected-mode" || name.contains("tls");
     const bool leaders = std::ranges::find(kLeadersSettings, name) != kLeadersSettings.end();
     all.push_back({access ? Severity::kWarning : Severity::kNote, "settings", 0,
                    fmt::format("The setting {} is not the same on all nodes: {}.", name, text),
@@ -206,6 +206,13 @@ void judge_access(const Members& members, std::vector<Finding>& all) {
   std::vector<uint64_t> open;
   for (const MemberFacts* member : members) {
     if (member->told->open_to_network) open.push_back(member->id);
+    if (!member->told->admits_operator) continue;
+    all.push_back(
+        {Severity::kWarning, "operator", member->id,
+         fmt::format("The user operator can log in on the machine of {}, with all permissions.",
+                     node_name(member->id)),
+         "If nobody is locked out any more, remove the file operator_password from its data "
+         "directory, and send the node SIGHUP."});
   }
   if (open.empty()) return;
   const bool one = open.size() == 1;

@@ -29,29 +29,33 @@ constexpr size_t kClocksKept = 8;
 
 // Settings that must be the same on all nodes, so that the next leader treats clients and commands
 // in the same way.
-constexpr std::array<std::string_view, 18> kSharedSettings = {"digest_interval",
-                                                              "election_timeout_ms",
-                                                              "follower_reads",
-                                                              "heartbeat_ms",
-                                                              "max_entry_bytes",
-                                                              "maxclients",
-                                                              "maxmemory-policy",
-                                                              "protected-mode",
-                                                              "read_mode",
-                                                              "requirepass",
-                                                              "sentinel_name",
-                                                              "session_replies",
-                                                              "session_reply_bytes",
-                                                              "session_ttl",
-                                                              "sessions_max",
-                                                              "sessions_bytes_max",
-                                                              "timeout",
-                                                              "client-query-buffer-limit"};
+constexpr std::string_view kSharedSettings[] = {"client-query-buffer-limit",
+                                                "digest_interval",
+                                                "election_timeout_ms",
+                                                "follower_reads",
+                                                "heartbeat_ms",
+                                                "max_entry_bytes",
+                                                "maxclients",
+                                                "maxmemory-policy",
+                                                "peer_tls",
+                                                "protected-mode",
+                                                "read_mode",
+                                                "requirepass",
+                                                "sentinel_name",
+                                                "session_replies",
+                                                "session_reply_bytes",
+                                                "session_ttl",
+                                                "sessions_bytes_max",
+                                                "sessions_max",
+                                                "timeout",
+                                                "tls",
+                                                "tls-auth-clients",
+                                                "tls-auth-clients-user"};
 
 NodeFacts::Settings shared_settings(const std::vector<Setting>& all) {
   NodeFacts::Settings shared;
   for (const Setting& setting : all) {
-    if (std::ranges::find(kSharedSettings, setting.name) == kSharedSettings.end()) continue;
+    if (std::ranges::find(kSharedSettings, setting.name) == std::end(kSharedSettings)) continue;
     shared[setting.name] = setting.value.empty() ? "(none)" : setting.value;
   }
   return shared;
@@ -148,6 +152,7 @@ NodeFacts Monitor::measure() {
       .log_bytes = disk.log_bytes,
       .differed_s = process_.differed_s,
       .open_to_network = process_.open_to_network,
+      .admits_operator = process_.admits_operator,
       .repairing = status.repairing,
       .machine = process_.machine,
       .snapshot_error = host_.snapshot_status().error,

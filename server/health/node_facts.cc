@@ -53,6 +53,7 @@ enum FactTag : uint8_t {
   kDiskWait,
   kTlsExpiry,
   kTlsError,
+  kAdmitsOperator,
 };
 
 struct NumberField {
@@ -173,6 +174,7 @@ std::string encode_node_facts(const NodeFacts& facts) {
   if (!facts.proxy_error.empty()) put_field(note, kProxyError, shortened(facts.proxy_error));
   put_numbers(kDiskWait, kTlsExpiry);
   if (!facts.tls_error.empty()) put_field(note, kTlsError, shortened(facts.tls_error));
+  if (facts.admits_operator) put_field(note, kAdmitsOperator, uint8_t{1});
   return note;
 }
 
@@ -191,6 +193,7 @@ std::optional<NodeFacts> decode_node_facts(std::string_view note) {
   facts.loading = flag(kStillLoading);
   facts.disk_full = flag(kDiskFull);
   facts.open_to_network = flag(kOpen);
+  facts.admits_operator = flag(kAdmitsOperator);
   facts.repairing = flag(kRepairing);
   facts.pauses_writes = flag(kPausesWrites);
   facts.lacks_memory = flag(kLacksMemory);

@@ -47,6 +47,7 @@ struct NodeFacts {
   uint64_t snapshot_log_bytes = 0;  // its setting: at how much of the log a snapshot is due
   uint64_t differed_s = 0;          // Unix time at which its data were found to differ, 0: never
   bool open_to_network = false;     // no password keeps other machines out
+  bool admits_operator = false;     // it has a password for the user `operator`
   bool repairing = false;           // it gets back what it has lost, and can't lead
   std::string machine{};            // the same for all nodes on one machine
   std::string snapshot_error{};     // why its last snapshot failed; empty: it did not

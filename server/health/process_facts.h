@@ -39,6 +39,7 @@ struct ProcessFacts {
   uint64_t clients_fit = 0;      // connections for which it may open enough files
   std::string machine{};         // the same for all nodes on one machine
   bool open_to_network = false;  // no password keeps other machines out
+  bool admits_operator = false;  // it has a password for the user `operator`
   std::string proxy_error{};     // SinglePort::proxy_error()
   TlsFacts tls{};
   std::vector<PeerLink> links{};

@@ -7,12 +7,20 @@
 
 namespace raftkv::server {
 
+// What protects a client's connection. The numbers are sent to peers.
+enum class ClientChannel : uint8_t {
+  kTrusted = 0,  // TLS with a verified certificate, or a unix socket
+  kAnonymousTls = 1,
+  kPlain = 2,
+};
+
 struct ClientSource {
   std::string address{};           // of the client: "10.0.0.7:51234"
   std::string local_address{};     // of the node: where the client has connected
   bool from_loopback = false;      // the client runs on the same machine as that node
   bool password_required = false;  // by that node, if it passes the client on
   std::string certificate_name{};  // tls::Session::verified_name(), as that node has found it
+  ClientChannel channel = ClientChannel::kTrusted;
 
   // There is no client: the node only checks that it could pass one on.
   bool is_probe() const { return address.empty(); }

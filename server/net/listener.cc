@@ -41,6 +41,12 @@ constexpr std::string_view kTlsRequired =
 constexpr std::string_view kLeaderLacksPassword =
     "-DENIED this node requires a password, but the leader has none and can't check it. Give all "
     "nodes the same --requirepass_file.\r\n";
+constexpr std::string_view kLeaderRequiresTls =
+    "-DENIED the leader requires TLS, which this node does not. Give all nodes the same settings "
+    "for TLS.\r\n";
+constexpr std::string_view kLeaderRequiresCertificate =
+    "-DENIED the leader requires a client certificate, which this node does not. Give all nodes "
+    "the same settings for TLS.\r\n";
 
 }  // namespace
 
@@ -86,7 +92,8 @@ class ClientListener::Impl {
   void shed_one();
   size_t not_logged_in_max(bool single_port) const;
   size_t handshakes_max() const;
-  std::string_view refusal(bool from_loopback, size_t descriptors, bool relay_has_password);
+  std::string_view refusal(bool from_loopback, size_t descriptors);
+  std::string_view refusal_of_relayed(const ClientSource& source) const;
   void welcome(std::unique_ptr<ClientConnection> made, int error, const ClientSource* source,
                const OpenSession& open_session);
   void closing(ClientConnection& connection);
@@ -178,14 +185,11 @@ void ClientListener::Impl::shed_one() {
 }
 
 // The error reply if the client may not be served, else an empty string. Counts refused clients.
-std::string_view ClientListener::Impl::refusal(bool from_loopback, size_t descriptors,
-                                               bool relay_has_password) {
+std::string_view ClientListener::Impl::refusal(bool from_loopback, size_t descriptors) {
   while (!has_room(descriptors) && !context_.not_logged_in.empty()) shed_one();
   std::string_view why;
   if (!has_room(descriptors)) {
     why = kTooManyClients;
-  } else if (relay_has_password && !host_.access().password_required()) {
-    why = kLeaderLacksPassword;
   } else if (!from_loopback && !host_.access().password_required() &&
              context_.options.protected_mode) {
     why = kProtectedMode;
@@ -194,9 +198,18 @@ std::string_view ClientListener::Impl::refusal(bool from_loopback, size_t descri
   return why;
 }
 
+// The stricter of the two nodes decides. Otherwise one node with wrong settings would be a way
+// around those of all others.
+std::string_view ClientListener::Impl::refusal_of_relayed(const ClientSource& source) const {
+  if (source.password_required && !host_.access().password_required()) return kLeaderLacksPassword;
+  if (tls_.terms.mode != TlsMode::kRequire) return {};
+  if (source.channel == ClientChannel::kPlain) return kLeaderRequiresTls;
+  const bool anonymous = source.channel == ClientChannel::kAnonymousTls;
+  return anonymous && tls_.terms.clients == tls::Verify::kYes ? kLeaderRequiresCertificate : "";
+}
+
 std::string_view ClientListener::Impl::lend(bool from_loopback) {
-  const std::string_view why =
-      refusal(from_loopback, kLentDescriptors, /*relay_has_password=*/false);
+  const std::string_view why = refusal(from_loopback, kLentDescriptors);
   if (why.empty()) ++lent_;
   return why;
 }
@@ -228,7 +241,9 @@ void ClientListener::Impl::welcome(std::unique_ptr<ClientConnection> made, int e
   bool from_loopback = false;
   if (error == 0) {
     from_loopback = source == nullptr ? connection.from_loopback() : source->from_loopback;
-    why = refusal(from_loopback, 1, source != nullptr && source->password_required);
+    if (source != nullptr) why = refusal_of_relayed(*source);
+    if (!why.empty()) ++context_.stats->connections_rejected;
+    if (why.empty()) why = refusal(from_loopback, 1);
   }
   if (error != 0 || !why.empty()) {
     if (error == 0) connection.refuse(why);

@@ -3,6 +3,7 @@
 #include <glog/logging.h>
 #include <sys/socket.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <optional>
@@ -30,6 +31,9 @@ class TlsAcceptor::Candidate final : private ByteStream::Owner {
 
   void shake_hands() {
     acceptor_.queue_.erase(*std::exchange(place_, std::nullopt));
+    // Under overload, clients give up while they are queued. To sign for them would keep the queue
+    // so long that the next ones give up, too.
+    if (steps_ == 1 && stream_.has_hung_up()) return fail("it has closed the connection");
     const auto done = stream_.shake_hands();
     if (!done) return fail(done.error());
     if (*done) hand_over();
@@ -68,7 +72,11 @@ class TlsAcceptor::Candidate final : private ByteStream::Owner {
     if (bytes < 0 && (errno == EAGAIN || errno == EINTR)) return stream_.await_input();
     // Not reported: load balancers check a port like this.
     if (bytes <= 0) return close();
-    const bool is_tls = tls::begins_handshake({first.data(), static_cast<size_t>(bytes)});
+    // The third byte tells a peer's hello in plain text from SSL 3. If both are refused, OpenSSL
+    // does it, because it reads the whole record and answers with an alert.
+    const size_t telling = terms().mode == TlsMode::kRequire ? 2 : first.size();
+    const bool is_tls =
+        tls::begins_handshake({first.data(), std::min(telling, static_cast<size_t>(bytes))});
     if (is_tls && terms().mode != TlsMode::kOff) {
       stream_.start_tls(tls::Session::accept(terms().context, terms().clients));
       return acceptor_.enqueue(*this);

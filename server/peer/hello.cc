@@ -54,6 +54,7 @@ enum Tag : uint8_t {
   kTargetAddress = 25,
   kRelayedCertificateName = 26,
   kImportDigest = 27,
+  kRelayedChannel = 40,
 };
 
 // False if the fields can't be decoded.
@@ -78,6 +79,9 @@ bool get_client(const TaggedFields& fields, std::optional<ClientSource>& client)
   uint8_t password_required = 0;  // an older node does not send this field
   said.password_required =
       fields.get(kRelayedPasswordRequired, password_required) && password_required != 0;
+  if (uint8_t channel = 0; fields.get(kRelayedChannel, channel)) {
+    said.channel = std::min(ClientChannel{channel}, ClientChannel::kPlain);
+  }
   if (!fields.has(kRelayedCertificateName)) return whole;
   return whole &&
          fields.get(kRelayedCertificateName, tls::Session::kNameBytesMax, said.certificate_name);
@@ -117,6 +121,9 @@ void put_optional(std::string& out, const Hello& hello) {
     put_field(out, kRelayedCertificateName, hello.client->certificate_name);
   }
   if (!hello.import_digest.empty()) put_field(out, kImportDigest, hello.import_digest);
+  if (hello.client && hello.client->channel != ClientChannel::kTrusted) {
+    put_field(out, kRelayedChannel, static_cast<uint8_t>(hello.client->channel));
+  }
 }
 
 bool get_optional(const TaggedFields& fields, Hello& hello) {

@@ -125,6 +125,7 @@ void Server::watch_process() {
                           (!config_.single_host.empty() && !names_loopback(config_.single_host));
   process_.open_to_network =
       in_network && !clients_->options().protected_mode && !access().password_required();
+  process_.admits_operator = !passwords_.of_operator.empty();
   process_.proxy_error = single_->proxy_error();
   process_.links.clear();
   for (PeerLinkStatus& link : peer_links()) {

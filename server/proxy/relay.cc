@@ -14,6 +14,12 @@ constexpr uint64_t kRelayLingerMs = 1000;
 // A client loses its last replies if it reads nothing for this time.
 constexpr uint64_t kPatienceMs = 10'000;
 
+ClientChannel channel_of(const tls::Session* session) {
+  if (session == nullptr) return ClientChannel::kPlain;
+  return session->has_verified_certificate() ? ClientChannel::kTrusted
+                                             : ClientChannel::kAnonymousTls;
+}
+
 }  // namespace
 
 Relay::Relay(uv_loop_t* loop, std::span<char> buffer, Dialer& dialer, Port& port)
@@ -40,7 +46,9 @@ int Relay::accept(ListeningSocket& listener, unsigned keepalive_s) {
   source_ = {.address = format_address(local.ss_family == AF_UNIX ? local : remote),
              .local_address = format_address(local),
              .from_loopback = is_loopback(remote),
-             .certificate_name = client_.stream.certificate_name()};
+             .certificate_name = client_.stream.certificate_name(),
+             .channel = local.ss_family == AF_UNIX ? ClientChannel::kTrusted
+                                                   : channel_of(client_.stream.tls())};
   return 0;
 }
 

@@ -22,15 +22,17 @@ const std::vector<Question> kQuestions = {{"INFO", "server", "memory", "stats", 
 // Stores the reply to `question` in `node`. The error says why the node refuses to answer.
 std::expected<void, std::string> take_answer(NodeStatus& node, const Question& question,
                                              const Reply& reply) {
+  // An older or a loading node may fail to answer all but INFO. A denial would hide what it knows.
+  if (reply.is_error() && (question[0] == "INFO" || reply.text.starts_with("NOPERM "))) {
+    node.refused = true;
+    return std::unexpected(reply.text);
+  }
   if (question[0] == "RAFT.MEMBERS") {
     if (auto view = parse_members(reply)) node.membership = *std::move(view);
   } else if (question[0] == "RAFT.FINDINGS") {
     node.findings = parse_findings(reply);
   } else if (question[0] == "RAFT.EVENTS") {
     node.events = parse_events(reply, fmt::format("n{}", node.id));
-  } else if (reply.is_error()) {
-    node.refused = true;
-    return std::unexpected(reply.text);
   } else {
     node.info.add(reply.text);
     read_info(node);

@@ -1,5 +1,6 @@
 #include "server/command/acl/categories.h"
 
+#include <algorithm>
 #include <unordered_map>
 
 #include "server/command/args/local_text.h"
@@ -12,6 +13,10 @@ constexpr std::string_view kCategories[] = {
     "keyspace", "read",   "write",       "set",       "sortedset",  "list",        "hash",
     "string",   "bitmap", "hyperloglog", "geo",       "stream",     "pubsub",      "admin",
     "fast",     "slow",   "blocking",    "dangerous", "connection", "transaction", "scripting"};
+
+constexpr std::string_view kForeignCategories[] = {"array", "bloom",    "cms",     "cuckoo",
+                                                   "json",  "search",   "tdigest", "timeseries",
+                                                   "topk",  "vectorset"};
 
 using FactsBySpec = std::unordered_map<const CommandSpec*, CommandFacts>;
 
@@ -35,6 +40,10 @@ uint32_t category_bit(std::string_view name) {
     if (same_word(kCategories[i], name)) return 1u << i;
   }
   return 0;
+}
+
+bool is_foreign_category(std::string_view name) {
+  return std::ranges::any_of(kForeignCategories, [name](auto one) { return same_word(one, name); });
 }
 
 const CommandFacts& facts_of(const CommandSpec& spec) {

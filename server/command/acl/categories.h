@@ -13,6 +13,9 @@ namespace raftkv::server::acl {
 std::span<const std::string_view> all_categories();
 // 0 if there is no category of that name, in any case.
 uint32_t category_bit(std::string_view name);
+// True for a category of Redis 8 or its modules that has no command here. Rules may name it, so
+// that the users of such a server can be taken over.
+bool is_foreign_category(std::string_view name);
 
 // What a rule can name of a command.
 struct CommandFacts {

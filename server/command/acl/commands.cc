@@ -12,6 +12,7 @@
 #include "server/command/admin/one_node.h"
 #include "server/command/args/local_text.h"
 #include "server/command/inspection/introspection_command.h"
+#include "server/command/table/secrets.h"
 
 namespace raftkv::server::acl {
 namespace {
@@ -145,6 +146,7 @@ void show_log(LocalContext& context) {
   DenialLog& denials = context.host.access().denials();
   if (context.args.size() == 3 && same_word(context.args[2], "reset")) {
     denials.clear();
+    context.host.access().audit().command(Audit::describe(context.client, context.args));
     return context.reply.ok();
   }
   const std::optional<int64_t> count = number_or_reply(context, 10);
@@ -167,12 +169,6 @@ void dryrun(LocalContext& context) {
   if (!error.empty()) return context.reply.error(error);
   const Denial denial = authorize(*user, *spec, call);
   denial ? context.reply.bulk(denial_details(denial, user->name())) : context.reply.ok();
-}
-
-// The call that it tries may be one with a password.
-bool is_secret_of_dryrun(Args args, size_t place) {
-  const CommandSpec* spec = place > 3 ? CommandTable::instance().resolve(args.subspan(3)) : nullptr;
-  return spec != nullptr && spec->secret != nullptr;
 }
 
 constexpr ArgDoc kUsername = {.name = "username", .type = "string"};
@@ -307,7 +303,7 @@ constexpr CommandSpec kSubcommands[] = {
      .complexity = kPerRule,
      .arguments = kDryrunArguments,
      .remark = "It also judges `BY` and `GET` of `SORT`.",
-     .secret = is_secret_of_dryrun},
+     .secret = is_secret_of_quoted_call<3>},
     {.name = "genpass",
      .arity = -2,
      .flags = kAnybody,

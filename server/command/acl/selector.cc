@@ -104,7 +104,8 @@ RuleResult Selector::resolve(CommandRule& rule) {
   const std::string_view name = rule.name;
   if (name.starts_with('@')) {
     rule.category = category_bit(name.substr(1));
-    if (rule.category == 0) return std::unexpected(kUnknownName);
+    if (rule.category == 0 && !is_foreign_category(name.substr(1)))
+      return std::unexpected(kUnknownName);
     return {};
   }
   const CommandTable& table = CommandTable::instance();

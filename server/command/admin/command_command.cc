@@ -9,6 +9,7 @@
 #include "server/command/table/describe.h"
 #include "server/command/table/doc_args.h"
 #include "server/command/table/host.h"
+#include "server/command/table/secrets.h"
 
 namespace raftkv::server {
 namespace {
@@ -204,17 +205,24 @@ constexpr CommandSpec subcommand(const char* name, int arity, LocalHandler handl
           .tips = tips};
 }
 
+constexpr CommandSpec quoting_a_call(CommandSpec spec) {
+  spec.secret = is_secret_of_quoted_call<2>;
+  return spec;
+}
+
 constexpr char kAnyOrder[] = "nondeterministic_output_order";
 
 constexpr CommandSpec kCommandSubcommands[] = {
     subcommand("count", 2, command_count, "Returns the number of commands.", "2.8.13", "O(1)"),
     subcommand("docs", -2, command_docs, "Returns the documentation of some or all commands.",
                "7.0.0", "O(N) with N commands", kNamesArgument, kAnyOrder),
-    subcommand("getkeys", -3, command_getkeys, "Returns the keys among the arguments of a call.",
-               "2.8.13", "O(N) with N arguments", kCallArguments),
-    subcommand("getkeysandflags", -3, command_getkeysandflags,
-               "Returns the keys among the arguments of a call, and what it does with them.",
-               "7.0.0", "O(N) with N arguments", kCallArguments),
+    quoting_a_call(subcommand("getkeys", -3, command_getkeys,
+                              "Returns the keys among the arguments of a call.", "2.8.13",
+                              "O(N) with N arguments", kCallArguments)),
+    quoting_a_call(
+        subcommand("getkeysandflags", -3, command_getkeysandflags,
+                   "Returns the keys among the arguments of a call, and what it does with them.",
+                   "7.0.0", "O(N) with N arguments", kCallArguments)),
     subcommand("help", 2, reply_help, "Lists the subcommands.", "5.0.0", "O(1)"),
     subcommand("info", -2, command_info, "Returns the facts of some or all commands.", "2.8.13",
                "O(N) with N commands", kNamesArgument, kAnyOrder),

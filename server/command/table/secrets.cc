@@ -38,4 +38,11 @@ bool is_secret_of_config_set(Args args, size_t place) {
                              [&](auto name) { return follows(args, place, name, 1); });
 }
 
+bool may_have_secrets(std::string_view command) {
+  const CommandSpec* spec = CommandTable::instance().find(command);
+  const auto has_secrets = [](const CommandSpec& one) { return one.secret != nullptr; };
+  return spec != nullptr &&
+         (has_secrets(*spec) || std::ranges::any_of(spec->subcommands, has_secrets));
+}
+
 }  // namespace raftkv::server

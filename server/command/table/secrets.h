@@ -19,4 +19,13 @@ bool is_secret_of_auth(Args args, size_t place);
 bool is_secret_of_hello(Args args, size_t place);
 bool is_secret_of_config_set(Args args, size_t place);
 
+// True if some call of this command or its subcommands has a password.
+bool may_have_secrets(std::string_view command);
+// For a command whose arguments from kName on are another call. That one may be malformed, so all
+// its arguments count.
+template <size_t kName>
+bool is_secret_of_quoted_call(Args args, size_t place) {
+  return place > kName && may_have_secrets(args[kName]);
+}
+
 }  // namespace raftkv::server

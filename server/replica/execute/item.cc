@@ -8,6 +8,7 @@
 
 #include "server/command/acl/access.h"
 #include "server/command/acl/changes.h"
+#include "server/command/args/local_text.h"
 #include "server/command/generic/handlers.h"
 #include "server/command/transaction/once_command.h"
 #include "server/replica/execute/only_reads.h"
@@ -131,9 +132,9 @@ void Item::change_users(const CommandSpec& spec, Args args, resp::ReplyWriter& r
     return;
   }
   const std::vector<std::string_view> logged(planned.begin(), planned.end());
-  std::vector<std::string_view> without_rules = {logged[0], logged[1]};
-  for (size_t i = 2; i < logged.size(); i += 2) without_rules.push_back(logged[i]);
-  audit(acl::Audit::describe(requester_->client, without_rules));
+  // Not the rules, which may have passwords. Each node reports their result after the commit.
+  const size_t named = same_word(args[1], "setuser") ? 3 : args.size();
+  audit(acl::Audit::describe(requester_->client, args.first(named)));
   auto unread = resp::ReplyBuffer::unread();
   resp::ReplyWriter unanswered(unread);
   run_write(spec, logged, 0, unanswered, caller);

@@ -14,8 +14,9 @@ from tests.harness.cluster import CLI, HOST, TIME_FACTOR, Cluster, main, until
 from tests.harness.node_clients import install_node_clients
 
 
-def output_of(*command):
-    return subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=120 * TIME_FACTOR).stdout
+def output_of(*command, **more):
+    pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
+    return subprocess.run(command, timeout=120 * TIME_FACTOR, **pipes, **more).stdout
 
 
 def counts(client):
@@ -65,7 +66,8 @@ class Secure(unittest.TestCase):
     def test_sslscan_finds_nothing_weak(self):
         node = self.start(1).nodes[0]
         for port in (node.port, node.single_port, node.http_port):
-            report = output_of("sslscan", "--no-colour", f"{HOST}:{port}")
+            # It would die of SIGPIPE, without any output, if it wrote to a connection that was refused.
+            report = output_of("sslscan", "--no-colour", f"{HOST}:{port}", restore_signals=False)
             self.assertEqual(re.findall(r"^(\S+) +enabled", report, re.MULTILINE), ["TLSv1.2", "TLSv1.3"], report)
             ciphers = re.findall(r"^(?:Preferred|Accepted) +\S+ +\d+ bits +(\S+)", report, re.MULTILINE)
             self.assertTrue(ciphers and all(re.match(r"(TLS_|ECDHE-).*(GCM|CHACHA20)", name) for name in ciphers), report)

@@ -171,6 +171,32 @@ class Required(ClusterTestCase):
                 self.assertEqual(second.read(), "ERR max number of clients reached")
             self.assertEqual(first.call("CONFIG", "SET", "maxclients", 10000), "OK")
 
+    def test_ssl_3_gets_an_alert(self):
+        hello = b"\x01\x00\x00\x29\x03\x00" + bytes(32) + b"\x00\x00\x02\x00\x2f\x01\x00"
+        with socket.create_connection(self.cluster.nodes[0].address, 20 * TIME_FACTOR) as old:
+            old.sendall(b"\x16\x03\x00\x00\x2d" + hello)
+            self.assertEqual(old.recv(1), b"\x15")
+
+    def test_no_work_is_spent_on_a_client_that_has_given_up(self):
+        incoming, outgoing, node = ssl.MemoryBIO(), ssl.MemoryBIO(), self.cluster.followers()[0]
+        self.assertRaises(ssl.SSLWantReadError, self.TLS.wrap_bio(incoming, outgoing, server_hostname=HOST).do_handshake)
+        with socket.socket() as client:
+            client.settimeout(20 * TIME_FACTOR)
+            client.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 1)  # the hello and the end arrive in one packet
+            client.connect(node.address)
+            client.sendall(outgoing.read())
+            client.shutdown(socket.SHUT_WR)
+            self.assertEqual(client.recv(1), b"")
+
+    def test_a_node_with_weaker_settings_is_no_way_around_those_of_the_leader(self):
+        weak, anonymous = self.cluster.followers()[0], CA.context()
+        self.addCleanup(weak.call, "CONFIG", "SET", "tls", "require", "tls-auth-clients", "yes")
+        self.assertEqual(weak.call("CONFIG", "SET", "tls", "allow", "tls-auth-clients", "optional"), "OK")
+        for context, reply in ((None, "DENIED the leader requires TLS"), (anonymous, "requires a client certificate"), (self.TLS, "PONG")):
+            with Connection((HOST, weak.single_port), 20 * TIME_FACTOR, context) as connection:
+                self.assertIn(reply, connection.call("PING"))
+        until(lambda: "setting tls is not the same" in cli(weak, "doctor", *CA.cli_flags(CLIENT))[1], 20, "a finding", pause=0.1)
+
     def test_tls_1_2_has_only_strong_ciphers(self):
         context = CA.context(CLIENT)
         context.maximum_version = ssl.TLSVersion.TLSv1_2
@@ -356,6 +382,8 @@ class Trial(unittest.TestCase):
         line = next(line for line in text.splitlines() if " talks to it" in line).split(" talks to it")[0]
         self.assertIn("--tls", line)
         self.assertEqual(run(*line.split(), "SET", "k", "v"), (0, "OK\n"))
+        code, text = run(f"{SCRIPTS}/demo.sh", "--dir", home, **more)
+        self.assertEqual(code, 0, text)
 
 
 if __name__ == "__main__":

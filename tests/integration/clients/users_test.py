@@ -118,6 +118,9 @@ class Locked(ClusterTestCase):
                 eve.call("AUTH", "eve", "wrong-sesame")
                 eve.call("HELLO", "2", "AUTH", "eve", "eve-sesame")
                 eve.call("ACL", "DRYRUN", "eve", "AUTH", "tried-sesame")
+                eve.call("ACL", "DRYRUN", "eve", "CONFIG", "ST", "requirepass", "mistyped-sesame")
+                eve.call("COMMAND", "GETKEYS", "AUTH", "quoted-sesame")
+                eve.call("ACL", "LOG", "RESET")
                 eve.pipeline([["MULTI"], ["ACL", "SETUSER", "bob", ">bob-sesame"], ["EXEC"]])
                 eve.call("CONFIG", "SET", "requirepass", "default-sesame")
                 eve.call("CONFIG", "SET", "maxmemory-samples", "7")
@@ -128,7 +131,7 @@ class Locked(ClusterTestCase):
             while '"end"' not in shown[-1]:
                 shown.append(monitor.read())
         events = str(self.leader.call("RAFT.EVENTS"))
-        for sent in ("ACL SETUSER bob", "ACL SETUSER default", "raft.setting maxmemory-samples 7", "CONFIG SET acllog-max-len 99"):
+        for sent in ("ACL LOG RESET", "ACL SETUSER bob", "ACL SETUSER default", "raft.setting maxmemory-samples 7", "CONFIG SET acllog-max-len 99"):
             self.assertIn(f"The user eve at {address} has sent: {sent}", events)
         self.cluster.wait_caught_up(self.follower)
         self.assertIn("The user bob is created", str(self.follower.call("RAFT.EVENTS")))
@@ -146,6 +149,7 @@ class Locked(ClusterTestCase):
         with login(self.leader.address, "operator", "way-in") as operator:
             self.assertEqual(operator.call("ACL", "SETUSER", "rescued", "on", "nopass"), "OK")
             self.assertIn("has logged in with the operator's password", self.leader.log_tail())
+            until(lambda: "operator can log in" in str(operator.call("RAFT.FINDINGS")), 20, "the doctor reminds of the file")
             path.unlink()
             self.leader.process.send_signal(signal.SIGHUP)
             self.assertTrue(operator.closed_within(20 * TIME_FACTOR))
@@ -171,7 +175,7 @@ class ReadyUsers(unittest.TestCase):
             self.assertEqual([http_status(node, path, "monitoring:p@ss") for path in ("/metrics", "/api/status")], [200, 200])
             with login(node.address, "admin", "p@ss") as admin:
                 self.assertEqual(admin.call("ACL", "LOG"), [])
-            for call in ("app get other", "monitoring get app:n", "backup put app:n 2", f"app export --replace --out {dump}"):
+            for call in ("app get other", "monitoring get app:n", "backup put app:n 2", f"app export --replace --out {dump}", "app doctor", "backup events"):
                 self.assertIn("NOPERM", run(*call.split())[1])
             self.assertNotIn("p%40ss", run("app", "help", "get")[1])
 
@@ -217,10 +221,20 @@ class Lasting(unittest.TestCase):
             self.assertEqual(new.call("ACL", "LIST"), listed)
             self.assertRegex("".join(node.log_tail(200) for node in cluster.nodes), r"The user admin at \S+ has sent: RAFT.MEMBERS ADD 4")
 
+    def test_the_file_of_users_is_written_once_that_is_possible_again(self):
+        with Cluster(1) as cluster:
+            node = cluster.nodes[0]
+            obstacle = pathlib.Path(node.data_dir, "users")
+            obstacle.mkdir()
+            lock(cluster)
+            until(lambda: "it has older users" in node.log_tail(), 20, "the write fails")
+            obstacle.rmdir()
+            until(lambda: b"off" in read_if_there(node, "users").partition(b"default")[2], 20, "the node has written its users")
+
     def test_an_aclfile_counts_from_the_start_and_can_be_saved_and_loaded(self):
         with tempfile.TemporaryDirectory() as home:
             path = pathlib.Path(home, "users.acl")
-            path.write_text("user default off\nuser admin on >admin-sesame ~* &* +@all\nuser old on nopass (~a* +get)\n")
+            path.write_text("user default off\nuser admin on >admin-sesame ~* &* +@all\nuser old on nopass (~a* +get) -@json\n")
             cluster = Cluster(1, [f"--aclfile={path}"])
             cluster.user, cluster.password = "admin", "admin-sesame"
             with cluster:
@@ -232,7 +246,7 @@ class Lasting(unittest.TestCase):
                 node.kill()
                 path.write_text("user admin on >admin-sesame +@nothing\n")
                 node.start().expected_to_end = True
-                self.assertNotEqual(node.process.wait(20 * TIME_FACTOR), 0)
+                self.assertEqual(node.process.wait(20 * TIME_FACTOR), os.EX_CONFIG)
                 self.assertIn("line 1: Error in applying operation '+@nothing'", node.log_tail())
 
 
