@@ -12,6 +12,7 @@
 #include "server/command/admin/version.h"
 #include "server/command/table/command.h"
 #include "server/peer/hello.h"
+#include "server/process/log_output.h"
 #include "server/process/server.h"
 #include "server/recovery/crash_report.h"
 #include "server/recovery/new_cluster.h"
@@ -20,6 +21,10 @@
 #include "server/settings/setting_table.h"
 #include "storage/data/cluster_version.h"
 
+DEFINE_bool(check_config, false,
+            "Checks the settings and the files of secrets, passwords and certificates that they "
+            "name, and exits with 0 or 78. Opens no port and changes nothing, so the node may be "
+            "running.");
 DEFINE_bool(force_new_cluster, false,
             "Offline, when a majority is lost for ever: reports what the data of --node_id in "
             "--data_dir holds, and with --yes_i_accept_data_loss makes it a cluster of its own.");
@@ -32,12 +37,26 @@ DEFINE_bool(print_settings_md, false,
 namespace {
 
 constexpr char kUsage[] =
-    "raftkv-server: a Redis server whose data is replicated by Raft.\n"
-    "  raftkv-server                             one node on 127.0.0.1:7001, data in "
-    "./raftkv-data\n"
-    "  raftkv-server --node_id=1 --cluster=\"1@h1:7001@h1:17001,2@h2:7001@h2:17001,...\"\n"
-    "  raftkv-server --config=/etc/raftkv/raftkv.conf\n\n"
-    "Flags, with their defaults:\n";
+    R"(raftkv-server: a Redis server whose data is replicated by Raft.
+
+Usage:
+  raftkv-server [--config=FILE] [--name=value ...]
+
+Each setting is a flag, shown below with its default, or a line 'name = value' in that file.
+
+Examples:
+  raftkv-server
+      One node on 127.0.0.1:7001, with its data in ./raftkv-data.
+  raftkv-server --node_id=1 --cluster_secret_file=secret --cluster=1@a:7001@a:17001,2@b:7001@b:17001
+      The first node of a new cluster on the machines a and b. Production needs three.
+  raftkv-server --config=/etc/raftkv/raftkv.conf --check_config
+      Checks that file before a restart.
+
+Exit codes:
+  0 after SIGTERM or SHUTDOWN, 74 if the disk has failed a write, 78 if a setting is wrong, 1 for
+  any other failure.
+
+)";
 
 int fail(const std::string& what, int code = 1) {
   std::fprintf(stderr, "raftkv-server: %s\n", what.c_str());
@@ -78,8 +97,12 @@ int make_new_cluster(const raftkv::server::Config& config) {
 }
 
 // Nothing is served yet, so the end of the process may close what is open.
-[[noreturn]] void end_start(const std::string& what, int code) {
-  fail(what, code);
+[[noreturn]] void end_start(const std::string& what, int code, bool into_log) {
+  if (into_log) {
+    LOG(ERROR) << what;
+  } else {
+    fail(what, code);
+  }
   std::fflush(stderr);
   _exit(code);
 }
@@ -117,11 +140,20 @@ int main(int argc, char** argv) {
   auto config = raftkv::server::make_config(*given);
   if (!config) return fail(given->with_place(config.error()), EX_CONFIG);
   if (FLAGS_force_new_cluster) return make_new_cluster(*config);
+  const bool own_log = !FLAGS_check_config && raftkv::server::start_log_output(config->log_format);
+  const auto require = [own_log](const std::expected<void, std::string>& step, int code) {
+    if (!step) end_start(step.error(), code, own_log);
+  };
   raftkv::server::Server server(std::move(*config));
-  if (auto read = server.read_secret_files(); !read) end_start(read.error(), EX_CONFIG);
-  if (auto resolved = server.resolve_hosts(); !resolved) end_start(resolved.error(), EX_CONFIG);
-  if (auto started = server.start(); !started) end_start(started.error(), 1);
-  if (auto fit = server.check_settings_for_members(); !fit) end_start(fit.error(), EX_CONFIG);
+  require(server.read_secret_files(), EX_CONFIG);
+  require(server.resolve_hosts(), EX_CONFIG);
+  if (FLAGS_check_config) {
+    std::puts("The settings are valid.");
+    std::fflush(stdout);
+    _exit(0);  // only run() closes the server's event loop
+  }
+  require(server.start(), 1);
+  require(server.check_settings_for_members(), EX_CONFIG);
   server.run();
   return 0;
 }

@@ -6,9 +6,11 @@
 #include <array>
 #include <cstdlib>
 #include <memory>
+#include <utility>
 
 #include "base/closest_word.h"
 #include "client/cli/commands.h"
+#include "client/cli/local_node.h"
 #include "client/cli/password.h"
 #include "client/connection.h"
 
@@ -90,11 +92,40 @@ constexpr std::array kCommands = {
           make_check_command},
 };
 
+// The headings of the overview, each with the first command below it.
+constexpr std::pair<std::string_view, std::string_view> kCommandHeadings[] = {
+    {"status", "Look at the cluster"},
+    {"put", "Read and write keys"},
+    {"members list", "Change members and releases"},
+    {"snapshot", "Back up and move data"},
+    {"check", "Test"}};
+
+constexpr std::string_view kOverviewEnd = R"(
+Examples:
+  raftkv-cli doctor
+      On the machine of a node, whose settings file has the addresses, the password and TLS.
+  raftkv-cli status --watch --nodes 10.0.0.1:7001
+      From anywhere. One node that is up is enough.
+  raftkv-cli export --out backup.rdb --nodes rediss://10.0.0.1:7001 --cacert ca.crt --user backup
+      With TLS, as a user whose password is in RAFTKV_PASSWORD.
+
+Environment:
+  RAFTKV_NODES
+      The default of --nodes.
+  RAFTKV_CONFIG
+      The settings file that is read if no nodes are given; by default /etc/raftkv/raftkv.conf.
+  RAFTKV_USER, RAFTKV_PASSWORD, REDISCLI_AUTH
+      The login.
+  RAFTKV_CACERT, RAFTKV_CERT, RAFTKV_KEY
+      The files for TLS.
+
+)";
+
 constexpr std::string_view kExitCodes =
-    "Exit codes: 0 done, 1 failed (only import may have done a part) or no such key, 2 wrong "
-    "command line,\n"
-    "3 outcome unknown: the write may or may not have happened, 74 done, but the output can't be\n"
-    "written.\n";
+    "Exit codes:\n"
+    "  0 done, 1 failed (only import may have done a part) or no such key, 2 wrong command line,\n"
+    "  3 outcome unknown: the write may or may not have happened, 74 done, but the output can't\n"
+    "  be written.\n";
 
 // The command that `words` begin with, one or two of them.
 const Entry* find_command(std::span<const std::string> words) {
@@ -129,16 +160,19 @@ std::string unknown_command(std::span<const std::string> words) {
                      fmt::join(words.first(std::min<size_t>(2, words.size())), " "), possible);
 }
 
+// packaging/manuals.py reads this text, and that of command_help().
 std::string overview() {
   std::string text =
-      "raftkv-cli <command> [--flag value ...]: talks to a RaftKV cluster.\n\nCommands:\n";
+      "raftkv-cli: talks to a RaftKV cluster.\n\nUsage:\n"
+      "  raftkv-cli COMMAND [--flag value ...]\n\n"
+      "raftkv-cli help COMMAND shows its flags. For any other Redis command use redis-cli.\n";
   for (const Entry& entry : kCommands) {
-    text += fmt::format("  {:<16} {}\n", entry.name, entry.summary);
+    for (const auto& [first, heading] : kCommandHeadings) {
+      if (first == entry.name) text += fmt::format("\n{}:\n", heading);
+    }
+    text += fmt::format("  {:<16}  {}\n", entry.name, entry.summary);
   }
-  text +=
-      "\nraftkv-cli help <command> tells its flags. For any other Redis command use redis-cli.\n";
-  text += kExitCodes;
-  return text;
+  return fmt::format("{}{}{}", text, kOverviewEnd, kExitCodes);
 }
 
 int usage_error(const Console& console, std::string_view what, std::string_view see) {
@@ -151,11 +185,32 @@ std::string command_help(const Entry& entry, const Flags& flags) {
                      entry.name, entry.summary, entry.details, flags.help(), kExitCodes);
 }
 
-// Not the default of the flag, because the help would show the password of a URL.
-std::string default_nodes() {
+// Where the cluster is if --nodes is not given. This is not the default of the flag, because the
+// help would show the password of a URL. A node's password and key go only to the addresses in the
+// same file. A file that can't be used is no error, because some commands ask no node.
+LocalNode default_nodes(const Console& console) {
   const char* from_environment = std::getenv("RAFTKV_NODES");
-  return from_environment != nullptr && *from_environment != '\0' ? from_environment
-                                                                  : "127.0.0.1:7001";
+  if (from_environment != nullptr && *from_environment != '\0') return {.nodes = from_environment};
+  const LocalNode usual{.nodes = "127.0.0.1:7001"};
+  const auto local = find_local_node();
+  if (local) return local->value_or(usual);
+  console.err(fmt::format("raftkv-cli: {}; so --nodes is {}\n", local.error(), usual.nodes));
+  return usual;
+}
+
+// The password that the user has given, or else that of `node`.
+std::expected<std::string, std::string> password_for(const CommonFlags& common,
+                                                     const LocalNode& node) {
+  auto given = find_password(common.password_file, {"RAFTKV_PASSWORD", "REDISCLI_AUTH"});
+  if (!given) {
+    return std::unexpected(
+        fmt::format("--password_file {}: {}", common.password_file, given.error()));
+  }
+  if (!given->empty() || (!common.user.empty() && common.user != "default")) return given;
+  if (node.password_file.empty()) return node.password;
+  auto stored = find_password(node.password_file, {});
+  if (stored) return stored;
+  return std::unexpected(fmt::format("{}: {}", node.password_file, stored.error()));
 }
 
 int run_command(const Entry& entry, std::span<const std::string> args, const Console& console) {
@@ -174,17 +229,17 @@ int run_command(const Entry& entry, std::span<const std::string> args, const Con
   if (const auto parsed = flags.parse(args); !parsed) {
     return usage_error(console, fmt::format("{}: {}", entry.name, parsed.error()), see);
   }
-  const auto urls = common.tls.read_urls(common.nodes.empty() ? default_nodes() : common.nodes);
+  const LocalNode local =
+      common.nodes.empty() ? default_nodes(console) : LocalNode{.nodes = common.nodes};
+  common.tls.complete_from(local);
+  const auto urls = common.tls.read_urls(local.nodes);
   const auto nodes = urls ? parse_addresses(urls->addresses) : std::unexpected(urls.error());
   if (!nodes) {
     return usage_error(console, fmt::format("{}: --nodes: {}", entry.name, nodes.error()), see);
   }
-  auto password = find_password(common.password_file, {"RAFTKV_PASSWORD", "REDISCLI_AUTH"});
+  const auto password = password_for(common, local);
   if (!password) {
-    return usage_error(console,
-                       fmt::format("{}: --password_file {}: {}", entry.name, common.password_file,
-                                   password.error()),
-                       see);
+    return usage_error(console, fmt::format("{}: {}", entry.name, password.error()), see);
   }
   auto tls = common.tls.options();
   if (!tls) return usage_error(console, fmt::format("{}: {}", entry.name, tls.error()), see);
@@ -204,7 +259,8 @@ void CommonFlags::declare(Flags& flags) {
   flags.text(
       "nodes", &nodes,
       "host:port or rediss://user:password@host:port of the nodes, separated by commas; one that\n"
-      "      is up is enough to find the others (default: RAFTKV_NODES, or else 127.0.0.1:7001)");
+      "      is up is enough to find the others (default: RAFTKV_NODES, or else those in\n"
+      "      /etc/raftkv/raftkv.conf, or else 127.0.0.1:7001)");
   flags.text("user", &user, "the user to log in as; or the environment variable RAFTKV_USER");
   flags.text(
       "password_file", &password_file,

@@ -35,7 +35,7 @@ int run_cli(std::span<const std::string> args, const Console& console);
 
 // The flags every command has.
 struct CommonFlags {
-  std::string nodes;  // empty: the environment variable RAFTKV_NODES, else a local node
+  std::string nodes;  // empty: the environment variable RAFTKV_NODES, else local_node.h
   std::string user;
   std::string password_file;
   TlsFlags tls{""};

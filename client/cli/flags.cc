@@ -25,11 +25,17 @@ bool read_bool(const std::string& text, bool* value) {
   return true;
 }
 
+std::string with_underscores(std::string_view name) {
+  std::string spelled(name);
+  std::ranges::replace(spelled, '-', '_');
+  return spelled;
+}
+
 }  // namespace
 
 Flags::Flag& Flags::add(std::string_view name, std::string_view help, std::string_view kind) {
   Flag& flag = flags_.emplace_back();
-  flag.name = name;
+  flag.name = with_underscores(name);
   flag.help = help;
   flag.kind = kind;
   return flag;
@@ -153,7 +159,7 @@ std::expected<void, std::string> Flags::parse(std::span<const std::string> args)
     }
     const size_t equals = arg.find('=');
     const std::string_view name = arg.substr(2, equals == arg.npos ? equals : equals - 2);
-    Flag* flag = find(name);
+    Flag* flag = find(with_underscores(name));
     if (flag == nullptr) return std::unexpected(unknown(name));
     if (flag->given) return std::unexpected(fmt::format("--{} is given twice", name));
     std::string value = "true";

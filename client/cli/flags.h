@@ -1,5 +1,6 @@
 // The flags of a subcommand: `--name value` or `--name=value`. Each is declared once, with its
-// type, its limits and its help.
+// type, its limits and its help. Names have underscores, as those of the server; a dash is taken
+// for one.
 #pragma once
 
 #include <cstdint>

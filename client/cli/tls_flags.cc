@@ -38,6 +38,14 @@ std::expected<Urls, std::string> TlsFlags::read_urls(std::string_view addresses)
   return urls;
 }
 
+void TlsFlags::complete_from(const LocalNode& node) {
+  on_ |= node.tls;
+  if (cacert_.empty()) cacert_ = node.cacert;
+  if (!cert_.empty() || !key_.empty()) return;
+  cert_ = node.cert;
+  key_ = node.key;
+}
+
 std::expected<TlsOptions, std::string> TlsFlags::options() const {
   if (!on_ && !insecure_ && (cacert_ + cert_ + key_ + sni_).empty()) return TlsOptions{};
   const std::string dashes = "--" + prefix_;

@@ -71,6 +71,11 @@ void judge_snapshots(const std::string& who, const NodeFacts& told, uint64_t id,
 
 void judge_process(const std::string& who, const NodeFacts& told, uint64_t id,
                    std::vector<Finding>& all) {
+  if (!told.reload_error.empty()) {
+    all.push_back({Severity::kWarning, "reload", id,
+                   fmt::format("{} has refused a reload: {}.", who, told.reload_error),
+                   "Correct the file and reload again. Until then a restart may fail."});
+  }
   if (nearly(told.resident_bytes, told.usable_bytes)) {
     all.push_back(
         {Severity::kWarning, "process-memory", id,

@@ -162,7 +162,8 @@ NodeFacts Monitor::measure() {
       .pauses_writes = host_.client_pause().holds_writes(host_.monotonic_us()),
       .lacks_memory = lacks_memory(),
       .tls_expiry_s = process_.tls.expiry_s,
-      .tls_error = process_.tls.reload_error};
+      .tls_error = process_.tls.reload_error,
+      .reload_error = process_.reload_error};
   constexpr uint64_t kLongScriptUs = 2'000'000;
   const RunningScript* script = host_.running_script();
   facts.long_script = script != nullptr && host_.monotonic_us() >= script->since_us + kLongScriptUs;

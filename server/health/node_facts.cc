@@ -54,6 +54,7 @@ enum FactTag : uint8_t {
   kTlsExpiry,
   kTlsError,
   kAdmitsOperator,
+  kReloadError,
 };
 
 struct NumberField {
@@ -175,6 +176,7 @@ std::string encode_node_facts(const NodeFacts& facts) {
   put_numbers(kDiskWait, kTlsExpiry);
   if (!facts.tls_error.empty()) put_field(note, kTlsError, shortened(facts.tls_error));
   if (facts.admits_operator) put_field(note, kAdmitsOperator, uint8_t{1});
+  if (!facts.reload_error.empty()) put_field(note, kReloadError, shortened(facts.reload_error));
   return note;
 }
 
@@ -208,6 +210,7 @@ std::optional<NodeFacts> decode_node_facts(std::string_view note) {
   fields->get(kSnapshotError, kTextMax, facts.snapshot_error);
   fields->get(kProxyError, kTextMax, facts.proxy_error);
   fields->get(kTlsError, kTextMax, facts.tls_error);
+  fields->get(kReloadError, kTextMax, facts.reload_error);
   std::string settings;
   fields->get(kSettings, kSettingsBytesMax, settings);
   facts.settings = decode_settings(settings);

@@ -63,6 +63,7 @@ struct NodeFacts {
   uint64_t disk_wait_us = 0;        // for how long its disk has had writes and finished none
   uint64_t tls_expiry_s = 0;        // Unix time at which its certificate ends, 0: none
   std::string tls_error{};          // why its files for TLS are not in force; empty: they are
+  std::string reload_error{};       // why its last SIGHUP was refused; empty: it was not
 
   friend bool operator==(const NodeFacts&, const NodeFacts&) = default;
 };

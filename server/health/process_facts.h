@@ -41,6 +41,7 @@ struct ProcessFacts {
   bool open_to_network = false;  // no password keeps other machines out
   bool admits_operator = false;  // it has a password for the user `operator`
   std::string proxy_error{};     // SinglePort::proxy_error()
+  std::string reload_error{};    // why the last SIGHUP was refused; empty: it was not
   TlsFacts tls{};
   std::vector<PeerLink> links{};
   // Until the cluster is founded: for which nodes this one waits, and why. Empty afterwards.

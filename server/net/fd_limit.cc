@@ -9,7 +9,8 @@
 
 namespace raftkv::server {
 
-size_t provide_descriptors(size_t connections) {
+size_t provide_descriptors(size_t clients, size_t each) {
+  const size_t connections = clients * each;
   const rlim_t wanted = connections + kReservedDescriptors;
   rlimit limit{};
   if (getrlimit(RLIMIT_NOFILE, &limit) != 0) {
@@ -30,9 +31,8 @@ size_t provide_descriptors(size_t connections) {
   const size_t open_files = limit.rlim_cur;
   const size_t fit = open_files > kReservedDescriptors ? open_files - kReservedDescriptors : 1;
   LOG(WARNING)
-      << "only " << fit << " of " << connections
-      << " connections of clients fit: the limit on open files is " << open_files
-      << " and can't be raised. Raise it to " << wanted
+      << "only " << fit / each << " of " << clients << " clients fit: the limit on open files is "
+      << open_files << " and can't be raised. Raise it to " << wanted
       << " (ulimit -n, LimitNOFILE= of a systemd unit, --ulimit nofile= of docker), or lower"
       << " --maxclients";
   return std::min(fit, connections);

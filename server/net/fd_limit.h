@@ -18,8 +18,9 @@ constexpr size_t clients_that_fit(size_t open_files, bool passed_on) {
   return passed_on ? connections / kLentDescriptors : connections;
 }
 
-// Raises the process's soft limit (and the hard one, where that is allowed) so that `connections`
-// clients can connect. Returns how many really can. Logs a warning with advice if that is fewer.
-size_t provide_descriptors(size_t connections);
+// Raises the process's soft limit (and the hard one, where that is allowed) so that `clients` can
+// connect, with `each` descriptors for one. Returns how many descriptors they really have. Logs a
+// warning with advice if that is too few.
+size_t provide_descriptors(size_t clients, size_t each = 1);
 
 }  // namespace raftkv::server

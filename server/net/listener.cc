@@ -168,7 +168,7 @@ bool ClientListener::Impl::has_room(size_t descriptors) {
   // that.
   if (clients_max * descriptors > descriptors_for_) {
     descriptors_for_ = clients_max * descriptors;
-    descriptors_ = provide_descriptors(descriptors_for_);
+    descriptors_ = provide_descriptors(clients_max, descriptors);
   }
   const size_t taken = clients_.size() + lent_ * kLentDescriptors;
   return clients_.size() + lent_ < clients_max && taken + descriptors <= descriptors_;

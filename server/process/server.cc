@@ -208,8 +208,7 @@ void Server::watch_loop() {
   uv_signal_init(&loop_, &sighup_);
   // It would end the process otherwise. A terminal sends it, too, when it closes.
   const auto on_hangup = [](uv_signal_t* signal, int) {
-    Server& server = *static_cast<Server*>(signal->data);
-    server.reload_passwords(server.reload_settings());
+    static_cast<Server*>(signal->data)->reload();
   };
   uv_signal_start(&sighup_, on_hangup, SIGHUP);
 }
@@ -240,6 +239,7 @@ void Server::run() {
   apply_log_level();  // only now, so that the error of a failed start always shows
   turns_->hurry();
   start_standby();
+  service_manager_.ready();
   uv_run(&loop_, UV_RUN_DEFAULT);
   peer_loop_->finish();
   LOG(INFO) << "node " << config_.node_id << " ends";
@@ -421,6 +421,7 @@ void Server::sample_rates() {
   if (sentinel_) sentinel_->tick(kRatesIntervalMs);
   watch_.see_members(monitor_->cluster());
   note_readiness();
+  if (service_manager_.present()) service_manager_.show(cluster_findings().front().what);
   snapshot_reads_->close_idle(now);
   if (sampled_us_ != 0 && sampled_resets_ == stats_.resets && now > sampled_us_) {
     const double seconds = static_cast<double>(now - sampled_us_) / 1e6;
@@ -453,6 +454,7 @@ void Server::start_over(const std::string& why) {
 void Server::request_shutdown() {
   if (shutdown_requested_) return;
   shutdown_requested_ = process_.stopping = true;
+  service_manager_.stopping();
   turns_->hurry();
 }
 

@@ -37,6 +37,7 @@
 #include "server/peer/known_peers.h"
 #include "server/peer/transport.h"
 #include "server/process/bind_hosts.h"
+#include "server/process/service_manager.h"
 #include "server/proxy/single_port.h"
 #include "server/recovery/apply_record.h"
 #include "server/recovery/difference_record.h"
@@ -203,13 +204,14 @@ class Server final : public Host,
   std::expected<void, std::string> start_sentinel();
   std::expected<void, std::string> read_passwords();
   std::expected<void, std::string> start_users();
-  void reload_passwords(bool settings_accepted);
+  std::expected<void, std::string> reload_passwords(bool settings_accepted);
   void follow_users();
   std::expected<void, std::string> check_secret_for(size_t nodes) const;
   std::expected<void, std::string> use_tls(const TlsSettings& settings);
   void apply_tls(Certificates certificates);
   void watch_certificates();
-  bool reload_settings();
+  void reload();
+  std::expected<void, std::string> reload_settings();
   void apply_settings();
   void apply_log_level();
   void watch_loop();
@@ -248,6 +250,7 @@ class Server final : public Host,
   void wait_for_acks();
   void close_handles();
 
+  ServiceManager service_manager_;
   Config config_;
   BindHosts bind_hosts_;  // set by resolve_hosts()
   std::string run_id_;

@@ -121,11 +121,10 @@ std::expected<void, std::string> Server::read_passwords() {
   return {};
 }
 
-void Server::reload_passwords(bool settings_accepted) {
+std::expected<void, std::string> Server::reload_passwords(bool settings_accepted) {
   const acl::NodePasswords before = passwords_;
   if (auto read = read_passwords(); !read) {
-    LOG(ERROR) << "SIGHUP: " << read.error() << ". The previous passwords stay in force";
-    return;
+    return std::unexpected(read.error() + ". The previous passwords stay in force");
   }
   access().set_passwords(passwords_);
   turns_->hurry();
@@ -134,7 +133,7 @@ void Server::reload_passwords(bool settings_accepted) {
          passwords_.of_operator.empty() ? "SIGHUP: the operator can't log in any more."
                                         : "SIGHUP: the operator can log in from this machine.");
   } else if (!settings_accepted && config_.requirepass_file.empty()) {
-    return;
+    return {};
   } else if (!passwords_.of_default.empty()) {
     const bool count = access().users().in_force().find(acl::kDefaultUser)->nopass();
     tell(count ? Severity::kNote : Severity::kWarning, "settings",
@@ -148,6 +147,7 @@ void Server::reload_passwords(bool settings_accepted) {
   } else if (config_.given.file().empty()) {
     LOG(INFO) << "SIGHUP: there is nothing to read again";
   }
+  return {};
 }
 
 std::expected<void, std::string> Server::start_users() {

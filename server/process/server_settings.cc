@@ -176,13 +176,24 @@ void Server::apply_log_level() {
                                                     : google::GLOG_INFO;
 }
 
+// For SIGHUP. A refused file is reported until the next one, because it would also stop a restart.
+void Server::reload() {
+  const auto accepted = reload_settings();
+  const auto passwords = reload_passwords(accepted.has_value());
+  process_.reload_error.clear();
+  for (const auto& step : {passwords, accepted}) {
+    if (step) continue;
+    tell(Severity::kError, "settings", "SIGHUP: " + step.error());
+    process_.reload_error = step.error();
+  }
+  service_manager_.reloaded(process_.reload_error);
+}
+
 // Reads the file of --config again, and applies the settings that may change while the server runs.
-// False if the file is refused.
-bool Server::reload_settings() {
-  if (config_.given.file().empty()) return true;
+std::expected<void, std::string> Server::reload_settings() {
+  if (config_.given.file().empty()) return {};
   const auto refuse = [](const std::string& error) {
-    LOG(ERROR) << "SIGHUP: " << error << ". The node keeps its current settings";
-    return false;
+    return std::unexpected(error + ". The node keeps its current settings");
   };
   auto given = config_.given.read_again();
   if (!given) return refuse(given.error());
@@ -211,7 +222,7 @@ bool Server::reload_settings() {
   merged.given = std::move(*given);
   exchange_config(std::move(merged));
   apply_settings();
-  return true;
+  return {};
 }
 
 // Writes the settings that CONFIG SET has changed into that file.

@@ -36,6 +36,7 @@ struct UnparsedSettings {
 enum class DebugClients : uint8_t { kNone, kLocal, kAll };
 
 enum class LogLevel : uint8_t { kDebug, kVerbose, kNotice, kWarning, kNothing };
+enum class LogFormat : uint8_t { kText, kJson };
 
 struct Config {
   UnparsedSettings unparsed;
@@ -70,6 +71,7 @@ struct Config {
   PeerTls peer_tls = PeerTls::kRequire;
   DebugClients debug_clients = DebugClients::kNone;
   LogLevel log_level = LogLevel::kNotice;
+  LogFormat log_format = LogFormat::kText;
   bool latency_tracking = true;
   std::string latency_percentiles;
   uint64_t shutdown_grace_ms = 0;

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <array>
 #include <optional>
+#include <sstream>
 #include <utility>
 
 #include "base/closest_word.h"
@@ -83,6 +84,7 @@ struct Option {
 };
 
 Option named(std::string name) {
+  std::ranges::replace(name, '-', '_');
   Option option;
   option.setting = find_setting(name);
   if (option.setting == nullptr) option.flag = find_flag(name);
@@ -107,6 +109,44 @@ std::expected<Option, std::string> parse_option(const std::string& argument) {
   }
   return wrong(
       fmt::format("there is no flag --{}{}", option.name, did_you_mean(option.name, true)));
+}
+
+// The headings of --help, each with the first setting below it in the table.
+constexpr std::pair<std::string_view, std::string_view> kHelpHeadings[] = {
+    {"node_id", "The node and its cluster"},
+    {"listen", "Ports"},
+    {"tls", "TLS for clients"},
+    {"cluster_secret_file", "Files"},
+    {"read_mode", "Reads and elections"},
+    {"max_entry_bytes", "Replication"},
+    {"requirepass_file", "Passwords and users"},
+    {"maxmemory", "Memory and clients"},
+    {"busy_reply_threshold", "Scripts"},
+    {"slowlog_log_slower_than", "Logging and diagnosis"},
+    {"session_ttl", "Sessions of RAFT.ONCE"},
+    {"snapshot_log_bytes", "Snapshots"},
+    {"digest_interval", "Maintenance"}};
+
+// The meanings of settings are Markdown.
+std::string without_markup(std::string text) {
+  std::erase(text, '`');
+  for (size_t link; (link = text.find("](")) != std::string::npos;) {
+    text.erase(link, text.find(')', link) + 1 - link);
+    text.erase(text.rfind('[', link), 1);
+  }
+  return text;
+}
+
+std::string help_entry(std::string_view flag, const std::string& meaning) {
+  constexpr size_t kColumns = 100;
+  const std::string indent(5, ' ');
+  std::string text = fmt::format("  --{}\n", flag);
+  std::string line = indent;
+  std::istringstream words(without_markup(meaning));
+  for (std::string word; words >> word; line += " " + word) {
+    if (line.size() + word.size() >= kColumns) text += std::exchange(line, indent) + "\n";
+  }
+  return text + line + "\n";
 }
 
 }  // namespace
@@ -213,17 +253,21 @@ std::vector<std::string> GivenSettings::changed_since(const GivenSettings& befor
 }
 
 std::string GivenSettings::help() {
-  std::string text;
-  for (const SettingSpec& spec : setting_table()) {
-    if (spec.kind == SettingSpec::Kind::kSecret) continue;  // not a flag
-    text += fmt::format("  --{}={}\n      {}{}{}\n", spec.name, spec.usual, spec.unit,
-                        spec.unit.empty() ? "" : ". ", spec.meaning);
-  }
+  std::string text = "Flags that are not settings:\n";
   std::vector<Flag> flags;
   gflags::GetAllFlags(&flags);
   for (const Flag& flag : flags) {
     if (!is_ours(flag)) continue;
-    text += fmt::format("  --{}={}\n      {}\n", flag.name, flag.default_value, flag.description);
+    text += help_entry(flag.name + (flag.type == "bool" ? "" : "="), flag.description);
+  }
+  for (const SettingSpec& spec : setting_table()) {
+    for (const auto& [first, heading] : kHelpHeadings) {
+      if (first == spec.name) text += fmt::format("\n{}:\n", heading);
+    }
+    if (spec.kind == SettingSpec::Kind::kSecret) continue;  // not a flag
+    const std::string unit = spec.unit.empty() ? "" : fmt::format(" ({})", spec.unit);
+    text +=
+        help_entry(fmt::format("{}={}{}", spec.name, spec.usual, unit), std::string(spec.meaning));
   }
   return text;
 }

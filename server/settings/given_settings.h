@@ -35,7 +35,8 @@ class GivenSettings {
   // The names of the settings that the file has changed, added or removed since `before`.
   std::vector<std::string> changed_since(const GivenSettings& before) const;
 
-  // All settings and flags with their defaults, for --help.
+  // All settings and flags with their defaults, in groups, for --help. packaging/manuals.py reads
+  // this text.
   static std::string help();
 
  private:

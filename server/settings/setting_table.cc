@@ -457,6 +457,12 @@ constexpr SettingSpec kSettingSpecs[] = {
      .field = FIELD(log_level),
      .meaning = "Which messages the node logs once it has started, from the most to the fewest: "
                 "`debug`, `verbose`, `notice`, `warning`, `nothing`."},
+    {.name = "log_format",
+     .kind = Kind::kChoice,
+     .usual = "text",
+     .choices = "text json",
+     .field = FIELD(log_format),
+     .meaning = "`json`: each line of the log on stderr is a JSON object."},
     {.name = "enable_debug_command",
      .kind = Kind::kChoice,
      .usual = "no",

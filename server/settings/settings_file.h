@@ -2,19 +2,16 @@
 // values are not checked here.
 #pragma once
 
-#include <cstddef>
 #include <expected>
 #include <map>
 #include <string>
 #include <vector>
 
+#include "base/settings_text.h"
+
 namespace raftkv::server {
 
-struct SettingLine {
-  size_t number = 0;
-  std::string name;
-  std::string value;
-};
+using SettingLine = settings_text::Line;
 
 // The error begins with the name of the file, and the number of the line if one is wrong.
 std::expected<std::vector<SettingLine>, std::string> read_settings_file(const std::string& path);

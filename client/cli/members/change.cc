@@ -75,6 +75,13 @@ std::string names_of(const MembersView& view) {
   return fmt::format("{}", fmt::join(names, ", "));
 }
 
+constexpr std::chrono::seconds kProgressInterval{5};
+
+std::string without_digits(std::string text) {
+  std::erase_if(text, [](char c) { return c >= '0' && c <= '9'; });
+  return text;
+}
+
 }  // namespace
 
 ClusterChange::ClusterChange(std::vector<Address> nodes, Deadline deadline,
@@ -104,6 +111,7 @@ ClusterChange::Outcome ClusterChange::carry_out(
   bool asked = args.empty();
   std::string doubt;  // if the outcome of the last attempt is unknown: its error
   std::string told;
+  Deadline tell_again{};
   for (;;) {
     const auto now = view();
     if (!now) {
@@ -127,7 +135,11 @@ ClusterChange::Outcome ClusterChange::carry_out(
       continue;
     }
     if (std::string line = progress(*now); !line.empty() && line != told) {
-      tell_(line);
+      // The distance of a learner differs at each look.
+      if (without_digits(line) != without_digits(told) || Clock::now() >= tell_again) {
+        tell_(line);
+        tell_again = Clock::now() + kProgressInterval;
+      }
       told = std::move(line);
     }
     // There is no time to ask again. The error reports the last progress, not a missing answer.

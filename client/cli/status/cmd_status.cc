@@ -66,6 +66,9 @@ std::string summary(const ClusterStatus& status) {
     if (finding.rule != "founding" && finding.rule != "lost-data") continue;
     return fmt::format("{}.\n{}\n{}\n", text, finding.what, finding.advice);
   }
+  if (std::ranges::none_of(status.nodes, &NodeStatus::up)) {
+    return text + ": no node answers at these addresses; check --nodes, and that the nodes run\n";
+  }
   text += status.up > status.members / 2
               ? ": an election may be running, ask again"
               : fmt::format(

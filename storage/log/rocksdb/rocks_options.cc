@@ -1,5 +1,6 @@
 #include "storage/log/rocksdb/rocks_options.h"
 
+#include <glog/logging.h>
 #include <rocksdb/cache.h>
 #include <rocksdb/env.h>
 #include <rocksdb/rate_limiter.h>
@@ -35,18 +36,18 @@ rocksdb::BlockBasedTableOptions table_options() {
   return table;
 }
 
-// Sends RocksDB's warnings and errors to this process's stderr. RocksDB's own log file would end
+// Sends RocksDB's warnings and errors to this process's log. RocksDB's own log file would end
 // the process when the disk is full: after a line that found no room, the next line fails an
 // assertion (release 7.8, as Debian builds it).
-class WarningsToStderr : public rocksdb::Logger {
+class WarningsToLog : public rocksdb::Logger {
  public:
-  WarningsToStderr() : Logger(rocksdb::InfoLogLevel::WARN_LEVEL) {}
+  WarningsToLog() : Logger(rocksdb::InfoLogLevel::WARN_LEVEL) {}
 
   using rocksdb::Logger::Logv;
   void Logv(const char* format, va_list arguments) override {
     std::array<char, 1024> line;
     std::vsnprintf(line.data(), line.size(), format, arguments);
-    std::fprintf(stderr, "RocksDB: %s\n", line.data());
+    LOG(WARNING) << "RocksDB: " << line.data();
   }
   // RocksDB's options, in hundreds of lines.
   void LogHeader(const char* /*format*/, va_list /*arguments*/) override {}
@@ -99,7 +100,7 @@ rocksdb::DBOptions log_db_options(rocksdb::Env* env) {
   options.skip_stats_update_on_db_open = true;
   options.stats_dump_period_sec = 0;
   options.stats_persist_period_sec = 0;
-  options.info_log = std::make_shared<WarningsToStderr>();
+  options.info_log = std::make_shared<WarningsToLog>();
   options.max_manifest_file_size = 4 * kMiB;
   return options;
 }

@@ -9,6 +9,7 @@ import urllib.error
 import urllib.parse
 import urllib.request
 
+from tests.harness.certificates import Authority
 from tests.harness.cluster import HOST, ROOT, TIME_FACTOR, ClusterTestCase, die_with_parent, main, until
 
 RULES = os.path.join(ROOT, "packaging", "prometheus", "raftkv.rules.yml")
@@ -39,6 +40,7 @@ class Prometheus(ClusterTestCase):
         self.home = os.path.join(self.cluster.home, "prometheus")
         os.makedirs(self.home)
         self.log = os.path.join(self.home, "log")
+        self.secure()
         self.configure()
         with open(self.log, "wb") as log:
             self.process = subprocess.Popen(
@@ -57,12 +59,23 @@ class Prometheus(ClusterTestCase):
         self.address = until(self.listens, 60, "Prometheus listens")
         until(self.answers, 60, "Prometheus answers")
 
+    def secure(self):
+        """Gives the nodes TLS and the documented user. The test's own connections stay plain."""
+        self.authority = Authority(self.home)
+        pair = self.authority.issue("node")
+        for node in self.cluster.nodes:
+            node.flags += [*self.authority.server_flags(pair, "allow"), "--tls_auth_clients=no"]
+            node.terminate()
+        self.cluster.start()
+        user = re.search(r"^ACL SETUSER monitoring .*", read(os.path.join(ROOT, "docs", "operating", "security.md")), re.MULTILINE)
+        self.assertEqual(self.cluster.call(*user.group(0).replace("PASSWORD", "watcher").split()), "OK")
+        write(os.path.join(self.home, "raftkv.password"), "watcher\n")
+
     def configure(self):
         """Uses the document's lines with this cluster's addresses, and the alerts with times divided by ten."""
         targets = json.dumps([f"{HOST}:{node.http_port}" for node in self.cluster.nodes])
         scrape = re.sub(r"targets: \[.*?\]", f"targets: {targets}", documented_scrape())
-        scrape = scrape.replace("/etc/prometheus/raftkv.password", self.cluster.password_file)
-        self.assertIn(self.cluster.password_file, scrape)
+        scrape = scrape.replace("/etc/prometheus/raftkv-ca.crt", self.authority.cert).replace("/etc/prometheus", self.home)
         pace = "global: {scrape_interval: 500ms, evaluation_interval: 500ms}\nrule_files: [rules.yml]\n"
         write(os.path.join(self.home, "prometheus.yml"), pace + scrape)
         write(os.path.join(self.home, "rules.yml"), re.sub(r"for: (\d+)0s", r"for: \1s", read(RULES)))

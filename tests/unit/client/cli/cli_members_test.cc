@@ -116,7 +116,8 @@ class FakeCluster {
       out += "*20\r\n" + field("id", number) + field("name", "n") + field("role", member.role) +
              field("client", member.client) + field("peer", member.peer) +
              field("leader", number == leader_) + field("promote", member.promote) +
-             field("active", 1) + field("match", 5) + field("lag", 4);
+             field("active", 1) + field("match", 5) +
+             field("lag", 4 + std::max(looks_until_promoted_, 0));
     }
     return text(out.substr(0, out.size() - 2));
   }
@@ -159,11 +160,21 @@ TEST(CliMembers, AddWaitsUntilTheNodeVotes) {
   const CliRun run = cluster.run(
       {"members", "add", "--id", "6", "--client", "10.0.0.6:7001", "--peer", "10.0.0.6:17001"});
   EXPECT_EQ(run.exit_code, kExitOk) << run.err;
-  EXPECT_THAT(run.err, HasSubstr("node 6 is a learner, 4 entries behind"));
+  EXPECT_THAT(run.err, ::testing::ContainsRegex("node 6 is a learner, [4-6] entries behind"));
   EXPECT_THAT(run.out, HasSubstr("node 6 votes"));
   EXPECT_THAT(run.out, HasSubstr("4 voters survive the loss of no more nodes than 3"));
   EXPECT_EQ(cluster.changes(),
             (std::vector<std::string>{"RAFT.MEMBERS ADD 6 10.0.0.6:7001 10.0.0.6:17001"}));
+}
+
+TEST(CliMembers, ProgressIsShownAtMostEveryFiveSeconds) {
+  FakeCluster cluster(3);
+  cluster.promote_after(8);
+  const auto start = std::chrono::steady_clock::now();
+  const CliRun run = cluster.run(
+      {"members", "add", "--id", "6", "--client", "10.0.0.6:7001", "--peer", "10.0.0.6:17001"});
+  const auto intervals = (std::chrono::steady_clock::now() - start) / std::chrono::seconds(5);
+  EXPECT_LE(std::ranges::count(run.err, '\n'), 2 + intervals) << run.err;
 }
 
 TEST(CliMembers, AddThatNeverCatchesUpEndsAtItsDeadlineAsUnknown) {
@@ -307,7 +318,7 @@ TEST(CliMembers, WrongCommandLinesSendNothing) {
   EXPECT_TRUE(cluster.changes().empty());
   const CliRun help = cli({"help", "members", "add"});
   EXPECT_EQ(help.exit_code, kExitOk);
-  EXPECT_THAT(help.out, HasSubstr("--no-promote"));
+  EXPECT_THAT(help.out, HasSubstr("--no_promote"));
 }
 
 }  // namespace

@@ -42,6 +42,16 @@ TEST(Flags, TakeTheirValueFromTheNextArgumentOrBehindAnEqualsSign) {
   EXPECT_EQ(values.name, "");
 }
 
+TEST(Flags, TakeADashForAnUnderscore) {
+  for (const char* spelling : {"--no_wait", "--no-wait"}) {
+    bool given = false;
+    Flags flags;
+    flags.toggle("no_wait", &given, "");
+    EXPECT_TRUE(flags.parse(std::vector<std::string>{spelling}));
+    EXPECT_TRUE(given) << spelling;
+  }
+}
+
 TEST(Flags, KeepTheirDefaults) {
   Values values;
   ASSERT_TRUE(parse(values, {"--key=k", "--json=false"}));

@@ -59,10 +59,21 @@ TEST_F(GivenSettingsTest, TheFileSetsWhatTheCommandLineDoesNot) {
   EXPECT_FALSE(config->clients.protected_mode);
 }
 
+// A heading is lost if the setting at which it begins is renamed.
+TEST_F(GivenSettingsTest, HelpHasAllGroupsAndNoMarkup) {
+  const std::string help = GivenSettings::help();
+  size_t headings = 0;
+  for (size_t at = 0; (at = help.find(":\n  --", at + 1)) != std::string::npos;) ++headings;
+  EXPECT_EQ(headings, 14u);
+  EXPECT_EQ(help.find('`'), std::string::npos);
+  EXPECT_EQ(help.find("]("), std::string::npos);
+}
+
 TEST_F(GivenSettingsTest, WhatIsNotUnderstoodIsNamedWithItsLine) {
   EXPECT_EQ(error_in("\nmaxclient = 5\n"),
             "2: there is no setting 'maxclient'; did you mean maxclients?");
-  EXPECT_EQ(error_in("maxclients 5"), "1: a setting is 'name = value', not 'maxclients 5'");
+  EXPECT_EQ(error_in("maxclients 5"), "1: a setting is written as 'name = value'");
+  EXPECT_EQ(error_in("requirepass c2VjcmV0=="), "1: a setting is written as 'name = value'");
   EXPECT_EQ(error_in("timeout=5\n#\ntimeout=6"), "3: timeout is already set in line 1");
   EXPECT_EQ(error_in("timeout = soon"), "1: timeout = soon: give a number from 0 to 2147483647");
   EXPECT_EQ(error_in("timeout = "), "1: timeout = : give a number from 0 to 2147483647");

@@ -1,0 +1,86 @@
+#include "client/cli/local_node.h"
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstdlib>
+#include <sstream>
+#include <vector>
+
+#include "base/settings_text.h"
+#include "client/address.h"
+
+namespace raftkv::client {
+namespace {
+
+constexpr char kPackagedSettings[] = "/etc/raftkv/raftkv.conf";
+
+using SettingLines = std::vector<settings_text::Line>;
+
+std::string setting_in(const SettingLines& lines, std::string_view name,
+                       const std::string& usual = "") {
+  const auto found = std::ranges::find(lines, name, &settings_text::Line::name);
+  return found == lines.end() || found->value.empty() ? usual : found->value;
+}
+
+// The address of a port that listens everywhere can't be dialed as it is written.
+std::string address_to_dial(const std::string& listen) {
+  auto address = parse_address(listen);
+  if (!address) return listen;
+  if (address->host == "0.0.0.0" || address->host == "*") address->host = "127.0.0.1";
+  if (address->host == "::") address->host = "::1";
+  return address->to_string();
+}
+
+// `cluster` is preferred to `listen`, because its hosts are the names in the certificates.
+std::string addresses_in(const SettingLines& lines) {
+  const std::string own_id = setting_in(lines, "node_id", "1");
+  std::vector<std::string> addresses;
+  std::istringstream members(setting_in(lines, "cluster"));
+  for (std::string member; std::getline(members, member, ',');) {
+    std::istringstream fields(member);  // id@client@peer
+    std::string id;
+    std::string client;
+    std::getline(std::getline(fields, id, '@'), client, '@');
+    addresses.insert(id == own_id ? addresses.begin() : addresses.end(), client);
+  }
+  if (addresses.empty()) return address_to_dial(setting_in(lines, "listen", "127.0.0.1:7001"));
+  return fmt::format("{}", fmt::join(addresses, ","));
+}
+
+LocalNode local_node_of(const SettingLines& lines) {
+  LocalNode node{.nodes = addresses_in(lines),
+                 .password = setting_in(lines, "requirepass"),
+                 .password_file = setting_in(lines, "requirepass_file"),
+                 // With `allow`, other nodes may not have TLS yet.
+                 .tls = setting_in(lines, "tls") == "require"};
+  if (!node.tls) return node;
+  node.cacert = setting_in(lines, "tls_ca_cert_file");
+  if (setting_in(lines, "tls_auth_clients", "yes") == "yes") {
+    node.cert = setting_in(lines, "tls_cert_file");
+    node.key = setting_in(lines, "tls_key_file");
+  }
+  return node;
+}
+
+}  // namespace
+
+std::expected<std::optional<LocalNode>, std::string> find_local_node() {
+  const char* const variable = std::getenv("RAFTKV_CONFIG");
+  const bool named = variable != nullptr && *variable != '\0';
+  const std::string path = named ? variable : kPackagedSettings;
+  if (!named && access(path.c_str(), F_OK) != 0 && errno == ENOENT) return std::nullopt;
+  const auto text = settings_text::read(path);
+  if (!text) return std::unexpected(fmt::format("{}: {}", path, text.error()));
+  const auto lines = settings_text::parse(path, *text);
+  if (!lines) return std::unexpected(lines.error());
+  LocalNode node = local_node_of(*lines);
+  if (const auto nodes = parse_addresses(node.nodes); !nodes) {
+    return std::unexpected(fmt::format("{}: {}", path, nodes.error()));
+  }
+  return node;
+}
+
+}  // namespace raftkv::client

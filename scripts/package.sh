@@ -1,0 +1,45 @@
+#!/usr/bin/env bash
+# Builds the Debian packages raftkv and raftkv-cli, from the same release build that the tests run.
+#
+#   scripts/package.sh [FOLDER]     where the packages go; default: build-deb/
+#
+# With RAFTKV_BUILD_DIR=FOLDER nothing is compiled, and the programs in that folder are packaged.
+set -euo pipefail
+# shellcheck source=scripts/lib.sh
+source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
+
+case "${1:-}" in
+  -h | --help) usage; exit 0 ;;
+  -*) die "unknown argument '$1'; --help tells more" ;;
+esac
+out="$(absolute "${1:-$ROOT/build-deb}")"
+"$ROOT/scripts/bootstrap.sh" package
+ensure_binaries
+
+# Debian's tools want debian/ at the top of the source, and write into the folder above it.
+stage="$(mktemp -d)"
+trap 'rm -rf "$stage"' EXIT
+source="$stage/raftkv"
+install -D -t "$source/bin" "$(build_dir)"/raftkv-{server,cli}
+cp -r "$ROOT"/{CHANGELOG.md,README.md,docs,packaging,packaging/debian} "$source"
+
+version="$("$source/bin/raftkv-cli" --version | cut -d ' ' -f 2)"
+# The time of the last commit, so that the same programs give the same packages.
+seconds="${SOURCE_DATE_EPOCH:-$(git -C "$ROOT" log -1 --format=%ct 2>/dev/null || date +%s)}"
+cat >"$source/debian/changelog" <<END
+raftkv ($version) bookworm; urgency=medium
+
+  * See /usr/share/doc/raftkv/CHANGELOG.md.
+
+ -- $(sed -n 's/^Maintainer: //p' "$source/debian/control")  $(date -R -u -d "@$seconds")
+END
+
+if ! (cd "$source" && dpkg-buildpackage --build=binary --no-sign) >"$stage/log" 2>&1; then
+  tail -n 30 "$stage/log" >&2
+  die "dpkg-buildpackage failed"
+fi
+mkdir -p "$out"
+# The documented pattern raftkv_*.deb must match one file.
+rm -f "$out"/raftkv{,-cli}_*.deb
+mv "$stage"/*.deb "$out"
+ls "$out"/raftkv{,-cli}_*.deb

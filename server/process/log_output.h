@@ -1,0 +1,13 @@
+// How the lines of the log look on stderr.
+#pragma once
+
+#include "server/settings/config.h"
+
+namespace raftkv::server {
+
+// Call this once, after glog is initialized and before other threads log. Leaves the output to glog
+// if it writes files, or if the format is text and stderr is not systemd's journal. Returns whether
+// it has taken the output over.
+bool start_log_output(LogFormat format);
+
+}  // namespace raftkv::server

@@ -1,0 +1,50 @@
+// What the process tells systemd (packaging/raftkv.service): that it is ready, how the cluster is,
+// that it is alive, and how a reload went. Without systemd's environment variables it does nothing.
+//
+// The protocol of sd_notify(3) is one datagram. libsystemd is not used for it, because it would
+// load six more libraries into the server.
+#pragma once
+
+#include <time.h>
+
+#include <atomic>
+#include <chrono>
+#include <string>
+#include <string_view>
+#include <thread>
+
+#include "base/descriptor.h"
+
+namespace raftkv::server {
+
+// Main thread only.
+class ServiceManager {
+ public:
+  // Starts the watchdog's thread if WATCHDOG_USEC asks for it. The variables stay set, because
+  // the process may restart itself (restart_process.h).
+  ServiceManager();
+
+  bool present() const { return socket_.valid(); }
+
+  // The ports are bound and the log is open. This does not wait for a quorum, or the first node of
+  // a cluster would never have started.
+  void ready();
+  // The line for `systemctl status`. Never blocks: call it again, and a lost one is repeated.
+  void show(std::string status);
+  // Writes the outcome of a SIGHUP for packaging/reload.sh. `error` is empty after a success.
+  void reloaded(const std::string& error) const;
+  void stopping() const;
+
+ private:
+  bool send(std::string_view message, int flags = 0) const;
+  void feed_watchdog(const std::stop_token& stop, std::chrono::microseconds interval) const;
+
+  std::string address_;  // of systemd's socket
+  Descriptor socket_;
+  std::string shown_;
+  clockid_t main_cpu_clock_{};
+  std::atomic<bool> ready_ = false;
+  std::jthread watchdog_;  // last, because it uses the other members
+};
+
+}  // namespace raftkv::server

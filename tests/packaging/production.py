@@ -1,0 +1,240 @@
+"""Machines follow docs/operating/production.md: its blocks of code are run as they are written, and this file does what
+its prose asks for. Then the service is tried with faults. For usage: scripts/dev/debian.sh --help."""
+
+import json
+import re
+import secrets
+import shutil
+import sys
+import tempfile
+from pathlib import Path
+
+from tests.harness.cluster import ROOT, until
+from tests.packaging.machine import Machine, make_network
+
+SETTINGS = "etc/raftkv/raftkv.conf"
+MAIN_PID = "systemctl show --property=MainPID --value raftkv"
+
+
+def blocks_of(page, heading):
+    """The blocks of code below a heading. Callers unpack them, so a new block can't go untested."""
+    text = Path(ROOT, "docs/operating", page).read_text(encoding="utf-8")
+    section = re.search(rf"^#+ {heading}\n((?:```.*?^```|[^\n]*\n)*?)(?=^#+ |\Z)", text, re.MULTILINE | re.DOTALL)[1]
+    return re.findall(r"^```\n(.*?)^```", section, re.MULTILINE | re.DOTALL)
+
+
+def step(heading):
+    print(f"== {heading}", flush=True)
+    return blocks_of("production.md", heading)
+
+
+def expect(text, *parts):
+    for part in parts:
+        assert part in text, f"{part!r} is not in:\n{text}"
+
+
+def commands_in(session):
+    return "".join(re.findall(r"^\$ (.*\n)", session, re.MULTILINE))
+
+
+def edit_settings(machine, lines, without=()):
+    path = machine.root / SETTINGS
+    names = [*re.findall(r"^(\w+) =", lines, re.MULTILINE), *without]
+    path.write_text(re.sub(rf"^({'|'.join(names)}) =.*\n", "", path.read_text(), flags=re.MULTILINE) + lines)
+
+
+class Trial:
+    def __init__(self, base, packages, home):
+        self.base, self.packages, self.home = base, packages, home
+        self.made = []
+        self.nodes = []
+        self.passwords = {}
+        self.written = 0
+
+    def new_machine(self, name, address):
+        machine = Machine(name, address, self.base, self.home)
+        self.made.append(machine)
+        for package in Path(self.packages).glob("*.deb"):
+            shutil.copy(package, machine.root / "root")
+        return machine.boot()
+
+    def install(self, machines):
+        install, _build = step("Install")
+        for machine in machines:
+            machine.shell(install, typed="y\n")
+            expect(machine.try_shell("systemctl is-active raftkv")[1], "inactive")
+            expect(machine.try_shell("systemctl is-enabled raftkv")[1], "disabled")
+
+    def give_files(self, machines):
+        make, install = step("Secrets and certificates")
+        made = self.nodes[0].root / "root/raftkv-setup"
+        if not made.exists():
+            self.nodes[0].shell(make)
+        for machine in machines:
+            shutil.copytree(made / machine.address, machine.root / "root/raftkv-files")
+            machine.shell(install)
+
+    def configure(self):
+        lines, check = step("Settings")
+        for number, node in enumerate(self.nodes, 1):
+            edit_settings(node, lines.replace("node_id = 2", f"node_id = {number}").replace("10.0.0.2", node.address))
+            expect(node.shell(check), "valid")
+
+    def close_ports(self, machines):
+        (rules,) = step("Firewall")
+        for machine in machines:
+            with open(machine.root / "etc/nftables.conf", "a") as file:
+                file.write(rules)
+            machine.shell("systemctl enable --now nftables")
+
+    def start(self):
+        start, session = step("Start")
+        for node in self.nodes:
+            node.shell(start)
+        self.wait_well()
+        expect(self.nodes[1].shell(commands_in(session)), "3 of 3 nodes answer", "OK\n")
+        until(lambda: "3 of 3 nodes answer" in self.nodes[0].shell("systemctl status raftkv"), 30, "systemd has the status", 0.5)
+
+    def add_users(self):
+        log_in, profile, session = step("Users")
+        (users,) = blocks_of("security.md", "Ready users")
+        self.passwords = {name: secrets.token_hex(32) for name in re.findall(r"SETUSER (\w+) on", users)}
+        users = re.sub(r"(SETUSER (\w+) on >)PASSWORD", lambda found: found[1] + self.passwords[found[2]], users)
+        assert self.nodes[0].shell(log_in, typed=users).split() == ["OK"] * users.count("\n")
+        for node in self.nodes:
+            self.log_in(node, profile)
+        expect(self.nodes[0].shell(commands_in(session).replace("PASSWORD", self.passwords["app"])), "OK\n")
+        expect(self.nodes[0].try_shell("unset RAFTKV_USER RAFTKV_PASSWORD; raftkv-cli get k")[1], "WRONGPASS")
+        expect(self.nodes[0].try_shell("redis-cli -h 10.0.0.2 PING")[1], "TLS")
+
+    def log_in(self, machine, profile):
+        (machine.root / "root/admin.password").write_text(self.passwords["admin"])
+        machine.profile = profile
+
+    def wait_well(self):
+        def well():
+            code, said = self.nodes[0].try_shell("raftkv-cli doctor")
+            return code == 0 and "3 of 3 nodes answer" in said
+
+        until(well, 120, "the doctor is content", 0.5)
+
+    def write_and_check(self, node):
+        """Writes one more key, and reads all that were acknowledged."""
+        self.written += 1
+        node.shell(f"raftkv-cli put key{self.written} value --timeout_ms 60000")
+        read = node.shell(f"for i in $(seq {self.written}); do raftkv-cli get key$i --timeout_ms 60000; done")
+        assert read.split() == ["value"] * self.written, read
+
+    def try_reload_and_journal(self):
+        print("== a wrong setting", flush=True)
+        node = self.nodes[0]
+        pid = node.shell(MAIN_PID)
+        edit_settings(node, "maxclient = 5000\n")
+        assert node.try_shell("systemctl reload raftkv")[0] != 0
+        until(lambda: "did you mean maxclients" in node.shell("journalctl -u raftkv -p err"), 30, "the journal has the error", 0.5)
+        assert "runs release" not in node.shell("journalctl -u raftkv -p warning")
+        until(lambda: "refused a reload" in self.nodes[1].try_shell("raftkv-cli doctor")[1], 30, "the doctor knows", 0.5)
+        assert node.shell(MAIN_PID) == pid
+        assert node.try_shell("systemctl restart raftkv")[0] != 0
+        edit_settings(node, "maxclients = 5000\nlog_format = json\n", without=["maxclient"])
+        node.shell("systemctl start raftkv && systemctl reload raftkv")
+        self.wait_well()
+        lines = node.shell(f"journalctl -o cat _PID=$({MAIN_PID})").splitlines()
+        assert any("runs release" in json.loads(line)["message"] for line in lines), lines
+
+    def try_watchdog(self):
+        print("== a node that hangs", flush=True)
+        node = self.nodes[1]
+        pid = node.shell(MAIN_PID)
+        node.shell(f"kill -STOP {pid}")
+        self.write_and_check(self.nodes[0])
+        until(lambda: node.shell(MAIN_PID) not in (pid, "0\n"), 120, "systemd restarts the node", 2)
+        expect(node.shell("journalctl -u raftkv"), "Watchdog timeout")
+        self.wait_well()
+        assert self.nodes[2].shell("systemctl show --property=NRestarts --value raftkv") == "0\n"
+
+    def try_power_cut(self):
+        print("== the leader's machine loses its power", flush=True)
+        self.nodes[0].shell("raftkv-cli transfer --to 2")
+        self.write_and_check(self.nodes[0])
+        self.nodes[1].cut_power()
+        self.write_and_check(self.nodes[0])
+        self.nodes[1].boot()
+        self.wait_well()
+
+    def upgrade(self):
+        (restart,) = step("Upgrade")
+        for node in self.nodes:
+            pid = node.shell(MAIN_PID)
+            node.shell("dpkg --install raftkv_*.deb raftkv-cli_*.deb")
+            assert node.shell(MAIN_PID) == pid, "the package has restarted the node"
+        for node in self.nodes:
+            # The page says to go on when the doctor is content, which may take a moment longer.
+            expect(node.try_shell(restart)[1], "ok\n")
+            self.wait_well()
+            self.write_and_check(node)
+
+    def replace_machine(self):
+        self.nodes[0].shell("raftkv-cli transfer --to 3")
+        self.write_and_check(self.nodes[0])
+        lost = self.nodes[2]
+        lost.cut_power()
+        self.write_and_check(self.nodes[0])
+        new = self.nodes[2] = self.new_machine("m4", lost.address)
+        self.install([new])
+        self.give_files([new])
+        self.close_ports([new])
+        self.log_in(new, lost.profile)
+        lines, session = step("Replace a machine")
+        cluster_id = re.search(r"cluster id: (\w+)", self.nodes[0].shell("raftkv-cli members list"))[1]
+        edit_settings(new, re.sub(r"\b[0-9a-f]{40}\b", cluster_id, lines), without=["cluster"])
+        new.shell("systemctl enable --now raftkv")
+        expect(self.nodes[0].shell(commands_in(session)), "node 4 votes in place of node 3")
+        self.wait_well()
+        self.write_and_check(new)
+
+    def purge(self):
+        print("== the package is purged", flush=True)
+        node = self.nodes[1]
+        expect(node.shell("apt-get purge --yes raftkv"), "are kept")
+        assert node.shell(MAIN_PID) == "0\n"
+        assert any((node.root / "var/lib/raftkv").iterdir())
+        self.write_and_check(self.nodes[0])
+
+    def run(self):
+        self.nodes = [self.new_machine(f"m{number}", f"10.0.0.{number}") for number in (1, 2, 3)]
+        self.install(self.nodes)
+        self.give_files(self.nodes)
+        self.configure()
+        self.close_ports(self.nodes)
+        self.start()
+        self.add_users()
+        self.try_reload_and_journal()
+        self.try_watchdog()
+        self.try_power_cut()
+        self.upgrade()
+        self.replace_machine()
+        self.purge()
+
+    def show_journals(self):
+        for machine in self.made:
+            if machine.init:
+                print(f"--- {machine.name}\n{machine.try_shell('journalctl -n 25; raftkv-cli doctor')[1]}", file=sys.stderr)
+
+
+def main(base, packages):
+    make_network()
+    with tempfile.TemporaryDirectory(prefix="raftkv-") as home:
+        trial = Trial(base, packages, home)
+        try:
+            trial.run()
+        except Exception:
+            trial.show_journals()
+            raise
+        finally:
+            for machine in trial.made:
+                machine.discard()
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
