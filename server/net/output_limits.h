@@ -18,7 +18,7 @@ struct OutputLimit {
 // A class without a limit of its own is one that a text has not named.
 struct OutputLimits {
   std::optional<OutputLimit> normal;
-  std::optional<OutputLimit> replica;  // no effect: no client is a replica
+  std::optional<OutputLimit> replica;  // only the hard limit counts: it bounds the backlog
   std::optional<OutputLimit> pubsub;
 
   // "normal 0 0 0 pubsub 32mb 8mb 60". The error is Redis's.

@@ -47,6 +47,10 @@ std::expected<SnapshotFileFacts, std::string> Server::snapshot_file() {
       .bytes = (*file)->size()};
 }
 
+std::vector<ExternalReplicaFacts> Server::external_replicas() const {
+  return replica_->feed().replicas();
+}
+
 SessionFacts Server::sessions() const {
   return {replica_->state().once().count(), replica_->state().once().bytes()};
 }

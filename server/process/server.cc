@@ -368,6 +368,10 @@ void Server::tell_skipping(const std::string& what) {
   tell(Severity::kWarning, "data", what);
 }
 
+void Server::tell_of_external_replica(bool warning, const std::string& what) {
+  tell(warning ? Severity::kWarning : Severity::kNote, "replicas", what);
+}
+
 void Server::messages_lost(raft::NodeId from, size_t subscribers) {
   tell(Severity::kWarning, "members",
        fmt::format("messages that were published on node {} did not arrive, so this node has "

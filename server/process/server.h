@@ -109,6 +109,7 @@ class Server final : public Host,
   Stats& stats() override { return stats_; }
   DiskFacts disk() const override;
   SessionFacts sessions() const override;
+  std::vector<ExternalReplicaFacts> external_replicas() const override;
   Subscriptions& subscriptions() override { return replica_->pub_sub().subscriptions(); }
   MemoryFacts memory() const override;
   ScriptFacts script_facts() const override { return replica_->state().script_facts(); }
@@ -186,6 +187,7 @@ class Server final : public Host,
   void cluster_is_newer(uint32_t version) override;
   void digests_undecided(raft::Index index) override;
   void tell_skipping(const std::string& what) override;
+  void tell_of_external_replica(bool warning, const std::string& what) override;
   void messages_lost(raft::NodeId from, size_t subscribers) override;
   void log_script_message(int level, std::string_view text) override;
   void keys_deleted(const CommandSpec& by, const ClientState& client) override;

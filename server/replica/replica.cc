@@ -23,8 +23,9 @@ Replica::Replica(ReplicaOptions options, const raft::RecoveredState& recovered,
       batches_(consensus_, state_.databases().undo(), gates_, read_barrier_),
       pub_sub_(consensus_, members_, gates_),
       observers_(consensus_, state_, gates_, pub_sub_.subscriptions()),
+      feed_(consensus_, state_, memory_, dataset_, snapshots, gates_, batches_),
       executor_(consensus_, state_, memory_, dataset_, leadership_, gates_, read_barrier_, batches_,
-                observers_, pub_sub_, monitors_),
+                observers_, pub_sub_, monitors_, feed_),
       digests_(consensus_, state_, memory_, dataset_, members_, leadership_, executor_),
       skipping_(consensus_, state_, dataset_, members_, leadership_, skip_, reader),
       applier_(consensus_, state_, dataset_, batches_, observers_, digests_, skip_,
@@ -102,7 +103,7 @@ raft::MonotonicUs Replica::next_deadline() const {
                    read_barrier_.next_deadline(), dataset_.next_deadline(),
                    batches_.next_deadline(), executor_.next_deadline(), pub_sub_.next_deadline(),
                    observers_.key_waits().next_deadline(), replication_waits_.next_deadline(),
-                   turn_waits_.next_deadline(),
+                   turn_waits_.next_deadline(), feed_.next_deadline(),
                    turn_waits_.empty() ? UINT64_MAX : pause_.next_change(monotonic_us())});
 }
 

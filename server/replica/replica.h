@@ -71,6 +71,7 @@ class Replica {
   size_t blocked_count() const;
   void set_busy_reply_ms(uint64_t ms) { options_.busy_reply_ms = ms; }
   void set_unread_push_bytes_max(uint64_t bytes) { options_.unread_push_bytes_max = bytes; }
+  void set_backlog_bytes_max(uint64_t bytes) { options_.backlog_bytes_max = bytes; }
 
   // --- the parts ----------------------------------------------------------------------------
 
@@ -93,6 +94,7 @@ class Replica {
   const WriteBatches& batches() const { return batches_; }
   PubSub& pub_sub() { return pub_sub_; }
   KeyObservers& observers() { return observers_; }
+  ChangeFeed& feed() { return feed_; }
   Executor& executor() { return executor_; }
   const Executor& executor() const { return executor_; }
   const DigestChecks& digests() const { return digests_; }
@@ -147,6 +149,7 @@ class Replica {
   WriteBatches batches_;
   PubSub pub_sub_;
   KeyObservers observers_;
+  ChangeFeed feed_;
   Executor executor_;
   DigestChecks digests_;
   Skipping skipping_;

@@ -84,6 +84,8 @@ struct ReplicaOptions {
   uint64_t busy_reply_ms = 5'000;
   // A client that leaves more bytes of messages unread is disconnected. 0: no limit.
   uint64_t unread_push_bytes_max = 32 << 20;
+  // An external replica that is more bytes behind is dropped. 0: only `maxmemory` limits that.
+  uint64_t backlog_bytes_max = 256 << 20;
   size_t script_memory_bytes = size_t{64} << 20;  // see lua::Limits
   uint64_t (*precise_clock_ns)() = nullptr;
   // Commands in the log of this node that must not be applied (skip_command.h).

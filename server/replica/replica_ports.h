@@ -73,6 +73,10 @@ class ReplicaPorts {
   virtual void messages_lost(raft::NodeId from, size_t subscribers) {
     (void)from, (void)subscribers;
   }
+  // For the event log: what has happened to an external replica.
+  virtual void tell_of_external_replica(bool warning, const std::string& what) {
+    (void)warning, (void)what;
+  }
   // For the event log: a script has called redis.log(). Levels go from 0 (debug) to 3 (warning).
   virtual void log_script_message(int level, std::string_view text) { (void)level, (void)text; }
   // For the event log: a client has deleted all keys of one database, or of all databases.

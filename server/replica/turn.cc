@@ -36,6 +36,7 @@ bool Replica::end_turn() {
   clock_sync_.advance();
   const bool more_in_background = work_in_background();
   executor_.end_turn();
+  feed_.end_turn(executor_.is_current());
   observers_.end_turn({.batch = batches_.newest()});
   gates_.release();
   pub_sub_.end_turn();

@@ -38,6 +38,7 @@ void Session::close() {
   replies_.close();
   clear_watches();
   migration_.reset();
+  if (link_ != nullptr) replica_.feed().detach(*std::exchange(link_, nullptr));
   stop_listening();
   end_wait();
   const std::shared_ptr<Session> last = std::move(self_);
@@ -54,6 +55,10 @@ void Session::stop_listening() {
 Execution Session::execute(Args args) {
   replica_.begin_turn();
   if (deferred_ != Deferred::kNo || begun_ != nullptr) return continue_command(args);
+  if (link_ != nullptr) [[unlikely]] {
+    link_->hear(args);
+    return Execution::kDone;
+  }
   if (replies_.may_roll_back_connection()) return wait_for(Wait::kDrained);
   if (must_leave()) return leave();
   const Verdict verdict = admission_.judge(state_, args);

@@ -50,7 +50,9 @@ class Session final : public RequestSink, public Listener, private Waiter, priva
   size_t buffer_bytes() const override;
   size_t held_bytes() const override { return replies_.held_bytes(); }
   bool awaits_element() const override { return blocked_ != nullptr && blocked_->waiting(); }
-  bool awaits_messages() const override { return state_.monitors || subscribed_to_any(); }
+  bool awaits_messages() const override {
+    return state_.monitors || state_.is_replica || subscribed_to_any();
+  }
   bool may_wait_for_ever() const override {
     return wait_ == Wait::kReplicated || awaits_element() || paused() || migration_ != nullptr;
   }
@@ -139,6 +141,7 @@ class Session final : public RequestSink, public Listener, private Waiter, priva
   Execution wait(const CommandSpec& spec, Args args) override;
   void wait_in_exec(Args args, resp::ReplyWriter& reply) override;
   Execution save(const CommandSpec& spec, Args args) override;
+  Execution sync(const CommandSpec& spec, Args args) override;
   Execution migrate(const CommandSpec& spec, Args args) override;
   Execution publish(const CommandSpec& spec, Args args) override;
   Execution add_member(const CommandSpec& spec, Args args) override;
@@ -179,6 +182,7 @@ class Session final : public RequestSink, public Listener, private Waiter, priva
   std::unique_ptr<AdminWait> admin_;
   std::optional<SaveWait> save_;
   std::unique_ptr<Migration> migration_;
+  ReplicaLink* link_ = nullptr;  // after SYNC or PSYNC
   uint64_t slept_since_us_ = 0;  // DEBUG SLEEP
 
   // A round of ReadIndex that a follower has requested. It also counts for the later commands that

@@ -1,4 +1,4 @@
-// WAIT, SAVE, MIGRATE, PUBLISH and changes of members.
+// WAIT, SAVE, SYNC, MIGRATE, PUBLISH and changes of members.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -119,6 +119,22 @@ Execution Session::save(const CommandSpec& spec, Args) {
   if (!error.empty()) return refuse(error, &spec);
   begin_own(spec);
   return answer_ok();
+}
+
+// --- SYNC, PSYNC ---------------------------------------------------------------------------------
+
+// From here on only the link writes to the output.
+Execution Session::sync(const CommandSpec& spec, Args args) {
+  if (!replies_.drained()) return wait_for(Wait::kDrained);
+  if (!replica_.executor().is_current()) return wait_for(Wait::kWritable);
+  const auto link = replica_.feed().attach(
+      {state_, requester_.host, output_, [this] { replies_.owner().output_ready(); }}, args);
+  if (!link) return refuse(link.error(), &spec);
+  begin_own(spec);
+  stop_listening();
+  link_ = *link;
+  state_.is_replica = true;
+  return Execution::kDone;
 }
 
 // --- MIGRATE -------------------------------------------------------------------------------------

@@ -225,6 +225,7 @@ void derive_options(Config& config) {
   SnapshotLimits& snapshots = replica.snapshots.limits;
   snapshots.first_log_bytes = staggered(config.node_id, snapshots.log_bytes);
   replica.unread_push_bytes_max = config.clients.output_limits.pubsub->hard_bytes;
+  replica.backlog_bytes_max = config.clients.output_limits.replica->hard_bytes;
   config.clients.request_bytes_min = replica.command_bytes_max + replica.command_bytes_max / 2;
   config.clients.listen_host = config.listen_host;
   config.clients.listen_port = config.listen_port;

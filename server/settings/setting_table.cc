@@ -344,7 +344,8 @@ constexpr SettingSpec kSettingSpecs[] = {
      .meaning = "As in Redis: a class, a hard limit, a soft limit and seconds. A client is "
                 "disconnected if its unread output reaches the hard limit, or stays at the soft "
                 "one for longer than that. 0: no limit. `pubsub` also counts for `MONITOR` and for "
-                "invalidation messages. `slave` has no effect."},
+                "invalidation messages. Of `slave` only the hard limit counts: so many bytes an "
+                "external replica may be behind."},
     {.name = "client_query_bytes",
      .kind = Kind::kBytes,
      .usual = "1GiB",

@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/memory_ceiling.h"
 #include "storage/data/digest.h"
+#include "storage/data/edit_watcher.h"
 #include "storage/data/keyspace_impl.h"
 
 namespace raftkv::data {
@@ -164,6 +165,7 @@ std::span<const Pages> Keyspace::trees_of(const Entry* entry, Type type) {
 
 Keyspace::Edited::Edited(Keyspace& keyspace, std::string_view key, Type type)
     : impl_(*keyspace.impl_), hash_(impl_.look_up(key)) {
+  tell_watcher<&EditWatcher::edit_begins>(key);
   const MemoryCeiling::NoStop whole(key.size());
   Entry** slot = impl_.live->table.find(key, hash_);
   created_ = slot == nullptr;

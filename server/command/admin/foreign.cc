@@ -98,12 +98,6 @@ void bgrewriteaof(LocalContext& context) {
   context.reply.simple("Background append only file rewriting started");
 }
 
-void no_replication(LocalContext& context) {
-  context.reply.error(
-      "ERR nodes replicate by Raft, and not by Redis's protocol. raftkv-cli export copies all "
-      "data into an RDB file");
-}
-
 void lolwut(LocalContext& context) {
   constexpr std::string_view kRaft =
       "              |\\\n"
@@ -133,11 +127,6 @@ constexpr ArgDoc kFailoverArguments[] = {
     {.name = "milliseconds", .type = "integer", .token = "TIMEOUT", .flags = ArgDoc::kOptional}};
 constexpr ArgDoc kLolwutArguments[] = {
     {.name = "version", .type = "integer", .token = "VERSION", .flags = ArgDoc::kOptional}};
-constexpr ArgDoc kPsyncArguments[] = {{.name = "replicationid", .type = "string"},
-                                      {.name = "offset", .type = "integer"}};
-
-constexpr char kNoReplication[] = "Always an error: nodes replicate by Raft.";
-constexpr uint32_t kReplication = kAdmin | kNoScript | kNoAsyncLoading | kNoMulti;
 
 }  // namespace
 
@@ -167,37 +156,6 @@ std::span<const CommandSpec> foreign_commands() {
        .since = "1.0.0",
        .complexity = "O(1)",
        .remark = "As BGSAVE."},
-      {.name = "sync",
-       .arity = 1,
-       .flags = kReplication,
-       .keys = {},
-       .local = no_replication,
-       .group = "server",
-       .summary = "Would send all data, and then all writes, as Redis does to its replicas.",
-       .since = "1.0.0",
-       .complexity = "O(1)",
-       .remark = kNoReplication},
-      {.name = "psync",
-       .arity = -3,
-       .flags = kReplication,
-       .keys = {},
-       .local = no_replication,
-       .group = "server",
-       .summary = "Would send the writes since an offset, as Redis does to its replicas.",
-       .since = "2.8.0",
-       .complexity = "O(1)",
-       .arguments = kPsyncArguments,
-       .remark = kNoReplication},
-      {.name = "replconf",
-       .arity = -1,
-       .flags = kAdmin | kNoScript | kLoading | kStale | kAllowBusy,
-       .keys = {},
-       .local = no_replication,
-       .group = "server",
-       .summary = "Would tell what a replica of Redis is able to.",
-       .since = "3.0.0",
-       .complexity = "O(1)",
-       .remark = kNoReplication},
       {.name = "lolwut",
        .arity = -1,
        .flags = kReadonly | kFast,

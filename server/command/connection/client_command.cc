@@ -187,6 +187,7 @@ std::string client_flags(const ClientState& client) {
   const Listener* session = client.listener;
   std::string flags;
   if (client.monitors) flags += 'O';
+  if (client.is_replica) flags += 'S';
   if (session != nullptr && session->subscribed_to_any()) flags += 'P';
   if (client.multi_queued >= 0) flags += 'x';
   if (session != nullptr && session->blocked()) flags += 'b';

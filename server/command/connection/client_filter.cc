@@ -24,17 +24,19 @@ struct FilterCall {
   bool negated() const { return name.starts_with("not-"); }
 };
 
-// No client is a master or a replica: members talk to each other on the peer port.
+// No client is a master, and members are no replicas here: they talk on the peer port.
 ParsedTest by_type(const FilterCall& call) {
   const std::string type = lower_word(call.value);
-  if (type == "master" || type == "primary" || type == "replica" || type == "slave") {
-    return [](const ClientState&) { return false; };
+  if (type == "master" || type == "primary") return [](const ClientState&) { return false; };
+  if (type == "replica" || type == "slave") {
+    return [](const ClientState& client) { return client.is_replica; };
   }
   if (type != "normal" && type != "pubsub") {
     return std::unexpected(fmt::format("ERR Unknown client type '{}'", call.value));
   }
   return [pubsub = type == "pubsub"](const ClientState& client) {
-    return pubsub == (client.listener != nullptr && client.listener->subscribed_to_any());
+    return !client.is_replica &&
+           pubsub == (client.listener != nullptr && client.listener->subscribed_to_any());
   };
 }
 

@@ -126,9 +126,9 @@ void write_info_stats(const InfoSource& source, InfoText& text) {
   text.ratio("instantaneous_input_kbps", stats.input_kbps);
   text.ratio("instantaneous_output_kbps", stats.output_kbps);
   text.field("rejected_connections", stats.connections_rejected);
-  text.field("sync_full", 0);
-  text.field("sync_partial_ok", 0);
-  text.field("sync_partial_err", 0);
+  text.field("sync_full", stats.full_syncs);
+  text.field("sync_partial_ok", stats.partial_syncs);
+  text.field("sync_partial_err", stats.refused_partial_syncs);
   text.field("expired_keys", stats.expired_keys);
   text.field("expired_subkeys", stats.expired_fields);
   text.ratio("expired_stale_perc", 0);

@@ -42,6 +42,18 @@ void write_replicas(const ClusterView& view, const raft::Status& status, InfoTex
   }
 }
 
+// They are not among the slaves: clients would read from them, and a Sentinel might promote one.
+void write_external_replicas(const Host& host, InfoText& text) {
+  const std::vector<ExternalReplicaFacts> replicas = host.external_replicas();
+  text.field("external_replicas", replicas.size());
+  int number = 0;
+  for (const ExternalReplicaFacts& replica : replicas) {
+    text.field(fmt::format("external_replica{}", number++),
+               fmt::format("ip={},port={},state={},offset={},lag_bytes={}", replica.host,
+                           replica.port, replica.state, replica.offset, replica.lag_bytes));
+  }
+}
+
 void write_master(const ClusterView& view, const Host& host, InfoText& text) {
   if (const ViewedNode* leader = view.leader()) {
     text.field("master_host", leader->host);
@@ -176,6 +188,7 @@ void write_info_replication(const InfoSource& source, InfoText& text) {
     text.field("role", "slave");
     write_master(view, host, text);
   }
+  write_external_replicas(host, text);
   const DiskFacts disk = host.disk();
   text.field("master_failover_state",
              status.transfer_target != 0 ? "failover-in-progress" : "no-failover");

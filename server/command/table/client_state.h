@@ -16,6 +16,18 @@ struct Tracker;
 
 enum class ReplyMode : uint8_t { kOn, kOff, kSkipNext, kSkipThis };
 
+// What a client has said with REPLCONF.
+struct ReplicaHandshake {
+  // As far as the handshake tells. Redis before 8, and tools, count as kRedis7.
+  enum class Server : uint8_t { kRedis7, kRedis8, kValkey8, kValkey9 };
+
+  Server server = Server::kRedis7;
+  uint16_t port = 0;      // at which it listens
+  bool rdb_only = false;  // it wants no writes after the file
+  bool keys = true;       // in the file
+  bool functions = true;
+};
+
 struct ClientState {
   uint64_t id = 0;      // grows with each connection of this process
   std::string address;  // "127.0.0.1:51234"
@@ -44,8 +56,10 @@ struct ClientState {
   bool monitors = false;           // MONITOR
   bool close_after_reply = false;  // QUIT, CLIENT KILL of oneself
   bool reset_requested = false;    // RESET: the session forgets MULTI and WATCH
+  ReplicaHandshake replica;
 
   // Set by the session.
+  bool is_replica = false;       // after SYNC or PSYNC
   Listener* listener = nullptr;  // the session itself, to send it messages
   uint64_t created_us = 0;       // monotonic
   uint64_t last_command_us = 0;

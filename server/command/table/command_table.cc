@@ -168,6 +168,7 @@ CommandTable::CommandTable() {
   impl->add(save_commands());
   impl->add(debug_commands());
   impl->add(foreign_commands());
+  impl->add(replication_commands());
   impl->add(command_commands());
   impl->add(transaction_commands());
   impl->add(raft_commands());

@@ -121,8 +121,11 @@ struct Stats {
   uint64_t standby_turns = 0;  // in which the standby thread ran consensus
   uint64_t moved_replies = 0;
   uint64_t unknown_outcomes = 0;  // -UNKNOWN replies
-  uint64_t once_duplicates = 0;   // commands of RAFT.ONCE that were answered and not executed again
-  double ops_per_second = 0;      // sampled
+  uint64_t full_syncs = 0;        // of external replicas
+  uint64_t partial_syncs = 0;
+  uint64_t refused_partial_syncs = 0;
+  uint64_t once_duplicates = 0;  // commands of RAFT.ONCE that were answered and not executed again
+  double ops_per_second = 0;     // sampled
   double input_kbps = 0;
   double output_kbps = 0;
   std::map<std::string, CommandStats, std::less<>> commands;  // by full name, "client|list"
@@ -257,6 +260,15 @@ struct LinkFacts {
   uint64_t unsent_bytes = 0;
 };
 
+// A client that has sent SYNC or PSYNC.
+struct ExternalReplicaFacts {
+  std::string host;
+  uint16_t port = 0;  // at which it listens; 0 for a tool
+  const char* state = "";
+  uint64_t offset = 0;     // that it has acknowledged
+  uint64_t lag_bytes = 0;  // of committed writes after that
+};
+
 // The keys that clients of this node are interested in.
 struct ObservedKeys {
   size_t watched = 0;   // WATCH
@@ -300,6 +312,7 @@ class Host {
   // Nothing if the host does not count messages.
   virtual std::optional<PeerTraffic> peer_traffic() const { return std::nullopt; }
   virtual std::vector<LinkFacts> links() const { return {}; }
+  virtual std::vector<ExternalReplicaFacts> external_replicas() const { return {}; }
 
   virtual uint64_t wall_us() const = 0;       // of this turn
   virtual uint64_t monotonic_us() const = 0;  // of this turn

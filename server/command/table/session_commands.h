@@ -27,6 +27,7 @@ class SessionCommands {
   virtual Execution unwatch(const CommandSpec& spec, Args args) = 0;
   virtual Execution wait(const CommandSpec& spec, Args args) = 0;
   virtual Execution save(const CommandSpec& spec, Args args) = 0;
+  virtual Execution sync(const CommandSpec& spec, Args args) = 0;
   virtual Execution migrate(const CommandSpec& spec, Args args) = 0;
   virtual Execution publish(const CommandSpec& spec, Args args) = 0;
   virtual Execution debug(const CommandSpec& spec, Args args) = 0;

@@ -60,7 +60,7 @@ bool Dataset::request_snapshot() {
 
 bool Dataset::advance_snapshot() {
   if (awaits_snapshot() || diverged_) return false;
-  snapshots_.set_urgent(waits_for_snapshot());
+  snapshots_.set_urgent(hurry_ || waits_for_snapshot());
   return snapshots_.advance(consensus_.node(), state_, consensus_.ports().now_wall_us());
 }
 

@@ -68,6 +68,8 @@ class Dataset {
   const SnapshotKeeper& snapshots() const { return snapshots_; }
   // Takes a snapshot in one of the next turns. False if nothing was applied since the last one.
   bool request_snapshot();
+  // While this is set, snapshots are written as fast as the disk allows.
+  void hurry_snapshot(bool hurry) { hurry_ = hurry; }
   // Does a slice of the snapshot that is being taken. True if there is more to do at once.
   bool advance_snapshot();
   // When a failed snapshot is tried again; UINT64_MAX if none has failed.
@@ -85,6 +87,7 @@ class Dataset {
   const raft::Index load_until_;
   raft::Index awaited_index_;  // of the snapshot that is being loaded; 0: none
   bool diverged_ = false;
+  bool hurry_ = false;
 };
 
 }  // namespace raftkv::server

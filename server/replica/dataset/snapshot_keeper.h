@@ -91,6 +91,8 @@ class SnapshotKeeper {
 
   // The newest snapshot, whose file can be sent to others. Index 0: there is none.
   const raft::SnapshotMeta& newest() const { return newest_; }
+  // The one that is being taken, or else the newest.
+  const raft::SnapshotMeta& latest_begun() const { return status_.in_progress ? meta_ : newest_; }
   // The snapshot at `index` is being sent to `to`, which will need the log after it.
   void transfer_began(raft::NodeId to, raft::Index index) { transfers_[to].on_its_way = index; }
   // `to` has installed the snapshot at `index`. 0: the transfer has failed.

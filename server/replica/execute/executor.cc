@@ -29,7 +29,7 @@ size_t ttls_in(const data::Databases& databases) {
 Executor::Executor(Consensus& consensus, StateMachine& state, MemoryBudget& memory,
                    const Dataset& dataset, Leadership& leadership, Gates& gates,
                    ReadBarrier& barrier, WriteBatches& batches, KeyObservers& observers,
-                   PubSub& pub_sub, Monitors& monitors)
+                   PubSub& pub_sub, Monitors& monitors, ChangeFeed& feed)
     : consensus_(consensus),
       state_(state),
       memory_(memory),
@@ -39,7 +39,8 @@ Executor::Executor(Consensus& consensus, StateMachine& state, MemoryBudget& memo
       barrier_(barrier),
       batches_(batches),
       observers_(observers),
-      item_(consensus, state, memory, observers, pub_sub, gates),
+      feed_(feed),
+      item_(consensus, state, memory, observers, pub_sub, gates, feed.recorder()),
       evictions_(consensus.options(), state, memory),
       scripts_(consensus, state, evictions_, monitors, item_) {}
 
@@ -118,6 +119,7 @@ Outcome Executor::end() {
     read_batch_ = std::max(read_batch_, batch);
     outcome.gate = gate_of_read(both(outcome.gate, {.batch = batch}));
   }
+  feed_.end_item(outcome.logged ? outcome.gate.batch : 0);
   return outcome;
 }
 
@@ -251,6 +253,7 @@ void Executor::roll_back() {
   }
   const bool undone = !batches_.empty();
   batches_.roll_back();
+  feed_.stop();
   state_.set_stamp({.time_us = state_.log_time_us()});
   // Some invalidations may be dropped now.
   if (gates_.roll_back(batches_.newest()) || undone) observers_.tracking().all_changed();

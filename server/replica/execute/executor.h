@@ -15,6 +15,7 @@
 #include "server/replica/execute/evictions.h"
 #include "server/replica/execute/item.h"
 #include "server/replica/execute/script_runner.h"
+#include "server/replica/feed/change_feed.h"
 #include "server/replica/gate/read_barrier.h"
 #include "server/replica/group/leadership.h"
 #include "server/replica/write/write_batches.h"
@@ -31,7 +32,7 @@ class Executor {
  public:
   Executor(Consensus& consensus, StateMachine& state, MemoryBudget& memory, const Dataset& dataset,
            Leadership& leadership, Gates& gates, ReadBarrier& barrier, WriteBatches& batches,
-           KeyObservers& observers, PubSub& pub_sub, Monitors& monitors);
+           KeyObservers& observers, PubSub& pub_sub, Monitors& monitors, ChangeFeed& feed);
 
   // --- whether an item may run now; if not, its command waits unexecuted
 
@@ -117,6 +118,7 @@ class Executor {
   ReadBarrier& barrier_;
   WriteBatches& batches_;
   KeyObservers& observers_;
+  ChangeFeed& feed_;
   Item item_;
   Evictions evictions_;
   ScriptRunner scripts_;

@@ -94,11 +94,12 @@ void Item::run(const CommandSpec& spec, Args args, uint32_t database, resp::Repl
   if (used_data_) check_memory();
   if (stopped()) return;
   used_data_ = true;
-  const Caller caller{client, observers_.listener(), ceiling_ ? &*ceiling_ : nullptr};
+  Caller caller{client, observers_.listener(), ceiling_ ? &*ceiling_ : nullptr};
   if (!spec.is_write() || only_reads(spec, args)) {
     return note(state_.run_read(spec, args, database, clock_, reply, caller), spec, args);
   }
   RAFTKV_CHECK(view_ == View::Kind::kExecuted, "only a leader executes writes");
+  caller.recorder = recorder_.if_on();
   if (spec.data != nullptr) return run_write(spec, args, database, reply, caller);
   run_own_write(spec, args, database, reply, caller);
 }
@@ -201,7 +202,12 @@ void Item::add_record(Args args, uint32_t database) {
 }
 
 void Item::expire(size_t limit) {
-  state_.expire(limit, observers_.listener());
+  if (recorder_.if_on() != nullptr) {
+    state_.expire(limit, recorder_.begin(WriteRecorder::Form::kExpiration, observers_.listener()));
+    recorder_.end(nullptr);
+  } else {
+    state_.expire(limit, observers_.listener());
+  }
   if (state_.databases().undo().position() != savepoint_) append_expiry(records_, limit);
 }
 

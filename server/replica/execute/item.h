@@ -16,6 +16,7 @@
 #include "server/command/table/client_state.h"
 #include "server/command/table/host.h"
 #include "server/replica/consensus.h"
+#include "server/replica/feed/write_recorder.h"
 #include "server/replica/gate/gates.h"
 #include "server/replica/memory/memory_budget.h"
 #include "server/replica/observers/key_observers.h"
@@ -52,13 +53,14 @@ struct View {
 class Item {
  public:
   Item(const Consensus& consensus, StateMachine& state, const MemoryBudget& memory,
-       KeyObservers& observers, PubSub& pub_sub, const Gates& gates)
+       KeyObservers& observers, PubSub& pub_sub, const Gates& gates, WriteRecorder& recorder)
       : consensus_(consensus),
         state_(state),
         memory_(memory),
         observers_(observers),
         pub_sub_(pub_sub),
-        gates_(gates) {}
+        gates_(gates),
+        recorder_(recorder) {}
 
   // --- for the code that runs in the item
 
@@ -143,6 +145,7 @@ class Item {
   KeyObservers& observers_;
   PubSub& pub_sub_;
   const Gates& gates_;
+  WriteRecorder& recorder_;
 
   Requester* requester_ = nullptr;
   View::Kind view_ = View::Kind::kNone;

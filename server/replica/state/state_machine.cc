@@ -6,6 +6,7 @@
 #include <type_traits>
 
 #include "base/check.h"
+#include "server/replica/feed/write_recorder.h"
 #include "server/replica/state/running_command.h"
 
 namespace raftkv::server {
@@ -164,7 +165,26 @@ size_t StateMachine::expire(size_t limit, KeyListener* listener) {
   return keys;
 }
 
+bool StateMachine::run_recorded(const CommandSpec& spec, DataContext& context,
+                                const Caller& caller) {
+  WriteRecorder& recorder = *caller.recorder;
+  const std::string& out = context.reply.buffer().text();
+  const size_t reply_begin = out.size();
+  const data::UndoLog::Position before = databases_.undo().position();
+  KeyListener* listener = recorder.begin(WriteRecorder::form_of(spec), caller.listener);
+  const bool done = run(spec, context, {caller.client, listener, caller.ceiling});
+  const bool changed = done && databases_.undo().position() != before;
+  // The recording has a limit of its own, and must not make the write fail.
+  if (caller.ceiling != nullptr) caller.ceiling->pause();
+  recorder.end(changed ? &context : nullptr, changed && out[reply_begin] == '-');
+  if (caller.ceiling != nullptr) caller.ceiling->resume();
+  return done;
+}
+
 bool StateMachine::run(const CommandSpec& spec, DataContext& context, const Caller& caller) {
+  // Of RAFT.ONCE only the carried command is recorded, if it runs.
+  if (caller.recorder != nullptr && spec.wrapped_at == nullptr) [[unlikely]]
+    return run_recorded(spec, context, caller);
   const std::string& out = context.reply.buffer().text();
   const size_t before = out.size();
   const uint64_t started = precise_clock_ns_ ? precise_clock_ns_() : 0;
@@ -220,7 +240,7 @@ RunResult StateMachine::run_write(const CommandSpec& spec, Args args, uint32_t d
   bool done = true;
   ChangeSpotter events(caller.listener);
   databases_.run_write([&] {
-    done = run(spec, context, {caller.client, events.listener(), caller.ceiling});
+    done = run(spec, context, {caller.client, events.listener(), caller.ceiling, caller.recorder});
   });
   if (!done) return result_of(done, context);
   // Some writes send events although they change nothing, such as LTRIM 0 -1. They are logged, so

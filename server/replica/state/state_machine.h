@@ -43,11 +43,14 @@ struct LoadedState {
 // call it in the thread that loads the file. The error says what is wrong with these parts.
 std::expected<LoadedState, std::string> state_from(storage::LoadedSnapshot snapshot);
 
+class WriteRecorder;
+
 // On whose behalf a command runs. Each may be null.
 struct Caller {
   const ClientState* client = nullptr;  // for the slow log
   KeyListener* listener = nullptr;
   MemoryCeiling* ceiling = nullptr;
+  WriteRecorder* recorder = nullptr;  // for external replicas
 };
 
 enum class RunResult : uint8_t {
@@ -143,6 +146,7 @@ class StateMachine {
   void open_term(const raft::Entry& entry);
   // Runs and counts a command. False if the ceiling has stopped it, or if it needs an upgrade.
   bool run(const CommandSpec& spec, DataContext& context, const Caller& caller);
+  bool run_recorded(const CommandSpec& spec, DataContext& context, const Caller& caller);
   // once_apply.cc: commands of the state machine itself
   void run_own(const CommandSpec& spec, DataContext& context);
   bool run_once(DataContext& context, const Caller& caller);

@@ -3,6 +3,8 @@
 #include <cstring>
 #include <string>
 
+#include "storage/data/edit_watcher.h"
+
 namespace raftkv::data {
 
 namespace {
@@ -75,6 +77,7 @@ uint64_t LiveHash::count_hidden() const {
 }
 
 bool Hash::Editor::set(std::string_view field, std::string_view value) {
+  tell_watcher<&EditWatcher::element_changes>(field);
   if (!fields_.exists()) fields_ = Pages(kSmallHash, {field, value});
   if (field.size() > kSmallBytesMax || value.size() > kSmallBytesMax) make_large();
   const bool added = fields_.put({field, value});
@@ -90,6 +93,7 @@ void Hash::Editor::make_large() {
 bool Hash::Editor::erase(std::string_view field) {
   const Cursor at = find(field);
   if (!at) return false;
+  tell_watcher<&EditWatcher::element_changes>(field);
   fields_.erase(at);
   persist(field);
   return true;
@@ -99,6 +103,7 @@ bool Hash::Editor::erase(std::string_view field) {
 void Hash::Editor::set_expiry(std::string_view field, TimeMs expiry) {
   const TimeMs old = this->expiry(field);
   if (old == expiry) return;
+  tell_watcher<&EditWatcher::element_changes>(field);
   make_large();
   const std::string key = key_by_deadline(expiry, field);
   if (!ttls_.exists()) ttls_ = Pages(kFieldTtls, {key});
@@ -110,6 +115,7 @@ void Hash::Editor::set_expiry(std::string_view field, TimeMs expiry) {
 bool Hash::Editor::erase_expiry(std::string_view field) {
   const Cursor at = ttls_.find(key_by_field(field));
   if (!at) return false;
+  tell_watcher<&EditWatcher::element_changes>(field);
   if (size_with_expiry() == 1) {
     ttls_ = Pages();
     return true;

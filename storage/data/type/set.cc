@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "storage/data/edit_watcher.h"
 #include "storage/data/entry.h"
 
 namespace raftkv::data {
@@ -33,6 +34,7 @@ uint64_t Set::Editor::rank_of(int64_t number) const {
 }
 
 bool Set::Editor::add(std::string_view member) {
+  tell_watcher<&EditWatcher::element_changes>(member);
   if (encoding() == Encoding::kHashtable) return members_.put({member});
   const auto number = encoding() == Encoding::kIntset ? canonical_integer(member) : std::nullopt;
   if (!members_.exists()) members_ = Pages(number ? kIntsetForm : kListpackForm, {member});
@@ -55,8 +57,14 @@ void Set::Editor::convert_to(Encoding wanted) {
 
 bool Set::Editor::erase(std::string_view member) {
   const Cursor at = members_.find(member);
-  if (at) members_.erase(at);
+  if (at) erase(at);
   return static_cast<bool>(at);
+}
+
+void Set::Editor::erase(const Cursor& at) {
+  if (EditWatcher::present != nullptr) [[unlikely]]
+    EditWatcher::present->element_changes(at.key());
+  members_.erase(at);
 }
 
 }  // namespace raftkv::data

@@ -50,7 +50,7 @@ class Set::Editor : public Set {
   bool add(std::string_view member);
   // True if the member was there.
   bool erase(std::string_view member);
-  void erase(const Cursor& at) { members_.erase(at); }
+  void erase(const Cursor& at);
   // Changes to this encoding, unless the set has a later one already.
   void convert_to(Encoding wanted);
 

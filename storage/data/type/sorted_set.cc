@@ -4,6 +4,7 @@
 #include <cstring>
 
 #include "base/check.h"
+#include "storage/data/edit_watcher.h"
 
 namespace raftkv::data {
 namespace {
@@ -83,6 +84,7 @@ void SortedSet::Editor::put(std::string_view member, double score) {
 
 void SortedSet::Editor::set(std::string_view member, double score) {
   RAFTKV_CHECK(!std::isnan(score), "a score is a number");
+  tell_watcher<&EditWatcher::element_changes>(member);
   score += 0.0;  // turns -0 into 0
   if (!members_.exists()) members_ = Pages(kSmallSortedSet, {member, PackedNumber(score).view()});
   if (const auto old = this->score(member)) {
@@ -119,12 +121,19 @@ void SortedSet::Editor::leave_place(std::string_view member, double score) {
 bool SortedSet::Editor::erase(std::string_view member) {
   const auto old = score(member);
   if (!old) return false;
+  tell_watcher<&EditWatcher::element_changes>(member);
   leave_place(member, *old);
   if (!is_small()) members_.erase(members_.find(member));
   return true;
 }
 
 void SortedSet::Editor::erase(uint64_t rank, uint64_t number) {
+  if (EditWatcher::present != nullptr) [[unlikely]] {
+    Place place = at(rank);
+    for (uint64_t i = 0; i < number; ++i, place.next()) {
+      EditWatcher::present->element_changes(place.member());
+    }
+  }
   if (is_small()) return members_.erase(rank, number, trash_);
   if (number == size()) {
     // Both trees at once, instead of millions of members one by one.

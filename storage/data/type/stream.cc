@@ -1,6 +1,7 @@
 #include "storage/data/type/stream.h"
 
 #include "base/check.h"
+#include "storage/data/edit_watcher.h"
 #include "storage/data/type/packing.h"
 #include "storage/data/type/stream_record.h"
 
@@ -132,6 +133,7 @@ void Stream::Editor::set_head(const Head& head) {
 void Stream::Editor::add(StreamId id, const NewEntry& entry) {
   const std::string key = id_key(id);
   RAFTKV_CHECK(size() == 0 || entries_.last().key() < key, "a new entry has the highest ID");
+  tell_watcher<&EditWatcher::entry_added>(id);
   if (size() == 0) rest_.put({record_key(StreamRecord::kNames), entry.names()});
   entries_.put({key, entry.packed()});
 }
@@ -139,6 +141,7 @@ void Stream::Editor::add(StreamId id, const NewEntry& entry) {
 bool Stream::Editor::erase(StreamId id) {
   const Cursor at = entries_.find(id_key(id));
   if (!at) return false;
+  tell_watcher<&EditWatcher::entry_erased>(id);
   entries_.erase(at);
   forget_names_if_empty();
   return true;

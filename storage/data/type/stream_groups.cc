@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "storage/data/edit_watcher.h"
 #include "storage/data/type/stream_record.h"
 
 namespace raftkv::data {
@@ -179,6 +180,12 @@ std::vector<StreamGroups::Named<StreamGroups::Consumer>> StreamGroups::consumers
   return by_name(std::move(consumers));
 }
 
+std::string_view StreamGroups::name_of(uint64_t group) const {
+  const Cursor at = rest_.find(record_key(Kind::kGroup, group));
+  RAFTKV_CHECK(static_cast<bool>(at), "the number is that of a group");
+  return at.value().substr(sizeof(GroupState));
+}
+
 std::string_view StreamGroups::consumer_name(uint64_t group, uint64_t consumer) const {
   if (consumer == kReleased) return "";
   const Cursor at = rest_.find(record_key(Kind::kConsumer, group, consumer));
@@ -232,6 +239,7 @@ uint64_t StreamGroups::Editor::create(std::string_view name, StreamId last_id,
 }
 
 void StreamGroups::Editor::set(const Group& group) {
+  tell_watcher<&EditWatcher::group_moves>(group.number);
   const Cursor at = rest_.find(record_key(Kind::kGroup, group.number));
   std::string value;
   append_plain(value, GroupState{group.last_id, group.entries_read});
@@ -252,7 +260,9 @@ void StreamGroups::Editor::destroy(uint64_t group) {
 }
 
 uint64_t StreamGroups::Editor::see_consumer(uint64_t group, std::string_view name, int64_t now_ms) {
-  Consumer consumer = find_consumer(group, name).value_or(Consumer{.number = number_of(name)});
+  const std::optional<Consumer> known = find_consumer(group, name);
+  if (!known) tell_watcher<&EditWatcher::consumer_added>(group, name);
+  Consumer consumer = known.value_or(Consumer{.number = number_of(name)});
   consumer.seen_ms = now_ms;
   put_consumer(rest_, group, consumer, name);
   return consumer.number;
@@ -276,6 +286,7 @@ uint64_t StreamGroups::Editor::erase_consumer(uint64_t group, uint64_t consumer)
 }
 
 void StreamGroups::Editor::deliver(uint64_t group, StreamId id, const Delivery& delivery) {
+  tell_watcher<&EditWatcher::pending_changes>(group, id);
   if (const auto before = this->delivery(group, id)) unlink(rest_, group, id, *before);
   std::string value;
   append_plain(value, delivery.consumer);
@@ -289,6 +300,7 @@ void StreamGroups::Editor::deliver(uint64_t group, StreamId id, const Delivery& 
 bool StreamGroups::Editor::acknowledge(uint64_t group, StreamId id) {
   const Cursor at = rest_.find(id_key(id, record_key(Kind::kPending, group)));
   if (!at) return false;
+  tell_watcher<&EditWatcher::pending_changes>(group, id);
   const Delivery delivery = delivery_in(at.value());
   rest_.erase(at);
   unlink(rest_, group, id, delivery);

@@ -84,6 +84,7 @@ class StreamGroups {
   // In the order of their names. The names are valid until the groups change.
   std::vector<Named<Group>> all() const;
   std::vector<Named<Consumer>> consumers(uint64_t group) const;
+  std::string_view name_of(uint64_t group) const;
   std::string_view consumer_name(uint64_t group, uint64_t consumer) const;
 
   std::optional<Delivery> delivery(uint64_t group, StreamId id) const;

@@ -63,7 +63,6 @@ TEST(Refused, CommandsSayWhy) {
   EXPECT_THAT(world.run({"CLUSTER", "ADDSLOTS", "1"}), HasSubstr("one shard"));
   EXPECT_THAT(world.run({"CLUSTER", "BUMPEPOCH"}), HasSubstr("elections"));
   EXPECT_THAT(world.run({"CLUSTER", "RESET", "HARD"}), HasSubstr("RAFT.MEMBERS REMOVE"));
-  EXPECT_THAT(world.run({"PSYNC", "?", "-1"}), HasSubstr("raftkv-cli export"));
   EXPECT_THAT(world.run({"MODULE", "LOAD", "x.so"}), HasSubstr("no modules"));
 }
 

@@ -1,0 +1,94 @@
+// SYNC, PSYNC and REPLCONF, with which a stock Redis or Valkey follows the cluster
+// (docs/operating/moving-back.md).
+
+#include <fmt/format.h>
+
+#include "base/parse_number.h"
+#include "server/command/args/local_text.h"
+#include "server/command/table/families.h"
+#include "server/command/table/host.h"
+#include "server/command/table/session_commands.h"
+
+namespace raftkv::server {
+namespace {
+
+// Returns the error, if any. Only Valkey tells its version, and only Redis 8 has that capability.
+std::string take_replconf(std::string_view option, std::string_view value,
+                          ReplicaHandshake& replica) {
+  using Server = ReplicaHandshake::Server;
+  if (same_word(option, "listening-port")) {
+    if (!parse_number(value, replica.port)) return kNotAnInteger;
+  } else if (same_word(option, "capa")) {
+    if (same_word(value, "rdb-channel-repl")) replica.server = Server::kRedis8;
+  } else if (same_word(option, "version")) {
+    unsigned major = 0;
+    if (!parse_number(value.substr(0, value.find('.')), major)) return "ERR Unrecognized version";
+    replica.server = major >= 9 ? Server::kValkey9 : Server::kValkey8;
+  } else if (same_word(option, "rdb-only")) {
+    if (value != "0" && value != "1") return "ERR rdb-only must be 0 or 1";
+    replica.rdb_only = value == "1";
+  } else if (same_word(option, "rdb-filter-only")) {
+    if (!value.empty() && !same_word(value, "functions")) {
+      return fmt::format("ERR Unsupported rdb-filter-only option: {:.128}", value);
+    }
+    replica.keys = false;
+    replica.functions = !value.empty();
+  } else if (!same_word(option, "ip-address")) {
+    return fmt::format("ERR Unrecognized REPLCONF option: {:.128}", option);
+  }
+  return "";
+}
+
+void replconf(LocalContext& context) {
+  const Args args = context.args;
+  if (args.size() % 2 == 0) return context.reply.error(kSyntaxError);
+  for (size_t i = 1; i < args.size(); i += 2) {
+    const std::string error = take_replconf(args[i], args[i + 1], context.client.replica);
+    if (!error.empty()) return context.reply.error(error);
+  }
+  context.reply.ok();
+}
+
+constexpr ArgDoc kPsyncArguments[] = {{.name = "replicationid", .type = "string"},
+                                      {.name = "offset", .type = "integer"}};
+constexpr uint32_t kSyncFlags = kAdmin | kNoScript | kNoAsyncLoading | kNoMulti | kLeaderOnly;
+
+}  // namespace
+
+std::span<const CommandSpec> replication_commands() {
+  static const CommandSpec kCommands[] = {
+      {.name = "sync",
+       .arity = 1,
+       .flags = kSyncFlags,
+       .keys = {},
+       .session = &SessionCommands::sync,
+       .group = "server",
+       .summary = "Sends all data as an RDB file, and then all writes.",
+       .since = "1.0.0",
+       .complexity = "O(N) where N is the number of keys, in the background",
+       .remark = "Only the leader serves it, and sends only committed writes."},
+      {.name = "psync",
+       .arity = -3,
+       .flags = kSyncFlags,
+       .keys = {},
+       .session = &SessionCommands::sync,
+       .group = "server",
+       .summary = "Sends the writes since an offset, or else all data first.",
+       .since = "2.8.0",
+       .complexity = "O(N) where N is the number of keys, in the background",
+       .arguments = kPsyncArguments,
+       .remark = "As SYNC. Offsets are valid only as long as the same node leads."},
+      {.name = "replconf",
+       .arity = -1,
+       .flags = kAdmin | kNoScript | kLoading | kStale | kAllowBusy,
+       .keys = {},
+       .local = replconf,
+       .group = "server",
+       .summary = "Tells what a replica is able to, before its SYNC or PSYNC.",
+       .since = "3.0.0",
+       .complexity = "O(1)"},
+  };
+  return kCommands;
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,42 @@
+#include "server/replica/feed/backlog.h"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+#include "base/check.h"
+
+namespace raftkv::server {
+
+bool merge_recordings(Recording& last, const Recording& next) {
+  constexpr size_t kMergedBytesMax = size_t{64} << 10;
+  if (last.obstacle.kind != next.obstacle.kind) return false;
+  if (last.bytes.size() + next.bytes.size() > kMergedBytesMax) return false;
+  last.bytes += next.bytes;
+  return true;
+}
+
+void Backlog::append(Recording recording) {
+  const uint64_t offset = std::exchange(end_, end_ + recording.bytes.size());
+  if (offset == end_) return;
+  if (!chunks_.empty()) {
+    if (merge_recordings(chunks_.back().recording, recording)) return;
+    chunks_.back().recording.bytes.shrink_to_fit();
+  }
+  chunks_.push_back({offset, std::move(recording)});
+}
+
+void Backlog::drop_before(uint64_t offset) {
+  while (!chunks_.empty() && begin() + chunks_.front().recording.bytes.size() <= offset) {
+    chunks_.pop_front();
+  }
+}
+
+Backlog::Slice Backlog::at(uint64_t offset) const {
+  RAFTKV_CHECK(begin() <= offset && offset < end_, "the backlog is kept for its readers");
+  const Chunk& chunk = *std::prev(std::ranges::upper_bound(chunks_, offset, {}, &Chunk::offset));
+  return {std::string_view(chunk.recording.bytes).substr(offset - chunk.offset),
+          chunk.recording.obstacle};
+}
+
+}  // namespace raftkv::server

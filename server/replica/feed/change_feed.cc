@@ -1,0 +1,276 @@
+#include "server/replica/feed/change_feed.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "base/parse_number.h"
+
+namespace raftkv::server {
+
+namespace {
+
+using LinkPhase = ReplicaLink::Phase;
+
+// Each may have a thread, and a copy of the largest value.
+constexpr size_t kLinksMax = 8;
+// For a replica that has lost its connection, the feed goes on for this time and keeps so much.
+constexpr uint64_t kFeedKeptUs = 60'000'000;
+constexpr size_t kFeedKeptBytes = size_t{16} << 20;
+constexpr uint64_t kPingUs = 1'000'000;
+// While a link waits for its socket, a snapshot or its thread, it is looked at so often.
+constexpr uint64_t kLinkPollUs = 2'000;
+// The pause of a dropped replica doubles each time, unless it has followed for the longest pause.
+constexpr uint64_t kFirstPauseUs = 10'000'000;
+constexpr uint64_t kLongestPauseUs = 3'600'000'000;
+constexpr size_t kRefusalsMax = 256;
+
+// A replica that was upgraded need not wait.
+std::string identity_of(const ReplicaLink& link) {
+  return fmt::format("{} {}", link.name(), static_cast<int>(link.handshake().server));
+}
+
+bool is_open_link(const ReplicaLink& link) {
+  return link.phase() != LinkPhase::kEnded;
+}
+
+}  // namespace
+
+ChangeFeed::ChangeFeed(Consensus& consensus, StateMachine& state, const MemoryBudget& memory,
+                       Dataset& dataset, const storage::SnapshotStore& store, const Gates& gates,
+                       const WriteBatches& batches)
+    : consensus_(consensus),
+      state_(state),
+      memory_(memory),
+      dataset_(dataset),
+      store_(store),
+      gates_(gates),
+      batches_(batches) {}
+
+size_t ChangeFeed::bytes_max() const {
+  const uint64_t setting = consensus_.options().backlog_bytes_max;
+  return std::min(setting == 0 ? SIZE_MAX : setting, memory_.retained_max());
+}
+
+// --- links come and go ---------------------------------------------------------------------------
+
+std::expected<ReplicaLink*, std::string> ChangeFeed::attach(ReplicaLink::Connection connection,
+                                                            Args args) {
+  if (recorder_.if_on() == nullptr) start(connection.host);
+  const bool has_offsets = args.size() > 1;
+  ReplicaLink link(std::move(connection), has_offsets ? replication_id_ : "",
+                   consensus_.monotonic_us());
+  if (static_cast<size_t>(std::ranges::count_if(links_, is_open_link)) == kLinksMax) {
+    return std::unexpected(fmt::format(
+        "ERR this node serves {} external replicas already; let others follow those", kLinksMax));
+  }
+  const auto offset = resumable_offset(args, link.handshake().server);
+  if (std::string error = offset ? "" : refusal_of_full_sync(link); !error.empty()) {
+    return std::unexpected(std::move(error));
+  }
+  ReplicaLink& attached = links_.emplace_back(std::move(link));
+  Stats& stats = state_.counter().stats();
+  ++(offset ? stats.partial_syncs : stats.full_syncs);
+  if (offset) attached.resume(*offset);
+  if (!offset && has_offsets && args[1] != "?") ++stats.refused_partial_syncs;
+  consensus_.ports().tell_of_external_replica(
+      false, fmt::format("external replica {} {}", attached.name(),
+                         offset ? "resumes at its offset" : "gets a copy of the data"));
+  return &attached;
+}
+
+std::string ChangeFeed::refusal_of_full_sync(const ReplicaLink& link) const {
+  if (link.handshake().rdb_only) return "";
+  const uint64_t now_us = consensus_.monotonic_us();
+  const auto known = refusals_.find(identity_of(link));
+  if (known != refusals_.end() && now_us < known->second.until_us) {
+    return fmt::format("ERR this replica was dropped, and may try again in {} s: {}",
+                       (known->second.until_us - now_us) / 1'000'000 + 1, known->second.reason);
+  }
+  // The transfer would find this, too, but only after a snapshot.
+  if (state_.databases().fields_with_expiry() == 0) return "";
+  const Obstacle obstacle = Obstacle::field_ttls("");
+  return obstacle.stops(link.handshake().server) ? "ERR " + obstacle.reason : "";
+}
+
+// PSYNC counts offsets from 1.
+std::optional<uint64_t> ChangeFeed::resumable_offset(Args args,
+                                                     ReplicaHandshake::Server server) const {
+  uint64_t next = 0;
+  if (args.size() < 3 || args[1] != replication_id_ || !parse_number(args[2], next) ||
+      next <= backlog_.begin() || next > backlog_.end() + 1) {
+    return std::nullopt;
+  }
+  for (uint64_t offset = next - 1; offset < backlog_.end();) {
+    const Backlog::Slice slice = backlog_.at(offset);
+    if (slice.obstacle.stops(server)) return std::nullopt;
+    offset += slice.bytes.size();
+  }
+  return next - 1;
+}
+
+void ChangeFeed::detach(const ReplicaLink& link) {
+  if (is_open_link(link)) {
+    consensus_.ports().tell_of_external_replica(
+        false, fmt::format("external replica {} has disconnected", link.name()));
+  }
+  if (link.has_not_loaded()) refuse_for_a_while(link, "it has not loaded its file; see its log");
+  links_.remove_if([&link](const ReplicaLink& one) { return &one == &link; });
+}
+
+void ChangeFeed::drop(ReplicaLink& link, const Obstacle& obstacle) {
+  consensus_.ports().tell_of_external_replica(
+      true, fmt::format("external replica {} is dropped: {}", link.name(), obstacle.reason));
+  link.end("ERR " + obstacle.text_with_key());
+  if (!link.handshake().rdb_only) refuse_for_a_while(link, obstacle.text_with_key());
+}
+
+void ChangeFeed::refuse_for_a_while(const ReplicaLink& link, std::string reason) {
+  if (refusals_.size() == kRefusalsMax) {
+    refusals_.erase(std::ranges::min_element(refusals_, {},
+                                             [](const auto& one) { return one.second.until_us; }));
+  }
+  const uint64_t now_us = consensus_.monotonic_us();
+  Refusal& refusal = refusals_[identity_of(link)];
+  if (now_us >= refusal.until_us + kLongestPauseUs) refusal.pause_us = 0;
+  refusal.pause_us = std::clamp(2 * refusal.pause_us, kFirstPauseUs, kLongestPauseUs);
+  refusal.until_us = now_us + refusal.pause_us;
+  refusal.reason = std::move(reason);
+}
+
+std::vector<ExternalReplicaFacts> ChangeFeed::replicas() const {
+  std::vector<ExternalReplicaFacts> all;
+  for (const ReplicaLink& link : links_) {
+    if (is_open_link(link)) all.push_back(link.facts(backlog_));
+  }
+  return all;
+}
+
+// --- the feed ------------------------------------------------------------------------------------
+
+void ChangeFeed::start(const Host& host) {
+  replication_id_ = fmt::format("{:.24}{:016x}", host.run_id(), ++starts_);
+  unix_epoch_ = state_.unix_epoch();
+  last_write_ = state_.applied_index();
+  snapshot_failures_ = dataset_.snapshots().status().failures;
+  ping_us_ = keep_until_us_ = consensus_.monotonic_us();
+  recorder_.set_on(true);
+  recorder_.out().set_bytes_max(bytes_max());
+  // The writes in flight were not recorded, so the first snapshot must have them.
+  if (!batches_.empty()) uncommitted_.push_back({batches_.newest(), {}});
+}
+
+void ChangeFeed::stop() {
+  for (ReplicaLink& link : links_) {
+    if (!is_open_link(link)) continue;
+    consensus_.ports().tell_of_external_replica(
+        false, fmt::format("external replica {} must synchronize again", link.name()));
+    link.end("ERR the leader or its clock has changed; connect again");
+  }
+  recorder_.set_on(false);
+  recorder_.out() = {};
+  uncommitted_.clear();
+  uncommitted_bytes_ = 0;
+  backlog_ = {};
+  deadline_us_ = UINT64_MAX;
+  dataset_.hurry_snapshot(false);
+}
+
+void ChangeFeed::record_item(BatchNumber batch) {
+  RecordingWriter& out = recorder_.out();
+  if (batch == 0) return out.discard();
+  Recording recording = out.take();
+  uncommitted_bytes_ += recording.bytes.size();
+  out.set_bytes_max(bytes_max() - std::min(bytes_max(), uncommitted_bytes_));
+  if (uncommitted_.empty() || uncommitted_.back().batch != batch ||
+      !merge_recordings(uncommitted_.back().recording, recording)) {
+    uncommitted_.push_back({batch, std::move(recording)});
+  }
+}
+
+void ChangeFeed::take_commits() {
+  while (!uncommitted_.empty() && gates_.is_open({.batch = uncommitted_.front().batch})) {
+    uncommitted_bytes_ -= uncommitted_.front().recording.bytes.size();
+    backlog_.append(std::move(uncommitted_.front().recording));
+    uncommitted_.pop_front();
+    last_write_ = gates_.committed_index();
+  }
+  recorder_.out().set_bytes_max(bytes_max() - std::min(bytes_max(), uncommitted_bytes_));
+}
+
+void ChangeFeed::advance(bool current) {
+  // A reset of the clock changes the Unix times of all TTLs.
+  if (!current || state_.unix_epoch() != unix_epoch_) return stop();
+  take_commits();
+  const uint64_t now_us = consensus_.monotonic_us();
+  if (now_us - ping_us_ >= kPingUs) {
+    ping_us_ = now_us;
+    backlog_.append({"*1\r\n$4\r\nPING\r\n"});
+  }
+  for (ReplicaLink& link : links_) {
+    if (!is_open_link(link)) continue;
+    if (const auto advanced = advance_link(link); !advanced) drop(link, advanced.error());
+  }
+  snapshot_failures_ = dataset_.snapshots().status().failures;
+  if (now_us >= keep_until_us_ && std::ranges::none_of(links_, is_open_link)) return stop();
+  trim_and_plan();
+}
+
+std::expected<void, Obstacle> ChangeFeed::advance_link(ReplicaLink& link) {
+  if (link.phase() <= LinkPhase::kSaving) {
+    if (auto found = find_snapshot(link); !found) return found;
+  }
+  if (auto advanced = link.advance(backlog_, consensus_.monotonic_us()); !advanced) return advanced;
+  if (!link.follows() || backlog_.end() - link.offset() <= bytes_max()) return {};
+  return std::unexpected(Obstacle::for_all(
+      fmt::format("it is more than {} bytes behind; client-output-buffer-limit for replicas and "
+                  "maxmemory set this limit",
+                  bytes_max())));
+}
+
+// A snapshot begins only while no write is in flight. So in that turn it has exactly the writes up
+// to the end of the backlog. An older one is as good if nothing was written since.
+std::expected<void, Obstacle> ChangeFeed::find_snapshot(ReplicaLink& link) {
+  const SnapshotKeeper& snapshots = dataset_.snapshots();
+  if (snapshots.status().failures != snapshot_failures_) {
+    return std::unexpected(Obstacle::for_all("the snapshot failed: " + snapshots.status().error));
+  }
+  if (link.phase() == LinkPhase::kWaiting) {
+    const raft::SnapshotMeta& latest = snapshots.latest_begun();
+    if (latest.index < last_write_ || !state_.databases().undo().empty()) {
+      dataset_.request_snapshot();
+      return {};
+    }
+    link.choose({.term = latest.term, .index = latest.index}, backlog_.end());
+    recorder_.out().forget_database();
+  }
+  if (snapshots.newest().index < link.snapshot().index) return {};
+  auto file = store_.open(link.snapshot());
+  if (!file) return std::unexpected(Obstacle::for_all(file.error()));
+  link.send_file(*std::move(file));
+  return {};
+}
+
+void ChangeFeed::trim_and_plan() {
+  const uint64_t now_us = consensus_.monotonic_us();
+  const uint64_t end = backlog_.end();
+  uint64_t needed = end - std::min({end, kFeedKeptBytes, bytes_max()});
+  bool hurry = false;
+  deadline_us_ = ping_us_ + kPingUs;
+  for (const ReplicaLink& link : links_) {
+    if (!is_open_link(link)) continue;
+    if (link.phase() != LinkPhase::kOnline || link.offset() != end) {
+      deadline_us_ = now_us + kLinkPollUs;
+    }
+    if (!link.follows()) continue;
+    keep_until_us_ = now_us + kFeedKeptUs;
+    needed = std::min(needed, link.offset());
+    hurry |= link.phase() == LinkPhase::kSaving && end - link.offset() > bytes_max() / 8;
+  }
+  backlog_.drop_before(needed);
+  // Snapshots are written slowly, but this one must be sent before the backlog is full.
+  dataset_.hurry_snapshot(hurry);
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,115 @@
+// Serves external replicas: stock servers and tools that have sent SYNC or PSYNC
+// (docs/internals/external-replicas.md).
+//
+// The feed runs only on a leader, and only while it has such replicas. Writes are recorded when
+// they are executed, and enter the backlog when they are committed. Nothing ever waits for a
+// replica. Loop thread only.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <expected>
+#include <list>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/replica/dataset/dataset.h"
+#include "server/replica/feed/backlog.h"
+#include "server/replica/feed/replica_link.h"
+#include "server/replica/feed/write_recorder.h"
+#include "server/replica/write/write_batches.h"
+
+namespace raftkv::server {
+
+class ChangeFeed {
+ public:
+  ChangeFeed(Consensus& consensus, StateMachine& state, const MemoryBudget& memory,
+             Dataset& dataset, const storage::SnapshotStore& store, const Gates& gates,
+             const WriteBatches& batches);
+
+  // --- for sessions
+
+  // `args`: those of SYNC or PSYNC. Only if Executor::is_current(). The link exists until detach().
+  // The error has neither '-' nor CRLF.
+  std::expected<ReplicaLink*, std::string> attach(ReplicaLink::Connection connection, Args args);
+  void detach(const ReplicaLink& link);
+  std::vector<ExternalReplicaFacts> replicas() const;
+
+  // --- for the executor
+
+  WriteRecorder& recorder() { return recorder_; }
+  // `batch`: the one that has the item, or 0 if it has changed nothing.
+  void end_item(BatchNumber batch) {
+    if (recorder_.if_on() != nullptr) [[unlikely]]
+      record_item(batch);
+  }
+  // Ends all links, and forgets the backlog. Call this whenever the state may change other than by
+  // items that are recorded and then committed.
+  void stop();
+
+  // --- for the turn
+
+  // Call this after the commits of the turn, and before any item runs on a snapshot that has begun
+  // in this turn. `current`: Executor::is_current().
+  void end_turn(bool current) {
+    if (recorder_.if_on() != nullptr) [[unlikely]]
+      advance(current);
+  }
+  raft::MonotonicUs next_deadline() const { return deadline_us_; }
+
+ private:
+  struct Uncommitted {
+    BatchNumber batch = 0;
+    Recording recording;
+  };
+  // A replica that was dropped. It comes back each second, and a full synchronization is costly.
+  struct Refusal {
+    std::string reason;
+    uint64_t pause_us = 0;
+    uint64_t until_us = 0;
+  };
+
+  size_t bytes_max() const;
+  std::string refusal_of_full_sync(const ReplicaLink& link) const;
+  std::optional<uint64_t> resumable_offset(Args args, ReplicaHandshake::Server server) const;
+  void start(const Host& host);
+  void record_item(BatchNumber batch);
+  void advance(bool current);
+  void take_commits();
+  std::expected<void, Obstacle> advance_link(ReplicaLink& link);
+  std::expected<void, Obstacle> find_snapshot(ReplicaLink& link);
+  void drop(ReplicaLink& link, const Obstacle& obstacle);
+  void refuse_for_a_while(const ReplicaLink& link, std::string reason);
+  void trim_and_plan();
+
+  Consensus& consensus_;
+  StateMachine& state_;
+  const MemoryBudget& memory_;
+  Dataset& dataset_;
+  const storage::SnapshotStore& store_;
+  const Gates& gates_;
+  const WriteBatches& batches_;
+
+  WriteRecorder recorder_;
+  std::list<ReplicaLink> links_;
+  std::map<std::string, Refusal> refusals_;  // by the replica's name and kind of server
+  uint64_t starts_ = 0;
+  raft::MonotonicUs deadline_us_ = UINT64_MAX;
+
+  // While it runs.
+  std::string replication_id_;
+  data::TimeMs unix_epoch_ = 0;
+  std::deque<Uncommitted> uncommitted_;
+  size_t uncommitted_bytes_ = 0;
+  Backlog backlog_;
+  raft::Index last_write_ = 0;      // no later entry that is applied has a write
+  uint64_t snapshot_failures_ = 0;  // at the end of the last turn
+  raft::MonotonicUs ping_us_ = 0;
+  raft::MonotonicUs keep_until_us_ = 0;  // even without links
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,202 @@
+#include "server/replica/feed/rdb_transfer.h"
+
+#include <fmt/format.h>
+#include <pthread.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "storage/snapshot/crc64.h"
+#include "storage/snapshot/rdb_reader.h"
+#include "storage/snapshot/rdb_valkey.h"
+#include "storage/snapshot/type/codec.h"
+
+namespace raftkv::server {
+
+namespace {
+
+constexpr size_t kTransferPieceBytes = size_t{256} << 10;
+constexpr size_t kTransferPiecesMax = 8;
+constexpr uint64_t kRdbHeaderBytes = 9;
+// The other AUX fields are the cluster's own.
+constexpr std::string_view kPublicFields[] = {"redis-ver", "redis-bits", "ctime", "used-mem"};
+
+std::unexpected<Obstacle> unreadable(std::string_view why) {
+  return std::unexpected(Obstacle::for_all(fmt::format("the snapshot can't be read: {}", why)));
+}
+
+}  // namespace
+
+// One pass over the file.
+class RdbTransfer::Pass final : private storage::ByteSource {
+ public:
+  Pass(RdbTransfer& transfer, bool sends) : transfer_(transfer), sends_(sends) {}
+
+  // The records from `decode_until` on are copied as they are.
+  std::expected<void, Obstacle> run(uint64_t decode_until) {
+    for (uint64_t begin = kRdbHeaderBytes; begin < decode_until; begin = reader_.offset()) {
+      const auto item = reader_.next();
+      if (!item) return unreadable(item.error());
+      if (begin == kRdbHeaderBytes) write_header();
+      if (*item == Item::kEnd) break;
+      const auto replacement = replacement_for(*item);
+      if (!replacement) return std::unexpected(replacement.error());
+      if (!*replacement && begin - copied_ < kTransferPieceBytes) continue;
+      if (auto copied = copy_until(begin); !copied) return copied;
+      if (!*replacement) continue;
+      write(**replacement);
+      copied_ = last_change_ = reader_.offset();
+    }
+    if (auto copied = copy_until(transfer_.file_->size() - sizeof checksum_); !copied)
+      return copied;
+    const uint64_t checksum = checksum_;
+    write({reinterpret_cast<const char*>(&checksum), sizeof checksum});
+    return {};
+  }
+
+  uint64_t size() const { return size_; }
+  // Where the last record ends that was left out or converted.
+  uint64_t last_change() const { return last_change_; }
+
+ private:
+  using Item = storage::RdbReader::Item;
+  using Server = ReplicaHandshake::Server;
+  // Nothing: the record stays as it is.
+  using Replacement = std::expected<std::optional<std::string>, Obstacle>;
+
+  std::expected<size_t, std::string> read(char* to, size_t size) override {
+    if (transfer_.stopped_) return std::unexpected("the transfer was stopped");
+    return source_.read(to, size);
+  }
+  std::optional<uint64_t> remaining() const override { return source_.remaining(); }
+
+  // A tool that only wants the file gets the values as an export has them.
+  bool converts() const { return !replica_.rdb_only || replica_.server != Server::kRedis7; }
+
+  void write_header() {
+    unsigned version = reader_.version();
+    if (!replica_.keys || (converts() && Obstacle::field_ttls("").stops(replica_.server))) {
+      version = storage::rdb::kVersionWritten;
+    } else if (replica_.server == Server::kValkey9) {
+      version = storage::rdb::kVersionOfValkey;
+    }
+    storage::RdbBlock block;
+    storage::RdbEncoder(block).header(version);
+    write(block.bytes);
+  }
+
+  Replacement replacement_for(Item item) const {
+    bool wanted = replica_.keys;
+    if (item == Item::kLibrary) wanted = replica_.functions;
+    if (item == Item::kAux) wanted = std::ranges::count(kPublicFields, reader_.name()) != 0;
+    if (!wanted) return "";
+    return item == Item::kKey && converts() ? converted_key() : std::nullopt;
+  }
+
+  Replacement converted_key() const {
+    const data::Version& value = reader_.container();
+    const std::string_view key = reader_.key();
+    storage::RdbBlock block;
+    storage::RdbEncoder out(block);
+    if (value.type() == data::Type::kStream) {
+      if (storage::has_released_entries(value)) {
+        return std::unexpected(Obstacle::released_entries(key));
+      }
+      if (replica_.server != Server::kRedis7 && storage::has_unportable_text(value)) {
+        return std::unexpected(Obstacle::unportable_text(key));
+      }
+      if (!storage::has_newer_stream_state(value)) return std::nullopt;
+      out.database(reader_.database());
+      storage::write_stream_for_valkey(key, value, reader_.expiry_ms(), out);
+      return std::move(block.bytes);
+    }
+    if (!storage::has_field_ttls(value) || replica_.server == Server::kRedis8) return std::nullopt;
+    if (replica_.server != Server::kValkey9) return std::unexpected(Obstacle::field_ttls(key));
+    out.database(reader_.database());
+    out.begin_entry(key, storage::kTypeHashOfValkey, reader_.expiry_ms());
+    storage::encode_hash_for_valkey(value, out);
+    return std::move(block.bytes);
+  }
+
+  std::expected<void, Obstacle> copy_until(uint64_t end) {
+    if (!sends_) size_ += end - std::exchange(copied_, end);
+    for (std::string piece; copied_ < end && !transfer_.stopped_; copied_ += piece.size()) {
+      piece.resize(std::min<uint64_t>(end - copied_, kTransferPieceBytes));
+      const auto count = transfer_.file_->read_at(copied_, piece.data(), piece.size());
+      if (count != piece.size()) return unreadable(count ? "it is too short" : count.error());
+      write(piece);
+    }
+    return {};
+  }
+
+  void write(std::string_view bytes) {
+    size_ += bytes.size();
+    if (!sends_) return;
+    checksum_ = storage::crc64(checksum_, bytes);
+    transfer_.put(bytes);
+  }
+
+  RdbTransfer& transfer_;
+  const bool sends_;
+  const ReplicaHandshake& replica_ = transfer_.replica_;
+  storage::SnapshotFileSource source_{*transfer_.file_};
+  storage::RdbReader reader_{*this, {.own = true}};
+  uint64_t copied_ = kRdbHeaderBytes;           // of the file
+  uint64_t last_change_ = kRdbHeaderBytes + 1;  // the header may change in any case
+  uint64_t size_ = 0;
+  uint64_t checksum_ = 0;
+};
+
+RdbTransfer::RdbTransfer(std::shared_ptr<const storage::SnapshotFile> file,
+                         ReplicaHandshake replica)
+    : file_(std::move(file)), replica_(replica), thread_([this] { run(); }) {}
+
+RdbTransfer::~RdbTransfer() {
+  {
+    const std::lock_guard lock(mutex_);
+    stopped_ = true;
+  }
+  has_room_.notify_one();
+  thread_.join();
+}
+
+void RdbTransfer::run() {
+  pthread_setname_np(pthread_self(), "rdb-transfer");
+  Pass measured(*this, /*sends=*/false);
+  std::expected<void, Obstacle> result = measured.run(UINT64_MAX);
+  if (result) {
+    put(fmt::format("${}\r\n", measured.size()));
+    result = Pass(*this, /*sends=*/true).run(measured.last_change());
+  }
+  const std::lock_guard lock(mutex_);
+  result_ = std::move(result);
+}
+
+void RdbTransfer::put(std::string_view bytes) {
+  std::unique_lock lock(mutex_);
+  while (!bytes.empty()) {
+    has_room_.wait(lock, [this] { return stopped_ || pieces_.size() < kTransferPiecesMax; });
+    if (stopped_) return;
+    if (pieces_.empty() || pieces_.back().size() == kTransferPieceBytes) pieces_.emplace_back();
+    const std::string_view part = bytes.substr(0, kTransferPieceBytes - pieces_.back().size());
+    pieces_.back().append(part);
+    bytes.remove_prefix(part.size());
+  }
+}
+
+std::expected<std::string, Obstacle> RdbTransfer::take() {
+  const std::lock_guard lock(mutex_);
+  if (result_ && !*result_) return std::unexpected(result_->error());
+  if (pieces_.empty()) return "";
+  std::string piece = std::move(pieces_.front());
+  pieces_.pop_front();
+  has_room_.notify_one();
+  return piece;
+}
+
+bool RdbTransfer::done() const {
+  const std::lock_guard lock(mutex_);
+  return result_ && *result_ && pieces_.empty();
+}
+
+}  // namespace raftkv::server

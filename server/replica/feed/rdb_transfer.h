@@ -1,0 +1,55 @@
+// Sends the file of a snapshot as Redis sends an RDB file to a replica: "$", its size, and its
+// bytes. The cluster's own state is left out, because it has the users' password hashes and the
+// replies that sessions keep. Values get the format of the replica.
+//
+// A thread reads the file twice. The first pass finds the size, and anything that the replica can't
+// hold. The second one copies, and decodes only up to the last record that has to change. Both need
+// the memory of the largest value. The methods are for one other thread.
+#pragma once
+
+#include <atomic>
+#include <condition_variable>
+#include <deque>
+#include <expected>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <thread>
+
+#include "server/replica/feed/recording.h"
+#include "storage/snapshot/snapshot_store.h"
+
+namespace raftkv::server {
+
+class RdbTransfer {
+ public:
+  RdbTransfer(std::shared_ptr<const storage::SnapshotFile> file, ReplicaHandshake replica);
+  // Stops the thread at its next read, and waits for it.
+  ~RdbTransfer();
+
+  // The next bytes; empty if none are ready.
+  std::expected<std::string, Obstacle> take();
+  // True once all bytes are taken.
+  bool done() const;
+
+ private:
+  class Pass;
+
+  void run();
+  void put(std::string_view bytes);
+
+  const std::shared_ptr<const storage::SnapshotFile> file_;
+  const ReplicaHandshake replica_;
+  std::atomic<bool> stopped_ = false;
+
+  mutable std::mutex mutex_;
+  std::condition_variable has_room_;
+  std::deque<std::string> pieces_;
+  std::optional<std::expected<void, Obstacle>> result_;
+
+  std::thread thread_;
+};
+
+}  // namespace raftkv::server

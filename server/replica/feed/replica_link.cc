@@ -1,0 +1,134 @@
+#include "server/replica/feed/replica_link.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "base/parse_number.h"
+#include "server/command/args/local_text.h"
+
+namespace raftkv::server {
+
+namespace {
+
+// The connection has about so many unsent bytes at most.
+constexpr size_t kLinkWindowBytes = size_t{1} << 20;
+// Redis's default for repl-timeout. A replica that loads its file sends newlines.
+constexpr uint64_t kLinkTimeoutUs = 60'000'000;
+constexpr uint64_t kNewlineUs = 1'000'000;
+
+}  // namespace
+
+ReplicaLink::ReplicaLink(Connection connection, std::string replication_id, uint64_t now_us)
+    : connection_(std::move(connection)),
+      replication_id_(std::move(replication_id)),
+      newline_us_(now_us),
+      alive_us_(now_us) {}
+
+std::string ReplicaLink::name() const {
+  return fmt::format("{}:{}", split_address(connection_.client.address).host, handshake().port);
+}
+
+ExternalReplicaFacts ReplicaLink::facts(const Backlog& backlog) const {
+  const char* state = phase_ == Phase::kSending ? "send_bulk" : "wait_bgsave";
+  return {.host = std::string(split_address(connection_.client.address).host),
+          .port = handshake().port,
+          .state = phase_ == Phase::kOnline ? "online" : state,
+          .offset = acknowledged_.value_or(0),
+          .lag_bytes = backlog.end() - std::min(backlog.end(), acknowledged_.value_or(0))};
+}
+
+void ReplicaLink::resume(uint64_t offset) {
+  phase_ = Phase::kOnline;
+  acknowledged_ = offset_ = offset;
+  send("+CONTINUE\r\n");
+}
+
+void ReplicaLink::choose(storage::SnapshotId snapshot, uint64_t offset) {
+  phase_ = Phase::kSaving;
+  snapshot_ = snapshot;
+  offset_ = offset;
+}
+
+void ReplicaLink::send_file(std::shared_ptr<const storage::SnapshotFile> file) {
+  phase_ = Phase::kChecking;
+  transfer_ = std::make_unique<RdbTransfer>(std::move(file), handshake());
+}
+
+size_t ReplicaLink::room() const {
+  const size_t unsent = connection_.client.output_bytes + connection_.output.size();
+  return kLinkWindowBytes - std::min(kLinkWindowBytes, unsent);
+}
+
+void ReplicaLink::send(std::string_view bytes) {
+  connection_.output.text().append(bytes);
+  connection_.output_ready();
+}
+
+std::expected<void, Obstacle> ReplicaLink::advance(const Backlog& backlog, uint64_t now_us) {
+  const ClientState& client = connection_.client;
+  const uint64_t traffic = client.total_input_bytes + client.total_output_bytes;
+  if (std::exchange(traffic_, traffic) != traffic || room() != 0) alive_us_ = now_us;
+  if (now_us - alive_us_ >= kLinkTimeoutUs) {
+    return std::unexpected(Obstacle::for_all("it has read nothing for 60 s"));
+  }
+  // These keep the replica from timing out while it waits for the reply.
+  if (phase_ < Phase::kSending && now_us - newline_us_ >= kNewlineUs) {
+    newline_us_ = now_us;
+    send("\n");
+  }
+  if (transfer_ != nullptr) return send_snapshot();
+  if (phase_ == Phase::kOnline) return send_backlog(backlog);
+  return {};
+}
+
+std::expected<void, Obstacle> ReplicaLink::send_snapshot() {
+  while (room() != 0) {
+    const auto piece = transfer_->take();
+    if (!piece) return std::unexpected(piece.error());
+    if (piece->empty()) break;
+    // Not earlier, because the replica forgets its old offset at this reply.
+    if (std::exchange(phase_, Phase::kSending) == Phase::kChecking && !replication_id_.empty()) {
+      send(fmt::format("+FULLRESYNC {} {}\r\n", replication_id_, offset_));
+    }
+    send(*piece);
+  }
+  if (!transfer_->done()) return {};
+  transfer_.reset();
+  phase_ = Phase::kOnline;
+  if (handshake().rdb_only) end("");
+  return {};
+}
+
+std::expected<void, Obstacle> ReplicaLink::send_backlog(const Backlog& backlog) {
+  while (offset_ < backlog.end() && room() != 0) {
+    const Backlog::Slice slice = backlog.at(offset_);
+    if (slice.obstacle.stops(handshake().server)) return std::unexpected(slice.obstacle);
+    const std::string_view bytes = slice.bytes.substr(0, room());
+    send(bytes);
+    offset_ += bytes.size();
+  }
+  return {};
+}
+
+void ReplicaLink::hear(Args args) {
+  const CommandTable& table = CommandTable::instance();
+  uint64_t offset = 0;
+  if (args.size() >= 3 && table.resolve(args) == table.find("replconf") &&
+      same_word(args[1], "ACK") && parse_number(args[2], offset)) {
+    acknowledged_ = offset;
+  }
+}
+
+void ReplicaLink::end(std::string_view error) {
+  if (phase_ < Phase::kSending) send(fmt::format("-{}\r\n", error));
+  phase_ = Phase::kEnded;
+  transfer_.reset();
+  connection_.client.close_after_reply = true;
+  connection_.output_ready();
+  // A replica that does not read would keep its connection for ever.
+  if (!error.empty() && room() == 0) connection_.host.kill_client(connection_.client.id);
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,89 @@
+// The connection of one external replica, after its SYNC or PSYNC. It gets a snapshot and then the
+// backlog, but only as fast as it reads. Loop thread only.
+#pragma once
+
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "resp/reply_buffer.h"
+#include "server/command/table/host.h"
+#include "server/replica/feed/backlog.h"
+#include "server/replica/feed/rdb_transfer.h"
+
+namespace raftkv::server {
+
+class ReplicaLink {
+ public:
+  // All of it must outlive the link.
+  struct Connection {
+    ClientState& client;
+    Host& host;
+    resp::ReplyBuffer& output;
+    std::function<void()> output_ready;
+  };
+  enum class Phase : uint8_t {
+    kWaiting,   // for a snapshot to begin
+    kSaving,    // for the file of that snapshot
+    kChecking,  // for the first pass of the transfer
+    kSending,
+    kOnline,
+    kEnded,
+  };
+
+  // `replication_id`: empty for SYNC, which has no offsets.
+  ReplicaLink(Connection connection, std::string replication_id, uint64_t now_us);
+
+  Phase phase() const { return phase_; }
+  const ReplicaHandshake& handshake() const { return connection_.client.replica; }
+  // "10.0.0.5:6379", with the port at which the replica listens.
+  std::string name() const;
+  ExternalReplicaFacts facts(const Backlog& backlog) const;
+  // Whether it will need the backlog from offset() on.
+  bool follows() const {
+    return phase_ != Phase::kWaiting && phase_ != Phase::kEnded && !handshake().rdb_only;
+  }
+  // It has got the whole file, but has never acknowledged an offset, as it would after loading.
+  bool has_not_loaded() const {
+    return phase_ == Phase::kOnline && !replication_id_.empty() && !acknowledged_;
+  }
+  uint64_t offset() const { return offset_; }
+  storage::SnapshotId snapshot() const { return snapshot_; }
+
+  // --- from kWaiting on
+  // A partial resynchronization: the replica has all before `offset`.
+  void resume(uint64_t offset);
+  // A full one: the snapshot has all before `offset`.
+  void choose(storage::SnapshotId snapshot, uint64_t offset);
+  void send_file(std::shared_ptr<const storage::SnapshotFile> file);
+
+  // Sends what the connection has room for. Call this in each turn.
+  std::expected<void, Obstacle> advance(const Backlog& backlog, uint64_t now_us);
+  // A command of the replica. None gets a reply, because that would be taken for a write.
+  void hear(Args args);
+  // Closes the connection. The replica gets `error` if it still waits for a reply.
+  void end(std::string_view error);
+
+ private:
+  size_t room() const;
+  void send(std::string_view bytes);
+  std::expected<void, Obstacle> send_snapshot();
+  std::expected<void, Obstacle> send_backlog(const Backlog& backlog);
+
+  Connection connection_;
+  const std::string replication_id_;
+  Phase phase_ = Phase::kWaiting;
+  storage::SnapshotId snapshot_;
+  std::unique_ptr<RdbTransfer> transfer_;
+  uint64_t offset_ = 0;  // of the next byte to send
+  std::optional<uint64_t> acknowledged_;
+  uint64_t newline_us_;   // when the last one was sent
+  uint64_t alive_us_;     // when bytes last moved, or the connection had room
+  uint64_t traffic_ = 0;  // of the connection, at that time
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,175 @@
+#include "server/replica/feed/write_recorder.h"
+
+#include <algorithm>
+#include <sstream>
+#include <unordered_map>
+
+#include "base/check.h"
+#include "server/command/args/local_text.h"
+
+namespace raftkv::server {
+
+namespace {
+
+using Form = WriteRecorder::Form;
+
+// Subcommands have the form of their container. ZREMRANGEBYLEX is not verbatim, because its result
+// is unspecified if the scores differ.
+constexpr std::pair<Form, const char*> kCheaperForms[] = {
+    {Form::kVerbatim,
+     "append setrange incr incrby decr decrby setbit bitfield pfadd "
+     "lpush lpushx rpush rpushx lpop rpop lmpop linsert lset lrem ltrim lmove rpoplpush "
+     "sadd srem smove zrem zpopmin zpopmax zmpop zremrangebyrank zremrangebyscore "
+     "xgroup xsetid xack copy move rename renamenx swapdb flushdb flushall function"},
+    {Form::kUnblocked, "blpop brpop blmove brpoplpush blmpop bzpopmin bzpopmax bzmpop"},
+    {Form::kTtl, "expire pexpire expireat pexpireat persist getex"},
+    {Form::kElements,
+     "hset hmset hsetnx hsetex hdel hgetdel hgetex hincrby hincrbyfloat "
+     "hexpire hpexpire hexpireat hpexpireat hpersist "
+     "spop zadd zincrby geoadd zremrangebylex "
+     "xadd xtrim xdel xdelex xackdel xreadgroup xclaim xautoclaim xnack"},
+    {Form::kNothing, "xcfgset"},
+};
+
+std::unordered_map<const CommandSpec*, Form> cheaper_forms() {
+  std::unordered_map<const CommandSpec*, Form> forms;
+  for (const auto& [form, names] : kCheaperForms) {
+    std::istringstream words(names);
+    for (std::string name; words >> name;) {
+      const CommandSpec* spec = CommandTable::instance().find(name);
+      RAFTKV_CHECK(spec != nullptr, "the table of forms names only commands");
+      forms[spec] = form;
+      for (const CommandSpec& subcommand : spec->subcommands) forms[&subcommand] = form;
+    }
+  }
+  return forms;
+}
+
+}  // namespace
+
+Form WriteRecorder::form_of(const CommandSpec& spec) {
+  static const auto forms = cheaper_forms();
+  if (spec.scripting == Scripting::kLoadLibrary) return Form::kLibrary;
+  const auto found = forms.find(&spec);
+  return found != forms.end() ? found->second : Form::kValues;
+}
+
+// --- while the write runs ------------------------------------------------------------------------
+
+KeyListener* WriteRecorder::begin(Form form, KeyListener* next) {
+  form_ = form;
+  next_ = next;
+  if (form == Form::kElements || form == Form::kExpiration) EditWatcher::present = this;
+  return this;
+}
+
+void WriteRecorder::happened(uint32_t database, EventClass event_class, std::string_view event,
+                             std::string_view key) {
+  if (next_ != nullptr) next_->happened(database, event_class, event, key);
+  // A replica deletes nothing by its own clock, and its master's commands see keys that are due.
+  if (event_class == EventClass::kExpired) return out_.add(database, {"DEL", key});
+  if (event_class == EventClass::kMiss) return;
+  if (form_ == Form::kExpiration) {
+    return event == "del" ? out_.add(database, {"DEL", key}) : send_expired_fields(database, key);
+  }
+  if (events_.empty() || events_.back().database != database || events_.back().key != key) {
+    events_.push_back({database, std::string(key)});
+  }
+  events_.back().deleted |= event == "del";
+  events_.back().trimmed |= event == "xtrim";
+}
+
+void WriteRecorder::all_changed(const Reach& databases) {
+  if (form_ != Form::kVerbatim) {
+    out_.note(
+        Obstacle::for_all("a write has replaced whole databases, and has no form for replicas"));
+  }
+  if (next_ != nullptr) next_->all_changed(databases);
+}
+
+void WriteRecorder::edit_begins(std::string_view key) {
+  if (edits_.empty() || edits_.back().key != key) edits_.push_back({std::string(key)});
+}
+
+void WriteRecorder::element_changes(std::string_view name) {
+  std::vector<std::string>& elements = edits_.back().elements;
+  if (elements.empty() || elements.back() != name) elements.emplace_back(name);
+}
+
+// A hash whose fields are all due is deleted without an edit.
+void WriteRecorder::send_expired_fields(uint32_t database, std::string_view key) {
+  if (edits_.empty()) return;
+  std::vector<std::string_view> words = {"HDEL", key};
+  words.insert(words.end(), edits_.back().elements.begin(), edits_.back().elements.end());
+  out_.add(database, words);
+  edits_.clear();
+}
+
+// --- afterwards ----------------------------------------------------------------------------------
+
+void WriteRecorder::end(const DataContext* context, bool failed) {
+  EditWatcher::present = nullptr;
+  // A write that fails may still have deleted keys or fields that were due. The replica must not
+  // get the command itself.
+  if (context != nullptr && (!failed || form_ == Form::kElements)) send(*context);
+  events_ = std::vector<Event>();
+  edits_ = std::vector<EditedKey>();
+}
+
+void WriteRecorder::send(const DataContext& context) {
+  const Args args = context.args;
+  switch (form_) {
+    case Form::kValues:
+      return send_values(context);
+    case Form::kVerbatim:
+      return out_.add(context.database, args);
+    case Form::kUnblocked:
+      return send_unblocked(context);
+    case Form::kTtl:
+      return KeyForms(context, context.database, args[1], out_).send_ttl();
+    case Form::kElements:
+      return send_elements(context);
+    case Form::kLibrary:  // the log has the names of its functions after the code
+      return out_.add(context.database, args.first(4));
+    case Form::kNothing:
+    case Form::kExpiration:
+      return;
+  }
+}
+
+void WriteRecorder::send_values(const DataContext& context) {
+  for (const Event& event : events_) {
+    KeyForms(context, event.database, event.key, out_).send_value();
+  }
+}
+
+void WriteRecorder::send_unblocked(const DataContext& context) {
+  if (events_.empty()) return;
+  const Args args = context.args;
+  const std::string name = upper_word(args[0].substr(1));
+  std::vector<std::string_view> words = {name};
+  if (name.ends_with("MPOP")) {  // the timeout is first
+    words.insert(words.end(), args.begin() + 2, args.end());
+  } else if (name == "LMOVE" || name == "RPOPLPUSH") {
+    words.insert(words.end(), args.begin() + 1, args.end() - 1);
+  } else {
+    words.push_back(events_.front().key);
+  }
+  out_.add(context.database, words);
+}
+
+void WriteRecorder::send_elements(const DataContext& context) {
+  // Only commands with one key delete it, or trim it.
+  const Event event = events_.empty() ? Event() : events_.front();
+  for (const EditedKey& edited : edits_) {
+    KeyForms forms(context, context.database, edited.key, out_);
+    // The last fields of a hash may expire in the write that adds new ones. Then its TTL is gone.
+    if (event.deleted) {
+      forms.send_value();
+    } else {
+      forms.send_elements(edited, event.trimmed);
+    }
+  }
+}
+
+}  // namespace raftkv::server

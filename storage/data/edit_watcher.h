@@ -1,0 +1,41 @@
+// Learns which elements of containers a write changes. So a small change of a large container can
+// be passed on without the rest of it, whichever command has made it.
+#pragma once
+
+#include <cstdint>
+#include <string_view>
+
+#include "storage/data/type/stream_id.h"
+
+namespace raftkv::data {
+
+// Is told of all changes of hashes, sets and sorted sets, and of the changes of streams below. Each
+// call comes before its change. A call may allocate.
+class EditWatcher {
+ public:
+  // The watcher of this thread. Usually there is none.
+  static constinit inline thread_local EditWatcher* present = nullptr;
+
+  // The following calls concern this key.
+  virtual void edit_begins(std::string_view key) = 0;
+  // A field or a member.
+  virtual void element_changes(std::string_view name) = 0;
+  virtual void entry_added(StreamId id) = 0;
+  // Not called for the oldest entries of a stream that are erased at once.
+  virtual void entry_erased(StreamId id) = 0;
+  // `group` is the number of a consumer group.
+  virtual void group_moves(uint64_t group) = 0;
+  virtual void consumer_added(uint64_t group, std::string_view name) = 0;
+  virtual void pending_changes(uint64_t group, StreamId id) = 0;
+
+ protected:
+  ~EditWatcher() = default;
+};
+
+template <auto kCall, typename... Arguments>
+void tell_watcher(Arguments... arguments) {
+  if (EditWatcher::present != nullptr) [[unlikely]]
+    (EditWatcher::present->*kCall)(arguments...);
+}
+
+}  // namespace raftkv::data
