@@ -57,7 +57,7 @@ constexpr std::array kCommands = {
     Entry{"members remove", "remove a node",
           "The leader, too: it hands over first. Repeat it only if the outcome is unknown.",
           make_members_remove_command},
-    Entry{"members promote", "let a learner vote", "Needed only after add --no-promote.",
+    Entry{"members promote", "let a learner vote", "Needed only after add --no_promote.",
           make_members_promote_command},
     Entry{"members replace", "put a new node in the place of another",
           "Adds the new one, waits until it votes, then removes the old one; with the old one's\n"

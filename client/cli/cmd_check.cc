@@ -51,9 +51,9 @@ class CheckCommand : public CliCommand {
                  "reads may be stale: check only that the values they saw were written, and that\n"
                  "      no client goes back in time (read your writes, monotonic reads)");
     flags.text("html", &html_, "also write a page with a timeline of the violation to this file");
-    flags.number("limit-seconds", &limit_seconds_, 1, 86'400,
+    flags.number("limit_seconds", &limit_seconds_, 1, 86'400,
                  "give up after this long and say UNDECIDED");
-    flags.number("limit-mib", &limit_mib_, 16, 1 << 20,
+    flags.number("limit_mib", &limit_mib_, 16, 1 << 20,
                  "give up when the search of one key needs more memory than this");
   }
 
@@ -128,7 +128,7 @@ class CheckCommand : public CliCommand {
           "UNDECIDED: {}; no violation found, but the {} limit ended the search of key {}: raise "
           "{}",
           checked, report.limit, names_of(history, report.undecided_keys),
-          report.limit == "memory" ? "--limit-mib" : "--limit-seconds");
+          report.limit == "memory" ? "--limit_mib" : "--limit_seconds");
       told.json["verdict"] = "UNDECIDED";
     } else {
       told.exit_code = kExitFailed;

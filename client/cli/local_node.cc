@@ -25,6 +25,13 @@ std::string setting_in(const SettingLines& lines, std::string_view name,
   return found == lines.end() || found->value.empty() ? usual : found->value;
 }
 
+// Empty if this user can't read the file. A node then says what it misses, and commands that ask no
+// node work as usual.
+std::string readable_file_in(const SettingLines& lines, std::string_view name) {
+  const std::string path = setting_in(lines, name);
+  return access(path.c_str(), R_OK) == 0 ? path : "";
+}
+
 // The address of a port that listens everywhere can't be dialed as it is written.
 std::string address_to_dial(const std::string& listen) {
   auto address = parse_address(listen);
@@ -53,14 +60,14 @@ std::string addresses_in(const SettingLines& lines) {
 LocalNode local_node_of(const SettingLines& lines) {
   LocalNode node{.nodes = addresses_in(lines),
                  .password = setting_in(lines, "requirepass"),
-                 .password_file = setting_in(lines, "requirepass_file"),
+                 .password_file = readable_file_in(lines, "requirepass_file"),
                  // With `allow`, other nodes may not have TLS yet.
                  .tls = setting_in(lines, "tls") == "require"};
   if (!node.tls) return node;
-  node.cacert = setting_in(lines, "tls_ca_cert_file");
+  node.cacert = readable_file_in(lines, "tls_ca_cert_file");
   if (setting_in(lines, "tls_auth_clients", "yes") == "yes") {
-    node.cert = setting_in(lines, "tls_cert_file");
-    node.key = setting_in(lines, "tls_key_file");
+    node.key = readable_file_in(lines, "tls_key_file");
+    if (!node.key.empty()) node.cert = setting_in(lines, "tls_cert_file");
   }
   return node;
 }

@@ -7,6 +7,7 @@
 
 namespace raftkv::client {
 
+// A file that this user can't read is left out.
 struct LocalNode {
   std::string nodes{};  // for parse_addresses(): this node first, then the others in `cluster`
   // Of the user `default`. Both are empty if it has none.

@@ -81,7 +81,7 @@ std::optional<Finding> waiting_replacement(const ClusterFacts& facts, const Memb
   return Finding{
       Severity::kWarning, "replacement", member.id,
       fmt::format("{} waits at the address of {}.", node_name(id), node_name(member.id)),
-      fmt::format("To finish the replacement: raftkv-cli members replace --id {} --new-id {} "
+      fmt::format("To finish the replacement: raftkv-cli members replace --id {} --new_id {} "
                   "--client {} --peer {}",
                   member.id, id, member.address, member.peer_address)};
 }

@@ -187,7 +187,7 @@ def checker_available():
 def run_checker(history, folder, seconds):
     """Runs raftkv-cli check. Returns its exit code and output. Its page is written to the folder."""
     command = [CLI, "check", history, "--html", os.path.join(folder, "checker.html")]
-    command += ["--limit-seconds", str(int(seconds))]
+    command += ["--limit_seconds", str(int(seconds))]
     result = subprocess.run(command, capture_output=True, text=True, timeout=seconds + 60)
     output = result.stdout + result.stderr
     with open(os.path.join(folder, "checker.log"), "w") as log:

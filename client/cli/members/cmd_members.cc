@@ -141,7 +141,7 @@ class AddCommand : public ChangeCommand {
   void declare_own(Flags& flags) override {
     id_flag(flags, "id", &id_, "the new node's id, one that was never used in this cluster");
     addresses_.declare(flags);
-    flags.toggle("no-promote", &no_promote_,
+    flags.toggle("no_promote", &no_promote_,
                  "leave it a learner: it gets the log, but does not vote");
   }
   std::string name() const override { return "members add"; }
@@ -249,7 +249,7 @@ class ReplaceCommand : public ChangeCommand {
  protected:
   void declare_own(Flags& flags) override {
     id_flag(flags, "id", &old_id_, "the node to remove");
-    id_flag(flags, "new-id", &new_id_, "the new node's id, one that was never used");
+    id_flag(flags, "new_id", &new_id_, "the new node's id, one that was never used");
     addresses_.declare(flags);
     flags.toggle("force", &force_, "also if a majority of the others does not answer");
   }

@@ -150,7 +150,7 @@ class Members(unittest.TestCase):
             fresh = cluster.new_node(6, port=lost.port)
             until(fresh.answers, 20, f"{fresh} answers")
             out = self.cli(
-                cluster, "members", "replace", "--id", str(lost.id), "--new-id", "6",
+                cluster, "members", "replace", "--id", str(lost.id), "--new_id", "6",
                 "--client", f"{HOST}:{fresh.port}", "--peer", f"{HOST}:{fresh.peer_port}",
             )
             self.assertIn(f"node 6 votes in place of node {lost.id}", out.stdout)
@@ -292,10 +292,10 @@ class Members(unittest.TestCase):
             self.assertEqual(members(cluster)[4], "learner")
             node = cluster.new_node(4)
             until(lambda: members(cluster)[4] == "voter", 20, "the late comer votes")
-            # The other node is started before it is added, and stays a learner because of --no-promote.
+            # The other node is started before it is added, and stays a learner because of --no_promote.
             other = cluster.new_node(5)
             until(other.answers, 20, f"{other} answers")
-            self.add(cluster, other, "--no-promote")
+            self.add(cluster, other, "--no_promote")
             cluster.wait_caught_up(other)
             self.assertEqual(members(cluster)[5], "learner")
             self.cli(cluster, "members", "promote", "--id", "5")

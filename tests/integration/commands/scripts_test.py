@@ -242,7 +242,7 @@ class Scripts(unittest.TestCase):
         )  # fmt: skip
         self.addCleanup(by_hand.kill)
         replace = subprocess.run(
-            [CLI, "members", "replace", "--nodes", nodes, "--id", "3", "--new-id", "6",
+            [CLI, "members", "replace", "--nodes", nodes, "--id", "3", "--new_id", "6",
              "--client", f"{HOST}:{self.port + 4}", "--peer", f"{HOST}:{self.port + 10004}"],
             capture_output=True, text=True, timeout=60 * TIME_FACTOR,
         )  # fmt: skip

@@ -180,7 +180,7 @@ class Doctor(unittest.TestCase):
             new = cluster.new_node(4)
             lost.kill()
             where = ("--client", f"{new.host}:{new.port}", "--peer", "%s:%d" % firewall.getsockname())
-            which = ("--id", str(lost.id), "--new-id", "4")
+            which = ("--id", str(lost.id), "--new_id", "4")
             with background(CLI, "members", "replace", "--nodes", cluster.node_list, *which, *where):
                 wanted = [("cut-off", new.id), ("silent", lost.id)]
                 found = until(lambda: list(found := verdict(other)) == wanted and found, 20, "the learner", 0.2)

@@ -140,7 +140,7 @@ class WhileItChanges(unittest.TestCase):
         with Cluster(3) as cluster:
             old = cluster.followers()[0]
             flags = ["--client", f"{HOST}:{old.port}", "--peer", f"{HOST}:{old.peer_port}", "--deadline", "5"]
-            result = cluster.run_cli("members", "replace", "--id", str(old.id), "--new-id", "7", *flags)
+            result = cluster.run_cli("members", "replace", "--id", str(old.id), "--new_id", "7", *flags)
             self.assertEqual(result.returncode, 3, result)
             self.assertIn(f"node {old.id} still runs: stop it, and start node 7 there", result.stderr)
             self.assertIn("removed", cluster.run_cli("status").stdout)

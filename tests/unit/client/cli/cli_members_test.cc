@@ -192,7 +192,7 @@ TEST(CliMembers, ALearnerIsPromotedByHand) {
   FakeCluster cluster(3);
   EXPECT_EQ(cluster
                 .run({"members", "add", "--id", "6", "--client", "10.0.0.6:7001", "--peer",
-                      "10.0.0.6:17001", "--no-promote"})
+                      "10.0.0.6:17001", "--no_promote"})
                 .exit_code,
             kExitOk);
   EXPECT_EQ(cluster.changes().back(), "RAFT.MEMBERS ADD 6 10.0.0.6:7001 10.0.0.6:17001 NOPROMOTE");
@@ -232,7 +232,7 @@ TEST(CliMembers, RemoveTellsWhatIsLeftToDo) {
 
 TEST(CliMembers, ReplaceAddsFirstAndRemovesThen) {
   FakeCluster cluster(3);
-  const CliRun run = cluster.run({"members", "replace", "--id", "2", "--new-id", "6", "--client",
+  const CliRun run = cluster.run({"members", "replace", "--id", "2", "--new_id", "6", "--client",
                                   "10.0.0.6:7001", "--peer", "10.0.0.6:17001"});
   EXPECT_EQ(run.exit_code, kExitOk) << run.err;
   EXPECT_EQ(cluster.changes(),
@@ -244,7 +244,7 @@ TEST(CliMembers, ReplaceAddsFirstAndRemovesThen) {
 TEST(CliMembers, ReplaceAtTheSameAddressDoesNotAdviseToDeleteTheNewNode) {
   FakeCluster cluster(3);
   for (int attempt = 0; attempt < 2; ++attempt) {
-    const CliRun run = cluster.run({"members", "replace", "--id", "2", "--new-id", "6", "--client",
+    const CliRun run = cluster.run({"members", "replace", "--id", "2", "--new_id", "6", "--client",
                                     cluster.address(2), "--peer", "10.0.0.2:17001"});
     EXPECT_EQ(run.exit_code, kExitOk) << run.err;
     EXPECT_THAT(run.out, ::testing::Not(HasSubstr("delete")));
@@ -253,7 +253,7 @@ TEST(CliMembers, ReplaceAtTheSameAddressDoesNotAdviseToDeleteTheNewNode) {
 
 TEST(CliMembers, ReplaceAtTheSameAddressRemovesFirst) {
   FakeCluster cluster(3);
-  const CliRun run = cluster.run({"members", "replace", "--id", "2", "--new-id", "6", "--client",
+  const CliRun run = cluster.run({"members", "replace", "--id", "2", "--new_id", "6", "--client",
                                   cluster.address(2), "--peer", "10.0.0.2:17001"});
   EXPECT_EQ(run.exit_code, kExitOk) << run.err;
   ASSERT_EQ(cluster.changes().size(), 2U);

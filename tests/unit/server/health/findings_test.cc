@@ -251,7 +251,7 @@ TEST(Findings, ANewNodeAtTheAddressOfAMemberIsToReplaceIt) {
   facts.members[2].last_error = "it refuses us: this is node 4, not node 3: mixed up";
   EXPECT_THAT(first(facts).what, StartsWith("n4 waits at the address of n3. n1 leads"));
   EXPECT_THAT(first(facts).advice,
-              HasSubstr("members replace --id 3 --new-id 4 --client c:7001 --peer c:17001"));
+              HasSubstr("members replace --id 3 --new_id 4 --client c:7001 --peer c:17001"));
   silence(facts, {2});
   EXPECT_EQ(first(facts).rule, "majority") << "a replacement needs a quorum";
   facts.members[1].answers = true;
