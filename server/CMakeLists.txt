@@ -9,8 +9,9 @@ set_source_files_properties(
 raftkv_module(lua DIRS lua LINK raftkv_resp PkgConfig::crypto lua_libraries fmt::fmt)
 raftkv_module(replica DIRS replica session LINK raftkv_command raftkv_lua raftkv_raft raftkv_snapshot PROFILE hot)
 raftkv_module(server DIRS auth cluster health http net node peer process proxy recovery sentinel settings
-  LINK raftkv_replica raftkv_log raftkv_tls PkgConfig::libuv PkgConfig::crypto http_parser gflags PkgConfig::glog
+  LINK raftkv_replica raftkv_log raftkv_archive raftkv_tls PkgConfig::libuv PkgConfig::crypto http_parser gflags PkgConfig::glog
   Threads::Threads UNIT 12)
+raftkv_module(restore DIRS restore LINK raftkv_replica raftkv_log raftkv_archive PROFILE json)
 
 # The page over HTTP is copied into the program: page_files.cc is compiled anew when the page changes.
 set(page ${CMAKE_CURRENT_SOURCE_DIR}/http/page)
@@ -19,7 +20,7 @@ set_source_files_properties(http/page_files.cc PROPERTIES OBJECT_DEPENDS "${page
   SKIP_PRECOMPILE_HEADERS ON COMPILE_DEFINITIONS "RAFTKV_PAGE_DIR=\"${page}\"")
 
 add_executable(raftkv-server main.cc)
-target_link_libraries(raftkv-server PRIVATE raftkv_server)
+target_link_libraries(raftkv-server PRIVATE raftkv_server raftkv_restore)
 raftkv_use_profile(raftkv-server plain)
 if(NOT RAFTKV_SANITIZE)
   target_sources(raftkv-server PRIVATE allocator.cc)

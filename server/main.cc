@@ -16,6 +16,7 @@
 #include "server/process/server.h"
 #include "server/recovery/crash_report.h"
 #include "server/recovery/new_cluster.h"
+#include "server/restore/commands.h"
 #include "server/settings/config.h"
 #include "server/settings/given_settings.h"
 #include "server/settings/setting_table.h"
@@ -29,6 +30,13 @@ DEFINE_bool(force_new_cluster, false,
             "Offline, when a majority is lost for ever: reports what the data of --node_id in "
             "--data_dir holds, and with --yes_i_accept_data_loss makes it a cluster of its own.");
 DEFINE_bool(yes_i_accept_data_loss, false, "Lets --force_new_cluster write.");
+DEFINE_string(list_backup, "",
+              "Offline, for raftkv-cli backup list: an archive or data directory.");
+DEFINE_string(restore, "", "Offline, for raftkv-cli restore: an archive or data directory.");
+DEFINE_string(restore_out, "", "The RDB file that --restore writes.");
+DEFINE_string(restore_until, "", "The time whose state --restore writes.");
+DEFINE_uint64(restore_before_index, 0, "The first log entry that --restore leaves out.");
+DEFINE_bool(print_json, false, "Lets --list_backup and --restore print one JSON object.");
 DEFINE_bool(print_commands_md, false,
             "Print docs/reference/commands.md, generated from the command table.");
 DEFINE_bool(print_settings_md, false,
@@ -133,6 +141,16 @@ int main(int argc, char** argv) {
   if (FLAGS_print_settings_md) {
     std::fputs(raftkv::server::settings_markdown().c_str(), stdout);
     return 0;
+  }
+  if (!FLAGS_list_backup.empty()) {
+    return raftkv::server::run_list_backup(FLAGS_list_backup, FLAGS_print_json);
+  }
+  if (!FLAGS_restore.empty()) {
+    return raftkv::server::run_restore({.from = FLAGS_restore,
+                                        .out = FLAGS_restore_out,
+                                        .until = FLAGS_restore_until,
+                                        .before_index = FLAGS_restore_before_index,
+                                        .json = FLAGS_print_json});
   }
   google::InitGoogleLogging(argv[0]);
   std::signal(SIGPIPE, SIG_IGN);

@@ -1,6 +1,7 @@
 # What a node stores. tests/structure says which other folders may be included here.
 raftkv_module(data DIRS data LINK raftkv_base PkgConfig::xxhash absl::btree fmt::fmt PROFILE hot)
 raftkv_module(disk DIRS disk LINK fmt::fmt Threads::Threads)
+raftkv_module(archive DIRS archive LINK raftkv_snapshot)
 raftkv_module(log DIRS log
   LINK raftkv_disk raftkv_raft PkgConfig::rocksdb PkgConfig::xxhash fmt::fmt Threads::Threads UNIT 20)
 target_link_libraries(raftkv_log PRIVATE PkgConfig::glog)

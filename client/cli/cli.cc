@@ -77,6 +77,19 @@ constexpr std::array kCommands = {
     Entry{"snapshot", "have a node take a snapshot",
           "Waits until it is on the node's disk. Costs nothing if there is nothing new.",
           make_snapshot_command},
+    // Before "backup", which would match, too.
+    Entry{"backup list", "what an archive or a data directory can restore",
+          "Checks all files, and shows the times, the gaps and the flushes. Asks no node.\n"
+          "Ends with 1 if a file is damaged, or if nothing can be restored.",
+          make_backup_list_command},
+    Entry{"backup", "add a snapshot and the log to an archive",
+          "Overwrites nothing. With --follow it goes on with every committed write, so that any\n"
+          "moment can be restored.",
+          make_backup_command},
+    Entry{"restore", "write the data of an earlier moment to an RDB file",
+          "From an archive, or from the data directory of a node, which may be running. Asks no\n"
+          "node, and changes nothing. Needs raftkv-server, and as much memory as a node.",
+          make_restore_command},
     Entry{"export", "write the data of the running cluster to an RDB file",
           "Has a node take a snapshot, downloads it, and verifies it. Stock Redis loads the file.",
           make_export_command},

@@ -113,6 +113,22 @@ tests:
         eval_time: 10m
         exp_samples: [{labels: '{instance="n2", peer="3"}', value: 1}]
 
+  - name: the archiver of one cluster has stopped, one cluster has none, and one has a node that is behind
+    interval: 1m
+    input_series:
+      - {series: 'raftkv_backup_age_seconds{job="stopped", instance="n1"}', values: "0+60x1600"}
+      - {series: 'raftkv_backup_age_seconds{job="stopped", instance="n2"}', values: "-1x1600"}
+      - {series: 'raftkv_backup_age_seconds{job="never", instance="n3"}', values: "-1x1600"}
+      - {series: 'raftkv_backup_age_seconds{job="well", instance="n4"}', values: "5x1600"}
+      - {series: 'raftkv_backup_age_seconds{job="well", instance="n5"}', values: "0+60x1600"}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname=~".*Backup.*", alertstate="firing"})', eval_time: 1h, exp_samples: []}
+      - expr: count by (job, alertname) (ALERTS{alertname=~".*Backup.*", alertstate="firing"})
+        eval_time: 26h10m
+        exp_samples:
+          - {labels: '{job="stopped", alertname="RaftkvBackupIsOld"}', value: 1}
+          - {labels: '{job="never", alertname="RaftkvNoBackup"}', value: 1}
+
   - name: the first refusals come between two scrapes
     interval: 1m
     input_series:

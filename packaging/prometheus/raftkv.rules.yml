@@ -112,6 +112,23 @@ groups:
           summary: "{{ $labels.instance }} can't write its snapshots, and its log grows"
           description: "raftkv-cli events and raft_snapshot_last_error in INFO raft say why."
 
+      # For raftkv-cli backup --follow. With one backup each night, make it 26 hours.
+      - alert: RaftkvBackupIsOld
+        expr: min by (job) (raftkv_backup_age_seconds >= 0) > 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the last backup of {{ $labels.job }} is {{ $value | humanizeDuration }} old"
+          description: "journalctl -u raftkv-backup says why, on the machine that makes the backups."
+
+      - alert: RaftkvNoBackup
+        expr: max by (job) (raftkv_backup_age_seconds) < 0
+        for: 26h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} has never had a backup"
+          description: "Start raftkv-backup.service, or remove this rule if the data need no backup."
+
       - alert: RaftkvClientsWait
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(raftkv_request_duration_seconds_bucket[5m]))) > 0.5
         for: 5m

@@ -36,6 +36,33 @@ Members telling(const ClusterFacts& facts) {
   return members;
 }
 
+// Only a note, because most flushes are wanted, and the finding stays for long.
+void judge_flushes(const Members& members, std::vector<Finding>& all) {
+  const auto member = std::ranges::max_element(
+      members, {}, [](const MemberFacts* one) { return one->told->flush_keys; });
+  if (member == members.end() || (*member)->told->flush_index == 0) return;
+  const NodeFacts& told = *(*member)->told;
+  all.push_back(
+      {Severity::kNote, "flush", 0,
+       fmt::format("A flush deleted {} key{} {} ago, at log index {}.", told.flush_keys,
+                   told.flush_keys == 1 ? "" : "s", duration_text(told.flush_age_s * 1'000'000),
+                   told.flush_index),
+       fmt::format("If that was a mistake, run on the machine of {}: raftkv-cli restore {} "
+                   "--before_index {} --out undo.rdb && raftkv-cli import undo.rdb "
+                   "(docs/operating/deleted-by-mistake.md).",
+                   node_name((*member)->id), told.data_dir, told.flush_index)});
+}
+
+// Only a note, because it would stay for ever if the operator has given up backups.
+void judge_backup(const ClusterFacts& facts, std::vector<Finding>& all) {
+  constexpr uint64_t kNightlySeconds = 26 * 3600;
+  if (facts.backup_age_s.value_or(0) <= kNightlySeconds) return;
+  all.push_back(
+      {Severity::kNote, "backup", 0,
+       fmt::format("The last backup is {} old.", duration_text(*facts.backup_age_s * 1'000'000)),
+       "Read the output of raftkv-cli backup: journalctl -u raftkv-backup."});
+}
+
 void judge_voters(const ClusterFacts& facts, std::vector<Finding>& all) {
   const auto votes = [](const MemberFacts& member) { return member.role != MemberRole::kLearner; };
   const auto voters = static_cast<size_t>(std::ranges::count_if(facts.members, votes));
@@ -322,6 +349,8 @@ void compare_members(const ClusterFacts& facts, std::vector<Finding>& all) {
   judge_voters(facts, all);
   judge_upgrade(facts.versions, all);
   compare_releases(members, all);
+  judge_flushes(members, all);
+  judge_backup(facts, all);
 }
 
 std::string node_name(uint64_t id) {

@@ -104,10 +104,13 @@ void EventWatch::see_syncs(const DiskFacts& disk, uint64_t now_us) {
                     kSlowUs / 1000, static_cast<double>(disk.last_sync_us) / 1000));
 }
 
-void EventWatch::see_emptied(std::string_view command, std::string_view client, uint64_t now_us) {
-  emptied_how_ = fmt::format("All keys{} were deleted: {} by the client {}",
-                             command == "FLUSHDB" ? " of one database" : "", command, client);
-  ++emptied_;
+void EventWatch::see_emptied(std::string_view command, std::string_view client, raft::Index index,
+                             uint64_t now_us) {
+  if (emptied_++ == 0) {
+    emptied_how_ = fmt::format("All keys{} were deleted: {}{}{} at log index {}",
+                               command == "FLUSHDB" ? " of one database" : "", command,
+                               client.empty() ? "" : " by the client ", client, index);
+  }
   tell_emptied(now_us);
 }
 
@@ -117,7 +120,7 @@ void EventWatch::tell_emptied(uint64_t now_us) {
   emptied_told_us_ = now_us;
   tell_(Severity::kWarning, "data",
         fmt::format("{}{}.", emptied_how_,
-                    emptied_ == 1 ? "" : fmt::format(", the last of {}", emptied_)));
+                    emptied_ == 1 ? "" : fmt::format(", the first of {}", emptied_)));
   emptied_ = 0;
 }
 

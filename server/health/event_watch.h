@@ -35,8 +35,10 @@ class EventWatch {
   void see_turn(uint64_t us, uint64_t now_us) {
     if (us >= kSlowUs) tell_slow_turn(us, now_us);
   }
-  // A client, or a script of that client, has deleted all keys by this command.
-  void see_emptied(std::string_view command, std::string_view client, uint64_t now_us);
+  // A client, or a script of that client, has deleted all keys by this command, in the entry
+  // `index`. `client` is empty if it is not known.
+  void see_emptied(std::string_view command, std::string_view client, raft::Index index,
+                   uint64_t now_us);
   // What the other members say of themselves.
   void see_members(const ClusterFacts& cluster);
   // Snapshots and syncs. Twice a second is enough.
@@ -62,7 +64,7 @@ class EventWatch {
   uint64_t slow_syncs_ = 0;
   uint64_t sync_told_us_ = 0;
   uint64_t turn_told_us_ = 0;
-  std::string emptied_how_;  // the last time, in words
+  std::string emptied_how_;  // the first time since that was told, in words
   uint64_t emptied_ = 0;     // how often, since that was told
   uint64_t emptied_told_us_ = 0;
   std::map<uint64_t, uint64_t> differed_s_;  // by member: NodeFacts::differed_s

@@ -42,6 +42,7 @@ struct ClusterFacts {
   size_t listed_nodes = 0;         // in this node's --cluster; known only if it is the sole member
   std::string awaited_founders{};  // ProcessFacts::awaited_founders
   VersionFacts versions{};
+  std::optional<uint64_t> backup_age_s{};  // nothing: there was no backup
 };
 
 // The most severe finding comes first, and there is always at least one. The first says whether all

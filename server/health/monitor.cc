@@ -164,6 +164,12 @@ NodeFacts Monitor::measure() {
       .tls_expiry_s = process_.tls.expiry_s,
       .tls_error = process_.tls.reload_error,
       .reload_error = process_.reload_error};
+  if (process_.flush.index != 0) {
+    facts.flush_index = process_.flush.index;
+    facts.flush_keys = process_.flush.keys;
+    facts.flush_age_s = process_.flush.age_s;
+    facts.data_dir = process_.data_dir;
+  }
   constexpr uint64_t kLongScriptUs = 2'000'000;
   const RunningScript* script = host_.running_script();
   facts.long_script = script != nullptr && host_.monotonic_us() >= script->since_us + kLongScriptUs;
@@ -389,6 +395,7 @@ ClusterFacts Monitor::cluster() const {
   if (host_.members().size() == 1) facts.listed_nodes = nodes_in_cluster_flag(host_.settings());
   facts.awaited_founders = process_.awaited_founders;
   facts.versions = host_.versions();
+  facts.backup_age_s = process_.backup_age_s;
   for (const Member& member : host_.members()) {
     facts.members.push_back(member_facts(member, status));
   }

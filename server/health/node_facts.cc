@@ -55,6 +55,10 @@ enum FactTag : uint8_t {
   kTlsError,
   kAdmitsOperator,
   kReloadError,
+  kFlushIndex,
+  kFlushKeys,
+  kFlushAge,
+  kDataDir,
 };
 
 struct NumberField {
@@ -86,6 +90,9 @@ constexpr NumberField kNumbers[] = {
     {kWriteWait, &NodeFacts::write_wait_us},
     {kDiskWait, &NodeFacts::disk_wait_us},
     {kTlsExpiry, &NodeFacts::tls_expiry_s},
+    {kFlushIndex, &NodeFacts::flush_index},
+    {kFlushKeys, &NodeFacts::flush_keys},
+    {kFlushAge, &NodeFacts::flush_age_s},
 };
 
 std::string encode_followers(const std::vector<NodeFacts::Follower>& followers) {
@@ -177,6 +184,10 @@ std::string encode_node_facts(const NodeFacts& facts) {
   if (!facts.tls_error.empty()) put_field(note, kTlsError, shortened(facts.tls_error));
   if (facts.admits_operator) put_field(note, kAdmitsOperator, uint8_t{1});
   if (!facts.reload_error.empty()) put_field(note, kReloadError, shortened(facts.reload_error));
+  if (facts.flush_index != 0) {
+    put_numbers(kFlushIndex, kFlushAge);
+    put_field(note, kDataDir, shortened(facts.data_dir));
+  }
   return note;
 }
 
@@ -211,6 +222,7 @@ std::optional<NodeFacts> decode_node_facts(std::string_view note) {
   fields->get(kProxyError, kTextMax, facts.proxy_error);
   fields->get(kTlsError, kTextMax, facts.tls_error);
   fields->get(kReloadError, kTextMax, facts.reload_error);
+  fields->get(kDataDir, kTextMax, facts.data_dir);
   std::string settings;
   fields->get(kSettings, kSettingsBytesMax, settings);
   facts.settings = decode_settings(settings);

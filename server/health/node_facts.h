@@ -64,6 +64,11 @@ struct NodeFacts {
   uint64_t tls_expiry_s = 0;        // Unix time at which its certificate ends, 0: none
   std::string tls_error{};          // why its files for TLS are not in force; empty: they are
   std::string reload_error{};       // why its last SIGHUP was refused; empty: it was not
+  // The flush that has deleted the most keys, of those that can be undone with its data directory.
+  uint64_t flush_index = 0;  // 0: none
+  uint64_t flush_keys = 0;
+  uint64_t flush_age_s = 0;
+  std::string data_dir{};  // only with a flush
 
   friend bool operator==(const NodeFacts&, const NodeFacts&) = default;
 };

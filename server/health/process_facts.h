@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -26,6 +27,13 @@ struct TlsFacts {
   uint64_t plain_clients = 0;  // connections without TLS
 };
 
+// See NodeFacts::flush_index.
+struct FlushFacts {
+  uint64_t index = 0;
+  uint64_t keys = 0;
+  uint64_t age_s = 0;
+};
+
 struct ProcessFacts {
   bool stopping = false;
   // From a client's request until its reply leaves; of each connection one request at a time.
@@ -44,6 +52,9 @@ struct ProcessFacts {
   std::string reload_error{};    // why the last SIGHUP was refused; empty: it was not
   TlsFacts tls{};
   std::vector<PeerLink> links{};
+  std::string data_dir{};  // an absolute path
+  FlushFacts flush{};
+  std::optional<uint64_t> backup_age_s{};  // nothing: there was no backup
   // Until the cluster is founded: for which nodes this one waits, and why. Empty afterwards.
   std::string awaited_founders{};
   EventLog events;

@@ -116,6 +116,8 @@ constexpr MetricSpec kSpecs[] = {
      "When the newest snapshot was finished."},
     {"rdb_last_bgsave_time_sec", "rdb_last_bgsave_duration_sec", kGauge,
      "How long the last snapshot took."},
+    {"raft_backup_age_seconds", "backup_age_seconds", kGauge,
+     "Time since the moment up to which a backup has all writes; -1: there was no backup."},
     {"raft_snapshots_taken", "raft_snapshots_taken_total", kCounter, "Snapshots written here."},
     {"raft_snapshots_failed", "raft_snapshots_failed_total", kCounter, "Attempts that failed."},
     {"raft_snapshots_installed", "raft_snapshots_installed_total", kCounter,

@@ -105,6 +105,7 @@ std::string status_json(const Host& host, const Monitor& monitor, const EventLog
                   {"time_ms", host.wall_us() / 1000},
                   {"leader", cluster.leader},
                   {"term", host.raft_status().term},
+                  {"backup_age_s", cluster.backup_age_s ? Json(*cluster.backup_age_s) : Json()},
                   {"findings", std::move(found)},
                   {"members", std::move(members)},
                   {"samples", json_of(monitor.history(), since_s)},

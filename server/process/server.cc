@@ -10,7 +10,6 @@
 
 #include "server/cluster/cluster_identity.h"
 #include "server/command/admin/version.h"
-#include "server/command/args/local_text.h"
 #include "server/command/cluster/member_context.h"
 #include "server/command/info/info.h"
 #include "server/net/loopback_name.h"
@@ -183,6 +182,7 @@ std::expected<void, std::string> Server::start() {
     _exit(1);
   });
   know_process();
+  start_backups();
   follow_addresses();
   watch_members();
   return start_users();
@@ -265,6 +265,7 @@ TurnLoop::Rest Server::turn() {
     if (!replica_->consensus().in_turn()) break;
     more = true;
   }
+  if (flushes_->advance(cluster_id_)) more = true;
   if (shutdown_requested_) continue_shutdown();
   const TurnLoop::Rest peers = leave_peers();
   const uint64_t now_us = now_monotonic_us();
@@ -346,10 +347,6 @@ void Server::cluster_is_newer(uint32_t version) {
   _exit(EX_CONFIG);  // packaging/raftkv.service does not restart it then
 }
 
-void Server::keys_deleted(const CommandSpec& by, const ClientState& client) {
-  watch_.see_emptied(upper_word(by.name), client.address, monotonic_us());
-}
-
 void Server::log_script_message(int level, std::string_view text) {
   constexpr size_t kBytesMax = 1024;
   constexpr int kWarning = 3;
@@ -416,6 +413,7 @@ void Server::sample_rates() {
   tell_disk_full();
   const uint64_t now = now_monotonic_us();
   watch_process();
+  watch_backups();
   watch_certificates();
   access().audit().tick(now);
   watch_members();
@@ -523,6 +521,7 @@ void Server::wait_for_acks() {
 }
 
 void Server::close_handles() {
+  flushes_->stop();
   turns_->close();
   peer_loop_->close();
   for (auto* handle :

@@ -28,6 +28,8 @@
 #include "server/http/routes.h"
 #include "server/net/listener.h"
 #include "server/net/on_pool.h"
+#include "server/node/flush_keeper.h"
+#include "server/node/log_reads.h"
 #include "server/node/peer_loop.h"
 #include "server/node/remote_servers.h"
 #include "server/node/snapshot_reads.h"
@@ -54,6 +56,7 @@
 namespace raftkv::server {
 
 class Server final : public Host,
+                     public BackupSource,
                      public EventSource,
                      public FindingSource,
                      public ScriptFactsSource,
@@ -148,6 +151,10 @@ class Server final : public Host,
   std::vector<LinkFacts> links() const override;
   const EventLog& events() const override { return process_.events; }
   std::vector<Finding> cluster_findings() const override { return findings(monitor_->cluster()); }
+  LogPart read_log(const ClientState& client, uint64_t index, uint64_t bytes) override {
+    return log_reads_->read(client, index, bytes);
+  }
+  std::optional<uint64_t> backup_age_s() const override;
 
  private:
   enum class Phase : uint8_t {
@@ -190,7 +197,7 @@ class Server final : public Host,
   void tell_of_external_replica(bool warning, const std::string& what) override;
   void messages_lost(raft::NodeId from, size_t subscribers) override;
   void log_script_message(int level, std::string_view text) override;
-  void keys_deleted(const CommandSpec& by, const ClientState& client) override;
+  void flush_applied(const Flush& flush) override;
 
   std::expected<void, std::string> import_dump();
   void restart_for_import();
@@ -245,6 +252,9 @@ class Server final : public Host,
   void know_process();
   void watch_process();
   void measure_disk();
+  void start_backups();
+  void watch_backups();
+  uint64_t seconds_since(uint64_t log_time_us) const;
   void tell_disk_full();
   void continue_shutdown();
   void wait_for_quiet();
@@ -300,6 +310,8 @@ class Server final : public Host,
   std::unique_ptr<SnapshotReads> snapshot_reads_;  // set by start()
   std::unique_ptr<storage::LogWriter> writer_;
   std::unique_ptr<Replica> replica_;
+  std::optional<LogReads> log_reads_;   // set by start()
+  std::optional<FlushKeeper> flushes_;  // set by start()
   std::unique_ptr<PeerTransport> peers_;
   std::unique_ptr<ClientListener> clients_;
   std::unique_ptr<SinglePort> single_;

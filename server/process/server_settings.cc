@@ -162,6 +162,7 @@ void Server::apply_settings() {
   replica_->set_busy_reply_ms(config_.replica.busy_reply_ms);
   replica_->set_unread_push_bytes_max(config_.clients.output_limits.pubsub->hard_bytes);
   replica_->set_backlog_bytes_max(config_.clients.output_limits.replica->hard_bytes);
+  flushes_->set_keep_us(config_.flush_keep_us);
   access().denials().set_length_max(config_.acl_log_length);
   apply_log_level();
 }

@@ -14,6 +14,7 @@
 #include "server/command/table/command.h"
 #include "server/command/table/host.h"
 #include "server/replica/digest/digest_taker.h"
+#include "server/replica/flush.h"
 #include "server/replica/remote_server.h"
 
 namespace raftkv::server {
@@ -79,10 +80,8 @@ class ReplicaPorts {
   }
   // For the event log: a script has called redis.log(). Levels go from 0 (debug) to 3 (warning).
   virtual void log_script_message(int level, std::string_view text) { (void)level, (void)text; }
-  // For the event log: a client has deleted all keys of one database, or of all databases.
-  virtual void keys_deleted(const CommandSpec& by, const ClientState& client) {
-    (void)by, (void)client;
-  }
+  // An entry with a flush was applied, on any replica. No snapshot has begun since.
+  virtual void flush_applied(const Flush& flush) { (void)flush; }
   // For the event log: no majority of the voters has equal datasets. Nobody knows which one is
   // right, so all replicas go on.
   virtual void digests_undecided(raft::Index index) = 0;

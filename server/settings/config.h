@@ -77,6 +77,7 @@ struct Config {
   uint64_t shutdown_grace_ms = 0;
   size_t peer_queue_bytes_max = 0;
   uint64_t snapshot_rate_bytes = 0;
+  uint64_t flush_keep_us = 0;
   ReplicaOptions replica;
   ClientOptions clients;
   GivenSettings given;  // the settings that this configuration was made from

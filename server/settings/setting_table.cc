@@ -541,6 +541,16 @@ constexpr SettingSpec kSettingSpecs[] = {
      .meaning = "Once the entries since the last snapshot have taken this long to apply, the node "
                 "takes the next one. This bounds the replay at a start. 0, or both settings above "
                 "0: the time does not matter."},
+    {.name = "flush_keep_s",
+     .usual = "86400",
+     .unit = "s",
+     .max = 365 * 86'400,
+     .scale = 1'000'000,
+     .change = Change::kAtOnce,
+     .field = FIELD(flush_keep_us),
+     .meaning =
+         "For how long the node keeps the data from before a `FLUSHALL` or `FLUSHDB` on its "
+         "disk, so that a mistake can be undone. 0: it keeps none, and removes what it has."},
     {.name = "log_tail_entries",
      .usual = "100000",
      .unit = "entries",

@@ -110,7 +110,11 @@ std::expected<std::shared_ptr<const SnapshotFile>, std::string> SnapshotDirector
 
 std::expected<std::shared_ptr<const SnapshotFile>, std::string> SnapshotDirectory::open_other(
     const std::string& name) const {
-  const std::string path = path_ + "/" + name;
+  return open_snapshot_file(path_ + "/" + name);
+}
+
+std::expected<std::shared_ptr<const SnapshotFile>, std::string> open_snapshot_file(
+    const std::string& path) {
   const int fd = ::open(path.c_str(), O_RDONLY | O_CLOEXEC);
   if (fd < 0) return std::unexpected(reason("cannot open", path, last_error()));
   struct stat facts = {};

@@ -11,6 +11,10 @@
 
 namespace raftkv::storage {
 
+// Opens a snapshot's file at any place. The error names the path and says why.
+[[nodiscard]] std::expected<std::shared_ptr<const SnapshotFile>, std::string> open_snapshot_file(
+    const std::string& path);
+
 class SnapshotDirectory : public SnapshotStore {
  public:
   // Creates the directory if it is missing. Removes the unfinished files of writers that a crash

@@ -1,9 +1,11 @@
 """Runs real nodes and real clients under faults, and then judges what the clients saw. See docs/internals/chaos.md."""
 
 import argparse
+import contextlib
 import json
 import math
 import os
+import random
 import re
 import shlex
 import shutil
@@ -22,6 +24,7 @@ from tests.chaos.monitor import Monitor
 from tests.chaos.one_address import apart, longest_wait
 from tests.chaos.upgrade import Upgrade
 from tests.chaos import login, schedule
+from tests.harness.archiver import Archiver, Digests, wrong_restores
 
 KINDS = {
     "kill": Kill,
@@ -39,6 +42,7 @@ CHECKER_S = 300
 WARM_UP_S = 1.5
 LAST_S = 2.0  # of load after the last fault
 DIGEST_INTERVAL_S = 2
+RESTORES = 20
 BACK_WITHIN_S = 1.0  # limit for clients with one address, once there is a leader
 
 
@@ -98,7 +102,8 @@ class Run:
             arena = Arena(cluster, monitor, self.log_fault)
             try:
                 kinds = self.available(arena)
-                self.run_load(arena, kinds)
+                with self.archived(cluster) if options.backup else contextlib.nullcontext():
+                    self.run_load(arena, kinds)
             except Exception as error:  # the run ends, and what is known is judged
                 self.fail("the run ended early", f"{type(error).__name__}: {error}")
                 self.report_file.write(traceback.format_exc())
@@ -107,6 +112,22 @@ class Run:
             self.say(f"between the nodes: {cluster.network.stats()}")
             self.changes = monitor.changes()
             self.look_at_logs(cluster)
+
+    @contextlib.contextmanager
+    def archived(self, cluster):
+        """Runs an archiver meanwhile, and then restores indexes at which the nodes have compared their digests."""
+        with Archiver(cluster, os.path.join(self.folder, "archive"), "--snapshot_every", "30s") as archiver:
+            with Digests(cluster) as digests:
+                yield
+            archiver.wait_for(max(digests.seen))
+            periods = archiver.periods()
+        covered = [index for index in sorted(digests.seen) if any(first <= index <= last for first, last in periods)]
+        drawn = random.Random(self.options.seed).sample(covered, min(RESTORES, len(covered)))
+        for text in wrong_restores(archiver.directory, {index: digests.seen[index] for index in drawn}):
+            self.fail("a restore differs", text)
+        self.say(f"{len(drawn)} indexes restored, of {len(digests.seen)} with a digest; the archive has {periods}")
+        if len(drawn) < RESTORES:
+            self.fail("nothing was measured", f"only {len(drawn)} indexes could be restored: give more --minutes")
 
     def available(self, arena):
         kinds = {}
@@ -283,6 +304,7 @@ def parse(arguments):
     )
     parser.add_argument("--eviction", action="store_true", help="a small maxmemory, and keys that are evicted")
     parser.add_argument("--secure", action="store_true", help="clients need TLS, and a user with key patterns")
+    parser.add_argument("--backup", action="store_true", help="an archiver runs, and restores are compared")
     parser.add_argument("--upgrade_from", help="the raftkv-server of an older release, with which the nodes begin")
     parser.add_argument("--keep", action="store_true", help="keep the folder after a PASS, too")
     options = parser.parse_args(arguments)
@@ -293,6 +315,8 @@ def parse(arguments):
         parser.error(f"no fault '{unknown[0]}': {', '.join(KINDS)}")
     if options.secure and (options.netns or options.upgrade_from):
         parser.error("--secure works neither with --netns nor with --upgrade_from")
+    if options.backup and options.upgrade_from:
+        parser.error("--backup does not work with --upgrade_from")
     if not 3 <= options.nodes <= 9:
         parser.error("--nodes takes a number from 3 to 9")
     if not 0.1 <= options.minutes <= 1440:
@@ -327,6 +351,8 @@ def command_line(options):
         words.append("--one_address")
     if options.eviction:
         words.append("--eviction")
+    if options.backup:
+        words.append("--backup")
     if options.upgrade_from:
         words += ["--upgrade_from", options.upgrade_from]
     if options.server_flags:

@@ -32,6 +32,7 @@ MAY_INCLUDE = {
     "raft": ("raft/",),
     "resp": ("resp/",),
     "storage": ("storage/", "raft/"),
+    "storage/archive": ("storage/archive/", "storage/snapshot/", "storage/disk/", "raft/types.h"),
     "storage/data": ("storage/data/",),
     "storage/disk": ("storage/disk/",),
     "storage/log": ("storage/log/", "storage/disk/", "raft/"),
@@ -53,7 +54,7 @@ MAY_INCLUDE = {
     ),
     # The reader of Redis's files does not depend on the server, and raftkv-cli import needs it.
     "client": (
-        *("client/", "storage/snapshot/rdb_file.h", "storage/snapshot/rdb_reader.h"),
+        *("client/", "storage/archive/", "storage/disk/", "storage/snapshot/rdb_file.h", "storage/snapshot/rdb_reader.h"),
         *("storage/snapshot/rdb_source.h", "storage/snapshot/rdb_payload.h", "storage/snapshot/rdb_valkey.h"),
     ),
     "tests": ("tests/", "server/", "raft/", "storage/", "resp/", "client/"),
@@ -61,7 +62,7 @@ MAY_INCLUDE = {
 # The folders of server/ are layers, listed from the bottom up. A file may include its own layer and those below it.
 SERVER_LAYERS = (
     *("stats", "lua", "command", "replica", "session", "cluster", "net", "auth", "peer", "proxy"),
-    *("sentinel", "health", "http", "node", "recovery", "settings", "process"),
+    *("sentinel", "health", "http", "node", "recovery", "restore", "settings", "process"),
 )
 # By prefix of a library's header: the only folders that may include it. Other headers may be included everywhere.
 LIBRARY_HOMES = {

@@ -7,34 +7,12 @@
 #include "client/cli/json_text.h"
 #include "client/cli/migrate/export.h"
 #include "client/cli/migrate/snapshot.h"
+#include "client/cli/progress_line.h"
 
 namespace raftkv::client {
 namespace {
 
 using Json = nlohmann::json;
-
-// A line of progress that is updated in place. It is shown only on a terminal.
-class ProgressLine {
- public:
-  explicit ProgressLine(const Console& console) : console_(console) {}
-  ~ProgressLine() {
-    if (used_) console_.err("\r\x1b[K");
-  }
-  ProgressLine(const ProgressLine&) = delete;
-  ProgressLine& operator=(const ProgressLine&) = delete;
-
-  std::function<void(uint64_t, uint64_t)> of(const char* what) {
-    if (!console_.err_is_terminal) return {};
-    return [this, what](uint64_t done, uint64_t all) {
-      used_ = true;
-      console_.err(fmt::format("\r\x1b[K{}: {} of {}", what, done, all));
-    };
-  }
-
- private:
-  const Console& console_;
-  bool used_ = false;
-};
 
 // The common part of both commands.
 class SnapshotCommand : public CliCommand {

@@ -12,6 +12,7 @@
 #include <thread>
 #include <utility>
 
+#include "storage/disk/rename_new.h"
 #include "storage/snapshot/rdb_file.h"
 #include "storage/snapshot/rdb_payload.h"
 #include "storage/snapshot/rdb_reader.h"
@@ -72,7 +73,9 @@ class FileAside {
   // Syncs the file and gives it its final name.
   std::expected<void, std::string> commit(bool replace) {
     if (::fsync(fd_) != 0) return disk_failure("sync", aside_);
-    if (!take_name(replace)) return disk_failure("name", path_);
+    const bool renamed =
+        replace ? ::rename(aside_.c_str(), path_.c_str()) == 0 : storage::rename_new(aside_, path_);
+    if (!renamed) return disk_failure("name", path_);
     named_ = true;
     const std::string folder = fs::path(path_).parent_path();
     const int directory = ::open(folder.empty() ? "." : folder.c_str(), O_RDONLY | O_CLOEXEC);
@@ -85,19 +88,6 @@ class FileAside {
   const std::string& aside() const { return aside_; }
 
  private:
-  // False: errno says why.
-  bool take_name(bool replace) {
-    const unsigned flags = replace ? 0 : RENAME_NOREPLACE;
-    if (::renameat2(AT_FDCWD, aside_.c_str(), AT_FDCWD, path_.c_str(), flags) == 0) return true;
-    if (replace || errno != EINVAL) return false;
-    // NFS, SMB and many FUSE file systems do not support RENAME_NOREPLACE. There, create an empty
-    // file with O_EXCL, which fails if the name is taken, and replace that.
-    const int holder = ::open(path_.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (holder < 0) return false;
-    ::close(holder);
-    return ::rename(aside_.c_str(), path_.c_str()) == 0;
-  }
-
   const std::string path_;
   const std::string aside_;
   int fd_ = -1;

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "server/command/args/local_text.h"
+#include "server/command/cluster/backup_command.h"
 #include "server/command/table/host.h"
 
 namespace raftkv::server {
@@ -93,6 +94,7 @@ std::span<const CommandSpec> snapshot_commands() {
        .complexity = "Depends on subcommand.",
        .subcommands = snapshot_subcommands(),
        .remark = "RaftKV's own."},
+      backup_command(),
   };
   return kCommands;
 }

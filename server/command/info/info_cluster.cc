@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "server/command/cluster/backup_command.h"
 #include "server/command/cluster/cluster_view.h"
 #include "server/command/cluster/member_context.h"
 #include "server/command/info/info.h"
@@ -135,6 +136,9 @@ void write_raft_snapshots(const Host& host, InfoText& text) {
   text.field("raft_snapshot_bytes", snapshots.bytes);
   text.field("raft_snapshot_in_progress", snapshots.in_progress || snapshots.requested ? 1 : 0);
   text.field("raft_snapshot_last_error", one_line(snapshots.error));
+  const auto* source = dynamic_cast<const BackupSource*>(&host);
+  const auto backup_age_s = source != nullptr ? source->backup_age_s() : std::nullopt;
+  text.field("raft_backup_age_seconds", backup_age_s ? static_cast<int64_t>(*backup_age_s) : -1);
   const raft::Status status = host.raft_status();
   text.field("raft_repairing", status.repairing ? 1 : 0);
 }

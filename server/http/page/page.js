@@ -193,6 +193,7 @@ const show = (hasNews) => {
   say(first.severity, first.what, first.advice);
   document.title = `${first.severity === "good" ? "" : "⚠ "}RaftKV n${status.self}`;
   $("self").textContent = `seen by n${status.self} at ${clock(status.time_ms)}`;
+  $("backup").textContent = status.backup_age_s === null ? "no backup yet" : `last backup ${since(status.backup_age_s)} ago`;
   $("findings").replaceChildren(
     ...others.map((finding) => {
       const line = element("li", "", "");

@@ -64,9 +64,14 @@ void Applier::apply_next() {
   unapplied_.pop_front();
   state_.advance_to(entry);
   if (batches_.is_oldest(entry)) {
-    batches_.commit_oldest();
+    flush_ = batches_.commit_oldest();
   } else if (entry.kind == raft::EntryKind::kCommands) {
     replay(entry);
+  }
+  if (flush_) [[unlikely]] {
+    flush_->index = entry.index;
+    flush_->time_us = entry.time_us;
+    consensus_.ports().flush_applied(*std::exchange(flush_, {}));
   }
   SnapshotKeeper& snapshots = dataset_.snapshots();
   snapshots.entry_applied(entry, state_.apply_ns() / 1000);
@@ -109,23 +114,26 @@ void Applier::replay(const raft::Entry& entry) {
 
 void Applier::replay_command(CommandPlace place, KeyListener* listener) {
   ahead_.next();
-  if (skip_.skips(place)) [[unlikely]] {
-    // Later commands keep the random numbers with which their clients were answered.
-    Stamp stamp = state_.stamp();
-    ++stamp.writes;
-    return state_.set_stamp(stamp);
-  }
+  if (skip_.skips(place)) [[unlikely]]
+    return state_.skip_write();
   ApplyProgress* record = place.index <= record_until_ ? consensus_.options().progress : nullptr;
   if (record != nullptr) [[unlikely]]
     record->tell(place);
   const CommandSpec& spec = spec_of(reader_.args());
-  if (spec.is_write()) {
-    resp::ReplyWriter reply(unread_);
-    state_.run_write(spec, reader_.args(), reader_.database(), reply, {.listener = listener});
-    unread_.clear();
-  }
+  if (spec.is_write()) replay_write(spec, listener);
   if (record != nullptr) [[unlikely]]
     record->tell({});
+}
+
+void Applier::replay_write(const CommandSpec& spec, KeyListener* listener) {
+  const CommandSpec* flushes = flush_in(spec, reader_.args());
+  const size_t keys = flushes != nullptr ? state_.databases().size() : 0;
+  resp::ReplyWriter reply(unread_);
+  state_.run_write(spec, reader_.args(), reader_.database(), reply, {.listener = listener});
+  unread_.clear();
+  if (flushes == nullptr || state_.databases().size() == keys) return;
+  if (!flush_) flush_ = {.command = flushes};
+  flush_->keys += keys - state_.databases().size();
 }
 
 void Applier::apply_internal(const raft::Entry& entry) {

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <deque>
+#include <optional>
 #include <vector>
 
 #include "server/replica/apply/keys_ahead.h"
@@ -49,6 +50,7 @@ class Applier {
   void apply_next();
   void replay(const raft::Entry& entry);
   void replay_command(CommandPlace place, KeyListener* listener);
+  void replay_write(const CommandSpec& spec, KeyListener* listener);
   void apply_internal(const raft::Entry& entry);
 
   Consensus& consensus_;
@@ -64,6 +66,7 @@ class Applier {
   std::deque<raft::Entry> unapplied_;
   PayloadReader reader_{""};
   KeysAhead ahead_;
+  std::optional<Flush> flush_;  // in the entry that is being applied
   resp::ReplyBuffer unread_ = resp::ReplyBuffer::unread();
 };
 

@@ -43,7 +43,7 @@ SnapshotKeeper::SnapshotKeeper(SnapshotKeeperOptions options, storage::SnapshotS
   status_.index = status_.recorded_index = newest.index;
 }
 
-bool SnapshotKeeper::is_due(const StateMachine& state) const {
+bool SnapshotKeeper::is_wanted(const StateMachine& state) const {
   if (job_ != nullptr || !recorded_ || !(status_.requested || pace_.due())) return false;
   if (!status_.requested && clock_() < retry_at_us_) return false;
   return state.applied_index() > newest_.index && state.applied_index() >= lost_ &&
@@ -203,6 +203,9 @@ raft::Index SnapshotKeeper::first_needed(const CoreHandle& node) const {
     return has + 1 >= node.first_index() && pace_.bytes_behind(has) <= most;
   };
   raft::Index first = newest_.index + 1;
+  for (const raft::Index needed : readers_) {
+    if (worth_keeping(needed - 1)) first = std::min(first, needed);
+  }
   for (const raft::PeerStatus& peer : node.status().peers) {
     if (peer.silent_us >= limits.patience_us) continue;
     const auto found = transfers_.find(peer.id);

@@ -14,6 +14,8 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "raft/node.h"
 #include "server/command/table/host.h"
@@ -51,7 +53,12 @@ class SnapshotKeeper {
   void entry_applied(const raft::Entry& entry, uint64_t total_us) {
     pace_.applied(entry, total_us);
   }
-  bool is_due(const StateMachine& state) const;
+  bool is_due(const StateMachine& state) const { return !held_ && is_wanted(state); }
+  // While this is set, no snapshot begins. So the newest one stays, with the log after it.
+  void set_held(bool held) { held_ = held; }
+  bool is_held() const { return held_; }
+  // Whether a snapshot is due, or would be if it were not held.
+  bool is_wanted(const StateMachine& state) const;
   // Whether to call begin() now: a snapshot is due, and the state has no write in flight.
   bool wants_to_begin(const StateMachine& state) const {
     return is_due(state) && state.databases().undo().empty();
@@ -97,6 +104,8 @@ class SnapshotKeeper {
   void transfer_began(raft::NodeId to, raft::Index index) { transfers_[to].on_its_way = index; }
   // `to` has installed the snapshot at `index`. 0: the transfer has failed.
   void transfer_ended(raft::NodeId to, raft::Index index);
+  // The log is kept from each of these entries on, as for a follower that needs it next.
+  void keep_for_readers(std::vector<raft::Index> needed) { readers_ = std::move(needed); }
   // Call this once a turn. Cuts off the part of the log that was kept for followers and is not
   // needed any more. If the disk is full, cuts off all of that part.
   void tend_log(CoreHandle& node, bool disk_full);
@@ -139,6 +148,8 @@ class SnapshotKeeper {
   uint64_t retry_at_us_ = 0;
   uint64_t newest_bytes_;
   std::map<raft::NodeId, Transfer> transfers_;
+  std::vector<raft::Index> readers_;
+  bool held_ = false;
   bool held_back_ = true;  // the last cut left entries because a follower needs them
   raft::Index cut_through_ = 0;
   SnapshotStatus status_;

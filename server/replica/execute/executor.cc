@@ -107,6 +107,7 @@ Outcome Executor::end() {
                   .logged = item_.wrote()};
   if (outcome.logged) {
     bytes_since_expiry_ += item_.records().size();
+    if (item_.flush()) batches_.begin_flush(*item_.flush(), item_.savepoint());
     outcome.gate.batch = batches_.add(item_.stamp(), item_.records(), item_.savepoint(),
                                       requester_ != nullptr ? &requester_->writer : nullptr);
   } else if (item_.view() == View::Kind::kExecuted && item_.used_data()) {

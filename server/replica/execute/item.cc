@@ -9,7 +9,6 @@
 #include "server/command/acl/access.h"
 #include "server/command/acl/changes.h"
 #include "server/command/args/local_text.h"
-#include "server/command/generic/handlers.h"
 #include "server/command/transaction/once_command.h"
 #include "server/replica/execute/only_reads.h"
 
@@ -48,6 +47,7 @@ void Item::begin(Requester* requester, const View& view) {
   memory_class_ = MemoryClass::kSlack;
   used_data_ = unsettled_ = false;
   published_bytes_ = dependency_ = 0;
+  flush_.reset();
   error_.clear();
   reply_.clear();
   records_.clear();
@@ -177,6 +177,8 @@ void Item::run_write(const CommandSpec& spec, Args args, uint32_t database,
                      resp::ReplyWriter& reply, const Caller& caller) {
   const uint64_t writes = state_.stamp().writes;
   const size_t used = spec.wrapped_at != nullptr ? state_.databases().live_memory() : 0;
+  const CommandSpec* flushes = flush_in(spec, args);
+  const size_t keys = flushes != nullptr ? state_.databases().size() : 0;
   note(state_.run_write(spec, args, database, reply, caller), spec, args);
   if (stopped() || state_.stamp().writes == writes) return;
   add_record(args, database);
@@ -184,9 +186,9 @@ void Item::run_write(const CommandSpec& spec, Args args, uint32_t database,
   const CommandSpec& command = *unwrap(spec, args).spec;
   const bool ran = &command == &spec || state_.databases().live_memory() != used;
   if (ran && (command.flags & kDenyOom) != 0) raise_memory_class(MemoryClass::kLimited);
-  if (ran && (command.data == generic::flushall || command.data == generic::flushdb)) {
-    observers_.defer(
-        [this, &command] { consensus_.ports().keys_deleted(command, requester_->client); });
+  if (ran && flushes != nullptr) {
+    if (!flush_) flush_ = {.command = flushes, .client = requester_->client.address};
+    flush_->keys += keys - state_.databases().size();
   }
 }
 

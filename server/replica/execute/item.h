@@ -125,6 +125,7 @@ class Item {
   bool unsettled() const { return unsettled_; }
   MemoryClass memory_class() const { return memory_class_; }
   std::string_view records() const { return records_; }
+  const std::optional<Flush>& flush() const { return flush_; }
   data::UndoLog::Position savepoint() const { return savepoint_; }
 
  private:
@@ -156,6 +157,7 @@ class Item {
   MemoryClass memory_class_ = MemoryClass::kSlack;
   resp::ReplyBuffer reply_;
   std::string records_;
+  std::optional<Flush> flush_;
   size_t published_bytes_ = 0;
   std::string error_;
   bool used_data_ = false;

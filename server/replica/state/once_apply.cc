@@ -10,6 +10,7 @@
 #include "resp/translate_reply.h"
 #include "server/command/acl/changes.h"
 #include "server/command/admin/shared_setting.h"
+#include "server/command/cluster/backup_command.h"
 #include "server/command/scripting/eval_command.h"
 #include "server/replica/state/state_machine.h"
 
@@ -106,6 +107,10 @@ void StateMachine::run_own(const CommandSpec& spec, DataContext& context) {
   } else if (acl::changes_users(spec)) {
     acl::apply_change(users_, context.args, databases_.undo());
     context.reply.ok();
+  } else if (is_backup_done(spec)) {
+    const uint64_t age_us = std::min(backup_done_age_us(context.args), stamp_.time_us);
+    last_backup_.advance_to(stamp_.time_us - age_us, databases_.undo());
+    context.reply.ok();
   } else if (is_session_open(spec)) {
     open_session(once_, context.args, stamp_.time_us, context.reply);
   } else if (spec.is_write()) {
@@ -201,7 +206,8 @@ data::Keyspace::Digest StateMachine::digest_of_parts() const {
   const data::Keyspace::Digest settings = settings_.digest();
   const data::Keyspace::Digest users = users_.digest();
   return {sessions.low + scripts.low + libraries.low + settings.low + users.low + cluster_version(),
-          sessions.high + scripts.high + libraries.high + settings.high + users.high};
+          sessions.high + scripts.high + libraries.high + settings.high + users.high +
+              last_backup_.time_us()};
 }
 
 }  // namespace raftkv::server

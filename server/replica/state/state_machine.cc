@@ -68,6 +68,10 @@ std::expected<LoadedState, std::string> state_from(storage::LoadedSnapshot snaps
       state.users = *std::move(users);
       continue;
     }
+    if (name == LastBackup::kName) {
+      if (state.last_backup.decode(bytes)) continue;
+      return std::unexpected("the snapshot's time of the last backup is damaged");
+    }
     if (name != OnceTable::kName) {
       return std::unexpected("the snapshot has a part '" + name +
                              "' that this version does not know; upgrade this node");
@@ -84,6 +88,7 @@ void StateMachine::restore(LoadedState state) {
   scripts_ = std::move(state.scripts);
   libraries_ = std::move(state.libraries);
   settings_ = std::move(state.settings);
+  last_backup_ = state.last_backup;
   users_.restore(std::move(state.users));
   users_.applied(state.meta.index);
   databases_.replace_contents(std::move(state.databases));

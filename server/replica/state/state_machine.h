@@ -19,6 +19,7 @@
 #include "server/command/transaction/once_command.h"
 #include "server/replica/payload.h"
 #include "server/replica/state/command_counter.h"
+#include "server/replica/state/last_backup.h"
 #include "server/replica/state/library_table.h"
 #include "server/replica/state/once_table.h"
 #include "server/replica/state/script_table.h"
@@ -38,6 +39,7 @@ struct LoadedState {
   LibraryTable libraries;
   SharedSettings settings;
   acl::UserSet users{};
+  LastBackup last_backup{};
 };
 // Decodes the parts of a snapshot that are not keys. With many sessions this takes some time, so
 // call it in the thread that loads the file. The error says what is wrong with these parts.
@@ -87,6 +89,9 @@ class StateMachine {
   // changed nothing.
   const Stamp& stamp() const { return stamp_; }
   void set_stamp(const Stamp& stamp) { stamp_ = stamp; }
+  // Instead of a write that the cluster has decided to skip. Later commands keep the random numbers
+  // with which their clients were answered.
+  void skip_write() { ++stamp_.writes; }
 
   RunResult run_write(const CommandSpec& spec, Args args, uint32_t database,
                       resp::ReplyWriter& reply, const Caller& caller = {});
@@ -106,6 +111,7 @@ class StateMachine {
   uint32_t cluster_version() const { return databases_.cluster_version(); }
   data::TimeMs unix_epoch() const { return databases_.unix_epoch(); }
   const SharedSettings& settings() const { return settings_; }
+  const LastBackup& last_backup() const { return last_backup_; }
   acl::Users& users() { return users_; }
   const acl::Users& users() const { return users_; }
   // How recently and how often this node has used its keys.
@@ -123,7 +129,7 @@ class StateMachine {
   ScriptFacts script_facts() const;  // of scripts and of libraries
   // The replicated state beside the keys, for a snapshot.
   std::vector<storage::SnapshotPart*> parts() {
-    return {&once_, &scripts_, &libraries_, &settings_, &users_};
+    return {&once_, &scripts_, &libraries_, &settings_, &users_, &last_backup_};
   }
   // Replaces the state with that of a snapshot. The old dataset is freed later, in slices
   // (data::Databases::work_slice).
@@ -160,6 +166,7 @@ class StateMachine {
   LibraryTable libraries_;
   SharedSettings settings_;
   UserTable users_;
+  LastBackup last_backup_;
   data::AccessMeter access_meter_;
   resp::ReplyBuffer once_reply_;  // for the command that RAFT.ONCE carries, while it runs
   CommandCounter counter_;

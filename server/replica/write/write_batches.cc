@@ -44,6 +44,11 @@ BatchNumber WriteBatches::add(const Stamp& stamp, std::string_view records,
   return batch.number;
 }
 
+void WriteBatches::begin_flush(Flush flush, data::UndoLog::Position begin) {
+  if (has_open()) close(batches_.back());
+  open_batch(begin).flush = std::move(flush);
+}
+
 BatchNumber WriteBatches::add_time(const Stamp& stamp) {
   if (!batches_.empty() && batches_.back().time_us >= stamp.time_us) return newest_;
   return add(stamp, {}, undo_.savepoint(), nullptr);
@@ -131,8 +136,9 @@ bool WriteBatches::is_oldest(const raft::Entry& entry) const {
          entry.term == consensus_.leading_term();
 }
 
-void WriteBatches::commit_oldest() {
-  const Batch& batch = batches_.front();
+std::optional<Flush> WriteBatches::commit_oldest() {
+  Batch& batch = batches_.front();
+  std::optional<Flush> flush = std::move(batch.flush);
   if (batch.alone) gathering_.committed_in(consensus_.monotonic_us() - batch.proposed_us);
   committed_us_ = consensus_.monotonic_us();
   undo_.commit(batch.end);
@@ -140,6 +146,7 @@ void WriteBatches::commit_oldest() {
   gates_.committed(batch.number, batch.index);
   batches_.pop_front();
   --in_flight_;
+  return flush;
 }
 
 bool WriteBatches::is_stalled(BatchNumber last) const {

@@ -11,6 +11,7 @@
 #include <string_view>
 
 #include "server/replica/consensus.h"
+#include "server/replica/flush.h"
 #include "server/replica/gate/gates.h"
 #include "server/replica/gate/read_barrier.h"
 #include "server/replica/payload.h"
@@ -36,6 +37,8 @@ class WriteBatches {
   // `begin`. `writer` is null for an item of the node itself. Returns the item's batch.
   BatchNumber add(const Stamp& stamp, std::string_view records, data::UndoLog::Position begin,
                   Writer* writer);
+  // Call this before add() for an item with a flush. It begins a new batch: see flush.h.
+  void begin_flush(Flush flush, data::UndoLog::Position begin);
   // Returns a batch whose commit moves the log's time to that of `stamp`.
   BatchNumber add_time(const Stamp& stamp);
 
@@ -58,8 +61,8 @@ class WriteBatches {
 
   // True if the committed `entry` is the oldest batch.
   bool is_oldest(const raft::Entry& entry) const;
-  // Drops the undo records of the oldest batch, and opens its gates.
-  void commit_oldest();
+  // Drops the undo records of the oldest batch, and opens its gates. Returns its flush.
+  std::optional<Flush> commit_oldest();
   // True if the oldest batch is at most `last`, and has been in flight for far too long.
   bool is_stalled(BatchNumber last) const;
   // Undoes all batches, also those that may still commit.
@@ -74,6 +77,7 @@ class WriteBatches {
     std::string payload{};
     raft::Payload sealed{};  // the payload, once the batch is closed
     size_t writers = 0;
+    std::optional<Flush> flush{};
     // Set when it is proposed.
     raft::Index index = 0;
     raft::MonotonicUs proposed_us = 0;

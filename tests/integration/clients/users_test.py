@@ -171,6 +171,8 @@ class ReadyUsers(unittest.TestCase):
 
             for call in ("app incr app:n", "app get app:n", "monitoring status", "monitoring events", f"backup export --out {dump}"):
                 self.assertEqual((told := run(*call.split()))[0], 0, told)
+            self.assertEqual((told := run("backup", "backup", "--to", home + "/archive"))[0], 0, told)
+            self.assertNotIn("can't record", told[1])
             self.assertNotIn("NOPERM", run("monitoring", "doctor")[1])
             self.assertEqual([http_status(node, path, "monitoring:p@ss") for path in ("/metrics", "/api/status")], [200, 200])
             with login(node.address, "admin", "p@ss") as admin:

@@ -5,6 +5,7 @@ import struct
 import time
 import unittest
 
+from tests.harness.archiver import offline
 from tests.harness.cluster import BUILD_DIR, TIME_FACTOR, Cluster, Node, main, until
 
 CLOCK = os.path.join(BUILD_DIR, "tests", "chaos", "libchaos_clock.so")
@@ -47,6 +48,23 @@ class WrongClocks(unittest.TestCase):
             cluster.start()
             self.assertEqual(cluster.call("GET", "session"), b"v")
             self.assert_time_is_right(cluster)
+
+    def test_a_restore_refuses_a_time_that_the_cluster_has_had_twice(self):
+        with cluster_with_clocks(0) as cluster:
+            node, out = cluster.nodes[0], os.path.join(cluster.home, "dump.rdb")
+            self.assertEqual(cluster.call("SET", "early", 1), "OK")
+            node.kill()
+            node.set_clock(DAY_S)
+            cluster.start()
+            self.assertEqual(cluster.call("SET", "tomorrow", 1), "OK")
+            node.set_clock(0)
+            until(lambda: "back by" in str(cluster.call("RAFT.RESETCLOCK")), 10, "the leader hears the right clock")
+            for command in ("RAFT.RESETCLOCK CONFIRM", "SET a 1", "SET b 1"):
+                self.assertEqual(cluster.call(*command.split()), "OK")
+            reset = offline("backup", "list", node.data_dir)["periods"][1]["first"]
+            self.assertIn("is ambiguous", offline("restore", node.data_dir, "--until", reset["time"], "--out", out)["error"])
+            restored = offline("restore", node.data_dir, "--before_index", reset["index"] + 1, "--out", out)
+            self.assertEqual(restored["time"], reset["time"])
 
     def test_the_doctor_finds_a_wrong_time_and_its_advice_sets_it_right(self):
         with cluster_with_clocks(DAY_S, DAY_S, DAY_S) as cluster:

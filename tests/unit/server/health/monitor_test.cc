@@ -361,17 +361,18 @@ TEST_F(EventWatchTest, TellsOnceWhoseDataDiffered) {
 }
 
 TEST_F(EventWatchTest, TellsWhoHasDeletedAllKeys) {
-  watch.see_emptied("FLUSHALL", "10.0.0.7:51234", now_us);
-  EXPECT_THAT(told, ElementsAre("All keys were deleted: FLUSHALL by the client 10.0.0.7:51234."));
+  watch.see_emptied("FLUSHALL", "10.0.0.7:51234", 17, now_us);
+  EXPECT_THAT(
+      told,
+      ElementsAre("All keys were deleted: FLUSHALL by the client 10.0.0.7:51234 at log index 17."));
   told.clear();
-  for (int i = 0; i < 3; ++i) watch.see_emptied("FLUSHDB", "10.0.0.8:1", now_us += kSecond);
+  for (uint64_t i = 20; i < 23; ++i)
+    watch.see_emptied("FLUSHDB", "10.0.0.8:1", i, now_us += kSecond);
   watch.see(host, now_us);
   EXPECT_THAT(told, IsEmpty());
   watch.see(host, now_us += 10 * kSecond);
-  EXPECT_THAT(
-      told, ElementsAre(
-                "All keys of one database were deleted: FLUSHDB by the client 10.0.0.8:1, the last "
-                "of 3."));
+  EXPECT_THAT(told, ElementsAre("All keys of one database were deleted: FLUSHDB by the client "
+                                "10.0.0.8:1 at log index 20, the first of 3."));
 }
 
 TEST(EventLog, CutsALongText) {

@@ -148,6 +148,7 @@ TEST_F(ReplicatedUsers, RaftOnceIsJudgedByWhatItCarriesAndKeepsUsersApart) {
 
 TEST_F(ReplicatedUsers, OwnCommandsOfferNoWayAroundARule) {
   EXPECT_THAT(other.call("RAFT.SNAPSHOT READ 1 1 0 100"), HasSubstr("to read all keys"));
+  EXPECT_THAT(other.call("RAFT.BACKUP LOG 1 100"), HasSubstr("to read all keys"));
   client.call("ACL SETUSER app -config|set");
   EXPECT_THAT(other.call("RAFT.SETTING maxmemory-samples 3"), HasSubstr("'config|set' command"));
   client.call("ACL SETUSER app -@all +config|set");

@@ -1,0 +1,343 @@
+#include "client/cli/backup/archiver.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <future>
+#include <thread>
+#include <utility>
+
+#include "client/cli/backup/log_source.h"
+#include "storage/archive/archive_writer.h"
+
+namespace raftkv::client {
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr uint64_t kLogPartBytes = uint64_t{1} << 20;
+// Few large reads cost the node less than many small ones.
+constexpr auto kPollPause = 100ms;
+constexpr auto kSyncEvery = 1s;
+// A closed segment never changes, so other programs can copy it away.
+constexpr auto kCloseEvery = 60s;
+constexpr auto kReportEvery = 10s;
+constexpr auto kSnapshotRetry = 10s;
+
+using Step = std::expected<void, SourceError>;
+
+std::unexpected<SourceError> final_error(std::string text) {
+  return std::unexpected(SourceError{std::move(text), true});
+}
+
+// Tells an entry from one of another cluster at the same index.
+struct LogPlace {
+  raft::Index index = 0;
+  raft::Term term = 0;
+  uint64_t time_us = 0;
+  size_t payload_hash = 0;
+
+  friend bool operator==(const LogPlace&, const LogPlace&) = default;
+};
+
+LogPlace place_of(const raft::Entry& entry) {
+  const std::string_view payload = entry.payload ? *entry.payload : std::string_view();
+  return {entry.index, entry.term, entry.time_us, std::hash<std::string_view>()(payload)};
+}
+
+// The log is read all the time, also while another thread gets a snapshot. Otherwise the node might
+// cut off the entries after that snapshot before they are read.
+class Archiver {
+ public:
+  explicit Archiver(const BackupPlan& plan) : plan_(plan), probe_(plan.nodes) {}
+
+  std::expected<BackupOutcome, std::string> run() {
+    std::string told;
+    for (auto worked_at = Clock::now(); !done_;) {
+      const Step step = advance();
+      if (step) {
+        worked_at = Clock::now();
+        if (!std::exchange(told, "").empty()) plan_.tell("going on with " + node_.to_string());
+        continue;
+      }
+      const SourceError& error = step.error();
+      if (error.final || (!plan_.follow && Clock::now() >= worked_at + plan_.patience)) {
+        return std::unexpected(error.text);
+      }
+      if (plan_.follow && std::exchange(told, error.text) != error.text) {
+        plan_.tell(error.text + "; trying again");
+      }
+      source_.reset();
+      if (const auto synced = writer_ ? writer_->sync() : storage::ArchiveWriter::Done(); !synced) {
+        return std::unexpected(synced.error());
+      }
+      std::this_thread::sleep_for(kPollPause);
+    }
+    return outcome_;
+  }
+
+ private:
+  // What the leader had committed at a time. Once the archive has that, it is that recent.
+  struct Goal {
+    raft::Index index = 0;
+    Clock::time_point time;
+    Address leader;
+  };
+
+  Step advance() {
+    if (!source_) {
+      if (Step connected = connect(); !connected) return connected;
+    }
+    if (Step tended = tend_snapshot(); !tended) return tended;
+    const auto bytes = fetch();
+    if (!bytes) return std::unexpected(bytes.error());
+    if (auto stored = make_durable(); !stored) return final_error(stored.error());
+    if (Step tended = tend_goal(*bytes != 0); !tended) return tended;
+    if (!done_ && next_ > source_last_) std::this_thread::sleep_for(kPollPause);
+    return {};
+  }
+
+  // --- the log ---
+
+  Step connect() {
+    const ClusterStatus status = probe_.ask(kPatience);
+    if (!writer_) {
+      const auto any = LogSource::choose(status, 0, false);
+      if (!any) return std::unexpected(any.error());
+      if (auto opened = open_archive(any->extent().cluster_id); !opened)
+        return final_error(opened.error());
+    }
+    auto source = LogSource::choose(status, next_, std::exchange(source_stalled_, false));
+    if (!source) return std::unexpected(source.error());
+    source_.emplace(*std::move(source));
+    node_ = source_->address();
+    const LogPart& extent = source_->extent();
+    if (extent.cluster_id != writer_->archive().cluster_id) {
+      return final_error(
+          fmt::format("{} is of another cluster than the archive", node_.to_string()));
+    }
+    if (next_ >= extent.first) return check_continuation();
+    // The snapshot that comes now makes earlier entries needless.
+    const raft::Index first = std::max(extent.first, extent.last);
+    if (next_ != 0 && plan_.follow) {
+      plan_.tell(fmt::format(
+          "gap: no node has entry {} any more; going on at {} with a new snapshot", next_, first));
+    }
+    next_ = run_first_ = first;
+    return {};
+  }
+
+  std::expected<void, std::string> open_archive(const std::string& cluster_id) {
+    auto writer = storage::ArchiveWriter::open(plan_.directory, cluster_id);
+    if (!writer) return std::unexpected(writer.error());
+    writer_.emplace(*std::move(writer));
+    const storage::Archive& archive = writer_->archive();
+    if (!archive.snapshots.empty()) {
+      const auto facts = storage::read_snapshot_facts(archive.snapshots.back().path);
+      if (facts) snapshot_ = facts->meta;
+    }
+    if (archive.segments.empty()) return {};
+    for (const storage::Segment& segment : archive.segments) {
+      if (segment.first != next_) run_first_ = segment.first;
+      next_ = segment.last + 1;
+    }
+    const auto read =
+        storage::read_archived(archive, archive.segments.back(), [this](const auto& entry) {
+          last_ = place_of(entry);
+          return true;
+        });
+    if (!read)
+      return std::unexpected(read.error() + ". Move that file away, or name a new directory");
+    return {};
+  }
+
+  // A cluster that was founded again with the same id has other entries at the same indexes.
+  Step check_continuation() {
+    if (last_.index < source_->extent().first) return {};
+    const auto part = source_->read(last_.index, 1);
+    if (!part) return std::unexpected(part.error());
+    std::string_view records = part->records;
+    const auto entry = storage::take_archive_record(records, last_.index);
+    if (!entry) return std::unexpected(SourceError{node_.to_string() + ": " + entry.error()});
+    if (place_of(*entry) == last_) return {};
+    return final_error(fmt::format(
+        "{} has another entry {} than the archive, so this is another cluster with the same id: "
+        "name a new directory",
+        node_.to_string(), last_.index));
+  }
+
+  // Returns the number of bytes that it has added.
+  std::expected<size_t, SourceError> fetch() {
+    const auto part = source_->read(next_, kLogPartBytes);
+    if (!part) return std::unexpected(part.error());
+    if (part->first > next_) {
+      return std::unexpected(SourceError{fmt::format("{} has cut its log", node_.to_string())});
+    }
+    source_last_ = part->last;
+    if (part->records.empty()) return 0;
+    raft::Entry last;
+    raft::Index index = next_;
+    for (std::string_view rest = part->records; !rest.empty(); ++index) {
+      const auto entry = storage::take_archive_record(rest, index);
+      if (!entry) return std::unexpected(SourceError{node_.to_string() + ": " + entry.error()});
+      last = *entry;
+    }
+    if (auto added = writer_->append(part->records, next_, last.index); !added) {
+      return final_error(added.error());
+    }
+    last_ = place_of(last);
+    next_ = index;
+    return part->records.size();
+  }
+
+  std::expected<void, std::string> make_durable() {
+    const auto now = Clock::now();
+    if (now < sync_at_) return {};
+    sync_at_ = now + kSyncEvery;
+    if (now < close_at_) return writer_->sync();
+    close_at_ = now + kCloseEvery;
+    return writer_->close_segment();
+  }
+
+  // --- snapshots ---
+
+  // Whether a snapshot is followed by all entries up to the newest one.
+  bool has_base() const { return snapshot_.index != 0 && snapshot_.index + 1 >= run_first_; }
+
+  bool needs_snapshot() const {
+    if (!has_base()) return true;
+    if (!plan_.follow) return outcome_.snapshot_index == 0;
+    const auto every = std::chrono::microseconds(plan_.snapshot_every).count();
+    return last_.time_us >= snapshot_.time_us + static_cast<uint64_t>(every);
+  }
+
+  Step tend_snapshot() {
+    if (export_.valid())
+      return export_.wait_for(0s) == std::future_status::ready ? add_snapshot() : Step();
+    if (!needs_snapshot() || Clock::now() < snapshot_at_) return {};
+    // The node keeps its log for this client only once the client has read from it.
+    if (source_last_ == 0) return {};
+    const ExportPlan plan{.snapshot = {.nodes = plan_.nodes,
+                                       .node = node_.to_string(),
+                                       .deadline = Clock::now() + plan_.snapshot_time_max,
+                                       .find_timeout = plan_.patience},
+                          .file = writer_->incoming_path(),
+                          .replace = true};
+    export_ =
+        std::async(std::launch::async, [this, plan] { return run_export(plan, plan_.progress); });
+    return {};
+  }
+
+  Step add_snapshot() {
+    const auto exported = export_.get();
+    if (!exported) {
+      if (!plan_.follow) return final_error(exported.error());
+      plan_.tell("the snapshot has failed: " + exported.error() + "; trying again");
+      snapshot_at_ = Clock::now() + (has_base() ? kSnapshotRetry : kSyncEvery);
+      return {};
+    }
+    const auto facts = writer_->add_snapshot();
+    if (!facts) return final_error(facts.error());
+    const raft::SnapshotMeta& meta = facts->meta;
+    snapshot_ = meta;
+    outcome_ = {.snapshot_index = meta.index, .keys = exported->keys};
+    if (plan_.keep) {
+      const auto keep_us = static_cast<uint64_t>(std::chrono::microseconds(*plan_.keep).count());
+      const auto removed = writer_->remove_before(meta.time_us - std::min(meta.time_us, keep_us));
+      if (!removed) return final_error(removed.error());
+      outcome_.removed_files = *removed;
+    }
+    if (plan_.follow) {
+      plan_.tell(fmt::format("snapshot at index {} with {} keys; {} old files removed", meta.index,
+                             outcome_.keys, outcome_.removed_files));
+    }
+    return {};
+  }
+
+  // --- how recent the archive is ---
+
+  Step tend_goal(bool progressed) {
+    const auto now = Clock::now();
+    if (progressed) progressed_at_ = now;
+    if (!has_base() || (!plan_.follow && outcome_.snapshot_index == 0)) return {};
+    if (!goal_) return now >= goal_at_ ? set_goal() : Step();
+    if (next_ > goal_->index) return reach_goal();
+    if (now < std::max(progressed_at_, goal_->time) + 2 * kPatience) return {};
+    goal_.reset();
+    source_stalled_ = true;
+    return std::unexpected(SourceError{node_.to_string() + " does not get the newest entries"});
+  }
+
+  Step set_goal() {
+    const auto now = Clock::now();
+    const ClusterStatus status = probe_.ask(kPatience);
+    const NodeStatus* leader = status.leader();
+    if (leader != nullptr) {
+      goal_ = {std::max(leader->commit_index, snapshot_.index), now, leader->address};
+    } else if (!plan_.follow) {
+      return final_error("the snapshot is in the archive, but it may be old: no leader is known");
+    } else {
+      goal_at_ = now + kSyncEvery;
+    }
+    return {};
+  }
+
+  Step reach_goal() {
+    const auto stored = plan_.follow ? writer_->sync() : writer_->close_segment();
+    if (!stored) return final_error(stored.error());
+    const Goal goal = *std::exchange(goal_, std::nullopt);
+    const std::string error = report(goal);
+    if (std::exchange(report_error_, error) != error && !error.empty()) {
+      plan_.tell("the backup is good, but the cluster can't record its time: " + error);
+    }
+    goal_at_ = Clock::now() + kReportEvery;
+    outcome_.index = next_ - 1;
+    done_ = !plan_.follow;
+    return {};
+  }
+
+  // Returns the error, or an empty text.
+  static std::string report(const Goal& goal) {
+    const Deadline deadline = Clock::now() + 3 * kPatience;
+    auto leader = Connection::connect(goal.leader, deadline);
+    if (!leader) return leader.error();
+    const auto age = std::chrono::ceil<std::chrono::milliseconds>(Clock::now() - goal.time);
+    leader->append(std::array<std::string, 3>{"RAFT.BACKUP", "DONE", std::to_string(age.count())});
+    const auto reply = leader->receive(deadline);
+    if (!reply) return reply.error();
+    return reply->is_error() ? reply->text : "";
+  }
+
+  const BackupPlan& plan_;
+  ClusterProbe probe_;
+  std::optional<storage::ArchiveWriter> writer_;
+  std::optional<LogSource> source_;
+  Address node_;                 // of source_
+  raft::Index source_last_ = 0;  // as of its last reply
+  bool source_stalled_ = false;
+
+  raft::Index next_ = 0;         // the entry to read; 0: the archive has none, and any will do
+  raft::Index run_first_ = 0;    // the archive has all entries from this one to next_
+  LogPlace last_;                // the newest entry in the archive
+  raft::SnapshotMeta snapshot_;  // the newest snapshot in it
+  std::future<std::expected<ExportOutcome, std::string>> export_;
+  std::optional<Goal> goal_;
+  std::string report_error_;
+
+  Clock::time_point sync_at_;
+  Clock::time_point close_at_ = Clock::now() + kCloseEvery;
+  Clock::time_point snapshot_at_;
+  Clock::time_point goal_at_;
+  Clock::time_point progressed_at_;
+  BackupOutcome outcome_;
+  bool done_ = false;
+};
+
+}  // namespace
+
+std::expected<BackupOutcome, std::string> run_backup(const BackupPlan& plan) {
+  return Archiver(plan).run();
+}
+
+}  // namespace raftkv::client

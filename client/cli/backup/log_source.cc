@@ -1,0 +1,97 @@
+#include "client/cli/backup/log_source.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <optional>
+#include <vector>
+
+#include "client/cli/refusal.h"
+
+namespace raftkv::client {
+namespace {
+
+// A node that sends nothing for this time is given up. A large entry may take any time.
+constexpr std::chrono::milliseconds kLogSilenceMax{5000};
+constexpr uint64_t kSourceLagMax = 10'000;  // entries
+
+std::unexpected<SourceError> source_error(const Address& node, std::string_view why) {
+  const std::string_view advice = password_advice(why);
+  const bool refused = !advice.empty() || why.contains("NOPERM") || why.contains("unknown command");
+  return std::unexpected(SourceError{
+      fmt::format("{}: {}{}{}", node.to_string(), why, advice.empty() ? "" : "; ", advice),
+      refused});
+}
+
+// The nodes that answer, the best source first.
+std::vector<const NodeStatus*> ranked_sources(const ClusterStatus& status, bool leader_first) {
+  std::vector<const NodeStatus*> nodes;
+  for (const NodeStatus& node : status.nodes) {
+    if (node.up()) nodes.push_back(&node);
+  }
+  std::ranges::stable_sort(nodes, {}, [&](const NodeStatus* node) {
+    if (node == status.leader()) return leader_first ? 0 : 2;
+    const bool keeps_up = node->leader_id != 0 && node->leader_id == status.leader_id &&
+                          !status.is_cut_off(*node) && status.lag_of(*node) <= kSourceLagMax;
+    return keeps_up ? 1 : 3;
+  });
+  return nodes;
+}
+
+}  // namespace
+
+std::expected<LogSource, SourceError> LogSource::choose(const ClusterStatus& status,
+                                                        uint64_t wanted, bool leader_first) {
+  if (const auto mixed = status.mixed()) return std::unexpected(SourceError{mixed->what, true});
+  std::optional<LogSource> after_gap;
+  SourceError error =
+      source_error(status.nodes.front().address, status.nodes.front().trouble).error();
+  for (const NodeStatus* node : ranked_sources(status, leader_first)) {
+    auto source = connect(node->address);
+    if (!source) {
+      error = source.error();
+    } else if (source->extent_.last == 0) {
+      error = source_error(node->address, "it has no data yet").error();
+    } else if (source->extent_.last + 1 < wanted) {
+      error.text = fmt::format(
+          "the log of {} ends at index {}, before the archive. If this is a new cluster with the "
+          "old id, name a new directory",
+          node->address.to_string(), source->extent_.last);
+    } else if (wanted == 0 || source->extent_.first <= wanted) {
+      return source;
+    } else if (!after_gap) {
+      after_gap.emplace(*std::move(source));
+    }
+  }
+  if (after_gap) return *std::move(after_gap);
+  return std::unexpected(error);
+}
+
+std::expected<LogSource, SourceError> LogSource::connect(const Address& address) {
+  auto connection = Connection::connect(address, Clock::now() + kLogSilenceMax);
+  if (!connection) return source_error(address, connection.error());
+  LogSource source(address, *std::move(connection));
+  auto extent = source.read(0, 0);
+  if (!extent) return std::unexpected(extent.error());
+  source.extent_ = *std::move(extent);
+  return source;
+}
+
+std::expected<LogPart, SourceError> LogSource::read(uint64_t index, uint64_t bytes) {
+  connection_.append(std::array<std::string, 4>{"RAFT.BACKUP", "LOG", std::to_string(index),
+                                                std::to_string(bytes)});
+  IoLoop loop;
+  auto reply =
+      loop.run(connection_.receive(loop, Clock::now() + Connection::kAnySilence, kLogSilenceMax));
+  if (!reply) return source_error(address_, reply.error());
+  if (reply->is_error()) return source_error(address_, reply->text);
+  std::vector<Reply>& parts = reply->elements;
+  if (parts.size() != 4) return source_error(address_, "its reply has an unknown form");
+  return LogPart{.cluster_id = std::move(parts[0].text),
+                 .first = static_cast<uint64_t>(parts[1].integer),
+                 .last = static_cast<uint64_t>(parts[2].integer),
+                 .records = std::move(parts[3].text)};
+}
+
+}  // namespace raftkv::client

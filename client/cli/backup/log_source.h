@@ -1,0 +1,49 @@
+// Reads committed log entries from one node of a cluster.
+#pragma once
+
+#include <cstdint>
+#include <expected>
+#include <string>
+
+#include "client/cli/status/node_status.h"
+#include "client/connection.h"
+
+namespace raftkv::client {
+
+struct SourceError {
+  std::string text;
+  bool final = false;  // another attempt, or another node, would not help
+};
+
+// See RAFT.BACKUP LOG.
+struct LogPart {
+  std::string cluster_id;
+  uint64_t first = 0;
+  uint64_t last = 0;
+  std::string records;
+};
+
+class LogSource {
+ public:
+  // Chooses a node that has the entry `wanted` (0: any), or else one whose log begins after it.
+  // It prefers a follower that keeps up, to spare the leader, unless `leader_first`.
+  static std::expected<LogSource, SourceError> choose(const ClusterStatus& status, uint64_t wanted,
+                                                      bool leader_first);
+
+  const Address& address() const { return address_; }
+  // What the node had when it was chosen; without records.
+  const LogPart& extent() const { return extent_; }
+  std::expected<LogPart, SourceError> read(uint64_t index, uint64_t bytes);
+
+ private:
+  LogSource(Address address, Connection connection)
+      : address_(std::move(address)), connection_(std::move(connection)) {}
+
+  static std::expected<LogSource, SourceError> connect(const Address& address);
+
+  Address address_;
+  Connection connection_;
+  LogPart extent_;
+};
+
+}  // namespace raftkv::client

@@ -1,0 +1,45 @@
+// Gives out committed entries to the programs that archive them, and has the log kept for those
+// programs as for a follower that is behind. Like snapshot_reads.h, it reads in the loop's thread,
+// a limited amount at a time. Single-threaded.
+#pragma once
+
+#include <cstdint>
+#include <map>
+
+#include "raft/log_reader.h"
+#include "server/command/cluster/backup_command.h"
+#include "server/replica/replica.h"
+
+namespace raftkv::server {
+
+class LogReads {
+ public:
+  static constexpr uint64_t kReadBytesMax = uint64_t{1} << 20;
+  static constexpr size_t kReadersMax = 16;  // for which the log is kept
+
+  // The references must outlive this object.
+  LogReads(Replica& replica, const raft::LogReader& log) : replica_(replica), log_(log) {}
+
+  // See BackupSource::read_log().
+  LogPart read(const ClientState& client, raft::Index index, uint64_t bytes);
+  // Call this now and then. Forgets the readers that have been silent for as long as a follower
+  // may.
+  void forget_idle();
+
+ private:
+  struct Reader {
+    raft::Index needs = 0;
+    uint64_t read_us = 0;
+  };
+
+  void note_reader(const ClientState& client, raft::Index index);
+
+  Replica& replica_;
+  const raft::LogReader& log_;
+  std::map<uint64_t, Reader> readers_;  // by the id of the client
+};
+
+// The last entry that is committed, and can be read from this node's disk.
+raft::Index last_readable(const Replica& replica);
+
+}  // namespace raftkv::server

@@ -1,0 +1,254 @@
+#include "server/restore/commands.h"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <chrono>
+#include <cstdlib>
+#include <cstring>
+#include <filesystem>
+#include <nlohmann/json.hpp>
+#include <thread>
+
+#include "server/command/info/info.h"
+#include "server/restore/replay.h"
+#include "server/restore/survey.h"
+#include "server/restore/time_text.h"
+#include "storage/disk/rename_new.h"
+#include "storage/disk/sync_directory.h"
+#include "storage/snapshot/snapshot_cut_job.h"
+#include "storage/snapshot/snapshot_directory.h"
+
+namespace raftkv::server {
+namespace {
+
+namespace fs = std::filesystem;
+using Failure = std::unexpected<std::string>;
+using Json = nlohmann::json;
+
+constexpr int kExitFailed = 1;
+constexpr int kExitUsage = 2;
+
+void print_json(const Json& json) {
+  fmt::print("{}\n", json.dump(-1, ' ', false, Json::error_handler_t::replace));
+}
+
+int report_error(std::string_view command, bool json, const std::string& why,
+                 int code = kExitFailed) {
+  if (json) {
+    print_json({{"ok", false}, {"error", why}});
+  } else {
+    fmt::print(stderr, "raftkv-cli {}: {}\n", command, why);
+  }
+  return code;
+}
+
+// The new file. Until it is complete and verified, it is in a directory of its own beside its
+// place.
+class Output {
+ public:
+  explicit Output(std::string path) : path_(std::move(path)) {}
+  ~Output() {
+    std::error_code ignored;
+    if (directory_ != nullptr) fs::remove_all(directory_->path(), ignored);
+  }
+  Output(const Output&) = delete;
+  Output& operator=(const Output&) = delete;
+
+  std::expected<void, std::string> open() {
+    if (std::error_code ignored; fs::exists(fs::symlink_status(path_, ignored))) {
+      return Failure(path_ + " is there already: name another file");
+    }
+    std::string aside = path_ + ".tmp-XXXXXX";
+    if (::mkdtemp(aside.data()) == nullptr) {
+      return Failure(fmt::format("cannot create {}: {}", path_, std::strerror(errno)));
+    }
+    auto directory = storage::SnapshotDirectory::open(aside);
+    if (!directory) return Failure(directory.error());
+    directory_ = *std::move(directory);
+    return {};
+  }
+
+  // Frees the state before it reads the file back, so that the data are in memory only once.
+  std::expected<void, std::string> commit(std::unique_ptr<OfflineState> state,
+                                          const std::string& cluster_id,
+                                          const data::Keyspace::Digest& digest) {
+    const storage::SnapshotId id{.term = state->term, .index = state->machine.applied_index()};
+    if (auto written = write(*state, cluster_id); !written) return written;
+    state.reset();
+    const std::string aside = directory_->path_of(id);
+    const auto loaded = load_state({id, aside}, cluster_id);
+    if (!loaded) return Failure(loaded.error());
+    if ((*loaded)->machine.digest() != digest)
+      return Failure("the new file has other data than were written");
+    if (::chmod(aside.c_str(), S_IRUSR | S_IWUSR) != 0 || !storage::rename_new(aside, path_)) {
+      return Failure(fmt::format("cannot name {}: {}", path_, std::strerror(errno)));
+    }
+    return storage::sync_directory(directory_->path() + "/..");
+  }
+
+ private:
+  std::expected<void, std::string> write(OfflineState& state, const std::string& cluster_id) {
+    StateMachine& machine = state.machine;
+    const storage::SnapshotFacts facts{.meta = {.index = machine.applied_index(),
+                                                .term = state.term,
+                                                .time_us = machine.log_time_us(),
+                                                .membership = {}},
+                                       .cluster_id = cluster_id,
+                                       .hash_seed = machine.databases().hash_seed(),
+                                       .databases = machine.database_count(),
+                                       .unix_epoch = machine.unix_epoch(),
+                                       .cluster_version = machine.cluster_version()};
+    storage::SnapshotCutOptions options;
+    options.writer.queue_bytes = size_t{16} << 20;
+    storage::SnapshotCutJob job(machine.databases(), *directory_, facts, options, machine.parts());
+    using State = storage::SnapshotCutJob::State;
+    while (job.state() == State::kCutting || job.state() == State::kWriting) {
+      constexpr size_t kStep = 4096;
+      if (!job.advance(kStep)) std::this_thread::sleep_for(std::chrono::milliseconds(1));
+      tell_progress("keys written", job.keys_done(), job.keys_total());
+    }
+    if (job.state() == State::kFailed) return Failure(job.error());
+    return {};
+  }
+
+  const std::string path_;
+  std::unique_ptr<storage::SnapshotDirectory> directory_;
+};
+
+std::expected<raft::Index, std::string> find_target(const History& history, const RestoreCall& call,
+                                                    std::optional<int64_t> until_us) {
+  std::expected<raft::Index, std::string> target = history.committed();
+  if (until_us) target = index_at(history, *until_us);
+  if (call.before_index != 0) target = call.before_index - 1;
+  if (!target) return target;
+  if (*target == 0) {
+    std::vector<std::string> why = history.problems();
+    why.insert(why.begin(), history.path() + " has no data to restore");
+    return Failure(fmt::format("{}", fmt::join(why, ". ")));
+  }
+  if (*target > history.committed() && *target <= history.end()) {
+    return Failure(fmt::format(
+        "this node has recorded only that the entries up to {} are committed. It records more "
+        "with the next write: send one to the cluster and try again, or use --before_index {}",
+        history.committed(), history.committed() + 1));
+  }
+  return target;
+}
+
+std::expected<Json, std::string> restore(const RestoreCall& call, std::optional<int64_t> until_us) {
+  Output output(call.out);
+  if (auto opened = output.open(); !opened) return Failure(opened.error());
+  const auto history = History::open(call.from);
+  if (!history) return Failure(history.error());
+  const auto target = find_target(*history, call, until_us);
+  if (!target) return Failure(target.error());
+  auto replayed = replay_to(*history, *target);
+  if (!replayed) return Failure(replayed.error());
+  if (!until_us && call.before_index == 0 && *target < history->end()) {
+    replayed->warnings.push_back(fmt::format(
+        "the entries {} to {} are left out: this node has not recorded that they are committed",
+        *target + 1, history->end()));
+  }
+  const StateMachine& machine = replayed->state->machine;
+  const auto digest = machine.digest();
+  const int64_t unix_us = static_cast<int64_t>(machine.log_time_us()) - machine.unix_epoch() * 1000;
+  Json result = {{"ok", true},
+                 {"file", call.out},
+                 {"keys", machine.databases().size()},
+                 {"index", *target},
+                 {"time", time_text(unix_us)},
+                 {"digest", digest_text(digest)},
+                 {"compared_index", replayed->compared_index},
+                 {"warnings", replayed->warnings}};
+  const auto written = output.commit(std::move(replayed->state), history->cluster_id(), digest);
+  if (!written) return Failure(written.error());
+  return result;
+}
+
+Json json_of(const Moment& moment) {
+  return {{"index", moment.index}, {"time", time_text(moment.unix_us)}};
+}
+
+Json json_of(const History& history, const Survey& found, bool ok) {
+  Json json = {{"ok", ok},
+               {"cluster_id", history.cluster_id()},
+               {"periods", Json::array()},
+               {"flushes", Json::array()},
+               {"flush_count", found.flush_count},
+               {"problems", found.problems}};
+  for (const Period& period : found.periods) {
+    json["periods"].push_back({{"first", json_of(period.first)}, {"last", json_of(period.last)}});
+  }
+  for (const ListedFlush& flush : found.flushes) {
+    json["flushes"].emplace_back(json_of(flush.moment))["command"] = flush.command;
+  }
+  return json;
+}
+
+void print_survey(const History& history, const Survey& found) {
+  fmt::print("cluster {}\n", history.cluster_id());
+  const Period* before = nullptr;
+  for (const Period& period : found.periods) {
+    if (before != nullptr && before->last.index + 1 < period.first.index) {
+      fmt::print("gap       index {} to {}\n", before->last.index + 1, period.first.index - 1);
+    }
+    fmt::print("restores  {} to {}, index {} to {}\n", time_text(period.first.unix_us),
+               time_text(period.last.unix_us), period.first.index, period.last.index);
+    before = &period;
+  }
+  for (const ListedFlush& flush : found.flushes) {
+    fmt::print("flush     {}, {}: --before_index {}\n", time_text(flush.moment.unix_us),
+               flush.command, flush.moment.index);
+  }
+  if (found.flush_count > found.flushes.size()) {
+    fmt::print("{} flushes in the middle are not shown\n",
+               found.flush_count - found.flushes.size());
+  }
+  for (const std::string& problem : found.problems) fmt::print("problem   {}\n", problem);
+}
+
+}  // namespace
+
+int run_restore(const RestoreCall& call) {
+  if (call.out.empty() || (!call.until.empty() && call.before_index != 0)) {
+    return report_error("restore", call.json, "give --out, and not both --until and --before_index",
+                        kExitUsage);
+  }
+  std::optional<int64_t> until_us;
+  if (!call.until.empty()) {
+    const auto parsed = parse_time(call.until);
+    if (!parsed)
+      return report_error("restore", call.json, "--until: " + parsed.error(), kExitUsage);
+    until_us = *parsed;
+  }
+  const auto result = restore(call, until_us);
+  if (!result) return report_error("restore", call.json, result.error());
+  if (call.json) {
+    print_json(*result);
+    return 0;
+  }
+  for (const std::string warning : result->at("warnings"))
+    fmt::print(stderr, "warning: {}\n", warning);
+  fmt::print("{}: keys={} index={} time={}\n", call.out, result->at("keys").dump(),
+             result->at("index").dump(), result->at("time").dump());
+  return 0;
+}
+
+int run_list_backup(const std::string& from, bool json) {
+  const auto history = History::open(from);
+  if (!history) return report_error("backup list", json, history.error());
+  Survey found = survey(*history, Depth::kEverything);
+  if (found.periods.empty()) found.problems.emplace_back("nothing can be restored");
+  const bool ok = found.problems.empty();
+  if (json) {
+    print_json(json_of(*history, found, ok));
+  } else {
+    print_survey(*history, found);
+  }
+  return ok ? 0 : kExitFailed;
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,23 @@
+// The offline work of raftkv-cli backup list and raftkv-cli restore. It is in the server's program,
+// because it needs the state machine; the CLI starts that program. Both functions print their
+// result or error, and return the exit code of the CLI.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+namespace raftkv::server {
+
+struct RestoreCall {
+  std::string from;  // an archive, or a data directory
+  std::string out;
+  // At most one of these two. With neither, the newest state is restored.
+  std::string until;  // see parse_time()
+  uint64_t before_index = 0;
+  bool json = false;
+};
+
+int run_restore(const RestoreCall& call);
+int run_list_backup(const std::string& from, bool json);
+
+}  // namespace raftkv::server

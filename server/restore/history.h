@@ -1,0 +1,66 @@
+// The snapshots and log entries of an archive, or of a node's data directory with the archives in
+// it (server/node/flush_keeper.h). It only reads, and the directory's writer may be running.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "storage/archive/archive.h"
+
+namespace raftkv::server {
+
+// Prints a line to stderr every few seconds, so short steps print nothing.
+void tell_progress(std::string_view what, uint64_t done, uint64_t all);
+
+class History {
+ public:
+  static std::expected<History, std::string> open(const std::string& path);
+
+  const std::string& path() const { return path_; }
+  const std::string& cluster_id() const { return cluster_id_; }
+  // The id that the snapshots must have. Empty for a data directory: its cluster may have got a new
+  // id by --force_new_cluster.
+  const std::string& snapshots_cluster_id() const { return snapshots_cluster_id_; }
+  // The states from which a replay can start, ascending. Index 0, without a file, is the empty
+  // state before the first entry.
+  const std::vector<storage::ArchivedSnapshot>& bases() const { return bases_; }
+  // Parts of a data directory that can't be read.
+  const std::vector<std::string>& problems() const { return problems_; }
+
+  // The highest index of all.
+  raft::Index end() const;
+  // The entries up to this one are known to be committed.
+  raft::Index committed() const { return std::min(end(), committed_); }
+  // The last of the consecutive entries that follow `index`; `index` itself if none does.
+  raft::Index reach(raft::Index index) const;
+  // Visits the entries after `after` up to `last`, which is at most reach(after).
+  [[nodiscard]] std::expected<void, std::string> walk(raft::Index after, raft::Index last,
+                                                      const storage::VisitEntry& visit) const;
+
+ private:
+  // Consecutive entries in one place.
+  struct Run {
+    raft::Index first = 0;
+    raft::Index last = 0;
+    // Visits the entries from this index on, and perhaps earlier ones.
+    std::function<std::expected<void, std::string>(raft::Index, const storage::VisitEntry&)> read;
+  };
+
+  void add(storage::Archive archive);
+  void add_data_directory();
+  void add_log();
+
+  std::string path_;
+  std::string cluster_id_;
+  std::string snapshots_cluster_id_;
+  std::vector<storage::ArchivedSnapshot> bases_;
+  std::vector<Run> runs_;  // ascending by `first`; they may overlap
+  std::vector<std::string> problems_;
+  raft::Index committed_ = UINT64_MAX;
+};
+
+}  // namespace raftkv::server

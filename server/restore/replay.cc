@@ -1,0 +1,212 @@
+#include "server/restore/replay.h"
+
+#include <fmt/format.h>
+
+#include <chrono>
+#include <optional>
+#include <set>
+#include <thread>
+#include <variant>
+
+#include "server/replica/digest/digest_codec.h"
+#include "server/replica/payload.h"
+#include "storage/data/cluster_version.h"
+#include "storage/snapshot/snapshot_directory.h"
+
+namespace raftkv::server {
+namespace {
+
+using Failure = std::unexpected<std::string>;
+
+// A decision comes a little after the entry that it is about. For a skipped command, only the
+// entries that were in flight and those of elections are in between.
+constexpr raft::Index kLookAheadEntries = 100'000;
+
+// What later entries say about those that are replayed.
+struct Decisions {
+  std::set<CommandPlace> skipped;
+  // Only the last one is compared, because each digest walks the whole dataset.
+  DigestVerdict verdict;
+};
+
+std::expected<Decisions, std::string> find_decisions(const History& history, raft::Index base,
+                                                     raft::Index target) {
+  Decisions decisions;
+  raft::Index read = base;
+  if (base == target) return decisions;
+  const raft::Index last =
+      std::min({history.reach(base), history.committed(), target + kLookAheadEntries});
+  const auto walked = history.walk(base, last, [&](const raft::Entry& entry) {
+    read = entry.index;
+    tell_progress("entries checked", read - base, last - base);
+    if (entry.kind != raft::EntryKind::kInternal || !entry.payload) return true;
+    const InternalEntry what = decode_internal_entry(*entry.payload);
+    if (const auto* skip = std::get_if<SkipDecision>(&what))
+      decisions.skipped.insert(skip->command);
+    const auto* verdict = std::get_if<DigestVerdict>(&what);
+    if (verdict != nullptr && verdict->digest && verdict->index <= target)
+      decisions.verdict = *verdict;
+    // This release can't read what comes after an upgrade that it does not know.
+    const auto* upgrade = std::get_if<Upgrade>(&what);
+    return upgrade == nullptr || upgrade->version <= data::kNewestClusterVersion;
+  });
+  if (read >= target) return decisions;
+  if (walked) return Failure(fmt::format("entry {} and those after it need a newer release", read));
+  return Failure(walked.error());
+}
+
+class Replay {
+ public:
+  Replay(OfflineState& state, Decisions decisions)
+      : state_(state), machine_(state.machine), decisions_(std::move(decisions)) {}
+
+  // False: error() says why.
+  bool apply(const raft::Entry& entry) {
+    if (entry.term < state_.term || entry.time_us < machine_.log_time_us()) {
+      return fail(fmt::format("entry {} does not continue the state before it", entry.index));
+    }
+    state_.term = entry.term;
+    machine_.advance_to(entry);
+    constexpr size_t kFreeingSteps = 32;
+    machine_.databases().work_slice(kFreeingSteps);
+    if (!entry.payload) return true;
+    if (entry.kind == raft::EntryKind::kInternal) return apply_internal(entry);
+    return entry.kind != raft::EntryKind::kCommands || apply_commands(entry);
+  }
+  const std::string& error() const { return error_; }
+  raft::Index compared_index() const { return compared_index_; }
+
+ private:
+  bool apply_commands(const raft::Entry& entry) {
+    reader_.reset(*entry.payload);
+    machine_.set_stamp({.time_us = entry.time_us, .seed = entry.index});
+    for (CommandPlace place{.index = entry.index}; !reader_.done();) {
+      const PayloadReader::Record record = reader_.next();
+      if (record == PayloadReader::Record::kStamp) machine_.set_stamp(reader_.stamp());
+      if (record == PayloadReader::Record::kExpiry) machine_.expire(reader_.expiry_limit());
+      if (record != PayloadReader::Record::kCommand) continue;
+      ++place.place;
+      if (!apply_command(place)) return false;
+    }
+    return true;
+  }
+
+  bool apply_command(CommandPlace place) {
+    if (decisions_.skipped.contains(place)) {
+      machine_.skip_write();
+      return true;
+    }
+    const CommandSpec* spec = CommandTable::instance().resolve(reader_.args());
+    if (spec == nullptr || !spec->is_data()) {
+      return fail(fmt::format("entry {} has a command of a newer release", place.index));
+    }
+    if (!spec->is_write()) return true;
+    resp::ReplyWriter reply(unread_);
+    machine_.run_write(*spec, reader_.args(), reader_.database(), reply);
+    unread_.clear();
+    return true;
+  }
+
+  bool apply_internal(const raft::Entry& entry) {
+    static_assert(std::variant_size_v<InternalEntry> == 5, "does the new kind change the state?");
+    const InternalEntry what = decode_internal_entry(*entry.payload);
+    if (const auto* reset = std::get_if<ClockReset>(&what)) {
+      machine_.databases().set_unix_epoch(reset->unix_epoch);
+    } else if (const auto* upgrade = std::get_if<Upgrade>(&what)) {
+      machine_.databases().set_cluster_version(
+          std::max(machine_.cluster_version(), upgrade->version));
+    }
+    const auto* check = std::get_if<DigestCheck>(&what);
+    if (check == nullptr || entry.index != decisions_.verdict.index) return true;
+    compared_index_ = entry.index;
+    const Digest own = check->with_sessions ? machine_.digest()
+                                            : machine_.databases().digest(machine_.log_time_ms());
+    if (own == decisions_.verdict.digest) return true;
+    return fail(fmt::format(
+        "at index {} the replay has other data than the cluster had. Files of two histories are "
+        "mixed, or the snapshot is of a node whose data were wrong",
+        entry.index));
+  }
+
+  bool fail(std::string why) {
+    error_ = std::move(why);
+    return false;
+  }
+
+  OfflineState& state_;
+  StateMachine& machine_;
+  const Decisions decisions_;
+  PayloadReader reader_{""};
+  resp::ReplyBuffer unread_ = resp::ReplyBuffer::unread();
+  raft::Index compared_index_ = 0;
+  std::string error_;
+};
+
+std::string why_unreachable(const History& history, raft::Index target) {
+  std::optional<raft::Index> base;
+  for (const storage::ArchivedSnapshot& one : history.bases()) {
+    if (one.id.index <= target) base = one.id.index;
+  }
+  const std::string text =
+      fmt::format("{} does not have the state before index {}", history.path(), target + 1);
+  if (history.bases().empty()) return text + ": it has no snapshot";
+  if (!base)
+    return fmt::format("{}: it begins after index {}", text, history.bases().front().id.index);
+  const raft::Index missing = history.reach(*base) + 1;
+  return fmt::format("{}: {} entry {}. The last state before that is --before_index {}", text,
+                     missing > history.end() ? "it ends before" : "there is a gap from", missing,
+                     missing);
+}
+
+}  // namespace
+
+std::expected<std::unique_ptr<OfflineState>, std::string> load_state(
+    const storage::ArchivedSnapshot& snapshot, const std::string& cluster_id) {
+  auto state = std::make_unique<OfflineState>();
+  if (snapshot.id.index == 0) return state;
+  auto file = storage::open_snapshot_file(snapshot.path);
+  if (!file) return Failure(file.error());
+  storage::SnapshotLoader loader(*std::move(file), snapshot.id, cluster_id, [] {});
+  while (!loader.done()) {
+    tell_progress("keys loaded", loader.progress().keys, loader.progress().keys_total);
+    std::this_thread::sleep_for(std::chrono::milliseconds(2));
+  }
+  auto taken = loader.take();
+  auto loaded = taken ? state_from(*std::move(taken)) : Failure(taken.error());
+  if (!loaded) return Failure(fmt::format("{} can't be used: {}", snapshot.path, loaded.error()));
+  state->machine.restore(*std::move(loaded));
+  state->term = snapshot.id.term;
+  return state;
+}
+
+std::expected<Replayed, std::string> replay_to(const History& history, raft::Index target) {
+  std::vector<std::string> problems = history.problems();
+  bool reachable = false;
+  for (auto base = history.bases().rbegin(); base != history.bases().rend(); ++base) {
+    const raft::Index index = base->id.index;
+    if (index > target || history.reach(index) < target) continue;
+    reachable = true;
+    auto decisions = find_decisions(history, index, target);
+    if (!decisions) {
+      problems.push_back(decisions.error());
+      break;
+    }
+    auto state = load_state(*base, history.snapshots_cluster_id());
+    if (!state) {
+      problems.push_back(state.error());
+      continue;
+    }
+    Replay replay(**state, *std::move(decisions));
+    const auto walked = history.walk(index, target, [&](const raft::Entry& entry) {
+      tell_progress("entries replayed", entry.index - index, target - index);
+      return replay.apply(entry);
+    });
+    if (!walked) return Failure(walked.error());
+    if (!replay.error().empty()) return Failure(replay.error());
+    return Replayed{*std::move(state), replay.compared_index(), std::move(problems)};
+  }
+  if (!reachable) problems.insert(problems.begin(), why_unreachable(history, target));
+  return Failure(fmt::format("{}", fmt::join(problems, ". ")));
+}
+
+}  // namespace raftkv::server

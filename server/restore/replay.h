@@ -1,0 +1,35 @@
+// Makes the state after an entry: loads a snapshot, and runs the state machine over the entries
+// after it, as a follower does.
+#pragma once
+
+#include <expected>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "server/replica/state/state_machine.h"
+#include "server/restore/history.h"
+
+namespace raftkv::server {
+
+struct OfflineState {
+  Stats stats;
+  StateMachine machine{0, stats, nullptr};
+  raft::Term term = 0;  // of the last applied entry
+};
+
+// Loads and verifies a snapshot of that cluster (empty: of any). The error names the file.
+std::expected<std::unique_ptr<OfflineState>, std::string> load_state(
+    const storage::ArchivedSnapshot& snapshot, const std::string& cluster_id);
+
+struct Replayed {
+  std::unique_ptr<OfflineState> state;
+  // At this entry the replay had the digest on which the cluster had agreed. 0: there was none.
+  raft::Index compared_index = 0;
+  std::vector<std::string> warnings{};  // damaged snapshots for which an older one was used
+};
+
+// The error is a sentence for the operator.
+std::expected<Replayed, std::string> replay_to(const History& history, raft::Index target);
+
+}  // namespace raftkv::server

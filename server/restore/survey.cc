@@ -1,0 +1,183 @@
+#include "server/restore/survey.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <optional>
+#include <variant>
+
+#include "server/replica/digest/digest_codec.h"
+#include "server/replica/flush.h"
+#include "server/replica/payload.h"
+#include "server/restore/time_text.h"
+
+namespace raftkv::server {
+namespace {
+
+using storage::SnapshotFacts;
+
+Moment moment_of(raft::Index index, uint64_t log_time_us, int64_t epoch_us) {
+  return {.index = index, .unix_us = static_cast<int64_t>(log_time_us) - epoch_us};
+}
+
+std::optional<int64_t> new_epoch_us(const raft::Entry& entry) {
+  if (entry.kind != raft::EntryKind::kInternal || !entry.payload) return std::nullopt;
+  const InternalEntry what = decode_internal_entry(*entry.payload);
+  const auto* reset = std::get_if<ClockReset>(&what);
+  return reset != nullptr ? std::optional(reset->unix_epoch * 1000) : std::nullopt;
+}
+
+class Surveyor {
+ public:
+  Surveyor(const History& history, Depth depth) : history_(history), depth_(depth) {}
+
+  Survey run() && {
+    survey_.problems = history_.problems();
+    const std::vector<SnapshotFacts> bases = usable_bases();
+    for (size_t i = 0; i < bases.size(); ++i) {
+      follow(bases[i], i + 1 < bases.size() ? &bases[i + 1] : nullptr);
+    }
+    std::erase_if(survey_.periods, [](const Period& period) { return period.last.index == 0; });
+    return std::move(survey_);
+  }
+
+ private:
+  std::vector<SnapshotFacts> usable_bases() {
+    std::vector<SnapshotFacts> bases;
+    for (const storage::ArchivedSnapshot& base : history_.bases()) {
+      tell_progress("snapshots checked", bases.size(), history_.bases().size());
+      auto facts = base.id.index == 0 ? SnapshotFacts()
+                   : depth_ == Depth::kTimes
+                       ? storage::read_snapshot_facts(base.path)
+                       : storage::verify_archived(base, history_.snapshots_cluster_id());
+      if (facts) {
+        bases.push_back(*std::move(facts));
+      } else {
+        survey_.problems.push_back(facts.error());
+      }
+    }
+    return bases;
+  }
+
+  // Goes from `base` to the next base, or as far as there are entries.
+  void follow(const SnapshotFacts& base, const SnapshotFacts* next) {
+    const raft::Index index = base.meta.index;
+    if (survey_.periods.empty() || period().last.index != index) {
+      begin_period(index, base.meta.time_us, base.unix_epoch * 1000);
+    }
+    const raft::Index last = std::min(history_.reach(index), next ? next->meta.index : UINT64_MAX);
+    const bool plain = next != nullptr && last == next->meta.index && has_begun() &&
+                       next->unix_epoch == base.unix_epoch;
+    if (plain && depth_ == Depth::kTimes) {
+      period().last = moment_of(last, next->meta.time_us, period().epoch_us);
+      return;
+    }
+    const auto walked = history_.walk(index, last, [this](const raft::Entry& entry) {
+      see(entry);
+      return true;
+    });
+    if (!walked) survey_.problems.push_back(walked.error());
+  }
+
+  void see(const raft::Entry& entry) {
+    tell_progress("entries read", entry.index, end_);
+    const Moment moment = moment_of(entry.index, entry.time_us, period().epoch_us);
+    if (!has_begun()) period().first = moment;
+    if (const auto epoch_us = new_epoch_us(entry)) {
+      period().last.unix_us = moment.unix_us;
+      stale_us_ = static_cast<int64_t>(entry.time_us);
+      return begin_period(entry.index, entry.time_us, *epoch_us);
+    }
+    period().last = moment;
+    if (depth_ == Depth::kTimes || entry.kind != raft::EntryKind::kCommands || !entry.payload)
+      return;
+    for_each_command(*entry.payload, [&](const CommandSpec& spec, Args args, uint32_t database) {
+      const CommandSpec* flush = flush_in(spec, args);
+      if (flush == nullptr) return;
+      const bool all = flush->data == generic::flushall;
+      add_flush({moment, all ? "FLUSHALL" : fmt::format("FLUSHDB of database {}", database)});
+    });
+  }
+
+  void add_flush(ListedFlush flush) {
+    std::vector<ListedFlush>& flushes = survey_.flushes;
+    if (++survey_.flush_count > Survey::kFlushesMax) {
+      flushes.erase(flushes.begin() + Survey::kFlushesMax / 2);
+    }
+    flushes.push_back(std::move(flush));
+  }
+
+  void begin_period(raft::Index index, uint64_t log_time_us, int64_t epoch_us) {
+    const Moment moment = moment_of(index, log_time_us, epoch_us);
+    survey_.periods.push_back({.first = moment, .last = moment, .epoch_us = epoch_us});
+  }
+  Period& period() { return survey_.periods.back(); }
+  // Only entries with commands are sure to have their own time. So the first entry of a cluster may
+  // have none, and a reset of the clock has the time of the write before it.
+  bool has_begun() { return period().first.unix_us + period().epoch_us != stale_us_; }
+
+  const History& history_;
+  const Depth depth_;
+  const raft::Index end_ = history_.end();
+  int64_t stale_us_ = 0;  // the log's time at the last reset
+  Survey survey_;
+};
+
+std::expected<raft::Index, std::string> index_in(const History& history, const Period& period,
+                                                 int64_t unix_us) {
+  const auto time_us = static_cast<uint64_t>(unix_us + period.epoch_us);
+  raft::Index index = period.first.index;
+  for (const storage::ArchivedSnapshot& base : history.bases()) {
+    if (base.id.index <= index || base.id.index > period.last.index) continue;
+    const auto facts = storage::read_snapshot_facts(base.path);
+    if (facts && facts->meta.time_us <= time_us) index = base.id.index;
+  }
+  const auto walked = history.walk(index, period.last.index, [&](const raft::Entry& entry) {
+    if (entry.time_us <= time_us) index = entry.index;
+    return entry.time_us <= time_us;
+  });
+  if (!walked) return std::unexpected(walked.error());
+  return index;
+}
+
+std::string not_covered(const History& history, const Survey& found, int64_t unix_us) {
+  std::string text =
+      fmt::format("{} does not have the state of {}", history.path(), time_text(unix_us));
+  const auto& periods = found.periods;
+  const auto before = std::find_if(periods.rbegin(), periods.rend(), [&](const Period& period) {
+    return period.last.unix_us < unix_us;
+  });
+  if (before != periods.rend()) {
+    text += fmt::format(". Its last state before that is of {}: --before_index {}",
+                        time_text(before->last.unix_us), before->last.index + 1);
+  } else if (!periods.empty()) {
+    text += ". It begins at " + time_text(periods.front().first.unix_us);
+  }
+  for (const std::string& problem : found.problems) text += ". " + problem;
+  return text;
+}
+
+}  // namespace
+
+Survey survey(const History& history, Depth depth) {
+  return Surveyor(history, depth).run();
+}
+
+std::expected<raft::Index, std::string> index_at(const History& history, int64_t unix_us) {
+  const Survey found = survey(history, Depth::kTimes);
+  std::vector<raft::Index> indexes;
+  for (const Period& period : found.periods) {
+    if (unix_us < period.first.unix_us || unix_us > period.last.unix_us) continue;
+    const auto index = index_in(history, period, unix_us);
+    if (!index) return index;
+    indexes.push_back(*index);
+  }
+  if (indexes.empty()) return std::unexpected(not_covered(history, found, unix_us));
+  if (indexes.size() == 1) return indexes.front();
+  return std::unexpected(fmt::format(
+      "{} is ambiguous, because the cluster's clock was set back: use --before_index {} for the "
+      "first time that it showed this, or {} for the last",
+      time_text(unix_us), indexes.front() + 1, indexes.back() + 1));
+}
+
+}  // namespace raftkv::server

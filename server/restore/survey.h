@@ -1,0 +1,49 @@
+// Finds out which moments a History can restore, and which entry belongs to a time.
+#pragma once
+
+#include <cstdint>
+#include <expected>
+#include <string>
+#include <vector>
+
+#include "server/restore/history.h"
+
+namespace raftkv::server {
+
+// The state after an entry.
+struct Moment {
+  raft::Index index = 0;
+  int64_t unix_us = 0;
+};
+
+// Every moment from `first` to `last` can be restored, and time does not jump between them.
+struct Period {
+  Moment first;
+  Moment last;
+  int64_t epoch_us = 0;  // the log's time minus Unix time
+};
+
+struct ListedFlush {
+  Moment moment;
+  std::string command;  // "FLUSHALL", "FLUSHDB of database 3"
+};
+
+struct Survey {
+  static constexpr size_t kFlushesMax = 1000;
+
+  std::vector<Period> periods;       // ascending by index
+  std::vector<ListedFlush> flushes;  // the first kFlushesMax / 2 of them, and the last ones
+  uint64_t flush_count = 0;
+  std::vector<std::string> problems;  // damaged files
+};
+
+enum class Depth : uint8_t {
+  kTimes,       // reads only what it needs for the periods, so it misses damage and flushes
+  kEverything,  // verifies all snapshots, and all entries that follow one
+};
+Survey survey(const History& history, Depth depth);
+
+// The last entry at or before that time. The error says what can be restored instead.
+std::expected<raft::Index, std::string> index_at(const History& history, int64_t unix_us);
+
+}  // namespace raftkv::server

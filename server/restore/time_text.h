@@ -1,0 +1,17 @@
+// Points in time as an operator writes and reads them, in the time zone of this process.
+#pragma once
+
+#include <cstdint>
+#include <expected>
+#include <string>
+#include <string_view>
+
+namespace raftkv::server {
+
+// "2026-12-26 14:02:11", perhaps with 'T', a fraction, and a zone ("Z", "+01:00"), as microseconds
+// of Unix time. A local time that a change of the clocks has repeated or left out is an error.
+std::expected<int64_t, std::string> parse_time(std::string_view text);
+// "2026-12-26 14:02:11.250000+01:00", which parse_time() reads exactly.
+std::string time_text(int64_t unix_us);
+
+}  // namespace raftkv::server

@@ -1,0 +1,156 @@
+#include "storage/archive/archive.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstring>
+#include <filesystem>
+#include <fstream>
+#include <optional>
+
+#include "base/parse_number.h"
+#include "storage/snapshot/rdb_file.h"
+#include "storage/snapshot/rdb_reader.h"
+#include "storage/snapshot/snapshot_directory.h"
+#include "storage/snapshot/snapshot_loader.h"
+
+namespace raftkv::storage {
+namespace {
+
+namespace fs = std::filesystem;
+using Failure = std::unexpected<std::string>;
+
+constexpr size_t kIndexDigits = 20;
+constexpr size_t kClusterIdDigits = 40;
+
+std::expected<std::vector<std::string>, std::string> names_in(const std::string& path) {
+  std::vector<std::string> names;
+  std::error_code error;
+  for (fs::directory_iterator it(path, error), end; !error && it != end; it.increment(error)) {
+    names.push_back(it->path().filename());
+  }
+  if (error) return Failure(fmt::format("cannot list {}: {}", path, error.message()));
+  return names;
+}
+
+std::optional<Segment> segment_named(const std::string& directory, std::string_view name) {
+  constexpr size_t kFirstAt = std::string_view("log-").size();
+  constexpr size_t kLastAt = kFirstAt + kIndexDigits + 1;
+  Segment segment{.path = fmt::format("{}/{}", directory, name)};
+  if (name.size() < kLastAt || !parse_number(name.substr(kFirstAt, kIndexDigits), segment.first)) {
+    return std::nullopt;
+  }
+  segment.open = !parse_number(name.substr(kLastAt, kIndexDigits), segment.last);
+  if (segment.open) segment.last = 0;
+  const bool sound = segment.first != 0 && (segment.open || segment.first <= segment.last);
+  if (!sound || name != segment_name(segment.first, segment.last)) return std::nullopt;
+  return segment;
+}
+
+std::expected<std::string, std::string> cluster_of_archive(const std::string& directory) {
+  const std::string path = fmt::format("{}/{}", directory, kArchiveFile);
+  std::ifstream file(path);
+  if (!file) return Failure(fmt::format("cannot read {}: {}", path, std::strerror(errno)));
+  std::string line(kArchiveTitle.size() + kClusterIdDigits + 1, '\0');
+  file.read(line.data(), static_cast<std::streamsize>(line.size()));
+  if (!line.starts_with(kArchiveTitle) || !line.ends_with('\n')) {
+    return Failure(path + " is damaged, or of a newer release");
+  }
+  return line.substr(kArchiveTitle.size(), kClusterIdDigits);
+}
+
+}  // namespace
+
+std::string segment_name(raft::Index first, raft::Index last) {
+  if (last == 0) return fmt::format("log-{:020}.open", first);
+  return fmt::format("log-{:020}-{:020}.log", first, last);
+}
+
+bool is_archive(const std::string& path) {
+  std::error_code ignored;
+  return fs::exists(fs::path(path) / kArchiveFile, ignored);
+}
+
+std::expected<std::vector<ArchivedSnapshot>, std::string> list_snapshots(const std::string& path) {
+  const auto names = names_in(path);
+  if (!names) return Failure(names.error());
+  std::vector<ArchivedSnapshot> snapshots;
+  for (const std::string& name : *names) {
+    if (SnapshotId id; parse_snapshot_name(name, id)) snapshots.push_back({id, path + "/" + name});
+  }
+  std::ranges::sort(snapshots, {}, [](const ArchivedSnapshot& one) { return one.id.index; });
+  return snapshots;
+}
+
+std::expected<Archive, std::string> list_archive(const std::string& path) {
+  auto cluster_id = cluster_of_archive(path);
+  if (!cluster_id) return Failure(cluster_id.error());
+  auto snapshots = list_snapshots(path);
+  if (!snapshots) return Failure(snapshots.error());
+  const auto names = names_in(path);
+  if (!names) return Failure(names.error());
+  Archive archive{path, *std::move(cluster_id), *std::move(snapshots), {}};
+  for (const std::string& name : *names) {
+    auto segment = segment_named(path, name);
+    if (!segment) continue;
+    if (segment->open) {
+      // It ends where the reading fails: its last write may be incomplete.
+      segment->last = segment->first - 1;
+      (void)read_segment(segment->path, archive.cluster_id, segment->first, UINT64_MAX,
+                         [&](const raft::Entry& entry) {
+                           segment->last = entry.index;
+                           return true;
+                         });
+    }
+    archive.segments.push_back(*std::move(segment));
+  }
+  std::ranges::sort(archive.segments, {}, &Segment::first);
+  return archive;
+}
+
+std::expected<void, std::string> read_archived(const Archive& archive, const Segment& segment,
+                                               const VisitEntry& visit) {
+  std::string path = segment.path;
+  if (std::error_code ignored; segment.open && !fs::exists(path, ignored)) {
+    const auto names = names_in(archive.path);
+    if (!names) return Failure(names.error());
+    for (const std::string& name : *names) {
+      const auto closed = segment_named(archive.path, name);
+      if (closed && closed->first == segment.first) path = closed->path;
+    }
+  }
+  return read_segment(path, archive.cluster_id, segment.first, segment.last, visit);
+}
+
+std::expected<SnapshotFacts, std::string> read_snapshot_facts(const std::string& path) {
+  const auto unusable = [&path](const std::string& why) {
+    return Failure(fmt::format("{} can't be used: {}", path, why));
+  };
+  auto file = RdbFile::open(path);
+  if (!file) return unusable(file.error());
+  RdbReader reader(*file, {.own = true});
+  SnapshotFactsReader fields;
+  // The facts come before the parts and the keys.
+  while (fields.take_parts().empty()) {
+    const auto item = reader.next();
+    if (!item) return unusable(item.error());
+    if (*item != RdbReader::Item::kAux) break;
+    const auto taken = fields.take(reader.name(), reader.value());
+    if (!taken) return unusable(taken.error());
+  }
+  auto facts = fields.finish();
+  if (!facts) return unusable(facts.error());
+  return facts;
+}
+
+std::expected<SnapshotFacts, std::string> verify_archived(const ArchivedSnapshot& snapshot,
+                                                          std::string_view cluster_id) {
+  const auto file = open_snapshot_file(snapshot.path);
+  if (!file) return Failure(file.error());
+  auto facts = verify_snapshot(**file, snapshot.id, cluster_id);
+  if (!facts) return Failure(fmt::format("{} can't be used: {}", snapshot.path, facts.error()));
+  return facts;
+}
+
+}  // namespace raftkv::storage

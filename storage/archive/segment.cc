@@ -1,0 +1,117 @@
+#include "storage/archive/segment.h"
+
+#include <fmt/format.h>
+
+#include <bit>
+#include <cstdint>
+#include <cstring>
+#include <memory>
+
+#include "storage/snapshot/crc64.h"
+#include "storage/snapshot/rdb_file.h"
+
+namespace raftkv::storage {
+namespace {
+
+static_assert(std::endian::native == std::endian::little, "records are little-endian");
+
+constexpr std::string_view kSegmentTitle = "raftkv-log 1 ";
+// More than a full segment and the largest entry. A larger file is not ours, and is not loaded.
+constexpr uint64_t kSegmentFileBytesMax = uint64_t{2} << 30;
+
+struct RecordHeader {
+  uint64_t checksum = 0;  // of the rest of the header, and of the payload
+  uint64_t index = 0;
+  uint64_t term = 0;
+  uint64_t time_us = 0;
+  uint32_t kind = 0;
+  uint32_t payload_bytes = 0;
+};
+static_assert(sizeof(RecordHeader) == 40);
+
+uint64_t record_checksum(std::string_view record) {
+  return crc64(0, record.substr(sizeof(RecordHeader::checksum)));
+}
+
+std::expected<std::string, std::string> content_of(const std::string& path) {
+  auto file = RdbFile::open(path);
+  if (!file) return std::unexpected(file.error());
+  if (file->remaining() > kSegmentFileBytesMax) return std::unexpected("it is too large");
+  std::string bytes(file->remaining().value_or(0), '\0');
+  for (size_t done = 0; done < bytes.size();) {
+    const auto count = file->read(bytes.data() + done, bytes.size() - done);
+    if (!count) return std::unexpected(count.error());
+    if (*count == 0) bytes.resize(done);
+    done += *count;
+  }
+  return bytes;
+}
+
+}  // namespace
+
+void append_archive_record(const raft::Entry& entry, std::string& out) {
+  const RecordHeader header{.index = entry.index,
+                            .term = entry.term,
+                            .time_us = entry.time_us,
+                            .kind = static_cast<uint32_t>(entry.kind),
+                            .payload_bytes = static_cast<uint32_t>(entry.payload_size())};
+  const size_t begin = out.size();
+  out.append(reinterpret_cast<const char*>(&header), sizeof header);
+  if (entry.payload) out.append(*entry.payload);
+  const uint64_t checksum = record_checksum(std::string_view(out).substr(begin));
+  std::memcpy(out.data() + begin, &checksum, sizeof checksum);
+}
+
+std::expected<raft::Entry, std::string> take_archive_record(std::string_view& bytes,
+                                                            raft::Index index) {
+  const auto wrong = [index](std::string_view what) {
+    return std::unexpected(fmt::format("entry {} {}", index, what));
+  };
+  RecordHeader header;
+  if (bytes.size() < sizeof header) return wrong("is cut off");
+  std::memcpy(&header, bytes.data(), sizeof header);
+  if (bytes.size() - sizeof header < header.payload_bytes) return wrong("is cut off");
+  const std::string_view record = bytes.substr(0, sizeof header + header.payload_bytes);
+  if (record_checksum(record) != header.checksum) return wrong("has a wrong checksum");
+  if (header.index != index) return wrong("is missing");
+  if (header.kind > static_cast<uint32_t>(raft::EntryKind::kInternal)) {
+    return wrong("is of a kind that only a newer release knows");
+  }
+  bytes.remove_prefix(record.size());
+  raft::Entry entry{.term = header.term,
+                    .index = index,
+                    .time_us = header.time_us,
+                    .kind = static_cast<raft::EntryKind>(header.kind),
+                    .payload = nullptr};
+  if (header.payload_bytes != 0) {
+    entry.payload = std::make_shared<const std::string>(record.substr(sizeof header));
+  }
+  return entry;
+}
+
+std::string segment_header(std::string_view cluster_id) {
+  return fmt::format("{}{}\n", kSegmentTitle, cluster_id);
+}
+
+std::expected<void, std::string> read_segment(const std::string& path, std::string_view cluster_id,
+                                              raft::Index first, raft::Index last,
+                                              const VisitEntry& visit) {
+  const auto content = content_of(path);
+  if (!content) return std::unexpected(fmt::format("{} can't be read: {}", path, content.error()));
+  std::string_view bytes = *content;
+  const std::string header = segment_header(cluster_id);
+  if (!bytes.starts_with(header)) {
+    const bool foreign = bytes.starts_with(kSegmentTitle) && bytes.size() >= header.size();
+    return std::unexpected(foreign ? fmt::format("{} is not of the cluster {}", path, cluster_id)
+                                   : fmt::format("{} is damaged, or of a newer release", path));
+  }
+  bytes.remove_prefix(header.size());
+  for (raft::Index index = first; index <= last; ++index) {
+    const auto entry = take_archive_record(bytes, index);
+    if (!entry) return std::unexpected(fmt::format("{} is damaged: {}", path, entry.error()));
+    if (!visit(*entry)) break;
+  }
+  return {};
+}
+
+}  // namespace raftkv::storage

@@ -1,0 +1,82 @@
+#include "storage/log/rocksdb/log_view.h"
+
+#include <fmt/format.h>
+
+#include <filesystem>
+#include <fstream>
+
+#include "storage/log/rocksdb/rocks_database.h"
+
+namespace raftkv::storage {
+namespace {
+
+constexpr int kViewAttemptsMax = 20;
+
+// Changes whenever RocksDB adds or removes a file.
+std::string manifest_version(const std::string& path) {
+  std::string name;
+  std::ifstream(path + "/CURRENT") >> name;
+  std::error_code ignored;
+  return fmt::format("{} {}", name, std::filesystem::file_size(path + "/" + name, ignored));
+}
+
+// A running node reuses a file of the write-ahead log once a table file has its content. A reader
+// that meets this would miss writes without an error, so it has to start again.
+std::expected<std::unique_ptr<RocksDatabase>, std::string> open_unchanged(const std::string& path) {
+  for (int attempt = 0; attempt < kViewAttemptsMax; ++attempt) {
+    const std::string before = manifest_version(path);
+    auto opened = RocksDatabase::open(path, RocksDatabase::Mode::kReadOnly, {});
+    if (manifest_version(path) != before) continue;
+    if (!opened) return std::unexpected(opened.error().ToString());
+    return *std::move(opened);
+  }
+  return std::unexpected("the node writes faster than it can be opened; stop the node");
+}
+
+}  // namespace
+
+LogView::~LogView() = default;
+
+std::expected<std::unique_ptr<LogView>, std::string> LogView::open(const std::string& path) {
+  const auto fail = [&path](const std::string& why) {
+    return std::unexpected(fmt::format("the log in {} can't be read: {}", path, why));
+  };
+  auto database = open_unchanged(path);
+  if (!database) return fail(database.error());
+  const auto facts = (*database)->read_facts();
+  if (!facts) return fail(facts.error());
+  std::unique_ptr<LogView> view(new LogView());
+  view->path_ = path;
+  view->database_ = *std::move(database);
+  view->committed_ = facts->hard_state.commit;
+  if (facts->position) {
+    view->first_ = facts->position->extent.first_index;
+    view->last_ = facts->position->extent.last_index;
+  }
+  return view;
+}
+
+std::expected<void, std::string> LogView::read(
+    raft::Index from, const std::function<bool(const raft::Entry&)>& visit) const {
+  rocksdb::ReadOptions options;
+  options.fill_cache = false;
+  const std::unique_ptr<rocksdb::Iterator> it(
+      database_->db().NewIterator(options, database_->log()));
+  const EntryKey key = entry_key(from);
+  it->Seek({key.data(), key.size()});
+  for (raft::Index index = from; index <= last_; ++index, it->Next()) {
+    const auto fail = [&](const std::string& why) {
+      return std::unexpected(fmt::format(
+          "entry {} in {} can't be read: {}. If the node runs, it may just have cut its log: try "
+          "again",
+          index, path_, why));
+    };
+    if (!it->Valid()) return fail(it->status().ok() ? "it is missing" : it->status().ToString());
+    const auto entry = decode_entry_record(index, {it->value().data(), it->value().size()});
+    if (!entry) return fail(entry.error());
+    if (!visit(*entry)) break;
+  }
+  return {};
+}
+
+}  // namespace raftkv::storage

@@ -1,0 +1,108 @@
+"""raftkv-cli backup --follow beside a cluster, and the check that a restore has the data that the cluster had."""
+
+import json
+import os
+import subprocess
+import threading
+
+from tests.harness.cluster import CLI, TIME_FACTOR, die_with_parent, until
+from tests.harness.wire import ConnectionLost
+
+
+def offline(*words, **environment):
+    """The JSON object of raftkv-cli backup list or restore."""
+    command = [CLI, *map(str, words), "--json"]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=300 * TIME_FACTOR, env={**os.environ, **environment})
+    assert done.stdout, f"{command} ended with {done.returncode}: {done.stderr}"
+    result = json.loads(done.stdout)
+    assert result["ok"] == (done.returncode == 0), (done.returncode, result)
+    return result
+
+
+class Archiver:
+    """A context manager. Its messages are in `directory` + ".log"."""
+
+    def __init__(self, cluster, directory, *flags):
+        self.cluster = cluster
+        self.directory = directory
+        self.flags = flags
+
+    def start(self):
+        login = {"RAFTKV_PASSWORD": self.cluster.password or "", "RAFTKV_USER": self.cluster.user or ""}
+        command = [CLI, "backup", "--follow", "--to", self.directory, "--nodes", self.cluster.node_list, *self.flags]
+        with open(self.directory + ".log", "ab") as log:
+            self.process = subprocess.Popen(command, stdout=log, stderr=log, env={**os.environ, **login}, preexec_fn=die_with_parent)
+
+    def kill(self):
+        self.process.kill()
+        self.process.wait()
+
+    def __enter__(self):
+        self.start()
+        try:
+            self.wait_for(1)
+        except BaseException:
+            self.kill()
+            raise
+        return self
+
+    def __exit__(self, *_):
+        self.kill()
+
+    def told(self):
+        with open(self.directory + ".log") as log:
+            return log.read()
+
+    def periods(self):
+        """The pairs of indexes between which the archive can restore."""
+        listed = offline("backup", "list", self.directory).get("periods", [])
+        return [(period["first"]["index"], period["last"]["index"]) for period in listed]
+
+    def wait_for(self, index):
+        def has_it():
+            assert self.process.poll() is None, f"the archiver has ended: {self.told()}"
+            return any(last >= index for _, last in self.periods())
+
+        until(has_it, 60, f"the archive reaches index {index}", 0.2)
+
+
+class Digests:
+    """A context manager that collects the digests on which the nodes have agreed, by index."""
+
+    def __init__(self, cluster):
+        self.cluster = cluster
+        self.seen = {}
+        self.stopping = threading.Event()
+        self.thread = threading.Thread(target=self._watch, daemon=True)
+
+    def __enter__(self):
+        self.thread.start()
+        return self
+
+    def __exit__(self, *_):
+        self.stopping.set()
+        self.thread.join()
+
+    def _watch(self):
+        while not self.stopping.wait(0.2):
+            for node in [node for node in self.cluster.nodes if node.alive() and not node.paused]:
+                try:
+                    fields = node.raft()
+                except (OSError, ConnectionLost, AssertionError):
+                    continue
+                if fields["raft_digest_last_ok_index"] == fields["raft_digest_last_index"] != "0":
+                    self.seen[int(fields["raft_digest_last_index"])] = fields["raft_digest_last_value"]
+
+
+def wrong_restores(directory, digests):
+    """Restores each index of `digests`, and returns a text for each that fails or has another digest. The digest that
+    restore prints is that of the file, read back."""
+    wrong = []
+    for index, digest in digests.items():
+        out = f"{directory}-{index}.rdb"
+        result = offline("restore", directory, "--before_index", index + 1, "--out", out)
+        if result.get("digest") == digest:
+            os.remove(out)
+        else:
+            wrong.append(f"at index {index} the cluster had {digest}, but the restore says {result}")
+    return wrong

@@ -1,0 +1,353 @@
+"""raftkv-cli backup, backup list and restore, with real nodes."""
+
+import glob
+import json
+import os
+import pathlib
+import re
+import shlex
+import shutil
+import signal
+import struct
+import subprocess
+import tempfile
+import threading
+import unittest
+
+from tests.harness.archiver import Archiver, Digests, offline, wrong_restores
+from tests.harness.cluster import BUILD_DIR, CLI, ONE_LEADER, TIME_FACTOR, Cluster, LeaderClient, main, until
+from tests.harness.rdb_payloads import crc64
+from tests.harness.wire import ConnectionLost
+
+SHORT_LOG = ["--log_tail_entries=1"]
+
+
+def applied(node):
+    return int(node.raft()["raft_applied_index"])
+
+
+def files_of(directory):
+    return {str(path): path.read_bytes() for path in pathlib.Path(directory).rglob("*") if path.is_file()}
+
+
+def write(node, *commands):
+    """Each command gets an entry of its own. Returns the index of the last."""
+    with node.connect() as connection:
+        for command in commands:
+            reply = connection.call(*command.split())
+            assert reply == "OK", reply
+    return applied(node)
+
+
+def cut_log(node):
+    """Afterwards neither the log nor the two newest snapshots have anything of before."""
+    write(node, *["SET cut 1", "SET cut 2", "SAVE"] * 3)
+
+
+class Case(unittest.TestCase):
+    def setUp(self):
+        os.makedirs(root := os.path.join(BUILD_DIR, "integration"), exist_ok=True)
+        self.home = tempfile.mkdtemp(prefix="backup-", dir=root)
+        self.addCleanup(shutil.rmtree, self.home)
+        self.archive = os.path.join(self.home, "archive")
+        self.out = os.path.join(self.home, "out.rdb")
+
+    def backup(self, cluster, *flags):
+        return json.loads(cluster.run_cli("backup", "--to", self.archive, "--json", *flags).stdout)
+
+    def restored(self, source, *flags):
+        result = offline("restore", source, "--out", self.out, *flags)
+        self.assertTrue(result["ok"], result)
+        self.assertEqual(os.stat(self.out).st_mode & 0o777, 0o600)
+        os.remove(self.out)
+        return result
+
+    def assert_refused(self, text, source, *flags, **environment):
+        before = files_of(self.home)
+        self.assertRegex(offline("restore", source, "--out", self.out, *flags, **environment).get("error", ""), text)
+        self.assertEqual(files_of(self.home), before)
+        self.assertEqual(glob.glob(self.out + "*"), [self.out] * (self.out in before))
+
+
+class Following(Case):
+    def keep_writing(self, cluster, stopping):
+        client = LeaderClient(cluster.addresses)
+        script = "redis.call('SADD', 's', math.random(99), ARGV[1]) redis.call('SPOP', 's')"
+        number = 0
+        while not stopping.wait(0.005):
+            number += 1
+            commands = (("SET", f"k{number}", number, "PX", 300), ("XADD", "x", "*", "n", number), ("EVAL", script, 0, number))
+            try:
+                client.call(*commands[number % 3])
+            except (OSError, ConnectionLost):
+                pass
+        client.close()
+
+    def test_a_restore_has_the_digests_of_the_cluster_although_leaders_and_the_archiver_are_killed(self):
+        with Cluster(3, ["--digest_interval=1", "--snapshot_entries=200"]) as cluster:
+            self.assertEqual(cluster.call("ACL", "SETUSER", "app", "on", ">secret"), "OK")
+            self.assertEqual(cluster.call("CONFIG", "SET", "maxmemory-samples", 7), "OK")
+            stopping = threading.Event()
+            writer = threading.Thread(target=self.keep_writing, args=(cluster, stopping), daemon=True)
+            with Archiver(cluster, self.archive, "--snapshot_every", "3s") as archiver, Digests(cluster) as digests:
+                begin = archiver.periods()[0][0]
+                writer.start()
+                self.addCleanup(stopping.set)
+                for victim in ("leader", "archiver", "leader", None):
+                    after = applied(cluster.wait_leader())
+                    until(lambda: max(list(digests.seen), default=0) > after, 30, "a new digest")
+                    if victim is not None:
+                        process = archiver if victim == "archiver" else cluster.wait_leader()
+                        process.kill()
+                        process.start()
+                stopping.set()
+                writer.join()
+                archiver.wait_for(max(digests.seen))
+                self.assertEqual(len(archiver.periods()), 1, archiver.told())
+            seen = {index: digest for index, digest in digests.seen.items() if index >= begin}
+            self.assertEqual(wrong_restores(self.archive, seen), [])
+            self.assertGreaterEqual(len(seen), 4)
+
+    def test_the_log_is_kept_for_an_archiver_that_is_slow_but_not_for_one_that_was_away(self):
+        with Cluster(1, SHORT_LOG) as cluster, Archiver(cluster, self.archive) as archiver:
+            node = cluster.nodes[0]
+            self.assertIn("another backup is writing", self.backup(cluster)["error"])
+            self.assertRegex(cluster.run_cli("events").stdout, r"The user default at \S+ has sent: RAFT.BACKUP LOG")
+            archiver.process.send_signal(signal.SIGSTOP)
+            cut_log(node)
+            archiver.process.send_signal(signal.SIGCONT)
+            archiver.wait_for(applied(node))
+            self.assertEqual(len(archiver.periods()), 1)
+
+            archiver.kill()
+            node.kill()
+            cluster.start()
+            lost = write(node, "SET lost 1")
+            cut_log(node)
+            archiver.start()
+            archiver.wait_for(applied(node))
+            self.assertIn("gap: no node has entry", archiver.told())
+            self.assertEqual(len(archiver.periods()), 2)
+            self.assertEqual(self.restored(self.archive)["keys"], 2)
+        self.assert_refused("there is a gap from entry", self.archive, "--before_index", lost + 1)
+
+
+class Once(Case):
+    def test_the_age_of_the_backup_outlasts_a_failover_a_snapshot_and_a_restart(self):
+        with Cluster(3) as cluster:
+            leader = cluster.wait_leader()
+            self.assertEqual(leader.raft()["raft_backup_age_seconds"], "-1")
+            self.assertEqual(cluster.call("RAFT.BACKUP", "DONE", 100_000_000), "OK")
+            leader.kill()
+            self.assertEqual(cluster.call("SAVE"), "OK")
+            cluster.kill_all()
+            cluster.start()
+            for node in cluster.nodes:
+                cluster.wait_caught_up(node)
+                self.assertIn(int(node.raft()["raft_backup_age_seconds"]), range(100_000, 101_000))
+            until(lambda: "The last backup is 27 h old" in cluster.run_cli("doctor").stdout, 20, "the finding", 0.2)
+            self.assertTrue(self.backup(cluster)["ok"])
+            self.assertIn(int(cluster.wait_leader().raft()["raft_backup_age_seconds"]), range(1000))
+
+    def test_a_restored_file_founds_a_cluster_with_users_functions_and_settings(self):
+        library = "#!lua name=lib\nredis.register_function('f', function() return 7 end)"
+        with Cluster(1) as cluster:
+            cluster.call("SAVE")
+            cluster.call("FUNCTION", "LOAD", library)
+            index = write(cluster.nodes[0], "ACL SETUSER app on", "CONFIG SET maxmemory-samples 9", "SET a 1", "FLUSHALL")
+            self.assertTrue(offline("restore", cluster.nodes[0].data_dir, "--before_index", index, "--out", self.out)["ok"])
+        with Cluster(1, [f"--import_rdb={self.out}"], single=True) as cluster:
+            calls = ("GET a", "FCALL f 0", "ACL USERS", "CONFIG GET maxmemory-samples")
+            expected = [b"1", 7, [b"app", b"default"], [b"maxmemory-samples", b"9"]]
+            self.assertEqual([cluster.call(*call.split()) for call in calls], expected)
+            single_port = f"{cluster.nodes[0].host}:{cluster.nodes[0].single_port}"
+            subprocess.run([CLI, "backup", "--to", self.archive, "--nodes", single_port], check=True, capture_output=True)
+        os.remove(self.out)
+        self.assertEqual(self.restored(self.archive)["keys"], 1)
+
+    def test_old_backups_are_removed_only_behind_one_that_is_good(self):
+        def snapshots():
+            return sorted(int(name.split("-")[1]) for name in os.listdir(self.archive) if name.endswith(".rdb"))
+
+        def log_time():
+            write(node, "SET a 1")
+            return int(node.raft()["raft_log_time_ms"])
+
+        with Cluster(1) as cluster:
+            node = cluster.nodes[0]
+            old = [self.backup(cluster, "--keep", "1d")["snapshot_index"] for _ in range(3)]
+            self.assertEqual(snapshots(), old)
+            self.assertEqual({os.stat(path).st_mode & 0o077 for path in [self.archive, *files_of(self.archive)]}, {0})
+            (damaged,) = glob.glob(f"{self.archive}/snapshot-{old[2]}-*")
+            os.truncate(damaged, os.path.getsize(damaged) - 1)
+            begin = log_time()
+            until(lambda: log_time() > begin + 1000, 10, "a second has passed", 0.2)
+            new = self.backup(cluster, "--keep", "1s")["snapshot_index"]
+            self.assertEqual(snapshots(), [old[1], old[2], new])
+            self.assertIn("can't be used", self.restored(self.archive, "--before_index", old[2] + 2)["warnings"][0])
+            self.assertEqual(cluster.run_cli("backup", "--to", self.archive, "--keep", "7").returncode, 2)
+
+    def test_another_cluster_is_refused_even_if_it_has_the_same_id(self):
+        same_id = [f"--cluster_id={'a' * 40}"]
+        with Cluster(1, same_id) as cluster:
+            self.assertTrue(self.backup(cluster)["ok"])
+            self.assertIn("neither an archive nor empty", cluster.run_cli("backup", "--to", self.home).stderr)
+        before = files_of(self.archive)
+        for flags, error in (([], "is the archive of the cluster aaaa"), (same_id, "another cluster with the same id")):
+            with Cluster(1, flags) as cluster:
+                write(cluster.nodes[0], "SET a 1", "SET a 2", "SET a 3")
+                self.assertIn(error, self.backup(cluster, "--keep", "1s")["error"])
+        self.assertEqual(files_of(self.archive), before)
+
+    def test_a_full_disk_leaves_no_partial_file_and_deletes_nothing(self):
+        os.mkdir(disk := os.path.join(self.home, "disk"))
+        if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=256k", "tmpfs", disk], capture_output=True).returncode != 0:
+            self.skipTest("mount needs root")
+        self.addCleanup(subprocess.run, ["umount", "--lazy", disk])
+        self.archive, self.out = os.path.join(disk, "archive"), os.path.join(disk, "out.rdb")
+        with Cluster(1) as cluster:
+            self.assertEqual(cluster.call("SET", "a", os.urandom(100_000)), "OK")
+            self.assertTrue(self.backup(cluster)["ok"])
+            self.assert_refused("No space left", self.archive)
+            before = files_of(self.archive)
+            self.assertEqual(cluster.call("SET", "b", os.urandom(100_000)), "OK")
+            self.assertIn("No space left", self.backup(cluster, "--keep", "1s")["error"])
+            self.assertLessEqual(before.items(), files_of(self.archive).items())
+            self.assertTrue(offline("backup", "list", self.archive)["ok"])
+            subprocess.run(["mount", "-o", "remount,size=4m", disk], check=True)
+            self.assertTrue(self.backup(cluster)["ok"])
+        self.assertEqual(self.restored(self.archive)["keys"], 2)
+
+
+class Restoring(Case):
+    """An archive with a snapshot, ten keys, a FLUSHDB, and another snapshot."""
+
+    def setUp(self):
+        super().setUp()
+        with Cluster(1) as cluster:
+            self.backup(cluster)
+            self.flush = write(cluster.nodes[0], *[f"SET k{i} {i}" for i in range(10)], "FLUSHDB")
+            self.backup(cluster)
+        self.segment = pathlib.Path(max(glob.glob(self.archive + "/log-*")))
+        self.before_flush = ("--before_index", self.flush)
+
+    def test_a_time_or_an_index_selects_the_writes(self):
+        listed = offline("backup", "list", self.archive, TZ="Asia/Kolkata")
+        (flush,) = listed["flushes"]
+        self.assertEqual((flush["index"], flush["command"]), (self.flush, "FLUSHDB of database 0"))
+        self.assertEqual(self.restored(self.archive, "--until", flush["time"])["keys"], 0)
+        self.assertEqual(self.restored(self.archive)["keys"], 0)
+        self.assertEqual(self.restored(self.archive, "--before_index", self.flush - 3)["keys"], 7)
+        first = listed["periods"][0]["first"]
+        self.assertEqual(self.restored(self.archive, "--until", first["time"])["keys"], 0)
+        text = subprocess.run([CLI, "backup", "list", self.archive], capture_output=True, text=True).stdout
+        self.assertIn(f"FLUSHDB of database 0: --before_index {self.flush}\n", text)
+
+    def test_a_command_that_the_cluster_has_skipped_later_is_left_out(self):
+        whole = self.segment.read_bytes()
+        index = int(self.segment.stem.split("-")[2]) + 1
+        decision = bytes([3, self.flush, 1])  # skip the first command of that entry
+        record = struct.pack("<QQQII", index, 1, 1 << 60, 3, len(decision)) + decision
+        header = whole[: whole.index(b"\n") + 1]
+        pathlib.Path(self.archive, f"log-{index:020}.open").write_bytes(header + struct.pack("<Q", crc64(record)) + record + b"torn")
+        os.remove(max(glob.glob(self.archive + "/*.rdb"), key=lambda path: int(path.split("-")[-2])))
+        self.assertEqual(self.restored(self.archive, "--before_index", self.flush + 1)["keys"], 10)
+
+    def test_a_time_that_is_outside_or_unclear_is_refused(self):
+        for time, error in (
+            ("2001-01-01 00:00:00", "It begins at"),
+            ("2201-01-01T00:00:00Z", "Its last state before that"),
+            ("2025-10-26 02:30:00", r"ambiguous.*02:30:00.000000\+02:00.*02:30:00.000000\+01:00"),
+            ("2025-03-30 02:30:00", "does not exist here"),
+            *((wrong, "is not a time") for wrong in ("2026-02-30 00:00:00", "2026-01-01", "2026-01-01 00:00:00 CET", "")),
+        ):
+            self.assert_refused(error, self.archive, "--until", time, TZ="CET-1CEST,M3.5.0,M10.5.0/3")
+        self.assert_refused("it ends before entry", self.archive, "--before_index", 1000)
+        self.assert_refused("neither an archive nor a data directory", self.home)
+        pathlib.Path(self.out).write_text("mine")
+        self.assert_refused("is there already", self.archive)
+
+    def test_a_damaged_truncated_foreign_or_missing_file_is_refused(self):
+        whole = self.segment.read_bytes()
+        for content, error in (
+            (whole.replace(b"k5", b"k6"), r"is damaged: entry \d+ has a wrong checksum"),
+            (whole[: whole.index(b"k5")], r"is damaged: entry \d+ is cut off"),
+            (b"", "is damaged"),
+            (whole[:13] + b"0" * 40 + whole[53:], "is not of the cluster"),
+        ):
+            self.segment.write_bytes(content)
+            self.assert_refused(error, self.archive, *self.before_flush)
+            self.assertRegex(offline("backup", "list", self.archive)["problems"][0], error)
+            self.assertEqual(self.restored(self.archive)["keys"], 0, "the later snapshot does not need that file")
+        self.segment.unlink()
+        self.assert_refused("there is a gap", self.archive, *self.before_flush)
+        for path in glob.glob(self.archive + "/*.rdb"):
+            os.truncate(path, 300)
+        self.assert_refused("can't be used", self.archive)
+
+
+class Flushes(Case):
+    def kept(self, node):
+        return sorted(int(os.path.basename(path)) for path in glob.glob(node.data_dir + "/flushes/*"))
+
+    def test_the_advice_of_the_doctor_undoes_a_flush_without_a_backup(self):
+        with Cluster(3, SHORT_LOG + ONE_LEADER) as cluster:
+            leader = cluster.wait_leader()
+            write(leader, "SET early 1", "SAVE")
+            with leader.connect() as connection:
+                self.assertEqual(connection.pipeline([("SET", "last", "2"), ("FLUSHALL",), ("SET", "early", "new")]), ["OK"] * 3)
+            index = int(re.search(r"FLUSHALL by the client \S+ at log index (\d+)", cluster.run_cli("events").stdout).group(1))
+            for _ in range(3):
+                write(leader, "SET cut 1")
+                for node in cluster.nodes:
+                    cluster.wait_caught_up(node)
+                    write(node, "SAVE")
+            cluster.kill_all()
+            cluster.start()
+            for node in cluster.nodes:
+                self.assertEqual(self.restored(node.data_dir, "--before_index", index)["keys"], 2)
+            pattern = rf"A flush deleted 2 keys .* raftkv-cli (restore .* --before_index {index} .*) && raftkv-cli (import \S+)"
+            advice = until(lambda: re.search(pattern, " ".join(cluster.run_cli("doctor").stdout.split())), 20, "the advice", 0.2)
+            restore, load = ([CLI, *shlex.split(words), "--nodes", cluster.node_list] for words in advice.groups())
+            subprocess.run(restore, cwd=self.home, check=True, capture_output=True, timeout=60 * TIME_FACTOR)
+            loaded = subprocess.run(load, cwd=self.home, capture_output=True, text=True, timeout=60 * TIME_FACTOR)
+            self.assertIn("imported=1 expired=0 existing=1", loaded.stdout + loaded.stderr)
+            self.assertEqual(cluster.call("MGET", "early", "last"), [b"new", b"2"])
+
+    def test_the_directory_is_only_read_and_a_crash_does_not_lose_the_state(self):
+        with Cluster(1, SHORT_LOG) as cluster:
+            node = cluster.nodes[0]
+            index = write(node, "SET a 1", "FLUSHALL")
+            self.assertEqual(self.restored(node.data_dir, "--before_index", index)["keys"], 1)
+            node.kill()
+            before = files_of(node.data_dir)
+            self.assertEqual(self.restored(node.data_dir, "--before_index", index)["keys"], 1)
+            self.assert_refused("has recorded only that the entries up to", node.data_dir, "--before_index", index + 1)
+            self.assertEqual(files_of(node.data_dir), before)
+            cluster.start()
+            cut_log(node)
+            self.assertEqual(self.restored(node.data_dir, "--before_index", index)["keys"], 1)
+
+    def test_repeated_flushes_do_not_displace_the_largest_and_all_expire(self):
+        with Cluster(1, SHORT_LOG) as cluster:
+            node = cluster.nodes[0]
+            indexes = []
+            for keys in (9, 1, 2, 0, 1, 3):
+                indexes.append(write(node, *[f"SET k{i} 1" for i in range(keys)], "FLUSHALL"))
+                write(node, "SAVE")
+            self.assertEqual(self.kept(node), [indexes[0], indexes[2], indexes[5]])
+            self.assertEqual(self.restored(node.data_dir, "--before_index", indexes[0])["keys"], 9)
+            write(node, "CONFIG SET flush_keep_s 1")
+            until(lambda: not self.kept(node), 20, "the states are removed")
+            until(lambda: "flush" not in cluster.run_cli("doctor").stdout, 20, "the finding ends", 0.2)
+
+    def test_a_state_that_can_not_be_kept_does_not_stop_snapshots(self):
+        with Cluster(1) as cluster:
+            node = cluster.nodes[0]
+            pathlib.Path(node.data_dir, "flushes").write_text("not a directory")
+            write(node, "SET a 1", "FLUSHALL", "SAVE")
+            self.assertIn("can't keep the state before the flush", " ".join(cluster.run_cli("events").stdout.split()))
+
+
+if __name__ == "__main__":
+    main()
