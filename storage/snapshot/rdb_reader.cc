@@ -38,6 +38,13 @@ std::expected<RdbReader::Item, std::string> RdbReader::next() {
   return found;
 }
 
+void RdbReader::release_value() {
+  constexpr size_t kKeptBytes = size_t{64} << 10;
+  container_ = {};
+  value_ = {};
+  if (value_memory_.capacity() > kKeptBytes) std::string().swap(value_memory_);
+}
+
 bool RdbReader::header() {
   constexpr size_t kHeaderBytes = 9;
   std::string_view bytes;

@@ -48,6 +48,9 @@ class RdbReader {
   // the offset in the file. What the accessors return is valid until the next call.
   [[nodiscard]] std::expected<Item, std::string> next();
 
+  // Frees value() and container() now, and not only with the next key.
+  void release_value();
+
   // From now on times are converted for a dataset with this epoch (data::Databases::unix_epoch).
   void set_unix_epoch(data::TimeMs epoch) { unix_epoch_ = epoch; }
 

@@ -13,7 +13,7 @@ namespace {
 
 using LinkPhase = ReplicaLink::Phase;
 
-// Each may have a thread, and a copy of the largest value.
+// Each may have a thread, and some MiB of buffers.
 constexpr size_t kLinksMax = 8;
 // For a replica that has lost its connection, the feed goes on for this time and keeps so much.
 constexpr uint64_t kFeedKeptUs = 60'000'000;

@@ -4,8 +4,10 @@
 #include <pthread.h>
 
 #include <algorithm>
+#include <chrono>
 #include <utility>
 
+#include "server/command/info/process_memory.h"
 #include "storage/snapshot/crc64.h"
 #include "storage/snapshot/rdb_reader.h"
 #include "storage/snapshot/rdb_valkey.h"
@@ -21,6 +23,12 @@ constexpr uint64_t kRdbHeaderBytes = 9;
 // The other AUX fields are the cluster's own.
 constexpr std::string_view kPublicFields[] = {"redis-ver", "redis-bits", "ctime", "used-mem"};
 
+// A record with more bytes in the file is decoded by only one transfer of the process at a time.
+constexpr uint64_t kLargeRecordBytes = uint64_t{1} << 20;
+std::mutex large_record_mutex;
+// The allocator would keep the freed pages of each thread for a minute.
+constexpr uint64_t kPurgedRecordBytes = uint64_t{16} << 20;
+
 std::unexpected<Obstacle> unreadable(std::string_view why) {
   return std::unexpected(Obstacle::for_all(fmt::format("the snapshot can't be read: {}", why)));
 }
@@ -35,12 +43,14 @@ class RdbTransfer::Pass final : private storage::ByteSource {
   // The records from `decode_until` on are copied as they are.
   std::expected<void, Obstacle> run(uint64_t decode_until) {
     for (uint64_t begin = kRdbHeaderBytes; begin < decode_until; begin = reader_.offset()) {
+      record_bytes_ = 0;
       const auto item = reader_.next();
       if (!item) return unreadable(item.error());
       if (begin == kRdbHeaderBytes) write_header();
       if (*item == Item::kEnd) break;
       const auto replacement = replacement_for(*item);
       if (!replacement) return std::unexpected(replacement.error());
+      release_value();  // the following steps may wait for the replica
       if (!*replacement && begin - copied_ < kTransferPieceBytes) continue;
       if (auto copied = copy_until(begin); !copied) return copied;
       if (!*replacement) continue;
@@ -65,10 +75,23 @@ class RdbTransfer::Pass final : private storage::ByteSource {
   using Replacement = std::expected<std::optional<std::string>, Obstacle>;
 
   std::expected<size_t, std::string> read(char* to, size_t size) override {
+    // It polls, because the loop thread may wait for this thread to stop.
+    while (record_bytes_ >= kLargeRecordBytes && !transfer_.stopped_ &&
+           !large_record_.owns_lock() && !large_record_.try_lock()) {
+      std::this_thread::sleep_for(std::chrono::milliseconds(1));
+    }
     if (transfer_.stopped_) return std::unexpected("the transfer was stopped");
-    return source_.read(to, size);
+    const auto count = source_.read(to, size);
+    record_bytes_ += count.value_or(0);
+    return count;
   }
   std::optional<uint64_t> remaining() const override { return source_.remaining(); }
+
+  void release_value() {
+    reader_.release_value();
+    if (record_bytes_ >= kPurgedRecordBytes) release_free_memory();
+    if (large_record_.owns_lock()) large_record_.unlock();
+  }
 
   // A tool that only wants the file gets the values as an export has them.
   bool converts() const { return !replica_.rdb_only || replica_.server != Server::kRedis7; }
@@ -139,6 +162,8 @@ class RdbTransfer::Pass final : private storage::ByteSource {
   RdbTransfer& transfer_;
   const bool sends_;
   const ReplicaHandshake& replica_ = transfer_.replica_;
+  std::unique_lock<std::mutex> large_record_{large_record_mutex, std::defer_lock};
+  uint64_t record_bytes_ = 0;  // read since the present record began
   storage::SnapshotFileSource source_{*transfer_.file_};
   storage::RdbReader reader_{*this, {.own = true}};
   uint64_t copied_ = kRdbHeaderBytes;           // of the file

@@ -4,7 +4,8 @@
 //
 // A thread reads the file twice. The first pass finds the size, and anything that the replica can't
 // hold. The second one copies, and decodes only up to the last record that has to change. Both need
-// the memory of the largest value. The methods are for one other thread.
+// the memory of the largest value for a moment; transfers take turns for that. The methods are for
+// one other thread.
 #pragma once
 
 #include <atomic>

@@ -71,7 +71,8 @@ bool RecordingWriter::has_room_for(size_t bytes) {
   if (item_.obstacle.kind == Obstacle::Kind::kForAll) return false;
   if (item_.bytes.size() + bytes <= bytes_max_) return true;
   note(Obstacle::for_all(
-      "a write is larger than the backlog; raise client-output-buffer-limit for replicas"));
+      "a write is larger than the backlog; client-output-buffer-limit for replicas and maxmemory "
+      "set this limit"));
   return false;
 }
 

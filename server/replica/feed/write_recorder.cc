@@ -107,11 +107,17 @@ void WriteRecorder::send_expired_fields(uint32_t database, std::string_view key)
 
 // --- afterwards ----------------------------------------------------------------------------------
 
-void WriteRecorder::end(const DataContext* context, bool failed) {
+void WriteRecorder::end(const DataContext* context, bool failed, MemoryCeiling* ceiling) {
   EditWatcher::present = nullptr;
   // A write that fails may still have deleted keys or fields that were due. The replica must not
   // get the command itself.
-  if (context != nullptr && (!failed || form_ == Form::kElements)) send(*context);
+  if (context != nullptr && (!failed || form_ == Form::kElements)) {
+    // The recording has a limit of its own, and must not make the write fail.
+    if (ceiling != nullptr) ceiling->pause();
+    send(*context);
+    if (ceiling != nullptr) ceiling->resume();
+  }
+  // The ceiling has counted these, so it must also see that they are freed.
   events_ = std::vector<Event>();
   edits_ = std::vector<EditedKey>();
 }

@@ -11,6 +11,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/memory_ceiling.h"
 #include "server/command/table/command.h"
 #include "server/replica/feed/key_forms.h"
 #include "server/replica/feed/recording.h"
@@ -41,8 +42,8 @@ class WriteRecorder final : private KeyListener, private data::EditWatcher {
   // `next`, unless that is null.
   KeyListener* begin(Form form, KeyListener* next);
   // `context`: null if the write was stopped or has changed nothing, and for an expiration.
-  // `failed`: it has replied with an error.
-  void end(const DataContext* context, bool failed = false);
+  // `failed`: it has replied with an error. `ceiling`: that of the write, if any.
+  void end(const DataContext* context, bool failed = false, MemoryCeiling* ceiling = nullptr);
 
  private:
   struct Event {

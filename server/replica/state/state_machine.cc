@@ -179,10 +179,7 @@ bool StateMachine::run_recorded(const CommandSpec& spec, DataContext& context,
   KeyListener* listener = recorder.begin(WriteRecorder::form_of(spec), caller.listener);
   const bool done = run(spec, context, {caller.client, listener, caller.ceiling});
   const bool changed = done && databases_.undo().position() != before;
-  // The recording has a limit of its own, and must not make the write fail.
-  if (caller.ceiling != nullptr) caller.ceiling->pause();
-  recorder.end(changed ? &context : nullptr, changed && out[reply_begin] == '-');
-  if (caller.ceiling != nullptr) caller.ceiling->resume();
+  recorder.end(changed ? &context : nullptr, changed && out[reply_begin] == '-', caller.ceiling);
   return done;
 }
 

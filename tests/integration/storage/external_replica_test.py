@@ -184,6 +184,29 @@ class Redis7(Follows, Followed):
         self.assertIn("more than 2097152 bytes behind", self.reader(port=stuck.port).psync())
         stuck.writes_until_closed()
 
+    def test_replicas_that_wait_in_a_large_value_take_no_memory_from_clients(self):
+        self.addCleanup(self.ours.call, "CONFIG", "SET", "maxmemory", 0)
+        self.ours.call("CONFIG", "SET", "maxmemory", "32mb")
+        for _ in range(24):
+            self.ours.call("RPUSH", "large", *(os.urandom(10_000) for _ in range(100)))
+        for _ in range(8):
+            self.reader().send("SYNC")
+
+        def all_wait():
+            sending = str(self.leader.info("replication")).count("state=send_bulk")
+            self.assertEqual(self.ours.call("EVAL_RO", "return #redis.call('lrange', 'large', 0, 99)", 0), 100)
+            return sending == 8
+
+        until(all_wait, 60, "each gets its file")
+
+    def test_recording_does_not_count_for_the_memory_of_a_script(self):
+        self.addCleanup(self.ours.call, "CONFIG", "SET", "maxmemory", 0)
+        self.ours.call("CONFIG", "SET", "maxmemory", "1mb")
+        self.following_reader()
+        # The recorder copies the key twice for each write, which would add up to more than the headroom.
+        script = "for i = 1, 4000 do redis.call('hincrby', KEYS[1], 'f', 1) end return 1"
+        self.assertEqual(self.ours.call("EVAL", script, 1, "k" * 10_000), 1)
+
     def test_a_write_that_is_undone_reaches_no_replica(self):
         reader = self.following_reader()
         self.ours.call("SET", "committed", 1)
