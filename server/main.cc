@@ -93,10 +93,10 @@ int make_new_cluster(const raftkv::server::Config& config) {
                                             .node_id = config.node_id,
                                             .addresses = {},
                                             .write = FLAGS_yes_i_accept_data_loss,
-                                            .access_flags = access_flags(config)};
+                                            .access_flags = access_flags(config),
+                                            .node_name = config.node_name};
   if (!config.unparsed.listen.empty() || !config.unparsed.cluster.empty()) {
-    options.addresses = raftkv::server::Member{
-        config.node_id, config.listen_host, config.listen_port, config.peer_host, config.peer_port};
+    options.addresses = config.announced;
   }
   const auto report = raftkv::server::force_new_cluster(options);
   if (!report) return fail(report.error());

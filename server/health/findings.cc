@@ -274,6 +274,10 @@ Finding unfounded(const ClusterFacts& facts) {
 // Nothing if this node belongs to the cluster.
 std::optional<Finding> outside_of_cluster(const ClusterFacts& facts) {
   if (!facts.awaited_founders.empty()) return unfounded(facts);
+  if (!facts.application.what.empty()) {
+    return Finding{Severity::kError, "no-id", facts.self,
+                   fmt::format("{}.", facts.application.what), facts.application.advice};
+  }
   if (facts.belonging == MembershipState::kWaiting) {
     return Finding{Severity::kWarning, "waiting", facts.self,
                    fmt::format("{} waits to be added to a cluster.", node_name(facts.self)),

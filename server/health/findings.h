@@ -10,6 +10,7 @@
 
 #include "server/command/table/host.h"
 #include "server/health/node_facts.h"
+#include "server/health/process_facts.h"
 #include "server/stats/finding.h"
 
 namespace raftkv::server {
@@ -41,6 +42,7 @@ struct ClusterFacts {
   std::vector<MemberFacts> members{};  // by id, this node included
   size_t listed_nodes = 0;         // in this node's --cluster; known only if it is the sole member
   std::string awaited_founders{};  // ProcessFacts::awaited_founders
+  ApplicationFacts application{};
   VersionFacts versions{};
   std::optional<uint64_t> backup_age_s{};  // nothing: there was no backup
 };

@@ -72,7 +72,8 @@ bool is_down(const MemberFacts& member) {
 }
 
 bool has_lost_data(const MemberFacts& member) {
-  return member.last_error.contains(fmt::format("node {} is not the one that it was", member.id));
+  return member.last_error.contains(fmt::format("node {} is not the one that it was", member.id)) ||
+         member.last_error.contains(fmt::format("node {} has an empty data directory", member.id));
 }
 
 std::optional<Finding> waiting_replacement(const ClusterFacts& facts, const MemberFacts& member) {

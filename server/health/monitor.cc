@@ -393,6 +393,7 @@ ClusterFacts Monitor::cluster() const {
                      .now_s = host_.wall_us() / 1'000'000,
                      .clock_skew_us = host_.clock_skew_us()};
   if (host_.members().size() == 1) facts.listed_nodes = nodes_in_cluster_flag(host_.settings());
+  facts.application = process_.application;
   facts.awaited_founders = process_.awaited_founders;
   facts.versions = host_.versions();
   facts.backup_age_s = process_.backup_age_s;

@@ -34,6 +34,12 @@ struct FlushFacts {
   uint64_t age_s = 0;
 };
 
+// Why a node with a name has no id yet, as in Applicant::Decision. Both are empty if it has one.
+struct ApplicationFacts {
+  std::string what{};
+  std::string advice{};
+};
+
 struct ProcessFacts {
   bool stopping = false;
   // From a client's request until its reply leaves; of each connection one request at a time.
@@ -57,6 +63,7 @@ struct ProcessFacts {
   std::optional<uint64_t> backup_age_s{};  // nothing: there was no backup
   // Until the cluster is founded: for which nodes this one waits, and why. Empty afterwards.
   std::string awaited_founders{};
+  ApplicationFacts application{};
   EventLog events;
 };
 

@@ -52,6 +52,8 @@ class Dialer::Attempt final : public FrameStream::Owner {
   }
 
  private:
+  bool inquires() const { return request_.purpose == Purpose::kInquiry; }
+
   // False if no address is known.
   bool connect_by_name() {
     const auto addresses = dialer_.resolver_.addresses(request_.host);
@@ -62,7 +64,8 @@ class Dialer::Attempt final : public FrameStream::Owner {
 
   void connect(const sockaddr_storage& address) {
     since_ms_ = uv_now(dialer_.loop_);
-    stream_ = std::make_unique<FrameStream>(dialer_.loop_, *this, kHandshakeBytesMax);
+    stream_ = std::make_unique<FrameStream>(
+        dialer_.loop_, *this, kHandshakeBytesMax + (inquires() ? kInquiryBytesMax : 0));
     stream_->connect(with_port(address, request_.port), new_session());
   }
 
@@ -78,7 +81,8 @@ class Dialer::Attempt final : public FrameStream::Owner {
   void on_connected() override {
     stream_->set_timeouts(kPeerKeepaliveS, dialer_.options_.silence_max_ms);
     const auto lock = lock_if_any(dialer_.book_lock_);
-    Hello hello = dialer_.book_.hello(request_.peer_id, request_.purpose);
+    Hello hello = inquires() ? Hello{.purpose = request_.purpose, .inquiry = request_.inquiry}
+                             : dialer_.book_.hello(request_.peer_id, request_.purpose);
     hello.client = request_.client;
     greeting_.emplace(std::move(hello), dialer_.options_.current_secrets(), stream_->channel());
     stream_->send(FrameType::kHello, greeting_->hello());
@@ -98,6 +102,7 @@ class Dialer::Attempt final : public FrameStream::Owner {
   }
 
   std::expected<void, std::string> judge(const Hello& welcome) {
+    if (inquires()) return {};
     const auto lock = lock_if_any(dialer_.book_lock_);
     return dialer_.book_.judge_answer(welcome, request_.peer_id);
   }

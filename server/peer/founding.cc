@@ -85,4 +85,11 @@ std::string replaced_directory(uint64_t id) {
       id);
 }
 
+std::string empty_directory(uint64_t id) {
+  return fmt::format(
+      "node {} has an empty data directory. It gets an id from the leader by itself, if a quorum "
+      "of the others runs",
+      id);
+}
+
 }  // namespace raftkv::server

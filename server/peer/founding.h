@@ -28,4 +28,7 @@ std::string cluster_mismatch(const Hello& theirs, const Hello& own);
 // The refusal of a member that has another incarnation than before.
 std::string replaced_directory(uint64_t id);
 
+// The refusal of a node that is dialled as `id`, but has no id yet (server/cluster/applicant.h).
+std::string empty_directory(uint64_t id);
+
 }  // namespace raftkv::server

@@ -54,6 +54,7 @@ enum Tag : uint8_t {
   kTargetAddress = 25,
   kRelayedCertificateName = 26,
   kImportDigest = 27,
+  kInquiry = 28,
   kRelayedChannel = 40,
 };
 
@@ -121,6 +122,7 @@ void put_optional(std::string& out, const Hello& hello) {
     put_field(out, kRelayedCertificateName, hello.client->certificate_name);
   }
   if (!hello.import_digest.empty()) put_field(out, kImportDigest, hello.import_digest);
+  if (!hello.inquiry.empty()) put_field(out, kInquiry, hello.inquiry);
   if (hello.client && hello.client->channel != ClientChannel::kTrusted) {
     put_field(out, kRelayedChannel, static_cast<uint8_t>(hello.client->channel));
   }
@@ -137,7 +139,8 @@ bool get_optional(const TaggedFields& fields, Hello& hello) {
          number(kListDigest, hello.list_digest) &&
          text(kListedAddress, kAddressPairBytesMax, hello.listed_address) &&
          text(kTargetAddress, kAddressPairBytesMax, hello.target_address) &&
-         text(kImportDigest, kImportDigestBytesMax, hello.import_digest);
+         text(kImportDigest, kImportDigestBytesMax, hello.import_digest) &&
+         text(kInquiry, kInquiryBytesMax, hello.inquiry);
 }
 
 }  // namespace

@@ -23,6 +23,8 @@ inline constexpr uint32_t kPeerProtocolVersion = 6;
 
 // The largest payload of a frame during the handshake.
 inline constexpr size_t kHandshakeBytesMax = 4096;
+// The welcome that answers an inquiry may be longer by this.
+inline constexpr size_t kInquiryBytesMax = 8192;
 inline constexpr size_t kClusterIdBytesMax = 255;
 inline constexpr size_t kHostBytesMax = 255;
 inline constexpr size_t kMarkBytesMax = 255;
@@ -39,6 +41,7 @@ enum class Purpose : uint8_t {
   kMessages = 1,  // raft messages and pings
   kSnapshot = 2,  // one snapshot (server/peer/snapshot/snapshot_frames.h)
   kClient = 3,    // after the welcome nothing but the bytes of one client, both ways
+  kInquiry = 4,   // the hello asks, and the welcome answers (server/cluster/inquiry.h)
 };
 
 // A node's place among the members, as its own log has it.
@@ -76,6 +79,7 @@ struct Hello {
   // Both are "client_host:port@peer_host:port", or empty.
   std::string listed_address{};  // of the sender, in its own --cluster
   std::string target_address{};  // at which the sender dials the target
+  std::string inquiry{};         // Purpose::kInquiry: it, or its answer. Then no other field counts
 
   bool founding() const { return list_digest != 0; }
 };

@@ -64,6 +64,10 @@ std::expected<void, std::string> Inbound::admit(const Hello& hello) {
                     book_.self_id(), hello.node_id));
     return {};
   }
+  if (hello.purpose == Purpose::kInquiry && options_.on_inquiry) {
+    answer(hello.inquiry);
+    return {};
+  }
   if (const auto verdict = owner_.judge(hello); !verdict) {
     refuse(verdict.error());
     return {};
@@ -99,10 +103,19 @@ std::expected<void, std::string> Inbound::hand_over(const Hello& hello) {
   welcome(hello);
   if (stream_.is_closing()) return {};
   if (stream_.unsent_bytes() != 0) return fault("it does not take the welcome");
-  handed_over_ = true;
+  served_ = true;
   FrameStream::Rest rest = stream_.hand_over("it is a client's connection now");
   if (rest.received.empty()) owner_.client(std::move(rest.socket), *hello.client);
   return {};
+}
+
+void Inbound::answer(std::string_view inquiry) {
+  auto answer = options_.on_inquiry(inquiry);
+  if (!answer) return refuse(answer.error());
+  served_ = true;
+  stream_.send(FrameType::kWelcome,
+               greeting_->welcome({.purpose = Purpose::kInquiry, .inquiry = *std::move(answer)}));
+  stream_.close_after_sending("its inquiry is answered");
 }
 
 void Inbound::refuse(const std::string& reason) {

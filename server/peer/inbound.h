@@ -58,7 +58,8 @@ class Inbound final : public FrameStream::Owner {
   uint64_t peer_id() const { return hello_.node_id; }  // 0 before the handshake is over
   const Hello& hello() const { return hello_; }
   bool is_for_snapshot() const { return snapshot_ != nullptr; }
-  bool was_for_client() const { return handed_over_; }
+  // It was for a client or an inquiry, so it ends without being established.
+  bool was_served() const { return served_; }
   uint64_t opened_ms() const { return opened_ms_; }
   uint64_t received_bytes() const { return stream_.received_total(); }
   const std::string& remote() const { return remote_; }
@@ -73,6 +74,7 @@ class Inbound final : public FrameStream::Owner {
   std::expected<void, std::string> admit(const Hello& hello);
   void welcome(const Hello& hello);
   std::expected<void, std::string> hand_over(const Hello& hello);
+  void answer(std::string_view inquiry);
   void refuse(const std::string& reason);
   void refuse_without_words(const std::string& reason);
   std::expected<void, std::string> deliver(std::string_view payload);
@@ -88,7 +90,7 @@ class Inbound final : public FrameStream::Owner {
   std::string remote_ = "?";
   uint64_t source_ = 0;
   std::unique_ptr<SnapshotReceiver> snapshot_;
-  bool handed_over_ = false;
+  bool served_ = false;
 };
 
 }  // namespace raftkv::server

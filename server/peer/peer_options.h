@@ -103,6 +103,11 @@ struct PeerOptions {
   std::function<std::expected<void, std::string>()> serves_clients;
   std::function<void(OpenSocket socket, const ClientSource& client)> on_client;
 
+  // Returns the answer, of at most kInquiryBytesMax, or a refusal. Empty: all are refused.
+  std::function<std::expected<std::string, std::string>(std::string_view inquiry)> on_inquiry;
+  // Asked before the book, except for an inquiry. Returns a refusal, or "". May be empty.
+  std::function<std::string(const Hello& hello)> refusal;
+
   SnapshotOptions snapshots;
 };
 

@@ -247,6 +247,15 @@ std::unique_ptr<Dialer> PeerTransport::make_dialer(uv_loop_t* loop) {
   return impl_->make_dialer(loop);
 }
 
+void PeerTransport::inquire(
+    Dialer::Request request,
+    std::function<void(const std::expected<std::string, std::string>&)> done) {
+  impl_->dialer().dial(std::move(request), [done = std::move(done)](const Dialer::Result& result) {
+    if (!result) return done(std::unexpected(result.error().reason));
+    done(result->welcome.inquiry);
+  });
+}
+
 void PeerTransport::send(const raft::Message& message) {
   impl_->send(message);
 }

@@ -83,6 +83,10 @@ class PeerTransport {
   // A dialer for such requests in the clients' loop. It must not outlive the transport.
   std::unique_ptr<Dialer> make_dialer(uv_loop_t* loop);
 
+  // `done` gets the answer, or why there is none. It is called as for send_snapshot().
+  void inquire(Dialer::Request request,
+               std::function<void(const std::expected<std::string, std::string>&)> done);
+
   // Queues the message for its `to`. The message is dropped if that node is unknown, which happens
   // when members change. Nothing is written to a socket before flush().
   void send(const raft::Message& message);

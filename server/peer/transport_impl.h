@@ -42,6 +42,7 @@ class PeerTransport::Impl final : public InboundOwner {
   void send(const raft::Message& message);
   void flush();
   std::vector<PeerLinkStatus> status() const;
+  Dialer& dialer() { return dialer_; }
   SnapshotChannel& snapshots() { return snapshots_; }
   const SnapshotChannel& snapshots() const { return snapshots_; }
 

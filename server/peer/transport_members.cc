@@ -152,6 +152,9 @@ void PeerTransport::Impl::check() {
 // --- accepted connections ---------------------------------------------------------------------
 
 std::expected<void, std::string> PeerTransport::Impl::judge(const Hello& hello) {
+  if (std::string refusal = options_.refusal ? options_.refusal(hello) : ""; !refusal.empty()) {
+    return std::unexpected(std::move(refusal));
+  }
   const auto contact = contacts_.find(hello.node_id);
   const Member* const stored = book_.member(hello.node_id);
   if (contact == contacts_.end() || stored == nullptr || !contact->second.link->leads_to(*stored)) {
@@ -203,7 +206,7 @@ void PeerTransport::Impl::gone(Inbound& connection, const std::string& reason) {
   const auto found = contacts_.find(connection.peer_id());
   if (!connection.is_established()) {
     unauthenticated_.remove(connection);
-    if (!stopping_ && !connection.was_for_client() && refusals_.passes(reason, uv_now(loop_))) {
+    if (!stopping_ && !connection.was_served() && refusals_.passes(reason, uv_now(loop_))) {
       LOG(WARNING) << "refused a peer connection from " << connection.remote() << ": " << reason
                    << refusals_.suffix();
     }

@@ -145,6 +145,7 @@ std::expected<void, std::string> Server::start() {
   if (auto bound = clients_->start(); !bound) return bound;
   if (auto bound = start_http(); !bound) return bound;
   apply_tls(certificates_);
+  if (auto finished = finish_setting_aside(); !finished) return finished;
   if (auto imported = import_dump(); !imported) return imported;
   snapshots_ = std::make_unique<SnapshotService>(&loop_);
   config_.replica.snapshots.cut.writer.on_progress = [this] { snapshots_->wake(); };
@@ -181,6 +182,7 @@ std::expected<void, std::string> Server::start() {
     google::FlushLogFiles(google::INFO);
     _exit(1);
   });
+  start_applicant();
   know_process();
   start_backups();
   follow_addresses();
@@ -418,6 +420,7 @@ void Server::sample_rates() {
   access().audit().tick(now);
   watch_members();
   restart_for_import();
+  ask_peers();
   watch_.see(*this, now);
   monitor_->tick(now);
   if (sentinel_) sentinel_->tick(kRatesIntervalMs);

@@ -19,6 +19,8 @@
 #include "server/auth/certificates.h"
 #include "server/auth/cluster_secrets.h"
 #include "server/auth/user_watch.h"
+#include "server/cluster/applicant.h"
+#include "server/cluster/registrar.h"
 #include "server/command/info/dataset_facts.h"
 #include "server/command/table/host.h"
 #include "server/health/event_watch.h"
@@ -43,6 +45,7 @@
 #include "server/proxy/single_port.h"
 #include "server/recovery/apply_record.h"
 #include "server/recovery/difference_record.h"
+#include "server/recovery/import_rdb.h"
 #include "server/replica/replica.h"
 #include "server/sentinel/sentinel.h"
 #include "server/settings/config.h"
@@ -200,7 +203,18 @@ class Server final : public Host,
   void flush_applied(const Flush& flush) override;
 
   std::expected<void, std::string> import_dump();
+  void check_dump_for_founding(const ImportRdbOptions& options);
   void restart_for_import();
+  [[noreturn]] static void restart_as_planned(const std::string& why);
+  [[noreturn]] static void exit_because(const std::string& why, int code);
+  std::expected<void, std::string> finish_setting_aside();
+  void start_applicant();
+  void ask_peers();
+  void take_answers(const std::vector<Applicant::Answer>& answers);
+  Registrar registrar();
+  std::expected<std::string, std::string> answer_inquiry(std::string_view inquiry);
+  std::string refusal_without_id(const Hello& hello);
+  void admit(const NodeCard& asker);
   std::expected<void, std::string> open_directory();
   std::expected<void, std::string> check_members_are_stored(
       const raft::RecoveredState& restored) const;
@@ -289,6 +303,8 @@ class Server final : public Host,
 
   // Under the consensus lock.
   storage::OpenedDirectory directory_;
+  std::optional<Applicant> applicant_;     // with --node_name
+  std::vector<uint64_t> attempts_;         // Dialer::Request::attempt of each peer that it asks
   uint64_t founded_us_ = 0;                // by this process
   std::optional<ClusterSecrets> secrets_;  // set by read_secret_files()
   // Set by start(). Later, only one thread of the pool at a time changes them.
@@ -331,6 +347,10 @@ class Server final : public Host,
   MembershipState belonging_ = MembershipState::kVoter;  // as last told in the log
   std::vector<Member> reached_members_;     // those of the log, with the addresses that work
   std::vector<uint64_t> awaited_founders_;  // as last told in the log
+  // Of --import_rdb on a node that has a name and no id. An error only prevents a founding.
+  std::expected<std::string, std::string> import_digest_;
+  bool asking_ = false;   // a round of inquiries is in flight
+  bool applies_ = false;  // until Applicant::Decision::Kind::kDone, or a removal that it witnesses
   bool compared_with_flags_ = false;
   bool told_disk_full_ = false;
   bool measures_disk_ = false;

@@ -88,7 +88,7 @@ std::expected<void, std::string> Server::open_secrets() {
 }
 
 std::expected<void, std::string> Server::check_secret_for(size_t nodes) const {
-  const std::string refusal = nodes > 1 || config_.join ? refusal_of_peers() : "";
+  const std::string refusal = nodes > 1 || config_.may_join() ? refusal_of_peers() : "";
   if (refusal.empty()) return {};
   return std::unexpected(refusal);
 }

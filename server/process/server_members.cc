@@ -47,13 +47,13 @@ std::string awaited_text(const std::vector<PeerLinkStatus>& links) {
   return text;
 }
 
-[[noreturn]] void exit_because(const std::string& why, int code) {
+}  // namespace
+
+void Server::exit_because(const std::string& why, int code) {
   LOG(ERROR) << why;
   google::FlushLogFiles(google::INFO);
   _exit(code);
 }
-
-}  // namespace
 
 // From here on, the cluster's id and its first membership are those of the directory.
 std::expected<void, std::string> Server::open_directory() {
@@ -81,7 +81,7 @@ std::expected<void, std::string> Server::check_members_are_stored(
     const raft::RecoveredState& restored) const {
   const bool stored = !first_members(directory_.identity, {}).empty() ||
                       restored.snapshot.index != 0 || !restored.memberships.empty();
-  if (stored || restored.last_index == 0 || config_.join) return {};
+  if (stored || restored.last_index == 0 || config_.may_join()) return {};
   return std::unexpected(fmt::format(
       "the data directory {} has a log, but no members. If this node was being added, start it "
       "with --join again",
@@ -186,7 +186,12 @@ void Server::membership_changed(const MembershipFacts& facts, const std::vector<
   }
   follow_addresses();
   if (phase_ == Phase::kDraining) return;
-  if (!std::exchange(compared_with_flags_, true)) compare_with_flags();
+  if (!std::exchange(compared_with_flags_, true)) {
+    compare_with_flags();
+  } else if (facts.self != belonging_ &&
+             (facts.self == MembershipState::kLeaving || facts.self == MembershipState::kRemoved)) {
+    applies_ = false;
+  }
   tell(Severity::kNote, "members",
        fmt::format("Members since log entry {} ({}): {}", facts.index, membership_phase_text(facts),
                    names_of(members)));
@@ -223,18 +228,23 @@ void Server::tell_belonging(MembershipState now) {
   belonging_ = now;
   switch (now) {
     case MembershipState::kWaiting:
+      if (config_.named()) break;
       LOG(INFO) << "this node waits to be added to cluster " << cluster_id()
                 << ": raftkv-cli members add --id " << config_.node_id << " --client "
                 << config_.listen_host << ":" << config_.listen_port << " --peer "
                 << config_.peer_host << ":" << config_.peer_port << " --nodes <the cluster's>";
       break;
     case MembershipState::kRemoved:
-      tell(
-          Severity::kWarning, "members",
-          fmt::format("node {} is not a member of the cluster any more: it answers CLUSTERDOWN and "
-                      "takes part in nothing. Stop it, and delete its data directory {}. A new "
-                      "node needs a new id",
-                      config_.node_id, config_.data_dir));
+      tell(Severity::kWarning, "members",
+           fmt::format(
+               "node {} is not a member of the cluster any more: it answers CLUSTERDOWN and "
+               "takes part in nothing. {}",
+               config_.node_id,
+               config_.named()
+                   ? "At its next start it joins as a new node"
+                   : fmt::format(
+                         "Stop it, and delete its data directory {}. A new node needs a new id",
+                         config_.data_dir)));
       break;
     case MembershipState::kLearner:
       tell(Severity::kNote, "members",
@@ -252,6 +262,7 @@ void Server::tell_belonging(MembershipState now) {
 // A node that was removed while it was down does not find that in its own log, but other members
 // say so.
 std::string Server::refusal_by_members() const {
+  if (!process_.application.what.empty()) return process_.application.what;
   if (!process_.awaited_founders.empty()) {
     return "the cluster is not founded yet: this node waits for " + process_.awaited_founders;
   }
@@ -275,11 +286,11 @@ void Server::compare_with_flags() {
                      names_of(config_.members), names_of(stored)));
   }
   const Member* known = replica_->members().find(config_.node_id);
-  const Member listening{config_.node_id, config_.listen_host, config_.listen_port,
-                         config_.peer_host, config_.peer_port};
-  if (known == nullptr || same_addresses(listening, *known)) return;
-  const auto flagged = std::ranges::find(config_.members, config_.node_id, &Member::id);
-  if (flagged != config_.members.end() && !same_addresses(*flagged, *known)) {
+  if (known == nullptr || same_addresses(config_.announced, *known)) return;
+  const std::vector<Member> listed =
+      config_.named() ? std::vector{config_.announced} : config_.members;
+  const auto flagged = std::ranges::find(listed, config_.node_id, &Member::id);
+  if (flagged != listed.end() && !same_addresses(*flagged, *known)) {
     tell(Severity::kWarning, "members",
          fmt::format("The stored address of this node is {} (peers {}), not the one in its flags. "
                      "If it has moved: {}",

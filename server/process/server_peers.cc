@@ -41,8 +41,9 @@ std::expected<void, std::string> Server::start_peers() {
   options.on_reached = [this] {
     if (!std::exchange(addresses_changed_, true)) peer_loop_->post([this] { follow_addresses(); });
   };
-  options.self = {config_.node_id, config_.listen_host, config_.listen_port, config_.peer_host,
-                  config_.peer_port};
+  options.self = config_.announced;
+  options.on_inquiry = std::bind_front(&Server::answer_inquiry, this);
+  options.refusal = std::bind_front(&Server::refusal_without_id, this);
   options.on_known = std::bind_front(&Server::keep_known, this);
   options.queue_bytes_max = config_.peer_queue_bytes_max;
   options.snapshots.rate_bytes_per_s = config_.snapshot_rate_bytes;

@@ -155,7 +155,7 @@ std::expected<ImportRdbReport, std::string> import_rdb(const ImportRdbOptions& o
   const bool given = !options.file.empty();
   if (identity.has_cluster() && !identity.import_pending) {
     const bool began_empty = identity.import_digest.empty() && !first_members(identity, {}).empty();
-    if (!given || !began_empty) return ImportRdbReport{.ignored = given};
+    if (!given || !began_empty) return ImportRdbReport{.ignored = given, .has_cluster = true};
     return Failure(fmt::format(
         "--import_rdb fills only a fresh data directory, but {} has the data of cluster {}. To "
         "restore the file, stop all nodes and move their data directories away. To start with what "
@@ -172,7 +172,7 @@ std::expected<ImportRdbReport, std::string> import_rdb(const ImportRdbOptions& o
   if (digest.empty() && identity.import_digest.empty()) return ImportRdbReport{.ignored = given};
   const auto keys = advance_import(options, digest);
   if (!keys) return Failure(keys.error());
-  return ImportRdbReport{.keys = *keys};
+  return ImportRdbReport{.has_cluster = identity.has_cluster(), .keys = *keys};
 }
 
 }  // namespace raftkv::server

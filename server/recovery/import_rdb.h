@@ -29,8 +29,9 @@ struct ImportRdbOptions {
 };
 
 struct ImportRdbReport {
-  bool ignored = false;  // a file is given, but this node joins, or has its data already
-  uint64_t keys = 0;     // that this call has imported
+  bool ignored = false;      // a file is given, but this node joins, or has its data already
+  bool has_cluster = false;  // the directory had one before this call
+  uint64_t keys = 0;         // that this call has imported
 };
 
 // Call this at each start, before the directory is opened. It does the steps that are due, blocks

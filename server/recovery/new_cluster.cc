@@ -114,6 +114,15 @@ std::string report(const NewClusterOptions& options, const LogToKeep& source,
            "the "
            "old cluster for good, then give --yes_i_accept_data_loss as well.\n";
   }
+  if (!options.node_name.empty()) {
+    return text + fmt::format(
+                      "DONE: this directory is now a cluster of {} alone.\n"
+                      "  new cluster id  {}\n"
+                      "Start it with its usual settings. Nodes with empty directories join by "
+                      "themselves, if "
+                      "their --peers has this node.\n",
+                      options.node_name, new_id);
+  }
   return text + fmt::format(
                     "DONE: this directory is now a cluster of node {} alone.\n"
                     "  new cluster id  {}\n"
@@ -153,10 +162,11 @@ std::expected<std::string, std::string> begin_anew(const NewClusterOptions& opti
   for (const auto& [id, context] : history.current().membership.contexts) {
     if (id != self->id) used.add(id);
   }
+  storage::Identity identity = new_identity(options.node_id);
+  if (!options.node_name.empty()) self = with_name(*self, options.node_name, identity.incarnation);
   self->other_parts = used.written_into(self->other_parts);
 
-  storage::Identity identity =
-      *identity_at_start(new_identity(options.node_id), {.listed = {*self}});
+  identity = *identity_at_start(identity, {.listed = {*self}});
   identity.import_digest = old.import_digest;  // so that --import_rdb may stay in the settings
   if (options.write) {
     if (auto renamed = rename_cluster(options.data_dir, identity); !renamed) {

@@ -21,6 +21,7 @@ struct NewClusterOptions {
   bool write = false;
   // For the command line in the report: flags that name secrets, each with a space in front.
   std::string access_flags{};
+  std::string node_name{};  // empty: none. Needs `addresses`
 };
 
 // The directory must not be in use. It is refused if its log is empty, or if its data were found to

@@ -163,8 +163,7 @@ BegunAdmin begin_add(Replica& replica, Args args) {
   }
   member->role = MemberRole::kLearner;
   member->promote = args.size() == 5;
-  // This mark is unique: a term has only one leader, and a leader's log only grows.
-  member->mark = fmt::format("{}.{}", replica.node().term(), replica.node().last_index());
+  member->mark = new_mark(replica.node().term(), replica.node().last_index());
   if (const Member* known = replica.members().find(member->id)) {
     return wrong(fmt::format("ERR {} is a member already; a new node needs an id of its own",
                              describe(*known)));

@@ -14,6 +14,7 @@
 #include "server/net/loopback_name.h"
 #include "server/node/stagger.h"
 #include "server/settings/machine_memory.h"
+#include "server/settings/name_settings.h"
 #include "server/settings/setting_table.h"
 
 namespace raftkv::server {
@@ -76,7 +77,7 @@ std::expected<Member, std::string> addresses_from_cluster(Config& config) {
 }
 
 std::optional<std::string> join_error(const Config& config) {
-  if (!config.join) return std::nullopt;
+  if (!config.join || config.named()) return std::nullopt;
   if (!config.unparsed.cluster.empty()) {
     return "--join and --cluster exclude each other: the leader tells a new node who the members "
            "are";
@@ -165,7 +166,7 @@ std::expected<void, std::string> set_addresses(Config& config) {
   const auto own = config.unparsed.cluster.empty() ? addresses_from_listen(config)
                                                    : addresses_from_cluster(config);
   if (!own) return wrong(own.error());
-  if (config.unparsed.cluster.empty() && !config.join) config.members = {*own};
+  if (config.unparsed.cluster.empty() && !config.may_join()) config.members = {*own};
   config.listen_host = own->client_host;
   config.listen_port = own->client_port;
   config.peer_host = own->peer_host;
@@ -290,6 +291,7 @@ std::expected<Config, std::string> make_config(GivenSettings given) {
   if (auto conflict = conflict_in(config)) return wrong(*conflict);
   if (config.data_dir.empty()) return wrong("--data_dir is empty; give a directory");
   if (auto set = set_addresses(config); !set) return wrong(set.error());
+  if (auto set = set_name(config); !set) return wrong(set.error());
   if (auto set = set_sentinel(config); !set) return wrong(set.error());
   if (auto set = set_http(config); !set) return wrong(set.error());
   if (auto error = cluster_id_error(config.cluster_id)) return wrong(*error);

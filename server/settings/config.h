@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "server/auth/certificates.h"
+#include "server/command/cluster/member_context.h"
 #include "server/command/table/host.h"
 #include "server/net/client_options.h"
 #include "server/peer/peer_options.h"
@@ -22,6 +23,8 @@ namespace raftkv::server {
 // them.
 struct UnparsedSettings {
   std::string cluster;
+  std::string peers;
+  std::string announce;
   std::string listen;
   std::string peer_listen;
   std::string single_listen;
@@ -46,6 +49,10 @@ struct Config {
   std::vector<Member> members;
   bool join = false;       // waits to be added to a running group
   std::string cluster_id;  // 40 hexadecimal characters; empty: not given
+  std::string node_name;   // empty: none. With a name, `members` is empty
+  std::vector<Endpoint> peers;
+  std::string bootstrap;  // see name_settings.h
+  Member announced;  // the addresses to listen on, with the host of --announce if that is given
   std::string listen_host;
   uint16_t listen_port = 0;
   std::string peer_host;
@@ -81,6 +88,10 @@ struct Config {
   ReplicaOptions replica;
   ClientOptions clients;
   GivenSettings given;  // the settings that this configuration was made from
+
+  bool named() const { return !node_name.empty(); }
+  // The first members may be unknown to this node.
+  bool may_join() const { return join || named(); }
 };
 
 // By default the peer port is the client port plus this.

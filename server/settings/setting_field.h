@@ -40,5 +40,7 @@ void assign(T& field, const SettingValue& value) {
 
 // The part of setting_table() that is about ports.
 std::span<const SettingSpec> port_settings();
+// The part that is about nodes with names.
+std::span<const SettingSpec> name_settings();
 
 }  // namespace raftkv::server

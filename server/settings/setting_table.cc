@@ -625,6 +625,8 @@ constexpr SettingSpec kSettingSpecs[] = {
 std::span<const SettingSpec> setting_table() {
   static const std::vector<SettingSpec> kAll = [] {
     std::vector<SettingSpec> all(std::begin(kSettingSpecs), std::end(kSettingSpecs));
+    all.insert(std::ranges::find(all, "cluster_secret_file", &SettingSpec::name),
+               name_settings().begin(), name_settings().end());
     const auto after_cluster = std::ranges::find(all, "cluster_secret_file", &SettingSpec::name);
     all.insert(after_cluster, port_settings().begin(), port_settings().end());
     return all;

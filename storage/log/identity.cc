@@ -32,6 +32,8 @@ using Failure = std::unexpected<std::string>;
 constexpr char kLockFile[] = "LOCK";
 constexpr char kIdentityFile[] = "IDENTITY";
 constexpr char kDraftFile[] = "IDENTITY.tmp";
+constexpr char kAsidePrefix[] = "removed-";
+constexpr char kAsideDraft[] = "removed-partial";
 constexpr std::string_view kTitle = "raftkv data directory 2";
 // Its log has no cluster version, and some of its commands had another effect.
 constexpr std::string_view kUnreleasedTitle = "raftkv data directory 1\n";
@@ -57,12 +59,6 @@ class HeldLock : public DirectoryLock {
 };
 
 // --- the file ------------------------------------------------------------------------------------
-
-bool is_cluster_id(std::string_view text) {
-  return text.size() == 40 && std::ranges::all_of(text, [](char c) {
-           return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f') || (c >= 'A' && c <= 'F');
-         });
-}
 
 void check_identity(const Identity& identity) {
   if (identity.has_cluster() && !is_cluster_id(identity.cluster_id)) {
@@ -188,12 +184,13 @@ std::expected<void, std::string> make_directory(const std::string& path) {
 
 // The name of a file because of which `path` does not count as empty. Files that an interrupted
 // first start may have left do not matter, nor do the lost+found of a new file system and the
-// hidden files of tools and volumes (.keep, .snapshot). Nothing if there is no other file.
+// hidden files of tools and volumes (.keep, .snapshot), nor what was set aside. Nothing if there is
+// no other file.
 std::expected<std::optional<std::string>, std::string> find_foreign_file(const std::string& path) {
   std::error_code error;
   for (fs::directory_iterator it(path, error), end; !error && it != end; it.increment(error)) {
     const std::string name = it->path().filename();
-    if (name.starts_with('.')) continue;
+    if (name.starts_with('.') || name.starts_with(kAsidePrefix)) continue;
     if (name != kLockFile && name != kDraftFile && name != "lost+found") return name;
   }
   if (error) {
@@ -324,6 +321,12 @@ std::expected<void, std::string> check_belongs(const std::string& path, const Id
 
 }  // namespace
 
+bool is_cluster_id(std::string_view text) {
+  return text.size() == 40 && std::ranges::all_of(text, [](char c) {
+           return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f') || (c >= 'A' && c <= 'F');
+         });
+}
+
 std::expected<OpenedDirectory, std::string> open_data_directory(const std::string& path,
                                                                 const Identity& wanted) {
   check_identity(wanted);
@@ -402,6 +405,40 @@ std::expected<void, std::string> note_log_was_made(const std::string& path) {
     return Failure(fmt::format("{} can't be synced: {}", path, reason(errno)));
   }
   return write_record(path, {.identity = (*record)->identity, .log_made = true});
+}
+
+std::expected<void, std::string> begin_setting_aside(const std::string& path) {
+  const std::string draft = path + "/" + kAsideDraft;
+  if (::mkdir(draft.c_str(), 0777) == 0 && fsync_directory(path)) return {};
+  return Failure(fmt::format("{} can't be created: {}", draft, reason(errno)));
+}
+
+std::expected<std::string, std::string> finish_setting_aside(const std::string& path) {
+  const std::string draft = path + "/" + kAsideDraft;
+  if (::access(draft.c_str(), F_OK) != 0) return "";
+  const auto lock = take_lock(path);
+  if (!lock) return Failure(lock.error());
+  const auto failed = [&draft](const std::string& what) {
+    return Failure(fmt::format("{} can't be moved into {}: {}; move it away, and start again", what,
+                               draft, reason(errno)));
+  };
+  for (;;) {
+    const auto name = find_foreign_file(path);
+    if (!name) return Failure(name.error());
+    if (!*name) break;
+    const std::string file = path + "/" + **name;
+    if (::rename(file.c_str(), (draft + "/" + **name).c_str()) != 0) return failed(file);
+  }
+  std::string folder;
+  for (uint64_t n = 1; folder.empty() || ::access(folder.c_str(), F_OK) == 0; ++n) {
+    folder = fmt::format("{}/{}{}", path, kAsidePrefix, n);
+  }
+  // The draft's name must last until all moves are durable.
+  if (!fsync_directory(draft) || !fsync_directory(path) ||
+      ::rename(draft.c_str(), folder.c_str()) != 0 || !fsync_directory(path)) {
+    return Failure(fmt::format("{} can't be renamed to {}: {}", draft, folder, reason(errno)));
+  }
+  return folder;
 }
 
 std::expected<void, std::string> rewrite_identity(const std::string& path,

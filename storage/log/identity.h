@@ -7,6 +7,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 namespace raftkv::storage {
@@ -32,6 +33,9 @@ struct Identity {
   bool has_cluster() const { return !cluster_id.empty(); }
   friend bool operator==(const Identity&, const Identity&) = default;
 };
+
+// 40 hexadecimal characters.
+bool is_cluster_id(std::string_view text);
 
 // The lock on a data directory. Destroying this releases it, and so does the end of the process.
 class DirectoryLock {
@@ -67,6 +71,13 @@ std::expected<void, std::string> check_log_is_not_lost(const std::string& path);
 // Notes durably that there is a log: if it is missing later, that is an error. Call this after the
 // log of a locked directory was opened, and before the node promises anything.
 std::expected<void, std::string> note_log_was_made(const std::string& path);
+
+// These two empty a data directory without deleting anything: its files go into a new folder
+// "removed-N" in it. The first only notes durably that this is wanted, and its caller holds the
+// lock. Call the second before each start, without the lock. It also ends what a crash has
+// interrupted. It returns the folder's path, or an empty text if nothing was wanted.
+std::expected<void, std::string> begin_setting_aside(const std::string& path);
+std::expected<std::string, std::string> finish_setting_aside(const std::string& path);
 
 // Gives a directory another identity. The caller holds the lock. After a crash either
 // the old or the new identity is there, complete.

@@ -131,6 +131,12 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
   void store_founding(const server::Founders& founders) {
     identity_ = server::as_founder(identity_, flags_, founders);
   }
+  // For a node with a name, before its first start.
+  void enroll(storage::Identity identity) {
+    flags_ = {};
+    cluster_id_ = identity.cluster_id;
+    identity_ = std::move(identity);
+  }
   // This node, with the address at which it listens.
   server::Member as_member() const;
   void move_to(uint16_t peer_port) { peer_port_ = peer_port; }

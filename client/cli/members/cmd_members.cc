@@ -22,6 +22,7 @@ Json json_of(const MembersView& view) {
     Json one = {{"id", member.id},     {"role", member.role},     {"client", member.client},
                 {"peer", member.peer}, {"leader", member.leader}, {"promote", member.promote},
                 {"active", nullptr},   {"match", nullptr},        {"lag", nullptr}};
+    if (!member.name.empty()) one["name"] = member.name;
     if (member.active) one["active"] = *member.active;
     if (member.match) one["match"] = *member.match;
     if (member.lag) one["lag"] = *member.lag;
@@ -35,12 +36,16 @@ Json json_of(const MembersView& view) {
 std::string table_of(const MembersView& view) {
   std::vector<std::vector<std::string>> rows = {
       {"node", "role", "clients", "peers", "lag", "state"}};
+  const bool named =
+      std::ranges::any_of(view.members, [](const MemberView& one) { return !one.name.empty(); });
+  if (named) rows[0].insert(rows[0].begin() + 1, "name");
   for (const MemberView& member : view.members) {
     std::string state = member.leader ? "leader" : "unknown";
     if (!member.leader && member.active) state = *member.active ? "up" : "silent";
     if (member.promote) state += ", will vote once caught up";
     rows.push_back({fmt::format("n{}", member.id), member.role, member.client, member.peer,
                     member.lag ? std::to_string(*member.lag) : "-", state});
+    if (named) rows.back().insert(rows.back().begin() + 1, member.name.empty() ? "-" : member.name);
   }
   return format_table(rows) +
          fmt::format("cluster id: {}\nphase: {}\n", view.cluster_id, view.phase);
@@ -179,21 +184,50 @@ std::string after_removal(int64_t id) {
 }
 
 class RemoveCommand : public ChangeCommand {
+ public:
+  int run(const Console& console, const std::vector<Address>& nodes,
+          const CommonFlags& common) override {
+    if ((id_ == 0) != node_name_.empty()) return ChangeCommand::run(console, nodes, common);
+    console.err("raftkv-cli members remove: either --id or --name is required\n");
+    return kExitUsage;
+  }
+
  protected:
   void declare_own(Flags& flags) override {
-    id_flag(flags, "id", &id_, "the node to remove");
+    flags.node_id("id", &id_, "the node to remove");
+    flags.text("name", &node_name_, "instead of --id: its --node_name");
+    flags.toggle("missing-ok", &missing_ok_, "it is no error if there is no such member");
     flags.toggle("force", &force_, "also if a majority of the others does not answer");
   }
   std::string name() const override { return "members remove"; }
   ClusterChange::Outcome carry_out(ClusterChange& change) override {
-    return change.remove(static_cast<uint64_t>(id_), force_);
+    if (node_name_.empty() && !missing_ok_)
+      return change.remove(static_cast<uint64_t>(id_), force_);
+    const auto now = change.view();
+    if (!now) return now;
+    // During a replacement two members have the name, and the one that stays is meant.
+    const auto member = std::ranges::find_if(now->members, [this](const MemberView& one) {
+      if (node_name_.empty()) return one.id == static_cast<uint64_t>(id_);
+      return one.name == node_name_ && one.role != "leaving";
+    });
+    id_ = member == now->members.end() ? 0 : static_cast<int64_t>(member->id);
+    if (id_ != 0) return change.remove(member->id, force_);
+    if (missing_ok_) return now;
+    return std::unexpected(ClusterChange::Failure{
+        ClientError::Kind::kServer,
+        fmt::format("no member has the name {}; see raftkv-cli members list", node_name_)});
   }
   std::string conclusion(const MembersView&, double seconds) const override {
-    return fmt::format("node {} is removed ({:.1f} s).\n{}", id_, seconds, after_removal(id_));
+    if (id_ == 0) return "there is no such member.\n";
+    return fmt::format("node {} is removed ({:.1f} s).\n{}", id_, seconds,
+                       node_name_.empty() ? after_removal(id_)
+                                          : "Next: stop it. At its next start it joins again.\n");
   }
 
  private:
   int64_t id_ = 0;
+  std::string node_name_;
+  bool missing_ok_ = false;
   bool force_ = false;
 };
 

@@ -157,6 +157,7 @@ std::optional<Diagnosis> diagnose(const ClusterStatus& status) {
     }
   }
   drop_symptom(all, "lost-data", "founding");
+  drop_symptom(all, "lost-data", "no-id");
   drop_symptom(all, "replacement", "waiting");
   merge_founders(all);
   std::ranges::stable_sort(all, {}, gravity);

@@ -41,6 +41,7 @@ bool read_member(const Reply& reply, MemberView& member) {
     if (name == "id") member.id = number_of(value);
     if (name == "role") member.role = value.text;
     if (name == "client") member.client = value.text;
+    if (name == "node_name") member.name = value.text;
     if (name == "peer") member.peer = value.text;
     if (name == "leader") member.leader = value.integer == 1;
     if (name == "promote") member.promote = value.integer == 1;

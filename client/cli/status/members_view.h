@@ -16,6 +16,7 @@ namespace raftkv::client {
 
 struct MemberView {
   uint64_t id = 0;
+  std::string name;    // its --node_name; empty: none
   std::string role;    // voter, learner, leaving
   std::string client;  // host:port
   std::string peer;

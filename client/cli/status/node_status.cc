@@ -77,8 +77,12 @@ bool in_different_clusters(const NodeStatus& one, const NodeStatus& other) {
     const std::string_view second = other.info.text(field);
     return !first.empty() && !second.empty() && first != second;
   };
+  if (differ("raft_cluster_id")) return true;
+  // Nodes with names show the same id until they get their own.
+  if (one.info.text("raft_membership") == "waiting") return false;
+  if (other.info.text("raft_membership") == "waiting") return false;
   // Nodes that are started alone may have been given the same --cluster_id.
-  return differ("raft_cluster_id") || (one.id == other.id && differ("run_id"));
+  return one.id == other.id && differ("run_id");
 }
 
 }  // namespace

@@ -10,6 +10,8 @@ namespace {
 
 constexpr std::string_view kPromote = "promote";
 constexpr std::string_view kMark = "mark=";
+constexpr std::string_view kNamePart = ";name=";
+constexpr std::string_view kIncarnationPart = ";incarnation=";
 constexpr size_t kHostBytesMax = 255;
 
 // Only characters that names and addresses need. Characters that separate fields (in contexts,
@@ -37,6 +39,13 @@ void take_parts(std::string_view parts, Member& member) {
     }
     parts.remove_prefix(end);
   }
+}
+
+std::string_view other_part(const Member& member, std::string_view prefix) {
+  const size_t begin = member.other_parts.find(prefix);
+  if (begin == std::string::npos) return {};
+  const std::string_view rest = std::string_view(member.other_parts).substr(begin + prefix.size());
+  return rest.substr(0, rest.find(';'));
 }
 
 bool contains(const std::vector<raft::NodeId>& ids, raft::NodeId id) {
@@ -104,6 +113,29 @@ std::expected<Member, std::string> decode_member_context(uint64_t id, std::strin
   member.peer_host = peer->host;
   member.peer_port = peer->port;
   return member;
+}
+
+std::string new_mark(raft::Term term, raft::Index last_index) {
+  return fmt::format("{}.{}", term, last_index);
+}
+
+std::string name_of(const Member& member) {
+  return std::string(other_part(member, kNamePart));
+}
+
+uint64_t incarnation_of(const Member& member) {
+  uint64_t incarnation = 0;
+  return parse_number(other_part(member, kIncarnationPart), incarnation) ? incarnation : 0;
+}
+
+Member with_name(Member member, std::string_view name, uint64_t incarnation) {
+  member.other_parts += fmt::format("{}{}{}{}", kNamePart, name, kIncarnationPart, incarnation);
+  return member;
+}
+
+bool is_node_name(std::string_view name) {
+  return !name.empty() && name.size() <= kNodeNameBytesMax &&
+         std::ranges::all_of(name, is_host_character) && name.find_first_of(":%") == name.npos;
 }
 
 std::vector<Member> members_of(const raft::Membership& membership) {

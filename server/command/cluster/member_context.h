@@ -4,6 +4,8 @@
 //
 //   promote      a learner that the leader makes a voter by itself once it has caught up
 //   mark=...     Member::mark
+//   name=...     its --node_name
+//   incarnation=...  of the data directory with which a named node was added
 //
 // Later releases may add parts, "name" or "name=value". A node keeps the parts that it does not
 // know, also when it changes the member's addresses.
@@ -38,6 +40,17 @@ Endpoint peer_endpoint(const Member& member);
 std::string encode_member_context(const Member& member);
 // The error says what is wrong; such a context was written by another version.
 std::expected<Member, std::string> decode_member_context(uint64_t id, std::string_view context);
+
+// Member::mark for a node that a leader adds now. A term has one leader, whose log only grows.
+std::string new_mark(raft::Term term, raft::Index last_index);
+
+// These two parts stay in Member::other_parts. A member without a name has "" and 0.
+std::string name_of(const Member& member);
+uint64_t incarnation_of(const Member& member);
+// `member` has no name yet.
+Member with_name(Member member, std::string_view name, uint64_t incarnation);
+inline constexpr size_t kNodeNameBytesMax = 63;
+bool is_node_name(std::string_view name);
 
 // All nodes that `membership` names, sorted by id. A member whose context can't be read has no
 // addresses.

@@ -35,9 +35,10 @@ void write_member(const Host& host, const raft::Status& status, const Member& me
     match = static_cast<int64_t>(peer->match);
     active = peer->active ? 1 : 0;
   }
-  reply.map(10);
+  reply.map(11);
   number_field(reply, "id", member.id);
   text_field(reply, "name", cluster_node_name(host.cluster_id(), member.id));
+  text_field(reply, "node_name", name_of(member));
   text_field(reply, "role", member_role_text(member.role));
   text_field(reply, "client", client_endpoint(member).to_string());
   text_field(reply, "peer", peer_endpoint(member).to_string());

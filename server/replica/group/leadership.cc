@@ -37,9 +37,17 @@ std::expected<raft::Index, raft::ChangeError> Leadership::change_members(
   return members_.change(change);
 }
 
+bool Leadership::change_all_members(const std::vector<raft::MemberChange>& changes) {
+  consensus_.begin_turn();
+  return !transferring() && members_.change_all(changes).has_value();
+}
+
 std::string Leadership::redirect(uint16_t slot) {
   switch (members_.self()) {
     case MembershipState::kWaiting:
+      if (const std::string why = consensus_.ports().refusal_by_members(); !why.empty()) {
+        return "CLUSTERDOWN this node is not a member yet: " + why;
+      }
       return fmt::format(
           "CLUSTERDOWN node {} waits to be added to a cluster: raftkv-cli members add --id {} ...",
           consensus_.id(), consensus_.id());

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <expected>
 #include <string>
+#include <vector>
 
 #include "server/replica/consensus.h"
 #include "server/replica/group/handover.h"
@@ -34,6 +35,8 @@ class Leadership {
 
   // Proposes one change. Returns the index of its first entry.
   std::expected<raft::Index, raft::ChangeError> change_members(const raft::MemberChange& change);
+  // See Members::change_all(). False if that is not possible now.
+  bool change_all_members(const std::vector<raft::MemberChange>& changes);
 
   // The error that says where a client should send its command: "MOVED 16287 127.0.0.1:7002", or
   // "CLUSTERDOWN ..." if no leader is known.

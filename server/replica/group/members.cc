@@ -34,10 +34,13 @@ void Members::tell_memory_limit() {
 }
 
 std::expected<raft::Index, raft::ChangeError> Members::change(const raft::MemberChange& change) {
-  CoreHandle& node = consensus_.node();
-  const auto index = node.change_members(change.kind == raft::MemberChange::Kind::kRemove
-                                             ? removal_of(change.id, node.membership().membership)
-                                             : std::vector{change});
+  if (change.kind != raft::MemberChange::Kind::kRemove) return change_all({change});
+  return change_all(removal_of(change.id, consensus_.node().membership().membership));
+}
+
+std::expected<raft::Index, raft::ChangeError> Members::change_all(
+    const std::vector<raft::MemberChange>& changes) {
+  const auto index = consensus_.node().change_members(changes);
   // Commands that follow in this turn see the new members.
   follow_log();
   return index;

@@ -38,6 +38,9 @@ class Members {
 
   // These are for the leader. change() returns the index of the change's first entry.
   std::expected<raft::Index, raft::ChangeError> change(const raft::MemberChange& change);
+  // A removal among `changes` must come from removal_of().
+  std::expected<raft::Index, raft::ChangeError> change_all(
+      const std::vector<raft::MemberChange>& changes);
   // The learner that has caught up and is to become a voter; 0 if there is none.
   raft::NodeId promotable();
   void stop_leading() { book_.forget_rounds(); }

@@ -134,7 +134,22 @@ class Refusals(unittest.TestCase):
         self.refused(self.single(cluster=members, data_dir=data), "needs a cluster secret", "--cluster_secret_file")
         self.assertFalse(os.path.exists(data))
 
-    def test_a_dump_begins_only_a_cluster_of_one_node_in_a_fresh_directory(self):
+    def test_the_settings_of_a_named_node_are_checked(self):
+        named = ["--node_name=kv-1", f"--listen={HOST}:7001", "--peers=kv:17001"]
+        self.refused(named, "secret")
+        self.refused(named[1:], "need --node_name")
+        self.refused(named[:2], "needs --peers")
+        for flag, words in (
+            ("--node_name=a;b", "letters"),
+            ("--join", "excludes"),
+            ("--peers=kv:1,kv:1", "twice"),
+            ("--listen=0.0.0.0:7001", "--announce"),
+            ("--announce=kv:7001", "without a port"),
+            ("--bootstrap=true", "Unix time"),
+        ):
+            self.refused([*named, flag], words)
+
+    def test_a_dump_that_cannot_be_read_begins_no_cluster(self):
         dump = os.path.join(self.scratch.name, "no-dump.rdb")
         data = os.path.join(self.scratch.name, "import-data")
         single = self.single(data_dir=data)

@@ -1,0 +1,219 @@
+#include "server/cluster/applicant.h"
+
+#include <fmt/format.h>
+#include <xxhash.h>
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "base/check.h"
+#include "server/cluster/cluster_identity.h"
+
+namespace raftkv::server {
+namespace {
+
+using Decision = Applicant::Decision;
+using Kind = Decision::Kind;
+using Verdict = InquiryAnswer::Verdict;
+
+constexpr char kQuorumAdvice[] =
+    "Start the members that are down. If this node had data, mount its volume. Only if a majority "
+    "has permanently lost its data: raftkv-server --force_new_cluster on a remaining node "
+    "(docs/operating/recovery.md). If no node has data, restart all with --bootstrap, and with a "
+    "backup in --import_rdb.";
+constexpr char kBootstrapAdvice[] =
+    "If the cluster exists, start its members, and check --peers and this node's volume. For a new "
+    "cluster, start all nodes in --peers with --bootstrap. If all data are lost, add a backup in "
+    "--import_rdb (docs/operating/backup.md).";
+constexpr char kFoundersAdvice[] =
+    "A new cluster needs all nodes in --peers to run, with empty data directories, and with the "
+    "same --peers, --bootstrap and --import_rdb.";
+
+// Never 0.
+uint64_t digest_of(const std::vector<Endpoint>& peers) {
+  std::set<std::string> sorted;
+  for (const Endpoint& peer : peers) sorted.insert(peer.to_string());
+  const std::string text = fmt::format("{}", fmt::join(sorted, ","));
+  return XXH3_64bits(text.data(), text.size()) | 1;
+}
+
+const InquiryAnswer* find(const std::vector<Applicant::Answer>& answers, Verdict verdict) {
+  for (const Applicant::Answer& answer : answers) {
+    if (answer && answer->verdict == verdict) return &*answer;
+  }
+  return nullptr;
+}
+
+std::string file_text(const NodeCard& card) {
+  return card.import_digest.empty() ? "none" : card.import_digest;
+}
+
+std::string other_file(const NodeCard& theirs, const NodeCard& own) {
+  if (theirs.import_digest == own.import_digest) return "";
+  return fmt::format("its file in --import_rdb is {}, and this node's is {}", file_text(theirs),
+                     file_text(own));
+}
+
+}  // namespace
+
+Applicant::Applicant(Options options, storage::Identity identity)
+    : options_(std::move(options)),
+      identity_(std::move(identity)),
+      card_{.name = options_.name,
+            .member = options_.addresses,
+            .incarnation = identity_.incarnation,
+            .cluster_id = identity_.cluster_id,
+            .import_digest =
+                identity_.has_cluster() ? identity_.import_digest : options_.import_digest} {
+  card_.member.id = identity_.has_cluster() ? identity_.node_id : 0;
+}
+
+void Applicant::hear_of(const std::string& cluster_id) {
+  if (cluster_id.empty()) return;
+  known_cluster_ = cluster_id;
+  card_.peers_digest = 0;
+}
+
+const std::vector<Endpoint>& Applicant::begin_round(std::string no_founding) {
+  no_founding_ = std::move(no_founding);
+  const bool may_found = no_founding_.empty() && known_cluster_.empty() && !identity_.has_cluster();
+  card_.peers_digest = may_found ? digest_of(options_.peers) : 0;
+  asked_ = options_.peers;
+  if (leader_ && std::ranges::count(asked_, *leader_) == 0) asked_.push_back(*leader_);
+  return asked_;
+}
+
+Decision Applicant::end_round(const std::vector<Answer>& answers, bool log_is_empty) {
+  RAFTKV_CHECK(answers.size() == asked_.size(), "each peer answers or fails");
+  if (const InquiryAnswer* hint = find(answers, Verdict::kAskLeader)) {
+    if (const auto leader = parse_endpoint(hint->text)) leader_ = *leader;
+  }
+  return identity_.has_cluster() ? as_member(answers, log_is_empty) : as_empty(answers);
+}
+
+Decision Applicant::ask_again(std::string_view why, std::string advice) const {
+  return {.what = fmt::format("{} has an empty data directory, and {}", card_.name, why),
+          .advice = std::move(advice)};
+}
+
+Decision Applicant::as_member(const std::vector<Answer>& answers, bool log_is_empty) const {
+  // Before kMember, which may be of a former leader.
+  if (find(answers, Verdict::kRemoved) != nullptr) {
+    return {.kind = Kind::kSetAside,
+            .what = fmt::format("node {} was removed from the cluster", identity_.node_id)};
+  }
+  if (find(answers, Verdict::kMember) != nullptr) return {.kind = Kind::kDone};
+  // If a founder is wiped during the founding, one node may have stored other founders than the
+  // rest. Its cluster never had a quorum.
+  if (log_is_empty && find(answers, Verdict::kOtherCluster) != nullptr) {
+    return {.kind = Kind::kSetAside,
+            .what = "this node has no data, and its peers belong to another cluster"};
+  }
+  return {};
+}
+
+Decision Applicant::as_empty(const std::vector<Answer>& answers) {
+  for (const Answer& answer : answers) {
+    if (answer) hear_of(answer->from.cluster_id);
+  }
+  if (known_cluster_.empty()) return try_founding(answers);
+  for (const Verdict verdict : {Verdict::kMember, Verdict::kFounder}) {
+    if (const InquiryAnswer* answer = find(answers, verdict)) return enroll(*answer);
+  }
+  if (const InquiryAnswer* answer = find(answers, Verdict::kWait)) {
+    return ask_again("it is not added yet: " + answer->text,
+                     "It goes on asking. Each node needs a name and addresses of its own.");
+  }
+  if (const InquiryAnswer* answer = find(answers, Verdict::kAskLeader)) {
+    return ask_again(fmt::format("it has not reached the leader at {} yet", answer->text),
+                     "If that lasts, fix the network or the name server.");
+  }
+  return ask_again(fmt::format("cluster {} has no leader that could add it", known_cluster_),
+                   kQuorumAdvice);
+}
+
+Decision Applicant::enroll(const InquiryAnswer& answer) const {
+  storage::Identity identity{.cluster_id = answer.from.cluster_id,
+                             .node_id = answer.id,
+                             .incarnation = identity_.incarnation};
+  if (answer.verdict == Verdict::kFounder) {
+    if (const std::string other = other_file(answer.from, card_); !other.empty()) {
+      return ask_again(
+          fmt::format("{} has founded a cluster with it, but {}", answer.from.name, other),
+          kFoundersAdvice);
+    }
+    identity.founders = answer.founders;
+    identity.import_digest = card_.import_digest;
+    identity.import_pending = !identity.import_digest.empty();
+  }
+  return {.kind = Kind::kEnroll,
+          .what = fmt::format("{} is node {} of cluster {}", card_.name, identity.node_id,
+                              identity.cluster_id),
+          .identity = std::move(identity)};
+}
+
+// Empty if the peer can be a founder.
+std::string Applicant::unfit_founder(const Endpoint& asked, const Answer& answer) const {
+  if (!answer) return answer.error();
+  const NodeCard& card = answer->from;
+  // An address that leads to different nodes at different times could give each its own cluster.
+  if (peer_endpoint(card.member) != asked) {
+    return fmt::format("it announces {} instead", peer_endpoint(card.member).to_string());
+  }
+  if (card.peers_digest == 0) return "it may not found a cluster";
+  if (card.peers_digest != card_.peers_digest) return "it has other --peers";
+  return other_file(card, card_);
+}
+
+Decision Applicant::try_founding(const std::vector<Answer>& answers) {
+  const std::vector<NodeCard> before = std::exchange(all_empty_, {});
+  std::vector<std::string> unfit;
+  std::vector<NodeCard> cards;
+  std::set<std::string> names;
+  for (size_t i = 0; i < answers.size(); ++i) {
+    if (!no_founding_.empty() && answers[i]) continue;
+    std::string why = unfit_founder(asked_[i], answers[i]);
+    if (why.empty() && !names.insert(answers[i]->from.name).second) why = "its name is used twice";
+    if (why.empty()) cards.push_back(answers[i]->from);
+    if (!why.empty()) unfit.push_back(fmt::format("{} ({})", asked_[i].to_string(), why));
+  }
+  const std::string missing = fmt::format("{}", fmt::join(unfit, ", "));
+  if (!no_founding_.empty()) {
+    return ask_again(fmt::format("it has found no cluster{}. It founds none, because {}",
+                                 unfit.empty() ? ": all its peers are empty"
+                                               : ", with no answer from " + missing,
+                                 no_founding_),
+                     kBootstrapAdvice);
+  }
+  if (!unfit.empty()) return ask_again("a new cluster needs " + missing, kFoundersAdvice);
+  if (std::ranges::count(cards, card_) == 0) {
+    return ask_again("it is not in --peers, so it joins after those have founded the cluster",
+                     kFoundersAdvice);
+  }
+  if (cards == before) return found(std::move(cards));
+  all_empty_ = std::move(cards);
+  return ask_again("it is founding a cluster", kFoundersAdvice);
+}
+
+Decision Applicant::found(std::vector<NodeCard> founders) const {
+  std::ranges::sort(founders, {}, &NodeCard::name);
+  storage::Identity identity{.incarnation = identity_.incarnation,
+                             .import_digest = card_.import_digest};
+  ClusterFlags flags;
+  Founders incarnations;
+  for (const NodeCard& card : founders) {
+    const uint64_t id = flags.listed.size() + 1;
+    flags.listed.push_back(with_name(card.member, card.name, card.incarnation));
+    flags.listed.back().id = id;
+    incarnations[id] = card.incarnation;
+    if (card == card_) identity.node_id = id;
+  }
+  identity = as_founder(std::move(identity), flags, incarnations);
+  return {.kind = Kind::kEnroll,
+          .what = fmt::format("{} founds cluster {} as node {}", card_.name, identity.cluster_id,
+                              identity.node_id),
+          .identity = std::move(identity)};
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,60 @@
+// What a node with --node_name asks its peers, and what they answer. The node that asks is in
+// applicant.h, and the one that answers in registrar.h. An inquiry needs no membership, only the
+// cluster's secret (server/peer/greeting.h).
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/command/table/host.h"
+#include "storage/log/identity.h"
+
+namespace raftkv::server {
+
+// The most addresses in --peers. An answer must have room for as many founders.
+inline constexpr size_t kPeersMax = 9;
+
+// What a node says about itself. An inquiry is nothing more.
+struct NodeCard {
+  std::string name{};  // empty without --node_name
+  Member member{};     // only the addresses, and the id if the node has a cluster
+  uint64_t incarnation = 0;
+  std::string cluster_id{};  // empty: its data directory is empty
+  // Of its --peers, while it is empty and may found a cluster. Otherwise 0.
+  uint64_t peers_digest = 0;
+  std::string import_digest{};  // Identity::import_digest
+
+  friend bool operator==(const NodeCard&, const NodeCard&) = default;
+};
+
+struct InquiryAnswer {
+  enum class Verdict : uint8_t {
+    kEmpty,      // the sender has no cluster
+    kNoLeader,   // it has one, but knows no leader
+    kAskLeader,  // `text` is the leader's peer address
+    kFounder,    // the asker is one of `founders`
+    // Only a leader gives these:
+    kWait,          // `text` says for what
+    kMember,        // the asker has `id` in a committed membership
+    kRemoved,       // its removal is committed
+    kOtherCluster,  // its data directory is not of this cluster
+  };
+
+  NodeCard from{};
+  Verdict verdict = Verdict::kEmpty;
+  std::string text{};
+  uint64_t id = 0;
+  std::vector<storage::Founder> founders{};
+};
+
+// A release may append fields, so the decoders ignore bytes after the last one that they know.
+std::string encode_inquiry(const NodeCard& card);
+std::expected<NodeCard, std::string> decode_inquiry(std::string_view bytes);
+std::string encode_answer(const InquiryAnswer& answer);
+std::expected<InquiryAnswer, std::string> decode_answer(std::string_view bytes);
+
+}  // namespace raftkv::server

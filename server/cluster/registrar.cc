@@ -1,0 +1,113 @@
+#include "server/cluster/registrar.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "raft/membership.h"
+#include "server/command/cluster/member_context.h"
+#include "server/replica/group/used_ids.h"
+
+namespace raftkv::server {
+namespace {
+
+using Ruling = Registrar::Ruling;
+using Verdict = InquiryAnswer::Verdict;
+
+Ruling say(const Registrar& self, Verdict verdict, std::string text = "", uint64_t id = 0) {
+  return {.answer = {.from = self.card, .verdict = verdict, .text = std::move(text), .id = id}};
+}
+
+bool heard_within(const Registrar& self, uint64_t id, uint64_t timeouts) {
+  const auto peer = std::ranges::find(self.status.peers, id, &raft::PeerStatus::id);
+  return peer == self.status.peers.end() || peer->silent_us < timeouts * self.election_timeout_us;
+}
+
+// Empty if `old` may be replaced now.
+std::string obstacle_to_replacing(const Registrar& self, const Member& old,
+                                  const std::vector<Member>& others) {
+  if (heard_within(self, old.id, Registrar::kLostAfterTimeouts)) {
+    return fmt::format("node {} has this name, and still answers at {}", old.id,
+                       peer_endpoint(old).to_string());
+  }
+  if (old.role == MemberRole::kLearner) return "";
+  for (const Member& other : others) {
+    if (other.role == MemberRole::kLearner && other.promote &&
+        heard_within(self, other.id, Registrar::kLearnerTimeouts)) {
+      return fmt::format("one node is replaced at a time, and node {} is catching up", other.id);
+    }
+  }
+  return "";
+}
+
+Ruling admit(const Registrar& self, const NodeCard& asker) {
+  std::vector<Member> others = members_of(self.membership);
+  std::vector<raft::MemberChange> changes;
+  std::string doing = "the leader is adding it";
+  const auto named = std::ranges::find_if(
+      others, [&asker](const Member& one) { return name_of(one) == asker.name; });
+  if (named != others.end()) {
+    if (incarnation_of(*named) == asker.incarnation) {
+      return say(self, Verdict::kMember, "", named->id);
+    }
+    const Member old = *named;
+    others.erase(named);
+    std::string obstacle = obstacle_to_replacing(self, old, others);
+    if (!obstacle.empty()) return say(self, Verdict::kWait, std::move(obstacle));
+    changes = removal_of(old.id, self.membership);
+    doing += fmt::format(" in place of node {}", old.id);
+  }
+  if (others.size() >= raft::Configuration::kVotersMax) {
+    return say(self, Verdict::kWait, "the cluster can't have more members");
+  }
+  Member added = with_name(asker.member, asker.name, asker.incarnation);
+  added.id = UsedIds(self.membership).first_free(self.membership);
+  added.promote = true;
+  added.mark = new_mark(self.status.term, self.status.last);
+  if (std::string conflict = address_conflict(others, added); !conflict.empty()) {
+    return say(self, Verdict::kWait, std::move(conflict));
+  }
+  changes.push_back({.kind = raft::MemberChange::Kind::kAddLearner,
+                     .id = added.id,
+                     .context = encode_member_context(added)});
+  Ruling ruling = say(self, Verdict::kWait, fmt::format("{} as node {}", doing, added.id));
+  ruling.changes = std::move(changes);
+  return ruling;
+}
+
+Ruling confirm(const Registrar& self, const NodeCard& asker) {
+  const uint64_t id = asker.member.id;
+  if (asker.cluster_id != self.card.cluster_id) return say(self, Verdict::kOtherCluster);
+  if (self.membership.contexts.contains(id)) return say(self, Verdict::kMember, "", id);
+  if (UsedIds(self.membership).contains(id)) return say(self, Verdict::kRemoved);
+  // A later leader may have added it.
+  return say(self, Verdict::kWait, "the leader does not know it");
+}
+
+}  // namespace
+
+Ruling Registrar::rule(const NodeCard& asker) const {
+  if (card.cluster_id.empty()) return say(*this, Verdict::kEmpty);
+  const bool empty = asker.cluster_id.empty();
+  const auto founder =
+      std::ranges::find(founders, asker.incarnation, &storage::Founder::incarnation);
+  // A node that has joined does not know the founders' addresses.
+  if (empty && founder != founders.end() && !founder->context.empty() &&
+      founders.size() <= kPeersMax) {
+    Ruling ruling = say(*this, Verdict::kFounder, "", founder->id);
+    ruling.answer.founders = founders;
+    return ruling;
+  }
+  if (status.role != raft::Role::kLeader) {
+    const std::vector<Member> members = members_of(membership);
+    const auto leader = std::ranges::find(members, status.leader, &Member::id);
+    if (leader == members.end()) return say(*this, Verdict::kNoLeader);
+    return say(*this, Verdict::kAskLeader, peer_endpoint(*leader).to_string());
+  }
+  if (!settled) return say(*this, Verdict::kWait, "a change of the members is not committed yet");
+  if (!empty) return confirm(*this, asker);
+  return asker.name.empty() ? say(*this, Verdict::kWait, "it has no name") : admit(*this, asker);
+}
+
+}  // namespace raftkv::server

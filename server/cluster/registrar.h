@@ -1,0 +1,39 @@
+// How a node answers an inquiry, and which change of the members a leader makes for it. No I/O, so
+// that the simulator runs it.
+//
+// An empty node becomes a learner with a new id, and a voter once it has caught up. If a member has
+// its name, the same entry removes that member. So nothing happens without a quorum of the present
+// members, and a node that has forgotten its votes never gets its old id. A node learns its id, or
+// its removal, only when that is committed, so an answer is true even if it is late.
+#pragma once
+
+#include <cstdint>
+#include <vector>
+
+#include "raft/node.h"
+#include "server/cluster/inquiry.h"
+
+namespace raftkv::server {
+
+// The node that answers.
+struct Registrar {
+  // A member counts as lost when the leader has not heard it for so many election timeouts.
+  static constexpr uint64_t kLostAfterTimeouts = 5;
+  // A new learner delays the next replacement, unless it has been silent for so many.
+  static constexpr uint64_t kLearnerTimeouts = 75;
+
+  struct Ruling {
+    InquiryAnswer answer;
+    std::vector<raft::MemberChange> changes{};  // for one entry. If it fails, the node asks again
+  };
+  Ruling rule(const NodeCard& asker) const;
+
+  NodeCard card;
+  std::vector<storage::Founder> founders;
+  raft::Status status;
+  raft::Membership membership;  // in force
+  bool settled = false;         // raft::Node::membership_settled()
+  uint64_t election_timeout_us = 0;
+};
+
+}  // namespace raftkv::server

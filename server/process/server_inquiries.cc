@@ -1,0 +1,138 @@
+// How the process asks its peers for its id (server/cluster/applicant.h), and answers others.
+#include <fmt/format.h>
+#include <glog/logging.h>
+#include <sysexits.h>
+
+#include <memory>
+#include <utility>
+
+#include "server/peer/founding.h"
+#include "server/process/server.h"
+#include "server/settings/name_settings.h"
+
+namespace raftkv::server {
+
+// --- asking ------------------------------------------------------------------------------------
+
+std::expected<void, std::string> Server::finish_setting_aside() {
+  const auto folder = storage::finish_setting_aside(config_.data_dir);
+  if (!folder) return std::unexpected(folder.error());
+  if (folder->empty()) return {};
+  tell(Severity::kWarning, "members",
+       fmt::format("This node joins as a new one. Its old data are in {}: delete that folder when "
+                   "you no longer need it.",
+                   *folder));
+  return {};
+}
+
+void Server::start_applicant() {
+  if (!config_.named()) return;
+  applies_ = true;
+  applicant_.emplace(Applicant::Options{.name = config_.node_name,
+                                        .addresses = config_.announced,
+                                        .peers = config_.peers,
+                                        .import_digest = import_digest_.value_or("")},
+                     directory_.identity);
+  if (directory_.identity.has_cluster()) return use_up_bootstrap(config_.bootstrap);
+  process_.application = {
+      .what = config_.node_name + " has an empty data directory, and is asking its peers",
+      .advice = "Wait for a moment."};
+}
+
+void Server::ask_peers() {
+  if (!applies_ || shutdown_requested_ || std::exchange(asking_, true)) return;
+  std::string no_founding = bootstrap_refusal(config_.bootstrap, now_wall_us() / 1'000'000);
+  if (no_founding.empty() && !import_digest_) no_founding = import_digest_.error();
+  const std::lock_guard lock(consensus_lock());
+  const std::vector<Endpoint>& peers = applicant_->begin_round(std::move(no_founding));
+  const auto answers = std::make_shared<std::vector<Applicant::Answer>>(peers.size());
+  const auto missing = std::make_shared<size_t>(peers.size());
+  attempts_.resize(peers.size());
+  for (size_t i = 0; i < peers.size(); ++i) {
+    const auto done = [=, this,
+                       asked = peers[i]](const std::expected<std::string, std::string>& bytes) {
+      Applicant::Answer& answer = (*answers)[i];
+      answer = bytes ? decode_answer(*bytes) : std::unexpected(bytes.error());
+      // A name may have addresses at which nobody listens, or those of several nodes.
+      if (!answer || peer_endpoint(answer->from.member) != asked) ++attempts_[i];
+      if (--*missing == 0) peer_loop_->post([=, this] { take_answers(*answers); });
+    };
+    peers_->inquire({.purpose = Purpose::kInquiry,
+                     .host = peers[i].host,
+                     .port = peers[i].port,
+                     .attempt = attempts_[i],
+                     .inquiry = encode_inquiry(applicant_->card())},
+                    done);
+  }
+  turns_->hurry();
+}
+
+void Server::take_answers(const std::vector<Applicant::Answer>& answers) {
+  using Kind = Applicant::Decision::Kind;
+  asking_ = false;
+  if (!applies_ || shutdown_requested_) return;
+  // Held until the restart, so that no peer gets an answer from the state before the decision.
+  const std::lock_guard lock(consensus_lock());
+  Applicant::Decision decision = applicant_->end_round(answers, core().node().status().last == 0);
+  applies_ = decision.kind != Kind::kDone;
+  if (decision.kind == Kind::kAskAgain || decision.kind == Kind::kDone) {
+    if (decision.what != process_.application.what) LOG(INFO) << decision.what;
+    process_.application = {std::move(decision.what), std::move(decision.advice)};
+    return;
+  }
+  if (decision.kind == Kind::kEnroll) {
+    store_identity(std::move(decision.identity));
+  } else if (auto begun = storage::begin_setting_aside(config_.data_dir); !begun) {
+    exit_because(fmt::format("{}, but {}", decision.what, begun.error()), EX_IOERR);
+  }
+  restart_as_planned(decision.what);
+}
+
+// --- answering, under the consensus lock ---------------------------------------------------------
+
+Registrar Server::registrar() {
+  const storage::Identity& identity = directory_.identity;
+  const raft::Node& node = core().node();
+  return {.card = applicant_ ? applicant_->card()
+                             : NodeCard{.member = config_.announced,
+                                        .incarnation = identity.incarnation,
+                                        .cluster_id = identity.cluster_id},
+          .founders = identity.founders,
+          .status = node.status(),
+          .membership = node.membership().membership,
+          .settled = node.membership_settled(),
+          .election_timeout_us = config_.replica.raft.election_timeout_us};
+}
+
+std::expected<std::string, std::string> Server::answer_inquiry(std::string_view inquiry) {
+  const auto asker = decode_inquiry(inquiry);
+  if (!asker) return std::unexpected(asker.error());
+  if (applicant_) applicant_->hear_of(asker->cluster_id);
+  const Registrar::Ruling ruling = registrar().rule(*asker);
+  if (!ruling.changes.empty() && !peer_loop_->crowded()) {
+    peer_loop_->post([this, asker = *asker] { admit(asker); });
+  }
+  return encode_answer(ruling.answer);
+}
+
+std::string Server::refusal_without_id(const Hello& hello) {
+  if (!applicant_ || directory_.identity.has_cluster()) return "";
+  if (!hello.founding()) applicant_->hear_of(printable(hello.cluster_id));
+  return empty_directory(hello.target_id);
+}
+
+// Main thread, without the lock. The members may have changed since the answer, so it rules again.
+void Server::admit(const NodeCard& asker) {
+  if (shutdown_requested_) return;
+  replica_->consensus().begin_turn();
+  const Registrar::Ruling ruling = [&] {
+    const std::lock_guard lock(consensus_lock());
+    return registrar().rule(asker);
+  }();
+  if (ruling.changes.empty() || !replica_->leadership().change_all_members(ruling.changes)) return;
+  tell(Severity::kNote, "members",
+       fmt::format("{} at {} has an empty data directory: {}.", asker.name,
+                   peer_endpoint(asker.member).to_string(), ruling.answer.text));
+}
+
+}  // namespace raftkv::server

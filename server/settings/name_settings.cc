@@ -1,0 +1,129 @@
+#include "server/settings/name_settings.h"
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <sstream>
+
+#include "base/parse_number.h"
+#include "server/cluster/inquiry.h"
+#include "server/settings/setting_field.h"
+#include "storage/log/identity.h"
+
+namespace raftkv::server {
+namespace {
+
+constexpr SettingSpec kNameSettings[] = {
+    {.name = "node_name",
+     .kind = SettingSpec::Kind::kText,
+     .usual = "",
+     .field = FIELD(node_name),
+     .meaning = "A name for this node, instead of `--node_id`, `--cluster` and `--join`. With an "
+                "empty data directory it joins the cluster of its `--peers`, or replaces the "
+                "member with this name."},
+    {.name = "peers",
+     .kind = SettingSpec::Kind::kText,
+     .usual = "",
+     .field = FIELD(unparsed.peers),
+     .meaning = "With `--node_name`: the peer addresses of 1 to 9 nodes, `host:port,...`. With "
+                "`--bootstrap` these are the founders."},
+    {.name = "announce",
+     .kind = SettingSpec::Kind::kText,
+     .usual = "",
+     .usual_words = "from `--listen` and `--peer_listen`",
+     .unit = "host",
+     .field = FIELD(unparsed.announce),
+     .meaning = "With `--node_name`: the host at which clients and other nodes reach this node."},
+    {.name = "bootstrap",
+     .kind = SettingSpec::Kind::kText,
+     .usual = "",
+     .field = FIELD(bootstrap),
+     .meaning = "Lets the nodes in `--peers` found a cluster if all are empty. A Unix time in "
+                "seconds: until then. An absolute path: while that file exists; a node that has a "
+                "cluster deletes it. Empty: never."},
+};
+
+std::expected<void, std::string> set_peers(Config& config) {
+  std::istringstream list(config.unparsed.peers);
+  for (std::string text; std::getline(list, text, ',');) {
+    const auto peer = parse_endpoint(text);
+    if (!peer) return wrong("--peers: " + peer.error());
+    if (std::ranges::count(config.peers, *peer) != 0) {
+      return wrong(fmt::format("--peers has {} twice", text));
+    }
+    config.peers.push_back(*peer);
+  }
+  if (!config.peers.empty() && config.peers.size() <= kPeersMax) return {};
+  return wrong(
+      fmt::format("--node_name needs --peers: the peer addresses of 1 to {} nodes", kPeersMax));
+}
+
+std::expected<void, std::string> set_announced(Config& config) {
+  if (config.unparsed.listen.empty()) return wrong("--node_name needs --listen");
+  if (const std::string& host = config.unparsed.announce; !host.empty()) {
+    // Only an IPv6 address has colons, and it has two at least.
+    const auto parsed = parse_endpoint(host + ":1");
+    if (!parsed || std::ranges::count(host, ':') == 1) {
+      return wrong(
+          fmt::format("--announce={} is not a host name or an address without a port", host));
+    }
+    config.announced.client_host = config.announced.peer_host = parsed->host;
+  }
+  const std::string conflict = address_conflict({}, config.announced);
+  if (conflict.empty()) return {};
+  return wrong(
+      fmt::format("--listen: {}; --announce gives the host that others connect to", conflict));
+}
+
+}  // namespace
+
+std::span<const SettingSpec> name_settings() {
+  return kNameSettings;
+}
+
+std::expected<void, std::string> set_name(Config& config) {
+  const UnparsedSettings& texts = config.unparsed;
+  config.announced = {config.node_id, config.listen_host, config.listen_port, config.peer_host,
+                      config.peer_port};
+  if (!config.named()) {
+    if (texts.peers.empty() && texts.announce.empty() && config.bootstrap.empty()) return {};
+    return wrong("--peers, --announce and --bootstrap need --node_name");
+  }
+  if (!is_node_name(config.node_name)) {
+    return wrong(fmt::format("--node_name must be 1 to {} letters, digits, '.', '-' or '_'",
+                             kNodeNameBytesMax));
+  }
+  if (config.join || config.node_id != 1 || !texts.cluster.empty() || !config.cluster_id.empty()) {
+    return wrong(
+        "--node_name excludes --node_id, --cluster, --join and --cluster_id: the node learns these "
+        "from --peers");
+  }
+  uint64_t deadline_s = 0;
+  if (!config.bootstrap.empty() && !config.bootstrap.starts_with('/') &&
+      !parse_number(config.bootstrap, deadline_s)) {
+    return wrong(fmt::format(
+        "--bootstrap={} is neither a Unix time in seconds nor an absolute path", config.bootstrap));
+  }
+  if (auto set = set_peers(config); !set) return set;
+  if (auto set = set_announced(config); !set) return set;
+  // An error is reported when the directory is opened.
+  const auto identity = storage::peek_identity(config.data_dir);
+  config.announced.id = config.node_id =
+      identity && *identity ? (*identity)->node_id : kProvisionalId;
+  return {};
+}
+
+std::string bootstrap_refusal(const std::string& bootstrap, uint64_t now_s) {
+  if (bootstrap.empty()) return "--bootstrap is not set";
+  if (uint64_t deadline_s = 0; parse_number(bootstrap, deadline_s)) {
+    return now_s < deadline_s ? "" : "the time in --bootstrap has passed";
+  }
+  return ::access(bootstrap.c_str(), F_OK) == 0 ? "" : "the file in --bootstrap does not exist";
+}
+
+void use_up_bootstrap(const std::string& bootstrap) {
+  if (bootstrap.starts_with('/')) ::unlink(bootstrap.c_str());
+}
+
+}  // namespace raftkv::server

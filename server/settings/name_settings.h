@@ -1,0 +1,25 @@
+// The settings of a node that gets its id from the cluster: --node_name, --peers, --announce and
+// --bootstrap.
+#pragma once
+
+#include <cstdint>
+#include <expected>
+#include <string>
+
+#include "server/settings/config.h"
+
+namespace raftkv::server {
+
+// The id that a node shows until it has one. No message is sent under it.
+inline constexpr uint64_t kProvisionalId = 999'999;
+
+// Call this after the addresses to listen on are set. Sets Config::announced and Config::peers, and
+// with a name also Config::node_id, which it reads from the data directory. The error is one line.
+std::expected<void, std::string> set_name(Config& config);
+
+// Why `bootstrap` does not allow a founding at this Unix time. Empty if it does.
+std::string bootstrap_refusal(const std::string& bootstrap, uint64_t now_s);
+// Deletes the file that `bootstrap` names, if it names one and that is possible.
+void use_up_bootstrap(const std::string& bootstrap);
+
+}  // namespace raftkv::server

@@ -1,0 +1,176 @@
+"""Nodes that have the same settings but for their name found, join and heal a cluster by themselves."""
+
+import json
+import os
+import shutil
+import subprocess
+import time
+import unittest
+import urllib.request
+
+from tests.harness.certificates import Authority
+from tests.harness.cluster import HOST, PATIENCE, SERVER, Node, main, until
+from tests.harness.wire import ConnectionLost
+from tests.integration.cluster.founding_test import PASSWORD, Unstarted
+from tests.integration.cluster.names_test import UNSHARE
+
+
+class NamedNode(Node):
+    def arguments(self):
+        peers = ",".join(f"{self.cluster.host}:{node.peer_port}" for node in self.cluster.all[:3])
+        return [
+            SERVER,
+            f"--node_name=kv-{self.id}",
+            f"--listen={HOST}:{self.port}",
+            f"--announce={self.cluster.host}",
+            f"--peers={peers}",
+            f"--bootstrap={self.cluster.bootstrap}",
+            f"--cluster_secret_file={self.cluster.secret_file}",
+            f"--data_dir={self.data_dir}",
+            *PATIENCE,
+            *self.cluster.flags,
+        ]
+
+    def wipe(self):
+        self.kill()
+        shutil.rmtree(self.data_dir)
+
+    def status(self, path):
+        """Of a health check, which needs no TLS."""
+        try:
+            return urllib.request.urlopen(f"http://{HOST}:{self.http_port}{path}", timeout=10).status
+        except OSError as error:
+            return getattr(error, "code", None)
+
+    def says(self, text):
+        until(lambda: text in self.log_tail(9999), 30, f"{self} logs '{text}'")
+
+
+class Named(Unstarted):
+    def __init__(self, count, host=HOST, **more):
+        super().__init__(count, **more)
+        self.host = host
+        self.all = self.nodes = [NamedNode(self, node.id, node.port, node.home) for node in self.nodes]
+        for node in self.nodes:
+            node.address = (host, node.port)
+        self.bootstrap = int(time.time()) + 3600
+        self.cli_flags = []
+
+    def run_cli(self, *args):
+        return super().run_cli(*args, *self.cli_flags)
+
+    def voters(self):
+        """Their ids by name. Nothing while the members change."""
+        listed = self.run_cli("members", "list", "--json")
+        view = json.loads(listed.stdout)
+        if listed.returncode != 0 or view["phase"] != "stable" or any(one["role"] != "voter" for one in view["members"]):
+            return {}
+        return {one["name"]: one["id"] for one in view["members"]}
+
+    def run(self, nodes):
+        """Starts those of `nodes` that are down, and waits until they are the voters. Returns voters()."""
+        for node in nodes:
+            if not node.alive():
+                node.start()
+
+        def done():
+            try:
+                voters = self.voters()
+                known = {f"kv-{node.id}": int(node.raft()["raft_node_id"]) for node in nodes}
+                return voters == known and all(node.status("/readyz") == 200 for node in nodes) and voters
+            except (OSError, ConnectionLost):
+                return False
+
+        return until(done, 60, f"{nodes} vote", pause=0.1)
+
+
+class NamedNodes(unittest.TestCase):
+    def test_a_cluster_is_founded_heals_shrinks_and_grows(self):
+        # This name usually has an IPv6 address, too, at which nobody listens.
+        with Named(4, "localhost", password=PASSWORD) as cluster:
+            one, two, three, four = cluster.nodes
+            authority = Authority(cluster.home)
+            pair = authority.issue("node", hosts=f"IP:{HOST},DNS:localhost")
+            cluster.flags += authority.server_flags(pair)
+            cluster.tls, cluster.cli_flags = authority.context(pair), authority.cli_flags(pair)
+            self.assertEqual(cluster.run(cluster.nodes), {"kv-1": 1, "kv-2": 2, "kv-3": 3, "kv-4": 4})
+            self.assertEqual(cluster.call("SET", "precious", "1"), "OK")
+            self.assertEqual(cluster.call("ACL", "SETUSER", "app", "on", ">secret", "+get", "~*"), "OK")
+
+            self.assertEqual(cluster.run_cli("members", "remove", "--name", "kv-4").returncode, 0)
+            self.assertEqual(cluster.run_cli("members", "remove", "--name", "kv-4").returncode, 1)
+            self.assertEqual(cluster.run_cli("members", "remove", "--name", "kv-4", "--missing-ok").returncode, 0)
+            two.wipe()
+            self.assertEqual(cluster.run([one, two, three])["kv-2"], 5, "a removed node stays out while it runs")
+
+            cluster.kill_all()
+            self.assertEqual(cluster.run(cluster.nodes), {"kv-1": 1, "kv-2": 5, "kv-3": 3, "kv-4": 6})
+            self.assertLessEqual({"IDENTITY", "log"}, set(os.listdir(os.path.join(four.data_dir, "removed-1"))))
+            for node in (two, four):
+                with node.connect() as reader:
+                    reader.call("READONLY")
+                    self.assertEqual(reader.call("GET", "precious"), b"1")
+
+    def test_lost_data_are_reported_and_a_backup_brings_them_back(self):
+        with Named(3) as cluster:
+            one, two, three = cluster.nodes
+            cluster.bootstrap = os.path.join(cluster.home, "bootstrap")
+            open(cluster.bootstrap, "w").close()
+            cluster.run(cluster.nodes)
+            self.assertFalse(os.path.exists(cluster.bootstrap))
+            cluster.call("SET", "precious", "1")
+            dump = os.path.join(cluster.home, "dump.rdb")
+            self.assertEqual(cluster.run_cli("export", "--out", dump).returncode, 0)
+
+            for node in (one, two):
+                node.wipe()
+            for node in (one, two):
+                node.start().says("has no leader that could add it")
+            self.assertIn("CLUSTERDOWN", str(one.call("GET", "precious")))
+            self.assertEqual((one.status("/livez"), one.status("/readyz")), (200, 503))
+            until(lambda: "n1 and n2 have lost their data" in cluster.run_cli("doctor").stdout, 20, "the doctor knows")
+
+            three.kill()
+            forced = [*three.arguments(), "--force_new_cluster", "--yes_i_accept_data_loss"]
+            self.assertIn("usual settings", subprocess.run(forced, capture_output=True, text=True, timeout=60).stdout)
+            cluster.run(cluster.nodes)
+            self.assertEqual(cluster.call("GET", "precious"), b"1")
+
+            for node in cluster.nodes:
+                node.wipe()
+            cluster.flags.append(f"--import_rdb={dump}")
+            for node in cluster.nodes:
+                node.start()
+            for node in cluster.nodes:
+                node.says("all its peers are empty. It founds none")
+            said = cluster.run_cli("doctor").stdout
+            self.assertIn("add a backup in --import_rdb", said)
+            self.assertNotIn("different clusters", said)
+            open(cluster.bootstrap, "w").close()
+            cluster.run(cluster.nodes)
+            self.assertEqual(cluster.call("GET", "precious"), b"1")
+
+            os.remove(dump)
+            two.wipe()
+            self.assertEqual(cluster.run(cluster.nodes)["kv-2"], 4)
+
+    def test_host_names_may_resolve_late(self):
+        if subprocess.run([*UNSHARE, "mount", "--bind", "/etc/hosts", "/etc/hosts"], capture_output=True).returncode:
+            self.skipTest("this user can't make a mount namespace")
+        with Named(2, "late.invalid") as cluster:
+            hosts = os.path.join(cluster.home, "hosts")
+            open(hosts, "w").close()
+            for node in cluster.nodes:
+                command = [*UNSHARE, "sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"', hosts, *node.arguments()]
+                node.arguments = lambda command=command: command
+                node.start()
+            cluster.nodes[0].says("a new cluster needs late.invalid")
+            with open(hosts, "w") as file:
+                file.write(f"{HOST} late.invalid\n")
+            for node in cluster.nodes:
+                node.says("Members since log entry 0 (stable): 1 voter")
+                until(lambda node=node: node.status("/readyz") == 200, 20, f"{node} is ready")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,188 @@
+// Nodes that get their ids from the cluster.
+//
+//   RAFTKV_SIM_NAMED_SEEDS    how many seeds run (25)
+//   RAFTKV_SIM_NAMED_REPLAY   one seed to run instead, with its events printed
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <cstdlib>
+#include <string>
+#include <vector>
+
+#include "raft/membership.h"
+#include "server/replica/group/used_ids.h"
+#include "tests/sim/named_cluster.h"
+
+namespace raftkv::sim {
+namespace {
+
+using server::Applicant;
+using server::NodeCard;
+using testing::HasSubstr;
+
+constexpr uint64_t kSecondUs = 1'000'000;
+
+TEST(NamedSim, UnderFaultsThereIsOneClusterAndItLosesNoWrite) {
+  const char* const wanted = std::getenv("RAFTKV_SIM_NAMED_SEEDS");
+  const uint64_t seeds = wanted == nullptr ? 25 : std::stoull(wanted);
+  const char* const replay = std::getenv("RAFTKV_SIM_NAMED_REPLAY");
+  NamedCluster::Totals sum;
+  for (uint64_t seed = 1; seed <= seeds; ++seed) {
+    SCOPED_TRACE(seed);
+    NamedCluster cluster(replay != nullptr ? std::stoull(replay) : seed);
+    if (replay != nullptr) cluster.set_verbose();
+    std::string unhealed;
+    ASSERT_NO_THROW({
+      for (int i = 0; i < 300; ++i) {
+        cluster.random_fault();
+        cluster.pass(kSecondUs / 10);
+      }
+      cluster.heal();
+      for (int i = 0; i < 60 && !(unhealed = cluster.unhealed(NamedCluster::kMachines)).empty();)
+        ++i;
+    });
+    ASSERT_EQ(unhealed, "");
+    if (replay != nullptr) return;
+    sum.replacements += cluster.totals().replacements;
+    sum.set_aside += cluster.totals().set_aside;
+  }
+  EXPECT_GT(sum.replacements, seeds);
+  EXPECT_GT(sum.set_aside, seeds / 4);
+}
+
+class ThreeNamedNodes : public testing::Test {
+ protected:
+  void SetUp() override {
+    start_all();
+    ASSERT_EQ(cluster_.unhealed(3), "");
+  }
+  void start_all() {
+    for (size_t i = 0; i < 3; ++i) cluster_.start(i);
+    cluster_.pass(20 * kSecondUs);
+  }
+  void expect_no_service() {
+    EXPECT_EQ(cluster_.unhealed(3), "no write is acknowledged");
+    EXPECT_EQ(cluster_.totals().clusters_stored, 1u);
+    EXPECT_EQ(cluster_.totals().replacements, 0u);
+  }
+
+  NamedCluster cluster_{1};
+};
+
+TEST_F(ThreeNamedNodes, TwoThatAreWipedFoundNothingEvenWithBootstrap) {
+  cluster_.wipe(0);
+  cluster_.wipe(1);
+  cluster_.crash(2);
+  cluster_.start(0);
+  cluster_.start(1);
+  cluster_.pass(20 * kSecondUs);
+  start_all();
+  expect_no_service();
+  // The two have heard of the cluster.
+  cluster_.wipe(2);
+  start_all();
+  expect_no_service();
+}
+
+TEST_F(ThreeNamedNodes, AllThatAreWipedFoundNothingWithoutBootstrap) {
+  cluster_.set_bootstrap(false);
+  for (size_t i = 0; i < 3; ++i) cluster_.wipe(i);
+  start_all();
+  expect_no_service();
+}
+
+// --- orders of events that random faults rarely hit ----------------------------------------------
+
+server::Member at_port(uint16_t port) {
+  return {0, "client", port, "peer", port};
+}
+
+Applicant empty_node(uint16_t port, uint64_t incarnation, std::vector<server::Endpoint> peers) {
+  Applicant node({.name = std::to_string(port), .addresses = at_port(port), .peers = peers},
+                 {.node_id = 1, .incarnation = incarnation});
+  node.begin_round("");
+  return node;
+}
+
+Applicant::Decision round_of(Applicant& node, const std::vector<NodeCard>& cards) {
+  std::vector<Applicant::Answer> answers;
+  for (const NodeCard& card : cards) answers.push_back(server::InquiryAnswer{.from = card});
+  node.begin_round("");
+  return node.end_round(answers, true);
+}
+
+TEST(Applicants, AFoundingNeedsTwoEqualRounds) {
+  const std::vector<server::Endpoint> peers = {{"peer", 1}, {"peer", 2}};
+  Applicant node = empty_node(1, 10, peers);
+  const NodeCard other = empty_node(2, 20, peers).card();
+  const NodeCard wiped = empty_node(2, 21, peers).card();
+  EXPECT_FALSE(round_of(node, {node.card(), other}).identity.has_cluster());
+  EXPECT_FALSE(round_of(node, {node.card(), wiped}).identity.has_cluster());
+  EXPECT_TRUE(round_of(node, {node.card(), wiped}).identity.has_cluster());
+}
+
+TEST(Applicants, AnAddressOfSeveralNodesFoundsNothing) {
+  Applicant node = empty_node(1, 10, {{"service", 1}});
+  round_of(node, {node.card()});
+  EXPECT_THAT(round_of(node, {node.card()}).what, HasSubstr("it announces peer:1 instead"));
+}
+
+TEST(Applicants, FoundersNeedTheSameFileAndDifferentNames) {
+  const std::vector<server::Endpoint> peers = {{"peer", 1}, {"peer", 2}};
+  Applicant node = empty_node(1, 10, peers);
+  NodeCard other = empty_node(2, 20, peers).card();
+  other.import_digest = "A";
+  EXPECT_THAT(round_of(node, {node.card(), other}).what, HasSubstr("--import_rdb is A"));
+  other.import_digest.clear();
+  other.name = node.card().name;
+  EXPECT_THAT(round_of(node, {node.card(), other}).what, HasSubstr("used twice"));
+}
+
+TEST(Registrars, AMemberIsReplacedOnlyIfItIsSilentAndNoOtherCatchesUp) {
+  std::vector<server::Member> members;
+  server::Registrar leader{.card = {.cluster_id = std::string(40, 'c')},
+                           .founders = {},
+                           .status = {},
+                           .membership = {},
+                           .settled = true,
+                           .election_timeout_us = 1};
+  leader.status.role = raft::Role::kLeader;
+  for (uint16_t id = 1; id <= 5; ++id) {
+    members.push_back(with_name(at_port(id), std::to_string(id), id));
+    members.back().id = id;
+    if (id != 1) leader.status.peers.push_back({.id = id});
+  }
+  leader.membership = bootstrap_membership(members);
+  const NodeCard two = empty_node(2, 20, {}).card();
+  const NodeCard three = empty_node(3, 30, {}).card();
+  EXPECT_THAT(leader.rule(two).answer.text, HasSubstr("node 2 has this name, and still answers"));
+  EXPECT_TRUE(leader.rule(two).changes.empty());
+
+  leader.status.peers[0].silent_us = leader.status.peers[1].silent_us = 100;
+  leader.membership =
+      without_outgoing(changed(leader.membership, leader.rule(two).changes).value());
+  EXPECT_EQ(leader.rule(two).answer.id, 6u);
+  EXPECT_TRUE(server::UsedIds(leader.membership).contains(2));
+  leader.status.peers.push_back({.id = 6});
+  EXPECT_THAT(leader.rule(three).answer.text, HasSubstr("node 6 is catching up"));
+  leader.status.peers.back().silent_us = 100;
+  EXPECT_FALSE(leader.rule(three).changes.empty());
+}
+
+TEST(Inquiries, NoPartOfAnAnswerIsAccepted) {
+  server::InquiryAnswer answer{.from = empty_node(1, 10, {}).card(),
+                               .verdict = server::InquiryAnswer::Verdict::kFounder,
+                               .id = 1,
+                               .founders = {{1, 10, "context"}}};
+  answer.from.cluster_id.assign(40, 'c');
+  const std::string bytes = encode_answer(answer);
+  EXPECT_EQ(server::decode_answer(bytes).value().founders, answer.founders);
+  for (size_t size = 0; size < bytes.size(); ++size) {
+    EXPECT_FALSE(server::decode_answer(bytes.substr(0, size))) << size;
+  }
+  answer.from.name = "a;used=9";
+  EXPECT_FALSE(server::decode_answer(encode_answer(answer)));
+}
+
+}  // namespace
+}  // namespace raftkv::sim
