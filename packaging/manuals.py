@@ -115,8 +115,10 @@ def cli_completion(helps):
     for name in helps:
         first, _, second = name.partition(" ")
         following.setdefault(first, []).extend(second.split())
-    cases = [f"'{name} '*) words='--help {' '.join(FLAG.findall(text))}'" for name, text in helps.items()]
-    cases += [f"'{first} ') words='{' '.join(seconds)}'" for first, seconds in following.items() if seconds]
+    flags = {name: " ".join(["--help", *FLAG.findall(text)]) for name, text in helps.items()}
+    # The first case that matches counts, and a command may be the first word of another one.
+    cases = [f"'{first} ') words='{' '.join(seconds)} {flags.get(first, '')}'" for first, seconds in following.items() if seconds]
+    cases += [f"'{name} '*) words='{flags[name]}'" for name in sorted(helps, reverse=True)]
     cases.append(f"' ' | 'help ') words='help --version {' '.join(following)}'")
     return CLI_COMPLETION.replace("@CASES@", "\n".join(f"    {case} ;;" for case in cases))
 

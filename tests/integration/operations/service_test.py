@@ -249,6 +249,8 @@ class Manuals(WithFolder):
         self.assertEqual(self.completed("raftkv-cli", "doc"), ["doctor"])
         self.assertEqual(self.completed("raftkv-cli", "members", "re"), ["remove", "replace"])
         self.assertEqual(self.completed("raftkv-cli", "members", "replace", "--id", "3", "--ne"), ["--new_id"])
+        self.assertEqual(self.completed("raftkv-cli", "backup", "l"), ["list"])
+        self.assertEqual(self.completed("raftkv-cli", "backup", "--fol"), ["--follow"])
         self.assertEqual(self.completed("raftkv-server", "--log_f"), ["--log_format="])
 
 
