@@ -176,6 +176,7 @@ NodeFacts Monitor::measure() {
   const std::vector<Setting> settings = host_.settings();
   facts.memory_max_bytes = number_in(settings, "maxmemory");
   facts.snapshot_log_bytes = number_in(settings, "snapshot_log_bytes");
+  facts.leader_priority = number_in(settings, "leader_priority");
   facts.settings = shared_settings(settings);
   const uint64_t elapsed_us = now_us_ - measured_us_;
   const uint64_t commands = stats.commands_processed;

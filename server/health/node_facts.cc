@@ -59,6 +59,7 @@ enum FactTag : uint8_t {
   kFlushKeys,
   kFlushAge,
   kDataDir,
+  kLeaderPriority,
 };
 
 struct NumberField {
@@ -93,6 +94,7 @@ constexpr NumberField kNumbers[] = {
     {kFlushIndex, &NodeFacts::flush_index},
     {kFlushKeys, &NodeFacts::flush_keys},
     {kFlushAge, &NodeFacts::flush_age_s},
+    {kLeaderPriority, &NodeFacts::leader_priority},
 };
 
 std::string encode_followers(const std::vector<NodeFacts::Follower>& followers) {
@@ -188,6 +190,7 @@ std::string encode_node_facts(const NodeFacts& facts) {
     put_numbers(kFlushIndex, kFlushAge);
     put_field(note, kDataDir, shortened(facts.data_dir));
   }
+  put_numbers(kLeaderPriority, kLeaderPriority);
   return note;
 }
 

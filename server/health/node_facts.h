@@ -1,5 +1,5 @@
 // The facts that each member sends to the others twice a second, so that every node can show the
-// whole cluster. No decision depends on them.
+// whole cluster. Only the choice of a preferred leader depends on them.
 #pragma once
 
 #include <cstdint>
@@ -69,6 +69,7 @@ struct NodeFacts {
   uint64_t flush_keys = 0;
   uint64_t flush_age_s = 0;
   std::string data_dir{};  // only with a flush
+  uint64_t leader_priority = 0;
 
   friend bool operator==(const NodeFacts&, const NodeFacts&) = default;
 };

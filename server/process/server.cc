@@ -411,6 +411,15 @@ void Server::tell_disk_full() {
   }
 }
 
+void Server::yield_to_preferred_leader(const ClusterFacts& cluster, uint64_t now_us) {
+  const uint64_t id =
+      preferred_leader_.successor(cluster, config_.replica.raft.election_timeout_us, now_us);
+  if (id == 0 || !transfer_leadership(id)) return;
+  turns_->hurry();
+  tell(Severity::kNote, "leadership",
+       fmt::format("This node hands over to n{}, which has a higher leader_priority.", id));
+}
+
 void Server::sample_rates() {
   tell_disk_full();
   const uint64_t now = now_monotonic_us();
@@ -424,7 +433,9 @@ void Server::sample_rates() {
   watch_.see(*this, now);
   monitor_->tick(now);
   if (sentinel_) sentinel_->tick(kRatesIntervalMs);
-  watch_.see_members(monitor_->cluster());
+  const ClusterFacts cluster = monitor_->cluster();
+  watch_.see_members(cluster);
+  yield_to_preferred_leader(cluster, now);
   note_readiness();
   if (service_manager_.present()) service_manager_.show(cluster_findings().front().what);
   snapshot_reads_->close_idle(now);

@@ -25,6 +25,7 @@
 #include "server/command/table/host.h"
 #include "server/health/event_watch.h"
 #include "server/health/monitor.h"
+#include "server/health/preferred_leader.h"
 #include "server/health/process_facts.h"
 #include "server/http/http_server.h"
 #include "server/http/routes.h"
@@ -235,6 +236,7 @@ class Server final : public Host,
   void watch_certificates();
   void reload();
   std::expected<void, std::string> reload_settings();
+  void yield_to_preferred_leader(const ClusterFacts& cluster, uint64_t now_us);
   void apply_settings();
   void apply_log_level();
   void watch_loop();
@@ -338,6 +340,7 @@ class Server final : public Host,
     tell(severity, kind, text);
   }};
   std::unique_ptr<Monitor> monitor_;
+  PreferredLeader preferred_leader_;
   std::unique_ptr<Routes> routes_;
   std::unique_ptr<HttpServer> http_;
 

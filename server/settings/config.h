@@ -73,6 +73,7 @@ struct Config {
   std::string requirepass_file;     // empty: none
   std::string acl_file;             // empty: none
   size_t acl_log_length = 0;
+  size_t leader_priority = 0;
   std::string requirepass;  // a password in the settings file; empty: none
   TlsSettings tls;
   PeerTls peer_tls = PeerTls::kRequire;

@@ -111,6 +111,13 @@ constexpr SettingSpec kSettingSpecs[] = {
      .field = FIELD(replica.raft.election_timeout_us),
      .meaning = "A follower starts an election if the leader is silent for a random time between "
                 "this value and twice this value. At least 3 heartbeats."},
+    {.name = "leader_priority",
+     .usual = "50",
+     .max = 100,
+     .change = Change::kAtOnce,
+     .field = FIELD(leader_priority),
+     .meaning = "A leader hands over to a healthy voter with a higher value: see "
+                "[zones](../operating/zones.md)."},
     {.name = "disk_stall_ms",
      .usual = "2000",
      .unit = "ms",

@@ -1,0 +1,24 @@
+"""The voter with the highest leader_priority leads whenever it can."""
+
+import unittest
+
+from tests.harness.cluster import Cluster, main, until
+from tests.harness.load import Load, check_writes
+
+
+class Priority(unittest.TestCase):
+    def test_the_preferred_node_takes_over_and_no_write_is_lost(self):
+        with Cluster(3, ["--election_timeout_ms=200"]) as cluster:
+            preferred = cluster.followers()[0]
+            with Load(cluster) as load:
+                load.wait_acknowledged_after(0, seconds=10)
+                self.assertEqual(preferred.call("CONFIG", "SET", "leader_priority", "100"), "OK")
+                until(lambda: preferred.raft()["raft_role"] == "leader", 60, f"{preferred} leads", pause=0.1)
+                records = load.finish()
+            check_writes(self, cluster, records)
+            preferred.kill()
+            self.assertEqual(cluster.call("SET", "k", "v"), "OK", "the others lead without it")
+
+
+if __name__ == "__main__":
+    main()

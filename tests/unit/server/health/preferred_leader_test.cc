@@ -1,0 +1,92 @@
+#include "server/health/preferred_leader.h"
+
+#include <gtest/gtest.h>
+
+#include <functional>
+#include <utility>
+
+namespace raftkv::server {
+namespace {
+
+// Node 1 leads, and the election timeout is 400 ms.
+class LeaderPriority : public testing::Test {
+ protected:
+  LeaderPriority() {
+    for (const uint64_t priority : {50, 60, 70}) {
+      facts_.members.push_back(
+          {.id = facts_.members.size() + 1, .told = NodeFacts{.leader_priority = priority}});
+    }
+  }
+
+  // The successor, and after how many seconds it was chosen; zeros if none was within an hour.
+  using Choice = std::pair<uint64_t, uint64_t>;
+  Choice next_choice(const std::function<void(uint64_t second)>& each_second = [](uint64_t) {}) {
+    for (uint64_t second = 0; second < 3600; ++second) {
+      each_second(second);
+      now_us_ += 1'000'000;
+      if (const uint64_t id = preferred_.successor(facts_, 400'000, now_us_)) return {id, second};
+    }
+    return {};
+  }
+
+  ClusterFacts facts_{.self = 1, .leader = 1};
+  PreferredLeader preferred_;
+  uint64_t now_us_ = 0;
+};
+
+TEST_F(LeaderPriority, TheHighestTakesOverAfterTenSeconds) {
+  EXPECT_EQ(next_choice(), Choice(3, 10));
+}
+
+TEST_F(LeaderPriority, ALeaderStaysAmongEquals) {
+  facts_.members[0].told->leader_priority = 70;
+  EXPECT_EQ(next_choice(), Choice());
+}
+
+TEST_F(LeaderPriority, AnUnhealthyVoterIsPassedOver) {
+  const MemberFacts healthy = facts_.members[2];
+  const std::function<void(MemberFacts&)> troubles[] = {
+      [](MemberFacts& n3) { n3.role = MemberRole::kLearner; },
+      [](MemberFacts& n3) { n3.answers = false; },
+      [](MemberFacts& n3) { n3.silent_us = 2'000'000; },
+      [](MemberFacts& n3) { n3.behind_s = 2; },
+      [](MemberFacts& n3) { n3.told.reset(); },
+      [](MemberFacts& n3) { n3.told->loading = true; },
+      [](MemberFacts& n3) { n3.told->repairing = true; },
+      [](MemberFacts& n3) { n3.told->disk_full = true; },
+      [](MemberFacts& n3) { n3.told->disk_wait_us = 400'000; },
+      [](MemberFacts& n3) { n3.told->unheard = {2}; }};
+  for (const auto& trouble : troubles) {
+    trouble(facts_.members[2] = healthy);
+    EXPECT_EQ(next_choice().first, 2u) << &trouble - troubles;
+  }
+}
+
+TEST_F(LeaderPriority, VotersThatComeAndGoAreNeverChosen) {
+  const auto flap = [this](uint64_t second) {
+    facts_.members[1].answers = facts_.members[2].answers = second % 10 != 0;
+  };
+  EXPECT_EQ(next_choice(flap), Choice());
+}
+
+TEST_F(LeaderPriority, OnlyAnUndisturbedLeaderHandsOver) {
+  facts_.leader = 2;
+  EXPECT_EQ(next_choice(), Choice());
+  facts_.leader = 1;
+  facts_.changing = true;
+  EXPECT_EQ(next_choice(), Choice());
+  facts_.changing = false;
+  facts_.members[0].told->pauses_writes = true;
+  EXPECT_EQ(next_choice(), Choice());
+}
+
+TEST_F(LeaderPriority, RepeatedHandOversBecomeRareUntilAnHourHasPassedWithoutOne) {
+  for (const uint64_t seconds : {10, 20, 40, 80, 160, 320, 640, 640}) {
+    EXPECT_EQ(next_choice(), Choice(3, seconds));
+  }
+  now_us_ += PreferredLeader::kForgetUs;
+  EXPECT_EQ(next_choice(), Choice(3, 10));
+}
+
+}  // namespace
+}  // namespace raftkv::server
