@@ -4,10 +4,10 @@
 #
 #   scripts/dev/upgrade.sh [--from COMMIT] [options of chaos.sh]
 #
-#   --from COMMIT   the older release; default: the last commit before the newest cluster version was opened
+#   --from COMMIT   the older release; default: the last release tag, or else the oldest commit that can be a peer
 #
-# That commit is built in build-old/. RAFTKV_OLD_SERVER=FILE uses this program instead.
-# The older build must have TLS between peers. The default commit for cluster version 1 has none, so it can't join.
+# That commit is built in build-old/. RAFTKV_OLD_SERVER=FILE uses this program instead. It is kept to the cluster version
+# before the newest one, because a commit between two releases has only a part of the newest.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
@@ -18,9 +18,8 @@ case "${1:-}" in
   --from) from="${2:?--from needs a commit}"; shift 2 ;;
 esac
 if [[ -z "${RAFTKV_OLD_SERVER:-}" ]]; then
-  if [[ -z "$from" ]]; then
-    from="$(git -C "$ROOT" log -1 --format=%H -G 'kNewestClusterVersion =' -- storage/data/cluster_version.h)^"
-  fi
+  [[ -n "$from" ]] || from="$(git -C "$ROOT" describe --tags --abbrev=0 --match 'v*' HEAD^ 2>/dev/null)" ||
+    from="$(git -C "$ROOT" log -1 --format=%H -G 'kPeerProtocolLowest =' -- server/peer/hello.h)"
   commit="$(git -C "$ROOT" rev-parse --verify --quiet "$from^{commit}")" ||
     die "there is no commit '$from': this needs a clone with its history"
   old="$ROOT/build-old/$commit"
@@ -29,4 +28,11 @@ if [[ -z "${RAFTKV_OLD_SERVER:-}" ]]; then
   "$old/scripts/build.sh" dev raftkv-server
   RAFTKV_OLD_SERVER="$old/build-dev/raftkv-server"
 fi
-exec "$ROOT/scripts/dev/chaos.sh" --upgrade_from "$RAFTKV_OLD_SERVER" "$@"
+newest="$(sed -nE 's/.* kNewestClusterVersion = ([0-9]+);.*/\1/p' "$ROOT/storage/data/cluster_version.h")"
+old_command="$RAFTKV_OLD_SERVER --max_cluster_version=$((newest - 1))"
+if [[ "$("$RAFTKV_OLD_SERVER" --print_settings_md)" != *peer_tls* ]]; then
+  old_command+=" --undefok=peer_tls"
+  [[ " $* " == *" -- "* ]] || set -- "$@" --
+  set -- "$@" --peer_tls=allow
+fi
+exec "$ROOT/scripts/dev/chaos.sh" --upgrade_from "$old_command" "$@"

@@ -305,7 +305,7 @@ def parse(arguments):
     parser.add_argument("--eviction", action="store_true", help="a small maxmemory, and keys that are evicted")
     parser.add_argument("--secure", action="store_true", help="clients need TLS, and a user with key patterns")
     parser.add_argument("--backup", action="store_true", help="an archiver runs, and restores are compared")
-    parser.add_argument("--upgrade_from", help="the raftkv-server of an older release, with which the nodes begin")
+    parser.add_argument("--upgrade_from", help="the raftkv-server of an older release, and its flags, with which the nodes begin")
     parser.add_argument("--keep", action="store_true", help="keep the folder after a PASS, too")
     options = parser.parse_args(arguments)
     options.server_flags = flags

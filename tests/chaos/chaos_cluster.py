@@ -151,7 +151,7 @@ class ChaosNode(Node):
     def arguments(self):
         command = super().arguments()
         if self.old:
-            command[0] = self.cluster.old_server
+            command[:1] = self.cluster.old_server.split()
         if self.joins:
             command = [word for word in command if not word.startswith("--cluster=")] + ["--join"]
         if self.namespace is not None:
@@ -244,7 +244,7 @@ class ChaosCluster(Cluster):
     def __init__(self, nodes, flags, home, network, own_disks=False, shifts_clocks=False, old_server=None):
         super().__init__(nodes, flags, home, single=True)
         self.shifts_clocks = shifts_clocks
-        self.old_server = old_server  # the program with which the first nodes begin
+        self.old_server = old_server  # the program, with flags, with which the first nodes begin
         self.own_disks = own_disks
         self.network = network
         self.learner = None  # made by add_learner()
