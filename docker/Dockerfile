@@ -25,7 +25,8 @@ RUN apt-get update -qq \
     && install -d -o raftkv -g raftkv /data /secret
 COPY --from=build /out/raftkv-server /out/raftkv-cli /usr/local/bin/
 COPY docker/entrypoint.sh /usr/local/bin/raftkv-entrypoint
-USER raftkv
+# A number, because Kubernetes can't tell from a name that it is not root.
+USER 10001
 WORKDIR /data
 VOLUME /data
 # Clients, HTTP and peers, when no flag says otherwise.

@@ -11,13 +11,21 @@ case "${1:-}" in
   *) exec "$@" ;;
 esac
 
+# Beside a Service named raftkv, Kubernetes sets such variables to tcp://HOST:PORT.
+port() {
+  case "$1" in
+    "" | *[!0-9]*) echo "$2" ;;
+    *) echo "$1" ;;
+  esac
+}
+
 # Nobody outside of a container reaches its loopback address, and in protected mode the server would answer nobody
 # else. So the container's network decides who may connect, and --requirepass_file, for clients and for HTTP. If a
 # flag is given again in "$@", that value counts.
 exec raftkv-server \
   --protected_mode=false \
   --data_dir=/data/raftkv \
-  --listen="0.0.0.0:${RAFTKV_PORT:-7001}" \
-  --peer_listen="0.0.0.0:${RAFTKV_PEER_PORT:-17001}" \
-  --http_listen="0.0.0.0:${RAFTKV_HTTP_PORT:-8001}" \
+  --listen="0.0.0.0:$(port "${RAFTKV_PORT:-}" 7001)" \
+  --peer_listen="0.0.0.0:$(port "${RAFTKV_PEER_PORT:-}" 17001)" \
+  --http_listen="0.0.0.0:$(port "${RAFTKV_HTTP_PORT:-}" 8001)" \
   "$@"

@@ -107,6 +107,20 @@ class Prometheus(ClusterTestCase):
         alerts = self.ask("alerts")["alerts"]
         return any(words in alert["annotations"]["summary"] for alert in alerts if alert["state"] == "firing")
 
+    def test_each_query_of_the_dashboard_has_a_result(self):
+        panels = json.loads(read(os.path.join(ROOT, "packaging", "grafana", "raftkv.json")))["panels"]
+        job = until(lambda: self.ask("label/job/values"), 60, "a node is scraped")[0]
+
+        def has_result(query):
+            self.cluster.call("INCR", "n")
+            self.cluster.call("NONSENSE")
+            return self.ask("query", query=query.replace("$job", job).replace("$__rate_interval", "1m"))["result"]
+
+        for query in (target["expr"] for panel in panels for target in panel["targets"]):
+            until(lambda query=query: has_result(query), 30, query, pause=0.1)
+            for metric in re.findall(r"raftkv_\w+", query):
+                self.assertTrue(has_result(metric), metric)
+
     def test_it_scrapes_all_nodes_and_tells_when_they_fail(self):
         def scraped():
             return [target["health"] for target in self.ask("targets")["activeTargets"]] == ["up"] * 3

@@ -1,0 +1,1 @@
+../../../prometheus/raftkv.rules.yml

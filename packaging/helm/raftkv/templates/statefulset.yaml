@@ -1,0 +1,90 @@
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ include "raftkv.name" . }}
+  labels: {{- include "raftkv.labels" (list . "node") | nindent 4 }}
+spec:
+  replicas: {{ .Values.replicas }}
+  serviceName: {{ include "raftkv.name" . }}-pods
+  podManagementPolicy: Parallel # no pod is ready before a quorum runs
+  selector:
+    matchLabels: {{- include "raftkv.selector" (list . "node") | nindent 6 }}
+  # Nothing in here depends on the number of pods, so that scaling restarts none.
+  template:
+    metadata:
+      labels: {{- include "raftkv.labels" (list . "node") | nindent 8 }}
+      annotations:
+        checksum/settings: {{ print (include "raftkv.settings" .) (.Files.Get "files/run.sh") | sha256sum }}
+        {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
+    spec:
+      {{- include "raftkv.pod" . | nindent 6 }}
+      {{- $nodes := dict "matchLabels" (include "raftkv.selector" (list . "node") | fromYaml) }}
+      {{- $machine := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $nodes }}
+      affinity:
+        podAntiAffinity:
+          {{- if eq .Values.spreadOverMachines "required" }}
+          requiredDuringSchedulingIgnoredDuringExecution: [{{ toJson $machine }}]
+          {{- else }}
+          preferredDuringSchedulingIgnoredDuringExecution: [{weight: 100, podAffinityTerm: {{ toJson $machine }}}]
+          {{- end }}
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: {{ eq .Values.spreadOverZones "required" | ternary "DoNotSchedule" "ScheduleAnyway" }}
+          labelSelector: {{ toJson $nodes }}
+      containers:
+        - name: raftkv
+          {{- include "raftkv.container" . | nindent 10 }}
+          command: [sh, /etc/raftkv/run.sh]
+          env:
+            {{- include "raftkv.env" . | nindent 12 }}
+            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: RAFTKV_NODES, value: "$(POD_NAME).$(PODS_DOMAIN):7001"}
+            - {name: LEADER_PRIORITIES, value: {{ join " " .Values.leaderPriorities | quote }}}
+          ports:
+            - {name: standalone, containerPort: 6379}
+            - {name: cluster, containerPort: 7001}
+            - {name: sentinel, containerPort: 26379}
+            - {name: peer, containerPort: 17001}
+            - {name: http, containerPort: 8001}
+          # Opening a large log, or repairing one, may take minutes.
+          startupProbe: {httpGet: {path: /livez, port: http}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 900}
+          livenessProbe: {httpGet: {path: /livez, port: http}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
+          # An election must not take all pods out of the Services.
+          readinessProbe: {httpGet: {path: /readyz, port: http}, periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 3}
+          resources: {{ toJson .Values.resources }}
+          volumeMounts:
+            - {name: data, mountPath: /data}
+            - {name: config, mountPath: /etc/raftkv, readOnly: true}
+            - {name: tmp, mountPath: /tmp}
+      volumes:
+        - {name: tmp, emptyDir: {medium: Memory, sizeLimit: 16Mi}}
+        - name: config
+          projected:
+            defaultMode: 0440
+            sources:
+              - configMap: {name: {{ include "raftkv.name" . }}}
+              - secret:
+                  name: {{ include "raftkv.authSecret" . }}
+                  items: [{key: cluster-secret, path: auth/cluster-secret}]
+              {{- include "raftkv.secrets" . | nindent 14 }}
+  volumeClaimTemplates:
+    - metadata: {name: data}
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources: {requests: {storage: {{ .Values.persistence.size }}}}
+        {{- with .Values.persistence.storageClass }}
+        storageClassName: {{ . }}
+        {{- end }}
+{{- if gt (int .Values.replicas) 2 }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ include "raftkv.name" . }}
+  labels: {{- include "raftkv.labels" (list . "node") | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{- include "raftkv.selector" (list . "node") | nindent 6 }}
+{{- end }}

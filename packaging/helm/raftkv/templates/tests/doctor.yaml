@@ -1,0 +1,9 @@
+apiVersion: v1
+kind: Pod
+metadata:
+  name: {{ include "raftkv.name" . }}-doctor
+  labels: {{- include "raftkv.labels" (list . "test") | nindent 4 }}
+  annotations:
+    helm.sh/hook: test
+    helm.sh/hook-delete-policy: before-hook-creation
+spec: {{- include "raftkv.scriptPod" (list . "raftkv-cli doctor --password_file /etc/raftkv/auth/password") | nindent 2 }}
