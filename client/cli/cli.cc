@@ -127,7 +127,7 @@ Environment:
       The default of --nodes.
   RAFTKV_CONFIG
       The settings file that is read if no nodes are given; by default /etc/raftkv/raftkv.conf.
-  RAFTKV_USER, RAFTKV_PASSWORD, REDISCLI_AUTH
+  RAFTKV_USER, RAFTKV_PASSWORD_FILE, RAFTKV_PASSWORD, REDISCLI_AUTH
       The login.
   RAFTKV_CACERT, RAFTKV_CERT, RAFTKV_KEY
       The files for TLS.
@@ -266,6 +266,8 @@ int run_command(const Entry& entry, std::span<const std::string> args, const Con
 
 CommonFlags::CommonFlags() {
   if (const char* from_environment = std::getenv("RAFTKV_USER")) user = from_environment;
+  if (const char* from_environment = std::getenv("RAFTKV_PASSWORD_FILE"))
+    password_file = from_environment;
 }
 
 void CommonFlags::declare(Flags& flags) {
@@ -278,7 +280,7 @@ void CommonFlags::declare(Flags& flags) {
   flags.text(
       "password_file", &password_file,
       "a file whose first line is the password of the nodes. Without it the environment variable\n"
-      "      RAFTKV_PASSWORD counts, or REDISCLI_AUTH");
+      "      RAFTKV_PASSWORD_FILE counts, or RAFTKV_PASSWORD, or REDISCLI_AUTH");
   tls.declare(flags);
   flags.number("timeout_ms", &timeout_ms, 1, 3'600'000,
                "how long one command may take with all its retries, in milliseconds");

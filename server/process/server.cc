@@ -297,8 +297,9 @@ SinglePort::Leader Server::leader_now() {
 void Server::tell(Severity severity, std::string_view kind, const std::string& text) {
   if (severity == Severity::kError) {
     LOG(ERROR) << text;
-  } else if (severity == Severity::kWarning) {
-    LOG(WARNING) << text;
+  } else if (severity == Severity::kWarning ||
+             (kind == "security" && FLAGS_minloglevel > google::GLOG_INFO)) {
+    LOG(WARNING) << text;  // `loglevel warning` must not end the audit trail
   } else {
     LOG(INFO) << text;
   }

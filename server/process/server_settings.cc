@@ -221,6 +221,14 @@ std::expected<void, std::string> Server::reload_settings() {
     LOG(INFO) << "SIGHUP: " << name << " has changed in " << given->file()
               << (at_once ? " and counts from now on" : ", which counts from the next start on");
   }
+  for (const SettingSpec& spec : setting_table()) {
+    if (spec.change != SettingSpec::Change::kAtOnce || spec.kind == SettingSpec::Kind::kSecret)
+      continue;
+    const SettingValue value = current_value(spec, merged);
+    if (value == current_value(spec, *wanted)) continue;
+    LOG(WARNING) << "SIGHUP: " << spec.name << " stays " << setting_text(spec, value)
+                 << " until the next start, which is not what the file says";
+  }
   merged.given = std::move(*given);
   exchange_config(std::move(merged));
   apply_settings();

@@ -140,6 +140,11 @@ class Locked(ClusterTestCase):
             found = subprocess.run(["grep", "-rlF", "sesame", node.home], capture_output=True, text=True)
             self.assertEqual(found.stdout, "")
 
+    def test_the_audit_trail_is_logged_at_the_level_warning_too(self):
+        self.addCleanup(self.follower.call, "CONFIG", "SET", "loglevel", "notice")
+        self.assertEqual(self.follower.call("CONFIG", "SET", "loglevel", "warning"), "OK")
+        self.assertIn("has sent: CONFIG SET loglevel warning", self.follower.log_tail())
+
     def test_a_locked_out_operator_has_a_way_in(self):
         path = pathlib.Path(self.leader.data_dir, "operator_password")
         path.touch(0o600)

@@ -396,6 +396,16 @@ class SettingsFile(unittest.TestCase):
             self.assertEqual(client.call("AUTH", "new"), "OK")
             self.assertEqual(values_of(client, "maxclients", "timeout"), [200, 500])
 
+    def test_sighup_names_the_settings_that_still_differ_from_the_file(self):
+        self.write("maxclients = 100")
+        process, said = self.start()
+        with Connection((HOST, self.base)) as client:
+            self.assertEqual(client.call("CONFIG", "SET", "maxclients", "50"), "OK")
+            process.send_signal(signal.SIGHUP)
+            until(lambda: "maxclients stays 50" in said(), 10, "the difference is named")
+            client.call("PING")
+        self.assertEqual(said().count(" stays "), 1)
+
     def test_a_refused_file_does_not_claim_that_its_password_counts(self):
         self.write("requirepass = old")
         process, said = self.start()

@@ -2,7 +2,7 @@
 # Removes the members whose pods are beyond $REPLICAS. If their pods went first, they would count against the quorum.
 set -eu
 
-if ! members="$(raftkv-cli members list --password_file /etc/raftkv/auth/password)"; then
+if ! members="$(raftkv-cli members list)"; then
   # An upgrade that does not shrink the cluster may be the one that repairs it.
   getent hosts "$NAME-$REPLICAS.$PODS_DOMAIN" >/dev/null || exit 0
   echo "The cluster can't shrink while it does not answer. Run raftkv-cli doctor in one of its pods." >&2
@@ -10,7 +10,6 @@ if ! members="$(raftkv-cli members list --password_file /etc/raftkv/auth/passwor
 fi
 echo "$members" | while read -r node name _; do
   case "$name" in
-    "$NAME"-*) [ "${name##*-}" -lt "$REPLICAS" ] ||
-      raftkv-cli members remove --id "${node#n}" --password_file /etc/raftkv/auth/password ;;
+    "$NAME"-*) [ "${name##*-}" -lt "$REPLICAS" ] || raftkv-cli members remove --id "${node#n}" ;;
   esac
 done

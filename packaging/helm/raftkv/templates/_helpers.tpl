@@ -96,6 +96,7 @@ securityContext:
 {{- define "raftkv.env" -}}
 - {name: PODS_DOMAIN, value: {{ include "raftkv.podsDomain" . }}}
 - {name: RAFTKV_USER, value: {{ .Values.auth.user | quote }}}
+- {name: RAFTKV_PASSWORD_FILE, value: /etc/raftkv/auth/password}
 {{- if ne .Values.tls.mode "off" }}
 - {name: RAFTKV_CACERT, value: /etc/raftkv/tls/ca.crt}
 {{- if eq .Values.tls.clientCertificates "yes" }}

@@ -29,8 +29,7 @@ spec:
       containers:
         - name: backup
           {{- include "raftkv.container" . | nindent 10 }}
-          command: [raftkv-cli, backup, --follow, --to, /backup/{{ .Values.backup.directory }}, --keep, {{ .Values.backup.keep | quote }},
-                    --password_file, /etc/raftkv/auth/password]
+          command: [raftkv-cli, backup, --follow, --to, /backup/{{ .Values.backup.directory }}, --keep, {{ .Values.backup.keep | quote }}]
           env:
             {{- include "raftkv.env" . | nindent 12 }}
             - {name: RAFTKV_NODES, value: "{{ include "raftkv.addresses" (list . 7001) }}"}

@@ -6,4 +6,4 @@ metadata:
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation
-spec: {{- include "raftkv.scriptPod" (list . "raftkv-cli doctor --password_file /etc/raftkv/auth/password") | nindent 2 }}
+spec: {{- include "raftkv.scriptPod" (list . "raftkv-cli doctor") | nindent 2 }}
