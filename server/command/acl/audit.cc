@@ -50,6 +50,11 @@ std::string Audit::describe(const ClientState& client, Args words) {
   return words.size() > kAuditedWordsMax ? text + " ..." : text;
 }
 
+std::string Audit::name_of(const ClientState& client) {
+  if (client.login.user == kDefaultUser) return client.address;
+  return fmt::format("{} (user {})", client.address, printable(client.login.user));
+}
+
 void Audit::operator_logged_in(const ClientState& client) const {
   tell_(Severity::kWarning,
         fmt::format("The client {} has logged in with the operator's password.", client.address));

@@ -27,6 +27,8 @@ class Audit {
   static std::string describe(const ClientState& client, const CommandSpec& spec, Args args);
   // The same for words that are not secret.
   static std::string describe(const ClientState& client, Args words);
+  // The address, followed by the user unless that is `default`.
+  static std::string name_of(const ClientState& client);
   void command(const std::string& description) const { tell_(Severity::kNote, description); }
 
   void operator_logged_in(const ClientState& client) const;

@@ -2,6 +2,7 @@
 // moving the data to a Redis (raftkv-cli export).
 #include <fmt/format.h>
 
+#include "server/command/acl/access.h"
 #include "server/command/args/local_text.h"
 #include "server/command/cluster/backup_command.h"
 #include "server/command/table/host.h"
@@ -31,6 +32,8 @@ void snapshot_read(LocalContext& context) {
   const auto [index, term, offset, count] = numbers;
   const auto bytes = context.host.read_snapshot(index, term, offset, count);
   if (!bytes) return context.reply.error(bytes.error());
+  if (offset == 0)
+    context.host.access().audit().command(acl::Audit::describe(context.client, context.args));
   context.reply.bulk(*bytes);
 }
 

@@ -187,7 +187,7 @@ void Item::run_write(const CommandSpec& spec, Args args, uint32_t database,
   const bool ran = &command == &spec || state_.databases().live_memory() != used;
   if (ran && (command.flags & kDenyOom) != 0) raise_memory_class(MemoryClass::kLimited);
   if (ran && flushes != nullptr) {
-    if (!flush_) flush_ = {.command = flushes, .client = requester_->client.address};
+    if (!flush_) flush_ = {.command = flushes, .client = acl::Audit::name_of(requester_->client)};
     flush_->keys += keys - state_.databases().size();
   }
 }

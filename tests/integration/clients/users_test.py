@@ -184,6 +184,10 @@ class ReadyUsers(unittest.TestCase):
                 self.assertEqual(admin.call("ACL", "LOG"), [])
             for call in ("app get other", "monitoring get app:n", "backup put app:n 2", f"app export --replace --out {dump}", "app doctor", "backup events"):
                 self.assertIn("NOPERM", run(*call.split())[1])
+            self.assertRegex(run("monitoring", "events")[1], r"The user backup at \S+ has sent: RAFT.SNAPSHOT READ")
+            with login(node.address, "admin", "p@ss") as admin:
+                admin.call("FLUSHALL")
+            until(lambda: re.search(r"FLUSHALL by the client \S+ \(user admin\)", node.log_tail()), 20, "the event names the user")
             self.assertNotIn("p%40ss", run("app", "help", "get")[1])
 
             restored = Cluster(1, [f"--import_rdb={dump}"])
