@@ -173,6 +173,12 @@ std::expected<void, std::string> Connection::flush(Deadline deadline) {
   return {};
 }
 
+std::expected<void, std::string> Connection::wait(Deadline deadline) {
+  IoLoop loop;
+  const auto moved = loop.run(exchange(loop, deadline));
+  return closed_.empty() ? std::expected<void, std::string>() : moved;
+}
+
 std::expected<Reply, std::string> Connection::receive(Deadline deadline) {
   IoLoop loop;
   return loop.run(receive(loop, deadline));
@@ -275,8 +281,19 @@ size_t Connection::send_bytes(std::string_view bytes) {
 
 void Connection::read_some() {
   if (tls_ != nullptr) return decrypt_some();
+  if (raw_) return read_raw();
   if (redisBufferRead(context_.get()) == REDIS_OK || !closed_.empty()) return;
   closed_ = context_->err == REDIS_ERR_EOF ? kClosedByNode : context_->errstr;
+}
+
+void Connection::read_raw() {
+  std::array<char, size_t{64} << 10> buffer;
+  const ssize_t bytes = recv(context_->fd, buffer.data(), buffer.size(), MSG_DONTWAIT);
+  if (bytes > 0) {
+    raw_->append(buffer.data(), static_cast<size_t>(bytes));
+  } else if (bytes == 0 || (errno != EAGAIN && errno != EINTR)) {
+    closed_ = bytes == 0 ? kClosedByNode : error_text(errno);
+  }
 }
 
 // Leaves nothing in the session, because poll() would not tell of it.
@@ -285,7 +302,11 @@ void Connection::decrypt_some() {
   do {
     const size_t bytes = tls_->read(context_->fd, buffer);
     heard_ |= bytes != 0;
-    redisReaderFeed(context_->reader, buffer.data(), bytes);
+    if (raw_) {
+      raw_->append(buffer.data(), bytes);
+    } else {
+      redisReaderFeed(context_->reader, buffer.data(), bytes);
+    }
   } while (tls_->has_input());
   if (tls_->certificate_refused() && !heard_) sent_bytes_ = 0;
   if (tls_->input_over()) closed_ = tls_->failed() ? "TLS: " + tls_->error() : kClosedByNode;

@@ -9,6 +9,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "base/tls/session.h"
@@ -69,6 +70,13 @@ class Connection {
   // The next reply, or an error, if it is there without waiting.
   [[nodiscard]] std::optional<std::expected<Reply, std::string>> received();
 
+  // For a peer that sends unasked: waits once for bytes, and sends what is queued. It is no error
+  // if the deadline passes.
+  [[nodiscard]] std::expected<void, std::string> wait(Deadline deadline);
+  // From now on the bytes that arrive are not replies, and take_bytes() returns them.
+  void bypass_parser() { raw_.emplace(); }
+  std::string take_bytes() { return std::exchange(*raw_, {}); }
+
   // The bytes that were ever queued, and those that the node may have got. A command can't have
   // been executed if sent_bytes() is less than appended_bytes() was just after its append().
   uint64_t appended_bytes() const { return appended_bytes_; }
@@ -97,6 +105,7 @@ class Connection {
   bool send_records();
   size_t send_bytes(std::string_view bytes);
   void read_some();
+  void read_raw();
   void decrypt_some();
 
   std::unique_ptr<redisContext, Close> context_;
@@ -108,6 +117,7 @@ class Connection {
   bool heard_ = false;       // bytes have come through TLS
   bool logging_in_ = false;  // the next reply is that of AUTH
   std::string login_error_;
+  std::optional<std::string> raw_;  // see bypass_parser()
   std::string closed_;  // why nothing more can be read; replies already read are still given
 };
 

@@ -94,11 +94,29 @@ constexpr std::array kCommands = {
           "Has a node take a snapshot, downloads it, and verifies it. Stock Redis loads the file.",
           make_export_command},
     Entry{
-        "import", "bring in the keys of an RDB file or of a running Redis",
+        "import", "bring in the keys of an RDB file",
         "Checks the whole file first. If the cluster can't hold part of it, nothing is sent.\n"
-        "With --from, writes to that Redis during the import may be missed: stop them first.\n"
         "Keys that the cluster has already are left alone and counted, unless --replace is given.",
         make_import_command},
+    Entry{"migrate status", "how far a migration is",
+          "Ends with 1 if no migration runs, or if it has lost its source or is silent.",
+          make_migrate_status_command},
+    Entry{"migrate cutover", "move the writes from the source to the cluster",
+          "Pauses the writes at the source, waits for the last ones, fences the source, and ends\n"
+          "import mode. If it fails, the source takes the writes again.",
+          make_migrate_cutover_command},
+    Entry{"migrate abort", "end a migration without a cutover",
+          "Changes nothing at the source. The cluster keeps the keys that it has.",
+          make_migrate_abort_command},
+    Entry{"migrate", "copy a running Redis or Valkey, and follow its writes",
+          "Needs an empty cluster, which refuses other writes until migrate cutover or migrate\n"
+          "abort. Runs until then. After an interruption, run it again.",
+          make_migrate_command},
+    Entry{
+        "compare", "has a Redis the same keys as the cluster?",
+        "Compares the type, value and TTL of every key, also during a migration. Ends with 1 and\n"
+        "names the first differences, if there are any.",
+        make_compare_command},
     Entry{"check", "is a recorded history linearizable?",
           "Asks no server. PASS ends with 0, FAIL with 1 and the smallest set of operations that\n"
           "contradict each other, UNDECIDED (a limit was reached) and malformed input with 2.",
@@ -136,9 +154,9 @@ Environment:
 
 constexpr std::string_view kExitCodes =
     "Exit codes:\n"
-    "  0 done, 1 failed (only import may have done a part) or no such key, 2 wrong command line,\n"
-    "  3 outcome unknown: the write may or may not have happened, 74 done, but the output can't\n"
-    "  be written.\n";
+    "  0 done, 1 failed (only import and migrate may have done a part) or no such key, 2 wrong\n"
+    "  command line, 3 outcome unknown: the write may or may not have happened, 74 done, but the\n"
+    "  output can't be written.\n";
 
 // The command that `words` begin with, one or two of them.
 const Entry* find_command(std::span<const std::string> words) {

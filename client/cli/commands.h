@@ -30,6 +30,11 @@ std::unique_ptr<CliCommand> make_backup_list_command();
 std::unique_ptr<CliCommand> make_restore_command();
 std::unique_ptr<CliCommand> make_export_command();
 std::unique_ptr<CliCommand> make_import_command();
+std::unique_ptr<CliCommand> make_migrate_command();
+std::unique_ptr<CliCommand> make_migrate_status_command();
+std::unique_ptr<CliCommand> make_migrate_cutover_command();
+std::unique_ptr<CliCommand> make_migrate_abort_command();
+std::unique_ptr<CliCommand> make_compare_command();
 std::unique_ptr<CliCommand> make_check_command();
 
 }  // namespace raftkv::client

@@ -58,15 +58,7 @@ void Flags::required_text(std::string_view name, std::string* value, std::string
 
 void Flags::argument(std::string_view name, std::string* value, std::string_view help) {
   required_text(name, value, help);
-  make_last_nameless();
-}
 
-void Flags::optional_argument(std::string_view name, std::string* value, std::string_view help) {
-  text(name, value, help);
-  make_last_nameless();
-}
-
-void Flags::make_last_nameless() {
   flags_.back().nameless = true;
   flags_.back().help += "; the name may be left out";
 }

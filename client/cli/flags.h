@@ -21,7 +21,6 @@ class Flags {
   void required_text(std::string_view name, std::string* value, std::string_view help);
   // Like required_text(), but the user may give the value without the name.
   void argument(std::string_view name, std::string* value, std::string_view help);
-  void optional_argument(std::string_view name, std::string* value, std::string_view help);
   void number(std::string_view name, int64_t* value, int64_t min, int64_t max,
               std::string_view help);
   void required_number(std::string_view name, int64_t* value, int64_t min, int64_t max,
@@ -55,7 +54,7 @@ class Flags {
   Flag& add(std::string_view name, std::string_view help, std::string_view kind);
   Flag& add_number(std::string_view name, int64_t* value, int64_t min, int64_t max,
                    std::string_view help);
-  void make_last_nameless();
+
   Flag* find(std::string_view name);
   Flag* next_nameless();
   std::string unknown(std::string_view name) const;

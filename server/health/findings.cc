@@ -181,6 +181,14 @@ std::optional<Finding> waiting_writes(const ClusterFacts& facts) {
                         node_names(behind), behind.size() == 1 ? "has" : "have")};
 }
 
+Finding import_mode(const ClusterFacts& facts) {
+  return {
+      Severity::kWarning, "import", 0,
+      fmt::format("The cluster is in import mode, for a migration from {}: writes get READONLY.",
+                  facts.import_source),
+      "raftkv-cli migrate status shows the progress. migrate cutover or migrate abort ends it."};
+}
+
 // Removes the finding that explains why the voters elect nobody from `found`, and returns it.
 std::optional<Finding> take_cause_of_no_leader(const ClusterFacts& facts, const Quorum& quorum,
                                                std::vector<Finding>& found) {
@@ -301,6 +309,7 @@ std::vector<Finding> findings(const ClusterFacts& facts) {
   if (auto writes = waiting_writes(facts)) all.push_back(std::move(*writes));
   for (const MemberFacts& member : facts.members) judge_member(facts, member, all);
   compare_members(facts, all);
+  if (!facts.import_source.empty()) all.push_back(import_mode(facts));
   const Quorum quorum(facts);
   const size_t spare = spare_nodes(facts, quorum, all);
   const std::optional<Finding> lack = outage(facts, quorum, all);

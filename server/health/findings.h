@@ -45,6 +45,7 @@ struct ClusterFacts {
   ApplicationFacts application{};
   VersionFacts versions{};
   std::optional<uint64_t> backup_age_s{};  // nothing: there was no backup
+  std::string import_source{};             // empty unless the cluster is in import mode
 };
 
 // The most severe finding comes first, and there is always at least one. The first says whether all

@@ -398,6 +398,7 @@ ClusterFacts Monitor::cluster() const {
   facts.awaited_founders = process_.awaited_founders;
   facts.versions = host_.versions();
   facts.backup_age_s = process_.backup_age_s;
+  facts.import_source = host_.import_source();
   for (const Member& member : host_.members()) {
     facts.members.push_back(member_facts(member, status));
   }

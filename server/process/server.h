@@ -97,6 +97,7 @@ class Server final : public Host,
   uint32_t database_count() const override { return replica_->state().database_count(); }
   Tracking& tracking() override { return replica_->observers().tracking(); }
   TrackingFacts tracking_facts() const override { return replica_->observers().tracking().facts(); }
+  std::string import_source() const override { return replica_->state().import().source(); }
   EventClasses notified_events() const override { return replica_->state().settings().events; }
   uint64_t applied_index() const override { return replica_->state().applied_index(); }
   uint64_t log_time_us() const override { return replica_->state().log_time_us(); }

@@ -35,7 +35,7 @@ const Entry* Keyspace::find(std::string_view key, Clock& clock) const {
   const Entry* entry = table.find(key, impl_->look_up(key));
   if (entry == nullptr) return nullptr;
   const TimeMs expiry = entry->expiry();
-  if (!is_due(expiry, clock.now)) {
+  if (!is_due(expiry, clock.due_until())) {
     if (AccessScope::present().lookups) Impl::mark_used(*entry);
     return entry;
   }

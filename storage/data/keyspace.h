@@ -42,8 +42,12 @@ struct Clock {
   TimeMs settled = 0;
   TimeMs now = 0;  // >= settled
   bool unsettled = false;
+  // The write comes from the source of an import, which alone decides what has expired.
+  bool imported = false;
 
   static Clock at(TimeMs time) { return Clock{time, time, false}; }
+  // Deadlines up to this time have passed.
+  TimeMs due_until() const { return imported ? 0 : now; }
 };
 
 // Where string_of() writes the text of a value that is stored as an integer. What string_of()

@@ -47,7 +47,7 @@ CLIENTS = 4
 # These work as intended: they end the node or the connection, make all clients wait, connect to other machines, or
 # change the members.
 NOT_SENT = (
-    *("shutdown", "client pause", "migrate", "sync", "psync"),
+    *("shutdown", "client pause", "migrate", "sync", "psync", "raft.import begin"),
     *("raft.members add", "raft.members remove", "raft.members promote", "raft.members update"),
 )
 # After these commands, a connection may get another number of replies, or none for a long time.

@@ -56,6 +56,8 @@ MAY_INCLUDE = {
     "client": (
         *("client/", "storage/archive/", "storage/disk/", "storage/snapshot/rdb_file.h", "storage/snapshot/rdb_reader.h"),
         *("storage/snapshot/rdb_source.h", "storage/snapshot/rdb_payload.h", "storage/snapshot/rdb_valkey.h"),
+        # migrate slices and compares values, and reads a replication stream.
+        *("storage/data/container.h", "storage/data/type/", "resp/request_parser.h"),
     ),
     "tests": ("tests/", "server/", "raft/", "storage/", "resp/", "client/"),
 }

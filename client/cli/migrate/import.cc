@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "client/cli/migrate/import_writer.h"
+#include "client/cli/migrate/left_out.h"
 #include "storage/snapshot/rdb_file.h"
 #include "storage/snapshot/rdb_reader.h"
 
@@ -27,19 +28,6 @@ std::expected<void, std::string> read_keys(const std::string& file, Visit visit)
     if (!item) return std::unexpected(fmt::format("{}: {}", file, item.error()));
     if (!visit(reader, *item) || *item == Item::kEnd) return {};
   }
-}
-
-ImportedKey key_at(const RdbReader& reader) {
-  ImportedKey key;
-  key.database = reader.database();
-  key.name = reader.key();
-  if (reader.expiry_ms() != RdbReader::kNoExpiry) key.expiry_ms = reader.expiry_ms();
-  if (reader.type() == data::Type::kString) {
-    key.string = reader.value();
-  } else {
-    key.container = &reader.container();
-  }
-  return key;
 }
 
 }  // namespace

@@ -1,4 +1,4 @@
-// Writes the keys and the function libraries of an RDB file or of a running Redis to a cluster.
+// Writes the keys and the function libraries of an RDB file to a cluster.
 #pragma once
 
 #include <chrono>
@@ -8,8 +8,6 @@
 #include <string>
 #include <vector>
 
-#include "client/cli/migrate/left_out.h"
-#include "client/cli/migrate/redis_source.h"
 #include "client/cluster_client.h"
 
 namespace raftkv::client {
@@ -29,8 +27,6 @@ struct ImportOutcome {
   uint64_t imported = 0;                   // written, or found there equal (value and deadline)
   uint64_t expired = 0;                    // not sent, because their deadline had passed
   uint64_t existing = 0;                   // not changed, because they have another value there
-  LeftOut unsupported;                     // keys that import_live() has left out
-  std::string libraries_unread;            // why the source's functions were left out, if they were
   uint64_t libraries = 0;                  // function libraries that are there now
   uint64_t bytes = 0;                      // of keys and values sent
   std::vector<std::string> some_existing;  // a few names of `existing` keys
@@ -55,10 +51,6 @@ std::expected<ImportCheck, std::string> check_import(const std::string& file);
 using ImportProgress = std::function<void(uint64_t)>;
 
 ImportOutcome import_file(const std::string& file, const ImportPlan& plan,
-                          const ImportProgress& progress);
-// Each key is copied as it is when the import reaches it. A key that is gone by then counts as
-// expired.
-ImportOutcome import_live(RedisSource& source, const ImportPlan& plan,
                           const ImportProgress& progress);
 
 }  // namespace raftkv::client

@@ -3,18 +3,13 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <cstdlib>
 #include <utility>
 
+#include "client/cli/migrate/left_out.h"
 #include "storage/snapshot/rdb_reader.h"
 
 namespace raftkv::client {
 namespace {
-
-int64_t now_ms() {
-  const auto now = std::chrono::system_clock::now().time_since_epoch();
-  return std::chrono::duration_cast<std::chrono::milliseconds>(now).count();
-}
 
 Command set_command(const ImportedKey& key, bool replace) {
   Command command;
@@ -52,10 +47,6 @@ int64_t expiry_in(const Command& command) {
   return args.size() > 3 && args[3] == "PXAT" ? std::stoll(args[4]) : -1;
 }
 
-bool same_expiry(int64_t a, int64_t b, int64_t slack_ms) {
-  return a < 0 || b < 0 ? a == b : std::abs(a - b) <= slack_ms;
-}
-
 // The name in the first line, "#!lua name=mine", fit for a message.
 std::string library_name(std::string_view code) {
   constexpr std::string_view kName = "name=";
@@ -90,11 +81,11 @@ ImportWriter::Database* ImportWriter::database(uint32_t number) {
 }
 
 bool ImportWriter::take(const ImportedKey& key) {
-  if (key.expiry_ms && *key.expiry_ms <= now_ms()) {
-    count_expired();
+  ++outcome_.keys;
+  if (key.expiry_ms && *key.expiry_ms <= unix_now_ms()) {
+    ++outcome_.expired;
     return true;
   }
-  ++outcome_.keys;
   Database* const to = database(key.database);
   if (to == nullptr) return false;
   to->batch.push_back(key.container == nullptr ? set_command(key, plan_.replace)
@@ -104,11 +95,6 @@ bool ImportWriter::take(const ImportedKey& key) {
     return true;
   }
   return send(*to);
-}
-
-void ImportWriter::count_expired() {
-  ++outcome_.keys;
-  ++outcome_.expired;
 }
 
 bool ImportWriter::take_library(const std::string& code) {
@@ -240,7 +226,7 @@ bool ImportWriter::look_at(Database& in, const std::vector<Command>& refused) {
     if (!other_type && !value) return fail(value.error().text, false);
     if (!expiry) return fail(expiry.error().text, false);
     if (!other_type && !value->is_nil() && value->text == value_in(refused[i]) &&
-        same_expiry(expiry->integer, expiry_in(refused[i]), expiry_slack_ms_)) {
+        expiry->integer == expiry_in(refused[i])) {
       count(refused[i]);
     } else {
       note_existing(in, refused[i].args[1]);

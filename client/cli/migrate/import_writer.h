@@ -9,17 +9,10 @@
 #include <vector>
 
 #include "client/cli/migrate/import.h"
+#include "client/cli/migrate/imported_key.h"
 #include "storage/snapshot/rdb_payload.h"
 
 namespace raftkv::client {
-
-struct ImportedKey {
-  uint32_t database = 0;
-  std::string_view name;
-  std::optional<int64_t> expiry_ms;
-  std::string_view string;
-  const data::Version* container = nullptr;  // null: the value is `string`
-};
 
 // Each function that returns a bool returns false if the import must end. finish() tells why.
 class ImportWriter {
@@ -27,17 +20,12 @@ class ImportWriter {
   // A batch is sent when it has this many bytes, or as many keys as the plan says.
   static constexpr size_t kBatchBytesMax = size_t{4} << 20;
 
-  // A key in the cluster counts as equal if its deadline differs by at most `expiry_slack_ms`.
-  ImportWriter(const ImportPlan& plan, const ImportProgress& progress, int64_t expiry_slack_ms = 0)
-      : plan_(plan), progress_(progress), expiry_slack_ms_(expiry_slack_ms) {}
+  ImportWriter(const ImportPlan& plan, const ImportProgress& progress)
+      : plan_(plan), progress_(progress) {}
 
-  bool require_database(uint32_t number) { return database(number) != nullptr; }
   // Adds the key to a batch, which is sent when it is full.
   bool take(const ImportedKey& key);
   bool take_library(const std::string& code);
-  void count_expired();
-  LeftOut& unsupported() { return outcome_.unsupported; }
-  void leave_out_libraries(std::string why) { outcome_.libraries_unread = std::move(why); }
   // `doubt`: the last keys that were sent may or may not be there.
   bool fail(std::string error, bool doubt);
   // Sends the last batches, unless the import has failed.
@@ -66,7 +54,6 @@ class ImportWriter {
 
   const ImportPlan& plan_;
   const ImportProgress& progress_;
-  const int64_t expiry_slack_ms_;
   const Clock::time_point begun_ = Clock::now();
   ImportOutcome outcome_;
   uint64_t too_large_ = 0;                  // keys that the cluster has refused for their size

@@ -42,18 +42,22 @@ std::string state_text(const ClusterStatus& status, const NodeStatus& node) {
   return node.up() ? std::string(state) : fmt::format("{} ({})", state, node.trouble);
 }
 
-std::string unfinished_upgrade(const ClusterStatus& status) {
+// What an operator has begun and must still finish.
+std::string unfinished_work(const ClusterStatus& status) {
   if (status.leader() == nullptr) return "";
-  const std::vector<Finding>& findings = status.leader()->findings;
-  const auto found = std::ranges::find(findings, "upgrade", &Finding::rule);
-  return found == findings.end() ? "" : fmt::format("{}\n{}\n", found->what, found->advice);
+  std::string text;
+  for (const Finding& finding : status.leader()->findings) {
+    if (finding.rule != "upgrade" && finding.rule != "import") continue;
+    text += fmt::format("{}\n{}\n", finding.what, finding.advice);
+  }
+  return text;
 }
 
 std::string summary(const ClusterStatus& status) {
   if (const auto mixed = status.mixed()) return fmt::format("{}\n{}\n", mixed->what, mixed->advice);
   std::string text = fmt::format("leader: {}, {} of {} members up", leader_name(status.leader_id),
                                  status.up, status.members);
-  if (status.healthy()) return text + "\n" + unfinished_upgrade(status);
+  if (status.healthy()) return text + "\n" + unfinished_work(status);
   for (const NodeStatus& node : status.nodes) {
     const Refusal* refusal = node.refused ? refusal_in(node.trouble) : nullptr;
     if (refusal != nullptr) {

@@ -25,12 +25,12 @@ bool is_space(char c) {
 // Whether there could be an entry whose deadline has passed. O(1), and nearly always false: the
 // leader deletes such entries soon.
 bool something_is_due(const data::Keyspace& keyspace, const data::Clock& clock) {
-  return data::is_due(keyspace.earliest_expiry(), clock.now);
+  return data::is_due(keyspace.earliest_expiry(), clock.due_until());
 }
 
 // Deletes the key if its deadline has passed.
 bool expire(DataContext& context, uint32_t database, std::string_view key) {
-  if (!context.databases.at(database).erase_if_due(key, context.clock.now)) return false;
+  if (!context.databases.at(database).erase_if_due(key, context.clock.due_until())) return false;
   context.tell_in(database, EventClass::kExpired, "expired", key);
   return true;
 }
@@ -97,7 +97,7 @@ std::string format_long_double(long double value) {
 
 bool is_live(const data::Entry& entry, data::Clock& clock) {
   const data::TimeMs expiry = data::Keyspace::expiry_of(entry);
-  if (!data::is_due(expiry, clock.now)) return true;
+  if (!data::is_due(expiry, clock.due_until())) return true;
   if (!data::is_due(expiry, clock.settled)) clock.unsettled = true;
   return false;
 }
@@ -149,7 +149,7 @@ void store_string(DataContext& context, std::string_view key, std::string_view v
                   data::TimeMs expiry, bool given) {
   tell_value(context, EventClass::kString, "set", key);
   if (given) context.tell(EventClass::kGeneric, "expire", key);
-  if (data::is_due(expiry, context.clock.now)) {
+  if (data::is_due(expiry, context.clock.due_until())) {
     context.keyspace.erase(key);
     context.tell(EventClass::kExpired, "expired", key);
   } else {

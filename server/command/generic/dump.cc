@@ -112,7 +112,7 @@ void restore(DataContext& context) {
   const TimeMs expiry = *ttl == 0           ? data::kNoExpiry
                         : options->absolute ? context.from_unix(*ttl)
                                             : from + *ttl;
-  if (data::is_due(expiry, context.clock.now)) {
+  if (data::is_due(expiry, context.clock.due_until())) {
     erase_live(context, key);
   } else {
     context.keyspace.set_value(key, std::move(*value), expiry);

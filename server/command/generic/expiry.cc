@@ -90,7 +90,7 @@ void expire_with(DataContext& context, Unit unit, Since since, std::string_view 
   if (!entry || !holds(*condition, Keyspace::expiry_of(*entry), *deadline)) {
     return context.reply.integer(0);
   }
-  if (*deadline <= context.clock.now) {
+  if (*deadline <= context.clock.due_until()) {
     erase_live(context, key);
   } else {
     context.keyspace.set_expiry(key, *deadline);

@@ -164,7 +164,7 @@ std::optional<data::LiveHash> hash_or_reply(DataContext& context) {
 }
 
 const data::Entry* expire_named(DataContext& context, const data::Entry* entry, Fields fields) {
-  const data::TimeMs now = context.clock.now;
+  const data::TimeMs now = context.clock.due_until();
   if (!data::is_due(data::view_of<Hash>(entry).earliest_expiry(), now)) return entry;
   const std::string_view key = context.args[1];
   {

@@ -39,7 +39,7 @@ bool ttl_allows(TtlCall::Condition condition, TimeMs old, TimeMs deadline) {
 // A deadline that has passed deletes the field.
 int64_t give_deadline(DataContext& context, Hash::Editor& hash, std::string_view field,
                       TimeMs deadline) {
-  if (data::is_due(deadline, context.clock.now)) {
+  if (data::is_due(deadline, context.clock.due_until())) {
     hash.erase(field);
     return kFieldDeleted;
   }
@@ -48,7 +48,7 @@ int64_t give_deadline(DataContext& context, Hash::Editor& hash, std::string_view
 }
 
 void tell_deadline(DataContext& context, const Hash& hash, TimeMs deadline) {
-  const char* const event = data::is_due(deadline, context.clock.now) ? "hdel" : "hexpire";
+  const char* const event = data::is_due(deadline, context.clock.due_until()) ? "hdel" : "hexpire";
   tell_removal(context, EventClass::kHash, event, context.args[1], hash.size());
 }
 

@@ -223,6 +223,7 @@ void write_info_raft(const InfoSource& source, InfoText& text) {
   const VersionFacts versions = host.versions();
   text.field("raft_cluster_version", versions.cluster);
   text.field("raft_cluster_version_supported", versions.own);
+  text.field("raft_import_source", host.import_source());
   write_raft_members(host, text);
   text.field("raft_role", role_text(status.role));
   text.field("raft_term", status.term);

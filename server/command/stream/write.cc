@@ -77,7 +77,8 @@ bool take_id(DataContext& context, std::string_view text, Options& options) {
   const size_t dash = text.find('-');
   options.any_seq = dash != std::string_view::npos && text.substr(dash) == "-*";
   options.id = id_or_reply(context, options.any_seq ? text.substr(0, dash) : text);
-  if (options.id && options.message) {
+  // Redis tells its replicas the ID that it has generated.
+  if (options.id && options.message && !context.clock.imported) {
     context.reply.error("ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs");
     return false;
   }
@@ -213,7 +214,7 @@ void xadd(DataContext& context) {
   if (entry == nullptr && options->only_existing) return context.reply.null();
   if (auto& message = options->message) {
     if (message->name.empty()) message->name = data::StreamProducers::name_by_content(fields);
-    if (reply_if_duplicate(context, data::view_of<Stream>(entry), *message)) return;
+    if (!options->id && reply_if_duplicate(context, data::view_of<Stream>(entry), *message)) return;
   }
   const StreamId last = data::view_of<Stream>(entry).head().last_id;
   const auto id = next_id(*options, last, context.to_unix(context.clock.now));

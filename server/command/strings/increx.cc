@@ -140,7 +140,7 @@ class Increx {
     const data::TimeMs before = entry ? data::Keyspace::expiry_of(*entry) : data::kNoExpiry;
     const bool keeps = !expiry_ || (call_.only_first_ttl && before != data::kNoExpiry);
     const data::TimeMs expiry = keeps ? before : *expiry_;
-    if (!keeps && expiry != data::kNoExpiry && expiry <= context_.clock.now) {
+    if (!keeps && expiry != data::kNoExpiry && expiry <= context_.clock.due_until()) {
       erase_live(context_, key);
       return;
     }

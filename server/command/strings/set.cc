@@ -160,7 +160,7 @@ void getex(DataContext& context) {
     if (Keyspace::expiry_of(*entry) == kNoExpiry) return;
     context.keyspace.set_expiry(key, kNoExpiry);
     context.tell(EventClass::kGeneric, "persist", key);
-  } else if (expiry && *expiry <= context.clock.now) {
+  } else if (expiry && *expiry <= context.clock.due_until()) {
     erase_live(context, key);
   } else if (expiry) {
     context.keyspace.set_expiry(key, *expiry);

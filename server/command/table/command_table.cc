@@ -10,6 +10,7 @@
 #include <cstring>
 #include <unordered_map>
 
+#include "server/command/admin/import_command.h"
 #include "server/command/args/local_text.h"
 #include "server/command/table/command.h"
 #include "server/command/table/families.h"
@@ -174,6 +175,7 @@ CommandTable::CommandTable() {
   impl->add(raft_commands());
   impl->add(snapshot_commands());
   impl->add(once_commands());
+  impl->add(import_commands());
   impl->finish();
   impl_ = impl;
 }

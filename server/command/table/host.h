@@ -376,6 +376,8 @@ class Host {
   virtual bool handing_over() const { return false; }
   virtual void request_shutdown() = 0;
 
+  // The server that the cluster imports from (RAFT.IMPORT); empty unless it is in import mode.
+  virtual std::string import_source() const { return {}; }
   // notify-keyspace-events
   virtual EventClasses notified_events() const { return {}; }
   // CLIENT TRACKING

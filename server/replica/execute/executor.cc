@@ -197,7 +197,7 @@ void Executor::advance(bool may_evict) {
 
 void Executor::expire_keys() {
   const data::Databases& databases = state_.databases();
-  if (data::is_due(databases.earliest_expiry(), consensus_.log_now_ms()) ||
+  if (data::is_due(state_.next_expiry(), consensus_.log_now_ms()) ||
       state_.once().has_expired(consensus_.log_now_us())) {
     last_expiry_us_ = consensus_.monotonic_us();
     const size_t ttls = ttls_in(databases);
@@ -213,7 +213,7 @@ void Executor::expire_keys() {
 // When to begin a batch that only expires keys. UINT64_MAX: never, unless something changes.
 raft::MonotonicUs Executor::expiry_deadline() const {
   if (!active_expiry_ || !batches_.empty() || !may_write()) return UINT64_MAX;
-  const data::TimeMs earliest = state_.databases().earliest_expiry();
+  const data::TimeMs earliest = state_.next_expiry();
   if (earliest == data::kNoExpiry) return UINT64_MAX;
   // Readers do not see these keys any more. Their memory can be freed when the disk has room again.
   if (consensus_.ports().disk_full()) return consensus_.monotonic_us() + kLookForRoomUs;

@@ -30,6 +30,12 @@ std::string beyond_entry(size_t limit) {
       limit);
 }
 
+std::string read_only_error(std::string_view source) {
+  return fmt::format(
+      "READONLY The cluster is in import mode: write to {} until raftkv-cli migrate cutover",
+      source);
+}
+
 }  // namespace
 
 void Item::begin(Requester* requester, const View& view) {
@@ -45,7 +51,7 @@ void Item::begin(Requester* requester, const View& view) {
     undo.take_dependency();
   }
   memory_class_ = MemoryClass::kSlack;
-  used_data_ = unsettled_ = false;
+  used_data_ = unsettled_ = imports_ = false;
   published_bytes_ = dependency_ = 0;
   flush_.reset();
   error_.clear();
@@ -99,6 +105,10 @@ void Item::run(const CommandSpec& spec, Args args, uint32_t database, resp::Repl
     return note(state_.run_read(spec, args, database, clock_, reply, caller), spec, args);
   }
   RAFTKV_CHECK(view_ == View::Kind::kExecuted, "only a leader executes writes");
+  if (state_.import().active() && !imports_ && unwrap(spec, args).spec->data != nullptr) {
+    depend_on_all();
+    return stop(read_only_error(state_.import().source()));
+  }
   caller.recorder = recorder_.if_on();
   if (spec.data != nullptr) return run_write(spec, args, database, reply, caller);
   run_own_write(spec, args, database, reply, caller);
@@ -108,6 +118,7 @@ void Item::run(const CommandSpec& spec, Args args, uint32_t database, resp::Repl
 void Item::run_own_write(const CommandSpec& spec, Args args, uint32_t database,
                          resp::ReplyWriter& reply, const Caller& caller) {
   if (acl::changes_users(spec)) return change_users(spec, args, reply, caller);
+  if (import_call_of(spec) == ImportCall::kApply) return apply_import(spec, args, reply, caller);
   if (refuses_session(spec, args, reply)) return;
   if (spec.audited) audit(acl::Audit::describe(requester_->client, spec, args));
   if (!is_session_open(spec)) return run_write(spec, args, database, reply, caller);

@@ -135,6 +135,10 @@ class Item {
                      resp::ReplyWriter& reply, const Caller& caller);
   void change_users(const CommandSpec& spec, Args args, resp::ReplyWriter& reply,
                     const Caller& caller);
+  // import_batch.cc
+  void apply_import(const CommandSpec& spec, Args args, resp::ReplyWriter& reply,
+                    const Caller& caller);
+  std::string run_imported(Args args, uint32_t& database);
   uint64_t session_owner() const;
   void audit(std::string description);
   void note(RunResult result, const CommandSpec& spec, Args args);
@@ -163,6 +167,8 @@ class Item {
   bool used_data_ = false;
   data::UndoLog::Position dependency_ = 0;  // besides what the undo log has noticed
   bool unsettled_ = false;
+  bool imports_ = false;  // it is a batch of an import, and may write keys in import mode
+  resp::ReplyBuffer imported_reply_ = resp::ReplyBuffer::unread();
 };
 
 }  // namespace raftkv::server

@@ -26,7 +26,7 @@ size_t weight_of(const Keyspace& keyspace, const EvictionPolicy& policy) {
 
 bool Evictor::has_candidates() const {
   const EvictionPolicy& policy = state_.settings().eviction.policy;
-  if (policy.keys == Keys::kNone) return false;
+  if (policy.keys == Keys::kNone || state_.import().active()) return false;
   bool any = false;
   state_.databases().for_each(
       [&](uint32_t, const Keyspace& keyspace) { any = any || weight_of(keyspace, policy) != 0; });

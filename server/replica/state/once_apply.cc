@@ -111,6 +111,8 @@ void StateMachine::run_own(const CommandSpec& spec, DataContext& context) {
     const uint64_t age_us = std::min(backup_done_age_us(context.args), stamp_.time_us);
     last_backup_.advance_to(stamp_.time_us - age_us, databases_.undo());
     context.reply.ok();
+  } else if (const ImportCall call = import_call_of(spec); call != ImportCall::kNone) {
+    import_.run(call, context, databases_.size() == 0 && libraries().all().empty());
   } else if (is_session_open(spec)) {
     open_session(once_, context.args, stamp_.time_us, context.reply);
   } else if (spec.is_write()) {
@@ -200,14 +202,14 @@ data::Keyspace::Digest StateMachine::digest() const {
 }
 
 data::Keyspace::Digest StateMachine::digest_of_parts() const {
-  const data::Keyspace::Digest sessions = once_.digest();
-  const data::Keyspace::Digest scripts = scripts_.digest();
-  const data::Keyspace::Digest libraries = libraries_.digest();
-  const data::Keyspace::Digest settings = settings_.digest();
-  const data::Keyspace::Digest users = users_.digest();
-  return {sessions.low + scripts.low + libraries.low + settings.low + users.low + cluster_version(),
-          sessions.high + scripts.high + libraries.high + settings.high + users.high +
-              last_backup_.time_us()};
+  data::Keyspace::Digest sum{.low = cluster_version(), .high = last_backup_.time_us()};
+  for (const data::Keyspace::Digest& part :
+       {once_.digest(), scripts_.digest(), libraries_.digest(), settings_.digest(), users_.digest(),
+        import_.digest()}) {
+    sum.low += part.low;
+    sum.high += part.high;
+  }
+  return sum;
 }
 
 }  // namespace raftkv::server

@@ -72,6 +72,12 @@ std::expected<LoadedState, std::string> state_from(storage::LoadedSnapshot snaps
       if (state.last_backup.decode(bytes)) continue;
       return std::unexpected("the snapshot's time of the last backup is damaged");
     }
+    if (name == ImportState::kName) {
+      auto import = ImportState::decode(bytes);
+      if (!import) return std::unexpected("the snapshot's import mode: " + import.error());
+      state.import = *std::move(import);
+      continue;
+    }
     if (name != OnceTable::kName) {
       return std::unexpected("the snapshot has a part '" + name +
                              "' that this version does not know; upgrade this node");
@@ -89,6 +95,7 @@ void StateMachine::restore(LoadedState state) {
   libraries_ = std::move(state.libraries);
   settings_ = std::move(state.settings);
   last_backup_ = state.last_backup;
+  import_ = std::move(state.import);
   users_.restore(std::move(state.users));
   users_.applied(state.meta.index);
   databases_.replace_contents(std::move(state.databases));
@@ -155,6 +162,7 @@ void StateMachine::advance_to(const raft::Entry& entry) {
 size_t StateMachine::expire(size_t limit, KeyListener* listener) {
   constexpr size_t kSessionsMax = 100;
   once_.expire(stamp_.time_us, kSessionsMax);
+  if (import_.active()) return 0;
   const size_t keys =
       databases_.expire_due(stamp_.time_ms(), limit, [&](uint32_t database, std::string_view key) {
         if (listener) listener->happened(database, EventClass::kExpired, "expired", key);
@@ -234,6 +242,7 @@ RunResult StateMachine::run_write(const CommandSpec& spec, Args args, uint32_t d
                                   resp::ReplyWriter& reply, const Caller& caller) {
   const data::TimeMs now = stamp_.time_ms();
   DataContext context{databases_, database, {std::min(log_time_ms(), now), now}, args, reply};
+  context.clock.imported = import_.active();
   context.random_state = DataContext::random_state_at(stamp_.seed, stamp_.writes + 1);
   // For a write, only the keys that it changes count as accessed.
   const data::AccessScope uses(access_meter_, now, false);

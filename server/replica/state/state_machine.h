@@ -1,6 +1,6 @@
 // The replicated state and its place in the log: the dataset, the sessions of RAFT.ONCE, scripts,
-// libraries, settings and users. The same code runs a write on the leader, before its entry is in
-// the log, and on followers, after it is committed. Loop thread only.
+// libraries, settings, users and import mode. The same code runs a write on the leader, before its
+// entry is in the log, and on followers, after it is committed. Loop thread only.
 #pragma once
 
 #include <cstdint>
@@ -19,6 +19,7 @@
 #include "server/command/transaction/once_command.h"
 #include "server/replica/payload.h"
 #include "server/replica/state/command_counter.h"
+#include "server/replica/state/import_state.h"
 #include "server/replica/state/last_backup.h"
 #include "server/replica/state/library_table.h"
 #include "server/replica/state/once_table.h"
@@ -40,6 +41,7 @@ struct LoadedState {
   SharedSettings settings;
   acl::UserSet users{};
   LastBackup last_backup{};
+  ImportState import{};
 };
 // Decodes the parts of a snapshot that are not keys. With many sessions this takes some time, so
 // call it in the thread that loads the file. The error says what is wrong with these parts.
@@ -112,6 +114,11 @@ class StateMachine {
   data::TimeMs unix_epoch() const { return databases_.unix_epoch(); }
   const SharedSettings& settings() const { return settings_; }
   const LastBackup& last_backup() const { return last_backup_; }
+  const ImportState& import() const { return import_; }
+  // The earliest deadline that expire() acts on; data::kNoExpiry if there is none.
+  data::TimeMs next_expiry() const {
+    return import_.active() ? data::kNoExpiry : databases_.earliest_expiry();
+  }
   acl::Users& users() { return users_; }
   const acl::Users& users() const { return users_; }
   // How recently and how often this node has used its keys.
@@ -129,7 +136,7 @@ class StateMachine {
   ScriptFacts script_facts() const;  // of scripts and of libraries
   // The replicated state beside the keys, for a snapshot.
   std::vector<storage::SnapshotPart*> parts() {
-    return {&once_, &scripts_, &libraries_, &settings_, &users_, &last_backup_};
+    return {&once_, &scripts_, &libraries_, &settings_, &users_, &last_backup_, &import_};
   }
   // Replaces the state with that of a snapshot. The old dataset is freed later, in slices
   // (data::Databases::work_slice).
@@ -167,6 +174,7 @@ class StateMachine {
   SharedSettings settings_;
   UserTable users_;
   LastBackup last_backup_;
+  ImportState import_;
   data::AccessMeter access_meter_;
   resp::ReplyBuffer once_reply_;  // for the command that RAFT.ONCE carries, while it runs
   CommandCounter counter_;

@@ -65,13 +65,13 @@ uint64_t Hash::count_due(TimeMs time) const {
 
 bool LiveHash::is_hidden(std::string_view field) const {
   const TimeMs expiry = all_.expiry(field);
-  if (!is_due(expiry, clock_.now)) return false;
+  if (!is_due(expiry, clock_.due_until())) return false;
   if (!is_due(expiry, clock_.settled)) clock_.unsettled = true;
   return true;
 }
 
 uint64_t LiveHash::count_hidden() const {
-  const uint64_t due = all_.count_due(clock_.now);
+  const uint64_t due = all_.count_due(clock_.due_until());
   if (all_.count_due(clock_.settled) != due) clock_.unsettled = true;
   return due;
 }

@@ -65,7 +65,7 @@ class Hash {
 class LiveHash {
  public:
   LiveHash(Hash all, Clock& clock)
-      : all_(all), clock_(clock), any_due_(is_due(all.earliest_expiry(), clock.now)) {}
+      : all_(all), clock_(clock), any_due_(is_due(all.earliest_expiry(), clock.due_until())) {}
 
   const Hash& all() const { return all_; }
   bool hides(std::string_view field) const { return any_due_ && is_hidden(field); }

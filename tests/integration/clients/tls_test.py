@@ -206,18 +206,6 @@ class Required(ClusterTestCase):
         with self.assertRaisesRegex(ssl.SSLError, "HANDSHAKE_FAILURE"):
             Connection(self.cluster.nodes[0].address, tls=context)
 
-    def test_import_reads_from_a_server_with_tls_of_another_authority(self):
-        other = Authority(HOME, "source")
-        pair = other.issue("source")
-        with Cluster(1, other.server_flags(pair), single=True, tls=other.context(pair)) as source:
-            self.assertEqual(source.call("SET", "imported", b"x" * 300_000), "OK")
-            there = ["--from", f"rediss://{HOST}:{source.nodes[0].single_port}", "--from_cert", pair.cert, "--from_key", pair.key]
-            command = [self.cluster.nodes[0], "import", *there, *CA.cli_flags(CLIENT)]
-            self.assertIn("we refuse its certificate", cli(*command)[1])
-            code, text = cli(*command, "--from_cacert", other.cert)
-            self.assertEqual(code, 0, text)
-        self.assertEqual(self.cluster.call("STRLEN", "imported"), 300_000)
-
 
 class Files(unittest.TestCase):
     def test_new_files_are_used_and_bad_ones_change_nothing(self):

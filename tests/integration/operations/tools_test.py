@@ -1,11 +1,10 @@
-"""The commands of raftkv-cli that must know each type: the import from a running Redis, and the bench."""
+"""The commands of raftkv-cli that must know each type: the import of a file, and the bench."""
 
 import json
 import os
 import tempfile
-from unittest import mock
 
-from tests.harness.cluster import HOST, ONE_LEADER, ClusterTestCase, free_port_base, main, until
+from tests.harness.cluster import ONE_LEADER, ClusterTestCase, main
 from tests.integration.storage.rdb_test import CONTAINERS, FUTURE, LIBRARY, VALUES, StockRedis
 
 
@@ -25,7 +24,8 @@ class Tools(ClusterTestCase):
         return self.enterContext(self.source.connect())
 
     def imports(self, exit_code, text, *flags):
-        result = self.cluster.run_cli("import", "--from", f"{HOST}:{self.source.port}", *flags)
+        self.source.call("SAVE")
+        result = self.cluster.run_cli("import", os.path.join(self.folder, "dump.rdb"), *flags)
         self.assertIn(text, result.stdout + result.stderr)
         self.assertEqual(result.returncode, exit_code, result.stderr)
 
@@ -54,23 +54,6 @@ class Tools(ClusterTestCase):
         self.imports(0, "imported=1", "--replace")
         self.assertEqual(self.ours.call("LPOP", "k"), b"theirs")
 
-    def test_import_logs_in_at_the_source(self):
-        theirs = self.start_source()
-        theirs.call("SET", "k", "v")
-        rights = "+@read +info +select +time +multi +exec +function|list".split()
-        theirs.call("ACL", "SETUSER", "reader", "on", ">other", "~*", *rights)
-        theirs.call("CONFIG", "SET", "requirepass", "secret")
-        self.imports(1, "--from_password_file")
-        with mock.patch.dict(os.environ, RAFTKV_FROM_PASSWORD="secret"):
-            self.imports(0, "imported=1")
-        path = os.path.join(self.folder, "password")
-        with open(path, "w") as file:
-            file.write("other\n")
-        self.imports(1, "WRONGPASS", "--from_password_file", path)
-        self.imports(0, "imported=1", "--from_password_file", path, "--from_user", "reader")
-        theirs.call("ACL", "SETUSER", "reader", "-dump")
-        self.imports(1, "refuses DUMP: NOPERM", "--from_password_file", path, "--from_user", "reader")
-
     def test_import_names_a_key_that_is_too_large_and_brings_the_others(self):
         self.start_source().pipeline([("SETRANGE", "large", 9_000_000, "x"), *[("SET", n, n) for n in range(50)]])
         self.imports(1, "The first is 'large'", "--pipeline", "1")
@@ -82,29 +65,6 @@ class Tools(ClusterTestCase):
             self.ours.call("CONFIG", "SET", name, value)
             self.addCleanup(self.ours.call, "CONFIG", "SET", name, usual)
         self.imports(1, "has evicted")
-
-    def test_import_can_do_without_functions(self):
-        self.start_source().pipeline([("SET", "k", "v"), ("ACL", "SETUSER", "default", "-function")])
-        self.imports(1, "--skip-unsupported")
-        self.imports(0, "left out: functions", "--skip-unsupported")
-        self.assertEqual(self.ours.call("GET", "k"), b"v")
-
-    def test_import_writes_nothing_if_a_database_is_missing_here(self):
-        self.start_source("--databases", "20").pipeline([("SET", "a", 1), ("SELECT", 19), ("SET", "b", 2)])
-        self.imports(1, "database 19", "--pipeline", "1")
-        self.assertEqual(self.ours.call("DBSIZE"), 0)
-
-    def test_import_takes_a_shard_only_when_told_so(self):
-        theirs = self.start_source("--cluster-enabled", "yes")
-        theirs.call("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
-        until(lambda: theirs.call("SET", "a", 1) == "OK", 30, "the shard serves")
-        theirs.call("SET", "in another slot", 2)
-        self.imports(1, "--one_shard")
-        self.imports(0, "imported=2", "--one_shard")
-
-    def test_import_refuses_a_replica_that_is_cut_off(self):
-        self.start_source().call("REPLICAOF", HOST, free_port_base(1))
-        self.imports(1, "give its master")
 
     def bench(self, *flags):
         result = self.cluster.run_cli("bench", "--n", "200", "--pipeline", "100", "--json", *flags)

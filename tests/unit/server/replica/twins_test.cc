@@ -23,8 +23,10 @@ struct Callable {
   std::vector<std::string> name;  // one word or two
 };
 
-// FUNCTION RESTORE is in the log as the libraries that it loads.
+// FUNCTION RESTORE is in the log as the libraries that it loads. RAFT.IMPORT needs the token of
+// an earlier call, and has tests of its own.
 bool is_in_the_log(const CommandSpec& spec, std::string_view container) {
+  if (container == "raft.import") return false;
   return container != "function" || std::string_view(spec.name) != "restore";
 }
 

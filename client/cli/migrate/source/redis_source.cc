@@ -1,10 +1,9 @@
-#include "client/cli/migrate/redis_source.h"
+#include "client/cli/migrate/source/redis_source.h"
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <utility>
-
-#include "client/cli/info_text.h"
 
 namespace raftkv::client {
 namespace {
@@ -15,7 +14,7 @@ std::string_view advice_for_source(std::string_view command, std::string_view re
   }
   if (refusal.starts_with("NOPERM")) return " (give a --from_user who may run this command)";
   if (refusal.starts_with("MOVED") || refusal.starts_with("ASK")) {
-    return " (give the master of the shard, and move no slots during the import)";
+    return " (move no slots during a migration)";
   }
   return "";
 }
@@ -34,7 +33,7 @@ std::optional<int64_t> source_time_ms(const Reply& time) {
 RedisSource::RedisSource(Options options, Connection connection)
     : options_(std::move(options)), connection_(std::move(connection)) {}
 
-RedisSource::OrError<RedisSource> RedisSource::open(Options options) {
+OrError<RedisSource> RedisSource::open(Options options) {
   auto connection = Connection::connect_without_login(options.address, options.tls,
                                                       Clock::now() + options.patience);
   if (!connection) {
@@ -52,64 +51,76 @@ RedisSource::OrError<RedisSource> RedisSource::open(Options options) {
   return source;
 }
 
-RedisSource::OrError<void> RedisSource::read_info() {
+OrError<> RedisSource::read_info() {
   const auto reply = call({"INFO"});
   if (!reply) return std::unexpected(reply.error());
-  const InfoText info(reply->text);
+  info_ = InfoText(reply->text);
   if (reply->text.find("# Keyspace") == std::string::npos) {
     return error("lists no databases in INFO: give the Redis itself, not a sentinel or a proxy");
   }
-  if (info.text("loading") == "1") return error("is loading its data: wait until it is done");
-  if (info.text("master_link_status") == "down") {
-    return error("is a replica that is cut off, so its data may be old: give its master");
-  }
-  if (info.text("cluster_enabled") == "1" && !options_.one_shard) {
-    return error(
-        "is a node of a cluster and has only the keys of its shard: import each master, with "
-        "--one_shard");
-  }
-  const std::string_view version = info.text("redis_version");
-  is_redis_7_ = info_number(version.substr(0, version.find('.'))).value_or(0) >= 7;
-  for (const auto& [field, value] : info.fields()) {
-    const auto number = field.starts_with("db") ? info_number(field.substr(2)) : std::nullopt;
-    if (!number) continue;
-    databases_[static_cast<uint32_t>(*number)] = info_number(info_part(value, "keys")).value_or(0);
-  }
+  if (info_.text("loading") == "1") return error("is loading its data: wait until it is done");
+  const std::string_view version = info_.text("redis_version");
+  const size_t dot = version.find('.');
+  const std::string_view rest = version.substr(dot + 1);
+  version_ = {info_number(version.substr(0, dot)).value_or(0),
+              info_number(rest.substr(0, rest.find('.'))).value_or(0)};
   return {};
 }
 
-RedisSource::OrError<RedisSource::Page> RedisSource::scan(uint32_t database,
-                                                          const std::string& cursor,
-                                                          int64_t count) {
-  if (std::exchange(selected_, database) != database) {
-    const auto selected = call({"SELECT", std::to_string(database)});
-    if (!selected) return std::unexpected(selected.error());
-  }
-  auto found = call({"SCAN", cursor, "COUNT", std::to_string(count)});
+bool RedisSource::is_at_least(uint64_t major, uint64_t minor) const {
+  return version_ >= std::pair(major, minor);
+}
+
+OrError<> RedisSource::select(uint32_t database) {
+  if (selected_ == database) return {};
+  const auto selected = call({"SELECT", std::to_string(database)});
+  if (selected) selected_ = database;
+  return without_value(selected);
+}
+
+OrError<RedisSource::Page> RedisSource::scan(uint32_t database, const std::string& cursor) {
+  if (const auto done = select(database); !done) return std::unexpected(done.error());
+  auto found = call({"SCAN", cursor, "COUNT", "500"});
   if (!found) return std::unexpected(found.error());
   if (found->elements.size() != 2) return error("does not answer SCAN as Redis does");
   Page page{.cursor = found->elements[0].text, .keys = {}};
-  std::vector<Reply>& names = found->elements[1].elements;
-  for (const Reply& name : names) queue({"MEMORY", "USAGE", name.text});
-  for (Reply& name : names) {
-    // An error reply counts as 0: Redis 3 lacks the command, and some providers forbid it.
-    const auto bytes = receive();
-    if (!bytes) return std::unexpected(bytes.error());
-    page.keys.push_back({std::move(name.text), static_cast<uint64_t>(bytes->integer)});
-  }
+  for (Reply& name : found->elements[1].elements) page.keys.push_back(std::move(name.text));
   return page;
 }
 
-RedisSource::OrError<std::vector<RedisSource::Dump>> RedisSource::dump(std::span<const Key> keys) {
-  for (const Key& key : keys) {
+OrError<std::vector<Reply>> RedisSource::call_for_each(std::vector<std::string> prefix, Keys keys) {
+  prefix.emplace_back();
+  for (const std::string& key : keys) {
+    prefix.back() = key;
+    queue(prefix);
+  }
+  std::vector<Reply> replies;
+  while (replies.size() < keys.size()) {
+    auto reply = receive();
+    if (!reply) return std::unexpected(reply.error());
+    replies.push_back(*std::move(reply));
+  }
+  return replies;
+}
+
+OrError<std::vector<RedisSource::Dump>> RedisSource::dump_some(Keys keys) {
+  constexpr size_t kKeysMax = 1000;
+  constexpr int64_t kBytesMax = 4 << 20;
+  // An error reply counts as 0, because some providers forbid the command.
+  const auto sizes =
+      call_for_each({"MEMORY", "USAGE"}, keys.first(std::min(keys.size(), kKeysMax)));
+  if (!sizes) return std::unexpected(sizes.error());
+  size_t count = 0;
+  for (int64_t bytes = 0; count < sizes->size() && bytes < kBytesMax; ++count) {
+    bytes += (*sizes)[count].integer;
     queue({"MULTI"});
-    queue({"DUMP", key.name});
-    queue({expiry_command(), key.name});
+    queue({"DUMP", keys[count]});
+    queue({expiry_command(), keys[count]});
     queue({"TIME"});
     queue({"EXEC"});
   }
   std::vector<Dump> dumps;
-  while (dumps.size() < keys.size()) {
+  while (dumps.size() < count) {
     auto next = receive_dump();
     if (!next) return std::unexpected(next.error());
     dumps.push_back(*std::move(next));
@@ -117,7 +128,7 @@ RedisSource::OrError<std::vector<RedisSource::Dump>> RedisSource::dump(std::span
   return dumps;
 }
 
-RedisSource::OrError<RedisSource::Dump> RedisSource::receive_dump() {
+OrError<RedisSource::Dump> RedisSource::receive_dump() {
   for (const char* command : {"MULTI", "DUMP", expiry_command(), "TIME"}) {
     if (const auto queued = reply_to(command); !queued) return std::unexpected(queued.error());
   }
@@ -134,42 +145,47 @@ RedisSource::OrError<RedisSource::Dump> RedisSource::receive_dump() {
   const int64_t expiry = replies[1].integer;
   if (expiry == kNoKey) return Dump();
   Dump result{.payload = std::move(replies[0].text), .expiry_ms = {}};
-  if (expiry != kNoDeadline) result.expiry_ms = is_redis_7_ ? expiry : *time_ms + expiry;
+  if (expiry != kNoDeadline) result.expiry_ms = is_at_least(7, 0) ? expiry : *time_ms + expiry;
   return result;
 }
 
-RedisSource::OrError<std::vector<std::string>> RedisSource::libraries() {
-  std::vector<std::string> codes;
-  if (!is_redis_7_) return codes;
-  const auto listed = call({"FUNCTION", "LIST", "WITHCODE"});
-  if (!listed) return std::unexpected(listed.error());
-  for (const Reply& library : listed->elements) {
-    if (library.elements.empty()) return error("does not answer FUNCTION LIST as Redis does");
-    codes.push_back(library.elements.back().text);
-  }
-  return codes;
-}
-
-RedisSource::OrError<Reply> RedisSource::receive() {
+OrError<Reply> RedisSource::receive() {
   auto reply = connection_.receive(Clock::now() + options_.patience);
   if (!reply) return error("does not answer: " + reply.error());
   return reply;
 }
 
-RedisSource::OrError<Reply> RedisSource::reply_to(std::string_view command) {
+OrError<Reply> RedisSource::reply_to(std::string_view command) {
   auto reply = receive();
   if (!reply || !reply->is_error()) return reply;
   return error(fmt::format("refuses {}: {}{}", command, reply->text,
                            advice_for_source(command, reply->text)));
 }
 
-RedisSource::OrError<Reply> RedisSource::call(const std::vector<std::string>& args) {
+OrError<Reply> RedisSource::call(const std::vector<std::string>& args) {
   queue(args);
   return reply_to(args[0]);
 }
 
 std::unexpected<std::string> RedisSource::error(std::string_view predicate) const {
   return std::unexpected(fmt::format("the source {} {}", options_.address.to_string(), predicate));
+}
+
+std::vector<uint32_t> databases_in(const InfoText& info) {
+  std::vector<uint32_t> numbers;
+  for (const auto& [field, value] : info.fields()) {
+    const auto number = field.starts_with("db") ? info_number(field.substr(2)) : std::nullopt;
+    if (number) numbers.push_back(static_cast<uint32_t>(*number));
+  }
+  return numbers;
+}
+
+uint64_t keys_in(const InfoText& info) {
+  uint64_t keys = 0;
+  for (const uint32_t database : databases_in(info)) {
+    keys += info_number(info_part(info.text(fmt::format("db{}", database)), "keys")).value_or(0);
+  }
+  return keys;
 }
 
 }  // namespace raftkv::client

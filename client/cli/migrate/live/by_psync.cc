@@ -1,0 +1,199 @@
+// Copies and follows a source as its replica.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <deque>
+#include <thread>
+#include <utility>
+
+#include "client/cli/migrate/left_out.h"
+#include "client/cli/migrate/live/migration.h"
+#include "client/cli/migrate/live/slices.h"
+#include "client/cli/migrate/live/stream_applier.h"
+#include "client/cli/migrate/source/replication_link.h"
+
+namespace raftkv::client {
+namespace {
+
+using Start = ReplicationLink::Start;
+
+class PsyncRun {
+ public:
+  PsyncRun(Migration& migration, Shards& shards, const std::string& spool_dir)
+      : migration_(migration), progress_(migration.progress()), shards_(shards) {
+    const auto is_known = [this](const Shard& one) {
+      return progress_.positions.contains(one.name());
+    };
+    const bool goes_on = std::ranges::all_of(shards, is_known);
+    for (const Shard& shard : shards) {
+      const Progress::Position from =
+          goes_on ? progress_.positions[shard.name()] : Progress::Position();
+      feeds_.emplace_back(shard, ReplicationLink::Place{from.id, from.offset}, spool_dir);
+    }
+  }
+
+  OrError<Interruption> run(bool may_copy) {
+    size_t copies = 0;
+    for (Feed& feed : feeds_) {
+      const Start start = feed.link.start();
+      if (start == Start::kForbidden)
+        return Interruption{.reason = feed.link.end()->reason, .psync_forbidden = true};
+      if (start == Start::kFailed) return end_of(feed);
+      if (start == Start::kCopy) ++copies;
+    }
+    if (copies == 0) {
+      progress_.trouble.clear();
+      migration_.reporter().result("goes on where the migration has stopped");
+      return follow();
+    }
+    if (!may_copy) {
+      return std::unexpected(
+          "this server can't continue the migration that has begun. Start again with the old "
+          "--from, or run raftkv-cli migrate abort");
+    }
+    if (progress_.following) {
+      migration_.reporter().note(
+          "the source can't continue where the migration has stopped, so all keys are copied "
+          "again (a larger repl-backlog-size there bridges longer interruptions)");
+    }
+    if (copies < feeds_.size()) return start_over("one primary needs a new copy");
+    return copy_and_follow();
+  }
+
+ private:
+  struct Feed {
+    Feed(const Shard& shard, ReplicationLink::Place from, const std::string& spool_dir)
+        : name(shard.name()), link(shard.server.options(), std::move(from), spool_dir) {}
+
+    std::string name;
+    ReplicationLink link;
+    std::optional<StreamApplier> applier;
+    uint64_t probe = 0;  // an offset that had been received at probed_
+  };
+
+  OrError<Interruption> end_of(const Feed& feed) {
+    const ReplicationLink::End end = *feed.link.end();
+    if (end.fatal) return std::unexpected(end.reason);
+    return migration_.interrupt(end.reason);
+  }
+
+  OrError<Interruption> start_over(std::string reason) {
+    const auto begun = migration_.begin_copy(false, 0);
+    if (!begun) return std::unexpected(begun.error());
+    return migration_.interrupt(std::move(reason));
+  }
+
+  OrError<Interruption> copy_and_follow() {
+    const auto begun = migration_.begin_copy(false, keys_in(shards_));
+    if (!begun) return std::unexpected(begun.error());
+    // A needless flush would still be an event that alarms the operator.
+    if (std::exchange(progress_.has_written, true)) migration_.add(0, {{"FLUSHALL"}});
+    for (Feed& feed : feeds_) {
+      const auto loaded = load(feed.link.rdb());
+      if (loaded) continue;
+      const bool cut_off = feed.link.end() && feed.link.rdb().unread() == 0;
+      if (cut_off && migration_.writer().status()) return end_of(feed);
+      return std::unexpected(loaded.error());
+    }
+    for (const Feed& feed : feeds_) {
+      const ReplicationLink::Place place = feed.link.place();
+      progress_.positions[feed.name] = {.id = place.id, .offset = place.offset};
+    }
+    if (const auto ended = migration_.end_copy(); !ended) return std::unexpected(ended.error());
+    return follow();
+  }
+
+  // Also loads expired keys: a PERSIST for them may be in the stream.
+  OrError<> load(Spool& rdb) {
+    storage::RdbReader reader(rdb, {.pass_over = true});
+    const Emit emit = [&](Words command) { migration_.add_and_send(reader.database(), command); };
+    for (;;) {
+      const auto item = reader.next();
+      if (!item) return std::unexpected("the data of the source: " + item.error());
+      if (*item == storage::RdbReader::Item::kEnd) return {};
+      if (*item == storage::RdbReader::Item::kUnsupportedKey) {
+        return std::unexpected(fmt::format("key {}: RaftKV can't hold keys {}",
+                                           key_in_database(reader.key(), reader.database()),
+                                           reader.value()));
+      }
+      if (*item == storage::RdbReader::Item::kModuleData) {
+        migration_.reporter().note(
+            fmt::format("left out: data of the module {} that belongs to no key", reader.name()));
+      }
+      if (*item != storage::RdbReader::Item::kKey) continue;
+      ++progress_.keys_copied;
+      emit_key(key_at(reader), emit);
+      if (auto status = migration_.writer().status(); !status) return status;
+    }
+  }
+
+  OrError<Interruption> follow() {
+    for (Feed& feed : feeds_) {
+      feed.applier.emplace(migration_, progress_.positions[feed.name], feeds_.size() > 1);
+    }
+    for (bool unsent = false;;) {
+      bool moved = false;
+      for (Feed& feed : feeds_) {
+        const bool ended = feed.link.end().has_value();
+        const auto read = read_some(feed);
+        if (!read) return std::unexpected(read.error());
+        if (const std::string& name = feed.applier->obstacle(); !name.empty()) {
+          return start_over(name + " at one primary needs a new copy");
+        }
+        if (ended && !*read) return end_of(feed);
+        moved |= *read;
+      }
+      unsent |= moved;
+      if (migration_.writer().is_idle() && std::exchange(unsent, false)) migration_.send();
+      migration_.keep_alive();
+      if (auto status = migration_.writer().status(); !status)
+        return std::unexpected(status.error());
+      note_commits();
+      if (!moved) std::this_thread::sleep_for(std::chrono::milliseconds(1));
+    }
+  }
+
+  // False if nothing has arrived.
+  OrError<bool> read_some(Feed& feed) {
+    // After a failover the new id stands for the earlier offsets, too.
+    progress_.positions[feed.name].id = feed.link.place().id;
+    if (feed.link.stream().unread() == 0) return false;
+    const auto bytes = feed.link.stream().read(buffer_.data(), buffer_.size());
+    const auto taken = bytes ? feed.applier->take({buffer_.data(), *bytes}) : without_value(bytes);
+    if (!taken) return std::unexpected(taken.error());
+    return true;
+  }
+
+  // Acknowledges what is committed. The lag is the time from receiving an offset to its commit.
+  void note_commits() {
+    Progress committed = migration_.writer().committed();
+    bool reached = true;
+    for (Feed& feed : feeds_) {
+      const uint64_t offset = committed.positions[feed.name].offset;
+      if (offset != 0) feed.link.acknowledge(offset);
+      reached &= offset >= feed.probe;
+    }
+    const auto waited_ms =
+        static_cast<uint64_t>((Clock::now() - probed_) / std::chrono::milliseconds(1));
+    progress_.lag_ms = reached ? waited_ms : std::max(progress_.lag_ms, waited_ms);
+    if (!reached) return;
+    probed_ = Clock::now();
+    for (Feed& feed : feeds_) feed.probe = feed.link.received_offset();
+  }
+
+  Migration& migration_;
+  Progress& progress_;
+  Shards& shards_;
+  std::deque<Feed> feeds_;
+  std::string buffer_ = std::string(size_t{64} << 10, '\0');
+  Clock::time_point probed_ = Clock::now();
+};
+
+}  // namespace
+
+OrError<Interruption> follow_by_psync(Migration& migration, Shards& shards,
+                                      const std::string& spool_dir, bool may_copy) {
+  return PsyncRun(migration, shards, spool_dir).run(may_copy);
+}
+
+}  // namespace raftkv::client

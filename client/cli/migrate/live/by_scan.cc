@@ -1,0 +1,86 @@
+// Copies and follows a source that forbids PSYNC: SCAN, and then each key that a keyspace
+// notification names. That can miss changes, so the cutover compares all keys again.
+#include <deque>
+#include <thread>
+
+#include "client/cli/migrate/live/migration.h"
+#include "client/cli/migrate/source/changed_keys.h"
+
+namespace raftkv::client {
+namespace {
+
+// The setting belongs to the source's owner, and managed services do not let clients change it.
+void check_notifications(RedisSource& server, Reporter& reporter) {
+  const auto setting = server.call({"CONFIG", "GET", "notify-keyspace-events"});
+  const std::string letters =
+      setting && setting->elements.size() == 2 ? setting->elements[1].text : "";
+  if (letters.contains('E') && letters.contains('A')) return;
+  reporter.note("make sure that notify-keyspace-events at " + server.options().address.to_string() +
+                " has the letters E and A; otherwise changes are copied only by the cutover");
+}
+
+class ScanRun {
+ public:
+  ScanRun(Migration& migration, Shards& shards)
+      : migration_(migration), shards_(shards), changes_(shards.size()) {}
+
+  OrError<Interruption> run() {
+    const auto begun = migration_.begin_copy(true, keys_in(shards_));
+    if (!begun) return std::unexpected(begun.error());
+    migration_.progress().has_written = true;
+    for (size_t i = 0; i < shards_.size(); ++i) {
+      check_notifications(shards_[i].server, migration_.reporter());
+      const auto started = changes_[i].start(shards_[i].server.options());
+      if (!started) return std::unexpected(started.error());
+    }
+    OrError<> done = compare_all(shards_, migration_.target(), [this](const Compared& compared) {
+      migration_.progress().keys_copied += compared.count;
+      return repair(compared);
+    });
+    if (done) done = migration_.end_copy();
+    if (!done) return std::unexpected(done.error());
+    while (done) done = copy_changes();
+    if (!repaired_) return std::unexpected(repaired_.error());
+    return migration_.interrupt(done.error());
+  }
+
+ private:
+  OrError<> repair(const Compared& compared) { return repaired_ = migration_.repair(compared); }
+
+  OrError<> copy_changes() {
+    const Clock::time_point begun = Clock::now();
+    bool any = false;
+    for (size_t i = 0; i < shards_.size(); ++i) {
+      const auto changed = changes_[i].take();
+      if (!changed) return std::unexpected(changed.error());
+      for (const auto& [database, keys] : *changed) {
+        any = true;
+        auto done = compare_keys(shards_[i].server, migration_.target(), database,
+                                 std::vector(keys.begin(), keys.end()),
+                                 [this](const Compared& compared) { return repair(compared); });
+        if (!done) return done;
+      }
+    }
+    ++migration_.progress().rounds;
+    migration_.keep_alive();
+    // The next round compares with the cluster's keys, so those must be final.
+    OrError<> status = any ? migration_.commit() : migration_.writer().status();
+    migration_.progress().lag_ms =
+        static_cast<uint64_t>((Clock::now() - begun) / std::chrono::milliseconds(1));
+    std::this_thread::sleep_until(begun + std::chrono::milliseconds(10));
+    return status;
+  }
+
+  Migration& migration_;
+  Shards& shards_;
+  std::deque<ChangedKeys> changes_;  // of each shard
+  OrError<> repaired_;
+};
+
+}  // namespace
+
+OrError<Interruption> follow_by_scan(Migration& migration, Shards& shards) {
+  return ScanRun(migration, shards).run();
+}
+
+}  // namespace raftkv::client

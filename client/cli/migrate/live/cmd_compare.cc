@@ -1,0 +1,48 @@
+// compare: the type, value and TTL of every key, in a Redis and in the cluster.
+#include <nlohmann/json.hpp>
+
+#include "client/cli/commands.h"
+#include "client/cli/migrate/live/comparer.h"
+#include "client/cli/migrate/live/reporter.h"
+#include "client/cli/migrate/source/source_flags.h"
+
+namespace raftkv::client {
+namespace {
+
+class CompareCommand : public CliCommand {
+ public:
+  void declare(Flags& flags) override { source_flags_.declare(flags, /*required=*/true); }
+
+  int run(const Console& console, const std::vector<Address>& nodes,
+          const CommonFlags& common) override {
+    Reporter reporter(console, "compare");
+    const auto source = source_flags_.options();
+    if (!source) return reporter.fail(source.error(), kExitUsage);
+    Target target(nodes, source->patience);
+    auto shards = open_shards(*source);
+    if (!shards) return reporter.fail(shards.error());
+    const auto found = verify(*shards, target, reporter);
+    if (!found) return reporter.fail(found.error());
+    if (common.json) {
+      const nlohmann::json object = {{"equal", found->differences.empty()},
+                                     {"keys", found->keys},
+                                     {"changing", found->changing},
+                                     {"differences", found->differences}};
+      reporter.result(object.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
+    } else {
+      reporter.result(found->text());
+    }
+    return found->differences.empty() ? kExitOk : kExitFailed;
+  }
+
+ private:
+  SourceFlags source_flags_;
+};
+
+}  // namespace
+
+std::unique_ptr<CliCommand> make_compare_command() {
+  return std::make_unique<CompareCommand>();
+}
+
+}  // namespace raftkv::client

@@ -1,0 +1,224 @@
+// migrate cutover: moves the writes from the source to the cluster.
+#include <fmt/format.h>
+
+#include "client/cli/commands.h"
+#include "client/cli/migrate/live/fence.h"
+#include "client/cli/migrate/live/migration.h"
+#include "client/cli/migrate/live/reverse.h"
+#include "client/cli/migrate/live/users_and_functions.h"
+#include "client/cli/migrate/source/source_flags.h"
+
+namespace raftkv::client {
+namespace {
+
+struct CutoverPlan {
+  int64_t wait_ms = 3000;
+  bool writers_stopped = false;
+  Reverse reverse;
+};
+
+class Cutover {
+ public:
+  Cutover(CutoverPlan& plan, Shards& shards, Target& target, Import import, Reporter& reporter)
+      : plan_(plan),
+        shards_(shards),
+        target_(target),
+        import_(std::move(import)),
+        reporter_(reporter),
+        fence_(shards) {}
+
+  int run(const CommonFlags& common) {
+    if (const auto ready = prepare(common); !ready) {
+      return reporter_.fail(ready.error() + "\nThe source still takes the writes.");
+    }
+    const Clock::time_point begun = Clock::now();
+    const int exit_code = switch_over();
+    const auto took_ms = (Clock::now() - begun) / std::chrono::milliseconds(1);
+    if (paused_) tell_all({"CLIENT", "UNPAUSE"});
+    if (exit_code != kExitOk) return exit_code;
+    reporter_.result(fmt::format("RaftKV has all writes of {}, and takes writes now ({} ms).",
+                                 import_.source, took_ms));
+    if (plan_.reverse.wanted()) return reverse();
+    if (plan_.writers_stopped) return kExitOk;
+    reporter_.result(fmt::format(
+        "The source refuses writes with NOREPLICAS. To undo that, send to each primary: {}",
+        fence_.undo_command()));
+    persist();
+    return kExitOk;
+  }
+
+ private:
+  // Does all that takes time or may fail, while the source still takes writes.
+  OrError<> prepare(const CommonFlags& common) {
+    const Progress& progress = import_.progress;
+    if (!progress.following) return std::unexpected("the copy is not complete: " + progress.text());
+    if (const auto can = plan_.writers_stopped ? OrError<>() : fence_.prepare(); !can) {
+      return std::unexpected(can.error() +
+                             "\nIf the source can't be fenced, stop all programs that write to it, "
+                             "and add --writers_stopped.");
+    }
+    if (plan_.reverse.wanted()) {
+      if (auto ready = plan_.reverse.prepare(shards_, target_, common); !ready) return ready;
+      const auto found = verify(shards_, target_, reporter_);
+      if (!found) return std::unexpected(found.error());
+      if (!found->differences.empty()) return std::unexpected(found->text());
+    }
+    if (auto caught = progress.by_scan ? OrError<>() : catch_up(); !caught) return caught;
+    if (!progress.skip_users) {
+      auto names = new_users(shards_, target_);
+      if (!names) return std::unexpected(names.error());
+      names->insert(progress.users.begin(), progress.users.end());
+      if (auto copied = copy_users(shards_, target_, *names, reporter_); !copied) return copied;
+    }
+    return copy_libraries();
+  }
+
+  int switch_over() {
+    OrError<> done = stop_writes();
+    if (done) done = import_.progress.by_scan ? repair() : catch_up();
+    if (done) done = copy_libraries();
+    if (done) {
+      const Result ended =
+          target_.client().command({"RAFT.IMPORT", "END", import_.token}, Retry::kSafe);
+      if (ended) return kExitOk;
+      if (ended.error().kind == ClientError::Kind::kOutcomeUnknown) {
+        return reporter_.fail(
+            ended.error().text +
+                "\nThe source stays fenced. If raftkv-cli migrate status still "
+                "shows the migration, run the cutover again. Otherwise it is done.",
+            kExitUnknown);
+      }
+      done = std::unexpected(ended.error().text);
+    }
+    return give_up(done.error());
+  }
+
+  // The source may take writes again only if the cluster does not: another cutover may have run.
+  int give_up(const std::string& error) {
+    if (!fenced_) return reporter_.fail(error + "\nThe cutover has not taken place.");
+    OrError<> lowered = without_value(target_.running_import());
+    if (lowered) lowered = fence_.lower();
+    if (lowered) return reporter_.fail(error + "\nThe source takes the writes again.");
+    return reporter_.fail(fmt::format("{}\nThe source may still be fenced ({}). To undo that: {}",
+                                      error, lowered.error(), fence_.undo_command()),
+                          kExitUnknown);
+  }
+
+  // During a pause the clients of the source wait. So they get their first error only when the
+  // cluster takes writes, and none if the cutover fails. Redis 6.0 has no such pause.
+  OrError<> stop_writes() {
+    if (plan_.writers_stopped) return {};
+    if (!import_.progress.by_scan) {
+      paused_ = true;
+      tell_all({"CLIENT", "PAUSE", std::to_string(2 * plan_.wait_ms), "WRITE"});
+      if (auto caught = catch_up(); !caught) return caught;
+    }
+    fenced_ = true;
+    return fence_.raise();
+  }
+
+  OrError<> catch_up() {
+    const auto now = target_.catch_up(shards_, std::chrono::milliseconds(plan_.wait_ms));
+    if (now) import_.token = now->token;
+    return without_value(now);
+  }
+
+  // Notifications can miss changes.
+  OrError<> repair() {
+    Migration migration(target_, reporter_);
+    if (auto begun = migration.begin(import_.source, import_); !begun) return begun;
+    import_.token = migration.token();
+    migration.progress().trouble = "a cutover has taken over; if it has failed, run migrate again";
+    migration.hide_progress();
+    uint64_t keys = 0;
+    uint64_t repaired = 0;
+    const auto repair = [&](const Compared& compared) {
+      reporter_.progress(fmt::format("comparing  {} keys", keys += compared.count));
+      repaired += compared.differences.size();
+      return migration.repair(compared);
+    };
+    if (auto compared = compare_all(shards_, target_, repair); !compared) return compared;
+    reporter_.result(fmt::format("Compared all {} keys; {} needed a repair.", keys, repaired));
+    return migration.commit();
+  }
+
+  OrError<> copy_libraries() {
+    return import_.progress.skip_functions ? OrError<>() : copy_functions(shards_, target_);
+  }
+
+  // For commands that the cutover can do without.
+  void tell_all(const std::vector<std::string>& command) {
+    for (Shard& shard : shards_) static_cast<void>(shard.server.call(command));
+  }
+
+  void persist() {
+    if (const auto done = fence_.persist(); !done) {
+      reporter_.note(done.error() + "\nSo it takes writes again after a restart.");
+    }
+  }
+
+  // A replica refuses writes anyway, and without the fence it can be promoted in one step.
+  int reverse() {
+    RedisSource& server = shards_[0].server;
+    OrError<> done = plan_.reverse.start(server);
+    if (done && fenced_) done = fence_.lower();
+    persist();
+    if (done) done = plan_.reverse.wait_for_link(server);
+    if (!done) return reporter_.fail("the cutover is done, but not --reverse: " + done.error());
+    reporter_.result(
+        fmt::format("The source is a replica of {} now. To go back: stop the writers, and send "
+                    "REPLICAOF NO ONE",
+                    plan_.reverse.primary().to_string()));
+    return kExitOk;
+  }
+
+  CutoverPlan& plan_;
+  Shards& shards_;
+  Target& target_;
+  Import import_;
+  Reporter& reporter_;
+  Fence fence_;
+  bool paused_ = false;
+  bool fenced_ = false;
+};
+
+class CutoverCommand : public CliCommand {
+ public:
+  void declare(Flags& flags) override {
+    source_flags_.declare(flags, /*required=*/false);
+    flags.number("wait_ms", &plan_.wait_ms, 1, 600'000,
+                 "give up if the migration does not catch up within so many milliseconds");
+    flags.toggle("writers_stopped", &plan_.writers_stopped,
+                 "do not fence the source: all programs that write to it have been stopped");
+    plan_.reverse.declare(flags);
+  }
+
+  int run(const Console& console, const std::vector<Address>& nodes,
+          const CommonFlags& common) override {
+    Reporter reporter(console, "migrate cutover");
+    auto import = Target(nodes, std::chrono::milliseconds(common.timeout_ms)).running_import();
+    if (!import) return reporter.fail(import.error());
+    const auto source = source_flags_.options(import->source);
+    if (!source) return reporter.fail(source.error(), kExitUsage);
+    // Without offsets nothing would show that this is another server, and the repair would copy it.
+    if (import->progress.by_scan && source_name(*source) != import->source) {
+      return reporter.fail("--from: the migration is from " + import->source, kExitUsage);
+    }
+    auto shards = open_primaries(*source);
+    if (!shards) return reporter.fail(shards.error());
+    Target target(nodes, source->patience);
+    return Cutover(plan_, *shards, target, *std::move(import), reporter).run(common);
+  }
+
+ private:
+  SourceFlags source_flags_;
+  CutoverPlan plan_;
+};
+
+}  // namespace
+
+std::unique_ptr<CliCommand> make_migrate_cutover_command() {
+  return std::make_unique<CutoverCommand>();
+}
+
+}  // namespace raftkv::client

@@ -1,0 +1,46 @@
+// Finds the keys that differ between the source and the cluster.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "client/cli/migrate/live/reporter.h"
+#include "client/cli/migrate/live/target.h"
+
+namespace raftkv::client {
+
+struct Difference {
+  std::string key;
+  std::string what;          // as difference_of()
+  RedisSource::Dump theirs;  // was read before the key of the cluster
+};
+
+// A few megabytes of keys from one database of one shard.
+struct Compared {
+  RedisSource& server;
+  uint32_t database = 0;
+  size_t count = 0;  // of the keys that the source has
+  std::vector<Difference> differences;
+};
+// An error ends the comparison.
+using OnCompared = std::function<OrError<>(Compared)>;
+
+OrError<> compare_keys(RedisSource& server, Target& target, uint32_t database,
+                       RedisSource::Keys keys, const OnCompared& visit);
+// All keys of the source, and then those that only the cluster has. A key may come twice.
+OrError<> compare_all(Shards& shards, Target& target, const OnCompared& visit);
+
+struct Verification {
+  uint64_t keys = 0;
+  uint64_t changing = 0;                 // keys that were written too often to be compared
+  std::vector<std::string> differences;  // "'k' has another value"; it stops after a few
+
+  std::string text() const;
+};
+// Compares all keys. While a migration runs, a key differs only if it does so several times after
+// the migration has caught up.
+OrError<Verification> verify(Shards& shards, Target& target, Reporter& reporter);
+
+}  // namespace raftkv::client

@@ -1,0 +1,76 @@
+// The writer of a migration: holds the cluster's import mode, and knows the progress.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "client/cli/migrate/live/batch_writer.h"
+#include "client/cli/migrate/live/comparer.h"
+#include "client/cli/migrate/live/reporter.h"
+
+namespace raftkv::client {
+
+// Why following the source has ended. After an Interruption the caller may try again.
+struct Interruption {
+  std::string reason;
+  bool during_copy = false;
+  bool psync_forbidden = false;
+};
+
+class Migration {
+ public:
+  Migration(Target& target, Reporter& reporter) : target_(target), reporter_(reporter) {}
+
+  // Takes the running import over, or begins one. An earlier writer can't write any more.
+  OrError<> begin(const std::string& source, const std::optional<Import>& running);
+  // Call this before the cluster's keys stop being a complete copy. It changes the token, so that a
+  // cutover that has seen the complete copy fails.
+  OrError<> begin_copy(bool by_scan, uint64_t keys_expected);
+  OrError<> end_copy();
+
+  void add(uint32_t database, Words command) { writer_->add(database, command); }
+  // The same, and sends the batch if it is full.
+  void add_and_send(uint32_t database, Words command);
+  // Copies the keys that differ.
+  OrError<> repair(const Compared& compared);
+  // Sends the batch with the present progress, and shows that.
+  void send();
+  // The same, and waits for the commit.
+  OrError<> commit();
+  // Commits what has arrived, and the reason why nothing more does.
+  OrError<Interruption> interrupt(std::string reason);
+  // Sends the batch if none has been sent for a second.
+  void keep_alive();
+  void hide_progress() { shows_progress_ = false; }
+  // For Progress::writes_per_s.
+  void count_writes(uint64_t writes) { writes_ += writes; }
+
+  Progress& progress() { return progress_; }
+  const BatchWriter& writer() const { return *writer_; }
+  const std::string& token() const { return token_; }
+  Target& target() { return target_; }
+  Reporter& reporter() { return reporter_; }
+
+ private:
+  OrError<> take_token();
+
+  Target& target_;
+  Reporter& reporter_;
+  std::string source_;
+  std::string token_;
+  Progress progress_;
+  std::unique_ptr<BatchWriter> writer_;
+  Clock::time_point sent_;
+  Clock::time_point counted_since_ = Clock::now();
+  uint64_t writes_ = 0;
+  bool shows_progress_ = true;
+};
+
+// Both copy the keys unless the progress lets them go on, and then follow the source's changes.
+// `may_copy`: the cluster's keys may be replaced by a new copy.
+OrError<Interruption> follow_by_psync(Migration& migration, Shards& shards,
+                                      const std::string& spool_dir, bool may_copy);
+OrError<Interruption> follow_by_scan(Migration& migration, Shards& shards);
+
+}  // namespace raftkv::client

@@ -1,0 +1,41 @@
+#include "client/cli/migrate/live/reporter.h"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+namespace raftkv::client {
+
+void Reporter::progress(const std::string& text, bool at_once) {
+  const std::chrono::milliseconds interval(console_.err_is_terminal ? 200 : 10'000);
+  if (!at_once && Clock::now() - shown_ < interval) return;
+  shown_ = Clock::now();
+  clear_line();
+  line_open_ = console_.err_is_terminal;
+  console_.err(line_open_ ? text : text + "\n");
+}
+
+void Reporter::note(const std::string& text) {
+  constexpr size_t kNotedMax = 10'000;
+  if (noted_.size() == kNotedMax) noted_.clear();
+  if (!noted_.insert(text).second) return;
+  clear_line();
+  console_.err(fmt::format("raftkv-cli {}: {}\n", command_, text));
+}
+
+void Reporter::result(const std::string& text) {
+  clear_line();
+  console_.out(text + "\n");
+}
+
+int Reporter::fail(const std::string& error, int exit_code) {
+  noted_.clear();
+  note(error);
+  return exit_code;
+}
+
+void Reporter::clear_line() {
+  if (std::exchange(line_open_, false)) console_.err("\r\x1b[K");
+}
+
+}  // namespace raftkv::client

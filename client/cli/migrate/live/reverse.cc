@@ -1,0 +1,74 @@
+#include "client/cli/migrate/live/reverse.h"
+
+#include <fmt/format.h>
+
+#include <thread>
+
+#include "client/cli/password.h"
+
+namespace raftkv::client {
+
+void Reverse::declare(Flags& flags) {
+  flags.toggle("reverse", &wanted_,
+               "compare all keys first, and afterwards make the old server a replica of the\n"
+               "      cluster. That replaces its data");
+  flags.text("reverse_to", &to_, "host:port at which it reaches the cluster (default: the leader)");
+  flags.text("reverse_user", &user_, "the user as which it logs in there");
+  flags.text("reverse_password_file", &password_file_,
+             "a file whose first line is the password for that. The old server stores it");
+}
+
+OrError<> Reverse::prepare(Shards& shards, Target& target, const CommonFlags& common) {
+  if (!shards[0].slots.empty()) {
+    return std::unexpected("--reverse: a Redis Cluster can't become the replica of another server");
+  }
+  if (const auto found = target.running_import(); !found) return std::unexpected(found.error());
+  const Address leader = *target.client().leader();
+  const auto address = to_.empty() ? leader : parse_address(to_);
+  if (!address) return std::unexpected("--reverse_to: " + address.error());
+  primary_ = *address;
+  const auto password = find_password(password_file_, {});
+  if (!password) return std::unexpected("--reverse_password_file: " + password.error());
+  password_ = *password;
+  const auto tls = common.tls.options();
+  if (!tls) return std::unexpected(tls.error());
+  tls_ = static_cast<bool>(tls->context);
+  // The old server gets only this login, never that of this process.
+  const auto login = RedisSource::open({.address = leader,
+                                        .tls = *tls,
+                                        .user = user_,
+                                        .password = password_,
+                                        .patience = shards[0].server.options().patience});
+  if (login || login.error().contains("NOPERM")) return {};
+  return std::unexpected(
+      "--reverse: the cluster refuses the login of --reverse_user and --reverse_password_file");
+}
+
+OrError<> Reverse::start(RedisSource& server) const {
+  std::vector<std::vector<std::string>> commands = {{"CONFIG", "SET", "masterauth", password_},
+                                                    {"CONFIG", "SET", "masteruser", user_}};
+  // A server without TLS lacks the setting.
+  if (tls_ || server.options().tls.context) {
+    commands.push_back({"CONFIG", "SET", "tls-replication", tls_ ? "yes" : "no"});
+  }
+  commands.push_back({"REPLICAOF", primary_.host, std::to_string(primary_.port)});
+  for (const std::vector<std::string>& command : commands) {
+    if (const auto done = server.call(command); !done) return std::unexpected(done.error());
+  }
+  return {};
+}
+
+OrError<> Reverse::wait_for_link(RedisSource& server) const {
+  for (Deadline deadline = Clock::now() + server.options().patience; Clock::now() < deadline;) {
+    const auto reply = server.call({"INFO", "replication"});
+    if (!reply) return std::unexpected(reply.error());
+    const InfoText info(reply->text);
+    if (info.text("master_link_status") == "up") return {};
+    std::this_thread::sleep_for(std::chrono::milliseconds(50));
+  }
+  return server.error(
+      fmt::format("has no link to {} yet: it still loads the data, or its log has an error",
+                  primary_.to_string()));
+}
+
+}  // namespace raftkv::client

@@ -1,0 +1,34 @@
+// cutover --reverse: makes the old server a replica of the cluster, so that the way back stays
+// open.
+#pragma once
+
+#include <string>
+
+#include "client/cli/cli.h"
+#include "client/cli/migrate/live/target.h"
+
+namespace raftkv::client {
+
+class Reverse {
+ public:
+  void declare(Flags& flags);
+  bool wanted() const { return wanted_; }
+  // Finds before the cutover what would make start() fail.
+  OrError<> prepare(Shards& shards, Target& target, const CommonFlags& common);
+  // Returns when the server has become a replica.
+  OrError<> start(RedisSource& server) const;
+  // Waits until its link is up, for at most the patience of `server`.
+  OrError<> wait_for_link(RedisSource& server) const;
+  const Address& primary() const { return primary_; }
+
+ private:
+  bool wanted_ = false;
+  std::string to_;
+  std::string user_;
+  std::string password_file_;
+  std::string password_;
+  Address primary_;
+  bool tls_ = false;
+};
+
+}  // namespace raftkv::client

@@ -1,0 +1,129 @@
+#include "client/cli/migrate/live/same_value.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstdlib>
+
+#include "storage/data/container.h"
+#include "storage/data/type/hash.h"
+#include "storage/data/type/list.h"
+#include "storage/data/type/set.h"
+#include "storage/data/type/sorted_set.h"
+#include "storage/data/type/stream.h"
+#include "storage/snapshot/rdb_payload.h"
+
+namespace raftkv::client {
+namespace {
+
+// Walks two sequences side by side.
+template <typename Place, typename Same>
+bool same_sequence(Place a, Place b, Same same) {
+  for (; a && b; a.next(), b.next()) {
+    if (!same(a, b)) return false;
+  }
+  return !a && !b;
+}
+
+bool same_string(std::string_view a, std::string_view b) {
+  constexpr size_t kCountAt = 8;
+  constexpr size_t kRegistersAt = 16;
+  if (!a.starts_with("HYLL") || std::min(a.size(), b.size()) < kRegistersAt) return a == b;
+  return a.substr(0, kCountAt) == b.substr(0, kCountAt) &&
+         a.substr(kRegistersAt) == b.substr(kRegistersAt);
+}
+
+bool same_set(const data::Set& a, const data::Set& b) {
+  data::Cursor at = a.first();
+  while (at && b.has(at.key())) at.next();
+  return !at && a.size() == b.size();
+}
+
+bool same_hash(const data::Hash& a, const data::Hash& b, int64_t now_ms) {
+  for (data::Cursor at = a.first(); at; at.next()) {
+    const data::TimeMs expiry = a.expiry(at.key());
+    if (data::is_due(expiry, now_ms)) continue;
+    const data::Cursor other = b.find(at.key());
+    if (!other || other.value() != at.value() || b.expiry(at.key()) != expiry) return false;
+  }
+  return a.size() - a.count_due(now_ms) == b.size() - b.count_due(now_ms);
+}
+
+bool same_entry(const data::Stream::Place& a, const data::Stream::Place& b) {
+  data::Stream::Fields of_a = a.fields();
+  data::Stream::Fields of_b = b.fields();
+  if (a.id() != b.id() || of_a.left() != of_b.left()) return false;
+  while (of_a.left() != 0) {
+    const data::Stream::Field one = of_a.next();
+    const data::Stream::Field other = of_b.next();
+    if (one.name != other.name || one.value != other.value) return false;
+  }
+  return true;
+}
+
+// The numbers of groups and consumers are hashes of their names.
+bool same_stream(const data::Stream& a, const data::Stream& b) {
+  const auto same_owner = [](const auto& one, const auto& other) {
+    return one.id() == other.id() && one.delivery().consumer == other.delivery().consumer;
+  };
+  const auto same_group = [&](const auto& one, const auto& other) {
+    return one.name == other.name && one.facts.last_id == other.facts.last_id &&
+           same_sequence(a.groups().pending(one.facts.number, data::StreamId{}),
+                         b.groups().pending(other.facts.number, data::StreamId{}), same_owner);
+  };
+  return a.head().last_id == b.head().last_id && same_sequence(a.at(0), b.at(0), same_entry) &&
+         std::ranges::equal(a.groups().all(), b.groups().all(), same_group);
+}
+
+// Both have the same type.
+bool same_value(const data::Version& a, const data::Version& b, int64_t now_ms) {
+  using data::view_of;
+  switch (a.type()) {
+    case data::Type::kString:
+      return same_string(a.string(), b.string());
+    case data::Type::kList:
+      return same_sequence(view_of<data::List>(a).at(0), view_of<data::List>(b).at(0),
+                           [](const auto& x, const auto& y) { return x.key() == y.key(); });
+    case data::Type::kSet:
+      return same_set(view_of<data::Set>(a), view_of<data::Set>(b));
+    case data::Type::kHash:
+      return same_hash(view_of<data::Hash>(a), view_of<data::Hash>(b), now_ms);
+    case data::Type::kZset:
+      return same_sequence(view_of<data::SortedSet>(a).at(0), view_of<data::SortedSet>(b).at(0),
+                           [](const auto& x, const auto& y) {
+                             return x.member() == y.member() && x.score() == y.score();
+                           });
+    default:
+      return same_stream(view_of<data::Stream>(a), view_of<data::Stream>(b));
+  }
+}
+
+// An empty version if the key is absent or has expired.
+std::expected<data::Version, storage::PayloadError> live_value(const RedisSource::Dump& dump,
+                                                               int64_t now_ms) {
+  if (dump.payload.empty() || (dump.expiry_ms && *dump.expiry_ms <= now_ms)) return data::Version();
+  auto value = storage::restore_value(dump.payload);
+  if (!value || value->type() != data::Type::kHash) return value;
+  const auto hash = data::view_of<data::Hash>(*value);
+  return hash.count_due(now_ms) == hash.size() ? data::Version() : *value;
+}
+
+}  // namespace
+
+std::string difference_of(const RedisSource::Dump& theirs, const RedisSource::Dump& ours,
+                          int64_t now_ms, int64_t expiry_slack_ms) {
+  const auto there = live_value(theirs, now_ms);
+  const auto here = live_value(ours, now_ms);
+  if (!there || !here) return "can't be read: " + (there ? here : there).error().text;
+  if (!*there) return *here ? "is only here" : "";
+  if (!*here) return "is missing here";
+  if (there->type() != here->type()) return "has another type";
+  if (!same_value(*there, *here, now_ms)) return "has another value";
+  if (!theirs.expiry_ms) return ours.expiry_ms ? "has a TTL only here" : "";
+  if (!ours.expiry_ms) return "has no TTL here";
+  const int64_t later = *ours.expiry_ms - *theirs.expiry_ms;
+  if (std::abs(later) <= expiry_slack_ms) return "";
+  return fmt::format("expires {} ms {} here", std::abs(later), later > 0 ? "later" : "earlier");
+}
+
+}  // namespace raftkv::client

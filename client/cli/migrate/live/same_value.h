@@ -1,0 +1,19 @@
+// Whether a key is the same at the source and in the cluster.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "client/cli/migrate/source/redis_source.h"
+
+namespace raftkv::client {
+
+// What differs: "is missing here", "has another value" ... Empty if nothing does.
+//
+// These do not count, because they differ between a Redis and its own replica, too: encodings, the
+// cached count of a HyperLogLog, idle consumers, and the times and counts of deliveries. Keys and
+// fields count as absent if their deadline is `now_ms` or earlier.
+std::string difference_of(const RedisSource::Dump& theirs, const RedisSource::Dump& ours,
+                          int64_t now_ms, int64_t expiry_slack_ms);
+
+}  // namespace raftkv::client

@@ -1,0 +1,194 @@
+#include "client/cli/migrate/live/slices.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cctype>
+#include <string>
+#include <vector>
+
+#include "storage/data/container.h"
+#include "storage/data/type/hash.h"
+#include "storage/data/type/list.h"
+#include "storage/data/type/set.h"
+#include "storage/data/type/sorted_set.h"
+#include "storage/data/type/stream.h"
+#include "storage/snapshot/rdb_payload.h"
+
+namespace raftkv::client {
+namespace {
+
+constexpr size_t kSliceBytes = size_t{256} << 10;
+
+// Fills commands such as RPUSH with elements.
+class Elements {
+ public:
+  Elements(std::string_view command, std::string_view key, const Emit& emit)
+      : words_{std::string(command), std::string(key)}, emit_(emit) {}
+
+  void add(std::initializer_list<std::string_view> element) {
+    constexpr size_t kBytesPerWord = 12;
+    for (const std::string_view word : element) {
+      words_.emplace_back(word);
+      bytes_ += word.size() + kBytesPerWord;
+    }
+    if (bytes_ >= kSliceBytes) finish();
+  }
+  void finish() {
+    if (bytes_ != 0) emit_(std::vector<std::string_view>(words_.begin(), words_.end()));
+    words_.resize(2);
+    bytes_ = 0;
+  }
+
+ private:
+  std::vector<std::string> words_;
+  size_t bytes_ = 0;
+  const Emit& emit_;
+};
+
+// `write` is a SET or an APPEND.
+void emit_string_slices(Words write, const Emit& emit) {
+  const std::string_view value = write[2];
+  if (value.size() <= kSliceBytes) return emit(write);
+  std::vector<std::string_view> first(write.begin(), write.end());
+  first[2] = value.substr(0, kSliceBytes);
+  emit(first);
+  for (size_t at = kSliceBytes; at < value.size(); at += kSliceBytes) {
+    emit({{"APPEND", write[1], value.substr(at, kSliceBytes)}});
+  }
+}
+
+void emit_keys_of(data::Cursor at, std::string_view command, std::string_view key,
+                  const Emit& emit) {
+  Elements elements(command, key, emit);
+  for (; at; at.next()) elements.add({at.key()});
+  elements.finish();
+}
+
+void emit_hash(const data::Hash& hash, std::string_view key, const Emit& emit) {
+  Elements fields("HSET", key, emit);
+  for (data::Cursor at = hash.first(); at; at.next()) fields.add({at.key(), at.value()});
+  fields.finish();
+  if (hash.size_with_expiry() == 0) return;
+  for (data::Cursor at = hash.first(); at; at.next()) {
+    const data::TimeMs expiry = hash.expiry(at.key());
+    if (expiry == data::kNoExpiry) continue;
+    emit({{"HPEXPIREAT", key, std::to_string(expiry), "FIELDS", "1", at.key()}});
+  }
+}
+
+void emit_sorted_set(const data::SortedSet& set, std::string_view key, const Emit& emit) {
+  Elements members("ZADD", key, emit);
+  for (auto at = set.at(0); at; at.next()) members.add({fmt::to_string(at.score()), at.member()});
+  members.finish();
+}
+
+std::string stream_id_text(data::StreamId id) {
+  return fmt::format("{}-{}", id.ms, id.seq);
+}
+
+// No command makes a deleted entry pending. So the groups go first, in a stream without entries.
+void emit_stream(const data::Version& value, std::string_view key, const Emit& emit) {
+  const auto stream = data::view_of<data::Stream>(value);
+  data::Keyspace scratch(0);
+  scratch.set_value(key, value);
+  {
+    auto groups_only = scratch.edit<data::Stream>(key);
+    if (stream.size() != 0) groups_only->erase(stream.size());
+    groups_only->set_head({});
+  }
+  data::Clock clock;
+  const data::Version groups = data::Keyspace::hold(*scratch.find(key, clock));
+  emit({{"RESTORE", key, "0", storage::dump_value(groups).str()}});
+  for (auto at = stream.at(0); at; at.next()) {
+    const std::string id = stream_id_text(at.id());
+    std::vector<std::string_view> words = {"XADD", key, id};
+    for (auto fields = at.fields(); fields.left() != 0;) {
+      const data::Stream::Field field = fields.next();
+      words.insert(words.end(), {field.name, field.value});
+    }
+    emit(words);
+  }
+  const data::Stream::Head head = stream.head();
+  emit({{"XSETID", key, stream_id_text(head.last_id), "ENTRIESADDED",
+         std::to_string(head.entries_added), "MAXDELETEDID", stream_id_text(head.max_deleted_id)}});
+}
+
+void emit_container_slices(const data::Version& value, std::string_view key, const Emit& emit) {
+  using data::view_of;
+  emit({{"DEL", key}});
+  switch (value.type()) {
+    case data::Type::kList:
+      return emit_keys_of(view_of<data::List>(value).at(0), "RPUSH", key, emit);
+    case data::Type::kSet:
+      return emit_keys_of(view_of<data::Set>(value).first(), "SADD", key, emit);
+    case data::Type::kHash:
+      return emit_hash(view_of<data::Hash>(value), key, emit);
+    case data::Type::kZset:
+      return emit_sorted_set(view_of<data::SortedSet>(value), key, emit);
+    default:
+      return emit_stream(value, key, emit);
+  }
+}
+
+// RESTORE key ttl payload [option ...]
+OrError<> emit_restore(Words write, const Emit& emit) {
+  const auto ttl = static_cast<int64_t>(info_number(write[2]).value_or(0));
+  const bool absolute = std::ranges::any_of(
+      write.subspan(4), [](std::string_view word) { return is_word(word, "ABSTTL"); });
+  std::optional<int64_t> expiry_ms;
+  if (ttl != 0) expiry_ms = absolute ? ttl : unix_now_ms() + ttl;
+  return emit_payload(write[1], write[3], expiry_ms, emit);
+}
+
+}  // namespace
+
+bool is_word(std::string_view given, std::string_view capitals) {
+  return std::ranges::equal(given, capitals, {}, [](unsigned char c) { return std::toupper(c); });
+}
+
+void emit_key(const ImportedKey& key, const Emit& emit) {
+  // For RESTORE, 0 means no deadline.
+  const std::string expiry =
+      std::to_string(key.expiry_ms ? std::max<int64_t>(*key.expiry_ms, 1) : 0);
+  if (key.container == nullptr) {
+    const std::string_view set[] = {"SET", key.name, key.string, "PXAT", expiry};
+    return emit_string_slices(Words(set).first(key.expiry_ms ? 5 : 3), emit);
+  }
+  if (const auto dump = storage::dump_value(*key.container); dump.head.size() <= kSliceBytes) {
+    return emit({{"RESTORE", key.name, expiry, dump.str(), "ABSTTL", "REPLACE"}});
+  }
+  emit_container_slices(*key.container, key.name, emit);
+  if (key.expiry_ms) emit({{"PEXPIREAT", key.name, expiry}});
+}
+
+OrError<> emit_payload(std::string_view key, std::string_view payload,
+                       std::optional<int64_t> expiry_ms, const Emit& emit) {
+  const auto value = storage::restore_value(payload);
+  if (!value) {
+    const bool unsupported = value.error().kind == storage::PayloadError::Kind::kUnsupported;
+    return std::unexpected(fmt::format("key {}: {}{}", storage::printable_key(key),
+                                       unsupported ? "RaftKV can't hold keys " : "",
+                                       value.error().text));
+  }
+  emit_key({.name = key,
+            .expiry_ms = expiry_ms,
+            .string = value->string(),
+            .container = value->type() == data::Type::kString ? nullptr : &*value},
+           emit);
+  return {};
+}
+
+OrError<> emit_write(Words write, const Emit& emit) {
+  if (write.size() > 3 && write[3].size() > kSliceBytes && is_word(write[0], "RESTORE")) {
+    return emit_restore(write, emit);
+  }
+  if (write.size() > 2 && (is_word(write[0], "SET") || is_word(write[0], "APPEND"))) {
+    emit_string_slices(write, emit);
+  } else {
+    emit(write);
+  }
+  return {};
+}
+
+}  // namespace raftkv::client

@@ -1,0 +1,40 @@
+// Turns the replication stream of one shard into batches, and moves the shard's position.
+#pragma once
+
+#include <cstddef>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "client/cli/migrate/live/migration.h"
+#include "resp/request_parser.h"
+
+namespace raftkv::client {
+
+class StreamApplier {
+ public:
+  // `position` belongs to the migration's progress. `of_several`: there are other shards.
+  StreamApplier(Migration& migration, Progress::Position& position, bool of_several)
+      : migration_(migration), position_(position), of_several_(of_several) {}
+
+  // Takes the next bytes of the stream. A transaction is applied when it is complete.
+  OrError<> take(std::string_view bytes);
+  // Not empty: the stream has a write that can't be applied beside the streams of other shards, and
+  // this is its name. Only a new copy helps.
+  const std::string& obstacle() const { return obstacle_; }
+
+ private:
+  OrError<> apply_unit();
+
+  Migration& migration_;
+  Progress::Position& position_;
+  const bool of_several_;
+  resp::RequestParser parser_;
+  std::string input_;
+  // A single command or a transaction, as far as it has arrived.
+  std::vector<std::vector<std::string>> unit_;
+  size_t unit_bytes_ = 0;
+  std::string obstacle_;
+};
+
+}  // namespace raftkv::client

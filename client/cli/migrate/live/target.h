@@ -1,0 +1,55 @@
+// The cluster that a migration writes to, and its import mode.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "client/cli/migrate/live/progress.h"
+#include "client/cli/migrate/source/shards.h"
+#include "client/cluster_client.h"
+
+namespace raftkv::client {
+
+struct Import {
+  std::string token;  // only its holder can write
+  std::string source;
+  Progress progress;
+  std::chrono::milliseconds idle{0};  // since the last batch
+
+  // A running migration sends a batch each second, also if the source has no writes.
+  bool is_stalled() const { return idle > std::chrono::seconds(10); }
+};
+
+// Not thread-safe.
+class Target {
+ public:
+  // A call is repeated for up to `patience`, so it survives a failover.
+  Target(std::vector<Address> nodes, std::chrono::milliseconds patience);
+  // For another thread.
+  Target twin() const { return {nodes_, patience_}; }
+
+  ClusterClient& client(uint32_t database = 0);
+  // For a command that may be executed twice.
+  OrError<Reply> call(std::vector<std::string> args, uint32_t database = 0);
+
+  // Nothing if the cluster is not in import mode.
+  OrError<std::optional<Import>> import();
+  // The same, but that is an error.
+  OrError<Import> running_import();
+  // Returns the new token. `previous`: that of the import to take over; empty to begin one.
+  OrError<std::string> begin(const std::string& source, const std::string& previous);
+  // Waits until the cluster has all that the shards had written at the time of this call. By SCAN
+  // that is only what the notifications have named.
+  OrError<Import> catch_up(Shards& shards, std::chrono::milliseconds limit);
+
+ private:
+  std::vector<Address> nodes_;
+  std::chrono::milliseconds patience_;
+  std::map<uint32_t, ClusterClient> clients_;  // by database
+};
+
+}  // namespace raftkv::client

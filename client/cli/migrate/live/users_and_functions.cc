@@ -1,0 +1,148 @@
+#include "client/cli/migrate/live/users_and_functions.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <iterator>
+#include <map>
+#include <sstream>
+#include <vector>
+
+#include "storage/snapshot/rdb_reader.h"
+
+namespace raftkv::client {
+namespace {
+
+// By name: the code of a library, or the rules of a user.
+using Definitions = std::map<std::string, std::string>;
+
+// Reads a reply to FUNCTION LIST WITHCODE.
+Definitions libraries_of(const Reply& listed) {
+  Definitions libraries;
+  for (const Reply& library : listed.elements) {
+    if (library.elements.size() < 2) continue;
+    libraries[library.elements[1].text] = library.elements.back().text;
+  }
+  return libraries;
+}
+
+// Reads a reply to ACL LIST, and leaves out words that have no effect.
+Definitions users_of(const Reply& listed) {
+  Definitions users;
+  for (const Reply& line : listed.elements) {
+    std::string text = line.text;
+    for (const std::string_view idle : {" sanitize-payload", " skip-sanitize-payload", " alldbs"}) {
+      for (size_t at = 0; (at = text.find(idle)) != std::string::npos;) text.erase(at, idle.size());
+    }
+    std::istringstream words(text);
+    std::string name;
+    words >> name >> name;
+    std::getline(words, users[name]);
+  }
+  return users;
+}
+
+// The shards must agree, because the cluster has one definition for all keys.
+OrError<Definitions> read_definitions(Shards& shards, const std::vector<std::string>& command,
+                                      Definitions (*parse)(const Reply&), std::string_view kind) {
+  const std::string advice = fmt::format(" (--skip_{} leaves them out)", kind);
+  Definitions all;
+  for (Shard& shard : shards) {
+    const auto listed = shard.server.call(command);
+    if (!listed) return std::unexpected(listed.error() + advice);
+    for (const auto& [name, text] : parse(*listed)) {
+      if (all.emplace(name, text).first->second == text) continue;
+      return shard.server.error(fmt::format("has other {} than the other primaries: {}{}", kind,
+                                            storage::printable_key(name), advice));
+    }
+  }
+  return all;
+}
+
+OrError<Definitions> users_there(Shards& shards) {
+  if (!shards[0].server.is_at_least(6, 0)) return Definitions();
+  return read_definitions(shards, {"ACL", "LIST"}, users_of, "users");
+}
+
+OrError<Definitions> users_here(Target& target) {
+  const auto listed = target.call({"ACL", "LIST"});
+  if (!listed) return std::unexpected(listed.error());
+  return users_of(*listed);
+}
+
+OrError<> set_user(Target& target, const std::string& name, const std::string& rules) {
+  std::vector<std::string> args = {"ACL", "SETUSER", name, "reset"};
+  std::istringstream words(rules);
+  args.insert(args.end(), std::istream_iterator<std::string>(words), {});
+  const auto set = target.call(std::move(args));
+  if (set) return {};
+  return std::unexpected(fmt::format("the user {} is refused: {} (--skip_users leaves users out)",
+                                     storage::printable_key(name), set.error()));
+}
+
+}  // namespace
+
+OrError<> copy_functions(Shards& shards, Target& target) {
+  if (!shards[0].server.is_at_least(7, 0)) return {};
+  const std::vector<std::string> list = {"FUNCTION", "LIST", "WITHCODE"};
+  const auto theirs = read_definitions(shards, list, libraries_of, "functions");
+  if (!theirs) return std::unexpected(theirs.error());
+  const auto ours = target.call(list);
+  if (!ours) return std::unexpected(ours.error());
+  if (libraries_of(*ours) == *theirs) return {};
+  // A function may have moved to another library, whose loading would fail beside the old one.
+  if (const auto done = target.call({"FUNCTION", "FLUSH"}); !done) {
+    return std::unexpected(done.error());
+  }
+  for (const auto& [name, code] : *theirs) {
+    const auto loaded = target.call({"FUNCTION", "LOAD", "REPLACE", code});
+    if (loaded) continue;
+    return std::unexpected(
+        fmt::format("the library {} is refused: {} (--skip_functions leaves libraries out)",
+                    storage::printable_key(name), loaded.error()));
+  }
+  return {};
+}
+
+OrError<std::set<std::string>> new_users(Shards& shards, Target& target) {
+  const auto theirs = users_there(shards);
+  const auto ours = users_here(target);
+  if (!theirs || !ours) return std::unexpected((theirs ? ours : theirs).error());
+  std::set<std::string> names;
+  for (const auto& [name, rules] : *theirs) {
+    if (!ours->contains(name)) names.insert(name);
+  }
+  return names;
+}
+
+OrError<> copy_users(Shards& shards, Target& target, const std::set<std::string>& names,
+                     Reporter& reporter) {
+  const auto theirs = users_there(shards);
+  auto ours = users_here(target);
+  if (!theirs || !ours) return std::unexpected((theirs ? ours : theirs).error());
+  const auto self = target.call({"ACL", "WHOAMI"});
+  if (!self) return std::unexpected(self.error());
+  const auto may_change = [&](const std::string& name) {
+    return names.contains(name) && name != self->text;
+  };
+  // Before Redis 6.2 there were no rules for channels.
+  const std::string channels = shards[0].server.is_at_least(6, 2) ? "" : " &*";
+  for (const auto& [name, rules] : *theirs) {
+    if ((*ours)[name] == rules) continue;
+    if (!may_change(name)) {
+      reporter.note(fmt::format(
+          "the user {} is not copied, because the cluster has its own; compare ACL GETUSER on both",
+          storage::printable_key(name)));
+    } else if (auto set = set_user(target, name, rules + channels); !set) {
+      return set;
+    }
+  }
+  for (const auto& [name, rules] : *ours) {
+    if (theirs->contains(name) || !may_change(name)) continue;
+    const auto deleted = target.call({"ACL", "DELUSER", name});
+    if (!deleted) return std::unexpected(deleted.error());
+  }
+  return {};
+}
+
+}  // namespace raftkv::client

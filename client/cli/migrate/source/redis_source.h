@@ -1,0 +1,93 @@
+// One connection to the Redis or Valkey that a migration reads from.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <expected>
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "client/cli/info_text.h"
+#include "client/connection.h"
+
+namespace raftkv::client {
+
+// The error is a sentence for the user.
+template <typename T = void>
+using OrError = std::expected<T, std::string>;
+
+template <typename T>
+OrError<> without_value(const OrError<T>& result) {
+  return result ? OrError<>() : std::unexpected(result.error());
+}
+
+// Each error names the source. The object stays usable only after the error reply to a call().
+class RedisSource {
+ public:
+  struct Options {
+    Address address;
+    TlsOptions tls{};
+    std::string user;                       // empty: the default user
+    std::string password;                   // empty: no login
+    std::chrono::milliseconds patience{0};  // for each reply
+  };
+  struct Page {
+    std::string cursor;  // of the next page; "0" after the last one
+    std::vector<std::string> keys;
+  };
+  struct Dump {
+    std::string payload;  // empty: there is no such key
+    std::optional<int64_t> expiry_ms;
+  };
+  using Keys = std::span<const std::string>;
+
+  // Refuses a server that is loading its data.
+  static OrError<RedisSource> open(Options options);
+
+  const Options& options() const { return options_; }
+  // As it was at open().
+  const InfoText& info() const { return info_; }
+  bool is_at_least(uint64_t major, uint64_t minor) const;
+  // By how much two readings of the same deadline may differ.
+  int64_t expiry_slack_ms() const { return is_at_least(7, 0) ? 0 : 1000; }
+
+  // An error reply becomes an error, too.
+  OrError<Reply> call(const std::vector<std::string>& args);
+  // Sends `prefix` with each key. Error replies are returned as replies.
+  OrError<std::vector<Reply>> call_for_each(std::vector<std::string> prefix, Keys keys);
+  // For the calls that follow.
+  OrError<> select(uint32_t database);
+  // The first cursor is "0".
+  OrError<Page> scan(uint32_t database, const std::string& cursor);
+  // The dumps of the first keys: at least one, and only as many as take a few megabytes. The value
+  // and the deadline of a key are of the same moment.
+  OrError<std::vector<Dump>> dump_some(Keys keys);
+
+  // For replies that nobody has asked for.
+  Connection& connection() { return connection_; }
+  std::unexpected<std::string> error(std::string_view predicate) const;
+
+ private:
+  RedisSource(Options options, Connection connection);
+
+  OrError<> read_info();
+  OrError<Dump> receive_dump();
+  void queue(const std::vector<std::string>& args) { connection_.append(args); }
+  OrError<Reply> receive();
+  OrError<Reply> reply_to(std::string_view command);
+  const char* expiry_command() const { return is_at_least(7, 0) ? "PEXPIRETIME" : "PTTL"; }
+
+  Options options_;
+  Connection connection_;
+  InfoText info_;
+  std::pair<uint64_t, uint64_t> version_;
+  uint32_t selected_ = 0;
+};
+
+// The databases that have keys, by a reply to INFO.
+std::vector<uint32_t> databases_in(const InfoText& info);
+uint64_t keys_in(const InfoText& info);
+
+}  // namespace raftkv::client

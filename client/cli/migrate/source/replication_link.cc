@@ -1,0 +1,199 @@
+#include "client/cli/migrate/source/replication_link.h"
+
+#include <algorithm>
+#include <sstream>
+#include <utility>
+
+#include "storage/snapshot/rdb_reader.h"
+
+namespace raftkv::client {
+namespace {
+
+constexpr std::chrono::milliseconds kLinkTick{100};
+// After this time the caller should look whether another server has become the primary.
+constexpr std::chrono::seconds kReconnectTime{5};
+constexpr size_t kLinkLineBytesMax = 4096;
+
+}  // namespace
+
+ReplicationLink::ReplicationLink(RedisSource::Options source, Place from, std::string spool_dir)
+    : options_(std::move(source)),
+      spool_dir_(std::move(spool_dir)),
+      received_(from.offset),
+      acknowledged_(from.offset),
+      place_(std::move(from)),
+      thread_([this](std::stop_token stop) {
+        stop_ = std::move(stop);
+        run();
+      }) {}
+
+ReplicationLink::Start ReplicationLink::start() {
+  std::unique_lock lock(mutex_);
+  started_.wait(lock, [this] { return start_.has_value(); });
+  return *start_;
+}
+
+ReplicationLink::Place ReplicationLink::place() const {
+  const std::lock_guard lock(mutex_);
+  return place_;
+}
+
+std::optional<ReplicationLink::End> ReplicationLink::end() const {
+  const std::lock_guard lock(mutex_);
+  return end_;
+}
+
+void ReplicationLink::set_start(Start start) {
+  const std::lock_guard lock(mutex_);
+  if (!start_) start_ = start;
+  started_.notify_one();
+}
+
+void ReplicationLink::run() {
+  OrError<> done = rdb_.open(spool_dir_);
+  if (done) done = stream_.open(spool_dir_);
+  spool_failed_ = !done;
+  const OrError<Start> start = done ? ask() : std::unexpected(done.error());
+  if (!start || *start == Start::kForbidden) {
+    done = std::unexpected(start ? refusal_ : start.error());
+  } else {
+    set_start(*start);
+    if (*start == Start::kCopy) done = receive_rdb();
+  }
+  if (done) {
+    rdb_.close();
+    do {
+      done = receive_stream();
+    } while (reconnect());
+  }
+  server_.reset();
+  {
+    const std::lock_guard lock(mutex_);
+    end_ = {.reason = done.error(), .fatal = spool_failed_};
+  }
+  rdb_.close();
+  set_start(start.value_or(Start::kFailed));
+}
+
+// Connects, and asks for the stream after received_.
+OrError<ReplicationLink::Start> ReplicationLink::ask() {
+  auto opened = RedisSource::open(options_);
+  if (!opened) return std::unexpected(opened.error());
+  server_ = *std::move(opened);
+  // If the server refuses this, the answer to PSYNC says more.
+  static_cast<void>(server_->call({"REPLCONF", "capa", "eof", "capa", "psync2"}));
+  // Valkey sends only what the version of a replica can load. Redis does not know the option.
+  static_cast<void>(server_->call({"REPLCONF", "version", "9.1.0"}));
+  const std::string id = place().id;
+  server_->connection().bypass_parser();
+  server_->connection().append(std::vector<std::string>{
+      "PSYNC", id.empty() ? "?" : id, id.empty() ? "-1" : std::to_string(received_ + 1)});
+  input_.clear();
+  heard_ = Clock::now();
+  const auto line = receive_line();
+  if (!line) return std::unexpected(line.error());
+  std::string word;
+  Place told;
+  std::istringstream(*line) >> word >> told.id >> told.offset;
+  const std::lock_guard lock(mutex_);
+  if (word == "+CONTINUE") {
+    if (!told.id.empty()) place_.id = told.id;
+    return Start::kContinue;
+  }
+  if (word == "+FULLRESYNC" && !told.id.empty()) {
+    if (start_) return Start::kCopy;  // the bytes in the spool still belong to the old place
+    place_ = told;
+    received_ = told.offset;
+    acknowledged_ = 0;
+    return Start::kCopy;
+  }
+  refusal_ = server_->error("refuses PSYNC: " + line->substr(1)).error();
+  if (word == "-NOPERM" || word == "-ERR") return Start::kForbidden;
+  return std::unexpected(refusal_);
+}
+
+// The file comes after its length, or between two copies of a random mark. In the second case the
+// server sends nothing more before the first REPLCONF ACK.
+OrError<> ReplicationLink::receive_rdb() {
+  constexpr std::string_view kMarked = "$EOF:";
+  const auto line = receive_line();
+  if (!line) return std::unexpected(line.error());
+  const std::string mark = line->starts_with(kMarked) ? line->substr(kMarked.size()) : "";
+  std::optional<uint64_t> left = info_number(line->substr(1));
+  if (mark.empty() && !left) {
+    return server_->error("sends no RDB file, but " + storage::printable_key(*line));
+  }
+  for (;;) {
+    const size_t bytes = left ? std::min<uint64_t>(*left, input_.size())
+                              : input_.size() - std::min(input_.size(), mark.size());
+    if (auto stored = store(rdb_, bytes); !stored) return stored;
+    if (left ? (*left -= bytes) == 0 : input_ == mark) break;
+    if (auto received = receive_some(); !received) return received;
+  }
+  input_.erase(0, mark.size());
+  return {};
+}
+
+// Returns only with an error.
+OrError<> ReplicationLink::receive_stream() {
+  for (Clock::time_point acknowledged_at;;) {
+    const size_t bytes = input_.size();
+    if (auto stored = store(stream_, bytes); !stored) return stored;
+    received_ += bytes;
+    if (Clock::now() - acknowledged_at >= kLinkTick) {
+      acknowledged_at = Clock::now();
+      server_->connection().append(
+          std::vector<std::string>{"REPLCONF", "ACK", std::to_string(acknowledged_)});
+    }
+    if (auto received = receive_some(); !received) return received;
+  }
+}
+
+bool ReplicationLink::reconnect() {
+  const Deadline deadline = Clock::now() + kReconnectTime;
+  while (!spool_failed_ && !stop_.stop_requested() && Clock::now() < deadline) {
+    if (const auto start = ask()) return *start == Start::kContinue;
+    std::this_thread::sleep_for(kLinkTick);
+  }
+  return false;
+}
+
+OrError<> ReplicationLink::receive_some() {
+  if (stop_.stop_requested()) return std::unexpected("the link is closed");
+  Connection& connection = server_->connection();
+  const auto waited = connection.wait(Clock::now() + kLinkTick);
+  const std::string bytes = connection.take_bytes();
+  input_ += bytes;
+  if (!bytes.empty()) {
+    heard_ = Clock::now();
+  } else if (!waited) {
+    return server_->error("has ended the replication link: " + waited.error());
+  } else if (Clock::now() - heard_ > options_.patience) {
+    return server_->error("is silent on the replication link");
+  }
+  return {};
+}
+
+// Skips the newlines by which a busy server keeps the link alive.
+OrError<std::string> ReplicationLink::receive_line() {
+  for (;;) {
+    input_.erase(0, input_.find_first_not_of("\r\n"));
+    if (const size_t end = input_.find("\r\n"); end != std::string::npos) {
+      std::string line = input_.substr(0, end);
+      input_.erase(0, end + 2);
+      return line;
+    }
+    if (input_.size() > kLinkLineBytesMax) return server_->error("does not speak Redis's protocol");
+    if (auto received = receive_some(); !received) return std::unexpected(received.error());
+  }
+}
+
+// Moves the first bytes of the input.
+OrError<> ReplicationLink::store(Spool& spool, size_t bytes) {
+  auto written = spool.write(std::string_view(input_).substr(0, bytes));
+  spool_failed_ = !written;
+  input_.erase(0, bytes);
+  return written;
+}
+
+}  // namespace raftkv::client

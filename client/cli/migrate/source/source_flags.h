@@ -1,0 +1,30 @@
+// The flags that say how to reach the source of a migration.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "client/cli/migrate/source/redis_source.h"
+#include "client/cli/tls_flags.h"
+
+namespace raftkv::client {
+
+class SourceFlags {
+ public:
+  // `required`: the command has no default for --from.
+  void declare(Flags& flags, bool required);
+  // Reads the files that the flags name. `usual` stands for a missing --from.
+  OrError<RedisSource::Options> options(const std::string& usual = "");
+
+ private:
+  std::string from_;
+  std::string user_;
+  std::string password_file_;
+  TlsFlags tls_{"from_"};
+  int64_t patience_s_ = 60;
+};
+
+// A value for --from, without the login.
+std::string source_name(const RedisSource::Options& options);
+
+}  // namespace raftkv::client

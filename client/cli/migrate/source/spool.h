@@ -1,0 +1,44 @@
+// A queue of bytes in a file without a name. One thread writes, another one reads. Its limit is the
+// free space of the disk, and the space of bytes that were read is given back.
+#pragma once
+
+#include <condition_variable>
+#include <cstdint>
+#include <mutex>
+#include <string>
+#include <string_view>
+
+#include "base/descriptor.h"
+#include "client/cli/migrate/source/redis_source.h"
+#include "storage/snapshot/rdb_source.h"
+
+namespace raftkv::client {
+
+class Spool final : public storage::ByteSource {
+ public:
+  // Call this first.
+  OrError<> open(const std::string& folder);
+
+  OrError<> write(std::string_view bytes);
+  // No more bytes will come.
+  void close();
+
+  // Waits for bytes. Returns 0 when all are read and the spool is closed.
+  OrError<size_t> read(char* to, size_t size) override;
+  std::optional<uint64_t> remaining() const override { return std::nullopt; }
+  uint64_t unread() const;
+
+ private:
+  std::unexpected<std::string> failure() const;
+
+  std::string folder_;
+  Descriptor file_;
+  mutable std::mutex mutex_;
+  std::condition_variable changed_;
+  uint64_t written_ = 0;
+  uint64_t read_ = 0;
+  uint64_t freed_ = 0;
+  bool closed_ = false;
+};
+
+}  // namespace raftkv::client

@@ -1,0 +1,25 @@
+#!/usr/bin/env bash
+# Migrates a stock Redis or Valkey beside writers, while the leader, raftkv-cli and the link to the source fail.
+#
+#   scripts/dev/migration.sh [--source PROGRAM] [--keys N] [--large_mb N] [--cluster] [--no_psync] [--speed]
+#
+#   --source PROGRAM  the source server; default: Debian's Redis. scripts/dev/newer_servers.sh installs newer ones
+#   --keys N          keys of all types; default: 1000000
+#   --large_mb N      the size of the largest key; default: 200
+#   --cluster         the source is a Redis Cluster with three primaries
+#   --no_psync        the source forbids PSYNC
+#   --speed           no writers and no faults: compare the time of the copy with the full sync of a stock replica
+#
+# It passes if compare finds no difference, all counters are exact, and the writers pause for less than a second.
+# RAFTKV_BUILD_DIR=DIR uses the programs of another build.
+set -euo pipefail
+# shellcheck source=scripts/lib.sh
+source "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
+
+case "${1:-}" in
+  -h | --help) usage; exit 0 ;;
+esac
+ensure_binaries
+export RAFTKV_BUILD_DIR
+RAFTKV_BUILD_DIR="$(build_dir)"
+exec_python tests.chaos.migration "$@"

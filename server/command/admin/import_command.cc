@@ -1,0 +1,138 @@
+#include "server/command/admin/import_command.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "server/command/args/local_text.h"
+#include "server/command/table/host.h"
+
+namespace raftkv::server {
+namespace {
+
+constexpr size_t kImportWordBytesMax = 300;
+constexpr size_t kImportProgressBytesMax = size_t{1} << 20;
+
+// Tokens and the source appear in errors and in INFO, and snapshots store them as lines.
+std::string refuse_import_words(Args words) {
+  const auto fits = [](std::string_view word) {
+    return !word.empty() && word.size() <= kImportWordBytesMax &&
+           std::ranges::all_of(word, [](char c) { return c > ' ' && c <= '~'; });
+  };
+  if (std::ranges::all_of(words, fits)) return "";
+  return fmt::format("ERR a token or a source has 1 to {} printable characters, and no space",
+                     kImportWordBytesMax);
+}
+
+std::string refuse_import_begin(Args args) {
+  if (args.size() > kImportPreviousAt + 1) return kSyntaxError;
+  return refuse_import_words(args.subspan(kImportTokenAt));
+}
+
+std::string refuse_import_apply(Args args) {
+  if (parse_integer(args[kImportSequenceAt]).value_or(0) < 1) {
+    return "ERR the sequence number of a batch must be a number from 1";
+  }
+  if (args[kImportProgressAt].size() <= kImportProgressBytesMax) return "";
+  return fmt::format("ERR the progress of an import may have {} bytes", kImportProgressBytesMax);
+}
+
+constexpr ArgDoc kImportBeginArguments[] = {
+    {.name = "token", .type = "string"},
+    {.name = "source", .type = "string"},
+    {.name = "previous-token", .type = "string", .flags = ArgDoc::kOptional}};
+constexpr ArgDoc kImportApplyArguments[] = {{.name = "token", .type = "string"},
+                                            {.name = "sequence", .type = "integer"},
+                                            {.name = "progress", .type = "string"},
+                                            {.name = "commands", .type = "string"}};
+constexpr ArgDoc kImportEndArguments[] = {{.name = "token", .type = "string"}};
+
+constexpr uint32_t kImportFlags = kAdmin | kNoScript | kNoMulti | kStateMachine;
+
+// In the order of ImportCall.
+constexpr CommandSpec kImportSubcommands[] = {
+    {.name = "begin",
+     .arity = -4,
+     .flags = kImportFlags | kUnshownWrite,
+     .keys = {},
+     .group = "raft",
+     .summary = "Puts an empty cluster into import mode, or takes an import over.",
+     .since = "7.0.0",
+     .cluster_version = 2,
+     .complexity = "O(1)",
+     .arguments = kImportBeginArguments,
+     .remark = "RaftKV's own. Other writes of keys then get `READONLY`, and no key is deleted for "
+               "its TTL or evicted.",
+     .refusal = refuse_import_begin,
+     .audited = true},
+    {.name = "apply",
+     .arity = 6,
+     .flags = kImportFlags | kUnshownWrite | kSkipMonitor | kSkipSlowlog,
+     .keys = {},
+     .group = "raft",
+     .summary = "Executes a batch of an import once, as a whole, and stores its progress.",
+     .since = "7.0.0",
+     .cluster_version = 2,
+     .complexity = "That of the commands.",
+     .arguments = kImportApplyArguments,
+     .remark = "RaftKV's own. The commands are in RESP. `NOIMPORT`: the token is not that of the "
+               "import. `OUTOFORDER`: an earlier batch is missing.",
+     .refusal = refuse_import_apply},
+    {.name = "end",
+     .arity = 3,
+     .flags = kImportFlags | kUnshownWrite,
+     .keys = {},
+     .group = "raft",
+     .summary = "Ends import mode.",
+     .since = "7.0.0",
+     .cluster_version = 2,
+     .complexity = "O(1)",
+     .arguments = kImportEndArguments,
+     .remark = "RaftKV's own. 1, or 0 if the cluster was not in import mode.",
+     .audited = true},
+    {.name = "state",
+     .arity = 2,
+     .flags = kImportFlags | kReadonly,
+     .keys = {},
+     .group = "raft",
+     .summary = "Returns the token, source, progress and idle milliseconds of the import, or null.",
+     .since = "7.0.0",
+     .complexity = "O(1)",
+     .remark = "RaftKV's own.",
+     .tips = "nondeterministic_output"},
+    {.name = "help",
+     .arity = 2,
+     .flags = kLoading | kStale,
+     .keys = {},
+     .local = reply_help,
+     .group = "raft",
+     .summary = "Prints this help.",
+     .since = "7.0.0",
+     .complexity = "O(1)"},
+};
+
+}  // namespace
+
+ImportCall import_call_of(const CommandSpec& spec) {
+  for (size_t i = 0; i < static_cast<size_t>(ImportCall::kState); ++i) {
+    if (&spec == &kImportSubcommands[i]) return static_cast<ImportCall>(i + 1);
+  }
+  return ImportCall::kNone;
+}
+
+std::span<const CommandSpec> import_commands() {
+  static constexpr CommandSpec kCommands[] = {
+      {.name = "raft.import",
+       .arity = -2,
+       .flags = 0,
+       .keys = {},
+       .group = "raft",
+       .summary = "A container for the commands of raftkv-cli migrate.",
+       .since = "7.0.0",
+       .complexity = "Depends on subcommand.",
+       .subcommands = kImportSubcommands,
+       .remark = "RaftKV's own."}};
+  return kCommands;
+}
+
+}  // namespace raftkv::server

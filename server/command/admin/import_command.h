@@ -1,0 +1,27 @@
+// RAFT.IMPORT: import mode, in which raftkv-cli migrate is the only writer of keys
+// (docs/internals/migration.md).
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <span>
+
+#include "server/command/table/command.h"
+
+namespace raftkv::server {
+
+enum class ImportCall : uint8_t { kNone, kBegin, kApply, kEnd, kState };
+// Which subcommand this is; kNone for other commands.
+ImportCall import_call_of(const CommandSpec& spec);
+
+// The places of the arguments. All calls but STATE begin with the token.
+inline constexpr size_t kImportTokenAt = 2;
+inline constexpr size_t kImportSourceAt = 3;    // BEGIN
+inline constexpr size_t kImportPreviousAt = 4;  // BEGIN, optional
+inline constexpr size_t kImportSequenceAt = 3;  // APPLY
+inline constexpr size_t kImportProgressAt = 4;  // APPLY
+inline constexpr size_t kImportCommandsAt = 5;  // APPLY
+
+std::span<const CommandSpec> import_commands();
+
+}  // namespace raftkv::server

@@ -1,0 +1,61 @@
+// RAFT.IMPORT APPLY on the leader. The log gets the call without its commands, and then each of
+// them as an ordinary write.
+#include <fmt/format.h>
+
+#include <vector>
+
+#include "resp/request_parser.h"
+#include "server/command/admin/import_command.h"
+#include "server/command/args/local_text.h"
+#include "server/replica/execute/item.h"
+#include "storage/snapshot/rdb_reader.h"
+
+namespace raftkv::server {
+
+void Item::apply_import(const CommandSpec& spec, Args args, resp::ReplyWriter& reply,
+                        const Caller& caller) {
+  std::vector<std::string_view> logged(args.begin(), args.end());
+  logged[kImportCommandsAt] = "";
+  run_write(spec, logged, 0, reply, caller);
+  if (!wrote()) return;  // refused, or a retry
+  imports_ = true;
+  resp::RequestParser parser;
+  uint32_t database = 0;
+  std::string_view rest = args[kImportCommandsAt];
+  for (; !rest.empty() && !stopped(); rest.remove_prefix(parser.consumed())) {
+    if (parser.parse(rest) != resp::ParseStatus::kRequest) {
+      return stop("ERR the batch is not a sequence of commands in RESP");
+    }
+    const Args words = parser.args();
+    const std::string error = run_imported(words, database);
+    if (error.empty()) continue;
+    stop(fmt::format("ERR the command {} {} in database {} fails here: {}",
+                     storage::printable_key(words[0]),
+                     storage::printable_key(words.size() > 1 ? words[1] : ""), database, error));
+  }
+}
+
+// Returns the command's error, or an empty text.
+std::string Item::run_imported(Args args, uint32_t& database) {
+  const CommandSpec* spec = nullptr;
+  if (std::string error = CommandTable::instance().admission_error(args, &spec); !error.empty()) {
+    return spec != nullptr ? error : "RaftKV does not have it";
+  }
+  if (spec->flags & kSelectsDatabase) {
+    const auto number = parse_database(args[1], state_.database_count());
+    if (!number) return number.error() + " (raise --databases of the nodes)";
+    database = *number;
+    return "";
+  }
+  if (spec->data == nullptr) return "an import takes only commands on keys";
+  if (const acl::Denial denial = check_permission(*spec, args, "multi")) {
+    return acl::denial_error(denial, requester_->client.login.user);
+  }
+  imported_reply_.clear();
+  resp::ReplyWriter reply(imported_reply_);
+  run(*spec, args, database, reply, nullptr);
+  const std::string& text = imported_reply_.text();
+  return text.starts_with('-') ? text.substr(1, text.find('\r') - 1) : "";
+}
+
+}  // namespace raftkv::server

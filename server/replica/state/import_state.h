@@ -1,0 +1,57 @@
+// Import mode (RAFT.IMPORT) as replicated state: who may write keys, and how far that writer is. So
+// a failover neither loses nor repeats a batch.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <string>
+#include <string_view>
+
+#include "server/command/admin/import_command.h"
+#include "storage/data/keyspace.h"
+#include "storage/snapshot/snapshot_part.h"
+
+namespace raftkv::server {
+
+class ImportState final : public storage::SnapshotPart {
+ public:
+  static constexpr std::string_view kName = "import";
+  std::string_view name() const override { return kName; }
+  void begin_cut(Take take) override { take(encode()); }
+  bool advance_cut(size_t) override { return false; }
+  void abandon_cut() override {}
+
+  bool active() const { return !values_.token.empty(); }
+  const std::string& source() const { return values_.source; }  // empty unless active()
+
+  // Executes a call that admission has accepted. Of APPLY it ignores the commands: they follow in
+  // the log, if the call has changed this state. `empty`: the cluster has no key and no library.
+  void run(ImportCall call, DataContext& context, bool empty);
+
+  // The error says what is wrong with the bytes.
+  static std::expected<ImportState, std::string> decode(std::string_view bytes);
+  // Equal on two replicas if their states are equal. Zero unless active().
+  data::Keyspace::Digest digest() const;
+
+ private:
+  struct Values {
+    std::string token{};  // of the writer
+    std::string source{};
+    uint64_t sequence = 0;  // of the writer's last batch
+    data::TimeMs changed_ms = 0;
+    std::string progress{};  // has a meaning only for the writer
+  };
+
+  void begin(DataContext& context, bool empty);
+  void apply(DataContext& context);
+  void end(DataContext& context);
+  void tell(DataContext& context) const;
+  bool is_writer_or_reply(DataContext& context, std::string_view token) const;
+  void change(DataContext& context, Values values);
+  std::string encode() const;
+
+  Values values_;
+};
+
+}  // namespace raftkv::server

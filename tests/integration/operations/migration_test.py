@@ -1,0 +1,203 @@
+"""raftkv-cli migrate and compare, with Debian's Redis as the source."""
+
+import os
+import tempfile
+import unittest
+from unittest import mock
+
+from tests.chaos.migration import NO_PSYNC, Migrate, Source, cli, survive_faults
+from tests.harness.certificates import Authority
+from tests.harness.cluster import HOST, ONE_LEADER, Cluster, ClusterTestCase, free_port_base, main, until
+from tests.integration.storage.rdb_test import LIBRARY
+
+
+class Faults(unittest.TestCase):
+    def test_nothing_is_lost_or_repeated_if_the_leader_the_cli_and_the_link_fail(self):
+        source = Source(self)
+        source.fill(keys=2000, large_mb=1)
+        with Cluster(3, ["--digest_interval=1"]) as cluster:
+            survive_faults(self, cluster, source, say=lambda text: None)
+            cluster.wait_compared(60)
+
+
+class Migrations(ClusterTestCase):
+    NODES = 1
+    FLAGS = [*ONE_LEADER, "--max_entry_bytes=5000000"]
+
+    def setUp(self):
+        super().setUp()
+        self.ours = self.enterContext(self.cluster.wait_leader().connect())
+        self.cluster.run_cli("migrate", "abort")
+        self.ours.pipeline([("FLUSHALL",), ("FUNCTION", "FLUSH"), ("ACL", "DELUSER", "app", "gone", "mover", "own")])
+
+    def start_source(self, config="", cluster=False):
+        self.source = Source(self, cluster=cluster, config=config)
+        return self.source.servers[0]
+
+    def migrate(self, *flags):
+        return Migrate(self, self.cluster, "--from", self.source.address, *flags)
+
+    def fails(self, text, *args):
+        result = self.cluster.run_cli(*args)
+        self.assertIn(text, result.stdout + result.stderr)
+        self.assertEqual(result.returncode, 1)
+
+    def cut_over(self, *flags, login=()):
+        cli(self.cluster, "migrate", "cutover", "--wait_ms", "60000", *flags, *login)
+        cli(self.cluster, "compare", "--from", self.source.address, *login)
+
+    def test_the_operator_learns_why_writes_are_refused_until_the_abort(self):
+        theirs = self.start_source()
+        theirs.call("SET", "k", "v")
+        migrate = self.migrate().wait_following()
+        self.assertRegex(self.ours.call("SET", "k", "w"), f"^READONLY .*{self.source.address}")
+        self.assertEqual(self.ours.call("GET", "k"), b"v")
+        self.assertEqual(self.cluster.nodes[0].raft()["raft_import_source"], self.source.address)
+        self.fails("import mode", "doctor")
+        self.assertIn("import mode", cli(self.cluster, "status"))
+        self.assertIn("following", cli(self.cluster, "migrate", "status"))
+        cli(self.cluster, "migrate", "abort")
+        self.assertEqual(migrate.exit_code(), 0)
+        self.assertEqual([server.call("SET", "k", "w") for server in (self.ours, theirs)], ["OK", "OK"])
+        self.fails("without keys", "migrate", "--from", self.source.address)
+
+    def test_a_cutover_fences_the_source_only_if_it_succeeds(self):
+        theirs = self.start_source("repl-diskless-sync no\n")
+        self.migrate().wait_following().kill()
+        theirs.call("INCR", "n")
+        self.fails("bytes behind", "migrate", "cutover", "--wait_ms", "50")
+        self.assertEqual(theirs.call("INCR", "n"), 2)
+        self.migrate().wait_for_text("goes on")
+        self.cut_over()
+        self.assertRegex(theirs.call("INCR", "n"), "^NOREPLICAS")
+        self.assertEqual(self.ours.call("INCR", "n"), 3)
+
+    def test_reverse_makes_the_source_a_replica_that_can_be_promoted(self):
+        theirs = self.start_source()
+        theirs.call("SET", "n", 1)
+        self.migrate().wait_following()
+        self.ours.call("ACL", "SETUSER", "own", "on", ">sesame", "+ping", "+replconf", "+psync")
+        self.fails("refuses the login", "migrate", "cutover", "--reverse", "--reverse_user", "own")
+        password = self.enterContext(tempfile.NamedTemporaryFile(buffering=0))
+        password.write(b"sesame\n")
+        self.cut_over("--reverse", "--reverse_user", "own", "--reverse_password_file", password.name)
+        self.ours.call("INCR", "n")
+        until(lambda: theirs.call("GET", "n") == b"2", 30, "the old server follows")
+        self.assertEqual(theirs.pipeline([("REPLICAOF", "NO", "ONE"), ("INCR", "n")]), ["OK", 3])
+
+    def test_keys_are_copied_again_if_the_source_cannot_continue(self):
+        theirs = self.start_source("repl-backlog-size 16384\n")
+        theirs.call("SET", "deleted meanwhile", 1)
+        self.migrate().wait_following().kill()
+        theirs.pipeline([("DEL", "deleted meanwhile"), *[("SET", "k", "x" * 50_000)] * 40])
+        self.migrate().wait_for_text("copied again").wait_following()
+        self.cut_over()
+
+    def test_writes_that_are_larger_than_an_entry_arrive_in_slices(self):
+        theirs = self.start_source()
+        self.migrate().wait_following()
+        value = os.urandom(3_000_000)
+        theirs.pipeline([("SELECT", 3), ("SET", "string", value * 2, "EX", 1000)])
+        theirs.pipeline([("MULTI",), ("RPUSH", "list", value), ("SELECT", 4), ("RPUSH", "list", value), ("EXEC",)])
+        theirs.call("RPUSH", "list", value)
+        theirs.call("RESTORE", "copy", 10**6, theirs.call("DUMP", "list"))
+        self.cut_over()
+
+    def test_users_and_functions_come_along_and_the_cluster_keeps_its_own_users(self):
+        theirs = self.start_source()
+        self.ours.call("ACL", "SETUSER", "own", "on", ">ours", "+ping")
+        for name in ("app", "gone", "own"):
+            theirs.call("ACL", "SETUSER", name, "on", ">old", "~app:*", "+@read", "(+set ~tmp:*)")
+        theirs.call("FUNCTION", "LOAD", LIBRARY)
+        theirs.call("CONFIG", "SET", "requirepass", "secret")
+        rights = "+@read +@connection +@transaction +info +time +psync +replconf +acl|list +function|list +config +client"
+        theirs.call("ACL", "SETUSER", "mover", "on", ">other", "~*", *rights.split())
+        self.fails("--from_password_file", "migrate", "--from", self.source.address)
+        self.enterContext(mock.patch.dict(os.environ, RAFTKV_FROM_PASSWORD="other"))
+        output = self.migrate("--from_user", "mover").wait_following().output()
+        self.assertRegex(output, "(?s)'default' is not copied.*'own' is not copied")
+        self.assertEqual(self.ours.call("FUNCTION", "LIST", "WITHCODE"), theirs.call("FUNCTION", "LIST", "WITHCODE"))
+        theirs.pipeline([("ACL", "SETUSER", "app", "<old", ">new"), ("ACL", "DELUSER", "gone"), ("FUNCTION", "FLUSH")])
+        self.cut_over(login=("--from_user", "mover"))
+        self.assertEqual(self.ours.call("FUNCTION", "LIST"), [])
+        with self.cluster.nodes[0].connect() as client:
+            logins = (("app", "old"), ("gone", "old"), ("own", "old"), ("own", "ours"), ("app", "new"))
+            self.assertEqual([client.call("AUTH", *login) == "OK" for login in logins], [False, False, False, True, True])
+            self.assertEqual([client.call("SET", key, 1)[:6] for key in ("tmp:1", "app:1")], ["OK", "NOPERM"])
+
+    def test_what_the_cluster_lacks_stops_the_migration(self):
+        theirs = self.start_source("databases 20\n")
+        migrate = self.migrate().wait_following()
+        theirs.pipeline([("SELECT", 19), ("SET", "k", 1)])
+        self.assertEqual(migrate.exit_code(), 1)
+        self.assertIn("'SELECT' '19'", migrate.output())
+        self.fails("bytes behind", "migrate", "cutover", "--wait_ms", "50")
+
+    def test_a_replica_is_no_source(self):
+        self.start_source().call("REPLICAOF", HOST, free_port_base(1))
+        self.fails("give its primary", "migrate", "--from", self.source.address)
+
+    def test_without_psync_the_cutover_repairs_what_no_notification_has_told(self):
+        theirs = self.start_source(NO_PSYNC)
+        self.source.fill(keys=100, large_mb=1)
+        self.migrate().wait_following()
+        theirs.call("SET", "told", 1)
+        until(lambda: self.ours.call("GET", "told"), 30, "the change arrives")
+        theirs.call("SWAPDB", 0, 1)
+        self.cut_over()
+        self.assertEqual(self.ours.call("DBSIZE"), 0)
+
+    def test_a_source_that_cannot_be_fenced_needs_the_word_of_the_operator(self):
+        self.start_source(NO_PSYNC + 'rename-command CONFIG ""\n').call("SET", "k", 1)
+        self.migrate().wait_following()
+        self.fails("--writers_stopped", "migrate", "cutover")
+        self.cut_over("--writers_stopped")
+
+    def test_a_flush_of_one_primary_of_a_cluster_spares_the_keys_of_the_others(self):
+        self.start_source(cluster=True)
+        self.source.fill(keys=2100, large_mb=0)
+        migrate = self.migrate().wait_following()
+        self.source.server_of("{a}").call("FLUSHALL")
+        migrate.wait_for_text("follows the source", times=2)
+        self.source.server_of("{c}").call("SET", "{c}late", 1)
+        self.cut_over()
+        self.assertEqual(self.ours.call("DBSIZE"), 1101)
+
+    def test_the_source_may_require_tls(self):
+        authority = Authority(self.enterContext(tempfile.TemporaryDirectory()))
+        pair, port = authority.issue("source"), free_port_base(1)
+        files = f"tls-cert-file {pair.cert}\ntls-key-file {pair.key}\ntls-ca-cert-file {authority.cert}\n"
+        self.start_source(f"tls-port {port}\n{files}").call("SET", "k", os.urandom(300_000))
+        there = ["--from", f"rediss://{HOST}:{port}"]
+        flags = ["--from_cert", pair.cert, "--from_key", pair.key]
+        self.fails("we refuse its certificate", "migrate", *there, *flags)
+        flags += ["--from_cacert", authority.cert]
+        Migrate(self, self.cluster, *there, *flags).wait_following()
+        self.cut_over(*flags)
+
+    def test_compare_names_each_kind_of_difference(self):
+        theirs = self.start_source()
+        cases = [
+            ("SET a 1", "PING", "'a' is missing here"),
+            ("PING", "SET b 1", "'b' is only here"),
+            ("SET c 1", "SADD c 1", "'c' has another type"),
+            ("SET d 1 EX 999", "SET d 1", "'d' has no TTL here"),
+            ("SET e 1 PXAT 9000000000000", "SET e 1 PXAT 9000000000001", "'e' expires 1 ms later here"),
+            ("RPUSH f 1 2", "RPUSH f 2 1", "'f' has another value"),
+            ("SADD g 1", "SADD g 1 2", "'g' has another value"),
+            ("HSET h a 1", "HSET h a 2", "'h' has another value"),
+            ("ZADD i 1 a", "ZADD i 1.5 a", "'i' has another value"),
+            ("XGROUP CREATE j g 0 MKSTREAM", "XGROUP CREATE j g 1 MKSTREAM", "'j' has another value"),
+        ]
+        theirs.call("HSET", "same", "a", 1, "b", 2)
+        self.ours.call("HSET", "same", "b", 2, "a", 1)
+        for there, here, _ in cases:
+            theirs.call(*there.split())
+            self.ours.call(*here.split())
+        result = self.cluster.run_cli("compare", "--from", self.source.address)
+        self.assertEqual(sorted(line.strip() for line in result.stdout.splitlines()[1:]), [case[2] for case in cases])
+        self.assertEqual(result.returncode, 1)
+
+
+if __name__ == "__main__":
+    main()
