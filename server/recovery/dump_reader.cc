@@ -20,7 +20,7 @@ namespace {
 using storage::RdbReader;
 
 constexpr char kSkipAdvice[] =
-    "To leave such data out, start an empty cluster and use raftkv-cli import --skip-unsupported";
+    "To leave such data out, start an empty cluster and use raftkv-cli import --skip_unsupported";
 
 // SHA-256, so that an operator finds the file that differs with sha256sum.
 class HashedSource final : public storage::ByteSource {

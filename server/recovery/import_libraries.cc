@@ -16,7 +16,7 @@ std::string ImportedLibraries::add(std::string_view code) {
   const auto commands = LibraryLoader(interpreter_, *this).load(libraries_, call);
   if (!commands) {
     const auto head = lua::read_library_head(code);
-    return fmt::format("{} is refused: {} (raftkv-cli import --skip-unsupported leaves it out)",
+    return fmt::format("{} is refused: {} (raftkv-cli import --skip_unsupported leaves it out)",
                        head ? fmt::format("the library '{}'", head->name) : "a library",
                        commands.error());
   }

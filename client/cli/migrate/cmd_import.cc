@@ -48,7 +48,7 @@ class ImportCommand : public CliCommand {
   void declare(Flags& flags) override {
     flags.argument("file", &file_, "the RDB file: a dump of Redis or Valkey, or a snapshot");
     flags.toggle("replace", &plan_.replace, "overwrite keys that the cluster has already");
-    flags.toggle("skip-unsupported", &plan_.skip_unsupported,
+    flags.toggle("skip_unsupported", &plan_.skip_unsupported,
                  "leave out keys that RaftKV can't hold, and functions that can't be loaded");
     flags.number("pipeline", &plan_.pipeline, 1, 100'000, "keys sent without waiting in between");
     flags.number("patience_s", &patience_s_, 1, 3600,
@@ -70,7 +70,7 @@ class ImportCommand : public CliCommand {
     if (!check->unsupported.empty() && !plan_.skip_unsupported) {
       return refuse(
           console, json,
-          fmt::format("{} has data that RaftKV can't hold: {}. --skip-unsupported leaves it out",
+          fmt::format("{} has data that RaftKV can't hold: {}. --skip_unsupported leaves it out",
                       file_, check->unsupported));
     }
     if (!check->unsupported.empty() && !json) {

@@ -145,7 +145,7 @@ bool ImportWriter::leave_out_library(const std::string& code, const std::string&
   std::string what = fmt::format("the library {} is refused: {}", library_name(code), refusal);
   // Other errors, such as OOM and NOAUTH, are not about this library.
   if (!refusal.starts_with("ERR ")) return fail(std::move(what), false);
-  if (!plan_.skip_unsupported) return fail(what + " (--skip-unsupported leaves it out)", false);
+  if (!plan_.skip_unsupported) return fail(what + " (--skip_unsupported leaves it out)", false);
   outcome_.libraries_refused.push_back(std::move(what));
   return true;
 }

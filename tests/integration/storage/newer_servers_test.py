@@ -135,7 +135,7 @@ class NewerServers(ClusterTestCase):
 
     def test_producers_and_released_entries_are_imported_and_exported(self):
         path = os.path.join(self.enterContext(tempfile.TemporaryDirectory()), "export")
-        self.cluster.run_cli("import", path_of("redis-8.8-unsupported.rdb"), "--skip-unsupported")
+        self.cluster.run_cli("import", path_of("redis-8.8-unsupported.rdb"), "--skip_unsupported")
         refusal = self.cluster.run_cli("export", "--out", path, "--format", "valkey").stderr
         self.assertRegex(refusal, r"1 stream \('released'\).*XCLAIM or XACK")
         self.assertIn("only Redis 8.8 and later", self.cluster.run_cli("export", "--out", path).stderr)
@@ -159,7 +159,7 @@ class NewerServers(ClusterTestCase):
     def test_import_names_what_it_cannot_hold_and_leaves_it_out_only_if_told_to(self):
         for name, facts in self.fixtures(WITH_FIELD_TTLS):
             left_out = facts["unsupported"].keys() & REASONS.keys()
-            for flags, exit_code in [((), 1)] * bool(left_out) + [(("--skip-unsupported",), 0)]:
+            for flags, exit_code in [((), 1)] * bool(left_out) + [(("--skip_unsupported",), 0)]:
                 self.assertEqual(self.ours.call("DBSIZE"), 0)
                 result = self.cluster.run_cli("import", path_of(name + "-unsupported.rdb"), *flags)
                 self.assertEqual(result.returncode, exit_code, result)
@@ -170,7 +170,7 @@ class NewerServers(ClusterTestCase):
             self.assert_holds_field_ttls(self.ours, name)
 
     def test_a_file_with_what_we_cannot_hold_begins_no_cluster(self):
-        self.assert_begins_no_cluster("redis-8.8", "key '.*': RaftKV can't hold keys.*--skip-unsupported")
+        self.assert_begins_no_cluster("redis-8.8", "key '.*': RaftKV can't hold keys.*--skip_unsupported")
         self.assert_begins_no_cluster("valkey-9.1", "-ttls' needs a newer cluster version", "--max_cluster_version=1")
 
     def assert_begins_no_cluster(self, name, error, *more_flags):

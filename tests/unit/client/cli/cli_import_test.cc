@@ -147,9 +147,9 @@ TEST_F(CliImport, AllThatHasNoPlaceHereIsCountedAndCanBeLeftOut) {
   EXPECT_EQ(refused.exit_code, kExitFailed);
   EXPECT_THAT(refused.err,
               HasSubstr("2 keys of the module AAAAAAAAA ('q', 'r'), data of the module AAAAAAAAA. "
-                        "--skip-unsupported"));
+                        "--skip_unsupported"));
   EXPECT_THAT(node.requests_but_info(), IsEmpty());
-  const CliRun run = import(node, {"--skip-unsupported"});
+  const CliRun run = import(node, {"--skip_unsupported"});
   EXPECT_EQ(run.exit_code, kExitOk) << run.err;
   EXPECT_THAT(run.err, HasSubstr("left out: "));
   EXPECT_THAT(node.requests_but_info(),
@@ -197,7 +197,7 @@ TEST_F(CliImport, ARefusedLibraryIsNamedAndCanBeLeftOut) {
   EXPECT_EQ(refused.exit_code, kExitFailed);
   EXPECT_THAT(refused.err, HasSubstr("the library 'slow' is refused"));
   EXPECT_EQ(node.requests_but_info().at(0), (Args{"SET", "a", "1", "NX"}));
-  const CliRun skipped = import(node, {"--skip-unsupported"});
+  const CliRun skipped = import(node, {"--skip_unsupported"});
   EXPECT_EQ(skipped.exit_code, kExitOk) << skipped.err;
   EXPECT_THAT(skipped.err, HasSubstr("left out: the library 'slow'"));
   EXPECT_THAT(skipped.out, HasSubstr("imported=1"));
