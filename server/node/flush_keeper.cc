@@ -40,7 +40,14 @@ std::vector<std::string> paths_in(const std::string& directory) {
 }  // namespace
 
 struct FlushKeeper::Copy {
-  Done open(const std::string& data_dir, const std::string& cluster_id) {
+  Done open(const std::string& data_dir, std::string cluster_id) {
+    const std::string snapshot = data_dir + "/snapshots/" + storage::snapshot_name(base);
+    if (base.index != 0) {
+      // After --force_new_cluster the snapshot has the old id, and an archive has only one.
+      const auto facts = storage::read_snapshot_facts(snapshot);
+      if (!facts) return std::unexpected(facts.error());
+      cluster_id = facts->cluster_id;
+    }
     std::error_code error;
     fs::create_directories(fs::path(path).parent_path(), error);
     if (auto synced = storage::sync_directory(data_dir); !synced) return synced;
@@ -48,7 +55,6 @@ struct FlushKeeper::Copy {
     if (!opened) return std::unexpected(opened.error());
     writer.emplace(*std::move(opened));
     if (base.index == 0) return {};
-    const std::string snapshot = data_dir + "/snapshots/" + storage::snapshot_name(base);
     fs::create_hard_link(snapshot, writer->incoming_path(), error);
     if (error) return std::unexpected(fmt::format("cannot link {}: {}", snapshot, error.message()));
     const auto added = writer->add_snapshot();
@@ -101,12 +107,28 @@ std::string FlushKeeper::path_of(const KeptFlushes& flushes) const {
 void FlushKeeper::note(const Flush& flush) {
   const auto has_it = [&](const KeptFlushes& kept) { return kept.last_index >= flush.index; };
   if (keep_us_ == 0 || flush.keys == 0 || std::ranges::any_of(kept_, has_it)) return;
+  if (would_starve_snapshot(flush)) return;
   if (!pending_ || flush.keys > pending_->keys || has_expired(*pending_)) {
     pending_ = {.index = flush.index, .keys = flush.keys, .time_us = flush.time_us};
   }
   pending_->last_index = flush.index;
   pending_->last_time_us = flush.time_us;
   replica_.dataset().snapshots().set_held(true);
+}
+
+// A leader begins a snapshot only after the writes in flight are applied. If there is always a
+// flush among those, the log would never be cut.
+bool FlushKeeper::would_starve_snapshot(const Flush& flush) const {
+  const SnapshotKeeper& snapshots = replica_.dataset().snapshots();
+  return delays_.base == snapshots.newest().index && delays_.count >= kArchivesMax &&
+         flush.keys <= delays_.keys_max && snapshots.is_wanted(replica_.state());
+}
+
+void FlushKeeper::count_delay() {
+  const raft::Index base = replica_.dataset().snapshots().newest().index;
+  if (delays_.base != base) delays_ = {.base = base};
+  ++delays_.count;
+  delays_.keys_max = std::max(delays_.keys_max, pending_->keys);
 }
 
 bool FlushKeeper::has_expired(const KeptFlushes& flushes) const {
@@ -141,6 +163,7 @@ bool FlushKeeper::advance(const std::string& cluster_id) {
   }
   if (pending_) {
     if (!snapshots.is_wanted(replica_.state())) return false;
+    count_delay();
     if (is_worth_keeping(*pending_)) begin_copy(cluster_id);
     pending_.reset();
   }

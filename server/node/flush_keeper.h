@@ -73,6 +73,15 @@ class FlushKeeper {
   struct Copy;
   using Done = std::expected<void, std::string>;
 
+  // How flushes have held up the snapshot that follows the one at `base`.
+  struct Delays {
+    raft::Index base = 0;
+    size_t count = 0;
+    uint64_t keys_max = 0;
+  };
+
+  bool would_starve_snapshot(const Flush& flush) const;
+  void count_delay();
   std::string path_of(const KeptFlushes& flushes) const;
   bool has_expired(const KeptFlushes& flushes) const;
   bool is_worth_keeping(const KeptFlushes& flushes) const;
@@ -91,6 +100,7 @@ class FlushKeeper {
   std::optional<KeptFlushes> pending_;  // since the newest snapshot, and not being copied
   std::shared_ptr<Copy> copy_;
   std::vector<KeptFlushes> kept_;
+  Delays delays_;
   storage::FileRemover remover_;
   bool busy_ = false;  // the pool uses copy_
   bool stopped_ = false;

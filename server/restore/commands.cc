@@ -129,6 +129,11 @@ std::expected<raft::Index, std::string> find_target(const History& history, cons
     why.insert(why.begin(), history.path() + " has no data to restore");
     return Failure(fmt::format("{}", fmt::join(why, ". ")));
   }
+  if (!until_us && call.before_index == 0 && !history.problems().empty()) {
+    return Failure(
+        fmt::format("{}. Newer writes may be missing: --before_index {} does without them",
+                    fmt::join(history.problems(), ". "), *target + 1));
+  }
   if (*target > history.committed() && *target <= history.end()) {
     return Failure(fmt::format(
         "this node has recorded only that the entries up to {} are committed. It records more "

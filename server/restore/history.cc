@@ -11,6 +11,20 @@
 #include "storage/log/rocksdb/log_view.h"
 
 namespace raftkv::server {
+namespace {
+
+// Also true if the log has been cut after that entry.
+bool has_entry(const storage::LogView& log, const storage::SnapshotId& id) {
+  if (id.index < log.first()) return true;
+  raft::Term term = 0;
+  const auto read = log.read(id.index, [&term](const raft::Entry& entry) {
+    term = entry.term;
+    return false;
+  });
+  return read && term == id.term;
+}
+
+}  // namespace
 
 void tell_progress(std::string_view what, uint64_t done, uint64_t all) {
   constexpr std::chrono::seconds kEvery{3};
@@ -45,6 +59,7 @@ void History::add(storage::Archive archive) {
   bases_.insert(bases_.end(), archive.snapshots.begin(), archive.snapshots.end());
   const auto shared = std::make_shared<const storage::Archive>(std::move(archive));
   for (const storage::Segment& segment : shared->segments) {
+    if (!segment.damage.empty()) problems_.push_back(segment.damage);
     if (segment.last < segment.first) continue;
     runs_.push_back(
         {segment.first, segment.last, [shared, &segment](raft::Index, const auto& visit) {
@@ -78,8 +93,14 @@ void History::add_log() {
   if (!opened) return problems_.push_back(opened.error());
   const std::shared_ptr<const storage::LogView> log = *std::move(opened);
   committed_ = std::max(committed_, log->committed());
-  if (log->last() < log->first()) return;
-  runs_.push_back({log->first(), log->last(),
+  // A snapshot that the leader has sent is here before it replaces the log. That log may end with
+  // entries that were never committed, although their indexes are.
+  const bool replaced = std::ranges::any_of(bases_, [&](const auto& base) {
+    return base.id.index > log->committed() && !has_entry(*log, base.id);
+  });
+  const raft::Index last = replaced ? std::min(log->committed(), log->last()) : log->last();
+  if (last < log->first()) return;
+  runs_.push_back({log->first(), last,
                    [log](raft::Index from, const auto& visit) { return log->read(from, visit); }});
 }
 
@@ -105,6 +126,7 @@ std::expected<void, std::string> History::walk(raft::Index after, raft::Index la
     if (run.last <= after) continue;
     auto read = run.read(after + 1, [&](const raft::Entry& entry) {
       if (entry.index <= after) return true;
+      if (entry.index > run.last) return false;
       after = entry.index;
       return goes_on = visit(entry) && after < last;
     });

@@ -28,7 +28,7 @@ class History {
   // The states from which a replay can start, ascending. Index 0, without a file, is the empty
   // state before the first entry.
   const std::vector<storage::ArchivedSnapshot>& bases() const { return bases_; }
-  // Parts of a data directory that can't be read.
+  // Parts that can't be read, so that newer entries may be missing.
   const std::vector<std::string>& problems() const { return problems_; }
 
   // The highest index of all.

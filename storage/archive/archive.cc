@@ -95,13 +95,14 @@ std::expected<Archive, std::string> list_archive(const std::string& path) {
     auto segment = segment_named(path, name);
     if (!segment) continue;
     if (segment->open) {
-      // It ends where the reading fails: its last write may be incomplete.
-      segment->last = segment->first - 1;
-      (void)read_segment(segment->path, archive.cluster_id, segment->first, UINT64_MAX,
-                         [&](const raft::Entry& entry) {
-                           segment->last = entry.index;
-                           return true;
-                         });
+      raft::Index last = segment->first - 1;
+      segment->last = kAllWritten;
+      const auto read = read_archived(archive, *segment, [&last](const raft::Entry& entry) {
+        last = entry.index;
+        return true;
+      });
+      segment->last = last;
+      if (!read) segment->damage = read.error();
     }
     archive.segments.push_back(*std::move(segment));
   }

@@ -27,6 +27,7 @@ struct Segment {
   raft::Index last = 0;  // of an open segment: the last intact entry; first - 1 if it has none
   bool open = false;     // it is being written, or its writer has crashed
   std::string path;
+  std::string damage{};  // of an open segment: why what follows `last` can't be read
 };
 
 struct Archive {

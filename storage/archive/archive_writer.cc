@@ -12,6 +12,7 @@
 #include <filesystem>
 #include <vector>
 
+#include "storage/disk/rename_new.h"
 #include "storage/disk/replace_file.h"
 #include "storage/disk/sync_directory.h"
 
@@ -95,6 +96,9 @@ ArchiveWriter::Done ArchiveWriter::close_abandoned_segments() {
     if (!file.valid() || ::fdatasync(file.get()) != 0) return cannot("sync", segment.path);
     if (segment.last >= segment.first) {
       if (auto closed = name_closed(segment); !closed) return closed;
+    } else if (!segment.damage.empty()) {
+      if (!rename_new(segment.path, segment.path + ".damaged"))
+        return cannot("rename", segment.path);
     } else if (::unlink(segment.path.c_str()) != 0) {
       return cannot("remove", segment.path);
     }

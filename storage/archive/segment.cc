@@ -33,6 +33,13 @@ uint64_t record_checksum(std::string_view record) {
   return crc64(0, record.substr(sizeof(RecordHeader::checksum)));
 }
 
+bool has_whole_record(std::string_view bytes) {
+  RecordHeader header;
+  if (bytes.size() < sizeof header) return false;
+  std::memcpy(&header, bytes.data(), sizeof header);
+  return bytes.size() - sizeof header >= header.payload_bytes;
+}
+
 std::expected<std::string, std::string> content_of(const std::string& path) {
   auto file = RdbFile::open(path);
   if (!file) return std::unexpected(file.error());
@@ -67,10 +74,9 @@ std::expected<raft::Entry, std::string> take_archive_record(std::string_view& by
   const auto wrong = [index](std::string_view what) {
     return std::unexpected(fmt::format("entry {} {}", index, what));
   };
+  if (!has_whole_record(bytes)) return wrong("is cut off");
   RecordHeader header;
-  if (bytes.size() < sizeof header) return wrong("is cut off");
   std::memcpy(&header, bytes.data(), sizeof header);
-  if (bytes.size() - sizeof header < header.payload_bytes) return wrong("is cut off");
   const std::string_view record = bytes.substr(0, sizeof header + header.payload_bytes);
   if (record_checksum(record) != header.checksum) return wrong("has a wrong checksum");
   if (header.index != index) return wrong("is missing");
@@ -100,6 +106,7 @@ std::expected<void, std::string> read_segment(const std::string& path, std::stri
   if (!content) return std::unexpected(fmt::format("{} can't be read: {}", path, content.error()));
   std::string_view bytes = *content;
   const std::string header = segment_header(cluster_id);
+  if (last == kAllWritten && header.starts_with(bytes)) return {};
   if (!bytes.starts_with(header)) {
     const bool foreign = bytes.starts_with(kSegmentTitle) && bytes.size() >= header.size();
     return std::unexpected(foreign ? fmt::format("{} is not of the cluster {}", path, cluster_id)
@@ -107,6 +114,7 @@ std::expected<void, std::string> read_segment(const std::string& path, std::stri
   }
   bytes.remove_prefix(header.size());
   for (raft::Index index = first; index <= last; ++index) {
+    if (last == kAllWritten && !has_whole_record(bytes)) break;
     const auto entry = take_archive_record(bytes, index);
     if (!entry) return std::unexpected(fmt::format("{} is damaged: {}", path, entry.error()));
     if (!visit(*entry)) break;

@@ -3,6 +3,7 @@
 // docs/reference/archive-format.md.
 #pragma once
 
+#include <cstdint>
 #include <expected>
 #include <functional>
 #include <string>
@@ -23,6 +24,9 @@ std::string segment_header(std::string_view cluster_id);
 
 // Returns false to end the reading.
 using VisitEntry = std::function<bool(const raft::Entry&)>;
+
+// As `last`: up to the end of the file, whose last write may be incomplete.
+inline constexpr raft::Index kAllWritten = UINT64_MAX;
 
 // Visits the entries `first` to `last` of a segment that begins with `first`. The whole file is in
 // memory meanwhile. The error names the file, and the entry if one is damaged; the entries before

@@ -23,7 +23,9 @@ constexpr auto kSyncEvery = 1s;
 // A closed segment never changes, so other programs can copy it away.
 constexpr auto kCloseEvery = 60s;
 constexpr auto kReportEvery = 10s;
-constexpr auto kSnapshotRetry = 10s;
+// Each attempt makes the node write a snapshot, so the pause doubles.
+constexpr std::chrono::seconds kSnapshotRetryMin = 1s;
+constexpr std::chrono::seconds kSnapshotRetryMax = 600s;
 
 using Step = std::expected<void, SourceError>;
 
@@ -233,10 +235,13 @@ class Archiver {
     const auto exported = export_.get();
     if (!exported) {
       if (!plan_.follow) return final_error(exported.error());
-      plan_.tell("the snapshot has failed: " + exported.error() + "; trying again");
-      snapshot_at_ = Clock::now() + (has_base() ? kSnapshotRetry : kSyncEvery);
+      plan_.tell(fmt::format("the snapshot has failed: {}; trying again in {} s", exported.error(),
+                             snapshot_retry_.count()));
+      snapshot_at_ = Clock::now() + snapshot_retry_;
+      snapshot_retry_ = std::min(2 * snapshot_retry_, kSnapshotRetryMax);
       return {};
     }
+    snapshot_retry_ = kSnapshotRetryMin;
     const auto facts = writer_->add_snapshot();
     if (!facts) return final_error(facts.error());
     const raft::SnapshotMeta& meta = facts->meta;
@@ -328,6 +333,7 @@ class Archiver {
   Clock::time_point sync_at_;
   Clock::time_point close_at_ = Clock::now() + kCloseEvery;
   Clock::time_point snapshot_at_;
+  std::chrono::seconds snapshot_retry_ = kSnapshotRetryMin;
   Clock::time_point goal_at_;
   Clock::time_point progressed_at_;
   BackupOutcome outcome_;

@@ -1,5 +1,6 @@
 """raftkv-cli backup, backup list and restore, with real nodes."""
 
+import concurrent.futures
 import glob
 import json
 import os
@@ -130,6 +131,35 @@ class Following(Case):
             self.assertEqual(len(archiver.periods()), 2)
             self.assertEqual(self.restored(self.archive)["keys"], 2)
         self.assert_refused("there is a gap from entry", self.archive, "--before_index", lost + 1)
+
+    def test_damage_in_the_open_segment_is_reported_and_the_next_archiver_goes_on(self):
+        with Cluster(1) as cluster:
+            write(cluster.nodes[0], "SET k0 1")
+            with Archiver(cluster, self.archive) as archiver:
+                archiver.wait_for(write(cluster.nodes[0], *[f"SET key{i} 1" for i in range(1, 10)]))
+            segment = pathlib.Path(max(glob.glob(self.archive + "/log-*")))
+            whole = segment.read_bytes()
+            segment.unlink()
+            segment = segment.with_name(segment.name[:24] + ".open")
+            segment.write_bytes(whole + whole[54:70])
+            self.assertEqual(self.restored(self.archive)["keys"], 10, "an incomplete write is no damage")
+            foreign = whole[:13] + b"0" * 40 + whole[53:]
+            for content, error in ((whole.replace(b"key9", b"key8"), "wrong checksum"), (foreign, "is not of the cluster")):
+                segment.write_bytes(content)
+                self.assert_refused(error + ".* --before_index", self.archive)
+                self.assertIn(error, offline("backup", "list", self.archive)["problems"][0])
+            self.assertTrue(self.backup(cluster)["ok"])
+        self.assertIn(foreign, files_of(self.archive).values())
+        self.assertTrue(offline("backup", "list", self.archive)["ok"])
+        self.assertEqual(self.restored(self.archive)["keys"], 10)
+
+    def test_a_snapshot_that_fails_is_tried_less_and_less_often(self):
+        with Cluster(1) as cluster:
+            write(cluster.nodes[0], "SET a 1", "ACL SETUSER default -raft.snapshot")
+            archiver = Archiver(cluster, self.archive)
+            archiver.start()
+            self.addCleanup(archiver.kill)
+            until(lambda: "trying again in 2 s" in archiver.told(), 30, "the second pause is longer")
 
 
 class Once(Case):
@@ -340,6 +370,57 @@ class Flushes(Case):
             write(node, "CONFIG SET flush_keep_s 1")
             until(lambda: not self.kept(node), 20, "the states are removed")
             until(lambda: "flush" not in cluster.run_cli("doctor").stdout, 20, "the finding ends", 0.2)
+
+    def test_flushes_without_a_pause_do_not_stop_snapshots(self):
+        def keep_flushing():
+            with node.connect() as connection:
+                while not stopping.is_set():
+                    connection.pipeline([("EVAL", "redis.call('SET', 'a', 1) redis.call('FLUSHDB')", 0)] * 200)
+
+        with Cluster(1) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
+            node = cluster.nodes[0]
+            stopping = threading.Event()
+            flushers = [pool.submit(keep_flushing) for _ in range(4)]
+            try:
+                until(lambda: applied(node) > 400, 30, "the flushes have begun")
+                self.assertEqual(node.call("SAVE", timeout=30), "OK")
+            finally:
+                stopping.set()
+            for flusher in flushers:
+                flusher.result()
+
+    def test_a_state_that_is_kept_after_a_forced_new_cluster_can_be_restored_by_itself(self):
+        with Cluster(1) as cluster:
+            node = cluster.nodes[0]
+            write(node, "SET a 1", "SAVE")
+            node.kill()
+            subprocess.run([*node.arguments(), "--force_new_cluster", "--yes_i_accept_data_loss"], check=True, capture_output=True)
+            cluster.start()
+            index = write(node, "FLUSHALL")
+            write(node, "SAVE")
+            self.assertEqual(self.restored(f"{node.data_dir}/flushes/{index}", "--before_index", index)["keys"], 1)
+
+    def test_entries_that_a_received_snapshot_is_about_to_replace_are_not_restored(self):
+        # Two copies of a directory go different ways, like a deposed leader and its successor.
+        deposed = os.path.join(self.home, "deposed")
+        with Cluster(1) as cluster:
+            node = cluster.nodes[0]
+            write(node, "SET a 1")
+            node.kill()
+            shutil.copytree(node.data_dir, successor := os.path.join(self.home, "successor"))
+            cluster.start()
+            index = write(node, "SET uncommitted 1")
+            node.kill()
+            shutil.move(node.data_dir, deposed)
+            shutil.move(successor, node.data_dir)
+            for _ in range(2):  # each start is a new term
+                node.kill()
+                cluster.start()
+                write(node, "SET a 2")
+            write(node, "SAVE")
+            shutil.copytree(node.data_dir + "/snapshots", deposed + "/snapshots", dirs_exist_ok=True)
+        self.assert_refused("there is a gap", deposed, "--before_index", index + 1)
+        self.assertEqual(self.restored(deposed)["keys"], 1)
 
     def test_a_state_that_can_not_be_kept_does_not_stop_snapshots(self):
         with Cluster(1) as cluster:
