@@ -87,6 +87,8 @@ class Source:
         server.call("XGROUP", "CREATE", stream, "group", 0)
         server.call("XREADGROUP", "GROUP", "group", "reader", "COUNT", 9, "STREAMS", stream, ">")
         server.pipeline([("XDEL", stream, "1-3", "1-500"), ("HEXPIRE", "{a}large HSET", 100000, "FIELDS", 1, 7)])
+        for server in self.servers:
+            server.call("CONFIG", "RESETSTAT")  # a Redis 6 that has run scripts can't be fenced
 
 
 class Writer(threading.Thread):
@@ -96,6 +98,7 @@ class Writer(threading.Thread):
         super().__init__(daemon=True)
         self.server = Connection((HOST, source.port_of(tag)), timeout=60 * TIME_FACTOR)
         self.cluster, self.tag, self.step = cluster, tag, step
+        self.may_run_scripts = b"redis_version:6" not in self.server.call("INFO", "server")
         self.done = 0  # the sum of what step() has returned
         self.pause_s = None
 
@@ -122,7 +125,8 @@ def transaction(writer, tag):
 
 
 def script(writer, tag):
-    checked(writer.call(("EVAL", COUNT_IN_SCRIPT, 2, tag + "scripts", tag + "time")))
+    command = ("EVAL", COUNT_IN_SCRIPT, 2, tag + "scripts", tag + "time")
+    checked(writer.call(command if writer.may_run_scripts else ("INCR", tag + "scripts")))
     return 1
 
 
@@ -149,15 +153,16 @@ def anything(writer, tag):
 
 
 class Migrate:
-    """raftkv-cli migrate in the background."""
+    """raftkv-cli migrate, or its cutover, in the background."""
 
     patience_s = 60
 
     def __init__(self, owner, cluster, *flags):
         self.cluster = cluster
         self.log = tempfile.TemporaryFile("a+")
+        spool = [] if "cutover" in flags else ["--spool_dir", cluster.home]
         self.process = subprocess.Popen(
-            [CLI, "migrate", *flags, "--nodes", cluster.node_list, "--spool_dir", cluster.home],
+            [CLI, "migrate", *flags, "--nodes", cluster.node_list, *spool],
             stdout=self.log,
             stderr=self.log,
             env={**os.environ, "RAFTKV_PASSWORD": cluster.password or ""},

@@ -1,6 +1,11 @@
 """raftkv-cli migrate and compare, with Debian's Redis as the source."""
 
+import contextlib
 import os
+import pathlib
+import re
+import shutil
+import signal
 import tempfile
 import unittest
 from unittest import mock
@@ -28,10 +33,20 @@ class Migrations(ClusterTestCase):
         super().setUp()
         self.ours = self.enterContext(self.cluster.wait_leader().connect())
         self.cluster.run_cli("migrate", "abort")
-        self.ours.pipeline([("FLUSHALL",), ("FUNCTION", "FLUSH"), ("ACL", "DELUSER", "app", "gone", "mover", "own")])
+        self.ours.pipeline([("FLUSHALL",), ("FUNCTION", "FLUSH"), ("ACL", "DELUSER", "app", "gone", "mover", "own", "alldbs")])
 
     def start_source(self, config="", cluster=False):
         self.source = Source(self, cluster=cluster, config=config)
+        return self.source.servers[0]
+
+    def start_redis_6(self):
+        """A copy of Debian's program that claims to be one."""
+        version = re.search(rb"redis_version:(\S+)", self.start_source().call("INFO"))[1]
+        code = pathlib.Path(shutil.which("redis-server") or shutil.which("redis-check-rdb")).read_bytes()
+        program = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "redis-server")
+        program.write_bytes(code.replace(version + b"\0", b"6" + version[1:] + b"\0"))
+        program.chmod(0o700)
+        self.source = Source(self, str(program))
         return self.source.servers[0]
 
     def migrate(self, *flags):
@@ -72,8 +87,65 @@ class Migrations(ClusterTestCase):
         self.assertRegex(theirs.call("INCR", "n"), "^NOREPLICAS")
         self.assertEqual(self.ours.call("INCR", "n"), 3)
 
-    def test_reverse_makes_the_source_a_replica_that_can_be_promoted(self):
+    @contextlib.contextmanager
+    def paused_writes(self):
+        self.assertEqual(self.ours.call("CLIENT", "PAUSE", 600_000, "WRITE"), "OK")
+        try:
+            yield
+        finally:
+            self.ours.call("CLIENT", "UNPAUSE")
+
+    def start_cutover(self, theirs):
+        """Returns when it has fenced the source. It then waits for the cluster, which pauses writes."""
+        fence = ("CONFIG", "GET", "min-replicas-to-write")
+        before = theirs.call(*fence)
+        cutover = Migrate(self, self.cluster, "cutover")
+        return cutover.wait(lambda: theirs.call(*fence) != before, "the source is fenced")
+
+    def test_a_cutover_that_fails_leaves_the_fence_of_another_one_alone(self):
+        theirs = self.start_source(NO_PSYNC)
+        self.migrate().wait_following().kill()
+        with self.paused_writes():
+            first = self.start_cutover(theirs)
+            first.process.send_signal(signal.SIGSTOP)
+            second = self.start_cutover(theirs)
+            second.process.send_signal(signal.SIGSTOP)
+        first.process.send_signal(signal.SIGCONT)
+        self.assertNotEqual(first.exit_code(), 0)
+        self.assertIn("the fence of another cutover", first.output())
+        self.assertRegex(theirs.call("INCR", "n"), "^NOREPLICAS")
+
+    def test_a_cutover_fails_if_its_fence_does_not_hold(self):
+        theirs = self.start_source(NO_PSYNC)
+        self.migrate().wait_following().kill()
+        for change in (("CONFIG", "SET", "min-replicas-to-write", 0), ("REPLICAOF", HOST, free_port_base(1))):
+            with self.paused_writes():
+                cutover = self.start_cutover(theirs)
+                theirs.call(*change)
+            self.assertEqual(cutover.exit_code(), 1, cutover.output())
+            self.assertRegex(self.ours.call("INCR", "n"), "^READONLY")
+
+    def test_a_cutover_tells_of_the_fence_that_an_interrupted_one_has_left(self):
         theirs = self.start_source()
+        self.migrate().wait_following().kill()
+        theirs.pipeline([("INCR", "n"), ("CONFIG", "SET", "min-replicas-to-write", 1234567)])
+        self.fails("undo it by: CONFIG SET min-replicas-to-write 0", "migrate", "cutover", "--wait_ms", "50")
+
+    def test_the_scripts_of_redis_6_cannot_be_fenced(self):
+        self.start_redis_6().call("EVAL", "return redis.call('INCR', 'n')", 0)
+        self.migrate().wait_following()
+        self.fails("has run scripts", "migrate", "cutover")
+        self.cut_over("--writers_stopped")
+
+    def test_the_ttls_of_redis_6_may_end_later_here_but_not_earlier(self):
+        self.start_redis_6().call("SET", "k", 1, "EX", 5000)
+        self.ours.call("SET", "k", 1, "EX", 6000)
+        self.assertIn("1 expire later", cli(self.cluster, "compare", "--from", self.source.address))
+        self.ours.call("EXPIRE", "k", 4000)
+        self.fails("earlier here", "compare", "--from", self.source.address)
+
+    def test_reverse_makes_the_source_a_replica_that_can_be_promoted(self):
+        theirs = self.start_source("replica-read-only no\n")
         theirs.call("SET", "n", 1)
         self.migrate().wait_following()
         self.ours.call("ACL", "SETUSER", "own", "on", ">sesame", "+ping", "+replconf", "+psync")
@@ -83,6 +155,7 @@ class Migrations(ClusterTestCase):
         self.cut_over("--reverse", "--reverse_user", "own", "--reverse_password_file", password.name)
         self.ours.call("INCR", "n")
         until(lambda: theirs.call("GET", "n") == b"2", 30, "the old server follows")
+        self.assertRegex(theirs.call("INCR", "n"), "^READONLY")
         self.assertEqual(theirs.pipeline([("REPLICAOF", "NO", "ONE"), ("INCR", "n")]), ["OK", 3])
 
     def test_keys_are_copied_again_if_the_source_cannot_continue(self):
@@ -106,7 +179,7 @@ class Migrations(ClusterTestCase):
     def test_users_and_functions_come_along_and_the_cluster_keeps_its_own_users(self):
         theirs = self.start_source()
         self.ours.call("ACL", "SETUSER", "own", "on", ">ours", "+ping")
-        for name in ("app", "gone", "own"):
+        for name in ("app", "gone", "own", "alldbs"):
             theirs.call("ACL", "SETUSER", name, "on", ">old", "~app:*", "+@read", "(+set ~tmp:*)")
         theirs.call("FUNCTION", "LOAD", LIBRARY)
         theirs.call("CONFIG", "SET", "requirepass", "secret")
@@ -120,6 +193,7 @@ class Migrations(ClusterTestCase):
         theirs.pipeline([("ACL", "SETUSER", "app", "<old", ">new"), ("ACL", "DELUSER", "gone"), ("FUNCTION", "FLUSH")])
         self.cut_over(login=("--from_user", "mover"))
         self.assertEqual(self.ours.call("FUNCTION", "LIST"), [])
+        self.assertIn(b"alldbs", self.ours.call("ACL", "USERS"))
         with self.cluster.nodes[0].connect() as client:
             logins = (("app", "old"), ("gone", "old"), ("own", "old"), ("own", "ours"), ("app", "new"))
             self.assertEqual([client.call("AUTH", *login) == "OK" for login in logins], [False, False, False, True, True])

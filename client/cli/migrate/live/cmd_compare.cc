@@ -27,6 +27,7 @@ class CompareCommand : public CliCommand {
       const nlohmann::json object = {{"equal", found->differences.empty()},
                                      {"keys", found->keys},
                                      {"changing", found->changing},
+                                     {"late_ttls", found->late_ttls},
                                      {"differences", found->differences}};
       reporter.result(object.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
     } else {

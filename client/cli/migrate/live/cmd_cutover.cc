@@ -28,9 +28,7 @@ class Cutover {
         fence_(shards) {}
 
   int run(const CommonFlags& common) {
-    if (const auto ready = prepare(common); !ready) {
-      return reporter_.fail(ready.error() + "\nThe source still takes the writes.");
-    }
+    if (const auto ready = prepare(common); !ready) return give_up(ready.error());
     const Clock::time_point begun = Clock::now();
     const int exit_code = switch_over();
     const auto took_ms = (Clock::now() - begun) / std::chrono::milliseconds(1);
@@ -77,6 +75,7 @@ class Cutover {
     OrError<> done = stop_writes();
     if (done) done = import_.progress.by_scan ? repair() : catch_up();
     if (done) done = copy_libraries();
+    if (done && fenced_) done = fence_.check();
     if (done) {
       const Result ended =
           target_.client().command({"RAFT.IMPORT", "END", import_.token}, Retry::kSafe);
@@ -95,6 +94,11 @@ class Cutover {
 
   // The source may take writes again only if the cluster does not: another cutover may have run.
   int give_up(const std::string& error) {
+    if (!fenced_ && fence_.was_up()) {
+      return reporter_.fail(fmt::format(
+          "{}\nAnother cutover has fenced the source. If that has failed, undo it by: {}", error,
+          fence_.undo_command()));
+    }
     if (!fenced_) return reporter_.fail(error + "\nThe cutover has not taken place.");
     OrError<> lowered = without_value(target_.running_import());
     if (lowered) lowered = fence_.lower();

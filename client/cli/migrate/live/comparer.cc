@@ -95,6 +95,11 @@ class Verifier {
     for (int look = 1; migrating_ && look < kLooks && !compared.differences.empty(); ++look) {
       if (auto done = look_again(compared); !done) return done;
     }
+    // Redis 6 sends relative TTLs, so they are late by the lag, as on its own replicas.
+    if (!compared.server.is_at_least(7, 0)) {
+      result.late_ttls += std::erase_if(
+          compared.differences, [](const Difference& one) { return is_late_ttl(one.what); });
+    }
     for (const Difference& one : compared.differences) {
       if (result.differences.size() == kNamedMax) break;
       result.differences.push_back(key_in_database(one.key, compared.database) + " " + one.what);
@@ -186,7 +191,12 @@ std::string Verification::text() const {
   }
   const std::string busy =
       changing == 0 ? "" : fmt::format(" ({} were changing, and could not be compared)", changing);
-  return fmt::format("No difference in {} keys{}.", keys, busy);
+  const std::string late =
+      late_ttls == 0
+          ? ""
+          : fmt::format(", except that {} expire later here: Redis 6 sends relative TTLs",
+                        late_ttls);
+  return fmt::format("No difference in {} keys{}{}.", keys, busy, late);
 }
 
 OrError<Verification> verify(Shards& shards, Target& target, Reporter& reporter) {

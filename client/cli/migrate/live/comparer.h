@@ -35,6 +35,7 @@ OrError<> compare_all(Shards& shards, Target& target, const OnCompared& visit);
 struct Verification {
   uint64_t keys = 0;
   uint64_t changing = 0;                 // keys that were written too often to be compared
+  uint64_t late_ttls = 0;                // keys of a Redis 6 that only expire later here
   std::vector<std::string> differences;  // "'k' has another value"; it stops after a few
 
   std::string text() const;

@@ -2,11 +2,17 @@
 
 #include <fmt/format.h>
 
+#include <random>
+
 namespace raftkv::client {
 namespace {
 
 constexpr const char* kFenceSetting = "min-replicas-to-write";
-constexpr const char* kUnreachableReplicas = "1000000";
+constexpr uint32_t kUnreachableReplicas = 1'000'000;
+
+bool is_fence(std::string_view value) {
+  return info_number(value).value_or(0) >= kUnreachableReplicas;
+}
 
 OrError<std::string> setting_of(RedisSource& server, const std::string& name) {
   const auto reply = server.call({"CONFIG", "GET", name});
@@ -19,36 +25,72 @@ OrError<> set_fence(RedisSource& server, const std::string& value) {
   return without_value(server.call({"CONFIG", "SET", kFenceSetting, value}));
 }
 
+// Before Redis 7.0 the writes of scripts ignore the setting.
+OrError<> refuse_unfenced_scripts(RedisSource& server) {
+  if (server.is_at_least(7, 0)) return {};
+  const auto stats = server.call({"INFO", "commandstats"});
+  if (!stats || !stats->text.contains("cmdstat_eval")) return without_value(stats);
+  return server.error("has run scripts, and before Redis 7.0 their writes can't be fenced");
+}
+
 }  // namespace
+
+Fence::Fence(Shards& shards)
+    : shards_(shards),
+      value_(std::to_string(kUnreachableReplicas + std::random_device()() % 1'000'000'000)) {}
 
 OrError<> Fence::prepare() {
   for (Shard& shard : shards_) {
+    if (auto none = refuse_unfenced_scripts(shard.server); !none) return none;
     const auto lag = setting_of(shard.server, "min-replicas-max-lag");
     if (!lag) return std::unexpected(lag.error());
     if (*lag == "0") return shard.server.error("can't be fenced while min-replicas-max-lag is 0");
     const auto value = setting_of(shard.server, kFenceSetting);
     if (!value) return std::unexpected(value.error());
-    if (auto allowed = set_fence(shard.server, *value); !allowed) return allowed;
+    // Not the fence's own setting: another cutover may change that meanwhile.
+    const auto allowed = shard.server.call({"CONFIG", "SET", "min-replicas-max-lag", *lag});
+    if (!allowed) return without_value(allowed);
     // An interrupted cutover may have left its fence.
-    before_.push_back(*value == kUnreachableReplicas ? "0" : *value);
+    before_.push_back(is_fence(*value) ? "0" : *value);
+    was_up_ |= is_fence(*value);
   }
   return {};
 }
 
 OrError<> Fence::raise() {
   for (Shard& shard : shards_) {
-    if (auto done = set_fence(shard.server, kUnreachableReplicas); !done) return done;
+    if (auto done = set_fence(shard.server, value_); !done) return done;
+  }
+  return {};
+}
+
+OrError<> Fence::check() {
+  for (Shard& shard : shards_) {
+    const auto value = setting_of(shard.server, kFenceSetting);
+    if (!value) return without_value(value);
+    if (*value != value_) return shard.server.error("has had its fence changed by someone else");
+    const auto info = shard.server.call({"INFO", "replication"});
+    if (!info) return without_value(info);
+    if (InfoText(info->text).text("role") == "slave") {
+      return shard.server.error("has become a replica");
+    }
   }
   return {};
 }
 
 // The old connections may be what has failed.
 OrError<> Fence::lower() {
+  const auto lower_at = [this](size_t i) -> OrError<> {
+    auto server = RedisSource::open(shards_[i].server.options());
+    if (!server) return without_value(server);
+    const auto value = setting_of(*server, kFenceSetting);
+    if (!value || !is_fence(*value)) return without_value(value);
+    if (*value != value_) return server->error("has the fence of another cutover");
+    return set_fence(*server, before_[i]);
+  };
   OrError<> all;
   for (size_t i = 0; i < shards_.size(); ++i) {
-    auto server = RedisSource::open(shards_[i].server.options());
-    const OrError<> done = server ? set_fence(*server, before_[i]) : without_value(server);
-    if (!done) all = done;
+    if (auto done = lower_at(i); !done) all = done;
   }
   return all;
 }

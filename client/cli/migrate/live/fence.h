@@ -12,13 +12,18 @@ namespace raftkv::client {
 
 class Fence {
  public:
-  explicit Fence(Shards& shards) : shards_(shards) {}
+  explicit Fence(Shards& shards);
 
   // Reads the present settings, and tries whether they may be changed. Call this first.
   OrError<> prepare();
   // After an error, some shards may be fenced.
   OrError<> raise();
+  // Fails unless each shard is still a primary, and has the fence that raise() has set.
+  OrError<> check();
+  // Fails, and leaves a shard alone, if another cutover has fenced it.
   OrError<> lower();
+  // Whether prepare() has found the fence of another cutover.
+  bool was_up() const { return was_up_; }
   // Writes the settings to the configuration files, so that they survive a restart.
   OrError<> persist();
   // The command that lowers the fence at a primary.
@@ -26,7 +31,9 @@ class Fence {
 
  private:
   Shards& shards_;
+  const std::string value_;          // random, so that each cutover knows its own fence
   std::vector<std::string> before_;  // for each shard
+  bool was_up_ = false;
 };
 
 }  // namespace raftkv::client

@@ -46,7 +46,8 @@ OrError<> Reverse::prepare(Shards& shards, Target& target, const CommonFlags& co
 
 OrError<> Reverse::start(RedisSource& server) const {
   std::vector<std::vector<std::string>> commands = {{"CONFIG", "SET", "masterauth", password_},
-                                                    {"CONFIG", "SET", "masteruser", user_}};
+                                                    {"CONFIG", "SET", "masteruser", user_},
+                                                    {"CONFIG", "SET", "replica-read-only", "yes"}};
   // A server without TLS lacks the setting.
   if (tls_ || server.options().tls.context) {
     commands.push_back({"CONFIG", "SET", "tls-replication", tls_ ? "yes" : "no"});

@@ -126,4 +126,8 @@ std::string difference_of(const RedisSource::Dump& theirs, const RedisSource::Du
   return fmt::format("expires {} ms {} here", std::abs(later), later > 0 ? "later" : "earlier");
 }
 
+bool is_late_ttl(std::string_view difference) {
+  return difference.starts_with("expires ") && difference.ends_with(" later here");
+}
+
 }  // namespace raftkv::client

@@ -15,5 +15,7 @@ namespace raftkv::client {
 // fields count as absent if their deadline is `now_ms` or earlier.
 std::string difference_of(const RedisSource::Dump& theirs, const RedisSource::Dump& ours,
                           int64_t now_ms, int64_t expiry_slack_ms);
+// Whether that text says only that the key expires later here.
+bool is_late_ttl(std::string_view difference);
 
 }  // namespace raftkv::client

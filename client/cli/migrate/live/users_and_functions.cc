@@ -30,14 +30,15 @@ Definitions libraries_of(const Reply& listed) {
 Definitions users_of(const Reply& listed) {
   Definitions users;
   for (const Reply& line : listed.elements) {
-    std::string text = line.text;
-    for (const std::string_view idle : {" sanitize-payload", " skip-sanitize-payload", " alldbs"}) {
-      for (size_t at = 0; (at = text.find(idle)) != std::string::npos;) text.erase(at, idle.size());
-    }
-    std::istringstream words(text);
+    std::istringstream words(line.text);
     std::string name;
     words >> name >> name;
-    std::getline(words, users[name]);
+    std::string& rules = users[name];
+    std::getline(words, rules);
+    for (const std::string_view idle : {" sanitize-payload", " skip-sanitize-payload", " alldbs"}) {
+      for (size_t at = 0; (at = rules.find(idle)) != std::string::npos;)
+        rules.erase(at, idle.size());
+    }
   }
   return users;
 }
