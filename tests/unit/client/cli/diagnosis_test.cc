@@ -171,8 +171,7 @@ TEST_F(DiagnosisTest, TheAdviceFollowsTheReasonOfARefusal) {
   EXPECT_THAT(advice("ERR max number of clients reached"), HasSubstr("raise maxclients"));
   EXPECT_THAT(advice("DENIED Redis is running in protected mode"), HasSubstr("no password"));
   EXPECT_THAT(advice("WRONGPASS invalid username-password pair"), HasSubstr("SIGHUP"));
-  EXPECT_THAT(advice("WRONGPASS invalid username-password pair"),
-              StartsWith("Check --user"));
+  EXPECT_THAT(advice("WRONGPASS invalid username-password pair"), StartsWith("Check --user"));
   EXPECT_THAT(advice("not the Redis protocol: Protocol error, got \"\\x15\" as reply type byte"),
               HasSubstr("TLS"));
   EXPECT_THAT(advice("no answer in time"), HasSubstr("stopped"));
