@@ -1,9 +1,11 @@
 // raftkv-server: reads the flags, then serves until it is told to stop.
 #include <gflags/gflags.h>
 #include <glog/logging.h>
+#include <sys/prctl.h>
 #include <sysexits.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <csignal>
 #include <cstdio>
 #include <string>
@@ -152,6 +154,8 @@ int main(int argc, char** argv) {
                                         .before_index = FLAGS_restore_before_index,
                                         .json = FLAGS_print_json});
   }
+  // After restart_process(), ps and pgrep would know this process as "exe".
+  prctl(PR_SET_NAME, program_invocation_short_name);
   google::InitGoogleLogging(argv[0]);
   std::signal(SIGPIPE, SIG_IGN);
   raftkv::server::name_command_at_crash();

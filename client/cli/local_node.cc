@@ -33,15 +33,18 @@ std::string readable_file_in(const SettingLines& lines, std::string_view name) {
 }
 
 // The address of a port that listens everywhere can't be dialed as it is written.
-std::string address_to_dial(const std::string& listen) {
+std::string address_to_dial(const std::string& listen, const std::string& announce) {
   auto address = parse_address(listen);
   if (!address) return listen;
+  if (announce.starts_with('[')) return fmt::format("{}:{}", announce, address->port);
+  if (!announce.empty()) address->host = announce;
   if (address->host == "0.0.0.0" || address->host == "*") address->host = "127.0.0.1";
   if (address->host == "::") address->host = "::1";
   return address->to_string();
 }
 
-// `cluster` is preferred to `listen`, because its hosts are the names in the certificates.
+// `cluster` and `announce` are preferred to `listen`, because they have the names in the
+// certificates.
 std::string addresses_in(const SettingLines& lines) {
   const std::string own_id = setting_in(lines, "node_id", "1");
   std::vector<std::string> addresses;
@@ -53,8 +56,9 @@ std::string addresses_in(const SettingLines& lines) {
     std::getline(std::getline(fields, id, '@'), client, '@');
     addresses.insert(id == own_id ? addresses.begin() : addresses.end(), client);
   }
-  if (addresses.empty()) return address_to_dial(setting_in(lines, "listen", "127.0.0.1:7001"));
-  return fmt::format("{}", fmt::join(addresses, ","));
+  if (!addresses.empty()) return fmt::format("{}", fmt::join(addresses, ","));
+  return address_to_dial(setting_in(lines, "listen", "127.0.0.1:7001"),
+                         setting_in(lines, "announce"));
 }
 
 LocalNode local_node_of(const SettingLines& lines) {

@@ -29,6 +29,9 @@ constexpr char kBootstrapAdvice[] =
 constexpr char kFoundersAdvice[] =
     "A new cluster needs all nodes in --peers to run, with empty data directories, and with the "
     "same --peers, --bootstrap and --import_rdb.";
+constexpr char kOtherClusterAdvice[] =
+    "If these data are obsolete, as after a restore or --force_new_cluster, start this node with "
+    "an empty data directory. Otherwise check --peers and its volume.";
 
 // Never 0.
 uint64_t digest_of(const std::vector<Endpoint>& peers) {
@@ -104,13 +107,17 @@ Decision Applicant::as_member(const std::vector<Answer>& answers, bool log_is_em
             .what = fmt::format("node {} was removed from the cluster", identity_.node_id)};
   }
   if (find(answers, Verdict::kMember) != nullptr) return {.kind = Kind::kDone};
+  const InquiryAnswer* const other = find(answers, Verdict::kOtherCluster);
+  if (other == nullptr) return {};
   // If a founder is wiped during the founding, one node may have stored other founders than the
   // rest. Its cluster never had a quorum.
-  if (log_is_empty && find(answers, Verdict::kOtherCluster) != nullptr) {
+  if (log_is_empty) {
     return {.kind = Kind::kSetAside,
             .what = "this node has no data, and its peers belong to another cluster"};
   }
-  return {};
+  return {.what = fmt::format("{} has the data of cluster {}, but its peers belong to cluster {}",
+                              card_.name, identity_.cluster_id, other->from.cluster_id),
+          .advice = kOtherClusterAdvice};
 }
 
 Decision Applicant::as_empty(const std::vector<Answer>& answers) {

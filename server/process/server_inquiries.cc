@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 #include <glog/logging.h>
 #include <sysexits.h>
+#include <unistd.h>
 
 #include <memory>
 #include <utility>
@@ -33,10 +34,18 @@ void Server::start_applicant() {
                                         .peers = config_.peers,
                                         .import_digest = import_digest_.value_or("")},
                      directory_.identity);
-  if (directory_.identity.has_cluster()) return use_up_bootstrap(config_.bootstrap);
-  process_.application = {
-      .what = config_.node_name + " has an empty data directory, and is asking its peers",
-      .advice = "Wait for a moment."};
+  if (!directory_.identity.has_cluster()) {
+    process_.application = {
+        .what = config_.node_name + " has an empty data directory, and is asking its peers",
+        .advice = "Wait for a moment."};
+    return;
+  }
+  use_up_bootstrap(config_.bootstrap);
+  if (!config_.bootstrap.starts_with('/') || ::access(config_.bootstrap.c_str(), F_OK) != 0) return;
+  tell(Severity::kWarning, "members",
+       fmt::format("This node can't delete {}. Delete it on all nodes, or they found an empty "
+                   "cluster if their volumes are ever missing.",
+                   config_.bootstrap));
 }
 
 void Server::ask_peers() {

@@ -3,6 +3,7 @@
 #include <glog/logging.h>
 #include <sysexits.h>
 #include <unistd.h>
+#include <xxhash.h>
 
 #include <algorithm>
 #include <utility>
@@ -47,6 +48,15 @@ std::string awaited_text(const std::vector<PeerLinkStatus>& links) {
   return text;
 }
 
+// Machines that are cloned from a waiting node have its incarnation, and each would take the id of
+// the first. So the last bits of an incarnation tell for which name it was drawn.
+uint64_t incarnation_for(const std::string& name, const storage::Identity& empty) {
+  constexpr uint64_t kNameBits = 0xffff;
+  const uint64_t tag = XXH3_64bits(name.data(), name.size()) & kNameBits;
+  if ((empty.incarnation & kNameBits) == tag) return empty.incarnation;
+  return (new_identity(empty.node_id).incarnation & ~kNameBits) | tag;
+}
+
 }  // namespace
 
 void Server::exit_because(const std::string& why, int code) {
@@ -64,6 +74,9 @@ std::expected<void, std::string> Server::open_directory() {
   if (!identity) {
     return std::unexpected(
         fmt::format("the data directory {} {}", config_.data_dir, identity.error()));
+  }
+  if (config_.named() && !identity->has_cluster()) {
+    identity->incarnation = incarnation_for(config_.node_name, *identity);
   }
   if (*identity != directory_.identity) {
     if (auto stored = storage::rewrite_identity(config_.data_dir, *identity); !stored)

@@ -75,9 +75,12 @@ class Named(Unstarted):
 
         def done():
             try:
+                # First, because without a leader the CLI would wait for its whole timeout.
+                if any(node.status("/readyz") != 200 for node in nodes):
+                    return False
                 voters = self.voters()
                 known = {f"kv-{node.id}": int(node.raft()["raft_node_id"]) for node in nodes}
-                return voters == known and all(node.status("/readyz") == 200 for node in nodes) and voters
+                return voters == known and voters
             except (OSError, ConnectionLost):
                 return False
 
@@ -116,8 +119,15 @@ class NamedNodes(unittest.TestCase):
             one, two, three = cluster.nodes
             cluster.bootstrap = os.path.join(cluster.home, "bootstrap")
             open(cluster.bootstrap, "w").close()
-            cluster.run(cluster.nodes)
+            # The others are clones of a machine on which the first was waiting.
+            one.start().says("a new cluster needs")
+            one.kill()
+            for node in (two, three):
+                shutil.copytree(one.data_dir, node.data_dir)
+            self.assertEqual(cluster.run(cluster.nodes), {"kv-1": 1, "kv-2": 2, "kv-3": 3})
             self.assertFalse(os.path.exists(cluster.bootstrap))
+            with open(f"/proc/{one.process.pid}/comm") as name:
+                self.assertEqual(name.read(), "raftkv-server\n")
             cluster.call("SET", "precious", "1")
             dump = os.path.join(cluster.home, "dump.rdb")
             self.assertEqual(cluster.run_cli("export", "--out", dump).returncode, 0)
@@ -153,6 +163,19 @@ class NamedNodes(unittest.TestCase):
             os.remove(dump)
             two.wipe()
             self.assertEqual(cluster.run(cluster.nodes)["kv-2"], 4)
+
+    def test_a_node_reports_data_of_another_cluster_and_a_bootstrap_file_that_stays(self):
+        with Named(2) as cluster:
+            one, two = cluster.nodes
+            cluster.bootstrap = cluster.home  # can't be deleted
+            for node in cluster.nodes:
+                cluster.all = [node]
+                node.start()
+            for node in cluster.nodes:
+                until(lambda node=node: node.status("/readyz") == 200, 60, f"{node} is ready")
+            one.says(f"can't delete {cluster.home}")
+            one.kill()
+            one.start().says("kv-1 has the data of cluster")
 
     def test_host_names_may_resolve_late(self):
         if subprocess.run([*UNSHARE, "mount", "--bind", "/etc/hosts", "/etc/hosts"], capture_output=True).returncode:

@@ -213,6 +213,24 @@ class Service(WithFolder):
         elsewhere = dict(RAFTKV_CACERT=authority.cert, RAFTKV_CERT=files.cert, RAFTKV_KEY=files.key)
         self.assertIn("NOAUTH", self.cli("get", "k", RAFTKV_NODES=f"{HOST}:{self.port}", **elsewhere).stderr)
 
+    def test_a_named_node_reports_after_its_restart_and_the_cli_dials_the_announced_host(self):
+        authority = Authority(self.folder)
+        (self.folder / "secret").write_text("s" * 32)
+        tls = (flag.removeprefix("--") for flag in authority.server_flags(authority.issue("node", hosts="DNS:localhost")))
+        self.write(
+            "node_name = kv",
+            "announce = localhost",
+            f"peers = localhost:{self.port + 10000}",
+            f"bootstrap = {self.folder}/data/.bootstrap",
+            f"cluster_secret_file = {self.folder}/secret",
+            *tls,
+        )
+        (self.folder / "data").mkdir()
+        (self.folder / "data/.bootstrap").touch()
+        self.start_and_serve()
+        put = self.cli("put", "k", "v")
+        self.assertEqual(put.stdout, "OK\n", put.stderr)
+
     def test_the_cli_works_before_the_files_in_the_settings_exist(self):
         self.settings.write_text(Path(ROOT, "packaging/raftkv.conf").read_text().replace("/etc/raftkv", str(self.folder)))
         (self.folder / "history").touch()
