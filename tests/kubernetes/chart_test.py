@@ -1,6 +1,7 @@
 """The Helm chart on a real Kubernetes, with a writer running. scripts/dev/kubernetes.sh starts both."""
 
 import base64
+import contextlib
 import json
 import os
 import pathlib
@@ -21,7 +22,7 @@ PODS = "raftkv-pods.default.svc.cluster.local"
 VALUES = {
     "image": {"repository": "localhost/raftkv", "tag": "1"},
     "spreadOverMachines": "preferred",
-    "resources": {"requests": {"cpu": "10m", "memory": "1Gi"}, "limits": {"memory": "1Gi"}},
+    "resources": {"requests": {"cpu": "300m", "memory": "1Gi"}, "limits": {"memory": "1Gi"}},
     "tls": {"mode": "require"},
     "backup": {"enabled": True},
     "monitoring": {"dashboard": True},
@@ -71,12 +72,12 @@ class Writer(threading.Thread):
         self.tls.check_hostname = False  # the nodes' own calls check the names
         self.acknowledged, self.last, self.longest_pause_s = [], time.monotonic(), 0
 
+    @contextlib.contextmanager
     def connect(self, address=None):
-        connection = Connection(address or self.address, 2, self.tls)
-        if (reply := connection.call("AUTH", self.password)) != "OK":
-            connection.close()
-            raise ConnectionLost(reply)
-        return connection
+        with Connection(address or self.address, 2, self.tls) as connection:
+            if (reply := connection.call("AUTH", self.password)) != "OK":
+                raise ConnectionLost(reply)
+            yield connection
 
     def call(self, *command, address=None):
         try:

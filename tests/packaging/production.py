@@ -125,6 +125,25 @@ class Trial:
         read = node.shell(f"for i in $(seq {self.written}); do raftkv-cli get key$i --timeout_ms 60000; done")
         assert read.split() == ["value"] * self.written, read
 
+    def back_up(self):
+        machine = self.new_machine("archive", "10.0.0.9")
+        self.install([machine])
+        (commands,) = step("Backup and restore")
+        shutil.copy(self.nodes[0].root / "etc/raftkv/ca.crt", machine.root / "root")
+        (machine.root / "root/backup.password").write_text(self.passwords["backup"])
+        machine.shell("install -m 0640 -g raftkv ca.crt backup.password /etc/raftkv")
+        # The unit has the addresses of this example, so there is nothing to edit.
+        _edit, start, look = commands.splitlines()
+        machine.shell(start)
+        until(lambda: "restores" in machine.try_shell(look)[1], 120, "the archive has a snapshot", 0.5)
+        return machine
+
+    def check_archive(self, machine):
+        print("== the archive has all writes", flush=True)
+        restore = "rm -f dump.rdb; raftkv-cli restore /var/lib/raftkv-backup --out dump.rdb"
+        keys = self.written + 2  # and the greetings of the page
+        until(lambda: f"keys={keys} " in machine.try_shell(restore)[1], 120, f"a restore has {keys} keys", 1)
+
     def try_reload_and_journal(self):
         print("== a wrong setting", flush=True)
         node = self.nodes[0]
@@ -209,12 +228,14 @@ class Trial:
         self.close_ports(self.nodes)
         self.start()
         self.add_users()
+        archive = self.back_up()
         self.try_reload_and_journal()
         self.try_watchdog()
         self.try_power_cut()
         self.upgrade()
         self.replace_machine()
         self.purge()
+        self.check_archive(archive)
 
     def show_journals(self):
         for machine in self.made:
