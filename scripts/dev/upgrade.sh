@@ -29,10 +29,8 @@ if [[ -z "${RAFTKV_OLD_SERVER:-}" ]]; then
   RAFTKV_OLD_SERVER="$old/build-dev/raftkv-server"
 fi
 newest="$(sed -nE 's/.* kNewestClusterVersion = ([0-9]+);.*/\1/p' "$ROOT/storage/data/cluster_version.h")"
-old_command="$RAFTKV_OLD_SERVER --max_cluster_version=$((newest - 1))"
 if [[ "$("$RAFTKV_OLD_SERVER" --print_settings_md)" != *peer_tls* ]]; then
-  old_command+=" --undefok=peer_tls"
   [[ " $* " == *" -- "* ]] || set -- "$@" --
   set -- "$@" --peer_tls=allow
 fi
-exec "$ROOT/scripts/dev/chaos.sh" --upgrade_from "$old_command" "$@"
+exec "$ROOT/scripts/dev/chaos.sh" --upgrade_from "$RAFTKV_OLD_SERVER --max_cluster_version=$((newest - 1))" "$@"

@@ -151,7 +151,8 @@ class ChaosNode(Node):
     def arguments(self):
         command = super().arguments()
         if self.old:
-            command[:1] = self.cluster.old_server.split()
+            # If the newer nodes allow plain text, the reason is that the old release does not know that flag.
+            command = self.cluster.old_server.split() + [word for word in command[1:] if word != "--peer_tls=allow"]
         if self.joins:
             command = [word for word in command if not word.startswith("--cluster=")] + ["--join"]
         if self.namespace is not None:
