@@ -3,7 +3,7 @@
 //
 //   chaos_proxy [seed]
 //
-// The TLS hello of each connection names the node that dials (server/peer/dialer.cc), so
+// The hello of each connection names the node that dials (server/peer/dialer.cc), so
 // all nodes can use the same addresses. Commands come on stdin, one in each line, and each gets a
 // reply of one line on stdout. The program ends when stdin does.
 //
@@ -39,6 +39,7 @@
 #include <deque>
 #include <map>
 #include <memory>
+#include <optional>
 #include <random>
 #include <sstream>
 #include <string>
@@ -46,6 +47,7 @@
 #include <utility>
 #include <vector>
 
+#include "server/peer/tagged_fields.h"
 #include "tests/chaos/chaos_rules.h"
 
 namespace {
@@ -63,6 +65,21 @@ constexpr size_t kPipeBytesMax = 4 << 20;  // for one direction; with more, the 
 constexpr std::string_view kNameBegin = "from-";
 constexpr std::string_view kNameEnd = ".raftkv.invalid";
 constexpr size_t kHelloBytesMax = 4096;
+
+// Nothing if the hello is incomplete. In plain text, the id is the first field
+// (server/peer/hello.h).
+std::optional<uint64_t> dialler_in(const std::string& hello) {
+  if (const size_t end = hello.find(kNameEnd); end != std::string::npos) {
+    return std::stoull(hello.substr(hello.rfind(kNameBegin, end) + kNameBegin.size()));
+  }
+  constexpr std::string_view kMagic = "RAFTKVP\n";
+  const size_t magic = hello.find(kMagic);
+  const size_t at = magic + kMagic.size() + raftkv::server::kFieldHeadBytes;
+  uint64_t id = 0;
+  if (magic == std::string::npos || hello.size() < at + sizeof id) return std::nullopt;
+  std::memcpy(&id, hello.data() + at, sizeof id);
+  return id;
+}
 
 struct LinkState {
   Rules rules;
@@ -282,12 +299,12 @@ class Proxy {
         return;
       }
       c.hello += bytes;
-      const size_t end = c.hello.find(kNameEnd);
-      if (end == std::string::npos) {
-        if (c.hello.size() > kHelloBytesMax) die("a connection does not begin with a TLS hello");
+      const std::optional<uint64_t> dialler = dialler_in(c.hello);
+      if (!dialler) {
+        if (c.hello.size() > kHelloBytesMax) die("a connection does not begin with a hello");
         return;
       }
-      c.from = std::stoull(c.hello.substr(c.hello.rfind(kNameBegin, end) + kNameBegin.size()));
+      c.from = *dialler;
       from = c.from;
       bytes = std::move(c.hello);
     }

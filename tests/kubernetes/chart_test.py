@@ -228,6 +228,7 @@ class Chart(unittest.TestCase):
             run("bash", "-ec", f"cd {home}\n{steps}")
         self.writer.acknowledged[:] = before
         self.check("all volumes lost, and the backup restored")
+        until(lambda: "snapshot at" in run("kubectl", "logs", "deployment/raftkv-backup", check=False), PATIENCE_S, "a new backup", pause=2)
 
 
 if __name__ == "__main__":

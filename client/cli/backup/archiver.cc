@@ -111,13 +111,18 @@ class Archiver {
         return final_error(opened.error());
     }
     auto source = LogSource::choose(status, next_, std::exchange(source_stalled_, false));
+    if (!source) {
+      // The log of a restored cluster is shorter than the archive. To wait would not help then.
+      auto any = LogSource::choose(status, 0, false);
+      if (any && any->extent().cluster_id != writer_->archive().cluster_id) source = std::move(any);
+    }
     if (!source) return std::unexpected(source.error());
     source_.emplace(*std::move(source));
     node_ = source_->address();
     const LogPart& extent = source_->extent();
     if (extent.cluster_id != writer_->archive().cluster_id) {
-      return final_error(
-          fmt::format("{} is of another cluster than the archive", node_.to_string()));
+      return final_error(fmt::format(
+          "{} is of another cluster than the archive: name a new directory", node_.to_string()));
     }
     if (next_ >= extent.first) return check_continuation();
     // The snapshot that comes now makes earlier entries needless.

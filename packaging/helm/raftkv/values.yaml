@@ -14,6 +14,7 @@ image:
 bootstrap: auto
 
 # Any setting of docs/reference/settings.md, such as `read_mode: lease`. A change restarts the nodes one by one.
+# The chart itself sets the names, addresses, secrets and files for TLS.
 settings: {}
 
 # The leader_priority of each pod, by its number: [100, 100, 10].
@@ -27,10 +28,10 @@ auth:
 
 tls:
   # For clients and HTTP. Connections between the nodes are always encrypted.
-  mode: "off" # off, allow or require
+  mode: "off" # "off" (YAML needs the quotes), allow or require
   # A Secret with the keys tls.crt, tls.key and ca.crt, as cert-manager writes it. Empty: the chart generates one.
   existingSecret: ""
-  clientCertificates: "no" # no, optional or yes
+  clientCertificates: "no" # "no", optional or "yes"
 
 persistence:
   size: 10Gi # at least four times the data

@@ -99,6 +99,10 @@ void config_get(LocalContext& context) {
 void config_set(LocalContext& context) {
   const Args pairs = context.args.subspan(2);
   if (pairs.size() % 2 != 0) return context.reply.error(kSyntaxError);
+  // Each node has its own value. To change the leader's instead would have the opposite effect.
+  const auto is_priority = [](std::string_view word) { return same_word(word, "leader_priority"); };
+  if (std::ranges::any_of(pairs, is_priority) && refuse_at_single_port(context, "leader_priority"))
+    return;
   const std::string error = change_node_settings(context.host, pairs);
   if (!error.empty()) return context.reply.error(error);
   context.reply.ok();

@@ -7,7 +7,7 @@
 namespace raftkv::server {
 
 using resp::kRedisVersion;
-inline constexpr char kRaftkvVersion[] = "0.1.0";
+inline constexpr char kRaftkvVersion[] = "1.0.0";
 
 // Cluster clients follow MOVED only if the node reports this mode.
 inline constexpr char kClusterMode[] = "cluster";

@@ -2,14 +2,17 @@
 
 import unittest
 
-from tests.harness.cluster import Cluster, main, until
+from tests.harness.cluster import HOST, Cluster, main, until
 from tests.harness.load import Load, check_writes
+from tests.harness.wire import Connection
 
 
 class Priority(unittest.TestCase):
     def test_the_preferred_node_takes_over_and_no_write_is_lost(self):
-        with Cluster(3, ["--election_timeout_ms=200"]) as cluster:
+        with Cluster(3, ["--election_timeout_ms=200"], single=True) as cluster:
             preferred = cluster.followers()[0]
+            with Connection((HOST, preferred.single_port)) as proxied:
+                self.assertIn("is for one node", proxied.call("CONFIG", "SET", "leader_priority", "100"))
             with Load(cluster) as load:
                 load.wait_acknowledged_after(0, seconds=10)
                 self.assertEqual(preferred.call("CONFIG", "SET", "leader_priority", "100"), "OK")

@@ -153,6 +153,16 @@ class Following(Case):
         self.assertTrue(offline("backup", "list", self.archive)["ok"])
         self.assertEqual(self.restored(self.archive)["keys"], 10)
 
+    def test_it_ends_when_a_new_cluster_has_taken_the_place_of_its_own(self):
+        with Cluster(1) as cluster, Archiver(cluster, self.archive) as archiver:
+            node = cluster.nodes[0]
+            archiver.wait_for(write(node, *["SET a 1"] * 20))
+            node.kill()
+            shutil.rmtree(node.data_dir)
+            node.start()
+            self.assertEqual(archiver.process.wait(30 * TIME_FACTOR), 1)
+            self.assertIn("of another cluster", archiver.told())
+
     def test_a_snapshot_that_fails_is_tried_less_and_less_often(self):
         with Cluster(1) as cluster:
             write(cluster.nodes[0], "SET a 1", "ACL SETUSER default -raft.snapshot")

@@ -171,7 +171,8 @@ class Cutover {
     if (!done) return reporter_.fail("the cutover is done, but not --reverse: " + done.error());
     reporter_.result(
         fmt::format("The source is a replica of {} now. To go back: stop the writers, and send "
-                    "REPLICAOF NO ONE",
+                    "it REPLICAOF NO ONE and CONFIG REWRITE. Without the latter, it follows the "
+                    "cluster again after a restart, and loses its writes",
                     plan_.reverse.primary().to_string()));
     return kExitOk;
   }

@@ -114,7 +114,8 @@ class MigrateCommand : public CliCommand {
           "\nThe cluster stays in import mode. Run this command again to go on, or "
           "raftkv-cli migrate abort.");
     }
-    migration.reporter().result("a cutover, an abort or another raftkv-cli migrate has taken over");
+    migration.reporter().result(
+        "done here: a cutover, an abort or another raftkv-cli migrate has taken over");
     return kExitOk;
   }
 

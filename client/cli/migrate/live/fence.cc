@@ -106,7 +106,7 @@ OrError<> Fence::persist() {
 }
 
 std::string Fence::undo_command() const {
-  return fmt::format("CONFIG SET {} {}", kFenceSetting, before_.front());
+  return fmt::format("CONFIG SET {} {}, and CONFIG REWRITE", kFenceSetting, before_.front());
 }
 
 }  // namespace raftkv::client

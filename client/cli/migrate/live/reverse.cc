@@ -41,7 +41,8 @@ OrError<> Reverse::prepare(Shards& shards, Target& target, const CommonFlags& co
                                         .patience = shards[0].server.options().patience});
   if (login || login.error().contains("NOPERM")) return {};
   return std::unexpected(
-      "--reverse: the cluster refuses the login of --reverse_user and --reverse_password_file");
+      "--reverse: the cluster refuses the login of the replica; give it with --reverse_user and "
+      "--reverse_password_file");
 }
 
 OrError<> Reverse::start(RedisSource& server) const {

@@ -134,6 +134,11 @@ OrError<> copy_users(Shards& shards, Target& target, const std::set<std::string>
       reporter.note(fmt::format(
           "the user {} is not copied, because the cluster has its own; compare ACL GETUSER on both",
           storage::printable_key(name)));
+      if (name == "default" && !rules.contains("nopass") && (*ours)[name].contains("nopass")) {
+        reporter.note(
+            "WARNING: the source requires a password, and the cluster does not. Before the "
+            "cutover: ACL SETUSER default >PASSWORD");
+      }
     } else if (auto set = set_user(target, name, rules + channels); !set) {
       return set;
     }

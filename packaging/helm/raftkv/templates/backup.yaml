@@ -26,6 +26,7 @@ spec:
       labels: {{- include "raftkv.labels" (list . "backup") | nindent 8 }}
     spec:
       {{- include "raftkv.pod" . | nindent 6 }}
+      shareProcessNamespace: true # as process 1, raftkv-cli would ignore SIGTERM
       containers:
         - name: backup
           {{- include "raftkv.container" . | nindent 10 }}
