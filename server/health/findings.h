@@ -20,6 +20,7 @@ struct MemberFacts {
   MemberRole role = MemberRole::kVoter;
   std::string address{};  // for clients
   std::string peer_address{};
+  std::string name{};  // of a node with --node_name
   bool answers = true;
   uint64_t silent_us = 0;            // since it was heard last, or else was added
   std::string last_error{};          // why there is no connection to it

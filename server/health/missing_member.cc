@@ -57,6 +57,10 @@ std::string advice_on_silence(const ClusterFacts& facts, const MemberFacts& memb
           ? fmt::format("Start {} again", who)
           : fmt::format("If {} runs, fix the network to its peer port; otherwise start it", who);
   if (member.role == MemberRole::kLearner) return action + ".";
+  if (!member.name.empty()) {
+    return fmt::format("{}. Its name is {}. If its disk is lost, start it with an empty one.",
+                       action, member.name);
+  }
   const auto learner = std::ranges::find(facts.members, MemberRole::kLearner, &MemberFacts::role);
   if (learner != facts.members.end()) {
     return fmt::format("{}, unless {} is replacing it.", action, node_name(learner->id));

@@ -330,7 +330,8 @@ MemberFacts Monitor::member_facts(const Member& member, const raft::Status& stat
   MemberFacts facts{.id = member.id,
                     .role = member.role,
                     .address = client_endpoint(member).to_string(),
-                    .peer_address = peer_endpoint(member).to_string()};
+                    .peer_address = peer_endpoint(member).to_string(),
+                    .name = name_of(member)};
   bool heard_by_leader = true;  // as far as this node knows
   if (const NodeFacts* leader = facts_of(status.leader)) {
     const auto known = std::ranges::find(leader->followers, member.id, &NodeFacts::Follower::id);

@@ -131,6 +131,7 @@ Execution Session::sync(const CommandSpec& spec, Args args) {
       {state_, requester_.host, output_, [this] { replies_.owner().output_ready(); }}, args);
   if (!link) return refuse(link.error(), &spec);
   begin_own(spec);
+  replica_.access().audit().command(acl::Audit::describe(state_, spec, args));
   stop_listening();
   link_ = *link;
   state_.is_replica = true;

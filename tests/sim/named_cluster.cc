@@ -312,7 +312,7 @@ void NamedCluster::random_fault() {
   if (random.chance(0.5)) start(machine);
   if (random.chance(0.03)) crash(machine);
   if (random.chance(cluster_id_.empty() ? 0.1 : 0.04) && may_wipe(machine)) wipe(machine);
-  if (random.chance(0.03) && machine >= kFounders) remove(machine);
+  if (random.chance(0.2) && machine >= kFounders) remove(machine);
   if (random.chance(0.003)) {
     for (size_t i = 0; i < kMachines; ++i) crash(i);
   }

@@ -228,6 +228,7 @@ class Redis7(Follows, Followed):
             until(lambda: "NOPERM" in self.log_of(replica), 20, "the replica is refused")
             self.ours.call("ACL", "SETUSER", "replica", "+psync")
             self.assert_equal_data(replica)
+            self.assertRegex(leader.log_tail(), r"The user replica at \S+ has sent: PSYNC")
             self.ours.call("ACL", "DELUSER", "replica")
             until(lambda: info(replica, "replication")["master_link_status"] == "down", 20, "the link ends with its user")
 

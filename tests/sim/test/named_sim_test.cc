@@ -24,7 +24,7 @@ constexpr uint64_t kSecondUs = 1'000'000;
 
 TEST(NamedSim, UnderFaultsThereIsOneClusterAndItLosesNoWrite) {
   const char* const wanted = std::getenv("RAFTKV_SIM_NAMED_SEEDS");
-  const uint64_t seeds = wanted == nullptr ? 25 : std::stoull(wanted);
+  const uint64_t seeds = wanted == nullptr ? 100 : std::stoull(wanted);
   const char* const replay = std::getenv("RAFTKV_SIM_NAMED_REPLAY");
   NamedCluster::Totals sum;
   for (uint64_t seed = 1; seed <= seeds; ++seed) {

@@ -41,6 +41,13 @@ TEST(Findings, AQuietClusterIsToldInOneSentence) {
   EXPECT_EQ(first(cluster_of(1)).what, "All is well: n1 serves alone, and may not be taken down.");
 }
 
+TEST(Findings, ANamedNodeReplacesItself) {
+  ClusterFacts facts = cluster_of(3);
+  silence(facts, {3});
+  facts.members[2].name = "kv-2";
+  EXPECT_THAT(first(facts).advice, HasSubstr("Its name is kv-2. If its disk is lost, start it"));
+}
+
 TEST(Findings, ASilentNodeIsNamedAndWhatMayStillFail) {
   ClusterFacts facts = cluster_of(3);
   silence(facts, {3});
