@@ -103,7 +103,7 @@ class Tree(unittest.TestCase):
             ("server/net/listener.cc", '"tests/sim/world.h"'),
             ("server/net/listener.cc", "<hiredis/hiredis.h>"),
             ("client/cli/cli.cc", '"server/config.h"'),
-            ("client/cli/cli.cc", '"resp/request_parser.h"'),
+            ("client/cli/cli.cc", '"resp/reply_writer.h"'),
             ("raft/node.cc", "<uv.h>"),
             ("raft/node.cc", '"node.h"'),
         ]
