@@ -107,7 +107,7 @@ class Prometheus(ClusterTestCase):
         alerts = self.ask("alerts")["alerts"]
         return any(words in alert["annotations"]["summary"] for alert in alerts if alert["state"] == "firing")
 
-    def test_each_query_of_the_dashboard_has_a_result(self):
+    def check_each_query_of_the_dashboard_has_a_result(self):
         panels = json.loads(read(os.path.join(ROOT, "packaging", "grafana", "raftkv.json")))["panels"]
         job = until(lambda: self.ask("label/job/values"), 60, "a node is scraped")[0]
 
@@ -137,6 +137,7 @@ class Prometheus(ClusterTestCase):
             return all(rule["health"] == "ok" for rule in rules)
 
         until(judged, 60, "each alarm was judged")
+        self.check_each_query_of_the_dashboard_has_a_result()
 
         first, second = self.cluster.followers()
         without_first, without_leader = f"node {first.id} does not answer", "no node that answers knows a leader"
