@@ -55,7 +55,7 @@ enum Tag : uint8_t {
   kRelayedCertificateName = 26,
   kImportDigest = 27,
   kInquiry = 28,
-  kRelayedChannel = 40,
+  kRelayedChannel = 29,
 };
 
 // False if the fields can't be decoded.

@@ -107,6 +107,7 @@ class Output {
     using State = storage::SnapshotCutJob::State;
     while (job.state() == State::kCutting || job.state() == State::kWriting) {
       constexpr size_t kStep = 4096;
+      // The job waits for its writer thread, and offline there is no event loop to be woken.
       if (!job.advance(kStep)) std::this_thread::sleep_for(std::chrono::milliseconds(1));
       tell_progress("keys written", job.keys_done(), job.keys_total());
     }

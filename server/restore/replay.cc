@@ -169,6 +169,7 @@ std::expected<std::unique_ptr<OfflineState>, std::string> load_state(
   storage::SnapshotLoader loader(*std::move(file), snapshot.id, cluster_id, [] {});
   while (!loader.done()) {
     tell_progress("keys loaded", loader.progress().keys, loader.progress().keys_total);
+    // Polls the loader's thread instead of joining it, in order to show progress.
     std::this_thread::sleep_for(std::chrono::milliseconds(2));
   }
   auto taken = loader.take();

@@ -95,9 +95,9 @@ class Writer(threading.Thread):
                         self.acknowledged.append(number)
                         self.longest_pause_s = max(self.longest_pause_s, time.monotonic() - self.last)
                         self.last = time.monotonic()
-                        time.sleep(0.02)
+                        time.sleep(0.02)  # leaves the processor to Kubernetes
             except (OSError, ConnectionLost):
-                time.sleep(0.05)
+                time.sleep(0.05)  # backoff while no pod is ready
 
 
 class Chart(unittest.TestCase):

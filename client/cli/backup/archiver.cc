@@ -74,6 +74,7 @@ class Archiver {
       if (const auto synced = writer_ ? writer_->sync() : storage::ArchiveWriter::Done(); !synced) {
         return std::unexpected(synced.error());
       }
+      // Backoff: a node that is down refuses at once, so the retries would spin.
       std::this_thread::sleep_for(kPollPause);
     }
     return outcome_;
@@ -96,6 +97,7 @@ class Archiver {
     if (!bytes) return std::unexpected(bytes.error());
     if (auto stored = make_durable(); !stored) return final_error(stored.error());
     if (Step tended = tend_goal(*bytes != 0); !tended) return tended;
+    // Caught up. RAFT.BACKUP LOG does not block, so new entries are polled for.
     if (!done_ && next_ > source_last_) std::this_thread::sleep_for(kPollPause);
     return {};
   }

@@ -75,9 +75,9 @@ class RdbTransfer::Pass final : private storage::ByteSource {
   using Replacement = std::expected<std::optional<std::string>, Obstacle>;
 
   std::expected<size_t, std::string> read(char* to, size_t size) override {
-    // It polls, because the loop thread may wait for this thread to stop.
     while (record_bytes_ >= kLargeRecordBytes && !transfer_.stopped_ &&
            !large_record_.owns_lock() && !large_record_.try_lock()) {
+      // Polls the lock, because the loop thread may be waiting for this thread to stop.
       std::this_thread::sleep_for(std::chrono::milliseconds(1));
     }
     if (transfer_.stopped_) return std::unexpected("the transfer was stopped");

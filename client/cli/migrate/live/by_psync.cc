@@ -149,6 +149,7 @@ class PsyncRun {
       if (auto status = migration_.writer().status(); !status)
         return std::unexpected(status.error());
       note_commits();
+      // Polls, because a spool file has no event for new bytes. Short: a cutover waits for it.
       if (!moved) std::this_thread::sleep_for(std::chrono::milliseconds(1));
     }
   }

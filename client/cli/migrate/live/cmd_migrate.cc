@@ -97,6 +97,7 @@ class MigrateCommand : public CliCommand {
   static OrError<> reconnect(Migration& migration, Shards& shards) {
     for (size_t attempt = 0;; ++attempt) {
       if (auto committed = migration.commit(); !committed) return committed;
+      // Backoff: a source that is down refuses at once, so the retries would spin.
       std::this_thread::sleep_for(std::chrono::milliseconds(500));
       auto found = open_primaries(shards[attempt % shards.size()].server.options());
       if (found) {

@@ -66,6 +66,7 @@ OrError<> Reverse::wait_for_link(RedisSource& server) const {
     if (!reply) return std::unexpected(reply.error());
     const InfoText info(reply->text);
     if (info.text("master_link_status") == "up") return {};
+    // Polls, because Redis reports the state of its link only when asked.
     std::this_thread::sleep_for(std::chrono::milliseconds(50));
   }
   return server.error(

@@ -106,6 +106,7 @@ OrError<Import> Target::catch_up(Shards& shards, std::chrono::milliseconds limit
           fmt::format("the migration has not caught up in {} ms: {}{}", limit.count(), missing,
                       found->is_stalled() ? " (does raftkv-cli migrate run?)" : ""));
     }
+    // Polls the progress that another process commits. Short, because writers may be paused.
     std::this_thread::sleep_for(std::chrono::milliseconds(1));
   }
 }

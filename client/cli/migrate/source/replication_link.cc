@@ -153,6 +153,7 @@ bool ReplicationLink::reconnect() {
   const Deadline deadline = Clock::now() + kReconnectTime;
   while (!spool_failed_ && !stop_.stop_requested() && Clock::now() < deadline) {
     if (const auto start = ask()) return *start == Start::kContinue;
+    // Backoff between attempts, until the deadline.
     std::this_thread::sleep_for(kLinkTick);
   }
   return false;
