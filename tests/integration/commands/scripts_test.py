@@ -292,7 +292,7 @@ class Scripts(unittest.TestCase):
 
     def test_each_script_explains_itself(self):
         for name in sorted(os.listdir(SCRIPTS)):
-            if name.startswith(("bench_", "disk_")) or (name.endswith(".sh") and name != "lib.sh"):
+            if name.endswith(".sh") and name != "lib.sh":
                 code, out, err = self.script(name, "--help")
                 self.assertEqual((code, err), (0, ""), name)
                 self.assertIn(f"scripts/{name}", out)

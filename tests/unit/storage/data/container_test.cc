@@ -45,7 +45,7 @@ TEST(Container, MemoryIsCountedAsItGrowsAndShrinks) {
   EXPECT_EQ(keyspace.memory_used(), empty);
 }
 
-// Redis 7.0 with jemalloc was measured with scripts/bench/bench_types.py.
+// Redis 7.0 with jemalloc was measured with scripts/bench/bench.sh memory.
 TEST(Container, SmallOnesTakeLessMemoryThanInRedis) {
   constexpr int kElements = 10;
   Keyspace keyspace(1);

@@ -1,0 +1,108 @@
+"""The command line of bench.sh. A command is a function: its docstring is the help, and its parameters are the options."""
+
+import argparse
+import inspect
+import os
+import re
+import shutil
+import signal
+import sys
+
+from scripts.bench import containers, disk, features, hit_rate, round_trips, snapshot, table, waits
+from tests.harness.cluster import BUILD_DIR
+
+COMMANDS = {
+    "table": table.run,
+    "types": containers.speed,
+    "memory": containers.memory,
+    "proxy": features.proxy,
+    "security": features.security,
+    "backup": features.backup,
+    "snapshot": snapshot.run,
+    "round_trips": round_trips.run,
+    "waits": waits.run,
+    "hit_rate": hit_rate.run,
+    "disk": disk.run,
+}
+
+
+def program(name):
+    if not (path := shutil.which(name)):
+        raise argparse.ArgumentTypeError(f"there is no program '{name}'")
+    return os.path.abspath(path)
+
+
+def positive(kind):
+    def number(text):
+        if kind(text) <= 0:
+            raise argparse.ArgumentTypeError(f"'{text}' is not above 0")
+        return kind(text)
+
+    return number
+
+
+def regex(text):
+    try:
+        return re.compile(text)
+    except re.error as error:
+        raise argparse.ArgumentTypeError(f"'{text}' is no regular expression: {error}")
+
+
+def numbers(text):
+    return [float(number) for number in text.split(",")]
+
+
+# The type, the placeholder and the help of each option.
+OPTIONS = {
+    "loads": (regex, "REGEX", "only the rows whose names match, such as '^SET c50$|lease'"),
+    "delays_ms": (numbers, "LIST", "what is added to each sync; a table for each number"),
+    "rounds": (positive(int), "N", "how often each figure is measured"),
+    "seconds": (positive(float), "S", "the mean duration of one run"),
+    "nodes": (positive(int), "N", "the size of the cluster"),
+    "keys": (positive(int), "N", "how many different keys there are"),
+    "peer": (program, "PROGRAM", "the server to compare with; default: Valkey if it is installed, else Debian's Redis"),
+    "baseline": (program, "SERVER", "the raftkv-server of another build, which takes turns with this one"),
+    "json": (str, "FILE", "also save the figures of all runs"),
+    "saved": (str, "FILE", "measure nothing, and use the figures of an earlier --json"),
+    "chart": (str, "FILE", "also draw the ratios as SVG"),
+    "archive_in": (str, "FOLDER", "where the archive goes; default: the disk of the nodes"),
+    "rest_s": (float, "S", "the idle time before each measurement"),
+    "round_trip_ms": (positive(int), "MS", "between two nodes; an even number"),
+    "scale": (positive(float), "FACTOR", "0.1 makes the data ten times smaller"),
+    "reads": (positive(int), "N", "how many reads each server gets"),
+    "writes": (positive(int), "N", "how many writes the cluster gets"),
+}
+
+
+def parser_of(name):
+    command = COMMANDS[name]
+    summaries = (f"  {other:12} {inspect.getdoc(function).splitlines()[0]}" for other, function in COMMANDS.items())
+    parser = argparse.ArgumentParser(
+        prog="scripts/bench/bench.sh",
+        usage=f"%(prog)s {'[COMMAND]' if name == 'table' else name} [options] [-- server flags]",
+        description=inspect.getdoc(command),
+        epilog="\n".join(["commands (default: table):", *summaries]) if name == "table" else None,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+        allow_abbrev=False,
+    )
+    for option, parameter in list(inspect.signature(command).parameters.items())[1:]:
+        kind, placeholder, text = OPTIONS[option]
+        text += f" (default: {parameter.default})" if parameter.default else ""
+        parser.add_argument(f"--{option}", type=kind, metavar=placeholder, help=text, default=parameter.default)
+    text = "where the data goes: a real disk, not tmpfs (default: bench/ in the build folder)"
+    parser.add_argument("--dir", metavar="FOLDER", default=os.path.join(BUILD_DIR, "bench"), help=text)
+    return parser
+
+
+def main():
+    words = sys.argv[1:]
+    name = words.pop(0) if words and words[0] in COMMANDS else "table"
+    end = words.index("--") if "--" in words else len(words)
+    options = vars(parser_of(name).parse_args(words[:end]))
+    os.environ["RAFTKV_TEST_DIR"] = os.path.abspath(options.pop("dir"))
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # unwinds, so that the servers end
+    COMMANDS[name](words[end + 1 :], **options)
+
+
+if __name__ == "__main__":
+    main()

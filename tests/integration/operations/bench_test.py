@@ -1,0 +1,72 @@
+"""scripts/bench/bench.sh works, and measures what it says. No test asserts a speed."""
+
+import json
+import os
+import subprocess
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+from unittest import mock
+from xml.etree import ElementTree
+
+from scripts.bench.load import GET, Load, Target, measure
+from scripts.bench.main import COMMANDS
+from scripts.bench.servers import Peer, RaftKV, fill_strings, info, slow_sync_environment
+from tests.harness.cluster import BUILD_DIR, SCRIPTS, SERVER, TIME_FACTOR, main
+
+TIME_OF_SYNCS = """
+import os, sys, time
+with open(sys.argv[1], "w") as file:
+    for sync in (os.fsync, os.fdatasync):
+        began = time.monotonic()
+        sync(file)
+        print(time.monotonic() - began)
+"""
+
+
+class Bench(unittest.TestCase):
+    def setUp(self):
+        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.enterContext(mock.patch.dict(os.environ, RAFTKV_BUILD_DIR=BUILD_DIR, RAFTKV_TEST_DIR=str(self.folder)))
+
+    def bench(self, *words):
+        command = [os.path.join(SCRIPTS, "bench", "bench.sh"), *map(str, words)]
+        result = subprocess.run(command, capture_output=True, text=True, timeout=100 * TIME_FACTOR)
+        self.assertEqual(result.returncode, 0, result.stderr)
+        return result.stdout
+
+    def test_each_command_explains_itself(self):
+        for name in COMMANDS:
+            self.assertIn("--dir FOLDER", self.bench(name, "--help"))
+
+    def test_a_table_with_a_baseline_is_printed_and_drawn_again_from_its_json(self):
+        saved, chart = self.folder / "saved.json", self.folder / "chart.svg"
+        table = self.bench(
+            *("--loads", "^SET c10$|beside", "--delays_ms", 0, "--rounds", 2, "--seconds", 0.02, "--keys", 1000),
+            *("--nodes", 1, "--baseline", SERVER, "--json", saved, "--dir", self.folder),
+        )
+        self.assertIn("CPU to baseline", table)
+        rows = json.loads(saved.read_text())["disks"]["local disk"]
+        self.assertEqual(list(rows), ["SET c10", "GET c50 beside SET"])
+        for row in rows.values():
+            ours, peer, baseline = ([run["requests"] for run in row[key]] for key in ("raftkv", "peer", "baseline"))
+            self.assertEqual((len(ours), peer, baseline), (2, ours, ours))
+        self.assertEqual(self.bench("--saved", saved, "--chart", chart), table)
+        self.assertLessEqual(set(rows), set(ElementTree.parse(chart).getroot().itertext()))
+
+    def test_each_get_finds_its_key(self):
+        for server in (RaftKV(1, []), Peer()):
+            with server:
+                fill_strings(server, 1234)
+                measure(Target(server, 1234), Load(GET, 1, 100), 5000)
+                self.assertGreaterEqual(int(info(server, "stats")["keyspace_hits"]), 5000)
+
+    def test_each_sync_takes_at_least_the_delay(self):
+        command = [sys.executable, "-c", TIME_OF_SYNCS, self.folder / "file"]
+        printed = subprocess.check_output(command, env=slow_sync_environment(self.folder, 100))
+        self.assertGreaterEqual(min(map(float, printed.split())), 0.1)
+
+
+if __name__ == "__main__":
+    main()
