@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "server/command/info/info.h"
+#include "server/health/membership_text.h"
 
 namespace raftkv::server {
 
@@ -59,6 +60,28 @@ void EventWatch::see_leadership(const raft::Status& status, uint64_t now_us) {
                     status.leader == status.id ? ", this node," : "", status.term, pause));
 }
 
+void EventWatch::on_membership(const MembershipFacts& facts, const std::vector<Member>& members,
+                               uint64_t now_us) {
+  // A new node passes through old memberships while it catches up.
+  if (facts.self == MembershipState::kWaiting) return;
+  if (members_.empty()) {
+    before_series_ = members_ = members;
+    tell_(Severity::kNote, "members", describe_membership(members));
+    return;
+  }
+  if (facts.joint || !facts.committed) return;
+  const bool catching_up = std::ranges::any_of(members_, [](const Member& member) {
+    return member.role == MemberRole::kLearner && member.promote;
+  });
+  if (!catching_up && now_us > members_changed_us_ + kSeriesGapUs) before_series_ = members_;
+  const bool replaced = is_replacement(before_series_, members);
+  std::string text = describe_membership_change(replaced ? before_series_ : members_, members);
+  members_ = members;
+  members_changed_us_ = now_us;
+  if (replaced) before_series_ = members;
+  if (!text.empty()) tell_(Severity::kNote, "members", std::move(text));
+}
+
 void EventWatch::tell_slow_turn(uint64_t us, uint64_t now_us) {
   if (turn_told_us_ != 0 && now_us < turn_told_us_ + kAgainUs) return;
   turn_told_us_ = now_us;
@@ -96,12 +119,15 @@ void EventWatch::see_syncs(const DiskFacts& disk, uint64_t now_us) {
     // Bucket i begins at 100 us * 2^(i - 1).
     if (i > 0 && uint64_t{100} << (i - 1) >= kSlowUs) slow += disk.sync_histogram[i];
   }
-  if (slow == slow_syncs_ || (sync_told_us_ != 0 && now_us < sync_told_us_ + kAgainUs)) return;
+  if (slow == slow_syncs_) slowest_sync_us_ = 0;
+  // The histogram may already have a sync whose duration comes with the next call.
+  if (slowest_sync_us_ < kSlowUs) return;
+  if (sync_told_us_ != 0 && now_us < sync_told_us_ + kAgainUs) return;
   const uint64_t news = slow - std::exchange(slow_syncs_, slow);
   sync_told_us_ = now_us;
   tell_(Severity::kWarning, "slow",
-        fmt::format("{} of the log's syncs took over {} ms; the last sync took {:.1f} ms.", news,
-                    kSlowUs / 1000, static_cast<double>(disk.last_sync_us) / 1000));
+        fmt::format("The slowest sync of the log took {} ms; {} took over {} ms.",
+                    std::exchange(slowest_sync_us_, 0) / 1000, news, kSlowUs / 1000));
 }
 
 void EventWatch::see_emptied(std::string_view command, std::string_view client, raft::Index index,

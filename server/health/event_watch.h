@@ -2,12 +2,14 @@
 // text. Loop thread only.
 #pragma once
 
+#include <algorithm>
 #include <atomic>
 #include <cstdint>
 #include <functional>
 #include <map>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "server/command/table/host.h"
 #include "server/health/findings.h"
@@ -39,14 +41,23 @@ class EventWatch {
   // `index`. `client` is empty if it is not known.
   void see_emptied(std::string_view command, std::string_view client, raft::Index index,
                    uint64_t now_us);
+  // Takes each membership that comes into force, and again when it is committed. Reports the first
+  // one, and then the changes that are complete and committed.
+  void on_membership(const MembershipFacts& facts, const std::vector<Member>& members,
+                     uint64_t now_us);
   // What the other members say of themselves.
   void see_members(const ClusterFacts& cluster);
+  // Records the duration of the slowest sync since the last call. Call it before see().
+  void record_slowest_sync(uint64_t us) { slowest_sync_us_ = std::max(slowest_sync_us_, us); }
   // Snapshots and syncs. Twice a second is enough.
   void see(const Host& host, uint64_t now_us);
 
  private:
   // Limits repeated events, which would push all others out of the list.
   static constexpr uint64_t kAgainUs = 10'000'000;
+  // The log does not say that several membership changes are one replacement. So changes count as
+  // a series if they are at most this far apart, or if a learner catches up between them.
+  static constexpr uint64_t kSeriesGapUs = 60'000'000;
 
   void tell_slow_turn(uint64_t us, uint64_t now_us);
   void see_snapshots(const SnapshotStatus& snapshots);
@@ -59,9 +70,13 @@ class EventWatch {
   raft::NodeId leader_ = 0;
   // The leader has asked for the election in this term. The standby thread sees messages, too.
   std::atomic<raft::Term> handover_term_ = 0;
-  uint64_t leaderless_us_ = 0;  // since when
+  uint64_t leaderless_us_ = 0;         // since when
+  std::vector<Member> members_;        // as last reported; empty before the first report
+  std::vector<Member> before_series_;  // the members before the present series of changes
+  uint64_t members_changed_us_ = 0;
   SnapshotStatus snapshots_;
   uint64_t slow_syncs_ = 0;
+  uint64_t slowest_sync_us_ = 0;  // of the syncs that are not reported yet
   uint64_t sync_told_us_ = 0;
   uint64_t turn_told_us_ = 0;
   std::string emptied_how_;  // the first time since that was told, in words

@@ -117,7 +117,9 @@ void Server::measure_disk() {
 void Server::watch_process() {
   measure_disk();
   process_.sync_us = writer_->stats().sync_us;
-  command_timing().see_event(kSyncEvent, writer_->take_longest_sync_us());
+  const uint64_t slowest_sync_us = writer_->take_longest_sync_us();
+  command_timing().see_event(kSyncEvent, slowest_sync_us);
+  watch_.record_slowest_sync(slowest_sync_us);
   process_.replies = clients_->reply_times();
   process_.resident_bytes = resident_bytes();
   rlimit files{};

@@ -205,9 +205,9 @@ void Server::membership_changed(const MembershipFacts& facts, const std::vector<
              (facts.self == MembershipState::kLeaving || facts.self == MembershipState::kRemoved)) {
     applies_ = false;
   }
-  tell(Severity::kNote, "members",
-       fmt::format("Members since log entry {} ({}): {}", facts.index, membership_phase_text(facts),
-                   names_of(members)));
+  LOG(INFO) << fmt::format("Members since log entry {} ({}): {}", facts.index,
+                           membership_phase_text(facts), names_of(members));
+  watch_.on_membership(facts, members, now_monotonic_us());
   if (facts.self != belonging_) tell_belonging(facts.self);
 }
 

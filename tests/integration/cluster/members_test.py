@@ -154,6 +154,8 @@ class Members(unittest.TestCase):
                 "--client", f"{HOST}:{fresh.port}", "--peer", f"{HOST}:{fresh.peer_port}",
             )
             self.assertIn(f"node 6 votes in place of node {lost.id}", out.stdout)
+            leader = cluster.wait_leader()
+            until(lambda: f"n6 replaced n{lost.id}." in str(leader.call("RAFT.EVENTS")), 5, "the event")
             cluster.wait_caught_up(fresh)
             with fresh.connect() as connection:
                 self.assertEqual(connection.call("READONLY"), "OK")
