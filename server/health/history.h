@@ -17,6 +17,7 @@ struct Sample {
   uint64_t sync_p99_us = 0;  // on the slowest disk
   uint64_t behind = 0;       // entries, of the follower that is behind most
   uint64_t commit = 0;       // the leader's index
+  uint64_t errors = 0;       // error replies in that second, of all nodes
 };
 
 class History {

@@ -8,6 +8,7 @@
 
 #include "server/command/admin/version.h"
 #include "server/command/cluster/member_context.h"
+#include "storage/data/databases.h"
 
 namespace raftkv::server {
 
@@ -70,6 +71,15 @@ size_t nodes_in_cluster_flag(const std::vector<Setting>& settings) {
   const auto found = std::ranges::find(settings, "cluster", &Setting::name);
   if (found == settings.end() || found->value.empty()) return 0;
   return static_cast<size_t>(std::ranges::count(found->value, ',')) + 1;
+}
+
+// A redirect is not counted: it is how a cluster client finds the leader.
+uint64_t error_reply_count(const Stats& stats) {
+  uint64_t total = 0;
+  for (const auto& [code, replies] : stats.errors) {
+    if (code != "MOVED") total += replies;
+  }
+  return total;
 }
 
 // The time within which 99 of 100 syncs were done, of those that came since `before`. Bucket i
@@ -163,7 +173,8 @@ NodeFacts Monitor::measure() {
       .lacks_memory = lacks_memory(),
       .tls_expiry_s = process_.tls.expiry_s,
       .tls_error = process_.tls.reload_error,
-      .reload_error = process_.reload_error};
+      .reload_error = process_.reload_error,
+      .keys = host_.databases().size()};
   if (process_.flush.index != 0) {
     facts.flush_index = process_.flush.index;
     facts.flush_keys = process_.flush.keys;
@@ -178,21 +189,26 @@ NodeFacts Monitor::measure() {
   facts.snapshot_log_bytes = number_in(settings, "snapshot_log_bytes");
   facts.leader_priority = number_in(settings, "leader_priority");
   facts.settings = shared_settings(settings);
-  const uint64_t elapsed_us = now_us_ - measured_us_;
-  const uint64_t commands = stats.commands_processed;
-  // After CONFIG RESETSTAT the counters begin anew.
-  if (measured_us_ != 0 && elapsed_us != 0 && commands >= commands_) {
-    facts.commands = (commands - commands_) * 1'000'000 / elapsed_us;
-  }
+  facts.commands = take_rate(stats.commands_processed, commands_);
+  facts.errors = take_rate(error_reply_count(stats), errors_);
   const DurationHistogram replies = process_.replies.since(replies_);
   facts.median_us = replies.quantile(0.5);
   facts.p99_us = replies.quantile(0.99);
   facts.sync_p99_us = sync_p99(disk.sync_histogram, syncs_);
   measured_us_ = now_us_;
-  commands_ = commands;
   replies_ = process_.replies;
   syncs_ = disk.sync_histogram;
   return facts;
+}
+
+// The growth of a counter per second since the last measurement, at which it was `previous`.
+// Updates `previous`. Rounds up, so that a single error shows.
+uint64_t Monitor::take_rate(uint64_t counter, uint64_t& previous) const {
+  const uint64_t before = std::exchange(previous, counter);
+  const uint64_t elapsed_us = now_us_ - measured_us_;
+  // After CONFIG RESETSTAT the counters begin anew.
+  if (measured_us_ == 0 || elapsed_us == 0 || counter < before) return 0;
+  return ((counter - before) * 1'000'000 + elapsed_us - 1) / elapsed_us;
 }
 
 void Monitor::note_members(uint64_t since_us) {
@@ -306,6 +322,7 @@ void Monitor::take_sample(uint64_t second) {
     const NodeFacts* facts = facts_of(member.id);
     if (facts == nullptr) continue;
     sample.commands += facts->commands;
+    sample.errors += facts->errors.value_or(0);
     sample.sync_p99_us = std::max(sample.sync_p99_us, facts->sync_p99_us);
     if (member.id != sample.leader) continue;
     sample.median_us = facts->median_us;

@@ -46,6 +46,7 @@ class Monitor {
   };
 
   NodeFacts measure();
+  uint64_t take_rate(uint64_t counter, uint64_t& previous) const;
   void note_members(uint64_t since_us);
   void note_followers();
   void note_unheard();
@@ -91,6 +92,7 @@ class Monitor {
   // What the last second is computed from.
   uint64_t measured_us_ = 0;
   uint64_t commands_ = 0;
+  uint64_t errors_ = 0;
   DurationHistogram replies_;
   std::vector<uint64_t> syncs_;  // DiskFacts::sync_histogram
   // The same, half a minute to a minute ago, and up to half a minute ago.

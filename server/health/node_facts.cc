@@ -60,6 +60,8 @@ enum FactTag : uint8_t {
   kFlushAge,
   kDataDir,
   kLeaderPriority,
+  kKeyCount,
+  kErrorRate,
 };
 
 struct NumberField {
@@ -191,6 +193,8 @@ std::string encode_node_facts(const NodeFacts& facts) {
     put_field(note, kDataDir, shortened(facts.data_dir));
   }
   put_numbers(kLeaderPriority, kLeaderPriority);
+  if (facts.keys) put_field(note, kKeyCount, *facts.keys);
+  if (facts.errors) put_field(note, kErrorRate, *facts.errors);
   return note;
 }
 
@@ -202,6 +206,8 @@ std::optional<NodeFacts> decode_node_facts(std::string_view note) {
   fields->get(kRelease, kTextMax, facts.release);
   fields->get(kHttp, kTextMax, facts.http);
   for (const NumberField& field : kNumbers) fields->get(field.tag, facts.*field.value);
+  if (uint64_t keys = 0; fields->get(kKeyCount, keys)) facts.keys = keys;
+  if (uint64_t errors = 0; fields->get(kErrorRate, errors)) facts.errors = errors;
   const auto flag = [&fields](FactTag tag) {
     uint8_t value = 0;
     return fields->get(tag, value) && value != 0;

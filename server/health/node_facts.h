@@ -70,6 +70,9 @@ struct NodeFacts {
   uint64_t flush_age_s = 0;
   std::string data_dir{};  // only with a flush
   uint64_t leader_priority = 0;
+  // These are empty if the sender's release does not have them, because 0 would mislead.
+  std::optional<uint64_t> keys{};    // in all databases
+  std::optional<uint64_t> errors{};  // error replies per second, without redirects
 
   friend bool operator==(const NodeFacts&, const NodeFacts&) = default;
 };

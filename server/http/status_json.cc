@@ -22,6 +22,18 @@ std::string text_of(const Json& json) {
   return json.dump(-1, ' ', false, Json::error_handler_t::replace) + "\n";
 }
 
+Json number_or_null(const std::optional<uint64_t>& number) {
+  return number ? Json(*number) : Json();
+}
+
+// The name by which Sentinel clients know the cluster. Its default does not tell clusters apart, so
+// the beginning of the id stands in for it.
+std::string cluster_name(const NodeFacts::Settings& settings, const std::string& cluster_id) {
+  const auto name = settings.find("sentinel_name");
+  if (name != settings.end() && name->second != "mymaster") return name->second;
+  return cluster_id.substr(0, 8);
+}
+
 // The URL of a member's own status page. Empty if a browser that shows this page may be unable to
 // open it. A machine that forwards ports to containers may not know their names. So there the URL
 // has the name of that machine, and the port that the member has inside.
@@ -45,14 +57,17 @@ Json json_of(const MemberFacts& member, const std::string& forwarded_by) {
                {"answers", member.answers},
                {"silent_s", member.silent_us / 1'000'000},
                {"error", member.last_error},
-               {"behind", nullptr}};
-  if (member.behind) json["behind"] = *member.behind;
+               {"behind", number_or_null(member.behind)}};
   if (const auto& told = member.told) {
     json.update({{"release", told->release},
                  {"uptime_s", told->uptime_s},
                  {"free_bytes", told->free_bytes},
                  {"memory_bytes", told->memory_bytes},
+                 {"memory_max_bytes", told->memory_max_bytes},
+                 {"keys", number_or_null(told->keys)},
+                 {"clients", told->clients},
                  {"commands", told->commands},
+                 {"errors", number_or_null(told->errors)},
                  {"sync_p99_us", told->sync_minute_p99_us},
                  {"clock_ms", member.clock_us / 1000},
                  {"settings", told->settings}});
@@ -77,7 +92,7 @@ Json json_of(const History& history, uint64_t since_s) {
   for (auto one = std::ranges::upper_bound(samples, since_s, {}, &Sample::second);
        one != samples.end(); ++one) {
     array.push_back({one->second, one->leader, one->commands, one->median_us, one->p99_us,
-                     one->sync_p99_us, one->behind});
+                     one->sync_p99_us, one->behind, one->errors});
   }
   return array;
 }
@@ -102,10 +117,11 @@ std::string status_json(const Host& host, const Monitor& monitor, const EventLog
   const uint64_t since_us = std::min(since_s, UINT64_MAX / 1'000'000) * 1'000'000;
   return text_of({{"self", cluster.self},
                   {"cluster_id", host.cluster_id()},
+                  {"cluster_name", cluster_name(monitor.own().settings, host.cluster_id())},
                   {"time_ms", host.wall_us() / 1000},
                   {"leader", cluster.leader},
                   {"term", host.raft_status().term},
-                  {"backup_age_s", cluster.backup_age_s ? Json(*cluster.backup_age_s) : Json()},
+                  {"backup_age_s", number_or_null(cluster.backup_age_s)},
                   {"findings", std::move(found)},
                   {"members", std::move(members)},
                   {"samples", json_of(monitor.history(), since_s)},

@@ -25,7 +25,8 @@ const roundUp = (value) => {
 
 class Chart {
   // Each of the `series` has a name and a function that returns a sample's value, or null if it has none. The
-  // first series is the most important one. The top of the scale is never below `least`.
+  // first series is the most important one. A `bad` series is red, and is drawn only if it rises above 0.
+  // The top of the scale is never below `least`.
   constructor(title, series, format, least) {
     Object.assign(this, { series, format, least });
     this.box = document.createElement("div");
@@ -53,9 +54,12 @@ class Chart {
     parts.push(...changes(samples, x, width));
     // The first series is drawn over the others.
     for (const [number, line] of [...lines.entries()].reverse()) {
+      const { bad } = this.series[number];
+      if (bad && line.every((point) => point.most === 0)) continue;
       const pieces = split(line, GAP_S + step);
       if (number === 0 && step > 1) parts.push(svg("path", { class: "range", d: pieces.map((piece) => range(piece, x, y)).join("") }));
-      parts.push(svg("path", { class: number === 0 ? "series first" : "series", d: pieces.map((piece) => path(piece, x, y)).join("") }));
+      const kind = number === 0 ? "first" : bad ? "bad" : "";
+      parts.push(svg("path", { class: `series ${kind}`, d: pieces.map((piece) => path(piece, x, y)).join("") }));
     }
     if (lines.every((line) => line.length === 0)) {
       parts.push(svg("text", { class: "empty", x: width / 2, y: y(top / 4), "text-anchor": "middle" }, "nothing to measure"));
@@ -84,6 +88,7 @@ class Chart {
       const told = document.createElement("span");
       told.textContent = value === null ? "–" : this.format(value);
       if (one.name) told.dataset.name = one.name;
+      if (one.bad && value > 0) told.className = "bad";
       return told;
     });
   }
@@ -130,22 +135,20 @@ const range = (piece, x, y) => {
 
 const level = (y, width) => svg("line", { class: "grid", x1: 0, x2: width, y1: y, y2: y });
 
-// A dotted line for each new leader, with its name where there is room.
+// A dotted line for each new leader. Where there is no room for all names, the later leader keeps its name.
 const changes = (samples, x, width) => {
+  const led = samples.filter((sample) => sample.leader !== 0);
+  const starts = led.filter((sample, i) => i > 0 && sample.leader !== led[i - 1].leader);
   const parts = [];
-  let leader = 0;
-  let free = WORD_PX; // where the next name may begin: the number of the scale is left of this
-  for (const sample of samples) {
-    if (sample.leader === 0 || sample.leader === leader) continue;
-    const first = leader === 0;
-    leader = sample.leader;
-    if (first) continue;
-    const at = x(sample.second);
+  let taken = Infinity; // the middle of the leftmost name so far
+  for (const { second, leader } of starts.reverse()) {
+    const at = x(second);
     parts.push(svg("line", { class: "change", x1: at, x2: at, y1: TOP, y2: BOTTOM }));
-    if (at < free) continue;
-    free = at + WORD_PX;
-    const words = { x: Math.min(at, width), y: TOP - 6, "text-anchor": at > width - WORD_PX / 2 ? "end" : "middle" };
-    parts.push(svg("text", words, `n${leader} leads`));
+    // The number of the scale is at the left edge.
+    const middle = Math.min(width - WORD_PX / 2, Math.max(1.5 * WORD_PX, at));
+    if (middle > taken - WORD_PX) continue;
+    taken = middle;
+    parts.push(svg("text", { x: middle, y: TOP - 6, "text-anchor": "middle" }, `n${leader} leads`));
   }
   return parts;
 };

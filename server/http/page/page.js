@@ -6,6 +6,7 @@
 const ASK_MS = 1000;
 const PATIENCE_MS = 1500;
 const EVENTS_MAX = 200;
+const EVENT_ROWS = 8; // until the reader asks for more
 
 const $ = (id) => document.getElementById(id);
 
@@ -54,12 +55,21 @@ let answered = Date.now(); // when it came
 const pages = new Map(); // the URL of each node's page. Kept, because a node that was just started does not know them yet
 let samples = [];
 let events = []; // the newest first
+let allEvents = false; // the reader has asked for the older ones
 let moment = null; // the second under the pointer
 let span = SPANS_S[0]; // how much of the past is shown
 
 const measured = (value) => (value === 0 ? null : value);
 const charts = [
-  new Chart("Commands per second", [{ name: "", of: (s) => s.commands }], count, 10),
+  new Chart(
+    "Commands per second",
+    [
+      { name: "", of: (s) => s.commands },
+      { name: "errors", of: (s) => s.errors, bad: true },
+    ],
+    count,
+    10,
+  ),
   new Chart(
     "Time until a reply",
     [
@@ -78,7 +88,7 @@ const charts = [
   ),
 ];
 
-const COLUMNS = ["second", "leader", "commands", "median_us", "p99_us", "sync_p99_us", "behind"];
+const COLUMNS = ["second", "leader", "commands", "median_us", "p99_us", "sync_p99_us", "behind", "errors"];
 
 const learn = (answer) => {
   status = answer;
@@ -103,6 +113,7 @@ const say = (severity, what, advice) => {
   // Screen readers read #spoken aloud when it changes. So it changes with the severity, not every second.
   if ($("band").dataset.severity !== severity) $("spoken").textContent = `${what} ${advice}`;
   $("band").dataset.severity = severity;
+  $("findings").replaceChildren(); // they belong to the previous sentence
   for (const [id, words] of [["what", what], ["advice", advice]]) {
     $(id).textContent = words.replace(/(\d) (?=(s|ms|min|h)\b)/g, "$1\u00a0"); // a number and its unit stay together
   }
@@ -122,9 +133,17 @@ const link = (address, text) => {
   return made;
 };
 
-const cell = (name, value) => {
-  const made = element("td", "", value);
+// The value is missing if the node has not reported it.
+const cell = (name, value, format, className = "") => {
+  const made = element("td", className, value === undefined || value === null ? "–" : format(value));
   made.dataset.name = name;
+  return made;
+};
+
+const memoryCell = ({ memory_bytes, memory_max_bytes }) => {
+  const made = cell("memory", memory_bytes, bytes, "memory");
+  if (memory_bytes === undefined) return made;
+  made.append(element("small", "", memory_max_bytes > 0 ? ` of ${bytes(memory_max_bytes)}` : ", no limit"));
   return made;
 };
 
@@ -140,16 +159,18 @@ const memberRow = (member) => {
   row.append(name, address);
   if (!member.answers) {
     const why = element("td", "trouble", `silent for ${since(member.silent_s)}${member.error ? `: ${member.error}` : ""}`);
-    why.colSpan = 5;
+    why.colSpan = 8;
     row.append(why);
   } else {
-    const told = member.release !== undefined;
     row.append(
-      cell("behind", member.behind === null ? "–" : count(member.behind)),
-      cell("memory", told ? bytes(member.memory_bytes) : "–"),
-      cell("free disk", told ? bytes(member.free_bytes) : "–"),
-      cell("up for", told ? since(member.uptime_s) : "–"),
-      cell("release", told ? member.release : "–"),
+      memoryCell(member),
+      cell("keys", member.keys, count, "keys"),
+      cell("clients", member.clients, count),
+      cell("errors/s", member.errors, count, member.errors > 0 ? "bad" : ""),
+      cell("behind", member.behind, count),
+      cell("free disk", member.free_bytes, bytes),
+      cell("up for", member.uptime_s, since),
+      cell("release", member.release, String),
     );
   }
   return row;
@@ -180,6 +201,33 @@ const eventRow = ([event, ...earlier]) => {
   return row;
 };
 
+const showEvents = () => {
+  const groups = grouped(events);
+  const shown = allEvents ? groups : groups.slice(0, EVENT_ROWS);
+  $("events").replaceChildren(...shown.map(eventRow));
+  $("older").hidden = shown.length === groups.length;
+  $("older").textContent = `Show ${groups.length - shown.length} more`;
+};
+
+const findingRow = (finding) => {
+  const row = element("li", "", "");
+  row.dataset.severity = finding.severity;
+  const words = element("span", "", ` ${finding.advice}`);
+  words.prepend(element("b", "", finding.what));
+  row.append(words);
+  return row;
+};
+
+// Warnings and errors stand below the first sentence. Notes need no action now, so they follow the charts.
+const showFindings = ([first, ...others]) => {
+  say(first.severity, first.what, first.advice);
+  const notes = others.filter((finding) => finding.severity === "note");
+  $("findings").replaceChildren(...others.filter((finding) => !notes.includes(finding)).map(findingRow));
+  $("notes").replaceChildren(...notes.map(findingRow));
+  $("notes-card").hidden = $("note-count").hidden = notes.length === 0;
+  $("note-count").textContent = notes.length === 1 ? "1 note" : `${notes.length} notes`;
+};
+
 const drawCharts = () => {
   if (status === null) return;
   // The charts also move on while the node does not answer.
@@ -189,25 +237,16 @@ const drawCharts = () => {
 };
 
 const show = (hasNews) => {
-  const [first, ...others] = status.findings;
-  say(first.severity, first.what, first.advice);
-  document.title = `${first.severity === "good" ? "" : "⚠ "}RaftKV n${status.self}`;
+  showFindings(status.findings);
+  document.title = `${status.findings[0].severity === "good" ? "" : "⚠ "}RaftKV ${status.cluster_name} n${status.self}`;
+  $("cluster").textContent = status.cluster_name && `cluster ${status.cluster_name}`;
+  $("cluster").title = status.cluster_id;
   $("self").textContent = `seen by n${status.self} at ${clock(status.time_ms)}`;
   $("backup").textContent = status.backup_age_s === null ? "no backup yet" : `last backup ${since(status.backup_age_s)} ago`;
-  $("findings").replaceChildren(
-    ...others.map((finding) => {
-      const line = element("li", "", "");
-      line.dataset.severity = finding.severity;
-      const words = element("span", "", ` ${finding.advice}`);
-      words.prepend(element("b", "", finding.what));
-      line.append(words);
-      return line;
-    }),
-  );
   // Silent nodes come first.
   const members = [...status.members].sort((a, b) => a.answers - b.answers || a.id - b.id);
   $("members").replaceChildren(...members.map(memberRow));
-  if (hasNews) $("events").replaceChildren(...grouped(events).map(eventRow));
+  if (hasNews) showEvents();
   drawCharts();
 };
 
@@ -260,5 +299,9 @@ for (const chart of charts) {
     drawCharts();
   });
 }
+$("older").addEventListener("click", () => {
+  allEvents = true;
+  showEvents();
+});
 addEventListener("resize", drawCharts);
 ask();

@@ -1,6 +1,9 @@
 """The status page in a browser. It must be correct within seconds, and must need no other site.
 
-With --docs the test also renews the pictures in docs/pictures, after some minutes of traffic."""
+To renew the pictures in docs/pictures, the README's included, run this on an idle machine. It takes three minutes.
+
+    /usr/bin/python3 -B -m tests.integration.operations.page_test --docs
+"""
 
 import json
 import math
@@ -11,7 +14,7 @@ import sys
 import threading
 import time
 
-from tests.harness.cluster import BUILD_DIR, HOST, ROOT, TIME_FACTOR, ClusterTestCase, main, waited_s
+from tests.harness.cluster import BUILD_DIR, CLI, HOST, ROOT, TIME_FACTOR, ClusterTestCase, die_with_parent, main, until, waited_s
 from selenium import webdriver
 from selenium.webdriver.chrome.service import Service
 from selenium.webdriver.common.by import By
@@ -61,6 +64,11 @@ return [...document.querySelectorAll("body *")].filter(hasText).map((element) =>
 """
 
 
+def compress(path):
+    subprocess.run(["pngquant", "--force", "--nofs", "--output", path, "64", path], check=True)
+    subprocess.run(["optipng", "-quiet", "-o3", "-strip", "all", path], check=True)
+
+
 class Traffic:
     """Sends commands to the leader, with a rate that rises and falls."""
 
@@ -92,8 +100,8 @@ class Traffic:
 
 class PageTestCase(ClusterTestCase):
     NODES = 3
+    FLAGS = ("--maxmemory=256mb", "--sentinel_name=orders")
     FOR_DOCS = False
-    TRAFFIC_S = 6
 
     def setUp(self):
         super().setUp()
@@ -145,8 +153,7 @@ class PageTestCase(ClusterTestCase):
         path = os.path.join(self.pictures, f"{name}.png")
         self.browser.save_screenshot(path)
         if self.FOR_DOCS:
-            subprocess.run(["pngquant", "--force", "--nofs", "--output", path, "64", path], check=True)
-            subprocess.run(["optipng", "-quiet", "-o3", "-strip", "all", path], check=True)
+            self.addCleanup(compress, path)  # later, because the nodes need the processor now
 
     def texts(self, selector):
         """The texts of all elements at the same moment. The page replaces many elements each second."""
@@ -215,7 +222,10 @@ class Page(PageTestCase):
         self.await_sentence(
             "good", "All is well", f"n{leader.id} leads", "3 of 3", "One may be taken down", since=opened
         )
-        time.sleep(self.TRAFFIC_S)
+        if self.FOR_DOCS:
+            self.fill_charts_under_load()
+        else:
+            self.await_history(6)
         self.picture("well")
         self.picture("well-dark", scheme="dark")
         self.picture("well-phone", PHONE)
@@ -247,6 +257,25 @@ class Page(PageTestCase):
         self.await_sentence("good", "All is well", "3 of 3")
         self.assert_nothing_else_was_asked(watched)
 
+    def await_history(self, seconds):
+        script = "return status.time_ms / 1000 - samples[0]?.second >= arguments[0]"
+        until(lambda: self.browser.execute_script(script, seconds), seconds + 30, "the charts fill", pause=0.5)
+
+    def fill_charts_under_load(self):
+        """Returns shortly before the charts are full, and would change from two minutes to five."""
+        load = ["--clients=24", "--rate=4000", "--keyspace=100000", "--value_size=400", "--read_share=0.5", "--duration_s=600"]
+        bench = subprocess.Popen(
+            [CLI, "bench", "--nodes", self.cluster.node_list, *load], stdout=subprocess.DEVNULL, preexec_fn=die_with_parent
+        )
+        self.addCleanup(bench.wait)
+        self.addCleanup(bench.kill)
+        backup = self.cluster.run_cli("backup", "--to", os.path.join(self.cluster.home, "archive"))
+        self.assertEqual(backup.returncode, 0, backup)
+        self.await_history(110)
+        rules = self.browser.execute_script("return status.findings.map((finding) => finding.rule)")
+        self.assertEqual(rules[0], "well")
+        self.assertNotIn("disk-slow", rules, "this is no picture of a healthy cluster")
+
     def assert_nothing_else_was_asked(self, node):
         asked = [json.loads(entry["message"])["message"] for entry in self.browser.get_log("performance")]
         urls = [entry["params"]["request"]["url"] for entry in asked if entry["method"] == "Network.requestWillBeSent"]
@@ -262,6 +291,37 @@ class Page(PageTestCase):
         self.assertEqual(len(moments), 4)
         self.assertEqual(len(set(moments)), 1)
 
+    def test_it_shows_the_name_the_keys_and_the_memory_limit(self):
+        node = self.cluster.wait_leader()
+        self.assertEqual(node.call("SET", "counted", "x"), "OK")
+        self.await_sentence("good", "All is well", since=self.open(node))
+        until(lambda: self.texts("td.keys") == [str(node.call("DBSIZE"))] * 3, 10, "each node shows its keys")
+        self.assertEqual(self.texts("td.memory small"), [" of 256 MiB"] * 3)
+        self.assertEqual(self.texts("#cluster"), ["cluster orders"])
+
+    def test_after_two_quick_changes_the_charts_name_the_later_leader(self):
+        self.await_sentence("good", "All is well", since=self.open(self.cluster.nodes[0]))
+        names = self.browser.execute_script(
+            """
+            const history = [2, 2, 3, 0, 1, 1].map((leader, i) => ({leader, second: 300 + i}));
+            return changes(history, (second) => second, 600).map((part) => part.textContent).filter(Boolean);
+            """
+        )
+        self.assertEqual(names, ["n1 leads"])
+
+    def test_older_events_are_shown_on_request(self):
+        self.await_sentence("good", "All is well", since=self.open(self.cluster.nodes[0]))
+        rows = self.browser.execute_script(
+            """
+            events = Array(20).fill({time_us: 0, severity: "note", kind: "members", text: "n4 replaced n3."});
+            showEvents();
+            const before = $("events").children.length;
+            $("older").click();
+            return [before, $("events").children.length, $("older").hidden];
+            """
+        )
+        self.assertEqual(rows, [8, 20, True])
+
     def test_long_names_have_room(self):
         self.await_sentence("good", "All is well", since=self.open(self.cluster.nodes[0]))
         for size in (WIDE, PHONE):
@@ -270,6 +330,7 @@ class Page(PageTestCase):
                 """
                 for (const member of status.members) member.address = arguments[0];
                 Object.assign(status.members[1], {answers: false, silent_s: 5, error: `${arguments[0]}: no such name`});
+                status.cluster_name = arguments[0];
                 show(false);
                 return document.documentElement.scrollWidth;
                 """,
@@ -310,6 +371,6 @@ class PageWithPassword(PageTestCase):
 if __name__ == "__main__":
     if "--docs" in sys.argv:
         sys.argv.remove("--docs")
-        Page.FOR_DOCS, Page.TRAFFIC_S = True, 200
+        Page.FOR_DOCS = True
         sys.argv.append("Page." + "test_it_tells_what_is_wrong_while_nodes_fail_and_come_back")
     main()

@@ -560,13 +560,22 @@ TEST(NodeFacts, SurviveTheirJourney) {
                         .lacks_memory = true,
                         .long_script = true,
                         .unheard = {24, 25},
-                        .disk_wait_us = 26};
+                        .disk_wait_us = 26,
+                        .keys = 27,
+                        .errors = 0};
   const std::string note = encode_node_facts(facts);
   EXPECT_EQ(decode_node_facts(note), facts);
   // Another kind of message, and one that is cut off.
   EXPECT_EQ(decode_node_facts("\x01" + note.substr(1)), std::nullopt);
   EXPECT_EQ(decode_node_facts(std::string_view(note).substr(0, note.size() - 1)), std::nullopt);
   EXPECT_EQ(decode_node_facts(""), std::nullopt);
+}
+
+TEST(NodeFacts, KeysAndErrorsOnlyExtendTheMessageOfAnOlderRelease) {
+  const std::string older = encode_node_facts({.leader_priority = 1});
+  EXPECT_EQ(decode_node_facts(older)->keys, std::nullopt);
+  EXPECT_EQ(decode_node_facts(older)->errors, std::nullopt);
+  EXPECT_TRUE(encode_node_facts({.leader_priority = 1, .keys = 2, .errors = 3}).starts_with(older));
 }
 
 }  // namespace

@@ -58,6 +58,17 @@ TEST_F(MonitorTest, CountsWhatTheLastSecondBrought) {
   EXPECT_EQ(monitor.history().samples().back().p99_us, 0);
 }
 
+TEST_F(MonitorTest, CountsTheErrorsOfAllNodesButNoRedirects) {
+  pass(kSecond);
+  host.stats_field.errors = {{"MOVED", 50}, {"WRONGTYPE", 1}};
+  hear(2, {.errors = 4});
+  pass(kSecond + 1000);
+  EXPECT_EQ(monitor.own().errors, 1U) << "a single error is not rounded away";
+  EXPECT_EQ(monitor.history().samples().back().errors, 5);
+  pass(kSecond);
+  EXPECT_EQ(monitor.own().errors, 0U);
+}
+
 TEST_F(MonitorTest, GoesOnMeasuringWhenTheClockIsSetBack) {
   for (int i = 0; i < 5; ++i) pass(kSecond);
   host.wall_us_field -= 3 * kSecond;

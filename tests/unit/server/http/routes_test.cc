@@ -71,11 +71,32 @@ TEST_F(RoutesTest, TheStatusHasWhatThePageShows) {
   EXPECT_EQ(status["members"][0]["page"], "http://127.0.0.1:8001/");
   EXPECT_EQ(status["members"][1]["page"], "") << "it has said nothing yet";
   ASSERT_EQ(status["samples"].size(), 3);
-  EXPECT_EQ(status["samples"][0].size(), 7);
+  EXPECT_EQ(status["samples"][0].size(), 8);
   EXPECT_EQ(status["events"][0]["severity"], "warning");
   const uint64_t last = status["samples"][2][0];
   EXPECT_EQ(Json::parse(get("/api/status", "since=" + std::to_string(last)).body)["samples"],
             Json::array());
+}
+
+TEST_F(RoutesTest, TheStatusHasTheUsageOfEachNode) {
+  monitor.hear(2, encode_node_facts({.memory_max_bytes = 1, .clients = 2, .keys = 3, .errors = 4}));
+  monitor.hear(3, encode_node_facts({}));
+  const Json members = Json::parse(get("/api/status").body)["members"];
+  EXPECT_EQ(members[1].at("memory_max_bytes"), 1);
+  EXPECT_EQ(members[1].at("clients"), 2);
+  EXPECT_EQ(members[1].at("keys"), 3);
+  EXPECT_EQ(members[1].at("errors"), 4);
+  EXPECT_TRUE(members[2].at("keys").is_null()) << "an older release does not send it";
+}
+
+TEST_F(RoutesTest, AClusterIsNamedByItsIdUnlessItHasASentinelName) {
+  const auto name_with = [this](const char* sentinel_name) {
+    host.settings_field = {{"sentinel_name", sentinel_name}};
+    pass_a_second();
+    return Json::parse(get("/api/status").body)["cluster_name"].get<std::string>();
+  };
+  EXPECT_EQ(name_with("mymaster"), host.cluster_id().substr(0, 8));
+  EXPECT_EQ(name_with("orders"), "orders");
 }
 
 // In containers the nodes listen everywhere, and their machine forwards ports to them.
