@@ -39,6 +39,7 @@ void Election::follow(Term term, NodeId leader) {
   if (term > core_.hard.term) {
     core_.hard.term = term;
     core_.hard.vote = 0;
+    early_deadline_ = kNever;
   }
   // The timer of a follower goes on: a node that only has a higher term must not delay an election.
   if (core_.role != Role::kFollower) set_timer();
@@ -50,10 +51,13 @@ void Election::follow(Term term, NodeId leader) {
 
 void Election::heard_from_leader() {
   last_contact_ = core_.now;
+  leader_down_ = false;
+  early_deadline_ = kNever;
   set_timer();
 }
 
 void Election::tick() {
+  if (core_.now >= early_deadline_) pre_campaign_early();
   if (core_.role == Role::kLeader || core_.now < deadline_) return;
   if (core_.disk_stalled() || !may_campaign()) {
     // A node that can't campaign goes on waiting, but without a leader. (If the disk hangs, the
@@ -65,13 +69,59 @@ void Election::tick() {
   if (core_.config().is_sole_voter(core_.self())) {
     campaign(false);
   } else {
+    set_timer();
     pre_campaign();
   }
 }
 
 bool Election::has_recent_leader() const {
-  return core_.role == Role::kLeader ||
-         core_.now < last_contact_ + core_.options.election_timeout_us;
+  if (core_.role == Role::kLeader) return true;
+  return !leader_down_ && core_.now < last_contact_ + core_.options.election_timeout_us;
+}
+
+// --- a leader that is down ---------------------------------------------------------------------
+
+void Election::on_peer_down(NodeId peer, bool uses_leases) {
+  if (core_.role != Role::kFollower || peer == 0 || peer != core_.leader || leader_down_) return;
+  // The report may be false, and a leader that is alive counts on this node's promise not to vote
+  // while its lease lasts (thesis 6.4.1). Leases of earlier leaders ended before it was elected.
+  if (uses_leases) return;
+  leader_down_ = true;
+  const auto rank = std::ranges::count_if(core_.config().all_voters(), [&](NodeId voter) {
+    return voter != peer && voter < core_.self();
+  });
+  // The first voter waits, too, so that the others have got their own reports.
+  set_early_timer(stagger_us() / 2 + static_cast<uint64_t>(rank) * stagger_us());
+}
+
+// An election timeout is ten round trips or more, so a request arrives before the next one starts.
+uint64_t Election::stagger_us() const {
+  return std::max<uint64_t>(core_.options.election_timeout_us / 20, 1);
+}
+
+uint64_t Election::rotation_us() const {
+  return (std::max<size_t>(core_.config().all_voters().size(), 2) - 1) * stagger_us();
+}
+
+void Election::set_early_timer(uint64_t delay_us) {
+  const MonotonicUs at = core_.now + delay_us;
+  early_deadline_ = at < last_contact_ + core_.options.election_timeout_us ? at : kNever;
+}
+
+// Repeats without waiting for a refusal by a quorum, which may never come: the leader is silent.
+void Election::pre_campaign_early() {
+  set_early_timer(rotation_us());
+  if (!core_.disk_stalled() && may_campaign()) pre_campaign();
+}
+
+// This node has granted a pre-vote, and leaves the candidate time to win. If two early pre-votes
+// cross, both could succeed and split the votes. So the node with the shorter log, or else with the
+// higher id, withdraws.
+void Election::yield_to(NodeId candidate, LogEnd candidate_log) {
+  if (early_deadline_ == kNever) return;
+  set_early_timer(rotation_us());
+  const bool outranked = candidate_log > core_.log.end() || candidate < core_.self();
+  if (core_.role == Role::kPreCandidate && outranked) follow(core_.term(), 0);
 }
 
 // --- campaigning -------------------------------------------------------------------------------
@@ -81,7 +131,6 @@ void Election::pre_campaign() {
   core_.leader = 0;
   votes_.clear();
   count(core_.self(), Vote::kGranted);
-  set_timer();
   ask_for_votes(/*pre=*/true, /*transfer=*/false, core_.term() + 1);
 }
 
@@ -91,6 +140,7 @@ void Election::campaign(bool transfer) {
   core_.hard.term++;
   core_.hard.vote = core_.self();
   core_.elections_started++;
+  early_deadline_ = kNever;
   votes_.clear();
   set_timer();
   ask_for_votes(/*pre=*/false, transfer, core_.term());
@@ -196,6 +246,7 @@ void Election::on_vote_request(const Message& message, const VoteRequest& reques
   if (request.pre) {
     // A pre-vote promises nothing, so it needs no disk write. The reply has the requested term.
     core_.send(message.from, message.term, VoteReply{.pre = true, .granted = true});
+    yield_to(message.from, asked);
     return;
   }
   core_.hard.vote = message.from;

@@ -12,8 +12,13 @@
 // A node that lost entries which it may have acknowledged does not campaign, and votes as if it
 // still had them. If it did not vote at all, a group in which two of three nodes lost entries would
 // never have a leader, although the third node has everything.
+//
+// A follower whose leader is reported down does not wait for its election timer. For the rest of
+// the election timeout it grants votes, and starts early pre-votes: the voters take turns, in the
+// order of their ids. The timer runs on meanwhile, in case that no early pre-vote succeeds.
 #pragma once
 
+#include <algorithm>
 #include <map>
 
 #include "base/split_mix.h"
@@ -32,10 +37,12 @@ class Election {
   void follow(Term term, NodeId leader);
   // The leader of this term has sent something: restarts the election timer.
   void heard_from_leader();
+  // See Node::peer_down().
+  void on_peer_down(NodeId peer, bool uses_leases);
 
   // Campaigns if no leader was heard for long enough.
   void tick();
-  MonotonicUs deadline() const { return deadline_; }
+  MonotonicUs deadline() const { return std::min(deadline_, early_deadline_); }
   // The host allows this node to lead from now on. The only voter of a group campaigns at once.
   void may_lead_now();
 
@@ -59,12 +66,20 @@ class Election {
   void ask_for_votes(bool pre, bool transfer, Term term);
   void refuse(const Message& message, const VoteRequest& request);
   void set_timer();
+  // The time between the early pre-votes of two voters, and between two of the same voter.
+  uint64_t stagger_us() const;
+  uint64_t rotation_us() const;
+  void set_early_timer(uint64_t delay_us);
+  void pre_campaign_early();
+  void yield_to(NodeId candidate, LogEnd candidate_log);
 
   Core& core_;
   SplitMix random_;
   std::map<NodeId, Vote> votes_;  // of voters only
   MonotonicUs last_contact_;
   MonotonicUs deadline_ = 0;
+  bool leader_down_ = false;             // reported so, and no leader was heard since
+  MonotonicUs early_deadline_ = kNever;  // of the next early pre-vote
 };
 
 }  // namespace raftkv::raft

@@ -319,6 +319,10 @@ void Node::receiving_from(NodeId peer) {
   impl_->receiving_from(peer);
 }
 
+void Node::peer_down(NodeId peer, bool uses_leases) {
+  impl_->election.on_peer_down(peer, uses_leases);
+}
+
 std::expected<Index, ProposeError> Node::propose(Payload payload, uint64_t time_us,
                                                  EntryKind kind) {
   RAFTKV_CHECK(kind == EntryKind::kCommands || kind == EntryKind::kInternal,

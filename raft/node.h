@@ -193,6 +193,13 @@ class Node {
   // tells the leader that it is alive.
   void receiving_from(NodeId peer);
 
+  // The process of `peer` seems to have ended. If it is this follower's leader, the node grants
+  // votes from now on, and starts a pre-vote within a fraction of the election timeout. Any message
+  // of a leader cancels that. A false report is safe, and causes an election only if a quorum gets
+  // one. `uses_leases` must be true unless that process has declared that it runs without
+  // Options::lease_reads. If it is true, the report is ignored.
+  void peer_down(NodeId peer, bool uses_leases);
+
   // Appends an entry to the log if this node is the leader, and returns its index. `time_us` is the
   // host's clock; the entry gets max(time_us, time of the entry before). `kind`: kCommands or
   // kInternal.

@@ -84,6 +84,11 @@ void SharedCore::receiving_from(raft::NodeId peer) {
   node_.receiving_from(peer);
 }
 
+void SharedCore::peer_down(raft::NodeId peer, bool uses_leases) {
+  tick();
+  node_.peer_down(peer, uses_leases);
+}
+
 void SharedCore::persisted(raft::DiskWrite write) {
   tick();
   for (raft::Message& message : write.send_after_sync) send(std::move(message));

@@ -54,6 +54,8 @@ class SharedCore {
   void step(raft::Message message);
   // A part of a message from `peer` has arrived (raft::Node::receiving_from).
   void receiving_from(raft::NodeId peer);
+  // The process of `peer` seems to have ended (raft::Node::peer_down).
+  void peer_down(raft::NodeId peer, bool uses_leases);
   void persisted(raft::DiskWrite write);
 
   // --- for the main thread ------------------------------------------------------------------
