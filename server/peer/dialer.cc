@@ -84,6 +84,7 @@ class Dialer::Attempt final : public FrameStream::Owner {
     Hello hello = inquires() ? Hello{.purpose = request_.purpose, .inquiry = request_.inquiry}
                              : dialer_.book_.hello(request_.peer_id, request_.purpose);
     hello.client = request_.client;
+    hello.uses_leases = dialer_.options_.uses_leases;
     greeting_.emplace(std::move(hello), dialer_.options_.current_secrets(), stream_->channel());
     stream_->send(FrameType::kHello, greeting_->hello());
     stream_->flush();
@@ -125,7 +126,10 @@ class Dialer::Attempt final : public FrameStream::Owner {
 
   void end(const std::string& reason) {
     const Done done = std::move(done_);
-    const Result failure = std::unexpected(Failure{.reason = reason, .refused = refused_});
+    const bool port_closed =
+        stream_ != nullptr && stream_->closed_by_peer() && stream_->received_total() == 0;
+    const Result failure =
+        std::unexpected(Failure{.reason = reason, .refused = refused_, .port_closed = port_closed});
     dialer_.remove(id_);
     if (done) done(failure);
   }

@@ -43,6 +43,9 @@ class Dialer {
   struct Failure {
     std::string reason;
     bool refused = false;  // by one of the two nodes, so dialling again soon won't help
+    // The other side refused the TCP connection, or ended it without sending a byte, as a proxy
+    // does when nothing listens behind it. False after a timeout or a failed TLS handshake.
+    bool port_closed = false;
   };
   using Result = std::expected<Connection, Failure>;
   using Done = std::function<void(const Result&)>;

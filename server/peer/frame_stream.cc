@@ -25,11 +25,11 @@ FrameStream::FrameStream(uv_loop_t* loop, Owner& owner, size_t payload_bytes_max
 void FrameStream::connect(const sockaddr_storage& address, std::unique_ptr<tls::Session> session) {
   session_ = std::move(session);
   const int error = stream_.connect(address);
-  if (error != 0) close(uv_strerror(error));
+  if (error != 0) fail(error);
 }
 
 void FrameStream::on_connected(int status) {
-  if (status != 0) return close(uv_strerror(status));
+  if (status != 0) return fail(status);
   if (session_ != nullptr) {
     stream_.start_tls(std::move(session_));
     return on_input_waiting();
@@ -46,7 +46,7 @@ void FrameStream::on_input_waiting() {
 
 void FrameStream::accept(ListeningSocket& listener) {
   const int error = stream_.accept(listener);
-  if (error != 0) return close(uv_strerror(error));
+  if (error != 0) return fail(error);
   start_reading();
 }
 
@@ -63,7 +63,7 @@ void FrameStream::start_reading() {
 }
 
 void FrameStream::on_input_end(int status) {
-  close(status == UV_EOF ? "the other side closed the connection" : stream_.error_text(status));
+  fail(status);
 }
 
 void FrameStream::on_received(size_t bytes) {
@@ -106,7 +106,7 @@ void FrameStream::flush() {
   pieces.reserve(pending_.size());
   for (const std::string& chunk : pending_) pieces.push_back(ByteStream::piece(chunk));
   const int taken = stream_.try_write(pieces);
-  if (taken < 0) return close(uv_strerror(taken));
+  if (taken < 0) return fail(taken);
   written_ += pending_bytes_;
   auto skip = static_cast<size_t>(taken);
   if (skip == std::exchange(pending_bytes_, 0)) return recycle();
@@ -117,7 +117,7 @@ void FrameStream::flush() {
   first->base += skip;
   first->len -= skip;
   const int error = stream_.write({first, pieces.end()});
-  if (error != 0) close(uv_strerror(error));
+  if (error != 0) fail(error);
 }
 
 // The memory of one chunk stays for the next turn.
@@ -133,7 +133,7 @@ void FrameStream::recycle() {
 // What was queued meanwhile waits for the next flush().
 void FrameStream::on_written(int status) {
   sending_.clear();
-  if (status != 0) return close(uv_strerror(status));
+  if (status != 0) return fail(status);
   if (ending_) finish_ending();
 }
 
@@ -163,6 +163,13 @@ void FrameStream::close(std::string reason) {
   // The caller of close_after_sending() has given a reason already.
   if (!ending_) reason_ = std::move(reason);
   stream_.close();
+}
+
+void FrameStream::fail(int status) {
+  if (is_closing()) return;
+  closed_by_peer_ = status == UV_ECONNREFUSED || status == UV_ECONNRESET || status == UV_EPIPE ||
+                    status == UV_EOF;
+  close(status == UV_EOF ? "the other side closed the connection" : stream_.error_text(status));
 }
 
 void FrameStream::on_closed() {

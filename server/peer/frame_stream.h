@@ -87,6 +87,8 @@ class FrameStream final : private ByteStream::Owner {
   void set_owner(Owner& owner) { owner_ = &owner; }
   void set_payload_bytes_max(size_t bytes) { reader_.set_payload_bytes_max(bytes); }
   bool is_closing() const { return stream_.is_closing(); }
+  // True if the stream has ended because the other side refused, reset or closed the connection.
+  bool closed_by_peer() const { return closed_by_peer_; }
   // Queued and not yet taken by the kernel.
   size_t unsent_bytes() const { return pending_bytes_ + stream_.unsent(); }
   // Total bytes: queued, taken by the kernel, received.
@@ -109,6 +111,8 @@ class FrameStream final : private ByteStream::Owner {
   void on_written(int status) override;
   void on_closed() override;
 
+  // Closes the stream after libuv has reported `status`.
+  void fail(int status);
   void start_reading();
   void finish_ending();
   std::string& open_chunk();
@@ -129,6 +133,7 @@ class FrameStream final : private ByteStream::Owner {
   bool ending_ = false;               // close_after_sending()
   size_t discard_bytes_left_ = 0;     // while ending_
   std::string reason_;
+  bool closed_by_peer_ = false;
 };
 
 }  // namespace raftkv::server

@@ -56,6 +56,7 @@ enum Tag : uint8_t {
   kImportDigest = 27,
   kInquiry = 28,
   kRelayedChannel = 29,
+  kUsesLeases = 30,
 };
 
 // False if the fields can't be decoded.
@@ -111,7 +112,7 @@ bool get_founders(const TaggedFields& fields, std::map<uint64_t, uint64_t>& foun
   return true;
 }
 
-// Each of these fields is left out if it is 0 or empty.
+// Each of these fields is left out if it has its default value.
 void put_optional(std::string& out, const Hello& hello) {
   if (hello.run != 0) put_field(out, kRun, hello.run);
   if (!hello.founders.empty()) put_founders(out, hello.founders);
@@ -126,6 +127,7 @@ void put_optional(std::string& out, const Hello& hello) {
   if (hello.client && hello.client->channel != ClientChannel::kTrusted) {
     put_field(out, kRelayedChannel, static_cast<uint8_t>(hello.client->channel));
   }
+  if (!hello.uses_leases) put_field(out, kUsesLeases, uint8_t{0});
 }
 
 bool get_optional(const TaggedFields& fields, Hello& hello) {
@@ -135,6 +137,7 @@ bool get_optional(const TaggedFields& fields, Hello& hello) {
   const auto text = [&](Tag tag, size_t bytes_max, std::string& value) {
     return !fields.has(tag) || fields.get(tag, bytes_max, value);
   };
+  if (uint8_t uses = 0; fields.get(kUsesLeases, uses)) hello.uses_leases = uses != 0;
   return number(kRun, hello.run) && get_founders(fields, hello.founders) &&
          number(kListDigest, hello.list_digest) &&
          text(kListedAddress, kAddressPairBytesMax, hello.listed_address) &&

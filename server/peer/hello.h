@@ -80,6 +80,8 @@ struct Hello {
   std::string listed_address{};  // of the sender, in its own --cluster
   std::string target_address{};  // at which the sender dials the target
   std::string inquiry{};         // Purpose::kInquiry: it, or its answer. Then no other field counts
+  // False if the sending process never serves reads under a leader's lease. Only a dialler says so.
+  bool uses_leases = true;
 
   bool founding() const { return list_digest != 0; }
 };

@@ -13,8 +13,14 @@
 
 namespace raftkv::server {
 Link::Link(uv_loop_t* loop, const PeerOptions& options, PeerBook& book, Dialer& dialer,
-           const Member& peer, std::mt19937_64& random)
-    : loop_(loop), options_(options), book_(book), dialer_(dialer), peer_(peer), random_(random) {}
+           const Member& peer, std::mt19937_64& random, std::function<void()> on_port_closed)
+    : loop_(loop),
+      options_(options),
+      book_(book),
+      dialer_(dialer),
+      peer_(peer),
+      random_(random),
+      on_port_closed_(std::move(on_port_closed)) {}
 
 Link::~Link() {
   CHECK(!timer_open_ && stream_ == nullptr) << "a link ends by stop()";
@@ -96,7 +102,11 @@ void Link::dial() {
 
 void Link::dialled(const Dialer::Result& result) {
   refused_ = !result && result.error().refused;
-  if (!result) return lost(result.error().reason);
+  if (!result) {
+    lost(result.error().reason);
+    if (result.error().port_closed) on_port_closed_();
+    return;
+  }
   state_ = State::kEstablished;
   stream_ = std::move(result->stream);
   stream_->set_owner(*this);
@@ -192,8 +202,10 @@ void Link::judge_again() {
   if (!verdict) drop("we refuse it now: " + verdict.error());
 }
 
-void Link::peer_is_up() {
-  if (state_ == State::kWaiting && !refused_) dial();
+void Link::redial_soon() {
+  if (refused_) return;
+  delay_ms_ = options_.reconnect_min_ms;
+  if (state_ == State::kWaiting) dial();
 }
 
 // --- the end of a connection ------------------------------------------------------------------

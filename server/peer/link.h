@@ -23,9 +23,10 @@ namespace raftkv::server {
 
 class Link final : public FrameStream::Owner {
  public:
-  // All of these must outlive the link.
+  // The references must outlive the link. `on_port_closed` is called from the loop after each
+  // attempt that fails with Dialer::Failure::port_closed.
   Link(uv_loop_t* loop, const PeerOptions& options, PeerBook& book, Dialer& dialer,
-       const Member& peer, std::mt19937_64& random);
+       const Member& peer, std::mt19937_64& random, std::function<void()> on_port_closed);
   ~Link() override;
   Link(const Link&) = delete;
   Link& operator=(const Link&) = delete;
@@ -42,8 +43,9 @@ class Link final : public FrameStream::Owner {
   void flush();
   // After a change of members: checks again whether the connected node is the right one.
   void judge_again();
-  // The peer has just been heard from. If the link is waiting to dial again, it dials now.
-  void peer_is_up();
+  // The peer has just connected or disconnected, so earlier failures say nothing about the next
+  // attempt. Resets the backoff, and dials now if the link is waiting. Not after a refusal.
+  void redial_soon();
 
   bool connected() const { return state_ == State::kEstablished; }
   uint64_t peer_id() const { return peer_.id; }
@@ -99,6 +101,7 @@ class Link final : public FrameStream::Owner {
   Dialer& dialer_;
   const Member peer_;
   std::mt19937_64& random_;
+  const std::function<void()> on_port_closed_;
 
   State state_ = State::kWaiting;
   uv_timer_t timer_{};  // its meaning depends on the state

@@ -62,6 +62,8 @@ class PeerTransport::Impl final : public InboundOwner {
     std::unique_ptr<Link> link;               // ours, to where the book says
     std::unique_ptr<Link> earlier;            // to where the peer was, until `link` is connected
     Inbound* inbound = nullptr;               // theirs, once it is established
+    // Of the last `inbound`, from its end until there is another or the peer is reported down.
+    std::optional<Hello> closed_hello;
     uint64_t leaving_since_ms = 0;
     // Without an answer, at the address of `link`. Set by the next check, because the loop's clock
     // stands still while the node starts.
@@ -100,6 +102,7 @@ class PeerTransport::Impl final : public InboundOwner {
   void leave_old_addresses();
   void try_other_addresses();
   void retire(std::unique_ptr<Link> link);
+  void on_port_closed(uint64_t id);
 
   uv_loop_t* loop_;
   PeerOptions options_;

@@ -66,7 +66,8 @@ void PeerTransport::Impl::redirect(Contact& contact, const Member& where) {
   if (contact.earlier != nullptr && contact.earlier->leads_to(where)) {
     contact.link = std::move(contact.earlier);
   } else {
-    contact.link = std::make_unique<Link>(loop_, options_, book_, dialer_, where, random_);
+    contact.link = std::make_unique<Link>(loop_, options_, book_, dialer_, where, random_,
+                                          [this, id = where.id] { on_port_closed(id); });
     contact.dialling_since_ms.reset();
     ++open_;
     contact.link->start();
@@ -139,6 +140,16 @@ void PeerTransport::Impl::retire(std::unique_ptr<Link> link) {
   });
 }
 
+// Neither sign is enough alone. A live peer closes connections, too, and the port is also closed at
+// an address to which a member has yet to move.
+void PeerTransport::Impl::on_port_closed(uint64_t id) {
+  Contact& contact = contacts_.at(id);
+  if (!contact.closed_hello || contact.in_use().connected()) return;
+  const bool uses_leases = contact.closed_hello->uses_leases;
+  contact.closed_hello.reset();
+  if (options_.on_peer_down) options_.on_peer_down(id, uses_leases);
+}
+
 void PeerTransport::Impl::check() {
   // Closing only begins here, so nothing leaves the map while it is walked.
   for (auto& [connection, owned] : inbound_) connection->check_silence();
@@ -177,6 +188,7 @@ void PeerTransport::Impl::established(Inbound& connection, const Hello& hello) {
     contact.inbound->close("replaced by a newer connection of the same peer");
   }
   contact.inbound = &connection;
+  contact.closed_hello.reset();
   if (contact.arrivals.passes("", uv_now(loop_))) {
     LOG(INFO) << "peer " << connection.peer_id() << " connected from " << connection.remote()
               << (contact.standing == PeerState::kGuest
@@ -188,7 +200,7 @@ void PeerTransport::Impl::established(Inbound& connection, const Hello& hello) {
   // These may lead to another process than the one that has just connected.
   contact.link->judge_again();
   if (contact.earlier != nullptr) contact.earlier->judge_again();
-  contact.link->peer_is_up();
+  contact.link->redial_soon();
 }
 
 std::expected<std::unique_ptr<SnapshotReceiver>, std::string> PeerTransport::Impl::begin_snapshot(
@@ -225,6 +237,8 @@ void PeerTransport::Impl::gone(Inbound& connection, const std::string& reason) {
     if (contact.inbound == &connection) {
       contact.inbound = nullptr;
       if (!stopping_) {
+        contact.closed_hello = connection.hello();
+        contact.link->redial_soon();
         book_.left(found->first);
         follow_book();
       }

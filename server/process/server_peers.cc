@@ -63,6 +63,8 @@ std::expected<void, std::string> Server::start_peers() {
     });
   };
   options.on_part_of_message = [this](uint64_t id) { core().receiving_from(id); };
+  options.uses_leases = config_.replica.read_mode == ReadMode::kLease;
+  options.on_peer_down = [this](uint64_t id, bool leases) { core().peer_down(id, leases); };
   const auto on_message = [this](raft::Message message) {
     if (directory_.identity.import_pending) return;  // see send()
     ++messages_received_;

@@ -13,6 +13,8 @@ from tests.harness.wire import ErrorReply, encode
 
 KILLS = 3
 RECOVERY_LIMIT_S = 1.0
+# The default. Followers that wait for it can't elect a leader sooner after the last message of the old one.
+ELECTION_TIMEOUT_S = 0.4
 
 
 class FailoverUnderLoad(ClusterTestCase):
@@ -42,6 +44,8 @@ class FailoverUnderLoad(ClusterTestCase):
         for node in self.cluster.nodes:
             self.cluster.wait_caught_up(node)
         self.assertLess(max(recoveries), RECOVERY_LIMIT_S * TIME_FACTOR)
+        # Only the fastest counts, because a busy machine may delay the others.
+        self.assertLess(min(recoveries), 0.75 * ELECTION_TIMEOUT_S * TIME_FACTOR, "the followers waited for the timeout")
 
     @staticmethod
     def report(recoveries):
@@ -164,6 +168,19 @@ class PausedLeaderWithReadIndex(PausedLeader, ClusterTestCase):
 class PausedLeaderWithLease(PausedLeader, ClusterTestCase):
     NODES = 3
     FLAGS = ("--read_mode=lease",)
+
+
+class KilledLeaderWithLease(ClusterTestCase):
+    NODES = 3
+    FLAGS = ("--read_mode=lease",)
+
+    def test_the_followers_wait_for_the_election_timeout(self):
+        leader = self.cluster.wait_leader(agreed=True)
+        before_last_message = time.monotonic()
+        self.assertEqual(leader.call("SET", "k", "v"), "OK")
+        leader.kill()
+        self.cluster.wait_leader(besides=leader)
+        self.assertGreater(time.monotonic() - before_last_message, 0.9 * ELECTION_TIMEOUT_S)
 
 
 class Scans(ClusterTestCase):

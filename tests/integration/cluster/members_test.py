@@ -434,8 +434,8 @@ class FollowerReads(unittest.TestCase):
             lonely, other = cluster.followers()
             with lonely.connect() as reader:
                 self.assertEqual(reader.call("READONLY"), "OK")
+                other.kill()  # first, or it would help to elect the reader's node
                 leader.kill()
-                other.kill()
                 reply = reader.call("GET", "x")
                 self.assertIsInstance(reply, ErrorReply)
                 self.assertTrue(reply.definite, reply)
