@@ -2,6 +2,7 @@
 
 #include <iterator>
 
+#include "base/split_mix.h"
 #include "tests/sim/narrow_worlds.h"
 
 namespace raftkv::sim {
@@ -106,6 +107,14 @@ void draw_upgrades(uint64_t seed, Profile& profile) {
   if (random.chance(0.15)) profile.upgrades = random.chance(0.5) ? 0.2 : 0.6;
 }
 
+// For one seed in four. The offset leaves out the seeds of tests/mutants/seeds.txt.
+void draw_down_reports(uint64_t seed, Profile& profile) {
+  if (mix_bits(seed + 31'217) % 4 != 0) return;
+  Random random(seed ^ 0x7777'7777'7777'7777);
+  profile.down_reports = random.chance(0.5) ? 1 : 0.7;
+  if (random.chance(0.7)) profile.false_down_reports = 0.05;
+}
+
 void draw_members(Faults& faults, Profile& profile) {
   profile.transfers = faults.sometimes(0.1);
   if (profile.nodes < 3) return;
@@ -124,7 +133,8 @@ bool Profile::disturbs_clocks() const {
          pauses > 0 || clock_jumps > 0 || loss > 0 || reorder > 0 || slow_links > 0 ||
          slow_nodes > 0 || node.stops_in_turn > 0 || node.absences > 0 || node.wrong_at_start > 0 ||
          stuns > 0 || node.disk.slow_chance > 0 || changes > 0 || disk_full > 0 || disk_hangs > 0 ||
-         failed_syncs > 0 || upgrades > 0 || damage > 0 || clock_drift_ppm_max > 20'000;
+         failed_syncs > 0 || upgrades > 0 || damage > 0 || false_down_reports > 0 ||
+         clock_drift_ppm_max > 20'000;
 }
 
 Profile Profile::of_seed(uint64_t seed) {
@@ -174,6 +184,7 @@ Profile Profile::of_seed(uint64_t seed) {
   }
   draw_undos(seed, profile);
   draw_upgrades(seed, profile);
+  draw_down_reports(seed, profile);
   profile.users = seed % 16 >= 14 && !profile.applications;
   return profile;
 }

@@ -73,6 +73,9 @@ struct Profile {
   double crashes_at_write = 0;  // the node ends shortly after its next write was handed to its disk
   double pauses = 0;
   double slow_nodes = 0;  // chance that a node takes many times as long for each turn
+  // Chance, for each other node, that it gets the report that a node is down.
+  double down_reports = 0;
+  double false_down_reports = 0;  // the leader is reported down although it runs
 
   // --- clocks
   double clock_jumps = 0;  // of the wall clock

@@ -145,6 +145,7 @@ void SimCluster::watch(SimNode& node) {
     for (auto& client : clients_) client->connection_lost(ending);
     if (applications_) applications_->ends(ending);
     if (peers_) peers_->ends(ending.id());
+    report_down(ending);
   };
 }
 

@@ -86,6 +86,8 @@ class SimCluster {
     uint64_t returns = 0;
     uint64_t crashes = 0;
     uint64_t crashes_at_write = 0;
+    uint64_t down_reports = 0;
+    uint64_t false_down_reports = 0;  // leaders that were reported down although they ran
     uint64_t pauses = 0;
     uint64_t clock_jumps = 0;
     uint64_t stopped_commands = 0;  // at a check point of the memory ceiling
@@ -155,6 +157,8 @@ class SimCluster {
   void fault_tick();
   void fault_of(SimNode& node);
   void crash(SimNode& node);
+  void report_down(const SimNode& node);
+  void report_leader_down();
   void pause(SimNode& node);
   void wipe(SimNode& node);
   void disk_faults(SimNode& node);

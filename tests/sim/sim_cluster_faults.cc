@@ -14,6 +14,8 @@ constexpr uint64_t kFaultTickUs = 100'000;
 constexpr uint64_t kHuntTickUs = 10'000;
 // The longest time between the end of a process and its restart, in a coup.
 constexpr uint64_t kRestartUsMax = 20'000;
+// The longest time until a transport reports that a peer is down.
+constexpr uint64_t kDownReportUsMax = 40'000;
 constexpr int64_t kClockJumpUsMax = 3'600'000'000;
 
 }  // namespace
@@ -27,6 +29,9 @@ void SimCluster::fault_tick() {
   if (random.chance(profile_.forsakings)) forsake_leader();
   if (random.chance(profile_.coups)) coup();
   if (random.chance(profile_.stuns)) stun_leader();
+  if (profile_.false_down_reports > 0 && random.chance(profile_.false_down_reports)) {
+    report_leader_down();
+  }
   if (!cut_.empty() && random.chance(0.1)) mend();
   follow_membership();
   if (peers_ && random.chance(profile_.moves)) announce_move();
@@ -77,6 +82,34 @@ void SimCluster::crash(SimNode& node) {
   if (!node.damage_disk()) return;
   ++totals_.flipped_bits;
   trace_.say("a bit is flipped on the disk of node {}", node.id());
+}
+
+// A report may arrive before the last messages of that node, or after its restart.
+void SimCluster::report_down(const SimNode& node) {
+  if (profile_.down_reports == 0) return;
+  Random& random = world_.random();
+  const bool uses_leases = node.profile().read_mode == server::ReadMode::kLease;
+  for (auto& other : nodes_) {
+    if (other.get() == &node || !random.chance(profile_.down_reports)) continue;
+    world_.after(random.below(kDownReportUsMax),
+                 [this, to = other.get(), id = node.id(), uses_leases] {
+                   if (!faults_on_ || !to->up()) return;
+                   ++totals_.down_reports;
+                   trace_.say("node {} gets the report that node {} is down", to->id(), id);
+                   to->peer_down(id, uses_leases);
+                 });
+  }
+}
+
+// As behind a firewall that rejects connections. The leader still serves its clients.
+void SimCluster::report_leader_down() {
+  SimNode* const leads = leader();
+  if (leads == nullptr) return;
+  ++totals_.false_down_reports;
+  report_down(*leads);
+  if (!cut_.empty() || world_.random().chance(0.5)) return;
+  isolate(*leads);
+  tell_cuts("the leader is cut off and reported down");
 }
 
 void SimCluster::pause(SimNode& node) {

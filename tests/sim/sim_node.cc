@@ -164,6 +164,11 @@ void SimNode::deliver(raft::Message message) {
   });
 }
 
+void SimNode::peer_down(raft::NodeId peer, bool uses_leases) {
+  if (!up()) return;
+  enqueue_for_core([=](server::SharedCore& core) { core.peer_down(peer, uses_leases); });
+}
+
 void SimNode::enqueue_for_core(std::function<void(server::SharedCore&)> input) {
   inputs_.push_back({.for_core = std::move(input)});
   schedule_turn();

@@ -66,6 +66,8 @@ constexpr Count kMessages[] = {
 constexpr Count kProcesses[] = {
     {&Totals::crashes, "crashes"},
     {&Totals::crashes_at_write, "at a write"},
+    {&Totals::down_reports, "reports that a peer is down"},
+    {&Totals::false_down_reports, "running leaders reported down"},
     {&Totals::pauses, "pauses"},
     {&Totals::clock_jumps, "jumps of wall clocks"},
     {&Totals::stopped_commands, "commands stopped at a check point"},

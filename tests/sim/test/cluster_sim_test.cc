@@ -119,6 +119,8 @@ TEST(ClusterSim, NothingIsLostAndNothingIsStaleUnderFaults) {
   EXPECT_GT(sum.stalled, 100u);
   EXPECT_GT(sum.upgrades, 5u);
   EXPECT_GT(sum.downgrades, 20u);
+  EXPECT_GT(sum.down_reports, 100u);
+  EXPECT_GT(sum.false_down_reports, 20u);
   for (const uint64_t faults : {sum.lost,       sum.duplicated,    sum.reordered,
                                 sum.cut_off,    sum.crashes,       sum.crashes_at_write,
                                 sum.partitions, sum.one_way,       sum.hunts,
