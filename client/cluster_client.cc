@@ -22,8 +22,8 @@ constexpr size_t kLearnedNodesMax = 32;
 constexpr size_t kNumberedMax = 512;
 
 constexpr std::chrono::milliseconds kClosePatience{50};
-constexpr std::chrono::milliseconds kPauseMin{10};
-constexpr std::chrono::milliseconds kPauseMax{250};
+constexpr std::chrono::microseconds kPauseMin{10'000};
+constexpr std::chrono::microseconds kPauseMax{250'000};
 
 void require(bool kept, const char* what) {
   if (kept) return;
@@ -67,7 +67,7 @@ Task<std::vector<Result>> ClusterClient::pipeline(IoLoop& loop, std::span<const 
   }
   Exchange exchange(commands, Clock::now() + options_.command_timeout);
   setbacks_ = 0;
-  pauses_ = 0;
+  pause_ = kPauseMin;
   while (!exchange.done()) {
     if (Clock::now() >= exchange.deadline()) {
       exchange.give_up(options_.command_timeout);
@@ -210,13 +210,14 @@ void ClusterClient::drop(const Address& address) {
 }
 
 // While the cluster elects a leader, nodes may redirect to each other or to the dead leader. After
-// a whole round without success the client waits, longer each time. The wait has a random part, so
-// that clients do not all come back at the same moment.
+// a whole round without success the client waits, a quarter longer each time: to double the pause
+// could double the time of a failover. The wait has a random part, so that clients do not all come
+// back at the same moment.
 Task<void> ClusterClient::pause_if_going_in_circles(IoLoop& loop, Deadline deadline) {
   if (setbacks_ <= nodes_.size() + 1) co_return;
   setbacks_ = 0;
-  const auto longest = std::min(kPauseMax, kPauseMin * (1 << std::min(pauses_++, 8)));
-  std::uniform_int_distribution<int64_t> part(longest.count() * 500, longest.count() * 1000);
+  std::uniform_int_distribution<int64_t> part(pause_.count() / 2, pause_.count());
+  pause_ = std::min(kPauseMax, pause_ + pause_ / 4);
   co_await loop.sleep_until(
       std::min(deadline, Clock::now() + std::chrono::microseconds(part(jitter_))));
 }

@@ -111,9 +111,9 @@ class ClusterClient {
   std::optional<Address> leader_;
   std::map<std::string, Connection> connections_;  // by address
   OnceSession session_;
-  // Refusals and failures since the last pause, and how often we paused in this call.
+  // Refusals and failures since the last pause, and the upper bound of the next pause.
   size_t setbacks_ = 0;
-  int pauses_ = 0;
+  std::chrono::microseconds pause_{0};
   std::minstd_rand jitter_{std::random_device{}()};
 };
 
