@@ -11,12 +11,13 @@
 
 #include "raft/node.h"
 #include "server/command/table/command.h"
+#include "server/session/pending_operation.h"
 
 namespace raftkv::server {
 
 class Replica;
 
-class AdminWait {
+class AdminWait final : public PendingOperation {
  public:
   // Waits for a change of members whose first entry is at `index`.
   AdminWait(const Replica& replica, raft::MemberChange change, raft::Index index);
@@ -29,11 +30,11 @@ class AdminWait {
   };
   AdminWait(const Replica& replica, Barrier barrier);
 
-  // Call this in each turn. Once it is true, outcome() is empty for success, else the error.
-  bool over(Replica& replica);
-  const std::string& outcome() const { return outcome_; }
-  // When over() may become true although nothing happens; UINT64_MAX: never.
-  uint64_t deadline_us() const { return lost_until_us_ == 0 ? UINT64_MAX : lost_until_us_; }
+  bool over(Replica& replica) override;
+  const std::string& outcome() const override { return outcome_; }
+  uint64_t deadline_us() const override {
+    return lost_until_us_ == 0 ? UINT64_MAX : lost_until_us_;
+  }
 
  private:
   std::optional<std::string> judge_change(Replica& replica);

@@ -1,12 +1,11 @@
-// Commands that need data: when they may run, on which data, and what becomes of their replies.
-#include <fmt/format.h>
+#include "server/session/data_commands.h"
 
 #include <algorithm>
+#include <optional>
 #include <utility>
 
 #include "server/replica/execute/only_reads.h"
 #include "server/replica/replica.h"
-#include "server/session/session.h"
 
 namespace raftkv::server {
 
@@ -27,146 +26,148 @@ data::Clock local_clock(const Replica& replica) {
 
 }  // namespace
 
-// The error is what the command must wait for.
-std::expected<View, WaitReason> Session::view_for(Route route, bool writes) const {
-  const Executor& executor = replica_.executor();
+std::expected<View, WaitReason> DataCommands::view_for(Route route, bool writes) const {
+  Replica& replica = context_.replica;
+  const Executor& executor = replica.executor();
   if (writes) {
-    if (!executor.may_write()) return std::unexpected(Wait::kWritable);
+    if (!executor.may_write()) return std::unexpected(WaitReason::kWritable);
     return View{View::Kind::kExecuted};
   }
-  if (!executor.idle()) return std::unexpected(Wait::kIdle);
+  if (!executor.idle()) return std::unexpected(WaitReason::kIdle);
   if (executor.is_current()) return View{View::Kind::kExecuted};
   // A leader whose data differ from the others' is about to undo its writes.
-  if (!replica_.batches().empty()) return std::unexpected(Wait::kReadable);
-  if (route == Route::kStale || replica_.options().read_mode == ReadMode::kStale) {
-    return View{View::Kind::kCommitted, local_clock(replica_)};
+  if (!replica.batches().empty()) return std::unexpected(WaitReason::kReadable);
+  if (route == Route::kStale || replica.options().read_mode == ReadMode::kStale) {
+    return View{View::Kind::kCommitted, local_clock(replica)};
   }
-  return std::unexpected(executor.may_read() ? Wait::kReadIndex : Wait::kReadable);
+  return std::unexpected(executor.may_read() ? WaitReason::kReadIndex : WaitReason::kReadable);
 }
 
-Execution Session::run_data(const Verdict& verdict, Args args) {
+Execution DataCommands::run(const Verdict& verdict, Args args) {
   const CommandSpec& spec = *verdict.spec;
   const bool script = (verdict.needs & kNeedsScripts) != 0;
   // What a script calls can't wait for the outcome.
-  if (script && replica_.access().is_changing(state_.login)) return wait_for(Wait::kUsers);
+  if (script && context_.replica.access().is_changing(context_.client.login)) {
+    return context_.wait.begin(WaitReason::kUsers);
+  }
   const auto view = view_for(verdict.route, script || (spec.is_write() && !only_reads(spec, args)));
-  if (!view && view.error() == Wait::kReadIndex) return run_after_barrier(spec, args);
-  if (!view) return wait_for(view.error());
-  begin_command(&spec);
+  if (!view && view.error() == WaitReason::kReadIndex) return run_after_barrier(spec, args);
+  if (!view) return context_.wait.begin(view.error());
+  context_.begin_command(&spec);
   if (script) return run_script(spec, args);
-  replica_.executor().execute(
-      requester_, *view, [&](Item& item) { run_in_item(item, spec, args, tracked_); },
-      [&](Item& item, const Outcome& outcome) { answer_data(item, outcome, spec, args); });
-  return deferred_ == Deferred::kNo ? Execution::kDone : Execution::kWait;
+  context_.replica.executor().execute(
+      context_.requester, *view,
+      [&](Item& item) { run_in_item(item, spec, args, context_.tracked); },
+      [&](Item& item, const Outcome& outcome) { answer(item, outcome, spec, args); });
+  return deferred() ? Execution::kWait : Execution::kDone;
 }
 
-void Session::run_in_item(Item& item, const CommandSpec& spec, Args args, bool tracked) {
-  resp::ReplyWriter reply(item.reply(), state_.protocol);
-  item.run(spec, args, state_.database, reply, &state_);
+void DataCommands::run_in_item(Item& item, const CommandSpec& spec, Args args, bool tracked) {
+  ClientState& client = context_.client;
+  resp::ReplyWriter reply(item.reply(), client.protocol);
+  item.run(spec, args, client.database, reply, &client);
   if (tracked && (spec.flags & kReadonly) != 0) item.remember_keys(spec, args);
 }
 
-void Session::answer_data(Item& item, const Outcome& outcome, const CommandSpec& spec, Args args) {
+void DataCommands::answer(Item& item, const Outcome& outcome, const CommandSpec& spec, Args args) {
   if (BlockedCommand::must_block(spec, args, item)) {
     deferred_ = Deferred::kRunning;
-    blocked_ = std::make_unique<BlockedCommand>(replica_, replies_, item, spec, args, tracked_,
-                                                [this] { on_answered(); });
+    blocked_ = std::make_unique<BlockedCommand>(context_.replica, context_.replies, item, spec,
+                                                args, context_.tracked, [this] { on_answered(); });
     return;
   }
-  const uint16_t slot = replica_.gates().is_open(outcome.gate) ? 0 : command_slot(spec, args);
-  if (!item.stopped()) return replies_.add(item.reply(), outcome, slot);
-  replies_.add_error(refusal_for_now(spec, item.error()), outcome, slot);
+  const uint16_t slot =
+      context_.replica.gates().is_open(outcome.gate) ? 0 : command_slot(spec, args);
+  if (!item.stopped()) return context_.replies.add(item.reply(), outcome, slot);
+  context_.replies.add_error(refusal_for_now(spec, item.error()), outcome, slot);
 }
 
-// --- linearizable reads of committed data -------------------------------------------------------
-
-bool Session::ticket_is_ready() const {
-  return replica_.gates().is_open({.round = ticket_->round}) &&
-         (ticket_->unsettled_at_us == 0 ||
-          replica_.state().log_time_us() > ticket_->unsettled_at_us);
-}
-
-// Requests a round unless the last one covers this command. Nothing until the round has passed.
-std::optional<View> Session::view_after_barrier() {
-  const bool covered =
-      ticket_ && (ticket_->command == state_.commands ||
-                  (ticket_->input_bytes != 0 && ticket_->input_bytes == state_.total_input_bytes));
-  if (!covered) {
-    ReadBarrier& barrier = replica_.read_barrier();
-    ticket_ = ReadTicket{.round = barrier.request(),
-                         .input_bytes = state_.total_input_bytes,
-                         .command = state_.commands,
-                         .now = replica_.consensus().log_now_ms(),
-                         .deadline_us = replica_.monotonic_us() + barrier.timeout_us()};
-  }
-  if (!ticket_is_ready()) return std::nullopt;
-  const data::TimeMs settled = replica_.state().log_time_ms();
-  return View{View::Kind::kCommitted, {settled, std::max(settled, ticket_->now)}};
-}
+// --- linearizable reads of committed data --------------------------------------------------------
 
 // Only the leader can settle that a key is gone whose TTL has ended. It does so with an entry as
 // soon as its own clock says so. If none comes in time, the client is redirected to the leader.
-Execution Session::run_after_barrier(const CommandSpec& spec, Args args) {
-  const uint64_t now_us = replica_.monotonic_us();
-  const std::optional<View> view = view_after_barrier();
+Execution DataCommands::run_after_barrier(const CommandSpec& spec, Args args) {
+  Replica& replica = context_.replica;
+  const uint64_t now_us = replica.monotonic_us();
+  const std::optional<View> view = context_.ticket.request_view(replica, context_.client);
   if (!view) {
-    if (now_us < ticket_->deadline_us) return wait_for(Wait::kReadIndex);
-    ticket_->unsettled_at_us = 0;
-    return refuse(replica_.leadership().redirect(command_slot(spec, args)), &spec);
+    if (now_us < context_.ticket.deadline_us()) return context_.wait.begin(WaitReason::kReadIndex);
+    context_.ticket.stop_awaiting_log_time();
+    return context_.refuse(replica.leadership().redirect(command_slot(spec, args)), &spec);
   }
   bool unsettled = false;
-  replica_.executor().execute(
-      requester_, *view,
+  replica.executor().execute(
+      context_.requester, *view,
       [&](Item& item) {
-        run_in_item(item, spec, args, tracks_next());
+        run_in_item(item, spec, args, context_.tracks_next());
         unsettled = item.unsettled();
         if (unsettled) item.stop("it runs again");
       },
       [&](Item& item, const Outcome& outcome) {
-        if (unsettled) return replica_.counter().take_back_call(spec);
-        begin_command(&spec);
-        answer_data(item, outcome, spec, args);
+        if (unsettled) return replica.counter().take_back_call(spec);
+        context_.begin_command(&spec);
+        answer(item, outcome, spec, args);
       });
-  if (!unsettled) return deferred_ == Deferred::kNo ? Execution::kDone : Execution::kWait;
-  if (std::exchange(ticket_->unsettled_at_us, replica_.state().log_time_us()) == 0) {
-    ticket_->deadline_us = now_us + 2 * replica_.options().raft.heartbeat_us;
-  }
-  return wait_for(Wait::kReadIndex);
+  if (!unsettled) return deferred() ? Execution::kWait : Execution::kDone;
+  context_.ticket.await_log_time(replica, now_us);
+  return context_.wait.begin(WaitReason::kReadIndex);
 }
 
-// --- scripts ------------------------------------------------------------------------------------
+// --- scripts -------------------------------------------------------------------------------------
 
 // The arguments are copied, because the script may pause.
-Execution Session::run_script(const CommandSpec& spec, Args args) {
+Execution DataCommands::run_script(const CommandSpec& spec, Args args) {
   script_call_.clear();
   append_command(script_call_, args, 0);
   script_args_.reset(script_call_);
   script_args_.next_command();
   return run_scripts(
       [this, &spec](Item& item) {
-        resp::ReplyWriter reply(item.reply(), state_.protocol);
-        replica_.executor().scripts().run(spec, script_args_.args(), tracked_, reply);
+        resp::ReplyWriter reply(item.reply(), context_.client.protocol);
+        context_.replica.executor().scripts().run(spec, script_args_.args(), context_.tracked,
+                                                  reply);
       },
       [this, &spec](Item& item, const Outcome& outcome) {
-        answer_data(item, outcome, spec, script_args_.args());
+        answer(item, outcome, spec, script_args_.args());
         if (script_call_.capacity() <= kKeptScriptCallBytes) return;
         std::string().swap(script_call_);
         script_args_ = PayloadReader("");
       });
 }
 
-Execution Session::run_scripts(std::function<void(Item&)> run, Executor::Answer answer) {
-  Executor& executor = replica_.executor();
-  if (executor.execute_scripts(requester_, std::move(run), std::move(answer))) {
+Execution DataCommands::run_scripts(std::function<void(Item&)> run_item,
+                                    Executor::Answer answer_item) {
+  Executor& executor = context_.replica.executor();
+  if (executor.execute_scripts(context_.requester, std::move(run_item), std::move(answer_item))) {
     return Execution::kDone;
   }
   deferred_ = Deferred::kRunning;
-  // As in Redis, a script goes on if its client disconnects.
-  executor.after_scripts([self = self_] {
-    if (self->replies_.closed()) return self->stop_listening();
-    self->on_answered();
+  // As in Redis, a script goes on if its client disconnects. `session` keeps this object alive.
+  executor.after_scripts([this, session = session_] {
+    if (context_.replies.closed()) return session->stop_listening();
+    on_answered();
   });
   return Execution::kWait;
+}
+
+// --- deferred commands ---------------------------------------------------------------------------
+
+void DataCommands::on_answered() {
+  deferred_ = Deferred::kAnswered;
+  context_.replies.owner().may_resume();
+}
+
+void DataCommands::end_deferred() {
+  deferred_ = Deferred::kNo;
+  blocked_.reset();
+}
+
+size_t DataCommands::memory() const {
+  return script_call_.capacity() + (blocked_ != nullptr ? blocked_->memory() : 0);
+}
+
+void DataCommands::release_idle_buffers() {
+  if (!deferred()) std::string().swap(script_call_);
 }
 
 }  // namespace raftkv::server

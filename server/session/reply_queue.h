@@ -33,6 +33,8 @@ class ReplyQueue final : private GatedOutput {
   void close();
   bool closed() const { return owner_ == nullptr; }
   SessionOwner& owner() const { return *owner_; }
+  // What may be sent. Bytes that are appended here bypass the queue.
+  resp::ReplyBuffer& output() const { return output_; }
 
   // CLIENT REPLY: while this is set, replies are dropped.
   void set_silent(bool silent) { silent_ = silent; }

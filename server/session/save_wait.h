@@ -6,21 +6,21 @@
 #include <string>
 
 #include "raft/types.h"
+#include "server/session/pending_operation.h"
 
 namespace raftkv::server {
 
 class Replica;
 
-class SaveWait {
+class SaveWait final : public PendingOperation {
  public:
   // The error has neither '-' nor CRLF.
   static std::expected<SaveWait, std::string> begin(Replica& replica);
 
-  // Call this in each turn. It asks for a snapshot if none is under way that is recent enough: an
-  // earlier one may have been given up without a failure. Once it is true, outcome() is empty for
-  // success, else the error.
-  bool over(Replica& replica);
-  const std::string& outcome() const { return outcome_; }
+  // Asks for a snapshot if none is under way that is recent enough: an earlier one may have been
+  // given up without a failure.
+  bool over(Replica& replica) override;
+  const std::string& outcome() const override { return outcome_; }
 
  private:
   SaveWait(raft::Index wanted, uint64_t failures) : wanted_(wanted), failures_(failures) {}

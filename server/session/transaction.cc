@@ -1,9 +1,9 @@
-// MULTI, EXEC, DISCARD, WATCH and UNWATCH.
+#include "server/session/transaction.h"
+
 #include <utility>
 
 #include "server/command/pubsub/handlers.h"
 #include "server/replica/replica.h"
-#include "server/session/session.h"
 
 namespace raftkv::server {
 
@@ -41,93 +41,108 @@ void restore_connection(ClientState& client, const ClientState& before) {
 
 }  // namespace
 
-Execution Session::multi(const CommandSpec& spec, Args) {
-  begin_own(spec);
-  if (multi_.active()) return fail(spec, "ERR MULTI calls can not be nested");
-  multi_.begin();
-  return answer_ok();
+Transaction::Transaction(SessionContext& context, DataCommands& data_commands)
+    : context_(context),
+      data_commands_(data_commands),
+      watches_(context.replica.observers().watches()) {}
+
+Execution Transaction::multi(const CommandSpec& spec) {
+  context_.begin_session_command(spec);
+  if (context_.multi.active()) return context_.fail(spec, "ERR MULTI calls can not be nested");
+  context_.multi.begin();
+  return context_.answer_ok();
 }
 
-Execution Session::discard(const CommandSpec& spec, Args) {
-  begin_own(spec);
-  if (!multi_.active()) return fail(spec, "ERR DISCARD without MULTI");
-  end_transaction();
-  return answer_ok();
+Execution Transaction::discard(const CommandSpec& spec) {
+  context_.begin_session_command(spec);
+  if (!context_.multi.active()) return context_.fail(spec, "ERR DISCARD without MULTI");
+  end();
+  return context_.answer_ok();
 }
 
-Execution Session::queue(const Verdict& verdict, Args args) {
-  begin_command(verdict.spec);
-  multi_.add(*verdict.spec, args, verdict.needs);
-  replies_.add_text("+QUEUED\r\n");
+Execution Transaction::queue(const Verdict& verdict, Args args) {
+  context_.begin_command(verdict.spec);
+  context_.multi.add(*verdict.spec, args, verdict.needs);
+  context_.replies.add_text("+QUEUED\r\n");
   return Execution::kDone;
 }
 
-void Session::end_transaction() {
-  multi_.end();
+void Transaction::end() {
+  context_.multi.end();
   clear_watches();
 }
 
-// --- EXEC ---------------------------------------------------------------------------------------
+// --- EXEC ----------------------------------------------------------------------------------------
 
-// Refuses EXEC itself, which ends the transaction.
-Execution Session::refuse_exec(std::string_view error, const CommandSpec& spec, Args args) {
-  if (replica_.monitors().any())
-    replica_.monitors().show(spec, args, state_.database, state_.address);
-  refuse(exec_abort(error), &spec);
-  end_transaction();
+void Transaction::show_exec(const CommandSpec& spec, Args args) {
+  Monitors& monitors = context_.replica.monitors();
+  if (monitors.any()) monitors.show(spec, args, context_.client.database, context_.client.address);
+}
+
+Execution Transaction::refuse_exec(std::string_view error, const CommandSpec& spec, Args args) {
+  show_exec(spec, args);
+  context_.refuse(exec_abort(error), &spec);
+  end();
   return Execution::kDone;
 }
 
-Execution Session::fail_exec(std::string_view error, const CommandSpec& spec, Args args) {
-  begin_own(spec);
-  if (replica_.monitors().any())
-    replica_.monitors().show(spec, args, state_.database, state_.address);
-  end_transaction();
-  return fail(spec, error);
+Execution Transaction::fail_exec(std::string_view error, const CommandSpec& spec, Args args) {
+  context_.begin_session_command(spec);
+  show_exec(spec, args);
+  end();
+  return context_.fail(spec, error);
 }
 
-Execution Session::exec(const CommandSpec& spec, Args args) {
-  if (!multi_.active()) {
-    begin_own(spec);
-    return fail(spec, "ERR EXEC without MULTI");
+Execution Transaction::exec(const CommandSpec& spec, Args args) {
+  Replica& replica = context_.replica;
+  MultiState& queued = context_.multi;
+  if (!queued.active()) {
+    context_.begin_session_command(spec);
+    return context_.fail(spec, "ERR EXEC without MULTI");
   }
-  if (!replies_.drained() && multi_.any(waits_for_replies)) return wait_for(Wait::kDrained);
-  if (replica_.access().is_changing(state_.login)) return wait_for(Wait::kUsers);
+  if (!context_.replies.drained() && queued.any(waits_for_replies)) {
+    return context_.wait.begin(WaitReason::kDrained);
+  }
+  if (replica.access().is_changing(context_.client.login)) {
+    return context_.wait.begin(WaitReason::kUsers);
+  }
   // Only the leader knows whether watched keys have changed, even if no command needs the leader.
-  const Needs needs = multi_.needs() | (watches_.empty() ? 0 : kNeedsLeader);
-  Verdict verdict = admission_.judge_queued(state_, needs, multi_.slot());
-  if (multi_.failed())
+  const Needs needs = queued.needs() | (watches_.empty() ? 0 : kNeedsLeader);
+  Verdict verdict = Admission(replica).judge_queued(context_.client, needs, queued.slot());
+  if (queued.failed()) {
     verdict.error = "EXECABORT Transaction discarded because of previous errors.";
-  if (!verdict.error.empty()) return fail_exec(verdict.error, spec, args);
-  std::expected<View, Wait> view = View{};
-  if ((needs & kNeedsData) != 0 || !watches_.empty()) {
-    view = view_for(verdict.route, (needs & kNeedsDisk) != 0);
-  } else if (!replica_.executor().idle()) {
-    view = std::unexpected(Wait::kIdle);
   }
-  if (!view && view.error() == Wait::kReadIndex) {
-    if (const std::optional<View> passed = view_after_barrier()) {
+  if (!verdict.error.empty()) return fail_exec(verdict.error, spec, args);
+  std::expected<View, WaitReason> view = View{};
+  if ((needs & kNeedsData) != 0 || !watches_.empty()) {
+    view = data_commands_.view_for(verdict.route, (needs & kNeedsDisk) != 0);
+  } else if (!replica.executor().idle()) {
+    view = std::unexpected(WaitReason::kIdle);
+  }
+  if (!view && view.error() == WaitReason::kReadIndex) {
+    if (const std::optional<View> passed = context_.ticket.request_view(replica, context_.client)) {
       view = *passed;
-    } else if (replica_.monotonic_us() >= ticket_->deadline_us) {
-      return fail_exec(replica_.leadership().redirect(multi_.slot()), spec, args);
+    } else if (replica.monotonic_us() >= context_.ticket.deadline_us()) {
+      return fail_exec(replica.leadership().redirect(queued.slot()), spec, args);
     }
   }
-  if (!view) return wait_for(view.error());
+  if (!view) return context_.wait.begin(view.error());
 
-  begin_own(spec);
-  multi_.set_exec_name(args[0]);
-  if (multi_.any(changes_connection)) before_exec_ = std::make_unique<ClientState>(state_);
-  const auto run = [this](Item& item) { run_transaction(item); };
+  context_.begin_session_command(spec);
+  queued.set_exec_name(args[0]);
+  if (queued.any(changes_connection)) before_exec_ = std::make_unique<ClientState>(context_.client);
+  const auto run = [this](Item& item) { run_queued(item); };
   const auto answer = [this, &spec](Item& item, const Outcome& outcome) {
-    answer_transaction(item, outcome, spec);
+    answer_exec(item, outcome, spec);
   };
-  if ((needs & kNeedsScripts) != 0) return run_scripts(run, answer);
-  replica_.executor().execute(requester_, *view, run, answer);
+  if ((needs & kNeedsScripts) != 0) return data_commands_.run_scripts(run, answer);
+  replica.executor().execute(context_.requester, *view, run, answer);
   return Execution::kDone;
 }
 
-void Session::run_transaction(Item& item) {
-  resp::ReplyWriter reply(item.reply(), state_.protocol);
+void Transaction::run_queued(Item& item) {
+  MultiState& queued = context_.multi;
+  resp::ReplyWriter reply(item.reply(), context_.client.protocol);
   const bool aborts = watches_.broken() || watches_.any_gone([&item](const PlacedKeyView& key) {
     return item.exists(key);
   });
@@ -137,120 +152,118 @@ void Session::run_transaction(Item& item) {
     item.depend_on_all();
     return reply.null_array();
   }
-  reply.array(multi_.size());
-  multi_.for_each([&](const CommandSpec& spec, Args args) {
+  reply.array(queued.size());
+  queued.for_each([&](const CommandSpec& spec, Args args) {
     run_step(item, spec, args);
     return !item.stopped();
   });
   // Unlike a single read it can't run again when the TTL is settled: it may have local commands.
   if (item.view() == View::Kind::kCommitted && item.unsettled()) {
-    item.stop(replica_.leadership().redirect(multi_.slot()));
+    item.stop(context_.replica.leadership().redirect(queued.slot()));
   }
 }
 
-void Session::run_step(Item& item, const CommandSpec& spec, Args args) {
-  resp::ReplyWriter reply(item.reply(), state_.protocol);
+void Transaction::run_step(Item& item, const CommandSpec& spec, Args args) {
+  Replica& replica = context_.replica;
+  resp::ReplyWriter reply(item.reply(), context_.client.protocol);
   if (const acl::Denial denial = item.check_permission(spec, args, "multi")) {
-    const std::string error = acl::denial_error_in_exec(denial, state_.login.user);
-    ++replica_.counter().of(spec).rejected;
-    replica_.counter().count_error("-" + error);
+    const std::string error = acl::denial_error_in_exec(denial, context_.client.login.user);
+    ++replica.counter().of(spec).rejected;
+    replica.counter().count_error("-" + error);
     return reply.error(error);
   }
-  if (replica_.monitors().any()) show_to_monitors(spec, args);
+  if (replica.monitors().any()) context_.show_to_monitors(spec, args);
   if (spec.is_data()) {
-    if (!unwrap(spec, args).spec->runs_script())
-      return run_in_item(item, spec, args, tracks_next());
-    return replica_.executor().scripts().run(spec, args, tracks_next(), reply);
+    if (!unwrap(spec, args).spec->runs_script()) {
+      return data_commands_.run_in_item(item, spec, args, context_.tracks_next());
+    }
+    return replica.executor().scripts().run(spec, args, context_.tracks_next(), reply);
   }
   if (is_publish(spec)) {
-    ++replica_.counter().of(spec).calls;
+    ++replica.counter().of(spec).calls;
     reply.integer(static_cast<int64_t>(
         item.publish({!spec.keys.empty(), std::string(args[1]), std::string(args[2])})));
   } else if (spec.session_in_exec != nullptr) {
-    SessionCommands& own = *this;
-    (own.*spec.session_in_exec)(args, reply);
+    (context_.requester.session->*spec.session_in_exec)(args, reply);
   } else {
-    run_local_into(spec, args, item.reply());
+    context_.run_local_handler(spec, args, item.reply());
   }
   item.check_memory();
 }
 
 // A transaction that does not take effect must not have changed the connection either.
-void Session::answer_transaction(Item& item, const Outcome& outcome, const CommandSpec& spec) {
-  Monitors& monitors = replica_.monitors();
-  const std::string_view args[] = {multi_.exec_name()};
-  if (monitors.any()) monitors.show(spec, args, state_.database, state_.address);
+void Transaction::answer_exec(Item& item, const Outcome& outcome, const CommandSpec& spec) {
+  const std::string_view args[] = {context_.multi.exec_name()};
+  show_exec(spec, args);
   const std::shared_ptr<ClientState> before = std::move(before_exec_);
-  const auto restore = [this, before, subscribes = before && multi_.any(changes_subscriptions)] {
-    restore_connection(state_, *before);
+  const auto restore = [this, before,
+                        subscribes = before && context_.multi.any(changes_subscriptions)] {
+    restore_connection(context_.client, *before);
     // It may have got messages that it did not ask for, or missed some.
-    if (subscribes) state_.close_after_reply = true;
+    if (subscribes) context_.client.close_after_reply = true;
   };
   if (item.stopped()) {
     if (before != nullptr) restore();
-    ++replica_.counter().of(spec).failed;
+    ++context_.replica.counter().of(spec).failed;
     const std::string& error = item.error();
-    replies_.add_error(is_redirect(error) ? error : exec_abort(error), outcome, multi_.slot());
+    context_.replies.add_error(is_redirect(error) ? error : exec_abort(error), outcome,
+                               context_.multi.slot());
   } else {
-    replies_.add(item.reply(), outcome, multi_.slot());
-    if (before != nullptr) replies_.on_roll_back(restore);
+    context_.replies.add(item.reply(), outcome, context_.multi.slot());
+    if (before != nullptr) context_.replies.on_roll_back(restore);
   }
-  multi_.end();
+  context_.multi.end();
 }
 
-// --- WATCH --------------------------------------------------------------------------------------
+// --- WATCH ---------------------------------------------------------------------------------------
 
 // Writes that were executed before WATCH do not count as changes. So the reply waits until those of
 // its keys are committed: then every later read sees them, on whichever connection or node it runs.
-Execution Session::watch(const CommandSpec& spec, Args args) {
-  if (multi_.active()) {
-    begin_own(spec);
-    return fail(spec, "ERR WATCH inside MULTI is not allowed");
+Execution Transaction::watch(const CommandSpec& spec, Args args) {
+  ClientState& client = context_.client;
+  if (context_.multi.active()) {
+    context_.begin_session_command(spec);
+    return context_.fail(spec, "ERR WATCH inside MULTI is not allowed");
   }
-  Executor& executor = replica_.executor();
+  Executor& executor = context_.replica.executor();
   const Args keys = args.subspan(1);
   if (executor.idle() && executor.is_current()) {
-    begin_own(spec);
+    context_.begin_session_command(spec);
     executor.execute(
-        requester_, {View::Kind::kExecuted},
+        context_.requester, {View::Kind::kExecuted},
         [&](Item& item) {
           for (const std::string_view key : keys) {
-            watches_.add({state_.database, key}, item.exists({state_.database, key}));
+            watches_.add({client.database, key}, item.exists({client.database, key}));
           }
         },
         [&](Item&, const Outcome& outcome) {
           // It needs no round: on a deposed leader EXEC does not succeed.
-          const Gate gate{outcome.gate.batch, requester_.last_gate.round};
-          replies_.add_text("+OK\r\n", {gate}, key_slot(keys.front()));
+          const Gate gate{outcome.gate.batch, context_.requester.last_gate.round};
+          context_.replies.add_text("+OK\r\n", {gate}, key_slot(keys.front()));
         });
-  } else if (admission_.busy() || executor.may_read()) {
+  } else if (Admission(context_.replica).busy() || executor.may_read()) {
     // WATCH is allowed during a long script, and while writes can't commit. But what these write is
     // not known yet.
-    begin_own(spec);
-    for (const std::string_view key : keys) watches_.add({state_.database, key}, false);
+    context_.begin_session_command(spec);
+    for (const std::string_view key : keys) watches_.add({client.database, key}, false);
     watches_.set_broken();
-    answer_ok();
+    context_.answer_ok();
   } else {
-    return wait_for(Wait::kReadable);
+    return context_.wait.begin(WaitReason::kReadable);
   }
-  state_.watched = watches_.size();
+  client.watched = watches_.size();
   return Execution::kDone;
 }
 
-Execution Session::unwatch(const CommandSpec& spec, Args) {
-  begin_own(spec);
+Execution Transaction::unwatch(const CommandSpec& spec) {
+  context_.begin_session_command(spec);
   clear_watches();
-  return answer_ok();
+  return context_.answer_ok();
 }
 
-// UNWATCH has nothing to do here: EXEC has checked the watched keys already.
-void Session::unwatch_in_exec(Args, resp::ReplyWriter& reply) {
-  reply.ok();
-}
-
-void Session::clear_watches() {
+void Transaction::clear_watches() {
   watches_.clear();
-  state_.watched = 0;
+  context_.client.watched = 0;
 }
 
 }  // namespace raftkv::server

@@ -1,7 +1,7 @@
 // The commands that a session executes itself, because they affect the commands before and after
 // them, or wait. Their declarations (transactions.cc, save.cc, raft_command.cc) name a function of
 // this interface as the handler, so they do not depend on the session, which implements it
-// (server/session/session.h).
+// (server/session/session_handlers.h).
 #pragma once
 
 #include <cstdint>

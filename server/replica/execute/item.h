@@ -31,7 +31,7 @@ namespace raftkv::server {
 struct Requester {
   ClientState& client;
   Host& host;
-  SessionCommands& session;
+  SessionCommands* session = nullptr;  // set before its first item
   Writer writer{};
   // The gate of its last reply. Later replies and messages can't leave before that one.
   Gate last_gate{};

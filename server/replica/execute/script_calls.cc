@@ -113,7 +113,7 @@ void ScriptRunner::call_without_data(const CommandSpec& spec, Args args, resp::R
     return reply.ok();
   }
   if (spec.session_in_exec != nullptr) {  // WAIT, WAITAOF
-    return (requester.session.*spec.session_in_exec)(args, reply);
+    return (requester.session->*spec.session_in_exec)(args, reply);
   }
   LocalContext context{requester.host, requester.client, args, reply};
   spec.local(context);

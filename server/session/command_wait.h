@@ -1,0 +1,67 @@
+// Why the next command of a connection can't run yet. The command stays in the connection's input.
+// When the reason has cleared, the connection gets SessionOwner::may_resume(), and passes the
+// command to its session again. Loop thread only.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+
+#include "server/command/table/client_state.h"
+#include "server/command/table/session_commands.h"
+#include "server/replica/observers/turn_waits.h"
+#include "server/session/pending_operation.h"
+#include "server/session/read_ticket.h"
+#include "server/session/reply_queue.h"
+
+namespace raftkv::server {
+
+class Replica;
+
+class CommandWait final : private Waiter {
+ public:
+  CommandWait(Replica& replica, const ClientState& client, const ReplyQueue& replies,
+              const ReadTicket& ticket)
+      : replica_(replica), client_(client), replies_(replies), ticket_(ticket) {}
+  CommandWait(const CommandWait&) = delete;
+  CommandWait& operator=(const CommandWait&) = delete;
+
+  // Each of these replaces a wait for another reason, and returns Execution::kWait. With kNone the
+  // caller has to call may_resume() itself.
+  Execution begin(WaitReason reason);
+  // For kAdmin and kSaved. `operation` must live until the wait has ended.
+  Execution begin(WaitReason reason, PendingOperation& operation);
+  // For kReplicated and kSynced: until the connection's last write is that far, or the monotonic
+  // clock reaches `deadline_us`.
+  Execution begin(WaitReason reason, size_t followers, uint64_t deadline_us);
+  // Ends the wait, if there is one, without may_resume(). Call this before the object is destroyed.
+  void end() {
+    if (reason_ != WaitReason::kNone) unregister();
+  }
+
+  WaitReason reason() const { return reason_; }
+  bool for_pause() const {
+    return reason_ == WaitReason::kPause || reason_ == WaitReason::kWritePause;
+  }
+  bool for_replication() const {
+    return reason_ == WaitReason::kReplicated || reason_ == WaitReason::kSynced;
+  }
+  bool for_operation() const {
+    return reason_ == WaitReason::kAdmin || reason_ == WaitReason::kSaved;
+  }
+
+ private:
+  bool can_resume() override;
+  void resume() override;
+  uint64_t deadline_us() const override;
+
+  void unregister();
+
+  Replica& replica_;
+  const ClientState& client_;
+  const ReplyQueue& replies_;
+  const ReadTicket& ticket_;
+  PendingOperation* operation_ = nullptr;  // valid while for_operation()
+  WaitReason reason_ = WaitReason::kNone;
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,72 @@
+// The commands of one session that need data: when they may run, on which data, and what becomes of
+// their replies. Loop thread only.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <memory>
+#include <string>
+
+#include "server/replica/execute/executor.h"
+#include "server/replica/payload.h"
+#include "server/session/admission.h"
+#include "server/session/blocked_command.h"
+#include "server/session/request_sink.h"
+#include "server/session/session_context.h"
+
+namespace raftkv::server {
+
+class DataCommands {
+ public:
+  // `session` is the pointer that owns this object and `context`. A paused script holds a copy.
+  DataCommands(SessionContext& context, const std::shared_ptr<RequestSink>& session)
+      : context_(context), session_(session) {}
+
+  // Runs an admitted command as an item of its own, or lets it wait.
+  Execution run(const Verdict& verdict, Args args);
+
+  // --- also for transactions
+
+  // The data that an item may use now, or else what it must wait for.
+  std::expected<View, WaitReason> view_for(Route route, bool writes) const;
+  // `tracked`: the client may cache what the command reads.
+  void run_in_item(Item& item, const CommandSpec& spec, Args args, bool tracked);
+  // Executes an item that may call scripts. kWait if a script has paused.
+  Execution run_scripts(std::function<void(Item&)> run_item, Executor::Answer answer_item);
+
+  // --- a deferred command is blocked, or its script is paused, so a later turn answers it
+
+  // True from then until end_deferred().
+  bool deferred() const { return deferred_ != Deferred::kNo; }
+  // True until it is answered.
+  bool running() const { return deferred_ == Deferred::kRunning; }
+  // Call this when the connection passes the answered command again.
+  void end_deferred();
+  // Null unless the deferred command has blocked.
+  BlockedCommand* blocked() const { return blocked_.get(); }
+  // A blocked command will never be answered.
+  void stop_blocking() { blocked_.reset(); }
+
+  size_t memory() const;
+  // Frees memory that was kept for the next script.
+  void release_idle_buffers();
+
+ private:
+  enum class Deferred : uint8_t { kNo, kRunning, kAnswered };
+
+  Execution run_after_barrier(const CommandSpec& spec, Args args);
+  Execution run_script(const CommandSpec& spec, Args args);
+  void answer(Item& item, const Outcome& outcome, const CommandSpec& spec, Args args);
+  void on_answered();
+
+  SessionContext& context_;
+  const std::shared_ptr<RequestSink>& session_;
+  Deferred deferred_ = Deferred::kNo;
+  std::unique_ptr<BlockedCommand> blocked_;
+  std::string script_call_;  // the arguments of the command, if it runs a script
+  PayloadReader script_args_{""};
+};
+
+}  // namespace raftkv::server

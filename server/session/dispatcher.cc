@@ -1,0 +1,207 @@
+#include "server/session/dispatcher.h"
+
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "server/command/acl/changes.h"
+#include "server/command/admin/config_command.h"
+#include "server/command/admin/shared_setting.h"
+#include "server/command/connection/client_command.h"
+#include "server/command/connection/connection_commands.h"
+#include "server/command/pubsub/handlers.h"
+#include "server/replica/execute/only_reads.h"
+#include "server/replica/replica.h"
+
+namespace raftkv::server {
+
+Execution Dispatcher::execute(Args args) {
+  Replica& replica = context_.replica;
+  replica.begin_turn();
+  if (data_commands_.deferred() || handlers_.begun() != nullptr) return continue_command(args);
+  if (ReplicaLink* link = handlers_.link()) [[unlikely]] {
+    link->hear(args);
+    return Execution::kDone;
+  }
+  if (context_.replies.may_roll_back_connection()) return context_.wait.begin(WaitReason::kDrained);
+  if (must_leave()) return context_.leave();
+  const Verdict verdict = Admission(replica).judge(context_.client, args);
+  if (!verdict.error.empty()) return verdict.denial ? deny(verdict, args) : reject(verdict, args);
+  const CommandSpec& spec = *verdict.spec;
+  if (replica.pause().holds_writes(replica.monotonic_us())) [[unlikely]] {
+    const WaitReason pause = pause_for(spec, args);
+    if (pause != WaitReason::kNone) return context_.wait.begin(pause);
+  }
+  if (is_publish(spec) || (context_.requester.scripts_publish && spec.runs_script())) {
+    if (replica.pub_sub().full()) return context_.wait.begin(WaitReason::kBus);
+  }
+  if (is_config_set(spec)) [[unlikely]] {
+    if (const auto setting = shared_setting_of(args)) return set_shared(spec, args, *setting);
+    if (const auto words = acl::setuser_for(args, replica.state().users())) {
+      return execute(std::vector<std::string_view>(words->begin(), words->end()));
+    }
+  }
+  if (context_.multi.active() && !(spec.flags & kActsInMulti)) {
+    return transaction_.queue(verdict, args);
+  }
+  if (replica.monitors().any()) [[unlikely]]
+    return run_shown(verdict, args);
+  return run(verdict, args);
+}
+
+Execution Dispatcher::continue_command(Args args) {
+  if (data_commands_.running()) return Execution::kWait;
+  const CommandSpec* begun = handlers_.begun();
+  if (begun != nullptr && handlers_.run(*begun, args) == Execution::kWait) return Execution::kWait;
+  data_commands_.end_deferred();
+  return must_leave() ? context_.leave() : Execution::kDone;
+}
+
+// A client of the single port must be connected to the leader.
+bool Dispatcher::must_leave() const {
+  return context_.client.standalone && !context_.replica.is_leader();
+}
+
+// What CLIENT PAUSE makes the command wait for.
+WaitReason Dispatcher::pause_for(const CommandSpec& spec, Args args) const {
+  if (context_.replica.pause().holds_all(context_.replica.monotonic_us())) {
+    return WaitReason::kPause;
+  }
+  const auto writes = [this](const CommandSpec& command, Args words) {
+    if (command.runs_script()) return !script_only_reads(command, words, context_.replica.state());
+    return command.is_write() || is_publish(command);
+  };
+  bool any = writes(spec, args);
+  if (spec.flags & kEndsMulti) {
+    context_.multi.for_each([&](const CommandSpec& queued, Args words) {
+      any = writes(queued, words);
+      return !any;
+    });
+  }
+  return any ? WaitReason::kWritePause : WaitReason::kNone;
+}
+
+// A CONFIG SET that names shared settings runs as `setting`, a write. The settings of this node in
+// the same call are changed first, but only if that write is admitted. If it has to wait, changing
+// them again does no harm.
+Execution Dispatcher::set_shared(const CommandSpec& spec, Args args, Args setting) {
+  const std::vector<std::string_view> own = node_settings_of(args);
+  if (own.empty() || !Admission(context_.replica).judge(context_.client, setting).error.empty()) {
+    return execute(setting);
+  }
+  if (context_.multi.active()) {
+    return context_.refuse(
+        config_set_failure(setting[1],
+                           "all nodes have this setting in common: within MULTI, "
+                           "set it in a call of its own"),
+        &spec);
+  }
+  if (!context_.replies.drained()) return context_.wait.begin(WaitReason::kDrained);
+  const std::string error = change_node_settings(context_.requester.host, own);
+  if (!error.empty()) return context_.refuse(error, &spec);
+  context_.replica.access().audit().command(acl::Audit::describe(context_.client, spec, args));
+  return execute(setting);
+}
+
+// --- commands that run ---------------------------------------------------------------------------
+
+Execution Dispatcher::run(const Verdict& verdict, Args args) {
+  const CommandSpec& spec = *verdict.spec;
+  if (spec.session != nullptr) return handlers_.run(spec, args);
+  // While a script is paused, FUNCTION STATS tells about that script, and needs no data.
+  const bool beside =
+      spec.local != nullptr && context_.replica.executor().scripts().running() != nullptr;
+  return spec.is_data() && !beside ? data_commands_.run(verdict, args) : run_local(spec, args);
+}
+
+// Shows the command to clients in MONITOR. As in Redis, commands that need no data are shown after
+// their replies. Others are shown when they come, and only once, even if they have to wait.
+Execution Dispatcher::run_shown(const Verdict& verdict, Args args) {
+  const CommandSpec& spec = *verdict.spec;
+  const bool local = !spec.is_data() && spec.session == nullptr;
+  if (!local && !std::exchange(context_.shown, true)) context_.show_to_monitors(spec, args);
+  const Execution execution = run(verdict, args);
+  if (local && execution == Execution::kDone) context_.show_to_monitors(spec, args);
+  return execution;
+}
+
+Execution Dispatcher::run_local(const CommandSpec& spec, Args args) {
+  if (!context_.replies.drained() && !(spec.flags & kOvertakes)) {
+    return context_.wait.begin(WaitReason::kDrained);
+  }
+  if ((spec.flags & kNoAuth) != 0 && may_log_in_soon(spec, args)) {
+    return context_.wait.begin(WaitReason::kReadIndex);
+  }
+  context_.begin_command(&spec);
+  resp::ReplyBuffer reply;
+  context_.run_local_handler(spec, args, reply);
+  apply_reset();
+  // SUBSCRIBE and its relatives reply with messages, and clients get messages even with CLIENT
+  // REPLY OFF. CLIENT REPLY ON and RESET end the silence, and the client gets their replies
+  // already.
+  constexpr uint32_t kListens = kPubsub | kWhileListening;
+  if ((spec.flags & kListens) == kListens || context_.client.reply_mode == ReplyMode::kOn) {
+    context_.replies.set_silent(false);
+  }
+  context_.replies.add(reply);
+  return Execution::kDone;
+}
+
+void Dispatcher::apply_reset() {
+  Replica& replica = context_.replica;
+  ClientState& client = context_.client;
+  if (!std::exchange(client.reset_requested, false)) return;
+  transaction_.end();
+  replica.pub_sub().subscriptions().remove_all(*client.listener);
+  stop_tracking(replica.observers().tracking(), client);
+  replica.monitors().remove(*client.listener);
+  client.readonly = false;
+  client.reply_mode = ReplyMode::kOn;
+}
+
+// --- commands that are refused -------------------------------------------------------------------
+
+Execution Dispatcher::reject(const Verdict& verdict, Args args) {
+  if (begins_http_line(args[0])) return Execution::kHangUp;
+  const bool exec = verdict.spec != nullptr && (verdict.spec->flags & kEndsMulti) != 0;
+  return exec ? transaction_.refuse_exec(verdict.error, *verdict.spec, args)
+              : context_.refuse(verdict.error, verdict.spec);
+}
+
+// The users in force do not permit the call. A client must not get such an error just because this
+// node has not applied a change yet, or because of a change that is undone later. So the error
+// waits until the rules are certain, and the call is judged again.
+Execution Dispatcher::deny(const Verdict& verdict, Args args) {
+  ClientState& client = context_.client;
+  acl::Access& access = context_.replica.access();
+  if (access.is_changing(client.login)) return context_.wait.begin(WaitReason::kUsers);
+  if (access.is_revoked(client)) return context_.leave();
+  if (may_lack_users()) return context_.wait.begin(WaitReason::kReadIndex);
+  client.last_command = verdict.spec;
+  access.record(context_.requester.host, client, verdict.denial,
+                context_.multi.active() ? "multi" : "toplevel");
+  return reject(verdict, args);
+}
+
+// True if the call has a wrong password that may turn out right. That counts as a guess already,
+// because the client can tell it from the delay.
+bool Dispatcher::may_log_in_soon(const CommandSpec& spec, Args args) {
+  if (context_.replica.executor().is_current()) return false;
+  const std::optional<acl::Credentials> credentials = credentials_in(spec, args);
+  if (!credentials) return false;
+  const auto login =
+      context_.replica.access().verify(context_.requester.host, context_.client, *credentials);
+  return !login && login.error() == acl::kWrongPassword && may_lack_users();
+}
+
+// False once this node has all changes that were committed when the command came, or if it can't
+// get them in time.
+bool Dispatcher::may_lack_users() {
+  Replica& replica = context_.replica;
+  if (replica.executor().is_current() || replica.node().leader() == 0) return false;
+  return !context_.ticket.request_view(replica, context_.client) &&
+         replica.monotonic_us() < context_.ticket.deadline_us();
+}
+
+}  // namespace raftkv::server

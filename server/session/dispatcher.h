@@ -1,0 +1,47 @@
+// Takes the requests of one session. Each is admitted, and then refused, delayed, queued in a
+// transaction, or run according to its kind of handler. Loop thread only.
+#pragma once
+
+#include "server/session/admission.h"
+#include "server/session/data_commands.h"
+#include "server/session/session_context.h"
+#include "server/session/session_handlers.h"
+#include "server/session/transaction.h"
+
+namespace raftkv::server {
+
+class Dispatcher {
+ public:
+  Dispatcher(SessionContext& context, DataCommands& data_commands, Transaction& transaction,
+             SessionHandlers& handlers)
+      : context_(context),
+        data_commands_(data_commands),
+        transaction_(transaction),
+        handlers_(handlers) {}
+
+  // See RequestSink::execute().
+  Execution execute(Args args);
+
+ private:
+  Execution continue_command(Args args);
+  bool must_leave() const;
+  WaitReason pause_for(const CommandSpec& spec, Args args) const;
+  Execution set_shared(const CommandSpec& spec, Args args, Args setting);
+
+  Execution run(const Verdict& verdict, Args args);
+  Execution run_shown(const Verdict& verdict, Args args);
+  Execution run_local(const CommandSpec& spec, Args args);
+  void apply_reset();
+
+  Execution reject(const Verdict& verdict, Args args);
+  Execution deny(const Verdict& verdict, Args args);
+  bool may_log_in_soon(const CommandSpec& spec, Args args);
+  bool may_lack_users();
+
+  SessionContext& context_;
+  DataCommands& data_commands_;
+  Transaction& transaction_;
+  SessionHandlers& handlers_;
+};
+
+}  // namespace raftkv::server

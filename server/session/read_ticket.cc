@@ -1,0 +1,37 @@
+#include "server/session/read_ticket.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "server/replica/replica.h"
+
+namespace raftkv::server {
+
+std::optional<View> ReadTicket::request_view(Replica& replica, const ClientState& client) {
+  const bool had_arrived = input_bytes_ != 0 && input_bytes_ == client.total_input_bytes;
+  if (!requested_by_command(client) && !had_arrived) {
+    ReadBarrier& barrier = replica.read_barrier();
+    round_ = barrier.request();
+    input_bytes_ = client.total_input_bytes;
+    command_ = client.commands;
+    now_ = replica.consensus().log_now_ms();
+    deadline_us_ = replica.monotonic_us() + barrier.timeout_us();
+    unsettled_at_us_ = 0;
+  }
+  if (!is_ready(replica)) return std::nullopt;
+  const data::TimeMs settled = replica.state().log_time_ms();
+  return View{View::Kind::kCommitted, {settled, std::max(settled, now_)}};
+}
+
+bool ReadTicket::is_ready(Replica& replica) const {
+  return replica.gates().is_open({.round = round_}) &&
+         (unsettled_at_us_ == 0 || replica.state().log_time_us() > unsettled_at_us_);
+}
+
+void ReadTicket::await_log_time(const Replica& replica, uint64_t now_us) {
+  if (std::exchange(unsettled_at_us_, replica.state().log_time_us()) == 0) {
+    deadline_us_ = now_us + 2 * replica.options().raft.heartbeat_us;
+  }
+}
+
+}  // namespace raftkv::server

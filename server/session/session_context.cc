@@ -1,0 +1,126 @@
+#include "server/session/session_context.h"
+
+#include <algorithm>
+#include <string>
+
+#include "server/command/args/local_text.h"
+#include "server/command/connection/client_command.h"
+#include "server/replica/replica.h"
+
+namespace raftkv::server {
+
+namespace {
+
+// CLIENT CACHING counts for the next command that is not a CLIENT, or for the next transaction.
+bool keeps_caching(const CommandSpec* spec) {
+  if (spec != nullptr && spec->session == &SessionCommands::multi) return true;
+  const auto is_this = [spec](const CommandSpec& one) { return &one == spec; };
+  return std::ranges::any_of(client_subcommands(), is_this);
+}
+
+}  // namespace
+
+void SessionContext::begin_command(const CommandSpec* spec) {
+  wait.end();
+  switch (client.reply_mode) {
+    case ReplyMode::kOn:
+    case ReplyMode::kOff:
+      break;
+    case ReplyMode::kSkipNext:
+      client.reply_mode = ReplyMode::kSkipThis;
+      break;
+    case ReplyMode::kSkipThis:
+      client.reply_mode = ReplyMode::kOn;
+      break;
+  }
+  replies.set_silent(client.reply_mode != ReplyMode::kOn);
+  tracked = tracks_next();
+  if (client.caching_said) [[unlikely]]
+    client.caching_said = multi.active() || keeps_caching(spec);
+  shown = false;
+  ++client.commands;
+  ++replica.stats().commands_processed;
+  client.last_command_us = replica.monotonic_us();
+  if (spec != nullptr) client.last_command = spec;
+}
+
+void SessionContext::begin_session_command(const CommandSpec& spec) {
+  begin_command(&spec);
+  ++replica.counter().of(spec).calls;
+}
+
+bool SessionContext::tracks_next() const {
+  if (client.tracker == nullptr) [[likely]]
+    return false;
+  const TrackingOptions& options = client.tracker->options;
+  if (options.broadcast || (options.opt_in && !client.caching_said)) return false;
+  return !options.opt_out || !client.caching_said;
+}
+
+Execution SessionContext::refuse(std::string_view error, const CommandSpec* spec) {
+  if (client.standalone && is_redirect(error)) return leave();
+  begin_command(spec);
+  if (spec != nullptr) ++replica.counter().of(*spec).rejected;
+  if (multi.active()) multi.set_failed();
+  replies.add_error(error);
+  return Execution::kDone;
+}
+
+Execution SessionContext::fail(const CommandSpec& spec, std::string_view error) {
+  ++replica.counter().of(spec).failed;
+  replies.add_error(error);
+  return Execution::kDone;
+}
+
+Execution SessionContext::answer_ok() {
+  replies.add_text("+OK\r\n");
+  return Execution::kDone;
+}
+
+Execution SessionContext::leave() {
+  client.close_after_reply = true;
+  return Execution::kDone;
+}
+
+void SessionContext::run_local_handler(const CommandSpec& spec, Args args, resp::ReplyBuffer& out) {
+  CommandStats& stats = replica.counter().of(spec);
+  const std::string& text = out.text();
+  const size_t before = text.size();
+  resp::ReplyWriter reply(out, client.protocol);
+  LocalContext context{requester.host, client, args, reply};
+  ++stats.calls;
+  const auto clock_ns = replica.options().precise_clock_ns;
+  const uint64_t began_ns = clock_ns != nullptr ? clock_ns() : 0;
+  spec.local(context);
+  if (clock_ns != nullptr) record_duration(spec, args, clock_ns() - began_ns);
+  if (text.size() > before && text[before] == '-') {
+    ++stats.failed;
+    replica.counter().count_error(std::string_view(text).substr(before));
+  } else if (spec.audited) {
+    replica.access().audit().command(acl::Audit::describe(client, spec, args));
+  }
+}
+
+void SessionContext::record_duration(const CommandSpec& spec, Args args, uint64_t ns) {
+  replica.counter().of(spec).add_time(ns);
+  replica.state().timing().see(spec, args, ns, &client);
+}
+
+// Shows SELECT with the database that it selects. EXEC is not shown here, but after its commands.
+void SessionContext::show_to_monitors(const CommandSpec& spec, Args args) {
+  if (spec.flags & kEndsMulti) return;
+  const uint32_t database =
+      spec.flags & kSelectsDatabase
+          ? parse_database(args[1], requester.host.database_count()).value_or(client.database)
+          : client.database;
+  replica.monitors().show(spec, args, database, client.address);
+}
+
+void SessionContext::stop_messages() {
+  replica.pub_sub().subscriptions().remove_all(*client.listener);
+  replica.observers().tracking().leave(client.id);
+  client.tracker = nullptr;
+  replica.monitors().remove(*client.listener);
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,71 @@
+// What all parts of one session share, and the steps with which each command begins and ends. It
+// knows none of these parts (see session.h). Loop thread only.
+#pragma once
+
+#include <cstdint>
+#include <string_view>
+
+#include "resp/reply_buffer.h"
+#include "server/command/table/client_state.h"
+#include "server/command/table/command.h"
+#include "server/command/table/session_commands.h"
+#include "server/replica/execute/item.h"
+#include "server/session/command_wait.h"
+#include "server/session/multi_state.h"
+#include "server/session/read_ticket.h"
+#include "server/session/reply_queue.h"
+#include "server/session/request_sink.h"
+
+namespace raftkv::server {
+
+class Replica;
+
+struct SessionContext {
+  SessionContext(Replica& its_replica, Host& host, ClientState& state, resp::ReplyBuffer& output,
+                 SessionOwner& owner)
+      : replica(its_replica),
+        client(state),
+        requester{state, host},
+        replies(replica, requester, output, owner),
+        wait(replica, client, replies, ticket),
+        multi(client) {}
+
+  // Call this once for each command, as soon as it does not have to wait any more. `spec` is null
+  // for an unknown command.
+  void begin_command(const CommandSpec* spec);
+  // The same, and counts the call, which for other commands is done where their handlers run.
+  void begin_session_command(const CommandSpec& spec);
+  // CLIENT TRACKING: true if the client may cache what the next command reads.
+  bool tracks_next() const;
+
+  // These return Execution::kDone. An error has neither '-' nor CRLF.
+  // Begins and answers a command that may not run. An open transaction will fail.
+  Execution refuse(std::string_view error, const CommandSpec* spec);
+  // Answers a command that has begun and failed.
+  Execution fail(const CommandSpec& spec, std::string_view error);
+  Execution answer_ok();
+  // Closes the connection after the earlier replies, and leaves the command unanswered.
+  Execution leave();
+
+  // Runs the handler of a command that needs no data, with its statistics and its audit record.
+  void run_local_handler(const CommandSpec& spec, Args args, resp::ReplyBuffer& out);
+  // For the statistics and the slow log.
+  void record_duration(const CommandSpec& spec, Args args, uint64_t ns);
+  void show_to_monitors(const CommandSpec& spec, Args args);
+  // Ends the client's subscriptions, its tracking and MONITOR.
+  void stop_messages();
+
+  Replica& replica;
+  ClientState& client;
+  Requester requester;
+  ReplyQueue replies;
+  ReadTicket ticket;
+  CommandWait wait;
+  MultiState multi;
+
+  // Of the current command.
+  bool tracked = false;  // the client may cache what it reads
+  bool shown = false;    // to MONITOR
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,81 @@
+// The handlers of the commands that need their session: WAIT, SAVE, SYNC, MIGRATE, PUBLISH, DEBUG
+// and changes of the cluster. Those of transactions are passed on to Transaction. Loop thread only.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+
+#include "server/command/table/session_commands.h"
+#include "server/session/admin.h"
+#include "server/session/migration.h"
+#include "server/session/pending_operation.h"
+#include "server/session/session_context.h"
+#include "server/session/transaction.h"
+
+namespace raftkv::server {
+
+class SessionHandlers final : private SessionCommands {
+ public:
+  // Enters itself into `context.requester`, where transactions and scripts find it.
+  SessionHandlers(SessionContext& context, Transaction& transaction);
+  SessionHandlers(const SessionHandlers&) = delete;
+  SessionHandlers& operator=(const SessionHandlers&) = delete;
+
+  // Runs the handler of an admitted command that has CommandSpec::session.
+  Execution run(const CommandSpec& spec, Args args);
+  // The command that waits for something that it has begun itself, or null. It must be run again
+  // without admission.
+  const CommandSpec* begun() const { return begun_; }
+  // CLIENT UNBLOCK: ends WAIT or WAITAOF like a timeout, or with an error. False if neither waits.
+  bool unblock(bool with_error);
+  // The connection is closed: gives up a migration, and detaches an external replica.
+  void close();
+
+  // Null except after SYNC or PSYNC. Then the link takes all further input.
+  ReplicaLink* link() const { return link_; }
+  // Null except during MIGRATE.
+  const Migration* migration() const { return migration_.get(); }
+
+ private:
+  struct ReplicaWait {
+    uint64_t deadline_us = 0;  // 0: not waiting, UINT64_MAX: for ever
+    bool unblocked_with_error = false;
+  };
+
+  Execution multi(const CommandSpec& spec, Args args) override;
+  Execution exec(const CommandSpec& spec, Args args) override;
+  Execution discard(const CommandSpec& spec, Args args) override;
+  Execution watch(const CommandSpec& spec, Args args) override;
+  Execution unwatch(const CommandSpec& spec, Args args) override;
+  Execution wait(const CommandSpec& spec, Args args) override;
+  Execution save(const CommandSpec& spec, Args args) override;
+  Execution sync(const CommandSpec& spec, Args args) override;
+  Execution migrate(const CommandSpec& spec, Args args) override;
+  Execution publish(const CommandSpec& spec, Args args) override;
+  Execution debug(const CommandSpec& spec, Args args) override;
+  Execution add_member(const CommandSpec& spec, Args args) override;
+  Execution remove_member(const CommandSpec& spec, Args args) override;
+  Execution promote_member(const CommandSpec& spec, Args args) override;
+  Execution update_member(const CommandSpec& spec, Args args) override;
+  Execution transfer_leadership(const CommandSpec& spec, Args args) override;
+  Execution reset_clock(const CommandSpec& spec, Args args) override;
+  Execution finish_upgrade(const CommandSpec& spec, Args args) override;
+  void unwatch_in_exec(Args args, resp::ReplyWriter& reply) override;
+  void wait_in_exec(Args args, resp::ReplyWriter& reply) override;
+  void debug_in_exec(Args args, resp::ReplyWriter& reply) override;
+
+  Execution administer(const CommandSpec& spec, Args args, BeginAdmin begin);
+  Execution await_operation(const CommandSpec& spec, WaitReason reason);
+
+  SessionContext& context_;
+  Transaction& transaction_;
+  const CommandSpec* begun_ = nullptr;
+  ReplicaLink* link_ = nullptr;
+  std::unique_ptr<PendingOperation> operation_;  // SAVE, or a change of the cluster
+  std::unique_ptr<Migration> migration_;
+  ReplicaWait replica_wait_;     // WAIT, WAITAOF
+  uint64_t slept_since_us_ = 0;  // DEBUG SLEEP
+};
+
+}  // namespace raftkv::server

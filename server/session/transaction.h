@@ -1,0 +1,55 @@
+// MULTI, EXEC, DISCARD, WATCH and UNWATCH of one session (docs/internals/write-path.md,
+// "Transactions"). Loop thread only.
+#pragma once
+
+#include <memory>
+#include <string_view>
+
+#include "server/replica/observers/watch_table.h"
+#include "server/session/admission.h"
+#include "server/session/data_commands.h"
+#include "server/session/session_context.h"
+
+namespace raftkv::server {
+
+class Transaction {
+ public:
+  Transaction(SessionContext& context, DataCommands& data_commands);
+
+  Execution multi(const CommandSpec& spec);
+  Execution discard(const CommandSpec& spec);
+  Execution exec(const CommandSpec& spec, Args args);
+  Execution watch(const CommandSpec& spec, Args args);
+  Execution unwatch(const CommandSpec& spec);
+
+  // Queues an admitted command after MULTI.
+  Execution queue(const Verdict& verdict, Args args);
+  // Answers an EXEC that is not admitted, which ends the transaction.
+  Execution refuse_exec(std::string_view error, const CommandSpec& spec, Args args);
+  // Drops the queued commands and the watched keys.
+  void end();
+  // Call this before the object is destroyed.
+  void clear_watches();
+
+  const Watches& watches() const { return watches_; }
+  // The protocol that the client expects now. It learns of a HELLO in a transaction only by the
+  // reply to EXEC.
+  resp::Protocol client_protocol() const {
+    return before_exec_ != nullptr ? before_exec_->protocol : context_.client.protocol;
+  }
+
+ private:
+  Execution fail_exec(std::string_view error, const CommandSpec& spec, Args args);
+  void show_exec(const CommandSpec& spec, Args args);
+  void run_queued(Item& item);
+  void run_step(Item& item, const CommandSpec& spec, Args args);
+  void answer_exec(Item& item, const Outcome& outcome, const CommandSpec& spec);
+
+  SessionContext& context_;
+  DataCommands& data_commands_;
+  Watches watches_;
+  // The client's state before EXEC, while a transaction runs that may change it.
+  std::unique_ptr<ClientState> before_exec_;
+};
+
+}  // namespace raftkv::server
