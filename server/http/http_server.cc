@@ -73,8 +73,8 @@ class HttpServer::Connection final : private ByteStream::Owner {
 
   void start(ListeningSocket& listener) {
     if (stream_.accept(listener) != 0) return close();
-    stream_.set_tcp_options(kHttpKeepaliveS);
-    source_ = source_of(stream_.remote_end());
+    stream_.socket().set_tcp_options(kHttpKeepaliveS);
+    source_ = source_of(stream_.socket().remote_end());
     wait();
     stream_.set_reading(true);
   }
@@ -88,8 +88,8 @@ class HttpServer::Connection final : private ByteStream::Owner {
   // False if the request goes on waiting.
   bool answer(const Answer& answer) {
     HttpRequest& request = parser_.request();
-    request.address = format_address(stream_.remote_end());
-    request.from_loopback = is_loopback(stream_.remote_end());
+    request.address = format_address(stream_.socket().remote_end());
+    request.from_loopback = is_loopback(stream_.socket().remote_end());
     request.tls_refusal = server_.tls_refusal(stream_.tls());
     const std::optional<HttpResponse> response = answer(request);
     if (is_closing()) return true;

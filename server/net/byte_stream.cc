@@ -82,18 +82,135 @@ class PieceReader {
   size_t offset_;  // in the first piece
 };
 
+// Encrypts the output of a stream, and keeps the records for which the socket has no room.
+class TlsWriter {
+ public:
+  using Piece = ByteStream::Piece;
+
+  // libuv calls `on_sent` with `request` when it has sent such records.
+  TlsWriter(tls::Session& session, uv_stream_t* stream, uv_write_t& request, uv_write_cb on_sent)
+      : session_(session), stream_(stream), request_(request), on_sent_(on_sent) {}
+
+  // Goes on until the socket is full. Returns how many plain bytes are sent completely, or an
+  // error.
+  int encrypt_and_send(std::span<const Piece> pieces, size_t offset);
+  // Sends the output of the session, unless earlier records still wait. Returns a status.
+  int send_records();
+  // See ByteStream::write(). If this returns 0, `on_sent` follows.
+  int write(std::span<const Piece> pieces);
+
+  // Call this first in `on_sent`. Returns how many plain bytes the sent records had.
+  size_t release_records();
+  // Call this next during a write(). Returns its status, or nothing if `on_sent` follows again.
+  std::optional<int> continue_write(size_t plain_bytes, int status);
+
+  bool waits_for_room() const { return waits_for_room_; }
+  size_t unsent() const { return unsent_; }
+  size_t encrypted_bytes() const { return sending_.size(); }
+
+ private:
+  int await_room(std::string_view records);
+  int write_rest();
+
+  tls::Session& session_;
+  uv_stream_t* const stream_;
+  uv_write_t& request_;
+  const uv_write_cb on_sent_;
+  std::string sending_;          // records for which the socket had no room
+  bool waits_for_room_ = false;  // libuv has them
+  size_t plain_in_sending_ = 0;
+  // Of write(): its pieces, their size, and how much of that is not sent yet.
+  std::vector<Piece> pieces_;
+  size_t total_ = 0;
+  size_t unsent_ = 0;
+};
+
+int TlsWriter::encrypt_and_send(std::span<const Piece> pieces, size_t offset) {
+  std::array<char, tls::Session::kRecordBytes> scratch;
+  PieceReader reader(pieces, offset);
+  size_t sent = 0;
+  while (!reader.empty() && !waits_for_room_ && sent < kEncryptedAtOnce) {
+    size_t batch = 0;
+    while (!reader.empty() && batch < tls::Session::kBatchBytes) {
+      const std::string_view record = reader.next(scratch);
+      if (!session_.encrypt(record)) return UV_EPROTO;
+      batch += record.size();
+    }
+    if (const int error = send_records(); error != 0) return error;
+    if (waits_for_room_) {
+      plain_in_sending_ = batch;
+    } else {
+      sent += batch;
+    }
+  }
+  return static_cast<int>(sent);
+}
+
+int TlsWriter::send_records() {
+  if (waits_for_room_ || session_.output().empty()) return 0;
+  std::string records = std::exchange(session_.output(), {});
+  const Piece all = ByteStream::piece(records);
+  const int taken = uv_try_write(stream_, &all, 1);
+  if (taken < 0 && taken != UV_EAGAIN) return taken;
+  records.erase(0, static_cast<size_t>(std::max(taken, 0)));
+  return records.empty() ? 0 : await_room(records);
+}
+
+int TlsWriter::await_room(std::string_view records) {
+  sending_ = records;
+  const Piece all = ByteStream::piece(sending_);
+  const int error = uv_write(&request_, stream_, &all, 1, on_sent_);
+  waits_for_room_ = error == 0;
+  return error;
+}
+
+// Goes on with write(). If this returns 0, on_sent_ follows.
+int TlsWriter::write_rest() {
+  const int sent = encrypt_and_send(pieces_, total_ - unsent_);
+  if (sent < 0) return sent;
+  unsent_ -= static_cast<size_t>(sent);
+  // An empty write, because the owner may be called only from the loop.
+  return waits_for_room_ ? 0 : await_room({});
+}
+
+int TlsWriter::write(std::span<const Piece> pieces) {
+  pieces_.assign(pieces.begin(), pieces.end());
+  total_ = 0;
+  for (const Piece& piece : pieces) total_ += piece.len;
+  CHECK_GE(total_, plain_in_sending_) << "these bytes do not follow try_write()";
+  unsent_ = total_;
+  const int error = write_rest();
+  if (error != 0) unsent_ = 0;
+  return error;
+}
+
+size_t TlsWriter::release_records() {
+  waits_for_room_ = false;
+  std::string().swap(sending_);
+  return std::exchange(plain_in_sending_, 0);
+}
+
+std::optional<int> TlsWriter::continue_write(size_t plain_bytes, int status) {
+  unsent_ -= plain_bytes;
+  if (status == 0 && unsent_ != 0) {
+    status = write_rest();
+    if (status == 0) return std::nullopt;
+  }
+  pieces_ = std::vector<Piece>();
+  unsent_ = 0;
+  return status;
+}
+
 }  // namespace
 
 struct ByteStream::Tls {
-  std::unique_ptr<tls::Session> session;  // null after detach()
-  uv_idle_t next_turn{};                  // delivers input that the socket does not have any more
-  std::string sending;                    // records for which the socket had no room
-  bool waits_for_room = false;            // libuv has them, and will call records_sent()
-  size_t plain_in_sending = 0;
-  // Of write(): its pieces, their size, and how much of that is not sent yet.
-  std::vector<Piece> pieces;
-  size_t total = 0;
-  size_t unsent = 0;
+  Tls(std::unique_ptr<tls::Session> its_session, uv_stream_t* stream, uv_write_t& request,
+      uv_write_cb on_sent)
+      : session(std::move(its_session)), writer(*session, stream, request, on_sent) {}
+
+  std::unique_ptr<tls::Session> session;  // null after detach(); then `writer` must not send
+  TlsWriter writer;
+  uv_idle_t next_turn{};  // delivers input that the socket does not have any more
 };
 
 OpenSocket::~OpenSocket() {
@@ -101,8 +218,8 @@ OpenSocket::~OpenSocket() {
 }
 
 ByteStream::ByteStream(uv_loop_t* loop, Owner& owner) : owner_(owner), write_{} {
-  CHECK_EQ(uv_tcp_init(loop, &tcp_), 0) << "a handle without a socket can't fail";
-  tcp_.data = this;
+  CHECK_EQ(uv_tcp_init(loop, &socket_.tcp_), 0) << "a handle without a socket can't fail";
+  socket_.tcp_.data = this;
 }
 
 ByteStream::~ByteStream() {
@@ -116,12 +233,12 @@ int ByteStream::accept(ListeningSocket& listener) {
   ListeningSocket::Port& port = *listener.port_;
   if (port.ready) return attach(*port.ready);
   if (port.tls != nullptr) plain_token_ = port.tls->plain_token;
-  return uv_accept(reinterpret_cast<uv_stream_t*>(&port.tcp), stream());
+  return uv_accept(reinterpret_cast<uv_stream_t*>(&port.tcp), socket_.stream());
 }
 
 int ByteStream::attach(OpenSocket& socket) {
   if (socket.descriptor_ < 0) return UV_EBADF;
-  const int error = uv_tcp_open(&tcp_, socket.descriptor_);
+  const int error = uv_tcp_open(&socket_.tcp_, socket.descriptor_);
   if (error != 0) return error;
   socket.descriptor_ = -1;
   plain_token_ = std::move(socket.plain_token_);
@@ -130,20 +247,21 @@ int ByteStream::attach(OpenSocket& socket) {
 }
 
 int ByteStream::connect(const sockaddr_storage& address) {
-  return uv_tcp_connect(&connect_, &tcp_, plain(address), [](uv_connect_t* request, int status) {
-    ByteStream& stream = stream_of(request->handle);
-    if (!stream.is_closing()) stream.owner_.on_connected(status);
-  });
+  return uv_tcp_connect(&connect_, &socket_.tcp_, plain(address),
+                        [](uv_connect_t* request, int status) {
+                          ByteStream& stream = stream_of(request->handle);
+                          if (!stream.is_closing()) stream.owner_.on_connected(status);
+                        });
 }
 
 void ByteStream::close() {
   if (is_closing()) return;
   CHECK(!asking_) << "libuv can't close a stream that it is about to read";
-  if (tls() != nullptr && !tls_->waits_for_room) {
+  if (tls() != nullptr && !tls_->writer.waits_for_room()) {
     tls_->session->end_output();
-    send_records();
+    tls_->writer.send_records();
   }
-  uv_close(handle(), [](uv_handle_t* handle) { stream_of(handle).finish_closing(); });
+  uv_close(socket_.handle(), [](uv_handle_t* handle) { stream_of(handle).finish_closing(); });
 }
 
 void ByteStream::finish_closing() {
@@ -157,7 +275,7 @@ void ByteStream::finish_closing() {
 
 void ByteStream::reset() {
   const linger drop{.l_onoff = 1, .l_linger = 0};
-  if (!is_closing()) setsockopt(descriptor(), SOL_SOCKET, SO_LINGER, &drop, sizeof drop);
+  if (!is_closing()) setsockopt(socket_.descriptor(), SOL_SOCKET, SO_LINGER, &drop, sizeof drop);
   close();
 }
 
@@ -165,11 +283,13 @@ OpenSocket ByteStream::detach() {
   CHECK_EQ(unsent(), 0U) << "unsent bytes can't follow the connection to another stream";
   OpenSocket socket;
   // The other side has not even taken the handshake, so the connection is given up.
-  if (tls_ != nullptr && tls_->waits_for_room) return socket;
+  if (tls_ != nullptr && tls_->writer.waits_for_room()) return socket;
   if (tls_ != nullptr) socket.session_ = std::move(tls_->session);
   socket.plain_token_ = std::move(plain_token_);
   // libuv can't release a descriptor without closing it, so the new owner gets a duplicate.
-  if (const int fd = descriptor(); fd >= 0) socket.descriptor_ = fcntl(fd, F_DUPFD_CLOEXEC, 0);
+  if (const int fd = socket_.descriptor(); fd >= 0) {
+    socket.descriptor_ = fcntl(fd, F_DUPFD_CLOEXEC, 0);
+  }
   return socket;
 }
 
@@ -192,11 +312,11 @@ void ByteStream::await_input() {
 void ByteStream::watch_socket(bool watching) {
   if (std::exchange(watching_, watching) == watching) return;
   if (!watching) {
-    uv_read_stop(stream());
+    uv_read_stop(socket_.stream());
     return;
   }
   const int error = uv_read_start(
-      stream(),
+      socket_.stream(),
       [](uv_handle_t* handle, size_t, uv_buf_t* buffer) {
         *buffer = stream_of(handle).ask_for_space();
       },
@@ -204,11 +324,6 @@ void ByteStream::watch_socket(bool watching) {
         stream_of(handle).on_read(bytes);
       });
   CHECK_EQ(error, 0) << "only a stream without a connection can't be read";
-}
-
-bool ByteStream::has_hung_up() const {
-  pollfd socket{.fd = descriptor(), .events = POLLRDHUP, .revents = 0};
-  return ::poll(&socket, 1, 0) > 0;
 }
 
 // Without space libuv reads nothing, and reports UV_ENOBUFS.
@@ -240,26 +355,21 @@ void ByteStream::end_input(int status) {
 // --- output -----------------------------------------------------------------------------------
 
 int ByteStream::try_write(std::span<const Piece> pieces) {
-  if (tls_ != nullptr) return encrypt_and_send(pieces, 0);
-  const int taken = uv_try_write(stream(), pieces.data(), static_cast<unsigned>(pieces.size()));
+  if (tls_ != nullptr) return tls_->writer.encrypt_and_send(pieces, 0);
+  const int taken =
+      uv_try_write(socket_.stream(), pieces.data(), static_cast<unsigned>(pieces.size()));
   return taken == UV_EAGAIN ? 0 : taken;
 }
 
 int ByteStream::write(std::span<const Piece> pieces) {
   CHECK(!writing_) << "the write before is not done";
   if (tls_ != nullptr) {
-    tls_->pieces.assign(pieces.begin(), pieces.end());
-    tls_->total = 0;
-    for (const Piece& piece : pieces) tls_->total += piece.len;
-    CHECK_GE(tls_->total, tls_->plain_in_sending) << "these bytes do not follow try_write()";
-    tls_->unsent = tls_->total;
-    const int error = write_rest();
+    const int error = tls_->writer.write(pieces);
     writing_ = error == 0;
-    if (error != 0) tls_->unsent = 0;
     return error;
   }
   const int error =
-      uv_write(&write_, stream(), pieces.data(), static_cast<unsigned>(pieces.size()),
+      uv_write(&write_, socket_.stream(), pieces.data(), static_cast<unsigned>(pieces.size()),
                [](uv_write_t* request, int status) { stream_of(request->handle).written(status); });
   writing_ = error == 0;
   return error;
@@ -273,12 +383,12 @@ void ByteStream::written(int status) {
 }
 
 size_t ByteStream::unsent() const {
-  return tls_ != nullptr ? tls_->unsent : uv_stream_get_write_queue_size(stream());
+  return tls_ != nullptr ? tls_->writer.unsent() : uv_stream_get_write_queue_size(socket_.stream());
 }
 
 bool ByteStream::delivered() const {
   int bytes = 0;
-  return !writing_ && ioctl(descriptor(), SIOCOUTQ, &bytes) == 0 && bytes == 0;
+  return !writing_ && ioctl(socket_.descriptor(), SIOCOUTQ, &bytes) == 0 && bytes == 0;
 }
 
 void ByteStream::end_output() {
@@ -289,10 +399,10 @@ void ByteStream::end_output() {
 void ByteStream::shut_down_output() {
   if (tls() != nullptr) {
     tls_->session->end_output();
-    send_records();
-    if (tls_->waits_for_room) return;  // records_sent() comes back here
+    tls_->writer.send_records();
+    if (tls_->writer.waits_for_room()) return;  // records_sent() comes back here
   }
-  ::shutdown(descriptor(), SHUT_WR);
+  ::shutdown(socket_.descriptor(), SHUT_WR);
 }
 
 // --- TLS --------------------------------------------------------------------------------------
@@ -300,15 +410,17 @@ void ByteStream::shut_down_output() {
 void ByteStream::start_tls(std::unique_ptr<tls::Session> session) {
   CHECK(tls_ == nullptr && !reading_) << "TLS begins with the first byte";
   plain_token_.reset();
-  tls_ = std::make_unique<Tls>();
-  tls_->session = std::move(session);
+  const uv_write_cb on_sent = [](uv_write_t* request, int status) {
+    stream_of(request->handle).records_sent(status);
+  };
+  tls_ = std::make_unique<Tls>(std::move(session), socket_.stream(), write_, on_sent);
   CHECK_EQ(uv_idle_init(loop(), &tls_->next_turn), 0);
   tls_->next_turn.data = this;
 }
 
 std::expected<bool, std::string> ByteStream::shake_hands() {
-  const auto done = tls_->session->shake_hands(descriptor());
-  const int error = send_records();
+  const auto done = tls_->session->shake_hands(socket_.descriptor());
+  const int error = tls_->writer.send_records();
   if (done && error != 0) return std::unexpected(uv_strerror(error));
   if (done && !*done) await_input();
   return done;
@@ -323,7 +435,7 @@ std::string ByteStream::error_text(int status) const {
 }
 
 size_t ByteStream::encrypted_bytes() const {
-  return tls_ == nullptr ? 0 : tls_->sending.size();
+  return tls_ == nullptr ? 0 : tls_->writer.encrypted_bytes();
 }
 
 // Each call of the owner may end reading, or close the stream and take its session away.
@@ -333,9 +445,9 @@ void ByteStream::decrypt() {
     if (session.input_over()) return end_input(session.failed() ? UV_EPROTO : UV_EOF);
     const std::span<char> space = owner_.space();
     if (space.empty() || !reading_) break;
-    const size_t bytes = session.read(descriptor(), space);
+    const size_t bytes = session.read(socket_.descriptor(), space);
     // An alert. If it can't be sent, reading will show that the connection is lost.
-    send_records();
+    tls_->writer.send_records();
     const bool more = bytes == space.size() || session.has_input() || session.input_over();
     if (bytes != 0) owner_.on_received(bytes);
     if (!more) return;
@@ -358,100 +470,39 @@ void ByteStream::decrypt_next_turn() {
   });
 }
 
-// Goes on until the socket is full. Returns how many plain bytes are sent completely, or an error.
-int ByteStream::encrypt_and_send(std::span<const Piece> pieces, size_t offset) {
-  std::array<char, tls::Session::kRecordBytes> scratch;
-  PieceReader reader(pieces, offset);
-  size_t sent = 0;
-  while (!reader.empty() && !tls_->waits_for_room && sent < kEncryptedAtOnce) {
-    size_t batch = 0;
-    while (!reader.empty() && batch < tls::Session::kBatchBytes) {
-      const std::string_view record = reader.next(scratch);
-      if (!tls_->session->encrypt(record)) return UV_EPROTO;
-      batch += record.size();
-    }
-    if (const int error = send_records(); error != 0) return error;
-    if (tls_->waits_for_room) {
-      tls_->plain_in_sending = batch;
-    } else {
-      sent += batch;
-    }
-  }
-  return static_cast<int>(sent);
-}
-
-// Sends the output of the session, unless earlier records still wait. Returns a status.
-int ByteStream::send_records() {
-  if (tls_->waits_for_room || tls_->session->output().empty()) return 0;
-  std::string records = std::exchange(tls_->session->output(), {});
-  const Piece all = piece(records);
-  const int taken = uv_try_write(stream(), &all, 1);
-  if (taken < 0 && taken != UV_EAGAIN) return taken;
-  records.erase(0, static_cast<size_t>(std::max(taken, 0)));
-  return records.empty() ? 0 : await_room(records);
-}
-
-int ByteStream::await_room(std::string_view records) {
-  tls_->sending = records;
-  const Piece all = piece(tls_->sending);
-  const int error = uv_write(&write_, stream(), &all, 1, [](uv_write_t* request, int status) {
-    stream_of(request->handle).records_sent(status);
-  });
-  tls_->waits_for_room = error == 0;
-  return error;
-}
-
-// Goes on with write(). If this returns 0, records_sent() follows.
-int ByteStream::write_rest() {
-  const int sent = encrypt_and_send(tls_->pieces, tls_->total - tls_->unsent);
-  if (sent < 0) return sent;
-  tls_->unsent -= static_cast<size_t>(sent);
-  // An empty write, because the owner may be called only from the loop.
-  return tls_->waits_for_room ? 0 : await_room({});
-}
-
 void ByteStream::records_sent(int status) {
-  tls_->waits_for_room = false;
-  std::string().swap(tls_->sending);
-  const size_t plain = std::exchange(tls_->plain_in_sending, 0);
+  const size_t plain_bytes = tls_->writer.release_records();
   if (is_closing()) return;
-  if (status == 0) status = send_records();
+  if (status == 0) status = tls_->writer.send_records();
   if (!writing_) {
     if (output_over_) shut_down_output();
     return;
   }
-  tls_->unsent -= plain;
-  if (status == 0 && tls_->unsent != 0) {
-    status = write_rest();
-    if (status == 0) return;
-  }
-  tls_->pieces = std::vector<Piece>();
-  tls_->unsent = 0;
-  written(status);
+  if (const auto result = tls_->writer.continue_write(plain_bytes, status)) written(*result);
 }
 
-// --- the socket -------------------------------------------------------------------------------
+// --- TcpSocket --------------------------------------------------------------------------------
 
-sockaddr_storage ByteStream::remote_end() const {
+sockaddr_storage TcpSocket::remote_end() const {
   return end_of(tcp_, uv_tcp_getpeername);
 }
 
-sockaddr_storage ByteStream::local_end() const {
+sockaddr_storage TcpSocket::local_end() const {
   return end_of(tcp_, uv_tcp_getsockname);
 }
 
-int ByteStream::descriptor() const {
+int TcpSocket::descriptor() const {
   uv_os_fd_t fd = -1;
   return uv_fileno(handle(), &fd) == 0 ? fd : -1;
 }
 
-void ByteStream::set_tcp_options(unsigned keepalive_s) {
+void TcpSocket::set_tcp_options(unsigned keepalive_s) {
   // Errors are ignored: if the connection is broken already, its next read reports that.
   uv_tcp_nodelay(&tcp_, 1);
   uv_tcp_keepalive(&tcp_, keepalive_s != 0 ? 1 : 0, keepalive_s);
 }
 
-void ByteStream::set_tcp_user_timeout(uint64_t timeout_ms) {
+void TcpSocket::set_tcp_user_timeout(uint64_t timeout_ms) {
   const int fd = descriptor();
   if (fd < 0) return;
   const auto value = static_cast<unsigned>(timeout_ms);
@@ -460,7 +511,7 @@ void ByteStream::set_tcp_user_timeout(uint64_t timeout_ms) {
   }
 }
 
-void ByteStream::watch_other_side() {
+void TcpSocket::watch_other_side() {
   constexpr unsigned kSilenceS = 10;
   constexpr int kPauseS = 5;
   constexpr int kQuestions = 3;
@@ -470,6 +521,11 @@ void ByteStream::watch_other_side() {
   if (fd < 0) return;
   setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &kPauseS, sizeof kPauseS);
   setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &kQuestions, sizeof kQuestions);
+}
+
+bool TcpSocket::has_hung_up() const {
+  pollfd socket{.fd = descriptor(), .events = POLLRDHUP, .revents = 0};
+  return ::poll(&socket, 1, 0) > 0;
 }
 
 // --- ListeningSocket --------------------------------------------------------------------------

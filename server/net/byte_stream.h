@@ -51,6 +51,42 @@ class OpenSocket {
   std::shared_ptr<const void> plain_token_;  // see TlsPolicy
 };
 
+// The socket of a ByteStream: its addresses and its options.
+class TcpSocket {
+ public:
+  TcpSocket(const TcpSocket&) = delete;
+  TcpSocket& operator=(const TcpSocket&) = delete;
+
+  // The addresses of both ends. The family is AF_UNSPEC if there is no connection.
+  sockaddr_storage remote_end() const;
+  sockaddr_storage local_end() const;
+  int descriptor() const;  // -1: none
+  // Turns Nagle's algorithm off, and makes the kernel check after `keepalive_s` seconds of silence
+  // whether the other side is still there (0: never).
+  void set_tcp_options(unsigned keepalive_s);
+  // The kernel ends the connection if sent bytes stay unacknowledged for this long; 0: its default.
+  void set_tcp_user_timeout(uint64_t timeout_ms);
+  // For a connection without heartbeats of its own. After 10 s of silence the kernel sends three
+  // probes in 15 s, and ends the connection if none is answered. This turns set_tcp_user_timeout()
+  // off, which would also end a connection whose other side is alive but has no room for more data.
+  void watch_other_side();
+  // Whether the other side has ended or reset the connection. This also tells it while reading is
+  // off, when ByteStream::Owner::on_input_end() does not come.
+  bool has_hung_up() const;
+
+ private:
+  // The stream opens, reads, writes and closes the handle.
+  friend class ByteStream;
+
+  TcpSocket() = default;
+  uv_handle_t* handle() { return reinterpret_cast<uv_handle_t*>(&tcp_); }
+  const uv_handle_t* handle() const { return reinterpret_cast<const uv_handle_t*>(&tcp_); }
+  uv_stream_t* stream() { return reinterpret_cast<uv_stream_t*>(&tcp_); }
+  const uv_stream_t* stream() const { return reinterpret_cast<const uv_stream_t*>(&tcp_); }
+
+  uv_tcp_t tcp_{};
+};
+
 // One connection. A status is 0 or a negative libuv error.
 class ByteStream {
  public:
@@ -115,9 +151,6 @@ class ByteStream {
   // --- input
   // Reading is off at first. This does nothing after on_input_end().
   void set_reading(bool reading);
-  // Whether the other side has ended or reset the connection. This also tells it while reading is
-  // off, when on_input_end() does not come.
-  bool has_hung_up() const;
 
   // --- output
   // Sends the bytes for which the socket has room now. Returns their number, which may be 0, or a
@@ -143,33 +176,17 @@ class ByteStream {
   // Like close(), but the kernel also drops the bytes that the other side has not taken yet. It
   // would keep them for minutes, and the other side would not learn that the connection is over.
   void reset();
-  bool is_closing() const { return uv_is_closing(handle()) != 0; }
+  bool is_closing() const { return uv_is_closing(socket_.handle()) != 0; }
   // Takes the connection out, for another stream. No bytes may be unsent. close() must follow.
   OpenSocket detach();
 
   // --- the socket
-  uv_loop_t* loop() const { return tcp_.loop; }
-  // The addresses of both ends. The family is AF_UNSPEC if there is no connection.
-  sockaddr_storage remote_end() const;
-  sockaddr_storage local_end() const;
-  int descriptor() const;  // -1: none
-  // Turns Nagle's algorithm off, and makes the kernel check after `keepalive_s` seconds of silence
-  // whether the other side is still there (0: never).
-  void set_tcp_options(unsigned keepalive_s);
-  // The kernel ends the connection if sent bytes stay unacknowledged for this long; 0: its default.
-  void set_tcp_user_timeout(uint64_t timeout_ms);
-  // For a connection without heartbeats of its own. After 10 s of silence the kernel sends three
-  // probes in 15 s, and ends the connection if none is answered. This turns set_tcp_user_timeout()
-  // off, which would also end a connection whose other side is alive but has no room for more data.
-  void watch_other_side();
+  uv_loop_t* loop() const { return socket_.tcp_.loop; }
+  TcpSocket& socket() { return socket_; }
+  const TcpSocket& socket() const { return socket_; }
 
  private:
   struct Tls;
-
-  uv_handle_t* handle() { return reinterpret_cast<uv_handle_t*>(&tcp_); }
-  const uv_handle_t* handle() const { return reinterpret_cast<const uv_handle_t*>(&tcp_); }
-  uv_stream_t* stream() { return reinterpret_cast<uv_stream_t*>(&tcp_); }
-  const uv_stream_t* stream() const { return reinterpret_cast<const uv_stream_t*>(&tcp_); }
 
   void finish_closing();
   void watch_socket(bool watching);
@@ -181,14 +198,10 @@ class ByteStream {
 
   void decrypt();
   void decrypt_next_turn();
-  int encrypt_and_send(std::span<const Piece> pieces, size_t offset);
-  int send_records();
-  int await_room(std::string_view records);
-  int write_rest();
   void records_sent(int status);
 
   Owner& owner_;
-  uv_tcp_t tcp_{};
+  TcpSocket socket_;
   // A stream writes only after it has connected.
   union {
     uv_connect_t connect_;

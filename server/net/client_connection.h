@@ -7,121 +7,33 @@
 // on reading while a command waits that may never be answered (such as BLPOP), to notice when the
 // client disconnects.
 //
-// All connections read into one shared buffer. Only input that can't be executed yet (the beginning
-// of a request, or commands that must wait) is copied into the connection's own buffer, so an idle
-// connection needs none.
-//
 // Anybody may have opened a connection that has not logged in yet. So it gets one small read at a
 // time, and then waits in the attention list for its share of ConnectionContext::login_bytes.
 #pragma once
 
-#include <uv.h>
-
+#include <cstddef>
 #include <cstdint>
-#include <functional>
-#include <memory>
 #include <span>
-#include <string>
 #include <string_view>
-#include <vector>
 
-#include "resp/request_parser.h"
-#include "server/command/inspection/duration_histogram.h"
-#include "server/command/table/host.h"
-#include "server/net/byte_buffer.h"
 #include "server/net/byte_stream.h"
-#include "server/net/client_options.h"
+#include "server/net/client_input.h"
+#include "server/net/client_output.h"
 #include "server/net/client_source.h"
-#include "server/net/output_writer.h"
-#include "server/net/shed_queue.h"
+#include "server/net/connection_context.h"
 #include "server/session/request_sink.h"
 
 namespace raftkv::server {
 
-class ClientConnection;
-
-// The connections that the next flush has to look at, each once.
-class DirtyConnections {
- public:
-  static constexpr size_t kNone = SIZE_MAX;
-
-  size_t add(ClientConnection& connection) {
-    slots_.push_back(&connection);
-    return slots_.size() - 1;
-  }
-  void remove(size_t slot) { slots_[slot] = nullptr; }
-  // Null where the connection has been removed.
-  ClientConnection* at(size_t slot) const { return slots_[slot]; }
-  size_t size() const { return slots_.size(); }
-  bool empty() const { return slots_.empty(); }
-  // Drops the first `count` slots; the connections after them move to the front.
-  void drop_front(size_t count);
-
- private:
-  std::vector<ClientConnection*> slots_;
-};
-
-// The memory of one connection, or of all together.
-struct ClientMemory {
-  size_t buffers = 0;  // for requests, replies, messages, and the state of its session
-  // The most bytes of output since all was last sent. Long strings among them may be shared, and
-  // are freed only with their last byte.
-  size_t unsent = 0;
-};
-
-// What the connections of one listener share.
-struct ConnectionContext {
-  static constexpr size_t kReadBufferBytes = size_t{256} << 10;
-
-  // True if reading, parsing and executing have used up this turn's time. The rest waits for the
-  // next turn, because a leader that does not send its heartbeats in time loses its leadership.
-  bool turn_is_over();
-  // The system has refused memory. The limits of data, log and clients are independent of each
-  // other, and fragmentation has none, so this can happen although all of them hold.
-  void note_shortage();
-  // maxmemory-clients, or less for a while after a shortage. 0: no limit.
-  size_t buffer_limit() const;
-
-  DurationHistogram reply_times;  // ClientListener::reply_times()
-
-  uv_loop_t* loop = nullptr;
-  ClientOptions options;
-  Stats* stats = nullptr;
-  std::function<void(ClientConnection&)> on_closing;  // the connection no longer counts as a client
-  std::function<void(ClientConnection&)> on_closed;   // the connection may be deleted
-
-  std::unique_ptr<char[]> read_buffer = std::make_unique_for_overwrite<char[]>(kReadBufferBytes);
-  uint64_t turn = 1;  // grows with each flush
-  uint64_t timed_turn = 0;
-  uint64_t turn_began_ms = 0;  // of timed_turn: at its first read, or after its first command
-  size_t login_bytes = 0;      // parsed in this turn for connections that have not logged in
-  ClientMemory memory;
-  uint64_t input_freed_ms = 0;    // when a large input buffer was last freed
-  uint64_t no_wait_until_ms = 0;  // after a request has waited for memory in vain
-  uint64_t shortage_until_ms = 0;
-  bool output_is_scarce = false;  // unsent replies take memory that other clients need
-  DirtyConnections attention;
-  ShedQueue<ClientConnection> not_logged_in;
-};
-
 class ClientConnection final : public SessionOwner, private ByteStream::Owner {
  public:
-  ClientConnection(ConnectionContext& context, uint64_t id);
-  ~ClientConnection() override = default;
+  ClientConnection(ConnectionContext& context, uint64_t id, ClientRoute route);
   ClientConnection(const ClientConnection&) = delete;
   ClientConnection& operator=(const ClientConnection&) = delete;
 
-  // Takes the next pending connection of `listener`. Returns 0 or a libuv error. After an error the
-  // caller must call close().
-  int accept(ListeningSocket& listener);
-  // The same for a connection that was accepted elsewhere and has its TCP options already.
-  int open(OpenSocket& socket, ClientRoute route);
-  // Tries once to send `reply` to a client that is not served. The caller must call close() next.
-  void refuse(std::string_view reply);
-  bool from_loopback() const { return is_loopback(stream_.remote_end()); }
-  // The id, the addresses and the descriptor, for the new session.
-  ClientState describe() const;
-  std::string certificate_name() const { return stream_.certificate_name(); }
+  // Before start(), the caller connects the stream. If that fails, or the client is not served, it
+  // must call close() instead.
+  ByteStream& stream() { return stream_; }
   // Begins to read. From now on `sink` belongs to the connection.
   void start(RequestSink* sink);
 
@@ -173,57 +85,40 @@ class ClientConnection final : public SessionOwner, private ByteStream::Owner {
   std::span<char> space() override;
   void on_received(size_t bytes) override;
   void on_input_end(int status) override;
-  size_t read_allowance();
   bool reads_into_shared() const;
-  std::span<char> own_space(size_t bytes);
-  bool admit_input(size_t more);
+  std::span<char> own_space(size_t allowance);
 
   // Requests.
   void execute_from(std::string_view input, bool shared);
   bool execute_next(std::string_view& input);
   void note_login();
   void hang_up();
-  void keep(std::string_view input, bool shared);
   void no_more_requests();
   // The input may have commands that must wait.
   bool stopped() const { return blocked_ || held_; }
   bool held_back() const;
-  bool output_full() const;
   bool reads_ahead() const;
   bool can_proceed() const;
 
   // Output and the end.
   void on_written(int status) override;
   void on_closed() override { context_.on_closed(*this); }
-  size_t unsent_bytes() const;
   void account_memory();
-  void set_memory(ClientMemory memory);
-  void account_sent();
-  void time_reply();
-  bool takes_nothing() const;
-  bool exceeds_output_limit();
   void close_for_output();
   bool over() const;
   void finish();
   void need_attention();
-  std::string name() const;
 
   ConnectionContext& context_;
   const uint64_t id_;
   RequestSink* sink_ = nullptr;
-  resp::RequestParser parser_;
-  ByteBuffer input_;
+  ClientInput input_;
   ByteStream stream_;
-  OutputWriter writer_;
-  ClientMemory memory_;          // its part of ConnectionContext::memory
-  size_t wanted_ = 0;            // memory that is set aside for the growth of input_
-  uint64_t waits_since_ms_ = 0;  // for that memory; 0: it does not wait
-  uint64_t accounted_ = 0;       // sent bytes that the statistics include
-  uint64_t asked_ns_ = 0;        // when the command that is being timed came; 0: none is timed
-  size_t asked_later_ = 0;       // outstanding commands that came after that one
+  ClientOutput output_;
+  ClientMemory memory_;  // its part of ConnectionContext::memory
 
   Phase phase_ = Phase::kOpen;
-  ClientRoute route_ = ClientRoute::kDirect;
+  const ClientRoute route_;
   bool blocked_ = false;    // the request at the front of input_ said kWait
   bool resume_ = false;     // may_resume() was called after that
   bool held_ = false;       // execution stopped at a limit, with input left
@@ -233,14 +128,9 @@ class ClientConnection final : public SessionOwner, private ByteStream::Owner {
   bool input_over_ = false;  // the client sends no more
   bool linger_ = false;      // the client may still be sending when all is answered
   size_t attention_slot_ = DirtyConnections::kNone;
-  uint64_t turn_ = 0;  // the turn in which turn_bytes_ were read
-  size_t turn_bytes_ = 0;
-  uint64_t active_ms_ = 0;    // loop time of the last byte either way
-  uint64_t taken_ms_ = 0;     // when the socket last took bytes, or was offered new ones
+  uint64_t received_ms_ = 0;  // loop time of the last input, or of start()
   uint64_t deadline_ms_ = 0;  // when to close, if input_over_ or while lingering
   uint64_t started_ms_ = 0;
-  uint64_t above_soft_ms_ =
-      0;  // since when the output is above OutputLimit::soft_bytes; 0: it is not
 };
 
 }  // namespace raftkv::server

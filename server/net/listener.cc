@@ -48,6 +48,23 @@ constexpr std::string_view kLeaderRequiresCertificate =
     "-DENIED the leader requires a client certificate, which this node does not. Give all nodes "
     "the same settings for TLS.\r\n";
 
+// Tries once to send `reply` to a client that is not served. The caller must close it next.
+void send_refusal(ClientConnection& connection, std::string_view reply) {
+  const ByteStream::Piece piece = ByteStream::piece(reply);
+  connection.stream().try_write({&piece, 1});
+}
+
+// The id, the addresses and the descriptor, for the new session.
+ClientState initial_state(ClientConnection& connection) {
+  const TcpSocket& socket = connection.stream().socket();
+  ClientState state;
+  state.id = connection.id();
+  state.address = format_address(socket.remote_end());
+  state.local_address = format_address(socket.local_end());
+  state.fd = socket.descriptor();
+  return state;
+}
+
 }  // namespace
 
 class ClientListener::Impl {
@@ -180,7 +197,7 @@ void ClientListener::Impl::shed_one() {
   LOG_EVERY_T(WARNING, 60) << "too many connections have not logged in; some are closed, such as "
                            << "that of " << connection.state().address;
   ++context_.stats->connections_rejected;
-  connection.refuse(kTooManyClients);
+  send_refusal(connection, kTooManyClients);
   connection.close();
 }
 
@@ -220,15 +237,17 @@ void ClientListener::Impl::accept(ListeningSocket& listener, const OpenSession& 
     LOG_EVERY_N(WARNING, 1000) << "can't accept a client: " << uv_strerror(status);
     return;
   }
-  auto made = std::make_unique<ClientConnection>(context_, ++last_id_);
-  const int error = made->accept(listener);
+  auto made = std::make_unique<ClientConnection>(context_, ++last_id_, ClientRoute::kDirect);
+  const int error = made->stream().accept(listener);
+  if (error == 0) made->stream().socket().set_tcp_options(context_.options.keepalive_s);
   welcome(std::move(made), error, nullptr, open_session);
 }
 
 void ClientListener::Impl::serve_standalone(OpenSocket socket, const ClientSource& source,
                                             ClientRoute route) {
-  auto made = std::make_unique<ClientConnection>(context_, ++last_id_);
-  const int error = stopping_ ? UV_ECANCELED : made->open(socket, route);
+  auto made = std::make_unique<ClientConnection>(context_, ++last_id_, route);
+  // The socket has its TCP options already.
+  const int error = stopping_ ? UV_ECANCELED : made->stream().attach(socket);
   welcome(std::move(made), error, &source, open_session_);
 }
 
@@ -240,18 +259,19 @@ void ClientListener::Impl::welcome(std::unique_ptr<ClientConnection> made, int e
   std::string_view why;
   bool from_loopback = false;
   if (error == 0) {
-    from_loopback = source == nullptr ? connection.from_loopback() : source->from_loopback;
+    from_loopback = source == nullptr ? is_loopback(connection.stream().socket().remote_end())
+                                      : source->from_loopback;
     if (source != nullptr) why = refusal_of_relayed(*source);
     if (!why.empty()) ++context_.stats->connections_rejected;
     if (why.empty()) why = refusal(from_loopback, 1);
   }
   if (error != 0 || !why.empty()) {
-    if (error == 0) connection.refuse(why);
+    if (error == 0) send_refusal(connection, why);
     closing_.emplace(&connection, std::move(made));
     return connection.close();
   }
   ++context_.stats->connections_received;
-  ClientState state = connection.describe();
+  ClientState state = initial_state(connection);
   if (source != nullptr) {
     state.standalone = true;
     state.address = source->address;
@@ -261,7 +281,7 @@ void ClientListener::Impl::welcome(std::unique_ptr<ClientConnection> made, int e
   state.from_loopback = from_loopback;
   // The TLS of a relayed client ends at the other node.
   const std::string name =
-      source != nullptr ? source->certificate_name : connection.certificate_name();
+      source != nullptr ? source->certificate_name : connection.stream().certificate_name();
   host_.access().welcome(state, context_.options.certificate_names_user ? name : "");
   clients_.emplace_hint(clients_.end(), connection.id(), std::move(made));
   connection.start(open_session(connection, std::move(state)));

@@ -24,7 +24,7 @@ class TlsAcceptor::Candidate final : private ByteStream::Owner {
 
   void accept(ListeningSocket& listener) {
     if (stream_.accept(listener) != 0) return close();
-    remote_ = stream_.remote_end();
+    remote_ = stream_.socket().remote_end();
     acceptor_.open_.push(*this, source_of(remote_));
     stream_.await_input();
   }
@@ -33,7 +33,7 @@ class TlsAcceptor::Candidate final : private ByteStream::Owner {
     acceptor_.queue_.erase(*std::exchange(place_, std::nullopt));
     // Under overload, clients give up while they are queued. To sign for them would keep the queue
     // so long that the next ones give up, too.
-    if (steps_ == 1 && stream_.has_hung_up()) return fail("it has closed the connection");
+    if (steps_ == 1 && stream_.socket().has_hung_up()) return fail("it has closed the connection");
     const auto done = stream_.shake_hands();
     if (!done) return fail(done.error());
     if (*done) hand_over();
@@ -68,7 +68,8 @@ class TlsAcceptor::Candidate final : private ByteStream::Owner {
   void on_input_waiting() override {
     if (stream_.tls() != nullptr) return acceptor_.enqueue(*this);
     std::array<char, 3> first;
-    const ssize_t bytes = ::recv(stream_.descriptor(), first.data(), first.size(), MSG_PEEK);
+    const ssize_t bytes =
+        ::recv(stream_.socket().descriptor(), first.data(), first.size(), MSG_PEEK);
     if (bytes < 0 && (errno == EAGAIN || errno == EINTR)) return stream_.await_input();
     // Not reported: load balancers check a port like this.
     if (bytes <= 0) return close();
@@ -97,7 +98,7 @@ class TlsAcceptor::Candidate final : private ByteStream::Owner {
     acceptor_.report(*this, why);
     // Unread input would cause a reset, which could destroy the refusal on its way.
     std::array<char, 4096> dropped;
-    ::recv(stream_.descriptor(), dropped.data(), dropped.size(), 0);
+    ::recv(stream_.socket().descriptor(), dropped.data(), dropped.size(), 0);
     close();
   }
 

@@ -56,7 +56,7 @@ class RemoteConnection final : public RemoteServer, private ByteStream::Owner {
   void on_connected(int status) override {
     if (status != 0) return stream_->close();
     connected_ = true;
-    stream_->set_tcp_options(0);
+    stream_->socket().set_tcp_options(0);
     stream_->set_reading(true);
     write_next();
   }

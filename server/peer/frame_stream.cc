@@ -51,8 +51,8 @@ void FrameStream::accept(ListeningSocket& listener) {
 }
 
 void FrameStream::set_timeouts(unsigned keepalive_s, uint64_t user_timeout_ms) {
-  stream_.set_tcp_options(keepalive_s);
-  stream_.set_tcp_user_timeout(user_timeout_ms);
+  stream_.socket().set_tcp_options(keepalive_s);
+  stream_.socket().set_tcp_user_timeout(user_timeout_ms);
 }
 
 // --- input ------------------------------------------------------------------------------------
@@ -152,7 +152,7 @@ void FrameStream::finish_ending() {
 
 FrameStream::Rest FrameStream::hand_over(std::string reason) {
   CHECK_EQ(unsent_bytes(), 0U) << "frames can't follow the socket";
-  stream_.watch_other_side();
+  stream_.socket().watch_other_side();
   Rest rest{.socket = stream_.detach(), .received = std::string(reader_.rest())};
   close(std::move(reason));
   return rest;

@@ -97,7 +97,7 @@ class FrameStream final : private ByteStream::Owner {
   uint64_t received_total() const { return received_; }
   // Loop time at which bytes last came in.
   uint64_t received_ms() const { return received_ms_; }
-  sockaddr_storage remote_end() const { return stream_.remote_end(); }
+  sockaddr_storage remote_end() const { return stream_.socket().remote_end(); }
   bool has_tls() const { return stream_.tls() != nullptr; }
   // For the greeting. Empty without TLS.
   std::string channel() const { return has_tls() ? stream_.tls()->channel_binding() : ""; }

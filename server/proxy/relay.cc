@@ -39,9 +39,9 @@ Relay::~Relay() {
 int Relay::accept(ListeningSocket& listener, unsigned keepalive_s) {
   const int error = client_.stream.accept(listener);
   if (error != 0) return error;
-  client_.stream.set_tcp_options(keepalive_s);
-  const sockaddr_storage remote = client_.stream.remote_end();
-  const sockaddr_storage local = client_.stream.local_end();
+  client_.stream.socket().set_tcp_options(keepalive_s);
+  const sockaddr_storage remote = client_.stream.socket().remote_end();
+  const sockaddr_storage local = client_.stream.socket().local_end();
   // The client of a unix socket has no address of its own.
   source_ = {.address = format_address(local.ss_family == AF_UNIX ? local : remote),
              .local_address = format_address(local),
@@ -166,7 +166,8 @@ bool Relay::check() {
       return true;
     case State::kCarrying:
       // The leader is not read while the client takes nothing, so its end is not reported.
-      if (down_.busy() && now - down_.moved_ms() >= kPatienceMs && leader_.stream.has_hung_up()) {
+      if (down_.busy() && now - down_.moved_ms() >= kPatienceMs &&
+          leader_.stream.socket().has_hung_up()) {
         close();
       }
       return false;

@@ -50,7 +50,7 @@ class Relay final : public Pump::Owner {
   // --- while it waits
   bool waits() const { return state_ == State::kWaiting; }
   // Whether the client has closed its connection, or at least its sending direction.
-  bool client_has_hung_up() const { return client_.stream.has_hung_up(); }
+  bool client_has_hung_up() const { return client_.stream.socket().has_hung_up(); }
   // Calls the leader of `term`.
   void call(Dialer::Request leader, uint64_t term);
   // This node leads now, and serves the client itself. Closes the relay.

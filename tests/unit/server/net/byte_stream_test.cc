@@ -208,8 +208,8 @@ TEST_F(ByteStreamTest, AListeningSocketAcceptsStreams) {
   EXPECT_EQ(waiting, std::vector<int>{0});
   End accepted(loop_);
   EXPECT_EQ(accepted.stream.accept(listener), 0);
-  EXPECT_EQ(port_of(accepted.stream.local_end()), listener.port());
-  EXPECT_TRUE(is_loopback(accepted.stream.remote_end()));
+  EXPECT_EQ(port_of(accepted.stream.socket().local_end()), listener.port());
+  EXPECT_TRUE(is_loopback(accepted.stream.socket().remote_end()));
   accepted.stream.set_reading(true);
   other_.send("hello");
   EXPECT_TRUE(until([&] { return accepted.input == "hello"; }));

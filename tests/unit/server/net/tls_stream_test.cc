@@ -114,7 +114,7 @@ TEST_F(TlsStream, AClientThatHasEndedItsOutputStillGetsReplies) {
     auto [client, server] = connect();
     client.send("ask");
     if (notifies) client.stream.end_output();
-    if (!notifies) ::shutdown(client.stream.descriptor(), SHUT_WR);
+    if (!notifies) ::shutdown(client.stream.socket().descriptor(), SHUT_WR);
     server.stream.set_reading(true);
     ASSERT_TRUE(loop_.until([&] { return server.input_end.has_value(); }));
     EXPECT_EQ(server.input_end, UV_EOF);
@@ -142,7 +142,7 @@ TEST_F(TlsStream, KeysAndUnreadBytesMoveWithTheConnection) {
 TEST_F(TlsStream, BytesThatAreNotFromTheOtherSideEndTheInput) {
   auto [client, server] = connect();
   const std::string forged = std::string("\x17\x03\x03\x00\x20", 5) + std::string(32, 'x');
-  ASSERT_EQ(::send(client.stream.descriptor(), forged.data(), forged.size(), 0), 37);
+  ASSERT_EQ(::send(client.stream.socket().descriptor(), forged.data(), forged.size(), 0), 37);
   server.stream.set_reading(true);
   ASSERT_TRUE(loop_.until([&] { return server.input_end.has_value(); }));
   EXPECT_EQ(server.input_end, UV_EPROTO);

@@ -1,0 +1,112 @@
+#include "server/net/client_input.h"
+
+#include <algorithm>
+#include <cstring>
+#include <utility>
+
+namespace raftkv::server {
+namespace {
+
+// A connection reads about so much in one turn at most, so that the others get their share.
+constexpr size_t kTurnBytesMax = size_t{1} << 20;
+// The limit once the turn's time is over. It is not 0, because sockets are reported in the same
+// order in each turn, and the last ones would never be read.
+constexpr size_t kLateTurnBytesMax = size_t{16} << 10;
+// The limit for a connection that has not logged in.
+constexpr size_t kLoginReadBytes = size_t{4} << 10;
+// A large request waits for memory until no other one has ended for this time.
+constexpr uint64_t kMemoryWaitMs = 1000;
+// Then none waits for this time, or stalled clients could delay each large request.
+constexpr uint64_t kNoMemoryWaitMs = 30'000;
+
+resp::ParserLimits parser_limits(const ClientOptions& options) {
+  resp::ParserLimits limits;
+  limits.request_bytes_max = options.query_buffer_bytes_max;
+  if (options.buffer_bytes_max == 0) return limits;
+  // A command that needs no data, such as ECHO, takes some times its size, without a ceiling.
+  const size_t share = std::max(options.buffer_bytes_max / 4, options.request_bytes_min);
+  limits.request_bytes_max = std::min({limits.request_bytes_max, options.buffer_bytes_max, share});
+  const auto views = static_cast<int64_t>(options.buffer_bytes_max / sizeof(std::string_view));
+  limits.args_max = std::min(limits.args_max, views / 2);
+  return limits;
+}
+
+}  // namespace
+
+ClientInput::ClientInput(ConnectionContext& context)
+    : context_(context), parser_(parser_limits(context.options)) {}
+
+size_t ClientInput::allowance(bool logged_in) {
+  if (std::exchange(turn_, context_.turn) != context_.turn) turn_bytes_ = 0;
+  size_t limit = kTurnBytesMax;
+  if (!logged_in) {
+    limit = kLoginReadBytes;
+  } else if (context_.turn_is_over()) {
+    // The bytes of a long argument are not parsed, so they cost little.
+    limit = std::clamp(parser_.bytes_needed(), kLateTurnBytesMax, kTurnBytesMax);
+  }
+  return limit - std::min(limit, turn_bytes_);
+}
+
+std::span<char> ClientInput::shared_space() {
+  const std::span<char> shared(context_.read_buffer.get(), ConnectionContext::kReadBufferBytes);
+  if (!buffer_.empty()) std::memcpy(shared.data(), buffer_.view().data(), buffer_.size());
+  return shared.subspan(buffer_.size());
+}
+
+// The last bytes of a large request must not double its buffer.
+size_t ClientInput::next_read_bytes() const {
+  const size_t needed = std::max<size_t>(parser_.bytes_needed(), 1);
+  return buffer_.growth_for(needed) == 0 ? needed : buffer_.room_for(needed, kJoinBytesMax);
+}
+
+// All that is announced counts at once. Otherwise many half-received requests could block each
+// other.
+size_t ClientInput::final_capacity(size_t bytes) const {
+  return std::max(buffer_.growth_for(bytes), buffer_.size() + parser_.bytes_needed());
+}
+
+ClientInput::Growth ClientInput::admit(size_t bytes) {
+  const size_t whole = final_capacity(bytes);
+  const size_t more = whole - std::min(whole, buffer_.capacity());
+  const size_t limit = context_.buffer_limit();
+  if (limit == 0 || (waits_since_ms_ == 0 && more <= wanted_)) return Growth::kAllowed;
+  // The last quarter is left for replies and small requests.
+  if (context_.memory.buffers - wanted_ + more <= limit - limit / 4) return Growth::kAllowed;
+  const uint64_t now = uv_now(context_.loop);
+  if (waits_since_ms_ == 0) waits_since_ms_ = now;
+  if (now >= context_.no_wait_until_ms) {
+    const uint64_t waited_ms = now - std::max(waits_since_ms_, context_.input_freed_ms);
+    if (waited_ms < kMemoryWaitMs) return Growth::kWaits;
+    context_.no_wait_until_ms = now + kNoMemoryWaitMs;
+  }
+  wanted_ = more;
+  return Growth::kOverdue;
+}
+
+std::span<char> ClientInput::prepare_large(size_t bytes) {
+  waits_since_ms_ = 0;
+  wanted_ = final_capacity(bytes) - buffer_.growth_for(bytes);
+  return buffer_.prepare(bytes);
+}
+
+void ClientInput::keep(std::string_view rest, bool shared) {
+  if (shared) {
+    buffer_.consume(buffer_.size());
+    buffer_.append(rest);
+  } else {
+    buffer_.consume(buffer_.size() - rest.size());
+  }
+  if (!buffer_.empty() || buffer_.capacity() <= kKeptBytes) return;
+  buffer_.reset();
+  wanted_ = 0;
+  context_.input_freed_ms = uv_now(context_.loop);
+}
+
+void ClientInput::trim() {
+  if (!buffer_.empty()) return;
+  buffer_.reset();
+  parser_ = resp::RequestParser(parser_limits(context_.options));
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,45 @@
+#include "server/net/connection_context.h"
+
+#include <glog/logging.h>
+#include <time.h>
+
+#include <utility>
+
+namespace raftkv::server {
+namespace {
+
+// Commands that need no data, such as INFO, run at once. So a pipeline of them could take any time.
+constexpr uint64_t kTurnMs = 5;
+constexpr uint64_t kShortageMs = 10'000;
+
+// Asked after each command. The exact clock would take longer than some commands.
+uint64_t coarse_clock_ms() {
+  timespec time{};
+  clock_gettime(CLOCK_MONOTONIC_COARSE, &time);
+  return static_cast<uint64_t>(time.tv_sec) * 1000 +
+         static_cast<uint64_t>(time.tv_nsec) / 1'000'000;
+}
+
+}  // namespace
+
+bool ConnectionContext::turn_is_over() {
+  const uint64_t now_ms = coarse_clock_ms();
+  if (std::exchange(timed_turn, turn) != turn) turn_began_ms = now_ms;
+  return now_ms - turn_began_ms >= kTurnMs;
+}
+
+void ConnectionContext::note_shortage() {
+  LOG_EVERY_T(WARNING, 10) << "the system has refused memory, so clients get only a quarter of "
+                           << "maxmemory-clients; lower maxmemory, or give this node more memory";
+  shortage_until_ms = uv_now(loop) + kShortageMs;
+}
+
+size_t ConnectionContext::buffer_limit() const {
+  return options.buffer_bytes_max / (uv_now(loop) < shortage_until_ms ? 4 : 1);
+}
+
+std::string name_in_log(const ClientState& client) {
+  return "id=" + std::to_string(client.id) + " addr=" + client.address;
+}
+
+}  // namespace raftkv::server

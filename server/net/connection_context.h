@@ -1,0 +1,96 @@
+// The state and the limits that all client connections of one listener share. Loop thread only.
+#pragma once
+
+#include <uv.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "server/command/inspection/duration_histogram.h"
+#include "server/command/table/client_state.h"
+#include "server/command/table/host.h"
+#include "server/net/client_options.h"
+#include "server/net/shed_queue.h"
+
+namespace raftkv::server {
+
+class ClientConnection;
+
+// The connections that the next flush has to look at, each once.
+class DirtyConnections {
+ public:
+  static constexpr size_t kNone = SIZE_MAX;
+
+  size_t add(ClientConnection& connection) {
+    slots_.push_back(&connection);
+    return slots_.size() - 1;
+  }
+  void remove(size_t slot) { slots_[slot] = nullptr; }
+  // Null where the connection has been removed.
+  ClientConnection* at(size_t slot) const { return slots_[slot]; }
+  size_t size() const { return slots_.size(); }
+  bool empty() const { return slots_.empty(); }
+  // Drops the first `count` slots; the connections after them move to the front.
+  void drop_front(size_t count);
+
+ private:
+  std::vector<ClientConnection*> slots_;
+};
+
+// The memory of one connection, or of all together.
+struct ClientMemory {
+  size_t buffers = 0;  // for requests, replies, messages, and the state of its session
+  // The most bytes of output since all was last sent. Long strings among them may be shared, and
+  // are freed only with their last byte.
+  size_t unsent = 0;
+};
+
+// What the connections of one listener share.
+struct ConnectionContext {
+  static constexpr size_t kReadBufferBytes = size_t{256} << 10;
+
+  // True if reading, parsing and executing have used up this turn's time. The rest waits for the
+  // next turn, because a leader that does not send its heartbeats in time loses its leadership.
+  bool turn_is_over();
+  // The system has refused memory. The limits of data, log and clients are independent of each
+  // other, and fragmentation has none, so this can happen although all of them hold.
+  void note_shortage();
+  // maxmemory-clients, or less for a while after a shortage. 0: no limit.
+  size_t buffer_limit() const;
+  // Sets `part`, which is one connection's part of `memory`, to `value`.
+  void set_memory(ClientMemory& part, ClientMemory value) {
+    memory.buffers += value.buffers - part.buffers;
+    memory.unsent += value.unsent - part.unsent;
+    part = value;
+  }
+
+  DurationHistogram reply_times;  // ClientListener::reply_times()
+
+  uv_loop_t* loop = nullptr;
+  ClientOptions options;
+  Stats* stats = nullptr;
+  std::function<void(ClientConnection&)> on_closing;  // the connection no longer counts as a client
+  std::function<void(ClientConnection&)> on_closed;   // the connection may be deleted
+
+  std::unique_ptr<char[]> read_buffer = std::make_unique_for_overwrite<char[]>(kReadBufferBytes);
+  uint64_t turn = 1;  // grows with each flush
+  uint64_t timed_turn = 0;
+  uint64_t turn_began_ms = 0;  // of timed_turn: at its first read, or after its first command
+  size_t login_bytes = 0;      // parsed in this turn for connections that have not logged in
+  ClientMemory memory;
+  uint64_t input_freed_ms = 0;    // when a large input buffer was last freed
+  uint64_t no_wait_until_ms = 0;  // after a request has waited for memory in vain
+  uint64_t shortage_until_ms = 0;
+  bool output_is_scarce = false;  // unsent replies take memory that other clients need
+  DirtyConnections attention;
+  ShedQueue<ClientConnection> not_logged_in;
+};
+
+// "id=7 addr=127.0.0.1:51234"
+std::string name_in_log(const ClientState& client);
+
+}  // namespace raftkv::server
