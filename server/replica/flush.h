@@ -6,7 +6,6 @@
 #include <string>
 
 #include "raft/types.h"
-#include "server/command/generic/handlers.h"
 #include "server/command/table/command.h"
 
 namespace raftkv::server {
@@ -24,8 +23,8 @@ struct Flush {
 // The FLUSHALL or FLUSHDB that this call is or carries; else null.
 inline const CommandSpec* flush_in(const CommandSpec& spec, Args args) {
   const CommandSpec* command = spec.wrapped_at == nullptr ? &spec : unwrap(spec, args).spec;
-  const bool flushes = command != nullptr &&
-                       (command->data == generic::flushall || command->data == generic::flushdb);
+  const bool flushes =
+      command != nullptr && (command->flags & (kFlushesDatabase | kFlushesAllDatabases)) != 0;
   return flushes ? command : nullptr;
 }
 

@@ -94,7 +94,7 @@ class Surveyor {
     for_each_command(*entry.payload, [&](const CommandSpec& spec, Args args, uint32_t database) {
       const CommandSpec* flush = flush_in(spec, args);
       if (flush == nullptr) return;
-      const bool all = flush->data == generic::flushall;
+      const bool all = (flush->flags & kFlushesAllDatabases) != 0;
       add_flush({moment, all ? "FLUSHALL" : fmt::format("FLUSHDB of database {}", database)});
     });
   }

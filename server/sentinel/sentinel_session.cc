@@ -36,7 +36,7 @@ void SentinelSession::close() {
 }
 
 std::string SentinelSession::refusal(const SentinelCommand& command) const {
-  const uint32_t flags = command.spec->flags;
+  const CommandFlags flags = command.spec->flags;
   const bool is_open =
       (flags & kNoAuth) != 0 ||
       (state_.password_optional && command.needs != SentinelCommand::Needs::kPassword);

@@ -4,7 +4,6 @@
 #include <string>
 
 #include "server/command/args/local_text.h"
-#include "server/command/connection/client_command.h"
 #include "server/replica/replica.h"
 
 namespace raftkv::server {
@@ -13,9 +12,7 @@ namespace {
 
 // CLIENT CACHING counts for the next command that is not a CLIENT, or for the next transaction.
 bool keeps_caching(const CommandSpec* spec) {
-  if (spec != nullptr && spec->session == &SessionCommands::multi) return true;
-  const auto is_this = [spec](const CommandSpec& one) { return &one == spec; };
-  return std::ranges::any_of(client_subcommands(), is_this);
+  return spec != nullptr && (spec->flags & kKeepsClientCaching);
 }
 
 }  // namespace

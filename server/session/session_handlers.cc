@@ -64,8 +64,7 @@ SessionHandlers::SessionHandlers(SessionContext& context, Transaction& transacti
 Execution SessionHandlers::run(const CommandSpec& spec, Args args) {
   SessionCommands& own = *this;
   const auto clock_ns = context_.replica.options().precise_clock_ns;
-  // DEBUG measures its sleep itself.
-  const bool timed = clock_ns != nullptr && spec.session != &SessionCommands::debug;
+  const bool timed = clock_ns != nullptr && !(spec.flags & kTimesItself);
   const uint64_t began_ns = timed ? clock_ns() : 0;
   const Execution execution = (own.*spec.session)(spec, args);
   if (timed && execution == Execution::kDone) {

@@ -90,6 +90,15 @@ STREAM_WORD = re.compile(r"\buv_(?:accept|alloc|buf|connect|listen|read|shutdown
 
 # A command's declaration says what the command is. Code that compares names would miss a new relative of it.
 BY_NAME = re.compile(r"same_word\([\w.]*args\[0\]|\bspec(?:\.|->)name\)?(?: [!=]= (?:std::string_view\()?\"|\.starts_with)")
+# The same holds for handlers. Also, a linker may give two functions with the same code one address.
+FUNCTION_FIELD = r"(?:\.|->)(?:data|local|session|session_in_exec|only_reads|refusal|wrapped_at|secret|credentials|reads_any_key)"
+SPEC_FUNCTION = r"\b\w*(?:spec|command)" + FUNCTION_FIELD + r"\b(?!\()"
+BY_HANDLER = re.compile(
+    rf"{SPEC_FUNCTION}\s*[!=]=(?!\s*nullptr)"
+    rf"|(?<!nullptr )[!=]=\s*(?:\w+(?:\.|->))*{SPEC_FUNCTION}"
+    # Whatever the variable is called, a qualified name in lower case is a function.
+    rf"|{FUNCTION_FIELD}\s*[!=]=\s*&?(?!std::)(?:\w+::)+[a-z_]+\b(?![(:])"
+)
 
 PREFETCH_HOME = "base/prefetch.h"
 WALK = "_ZN6raftkv4data3Cut7advanceEm"  # Cut::advance(size_t)
@@ -220,6 +229,14 @@ def check_names(root):
                 yield f"{path}:{number}: a command is recognized by its name; use a field of its CommandSpec"
 
 
+def check_handlers(root):
+    for path in files_under(root, ("server",), CODE):
+        text = read(root, path)
+        for match in BY_HANDLER.finditer(text):
+            number = text.count("\n", 0, match.start()) + 1
+            yield f"{path}:{number}: a command is recognized by a function's address; use a flag or a field of its CommandSpec"
+
+
 def check_walk(server):
     """If the compiler has removed the prefetches, the walk over the dataset waits for memory at each key."""
     if platform.machine() != "x86_64":
@@ -277,6 +294,7 @@ def problems(root, server=None, optimized=False):
     yield from check_prefetches(root)
     yield from check_streams(root)
     yield from check_names(root)
+    yield from check_handlers(root)
     yield from check_flags(root)
     yield from check_named_tests(root)
     yield from check_docs.problems(root)

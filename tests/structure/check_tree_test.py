@@ -72,6 +72,33 @@ class Tree(unittest.TestCase):
                 self.assertEqual(len(found), 1, found)
                 self.assertTrue(found[0].startswith("server/http/http_server.cc:2: uv_"), found)
 
+    def test_a_command_that_is_recognized_by_its_handler_or_name_is_found(self):
+        allowed = (
+            "spec.data != nullptr",
+            "spec->local ==\n    nullptr",
+            "call.session == 0",
+            "handle->data == this",
+            "spec.reads_any_key(args) == other",
+            "spec.operation == StateOperation::kChangeUsers",
+        )
+        self.write("server/session/session.cc", ";\n".join(allowed))
+        self.assertEqual(self.found(), [])
+        refused = (
+            "spec.local == auth",
+            "call.spec->refusal !=\n    refuse_setting",
+            "auth == spec.local",
+            "flush->data == generic::flushall",
+            "one.session != &SessionCommands::debug",
+            "spec.secret == is_secret_of_change",
+            'spec.name == std::string_view("get")',
+        )
+        for comparison in refused:
+            self.write("server/session/session.cc", f"int x;\nreturn {comparison};\n")
+            with self.subTest(comparison=comparison):
+                found = self.found()
+                self.assertEqual(len(found), 1, found)
+                self.assertTrue(found[0].startswith("server/session/session.cc:2: a command is recognized by"), found)
+
     def test_a_program_without_the_walk_is_found(self):
         found = list(check_tree.check_walk("/bin/true"))
         self.assertEqual(len(found), 1)

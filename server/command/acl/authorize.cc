@@ -5,7 +5,6 @@
 #include <tuple>
 
 #include "server/command/acl/user.h"
-#include "server/command/admin/shared_setting.h"
 #include "server/command/pubsub/handlers.h"
 #include "server/command/table/describe.h"
 
@@ -47,7 +46,7 @@ size_t forbidden_key(const Selector& selector, const CommandSpec& spec, Args arg
 
 size_t forbidden_channel(const Selector& selector, const CommandSpec& spec, Args args) {
   if ((spec.flags & kPubsub) == 0) return 0;
-  const bool patterns = spec.local == pubsub::psubscribe;
+  const bool patterns = (spec.flags & kSubscribesToPatterns) != 0;
   const size_t end = is_publish(spec) ? 2 : is_subscribe(spec) ? args.size() : 0;
   for (size_t place = 1; place < end; ++place) {
     if (!selector.permits_channel(args[place], patterns)) return place;
@@ -55,9 +54,8 @@ size_t forbidden_channel(const Selector& selector, const CommandSpec& spec, Args
   return 0;
 }
 
-Objection objection_of(const Selector& selector, const CommandFacts& command, Args args) {
-  const CommandSpec& spec = *command.spec;
-  if (!selector.permits_command(command, args)) return {Reason::kCommand};
+Objection objection_of(const Selector& selector, const CommandSpec& spec, Args args) {
+  if (!selector.permits_command(spec, args)) return {Reason::kCommand};
   if (!arity_fits(spec, args.size())) return {};  // it will not run
   if (const size_t place = forbidden_key(selector, spec, args)) return {Reason::kKey, place};
   if (const size_t place = forbidden_channel(selector, spec, args)) {
@@ -71,7 +69,7 @@ Objection objection_of(const Selector& selector, const CommandFacts& command, Ar
 
 // CONFIG SET becomes RAFT.SETTING, so both need the same permission.
 const CommandSpec& judged_as(const CommandSpec& spec) {
-  if ((spec.flags & kAdmin) == 0 || !is_shared_setting(spec)) return spec;
+  if (spec.operation != StateOperation::kChangeSettings) return spec;
   return *find_named(CommandTable::instance(), "config|set").spec;
 }
 
@@ -96,17 +94,16 @@ Denial authorize(const User& user, const CommandSpec& spec, Args args) {
   if ((spec.flags & kNoAuth) != 0) return {};
   const WrappedCommand call = unwrap(spec, args);
   if (call.spec == nullptr) return {};  // CommandSpec::refusal refuses it
-  const CommandFacts& command = facts_of(judged_as(*call.spec));
+  const CommandSpec& command = judged_as(*call.spec);
   Objection worst;
   for (const Selector& selector : user.selectors()) {
     const Objection one = objection_of(selector, command, call.args);
     if (one.reason == Reason::kNone) return {};
     if (std::tie(one.reason, one.place) > std::tie(worst.reason, worst.place)) worst = one;
   }
-  const std::string_view object = worst.reason == Reason::kAllKeys
-                                      ? command.spec->reads_any_key(call.args)
-                                      : call.args[worst.place];
-  return {worst.reason, command.spec, object};
+  const std::string_view object =
+      worst.reason == Reason::kAllKeys ? command.reads_any_key(call.args) : call.args[worst.place];
+  return {worst.reason, &command, object};
 }
 
 std::string denial_details(const Denial& denial, std::string_view user) {

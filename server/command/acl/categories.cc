@@ -1,7 +1,7 @@
 #include "server/command/acl/categories.h"
 
 #include <algorithm>
-#include <unordered_map>
+#include <vector>
 
 #include "server/command/args/local_text.h"
 #include "server/command/table/describe.h"
@@ -17,17 +17,6 @@ constexpr std::string_view kCategories[] = {
 constexpr std::string_view kForeignCategories[] = {"array", "bloom",    "cms",     "cuckoo",
                                                    "json",  "search",   "tdigest", "timeseries",
                                                    "topk",  "vectorset"};
-
-using FactsBySpec = std::unordered_map<const CommandSpec*, CommandFacts>;
-
-void add_facts(const CommandSpec& spec, const CommandSpec* container, FactsBySpec& all) {
-  CommandFacts facts{&spec, container};
-  for (const std::string_view name : category_names(spec)) {
-    facts.categories |= category_bit(name.substr(1));
-  }
-  all.emplace(&spec, facts);
-  for (const CommandSpec& subcommand : spec.subcommands) add_facts(subcommand, &spec, all);
-}
 
 }  // namespace
 
@@ -46,13 +35,16 @@ bool is_foreign_category(std::string_view name) {
   return std::ranges::any_of(kForeignCategories, [name](auto one) { return same_word(one, name); });
 }
 
-const CommandFacts& facts_of(const CommandSpec& spec) {
-  static const FactsBySpec kAll = [] {
-    FactsBySpec all;
-    for (const CommandSpec* each : CommandTable::instance().all()) add_facts(*each, nullptr, all);
-    return all;
+uint32_t categories_of(const CommandSpec& spec) {
+  static const std::vector<uint32_t> kById = [] {
+    std::vector<uint32_t> by_id;
+    for (const CommandSpec& each : CommandTable::instance().by_id()) {
+      uint32_t& bits = by_id.emplace_back();
+      for (const std::string_view name : category_names(each)) bits |= category_bit(name.substr(1));
+    }
+    return by_id;
   }();
-  return kAll.at(&spec);
+  return kById.at(spec.id);
 }
 
 }  // namespace raftkv::server::acl

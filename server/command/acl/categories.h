@@ -17,13 +17,7 @@ uint32_t category_bit(std::string_view name);
 // that the users of such a server can be taken over.
 bool is_foreign_category(std::string_view name);
 
-// What a rule can name of a command.
-struct CommandFacts {
-  const CommandSpec* spec = nullptr;
-  const CommandSpec* container = nullptr;  // of a subcommand
-  uint32_t categories = 0;
-};
-// `spec` must be in the CommandTable. Any thread.
-const CommandFacts& facts_of(const CommandSpec& spec);
+// The bits of its categories. `spec` must be from the CommandTable. Any thread.
+uint32_t categories_of(const CommandSpec& spec);
 
 }  // namespace raftkv::server::acl

@@ -14,11 +14,8 @@
 
 namespace raftkv::server::acl {
 
-// The CommandSpec::secret of these three commands, and of no other.
+// The CommandSpec::secret of these three commands.
 bool is_secret_of_change(Args args, size_t place);
-inline bool changes_users(const CommandSpec& spec) {
-  return spec.secret == is_secret_of_change;
-}
 
 // Replies to a client's call. Returns the command for the log, or nothing if no user changes.
 std::vector<std::string> plan_change(const Users& users, Host& host, Args args,

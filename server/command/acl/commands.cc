@@ -89,7 +89,7 @@ void getuser(LocalContext& context) {
 
 void add_commands_of(uint32_t category, const CommandSpec& spec,
                      std::vector<std::string_view>& names) {
-  if ((facts_of(spec).categories & category) != 0) {
+  if ((categories_of(spec) & category) != 0) {
     names.push_back(CommandTable::instance().full_name(spec));
   }
   for (const CommandSpec& subcommand : spec.subcommands) {
@@ -190,8 +190,8 @@ constexpr ArgDoc kCountOrReset[] = {{.name = "count", .type = "integer"},
 constexpr ArgDoc kLogArguments[] = {
     {.name = "operation", .type = "oneof", .flags = ArgDoc::kOptional, .children = kCountOrReset}};
 
-constexpr uint32_t kAnybody = kNoScript | kLoading | kStale;
-constexpr uint32_t kChangesUsers = kAnybody | kAdmin | kStateMachine | kUnshownWrite;
+constexpr CommandFlags kAnybody = kNoScript | kLoading | kStale;
+constexpr CommandFlags kChangesUsers = kAnybody | kAdmin | kStateMachine | kUnshownWrite;
 constexpr char kPerUser[] = "O(N) where N is the number of users";
 constexpr char kPerRule[] = "O(N) where N is the number of the user's rules";
 
@@ -200,6 +200,7 @@ constexpr CommandSpec kSubcommands[] = {
      .arity = -3,
      .flags = kChangesUsers,
      .keys = {},
+     .operation = StateOperation::kChangeUsers,
      .group = "server",
      .summary = "Creates a user, or changes its rules.",
      .since = "6.0.0",
@@ -213,6 +214,7 @@ constexpr CommandSpec kSubcommands[] = {
      .arity = -3,
      .flags = kChangesUsers,
      .keys = {},
+     .operation = StateOperation::kChangeUsers,
      .group = "server",
      .summary = "Deletes users, and closes their connections.",
      .since = "6.0.0",
@@ -225,6 +227,7 @@ constexpr CommandSpec kSubcommands[] = {
      .arity = 2,
      .flags = kChangesUsers,
      .keys = {},
+     .operation = StateOperation::kChangeUsers,
      .group = "server",
      .summary = "Replaces all users with those in the `aclfile`.",
      .since = "6.0.0",

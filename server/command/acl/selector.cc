@@ -138,11 +138,12 @@ RuleResult Selector::add_command_rule(std::string_view text, UnknownNames unknow
   return {};
 }
 
-bool Selector::permits_command(const CommandFacts& command, Args args) const {
+bool Selector::permits_command(const CommandSpec& command, Args args) const {
+  const uint32_t categories = categories_of(command);
   for (const CommandRule& rule : std::views::reverse(rules_)) {
-    if ((rule.category & command.categories) != 0) return rule.allows;
+    if ((rule.category & categories) != 0) return rule.allows;
     if (rule.command == nullptr) continue;
-    if (rule.command != command.spec && rule.command != command.container) continue;
+    if (rule.command != &command && rule.command != command.container) continue;
     if (rule.first_argument.empty()) return rule.allows;
     if (args.size() > 1 && same_word(args[1], rule.first_argument)) return rule.allows;
   }

@@ -30,7 +30,7 @@ class Selector {
   RuleResult apply(std::string_view rule, UnknownNames unknown);
 
   bool permits_all() const { return all_keys_ && all_channels_ && all_commands_ && rules_.empty(); }
-  bool permits_command(const CommandFacts& command, Args args) const;
+  bool permits_command(const CommandSpec& command, Args args) const;
   // `rights`: KeyRight bits, which one pattern must have. 0: any pattern will do.
   bool permits_key(std::string_view key, uint8_t rights) const;
   bool permits_all_keys() const { return all_keys_; }

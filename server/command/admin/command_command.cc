@@ -173,7 +173,7 @@ void command_list(LocalContext& context) {
 
 // --- declarations ---------------------------------------------------------------------------
 
-constexpr uint32_t kCommandFlags = kLoading | kStale | kConnectionCategory;
+constexpr CommandFlags kCommandFlags = kLoading | kStale | kConnectionCategory;
 
 constexpr ArgDoc kNamesArgument[] = {
     {.name = "command-name", .type = "string", .flags = ArgDoc::kOptional | ArgDoc::kMultiple}};

@@ -127,7 +127,7 @@ constexpr ArgDoc kSetPair[] = {{.name = "parameter", .type = "string"},
 constexpr ArgDoc kConfigSetArguments[] = {
     {.name = "parameter_value", .type = "block", .flags = ArgDoc::kMultiple, .children = kSetPair}};
 
-constexpr uint32_t kAdministration = kAdmin | kNoScript | kLoading | kStale;
+constexpr CommandFlags kAdministration = kAdmin | kNoScript | kLoading | kStale;
 
 }  // namespace
 
@@ -188,7 +188,7 @@ std::span<const CommandSpec> config_subcommands() {
        .arguments = kGetArguments},
       {.name = "set",
        .arity = -4,
-       .flags = kAdministration,
+       .flags = kAdministration | kSetsConfig,
        .keys = {},
        .local = config_set,
        .group = "server",

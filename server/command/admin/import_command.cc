@@ -47,14 +47,14 @@ constexpr ArgDoc kImportApplyArguments[] = {{.name = "token", .type = "string"},
                                             {.name = "commands", .type = "string"}};
 constexpr ArgDoc kImportEndArguments[] = {{.name = "token", .type = "string"}};
 
-constexpr uint32_t kImportFlags = kAdmin | kNoScript | kNoMulti | kStateMachine;
+constexpr CommandFlags kImportFlags = kAdmin | kNoScript | kNoMulti | kStateMachine;
 
-// In the order of ImportCall.
 constexpr CommandSpec kImportSubcommands[] = {
     {.name = "begin",
      .arity = -4,
      .flags = kImportFlags | kUnshownWrite,
      .keys = {},
+     .operation = StateOperation::kBeginImport,
      .group = "raft",
      .summary = "Puts an empty cluster into import mode, or takes an import over.",
      .since = "7.0.0",
@@ -69,6 +69,7 @@ constexpr CommandSpec kImportSubcommands[] = {
      .arity = 6,
      .flags = kImportFlags | kUnshownWrite | kSkipMonitor | kSkipSlowlog,
      .keys = {},
+     .operation = StateOperation::kApplyImport,
      .group = "raft",
      .summary = "Executes a batch of an import once, as a whole, and stores its progress.",
      .since = "7.0.0",
@@ -82,6 +83,7 @@ constexpr CommandSpec kImportSubcommands[] = {
      .arity = 3,
      .flags = kImportFlags | kUnshownWrite,
      .keys = {},
+     .operation = StateOperation::kEndImport,
      .group = "raft",
      .summary = "Ends import mode.",
      .since = "7.0.0",
@@ -94,6 +96,7 @@ constexpr CommandSpec kImportSubcommands[] = {
      .arity = 2,
      .flags = kImportFlags | kReadonly,
      .keys = {},
+     .operation = StateOperation::kShowImport,
      .group = "raft",
      .summary = "Returns the token, source, progress and idle milliseconds of the import, or null.",
      .since = "7.0.0",
@@ -112,13 +115,6 @@ constexpr CommandSpec kImportSubcommands[] = {
 };
 
 }  // namespace
-
-ImportCall import_call_of(const CommandSpec& spec) {
-  for (size_t i = 0; i < static_cast<size_t>(ImportCall::kState); ++i) {
-    if (&spec == &kImportSubcommands[i]) return static_cast<ImportCall>(i + 1);
-  }
-  return ImportCall::kNone;
-}
 
 std::span<const CommandSpec> import_commands() {
   static constexpr CommandSpec kCommands[] = {

@@ -3,16 +3,11 @@
 #pragma once
 
 #include <cstddef>
-#include <cstdint>
 #include <span>
 
 #include "server/command/table/command.h"
 
 namespace raftkv::server {
-
-enum class ImportCall : uint8_t { kNone, kBegin, kApply, kEnd, kState };
-// Which subcommand this is; kNone for other commands.
-ImportCall import_call_of(const CommandSpec& spec);
 
 // The places of the arguments. All calls but STATE begin with the token.
 inline constexpr size_t kImportTokenAt = 2;

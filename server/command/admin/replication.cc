@@ -51,7 +51,7 @@ void replconf(LocalContext& context) {
 
 constexpr ArgDoc kPsyncArguments[] = {{.name = "replicationid", .type = "string"},
                                       {.name = "offset", .type = "integer"}};
-constexpr uint32_t kSyncFlags = kAdmin | kNoScript | kNoAsyncLoading | kNoMulti | kLeaderOnly;
+constexpr CommandFlags kSyncFlags = kAdmin | kNoScript | kNoAsyncLoading | kNoMulti | kLeaderOnly;
 
 }  // namespace
 

@@ -165,8 +165,4 @@ std::string refuse_setting(Args args) {
   return refusal ? "ERR " + refusal->reason : "";
 }
 
-bool is_shared_setting(const CommandSpec& spec) {
-  return spec.refusal == refuse_setting;
-}
-
 }  // namespace raftkv::server

@@ -32,7 +32,7 @@ struct SharedValues {
 // Why a CONFIG SET that names such a setting is refused; empty if it names none, or may run.
 std::string refuse_shared_setting(Args config_set);
 inline bool is_config_set(const CommandSpec& spec) {
-  return spec.refusal == refuse_shared_setting;
+  return (spec.flags & kSetsConfig) != 0;
 }
 // The RAFT.SETTING that the log gets instead of this CONFIG SET. Nothing if it changes no such
 // setting.
@@ -42,6 +42,5 @@ std::vector<std::string_view> node_settings_of(Args config_set);
 
 // RAFT.SETTING name value [name value ...]
 std::string refuse_setting(Args args);
-bool is_shared_setting(const CommandSpec& spec);
 
 }  // namespace raftkv::server

@@ -47,6 +47,11 @@ bool same_word(std::string_view a, std::string_view b) {
   return std::ranges::equal(a, b, {}, lower, lower);
 }
 
+bool has_any_word(std::span<const std::string_view> args,
+                  std::initializer_list<std::string_view> words) {
+  return std::ranges::find_first_of(args, words, same_word) != args.end();
+}
+
 std::string lower_word(std::string_view word) {
   std::string result(word);
   std::ranges::transform(result, result.begin(), lower);

@@ -3,7 +3,9 @@
 
 #include <cstdint>
 #include <expected>
+#include <initializer_list>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -22,6 +24,9 @@ inline constexpr char kNotAnInteger[] = "ERR value is not an integer or out of r
 
 // ASCII letters without regard to case, as Redis compares options.
 bool same_word(std::string_view a, std::string_view b);
+// True if one of `args` is one of `words`, in any case.
+bool has_any_word(std::span<const std::string_view> args,
+                  std::initializer_list<std::string_view> words);
 std::string lower_word(std::string_view word);
 std::string upper_word(std::string_view word);
 

@@ -1,5 +1,6 @@
 // The declarations of the commands on bits.
 
+#include "server/command/args/local_text.h"
 #include "server/command/bitmap/handlers.h"
 #include "server/command/table/doc_args.h"
 #include "server/command/table/families.h"
@@ -72,6 +73,10 @@ constexpr ArgDoc kBitfieldRoArguments[] = {
      .flags = ArgDoc::kOptional | ArgDoc::kMultiple | ArgDoc::kMultipleToken,
      .children = kFieldPlace}};
 
+bool bitfield_only_reads(Args args) {
+  return !has_any_word(args.subspan(2), {"SET", "INCRBY"});
+}
+
 }  // namespace
 
 std::span<const CommandSpec> commands() {
@@ -81,6 +86,7 @@ std::span<const CommandSpec> commands() {
        .flags = kWrite | kDenyOom,
        .keys = one_key(kKeyRw | kKeyAccess | kKeyUpdate),
        .data = bitmap::setbit,
+       .propagation = Propagation::kVerbatim,
        .group = "bitmap",
        .summary = "Sets or clears a bit of a string, which grows if it has to.",
        .since = "2.2.0",
@@ -132,6 +138,8 @@ std::span<const CommandSpec> commands() {
        .flags = kWrite | kDenyOom,
        .keys = one_key(kKeyRw | kKeyAccess | kKeyUpdate | kKeyVariable),
        .data = bitmap::bitfield,
+       .only_reads = bitfield_only_reads,
+       .propagation = Propagation::kVerbatim,
        .group = "bitmap",
        .summary = "Reads, sets and adds to integers of any width at any place of a string.",
        .since = "3.2.0",

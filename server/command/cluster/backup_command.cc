@@ -52,6 +52,7 @@ constexpr CommandSpec kBackupSubcommands[] = {
      .arity = 3,
      .flags = kAdmin | kNoScript | kNoMulti | kFast | kStateMachine | kUnshownWrite,
      .keys = {},
+     .operation = StateOperation::kRecordBackup,
      .group = "raft",
      .summary = "Records that a backup has all writes up to so many milliseconds ago.",
      .since = "7.0.0",
@@ -84,10 +85,6 @@ CommandSpec backup_command() {
           .complexity = "Depends on subcommand.",
           .subcommands = kBackupSubcommands,
           .remark = "RaftKV's own."};
-}
-
-bool is_backup_done(const CommandSpec& spec) {
-  return spec.refusal == refuse_backup_done;
 }
 
 uint64_t backup_done_age_us(Args args) {

@@ -30,8 +30,7 @@ class BackupSource {
 
 CommandSpec backup_command();
 
-// RAFT.BACKUP DONE, which the state machine executes, and its argument.
-bool is_backup_done(const CommandSpec& spec);
+// The argument of RAFT.BACKUP DONE, which the state machine executes.
 uint64_t backup_done_age_us(Args args);
 
 }  // namespace raftkv::server

@@ -280,7 +280,7 @@ constexpr ArgDoc kSlotCountArguments[] = {{.name = "slot", .type = "integer"},
                                           {.name = "count", .type = "integer"}};
 
 // Any node answers these at any time, also while it loads: clients use them to find the leader.
-constexpr uint32_t kAlways = kStale | kLoading;
+constexpr CommandFlags kAlways = kStale | kLoading;
 
 std::span<const CommandSpec> cluster_subcommands() {
   static const CommandSpec kSubcommands[] = {

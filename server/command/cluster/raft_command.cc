@@ -154,7 +154,7 @@ constexpr ArgDoc kTransferArguments[] = {
 constexpr ArgDoc kResetClockArguments[] = {
     {.name = "confirm", .type = "pure-token", .token = "CONFIRM", .flags = ArgDoc::kOptional}};
 
-constexpr uint32_t kChange = kAdmin | kNoScript | kNoMulti | kBlocking | kLeaderOnly;
+constexpr CommandFlags kChange = kAdmin | kNoScript | kNoMulti | kBlocking | kLeaderOnly;
 
 std::span<const CommandSpec> members_subcommands() {
   static constexpr CommandSpec kSubcommands[] = {
@@ -329,6 +329,7 @@ std::span<const CommandSpec> raft_commands() {
        .arity = -3,
        .flags = kAdmin | kNoScript | kFast | kStateMachine | kUnshownWrite,
        .keys = {},
+       .operation = StateOperation::kChangeSettings,
        .group = "raft",
        .summary = "Changes settings that the nodes have in common.",
        .since = "7.0.0",

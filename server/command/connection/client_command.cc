@@ -168,8 +168,8 @@ constexpr ArgDoc kUnblockArguments[] = {{.name = "client-id", .type = "integer"}
                                          .flags = ArgDoc::kOptional,
                                          .children = kUnblockReasons}};
 
-constexpr uint32_t kOwn = kNoScript | kLoading | kStale;
-constexpr uint32_t kOthers = kOwn | kAdmin;
+constexpr CommandFlags kOwn = kNoScript | kLoading | kStale | kKeepsClientCaching;
+constexpr CommandFlags kOthers = kOwn | kAdmin;
 
 }  // namespace
 
@@ -230,7 +230,7 @@ std::string client_line(const ClientState& client, uint64_t now_us) {
       client.total_input_bytes, client.total_output_bytes, client.commands);
 }
 
-std::span<const CommandSpec> client_subcommands() {
+CommandSpec client_command() {
   static const CommandSpec kSubcommands[] = {
       {.name = "id",
        .arity = 2,
@@ -417,7 +417,7 @@ std::span<const CommandSpec> client_subcommands() {
        .complexity = "O(1)"},
       {.name = "help",
        .arity = 2,
-       .flags = kLoading | kStale,
+       .flags = kLoading | kStale | kKeepsClientCaching,
        .keys = {},
        .local = reply_help,
        .group = "connection",
@@ -425,7 +425,15 @@ std::span<const CommandSpec> client_subcommands() {
        .since = "5.0.0",
        .complexity = "O(1)"},
   };
-  return kSubcommands;
+  return {.name = "client",
+          .arity = -2,
+          .flags = 0,
+          .keys = {},
+          .group = "connection",
+          .summary = "A container for commands about connections.",
+          .since = "2.4.0",
+          .complexity = "Depends on subcommand.",
+          .subcommands = kSubcommands};
 }
 
 }  // namespace raftkv::server

@@ -9,7 +9,7 @@
 
 namespace raftkv::server {
 
-std::span<const CommandSpec> client_subcommands();
+CommandSpec client_command();
 
 // Sets the name of the connection; an empty one removes it. False, without a change, if the name
 // has characters that CLIENT LIST could not show.

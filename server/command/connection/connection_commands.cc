@@ -46,8 +46,8 @@ bool log_in(LocalContext& context, acl::Credentials credentials) {
   return done.has_value();
 }
 
-acl::Credentials credentials_of_auth(Args args) {
-  return {args.size() > 2 ? args[1] : acl::kDefaultUser, args.back()};
+std::optional<acl::Credentials> credentials_of_auth(Args args) {
+  return acl::Credentials{args.size() > 2 ? args[1] : acl::kDefaultUser, args.back()};
 }
 
 void auth(LocalContext& context) {
@@ -59,7 +59,7 @@ void auth(LocalContext& context) {
         "ERR AUTH <password> called without any password configured for the default user. Are you "
         "sure your configuration is correct?");
   }
-  if (log_in(context, credentials_of_auth(context.args))) context.reply.ok();
+  if (log_in(context, *credentials_of_auth(context.args))) context.reply.ok();
 }
 
 // Of an option that is given twice, the last counts.
@@ -135,6 +135,10 @@ void hello(LocalContext& context) {
   hello_reply(context);
 }
 
+std::optional<acl::Credentials> credentials_of_hello(Args args) {
+  return read_hello_options(args).value_or(HelloOptions()).credentials;
+}
+
 void select(LocalContext& context) {
   const auto number = parse_database(context.args[1], context.host.database_count());
   if (!number) return context.reply.error(number.error());
@@ -182,15 +186,9 @@ constexpr ArgDoc kHelloOptions[] = {
 constexpr ArgDoc kHelloArguments[] = {
     {.name = "arguments", .type = "block", .flags = ArgDoc::kOptional, .children = kHelloOptions}};
 
-constexpr uint32_t kAnytime = kNoScript | kLoading | kStale | kFast | kNoAuth | kAllowBusy;
+constexpr CommandFlags kAnytime = kNoScript | kLoading | kStale | kFast | kNoAuth | kAllowBusy;
 
 }  // namespace
-
-std::optional<acl::Credentials> credentials_in(const CommandSpec& spec, Args args) {
-  if (spec.local == auth) return credentials_of_auth(args);
-  if (spec.local != hello) return std::nullopt;
-  return read_hello_options(args).value_or(HelloOptions()).credentials;
-}
 
 std::span<const CommandSpec> connection_commands() {
   static const CommandSpec kCommands[] = {
@@ -225,7 +223,8 @@ std::span<const CommandSpec> connection_commands() {
        .since = "6.0.0",
        .complexity = "O(1)",
        .arguments = kHelloArguments,
-       .secret = is_secret_of_hello},
+       .secret = is_secret_of_hello,
+       .credentials = credentials_of_hello},
       {.name = "auth",
        .arity = -2,
        .flags = kAnytime,
@@ -237,7 +236,8 @@ std::span<const CommandSpec> connection_commands() {
        .complexity = "O(1)",
        .arguments = kAuthArguments,
        .remark = "After 30 different wrong passwords, an address may try one each second.",
-       .secret = is_secret_of_auth},
+       .secret = is_secret_of_auth,
+       .credentials = credentials_of_auth},
       {.name = "select",
        .arity = 2,
        .flags = kLoading | kStale | kFast | kSelectsDatabase | kOvertakes,
@@ -267,15 +267,7 @@ std::span<const CommandSpec> connection_commands() {
        .summary = "Makes the connection as if it had just been opened.",
        .since = "6.2.0",
        .complexity = "O(1)"},
-      {.name = "client",
-       .arity = -2,
-       .flags = 0,
-       .keys = {},
-       .group = "connection",
-       .summary = "A container for commands about connections.",
-       .since = "2.4.0",
-       .complexity = "Depends on subcommand.",
-       .subcommands = client_subcommands()},
+      client_command(),
   };
   return kCommands;
 }

@@ -8,6 +8,8 @@
 namespace raftkv::server {
 
 // With which a call of AUTH or HELLO logs in. Nothing for other calls.
-std::optional<acl::Credentials> credentials_in(const CommandSpec& spec, Args args);
+inline std::optional<acl::Credentials> credentials_in(const CommandSpec& spec, Args args) {
+  return spec.credentials != nullptr ? spec.credentials(args) : std::nullopt;
+}
 
 }  // namespace raftkv::server

@@ -119,6 +119,10 @@ constexpr KeySpec destination() {
 constexpr char kSearchComplexity[] =
     "O(N+log(M)) with N members in the cells that cover the area, and M in the set";
 
+bool georadius_only_reads(Args args) {
+  return !has_any_word(args.subspan(2), {"STORE", "STOREDIST"});
+}
+
 }  // namespace
 
 std::span<const CommandSpec> commands() {
@@ -128,6 +132,7 @@ std::span<const CommandSpec> commands() {
        .flags = kWrite | kDenyOom,
        .keys = one_key(kKeyRw | kKeyUpdate),
        .data = geo::geoadd,
+       .propagation = Propagation::kElements,
        .group = "geo",
        .summary = "Adds members with their longitude and latitude to a sorted set.",
        .since = "3.2.0",
@@ -188,6 +193,7 @@ std::span<const CommandSpec> commands() {
        .flags = kWrite | kDenyOom | kMovableKeys,
        .keys = {key_at(1, kKeyRo | kKeyAccess), destination<6, false>(), destination<6, true>()},
        .data = geo::georadius,
+       .only_reads = georadius_only_reads,
        .group = "geo",
        .summary = "Returns or stores the members within a circle around a place.",
        .since = "3.2.0",
@@ -212,6 +218,7 @@ std::span<const CommandSpec> commands() {
        .flags = kWrite | kDenyOom | kMovableKeys,
        .keys = {key_at(1, kKeyRo | kKeyAccess), destination<5, false>(), destination<5, true>()},
        .data = geo::georadiusbymember,
+       .only_reads = georadius_only_reads,
        .group = "geo",
        .summary = "Returns or stores the members within a circle around a member.",
        .since = "3.2.0",

@@ -25,6 +25,7 @@ std::span<const CommandSpec> commands() {
        .flags = kWrite | kDenyOom | kFast,
        .keys = one_key(kKeyRw | kKeyInsert),
        .data = hyperloglog::pfadd,
+       .propagation = Propagation::kVerbatim,
        .group = "hyperloglog",
        .summary =
            "Adds elements to a HyperLogLog, which tells about how many different ones it saw.",

@@ -202,7 +202,7 @@ std::span<const CommandSpec> debug_commands() {
   static const CommandSpec kCommands[] = {
       {.name = "debug",
        .arity = -2,
-       .flags = kAdmin | kNoScript | kLoading | kStale,
+       .flags = kAdmin | kNoScript | kLoading | kStale | kTimesItself,
        .keys = {},
        .session = &SessionCommands::debug,
        .session_in_exec = &SessionCommands::debug_in_exec,

@@ -122,7 +122,7 @@ constexpr ArgDoc kLatencyResetArguments[] = {
 constexpr ArgDoc kCommandsArguments[] = {
     {.name = "COMMAND", .type = "string", .flags = ArgDoc::kOptional | ArgDoc::kMultiple}};
 
-constexpr uint32_t kLatencyFlags = kAdmin | kNoScript | kLoading | kStale;
+constexpr CommandFlags kLatencyFlags = kAdmin | kNoScript | kLoading | kStale;
 constexpr char kSpecialTips[] =
     "nondeterministic_output request_policy:all_nodes response_policy:special";
 

@@ -58,7 +58,7 @@ void slowlog_reset(LocalContext& context) {
 constexpr ArgDoc kCountArguments[] = {
     {.name = "count", .type = "integer", .flags = ArgDoc::kOptional}};
 
-constexpr uint32_t kSlowlogFlags = kAdmin | kLoading | kStale;
+constexpr CommandFlags kSlowlogFlags = kAdmin | kLoading | kStale;
 constexpr char kRemark[] =
     "Of this node. The time is that of the command itself, without the way through the log.";
 

@@ -29,15 +29,15 @@ constexpr ArgDoc kMessage[] = {{.name = "channel", .type = "string"},
 constexpr ArgDoc kShardMessage[] = {{.name = "shardchannel", .type = "string"},
                                     {.name = "message", .type = "string"}};
 
-constexpr uint32_t kAnytime = kPubsub | kLoading | kStale;
-constexpr uint32_t kListening = kAnytime | kNoScript | kWhileListening;
+constexpr CommandFlags kAnytime = kPubsub | kLoading | kStale;
+constexpr CommandFlags kListening = kAnytime | kNoScript | kWhileListening;
 
-constexpr CommandSpec listening(const char* name, int arity, KeySpecs keys, LocalHandler handler,
-                                const char* summary, const char* since,
+constexpr CommandSpec listening(const char* name, int arity, CommandFlags flags, KeySpecs keys,
+                                LocalHandler handler, const char* summary, const char* since,
                                 std::span<const ArgDoc> arguments) {
   return {.name = name,
           .arity = arity,
-          .flags = kListening,
+          .flags = kListening | flags,
           .keys = keys,
           .local = handler,
           .group = "pubsub",
@@ -108,16 +108,17 @@ constexpr CommandSpec kSubcommands[] = {
 
 std::span<const CommandSpec> commands() {
   static constexpr CommandSpec kCommands[] = {
-      listening("subscribe", -2, {}, pubsub::subscribe, "Listens to channels.", "2.0.0", kChannels),
-      listening("unsubscribe", -1, {}, pubsub::unsubscribe, "Listens to channels no more.", "2.0.0",
-                kOptionalChannels),
-      listening("psubscribe", -2, {}, pubsub::psubscribe,
+      listening("subscribe", -2, kSubscribesToChannels, {}, pubsub::subscribe,
+                "Listens to channels.", "2.0.0", kChannels),
+      listening("unsubscribe", -1, 0, {}, pubsub::unsubscribe, "Listens to channels no more.",
+                "2.0.0", kOptionalChannels),
+      listening("psubscribe", -2, kSubscribesToPatterns, {}, pubsub::psubscribe,
                 "Listens to all channels whose names match a pattern.", "2.0.0", kPatterns),
-      listening("punsubscribe", -1, {}, pubsub::punsubscribe, "Listens to patterns no more.",
+      listening("punsubscribe", -1, 0, {}, pubsub::punsubscribe, "Listens to patterns no more.",
                 "2.0.0", kOptionalPatterns),
-      listening("ssubscribe", -2, keys_from(1, kKeyNotKey), pubsub::ssubscribe,
-                "Listens to shard channels.", "7.0.0", kShardChannels),
-      listening("sunsubscribe", -1, keys_from(1, kKeyNotKey), pubsub::sunsubscribe,
+      listening("ssubscribe", -2, kSubscribesToChannels, keys_from(1, kKeyNotKey),
+                pubsub::ssubscribe, "Listens to shard channels.", "7.0.0", kShardChannels),
+      listening("sunsubscribe", -1, 0, keys_from(1, kKeyNotKey), pubsub::sunsubscribe,
                 "Listens to shard channels no more.", "7.0.0", kOptionalShardChannels),
       publishing("publish", {}, "Sends a message to all who listen to a channel.", "2.0.0",
                  kMessage),

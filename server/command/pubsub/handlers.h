@@ -11,6 +11,11 @@ inline bool is_publish(const CommandSpec& spec) {
   return (spec.flags & kPubsub) != 0 && spec.session != nullptr;
 }
 
+// SUBSCRIBE, PSUBSCRIBE or SSUBSCRIBE.
+inline bool is_subscribe(const CommandSpec& spec) {
+  return (spec.flags & (kSubscribesToChannels | kSubscribesToPatterns)) != 0;
+}
+
 }  // namespace raftkv::server
 
 namespace raftkv::server::pubsub {
@@ -34,13 +39,3 @@ void shard_numbers(LocalContext& context);
 void patterns(LocalContext& context);
 
 }  // namespace raftkv::server::pubsub
-
-namespace raftkv::server {
-
-// SUBSCRIBE, PSUBSCRIBE or SSUBSCRIBE.
-inline bool is_subscribe(const CommandSpec& spec) {
-  return spec.local == pubsub::subscribe || spec.local == pubsub::psubscribe ||
-         spec.local == pubsub::ssubscribe;
-}
-
-}  // namespace raftkv::server

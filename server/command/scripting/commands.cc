@@ -33,13 +33,13 @@ constexpr ArgDoc kDebuggerModes[] = {{.name = "yes", .type = "pure-token", .toke
 constexpr ArgDoc kDebuggerArguments[] = {
     {.name = "mode", .type = "oneof", .children = kDebuggerModes}};
 
-constexpr uint32_t kRun = kNoScript | kStale | kSkipMonitor | kNoMandatoryKeys | kMovableKeys |
-                          kStateMachine | kRunsScript;
+constexpr CommandFlags kRun = kNoScript | kStale | kSkipMonitor | kNoMandatoryKeys | kMovableKeys |
+                              kStateMachine | kRunsScript;
 constexpr char kOnLeader[] =
     "The leader runs the script, and what it writes is logged. One that needs more than "
     "`--script_memory`, or is killed, has changed nothing.";
 
-constexpr CommandSpec evaluating(const char* name, Scripting scripting, uint32_t flags,
+constexpr CommandSpec evaluating(const char* name, Scripting scripting, CommandFlags flags,
                                  uint32_t access, const char* summary, const char* since,
                                  std::span<const ArgDoc> arguments) {
   return {.name = name,

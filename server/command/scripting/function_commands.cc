@@ -26,8 +26,8 @@ constexpr ArgDoc kFunctionRestoreArguments[] = {
     {.name = "serialized-value", .type = "string"},
     {.name = "policy", .type = "oneof", .flags = ArgDoc::kOptional, .children = kRestorePolicies}};
 
-constexpr uint32_t kTells = kNoScript | kStateMachine;
-constexpr uint32_t kChanges = kWrite | kNoScript | kStateMachine;
+constexpr CommandFlags kTells = kNoScript | kStateMachine;
+constexpr CommandFlags kChanges = kWrite | kNoScript | kStateMachine;
 constexpr char kToAll[] = "request_policy:all_shards response_policy:all_succeeded";
 
 void tell_running(const RunningScript& running, uint64_t now_us, resp::ReplyWriter& reply) {
@@ -54,6 +54,7 @@ constexpr CommandSpec kFunctionSubcommands[] = {
      .flags = kChanges,
      .keys = {},
      .scripting = Scripting::kDeleteLibrary,
+     .propagation = Propagation::kVerbatim,
      .group = "scripting",
      .summary = "Deletes a library with its functions.",
      .since = "7.0.0",
@@ -74,6 +75,7 @@ constexpr CommandSpec kFunctionSubcommands[] = {
      .flags = kChanges,
      .keys = {},
      .scripting = Scripting::kFlushLibraries,
+     .propagation = Propagation::kVerbatim,
      .group = "scripting",
      .summary = "Deletes all libraries.",
      .since = "7.0.0",
@@ -116,6 +118,7 @@ constexpr CommandSpec kFunctionSubcommands[] = {
      .flags = kChanges | kDenyOom | kRunsScript,
      .keys = {},
      .scripting = Scripting::kLoadLibrary,
+     .propagation = Propagation::kLibrary,
      .group = "scripting",
      .summary = "Loads a library of functions.",
      .since = "7.0.0",
@@ -129,6 +132,7 @@ constexpr CommandSpec kFunctionSubcommands[] = {
      .flags = kChanges | kDenyOom | kRunsScript,
      .keys = {},
      .scripting = Scripting::kRestoreLibraries,
+     .propagation = Propagation::kVerbatim,
      .group = "scripting",
      .summary = "Loads the libraries that FUNCTION DUMP gave.",
      .since = "7.0.0",

@@ -1,5 +1,6 @@
 // The declarations of SORT and SORT_RO.
 
+#include "server/command/args/local_text.h"
 #include "server/command/sort/handlers.h"
 #include "server/command/table/doc_args.h"
 #include "server/command/table/families.h"
@@ -41,6 +42,10 @@ constexpr KeySpec kNamed = found_key(sort::unknown_key_place, kKeyRo | kKeyAcces
 constexpr char kComplexity[] =
     "O(N*log(N)) with N elements, and a lookup for each value that BY and GET name";
 
+bool sort_only_reads(Args args) {
+  return !has_any_word(args.subspan(2), {"STORE"});
+}
+
 }  // namespace
 
 std::span<const CommandSpec> commands() {
@@ -50,6 +55,7 @@ std::span<const CommandSpec> commands() {
        .flags = kWrite | kDenyOom | kMovableKeys | kSortCategories | kDangerousCategory,
        .keys = {kSource, kNamed, found_key(sort::stored_key_place, kKeyOw | kKeyUpdate)},
        .data = sort::sort,
+       .only_reads = sort_only_reads,
        .group = "generic",
        .summary = "Sorts the elements of a list, set or sorted set, and returns or stores them.",
        .since = "1.0.0",

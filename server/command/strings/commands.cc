@@ -97,6 +97,10 @@ constexpr ArgDoc kLcsArguments[] = {
      .token = "WITHMATCHLEN",
      .flags = ArgDoc::kOptional}};
 
+bool getex_only_reads(Args args) {
+  return args.size() == 2;
+}
+
 }  // namespace
 
 std::span<const CommandSpec> string_commands() {
@@ -127,6 +131,8 @@ std::span<const CommandSpec> string_commands() {
        .flags = kWrite | kFast,
        .keys = one_key(kKeyRw | kKeyAccess | kKeyUpdate),
        .data = strings::getex,
+       .only_reads = getex_only_reads,
+       .propagation = Propagation::kTtl,
        .group = "string",
        .summary = "Returns the string of a key and sets or removes its deadline.",
        .since = "6.2.0",
@@ -263,6 +269,7 @@ std::span<const CommandSpec> string_commands() {
        .flags = kWrite | kDenyOom | kFast,
        .keys = one_key(kKeyRw | kKeyInsert),
        .data = strings::append,
+       .propagation = Propagation::kVerbatim,
        .group = "string",
        .summary = "Appends to the string of a key, which is created if it does not exist.",
        .since = "2.0.0",
@@ -293,6 +300,7 @@ std::span<const CommandSpec> string_commands() {
        .flags = kWrite | kDenyOom,
        .keys = one_key(kKeyRw | kKeyUpdate),
        .data = strings::setrange,
+       .propagation = Propagation::kVerbatim,
        .group = "string",
        .summary = "Overwrites a part of the string of a key, filling a gap with zero bytes.",
        .since = "2.2.0",
@@ -315,6 +323,7 @@ std::span<const CommandSpec> string_commands() {
        .flags = kWrite | kDenyOom | kFast,
        .keys = kChangedKey,
        .data = strings::incr,
+       .propagation = Propagation::kVerbatim,
        .group = "string",
        .summary = "Adds one to the integer of a key, 0 if it does not exist.",
        .since = "1.0.0",
@@ -325,6 +334,7 @@ std::span<const CommandSpec> string_commands() {
        .flags = kWrite | kDenyOom | kFast,
        .keys = kChangedKey,
        .data = strings::decr,
+       .propagation = Propagation::kVerbatim,
        .group = "string",
        .summary = "Takes one from the integer of a key, 0 if it does not exist.",
        .since = "1.0.0",
@@ -335,6 +345,7 @@ std::span<const CommandSpec> string_commands() {
        .flags = kWrite | kDenyOom | kFast,
        .keys = kChangedKey,
        .data = strings::incrby,
+       .propagation = Propagation::kVerbatim,
        .group = "string",
        .summary = "Adds to the integer of a key, 0 if it does not exist.",
        .since = "1.0.0",
@@ -345,6 +356,7 @@ std::span<const CommandSpec> string_commands() {
        .flags = kWrite | kDenyOom | kFast,
        .keys = kChangedKey,
        .data = strings::decrby,
+       .propagation = Propagation::kVerbatim,
        .group = "string",
        .summary = "Takes from the integer of a key, 0 if it does not exist.",
        .since = "1.0.0",

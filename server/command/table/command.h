@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -16,6 +17,10 @@
 #include "storage/data/databases.h"
 
 namespace raftkv::server {
+
+namespace acl {
+struct Credentials;
+}
 
 class SessionCommands;
 enum class Execution : uint8_t;
@@ -77,56 +82,71 @@ using LocalHandler = void (*)(LocalContext&);
 using SessionHandler = Execution (SessionCommands::*)(const CommandSpec&, Args);
 using SessionStepHandler = void (SessionCommands::*)(Args, resp::ReplyWriter&);
 
+using CommandFlags = uint64_t;
+
 // Redis's command flags, as COMMAND INFO names them, and our own.
-enum CommandFlag : uint32_t {
-  kWrite = 1u << 0,
-  kReadonly = 1u << 1,
-  kDenyOom = 1u << 2,
-  kAdmin = 1u << 3,
-  kNoScript = 1u << 4,
-  kLoading = 1u << 5,  // allowed while the node loads
-  kStale = 1u << 6,
-  kFast = 1u << 7,
-  kNoAuth = 1u << 8,
-  kMovableKeys = 1u << 9,
-  kNoMulti = 1u << 10,
-  kBlocking = 1u << 11,
-  kPubsub = 1u << 12,
-  kSkipMonitor = 1u << 13,
-  kSkipSlowlog = 1u << 14,
-  kAllowBusy = 1u << 15,
-  kNoAsyncLoading = 1u << 16,
-  kNoMandatoryKeys = 1u << 17,  // a call without keys is valid, too
+enum CommandFlag : CommandFlags {
+  kWrite = CommandFlags{1} << 0,
+  kReadonly = CommandFlags{1} << 1,
+  kDenyOom = CommandFlags{1} << 2,
+  kAdmin = CommandFlags{1} << 3,
+  kNoScript = CommandFlags{1} << 4,
+  kLoading = CommandFlags{1} << 5,  // allowed while the node loads
+  kStale = CommandFlags{1} << 6,
+  kFast = CommandFlags{1} << 7,
+  kNoAuth = CommandFlags{1} << 8,
+  kMovableKeys = CommandFlags{1} << 9,
+  kNoMulti = CommandFlags{1} << 10,
+  kBlocking = CommandFlags{1} << 11,
+  kPubsub = CommandFlags{1} << 12,
+  kSkipMonitor = CommandFlags{1} << 13,
+  kSkipSlowlog = CommandFlags{1} << 14,
+  kAllowBusy = CommandFlags{1} << 15,
+  kNoAsyncLoading = CommandFlags{1} << 16,
+  kNoMandatoryKeys = CommandFlags{1} << 17,  // a call without keys is valid, too
   // Ours, not shown: allowed to a RESP2 client that listens to channels.
-  kWhileListening = 1u << 18,
+  kWhileListening = CommandFlags{1} << 18,
   // Ours, not shown: chooses the database of the commands after it (SELECT).
-  kSelectsDatabase = 1u << 19,
+  kSelectsDatabase = CommandFlags{1} << 19,
   // Ours, not shown: a write, though Redis does not call it one.
-  kUnshownWrite = 1u << 20,
+  kUnshownWrite = CommandFlags{1} << 20,
   // Ours, not shown: the leader runs or compiles a script first, and the log gets its effects
   // instead of the call.
-  kRunsScript = 1u << 21,
+  kRunsScript = CommandFlags{1} << 21,
   // Ours, not shown: only the leader runs the command, even if followers answer reads.
-  kLeaderOnly = 1u << 22,
+  kLeaderOnly = CommandFlags{1} << 22,
   // Ours, not shown: ends a transaction, even if the command itself is refused (EXEC).
-  kEndsMulti = 1u << 23,
+  kEndsMulti = CommandFlags{1} << 23,
   // Ours, not shown: a local command that may run before the earlier commands of its connection are
   // complete, because it neither sees nor changes what they do (PING), or because they may wait for
   // it (SCRIPT KILL). Other local commands wait.
-  kOvertakes = 1u << 24,
+  kOvertakes = CommandFlags{1} << 24,
   // Ours, not shown: acts at once between MULTI and EXEC, where other commands are queued.
-  kActsInMulti = 1u << 25,
+  kActsInMulti = CommandFlags{1} << 25,
   // ACL categories that follow neither from the flags above nor from the group. Shown by COMMAND
   // INFO among the categories.
-  kKeyspaceCategory = 1u << 26,
-  kConnectionCategory = 1u << 27,
-  kDangerousCategory = 1u << 28,
-  kSortCategories = 1u << 29,  // SORT: those of the types that it sorts, instead of @keyspace
+  kKeyspaceCategory = CommandFlags{1} << 26,
+  kConnectionCategory = CommandFlags{1} << 27,
+  kDangerousCategory = CommandFlags{1} << 28,
+  kSortCategories = CommandFlags{1}
+                    << 29,  // SORT: those of the types that it sorts, instead of @keyspace
   // Ours, not shown: the state machine runs the command on data outside of the keyspace: the
   // sessions of RAFT.SESSION and RAFT.ONCE, and the scripts.
-  kStateMachine = 1u << 30,
+  kStateMachine = CommandFlags{1} << 30,
   // Ours, not shown: replies with the time. A script gets the time of its entry instead.
-  kTellsTime = 1u << 31,
+  kTellsTime = CommandFlags{1} << 31,
+  // Ours, not shown: delete all keys of the client's database, or of all databases.
+  kFlushesDatabase = CommandFlags{1} << 32,
+  kFlushesAllDatabases = CommandFlags{1} << 33,
+  // Ours, not shown: subscribe to the channels, or to the patterns, that are the arguments.
+  kSubscribesToChannels = CommandFlags{1} << 34,
+  kSubscribesToPatterns = CommandFlags{1} << 35,
+  // Ours, not shown: CONFIG SET, which becomes a write if it names a setting of the whole cluster.
+  kSetsConfig = CommandFlags{1} << 36,
+  // Ours, not shown: a preceding CLIENT CACHING still applies to the command after this one.
+  kKeepsClientCaching = CommandFlags{1} << 37,
+  // Ours, not shown: the session handler records its own duration (DEBUG SLEEP).
+  kTimesItself = CommandFlags{1} << 38,
 };
 
 // How an argument is described by COMMAND DOCS (as redis-cli's hints use it).
@@ -159,10 +179,46 @@ enum class Scripting : uint8_t {
   kCountLibraries,
 };
 
+// What a kStateMachine command does with the replicated state beside the keys. kNone for RAFT.ONCE
+// and for the group "scripting".
+enum class StateOperation : uint8_t {
+  kNone,
+  kChangeSettings,
+  kChangeUsers,
+  kRecordBackup,
+  kOpenSession,
+  kCloseSession,
+  kListSessions,
+  kBeginImport,
+  kApplyImport,
+  kEndImport,
+  kShowImport,
+};
+
+// What external replicas get for a write (docs/internals/external-replicas.md). The first form is
+// right for any write of keys; the others are cheaper.
+enum class Propagation : uint8_t {
+  kValues,      // the values of the keys that it has changed
+  kVerbatim,    // the command itself: Redis 7.0 has it, and each server gets the same result
+  kUnblocked,   // the same without waiting: LPOP for BLPOP
+  kTtl,         // the absolute TTL of its key
+  kElements,    // the elements that it has changed (data::EditWatcher)
+  kLibrary,     // FUNCTION LOAD
+  kNothing,     // a replica has no such state
+  kExpiration,  // for no command, but for the deletion of keys and fields that are due
+};
+
+// Numbers all commands and subcommands from 0, as an index for arrays. It differs between releases,
+// so it must never be stored or sent.
+using CommandId = uint16_t;
+inline constexpr CommandId kNoCommandId = UINT16_MAX;
+
+// Code that treats a command specially asks a flag or a field. It never compares the name or a
+// handler (tests/structure/check_tree.py).
 struct CommandSpec {
   const char* name;  // lower case; of a subcommand the second word only
   int arity;         // as Redis: negative means "at least"; counts the container's name too
-  uint32_t flags;
+  CommandFlags flags;
   KeySpecs keys;
   // Exactly one of the three is set. Exceptions: a container may have none. A kStateMachine command
   // has none, or `local`, which replies while a script is paused. The `data` of a kBlocking command
@@ -172,7 +228,12 @@ struct CommandSpec {
   SessionHandler session = nullptr;
   // EXEC calls this instead of `session` for a command that was queued.
   SessionStepHandler session_in_exec = nullptr;
+  // For a write: true if this call can't change anything, so that it may run as a read. False is
+  // always safe.
+  bool (*only_reads)(Args) = nullptr;
   Scripting scripting = Scripting::kNone;
+  StateOperation operation = StateOperation::kNone;
+  Propagation propagation = Propagation::kValues;
   // As COMMAND DOCS names it: "string", "sorted-set", "server" ... It also decides the ACL category
   // and the chapter of docs/reference/commands.md.
   const char* group = "";
@@ -198,11 +259,17 @@ struct CommandSpec {
   size_t (*wrapped_at)(Args) = nullptr;
   // Whether the argument at `place` is a password, which SLOWLOG and MONITOR must not show.
   bool (*secret)(Args, size_t place) = nullptr;
+  // For a command that can log in: the credentials of this call, if it has any.
+  std::optional<acl::Credentials> (*credentials)(Args) = nullptr;
   // For a command that may read keys which it does not name, so that its user must be allowed to
   // read all keys: the option that makes this call do so ("" if it needs none), or null.
   const char* (*reads_any_key)(Args) = nullptr;
   // It changes members or settings, so an event says who has called it.
   bool audited = false;
+
+  // Not declared: the CommandTable sets these in its copy of the declaration.
+  CommandId id = kNoCommandId;
+  const CommandSpec* container = nullptr;  // of a subcommand
 
   bool is_write() const { return flags & (kWrite | kUnshownWrite); }
   bool runs_script() const { return flags & kRunsScript; }
@@ -210,7 +277,7 @@ struct CommandSpec {
   bool is_data() const { return data != nullptr || (flags & kStateMachine); }
 };
 
-// The tables of the families, besides those in families.h.
+// The declarations of the families, besides those in families.h. The CommandTable copies them.
 std::span<const CommandSpec> string_commands();
 std::span<const CommandSpec> generic_commands();
 std::span<const CommandSpec> scripting_commands();   // EVAL SCRIPT: kStateMachine
@@ -244,7 +311,9 @@ class CommandTable {
   std::string admission_error(Args args, const CommandSpec** spec) const;
 
   std::span<const CommandSpec* const> all() const;  // top-level, sorted by name
-  // "get", "client|list".
+  // All commands and subcommands; the index is the id.
+  std::span<const CommandSpec> by_id() const;
+  // "get", "client|list". `spec` must be from this table.
   std::string_view full_name(const CommandSpec& spec) const;
 
  private:

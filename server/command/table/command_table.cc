@@ -8,7 +8,6 @@
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
-#include <unordered_map>
 
 #include "server/command/admin/import_command.h"
 #include "server/command/args/local_text.h"
@@ -92,6 +91,15 @@ void check(const CommandSpec& spec, bool has_parent) {
   if (handlers == 0 && !container && !(spec.flags & kStateMachine)) {
     refuse_table("no handler", spec.name);
   }
+  const bool needs_operation = (spec.flags & kStateMachine) && spec.wrapped_at == nullptr &&
+                               spec.group != std::string_view("scripting");
+  if (needs_operation != (spec.operation != StateOperation::kNone)) {
+    refuse_table("kStateMachine and an operation go together", spec.name);
+  }
+  if (!spec.is_write() &&
+      (spec.only_reads != nullptr || spec.propagation != Propagation::kValues)) {
+    refuse_table("a field that is only for writes", spec.name);
+  }
   if (std::strlen(spec.name) > kNameBytesMax) refuse_table("name too long", spec.name);
   if (has_parent && container) refuse_table("nested container", spec.name);
   // The session may write by data commands, but not from a transaction or a script (MIGRATE).
@@ -103,21 +111,37 @@ void check(const CommandSpec& spec, bool has_parent) {
 }  // namespace
 
 struct CommandTable::Impl {
+  std::vector<CommandSpec> specs;       // by id; each container is followed by its subcommands
+  std::vector<std::string> full_names;  // by id
   std::vector<const CommandSpec*> all;
   std::vector<PackedName> names;  // of `all`, in the same order
   // The number of a command in `all`, from 1 on; 0 where there is none.
   std::vector<uint16_t> places;
-  std::unordered_map<const CommandSpec*, std::string> full_names;
   uint64_t multiplier = 0;
 
   void add(std::span<const CommandSpec> family) {
     for (const CommandSpec& spec : family) {
       check(spec, false);
-      all.push_back(&spec);
-      full_names[&spec] = spec.name;
-      for (const CommandSpec& subcommand : spec.subcommands) {
-        full_names[&subcommand] = std::string(spec.name) + "|" + subcommand.name;
+      specs.push_back(spec);
+      specs.insert(specs.end(), spec.subcommands.begin(), spec.subcommands.end());
+    }
+  }
+
+  // Sets ids and pointers. `specs` must not grow afterwards.
+  void link() {
+    if (specs.size() > kNoCommandId) refuse_table("too many commands", "all");
+    for (size_t id = 0; id < specs.size(); ++id) {
+      CommandSpec& spec = specs[id];
+      spec.id = static_cast<CommandId>(id);
+      if (spec.container != nullptr) {
+        full_names.push_back(fmt::format("{}|{}", spec.container->name, spec.name));
+        continue;
       }
+      full_names.emplace_back(spec.name);
+      all.push_back(&spec);
+      const auto subcommands = std::span(specs).subspan(id + 1, spec.subcommands.size());
+      for (CommandSpec& subcommand : subcommands) subcommand.container = &spec;
+      spec.subcommands = subcommands;
     }
   }
 
@@ -134,6 +158,7 @@ struct CommandTable::Impl {
   }
 
   void finish() {
+    link();
     const auto name_of = [](const CommandSpec* spec) { return std::string_view(spec->name); };
     std::ranges::sort(all, {}, name_of);
     const auto twice = std::ranges::adjacent_find(all, {}, name_of);
@@ -257,11 +282,15 @@ std::string CommandTable::lookup_error(Args args, const CommandSpec** spec) cons
 }
 
 std::string_view CommandTable::full_name(const CommandSpec& spec) const {
-  return impl_->full_names.at(&spec);
+  return impl_->full_names.at(spec.id);
 }
 
 std::span<const CommandSpec* const> CommandTable::all() const {
   return impl_->all;
+}
+
+std::span<const CommandSpec> CommandTable::by_id() const {
+  return impl_->specs;
 }
 
 std::string needs_upgrade_error(const CommandSpec& spec, uint32_t cluster_version) {

@@ -10,7 +10,7 @@ namespace raftkv::server {
 namespace {
 
 struct NamedBit {
-  uint32_t bit;
+  uint64_t bit;
   std::string_view name;
 };
 
@@ -42,7 +42,7 @@ constexpr NamedBit kAccessNames[] = {
     {kKeyNotKey, "not_key"},
 };
 
-std::vector<std::string_view> names_of(uint32_t bits, std::span<const NamedBit> names) {
+std::vector<std::string_view> names_of(uint64_t bits, std::span<const NamedBit> names) {
   std::vector<std::string_view> result;
   for (const NamedBit& named : names) {
     if (bits & named.bit) result.push_back(named.name);
@@ -230,7 +230,7 @@ std::vector<std::string_view> category_names(const CommandSpec& spec) {
   // categories.
   const bool by_group =
       !(spec.flags & kConnectionCategory) && (!is_container(spec) || spec.data || spec.local);
-  const auto has = [&](uint32_t flag) { return (spec.flags & flag) != 0; };
+  const auto has = [&](CommandFlags flag) { return (spec.flags & flag) != 0; };
   std::vector<std::string_view> names;
   const auto add = [&](bool condition, std::string_view name) {
     if (condition) names.push_back(name);

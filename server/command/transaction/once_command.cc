@@ -117,6 +117,7 @@ constexpr CommandSpec kSessionSubcommands[] = {
      .arity = -2,
      .flags = kWrite | kNoScript | kNoMulti | kFast | kStateMachine,
      .keys = {},
+     .operation = StateOperation::kOpenSession,
      .group = "raft",
      .summary = "Opens a session for RAFT.ONCE and tells its number.",
      .since = kSince,
@@ -131,6 +132,7 @@ constexpr CommandSpec kSessionSubcommands[] = {
      .arity = 3,
      .flags = kWrite | kNoScript | kNoMulti | kFast | kStateMachine,
      .keys = {},
+     .operation = StateOperation::kCloseSession,
      .group = "raft",
      .summary = "Ends a session, and forgets the replies that were kept for it.",
      .since = kSince,
@@ -142,6 +144,7 @@ constexpr CommandSpec kSessionSubcommands[] = {
      .arity = -2,
      .flags = kReadonly | kStateMachine | kDangerousCategory,
      .keys = {},
+     .operation = StateOperation::kListSessions,
      .group = "raft",
      .summary = "Tells of the open sessions, in the order of their numbers.",
      .since = kSince,
@@ -212,11 +215,7 @@ uint64_t read_session_id(Args args) {
 
 uint64_t used_session(const CommandSpec& spec, Args args) {
   if (spec.wrapped_at != nullptr) return known_number(args[1]);
-  return spec.refusal == close_refusal ? read_session_id(args) : 0;
-}
-
-bool is_session_open(const CommandSpec& spec) {
-  return spec.refusal == open_refusal;
+  return spec.operation == StateOperation::kCloseSession ? read_session_id(args) : 0;
 }
 
 std::vector<std::string> opening_for_log(Args args, const OnceLimits& limits,

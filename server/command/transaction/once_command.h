@@ -50,7 +50,6 @@ struct SessionOpening {
   uint64_t table_bytes_max = 0;  // 0: no limit, in entries of releases that had none
   uint64_t owner = 0;            // stands for the user's name; 0: `default`
 };
-bool is_session_open(const CommandSpec& spec);
 // Converts a client's call, which admission has accepted, to the form for the log.
 std::vector<std::string> opening_for_log(Args args, const OnceLimits& limits,
                                          resp::Protocol protocol, uint64_t owner);

@@ -8,7 +8,7 @@
 namespace raftkv::server {
 namespace {
 
-constexpr uint32_t kTransactionFlags = kNoScript | kLoading | kStale | kFast | kAllowBusy;
+constexpr CommandFlags kTransactionFlags = kNoScript | kLoading | kStale | kFast | kAllowBusy;
 constexpr ArgDoc kWaitArguments[] = {{.name = "numreplicas", .type = "integer"},
                                      {.name = "timeout", .type = "integer"}};
 constexpr ArgDoc kWaitaofArguments[] = {{.name = "numlocal", .type = "integer"},
@@ -21,7 +21,7 @@ std::span<const CommandSpec> transaction_commands() {
   static constexpr CommandSpec kCommands[] = {
       {.name = "multi",
        .arity = 1,
-       .flags = kTransactionFlags | kActsInMulti,
+       .flags = kTransactionFlags | kActsInMulti | kKeepsClientCaching,
        .keys = {},
        .session = &SessionCommands::multi,
        .group = "transactions",

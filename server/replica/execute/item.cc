@@ -117,11 +117,13 @@ void Item::run(const CommandSpec& spec, Args args, uint32_t database, resp::Repl
 // A write of the state machine itself. The log gets some of them in another form.
 void Item::run_own_write(const CommandSpec& spec, Args args, uint32_t database,
                          resp::ReplyWriter& reply, const Caller& caller) {
-  if (acl::changes_users(spec)) return change_users(spec, args, reply, caller);
-  if (import_call_of(spec) == ImportCall::kApply) return apply_import(spec, args, reply, caller);
+  const StateOperation operation = spec.operation;
+  if (operation == StateOperation::kChangeUsers) return change_users(spec, args, reply, caller);
+  if (operation == StateOperation::kApplyImport) return apply_import(spec, args, reply, caller);
   if (refuses_session(spec, args, reply)) return;
   if (spec.audited) audit(acl::Audit::describe(requester_->client, spec, args));
-  if (!is_session_open(spec)) return run_write(spec, args, database, reply, caller);
+  if (operation != StateOperation::kOpenSession)
+    return run_write(spec, args, database, reply, caller);
   const auto opening = opening_for_log(args, consensus_.options().once, requester_->client.protocol,
                                        session_owner());
   run_write(spec, std::vector<std::string_view>(opening.begin(), opening.end()), database, reply,
@@ -216,7 +218,7 @@ void Item::add_record(Args args, uint32_t database) {
 
 void Item::expire(size_t limit) {
   if (recorder_.if_on() != nullptr) {
-    state_.expire(limit, recorder_.begin(WriteRecorder::Form::kExpiration, observers_.listener()));
+    state_.expire(limit, recorder_.begin(Propagation::kExpiration, observers_.listener()));
     recorder_.end(nullptr);
   } else {
     state_.expire(limit, observers_.listener());

@@ -9,7 +9,9 @@ namespace raftkv::server {
 class StateMachine;
 
 // Such a call runs as a read: it does not wait for room in the log, and counts as an access.
-bool only_reads(const CommandSpec& spec, Args args);
+inline bool only_reads(const CommandSpec& spec, Args args) {
+  return spec.only_reads != nullptr && spec.only_reads(args);
+}
 
 // For a command with runs_script(): whether its name or the flag no-writes says that no key and no
 // library changes. False for an unknown script.

@@ -1,65 +1,19 @@
 #include "server/replica/feed/write_recorder.h"
 
 #include <algorithm>
-#include <sstream>
-#include <unordered_map>
 
-#include "base/check.h"
 #include "server/command/args/local_text.h"
 
 namespace raftkv::server {
 
-namespace {
-
-using Form = WriteRecorder::Form;
-
-// Subcommands have the form of their container. ZREMRANGEBYLEX is not verbatim, because its result
-// is unspecified if the scores differ.
-constexpr std::pair<Form, const char*> kCheaperForms[] = {
-    {Form::kVerbatim,
-     "append setrange incr incrby decr decrby setbit bitfield pfadd "
-     "lpush lpushx rpush rpushx lpop rpop lmpop linsert lset lrem ltrim lmove rpoplpush "
-     "sadd srem smove zrem zpopmin zpopmax zmpop zremrangebyrank zremrangebyscore "
-     "xgroup xsetid xack copy move rename renamenx swapdb flushdb flushall function"},
-    {Form::kUnblocked, "blpop brpop blmove brpoplpush blmpop bzpopmin bzpopmax bzmpop"},
-    {Form::kTtl, "expire pexpire expireat pexpireat persist getex"},
-    {Form::kElements,
-     "hset hmset hsetnx hsetex hdel hgetdel hgetex hincrby hincrbyfloat "
-     "hexpire hpexpire hexpireat hpexpireat hpersist "
-     "spop zadd zincrby geoadd zremrangebylex "
-     "xadd xtrim xdel xdelex xackdel xreadgroup xclaim xautoclaim xnack"},
-    {Form::kNothing, "xcfgset"},
-};
-
-std::unordered_map<const CommandSpec*, Form> cheaper_forms() {
-  std::unordered_map<const CommandSpec*, Form> forms;
-  for (const auto& [form, names] : kCheaperForms) {
-    std::istringstream words(names);
-    for (std::string name; words >> name;) {
-      const CommandSpec* spec = CommandTable::instance().find(name);
-      RAFTKV_CHECK(spec != nullptr, "the table of forms names only commands");
-      forms[spec] = form;
-      for (const CommandSpec& subcommand : spec->subcommands) forms[&subcommand] = form;
-    }
-  }
-  return forms;
-}
-
-}  // namespace
-
-Form WriteRecorder::form_of(const CommandSpec& spec) {
-  static const auto forms = cheaper_forms();
-  if (spec.scripting == Scripting::kLoadLibrary) return Form::kLibrary;
-  const auto found = forms.find(&spec);
-  return found != forms.end() ? found->second : Form::kValues;
-}
-
 // --- while the write runs ------------------------------------------------------------------------
 
-KeyListener* WriteRecorder::begin(Form form, KeyListener* next) {
+KeyListener* WriteRecorder::begin(Propagation form, KeyListener* next) {
   form_ = form;
   next_ = next;
-  if (form == Form::kElements || form == Form::kExpiration) EditWatcher::present = this;
+  if (form == Propagation::kElements || form == Propagation::kExpiration) {
+    EditWatcher::present = this;
+  }
   return this;
 }
 
@@ -69,7 +23,7 @@ void WriteRecorder::happened(uint32_t database, EventClass event_class, std::str
   // A replica deletes nothing by its own clock, and its master's commands see keys that are due.
   if (event_class == EventClass::kExpired) return out_.add(database, {"DEL", key});
   if (event_class == EventClass::kMiss) return;
-  if (form_ == Form::kExpiration) {
+  if (form_ == Propagation::kExpiration) {
     return event == "del" ? out_.add(database, {"DEL", key}) : send_expired_fields(database, key);
   }
   if (events_.empty() || events_.back().database != database || events_.back().key != key) {
@@ -80,7 +34,7 @@ void WriteRecorder::happened(uint32_t database, EventClass event_class, std::str
 }
 
 void WriteRecorder::all_changed(const Reach& databases) {
-  if (form_ != Form::kVerbatim) {
+  if (form_ != Propagation::kVerbatim) {
     out_.note(
         Obstacle::for_all("a write has replaced whole databases, and has no form for replicas"));
   }
@@ -111,7 +65,7 @@ void WriteRecorder::end(const DataContext* context, bool failed, MemoryCeiling* 
   EditWatcher::present = nullptr;
   // A write that fails may still have deleted keys or fields that were due. The replica must not
   // get the command itself.
-  if (context != nullptr && (!failed || form_ == Form::kElements)) {
+  if (context != nullptr && (!failed || form_ == Propagation::kElements)) {
     // The recording has a limit of its own, and must not make the write fail.
     if (ceiling != nullptr) ceiling->pause();
     send(*context);
@@ -125,20 +79,20 @@ void WriteRecorder::end(const DataContext* context, bool failed, MemoryCeiling* 
 void WriteRecorder::send(const DataContext& context) {
   const Args args = context.args;
   switch (form_) {
-    case Form::kValues:
+    case Propagation::kValues:
       return send_values(context);
-    case Form::kVerbatim:
+    case Propagation::kVerbatim:
       return out_.add(context.database, args);
-    case Form::kUnblocked:
+    case Propagation::kUnblocked:
       return send_unblocked(context);
-    case Form::kTtl:
+    case Propagation::kTtl:
       return KeyForms(context, context.database, args[1], out_).send_ttl();
-    case Form::kElements:
+    case Propagation::kElements:
       return send_elements(context);
-    case Form::kLibrary:  // the log has the names of its functions after the code
+    case Propagation::kLibrary:  // the log has the names of its functions after the code
       return out_.add(context.database, args.first(4));
-    case Form::kNothing:
-    case Form::kExpiration:
+    case Propagation::kNothing:
+    case Propagation::kExpiration:
       return;
   }
 }

@@ -21,18 +21,6 @@ namespace raftkv::server {
 
 class WriteRecorder final : private KeyListener, private data::EditWatcher {
  public:
-  enum class Form : uint8_t {
-    kValues,      // the values of the keys that it has changed
-    kVerbatim,    // the command itself: Redis 7.0 has it, and each server gets the same result
-    kUnblocked,   // the same without waiting: LPOP for BLPOP
-    kTtl,         // the absolute TTL of its key
-    kElements,    // the elements that it has changed (data::EditWatcher)
-    kLibrary,     // FUNCTION LOAD
-    kNothing,     // a replica has no such state
-    kExpiration,  // no command, but the deletion of keys and fields that are due
-  };
-  static Form form_of(const CommandSpec& spec);
-
   // Null unless there is somebody to record for.
   WriteRecorder* if_on() { return on_ ? this : nullptr; }
   void set_on(bool on) { on_ = on; }
@@ -40,7 +28,7 @@ class WriteRecorder final : private KeyListener, private data::EditWatcher {
 
   // These two enclose a write. It must report its key events to the result, which passes them on to
   // `next`, unless that is null.
-  KeyListener* begin(Form form, KeyListener* next);
+  KeyListener* begin(Propagation form, KeyListener* next);
   // `context`: null if the write was stopped or has changed nothing, and for an expiration.
   // `failed`: it has replied with an error. `ceiling`: that of the write, if any.
   void end(const DataContext* context, bool failed = false, MemoryCeiling* ceiling = nullptr);
@@ -78,7 +66,7 @@ class WriteRecorder final : private KeyListener, private data::EditWatcher {
   bool on_ = false;
   RecordingWriter out_;
   // Of the present write.
-  Form form_ = Form::kNothing;
+  Propagation form_ = Propagation::kNothing;
   KeyListener* next_ = nullptr;
   std::vector<Event> events_;  // successive events of a key share one
   std::vector<EditedKey> edits_;

@@ -1,11 +1,10 @@
 #include "server/replica/state/command_counter.h"
 
+#include <algorithm>
 #include <string>
 
 namespace raftkv::server {
 namespace {
-
-constexpr size_t kSlots = 1024;  // a power of two, several times the number of commands
 
 std::string printable(std::string_view code) {
   std::string text(code);
@@ -17,22 +16,19 @@ std::string printable(std::string_view code) {
 
 }  // namespace
 
-CommandCounter::CommandCounter(Stats& stats) : stats_(stats), places_(kSlots) {}
+CommandCounter::CommandCounter(Stats& stats)
+    : stats_(stats), entries_(CommandTable::instance().by_id().size()) {}
 
 CommandStats& CommandCounter::of(const CommandSpec& spec) {
-  // CONFIG RESETSTAT empties the map, so the pointers in places_ are invalid.
+  // CONFIG RESETSTAT empties the map, so the pointers in entries_ are invalid.
   if (resets_ != stats_.resets) {
-    places_.assign(kSlots, {nullptr, nullptr});
+    std::ranges::fill(entries_, nullptr);
     resets_ = stats_.resets;
   }
-  size_t slot = (reinterpret_cast<uintptr_t>(&spec) / alignof(CommandSpec)) % kSlots;
-  while (places_[slot].first != nullptr) {
-    if (places_[slot].first == &spec) return *places_[slot].second;
-    slot = (slot + 1) % kSlots;
-  }
-  CommandStats& fresh = stats_.commands[std::string(CommandTable::instance().full_name(spec))];
-  places_[slot] = {&spec, &fresh};
-  return fresh;
+  CommandStats*& entry = entries_.at(spec.id);
+  if (entry == nullptr) [[unlikely]]
+    entry = &stats_.commands[std::string(CommandTable::instance().full_name(spec))];
+  return *entry;
 }
 
 void CommandCounter::count_call(const CommandSpec& spec, std::string_view reply) {

@@ -3,7 +3,6 @@
 
 #include <cstdint>
 #include <string_view>
-#include <utility>
 #include <vector>
 
 #include "server/command/table/host.h"
@@ -26,9 +25,8 @@ class CommandCounter {
 
  private:
   Stats& stats_;
-  // Points to each command's entry in Stats::commands, so that counting a call needs no search by
-  // name.
-  std::vector<std::pair<const CommandSpec*, CommandStats*>> places_;
+  // By id: the command's entry in Stats::commands, or null. So counting needs no search by name.
+  std::vector<CommandStats*> entries_;
   uint64_t resets_ = 0;
 };
 

@@ -12,10 +12,10 @@
 
 namespace raftkv::server {
 
-void ImportState::run(ImportCall call, DataContext& context, bool empty) {
-  if (call == ImportCall::kBegin) return begin(context, empty);
-  if (call == ImportCall::kApply) return apply(context);
-  if (call == ImportCall::kEnd) return end(context);
+void ImportState::run(StateOperation operation, DataContext& context, bool empty) {
+  if (operation == StateOperation::kBeginImport) return begin(context, empty);
+  if (operation == StateOperation::kApplyImport) return apply(context);
+  if (operation == StateOperation::kEndImport) return end(context);
   tell(context);
 }
 

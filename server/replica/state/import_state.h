@@ -27,7 +27,7 @@ class ImportState final : public storage::SnapshotPart {
 
   // Executes a call that admission has accepted. Of APPLY it ignores the commands: they follow in
   // the log, if the call has changed this state. `empty`: the cluster has no key and no library.
-  void run(ImportCall call, DataContext& context, bool empty);
+  void run(StateOperation operation, DataContext& context, bool empty);
 
   // The error says what is wrong with the bytes.
   static std::expected<ImportState, std::string> decode(std::string_view bytes);

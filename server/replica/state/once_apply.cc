@@ -9,7 +9,6 @@
 #include "base/check.h"
 #include "resp/translate_reply.h"
 #include "server/command/acl/changes.h"
-#include "server/command/admin/shared_setting.h"
 #include "server/command/cluster/backup_command.h"
 #include "server/command/scripting/eval_command.h"
 #include "server/replica/state/state_machine.h"
@@ -91,36 +90,40 @@ std::string refusal_of(const OnceCall& call, const OnceTable::Answer& answer) {
 }  // namespace
 
 void StateMachine::run_own(const CommandSpec& spec, DataContext& context) {
-  if (std::string_view(spec.group) == "scripting") {
-    run_on_scripts(spec, context);
-    if (spec.is_write()) scripts_changed_at_ = databases_.undo().position();
-    return;
-  }
-  if (is_shared_setting(spec)) {
-    settings_.record_change(databases_.undo(), access_meter_);
-    for (size_t i = 1; i + 1 < context.args.size(); i += 2) {
-      RAFTKV_CHECK(settings_.set(context.args[i], context.args[i + 1]),
-                   "the log holds a setting that this version does not know; upgrade this node");
-    }
-    access_meter_.follow(settings_.eviction.access);
-    context.reply.ok();
-  } else if (acl::changes_users(spec)) {
-    acl::apply_change(users_, context.args, databases_.undo());
-    context.reply.ok();
-  } else if (is_backup_done(spec)) {
-    const uint64_t age_us = std::min(backup_done_age_us(context.args), stamp_.time_us);
-    last_backup_.advance_to(stamp_.time_us - age_us, databases_.undo());
-    context.reply.ok();
-  } else if (const ImportCall call = import_call_of(spec); call != ImportCall::kNone) {
-    import_.run(call, context, databases_.size() == 0 && libraries().all().empty());
-  } else if (is_session_open(spec)) {
-    open_session(once_, context.args, stamp_.time_us, context.reply);
-  } else if (spec.is_write()) {
-    const bool open = once_.close(read_session_id(context.args), stamp_.time_us);
-    context.reply.integer(open ? 1 : 0);
-  } else {
-    const uint64_t now_us = std::max(stamp_.time_us, log_time_us_);
-    list_sessions(once_, read_session_id(context.args), now_us, context.reply);
+  const Args args = context.args;
+  switch (spec.operation) {
+    case StateOperation::kNone:
+      run_on_scripts(spec, context);
+      if (spec.is_write()) scripts_changed_at_ = databases_.undo().position();
+      return;
+    case StateOperation::kChangeSettings:
+      settings_.record_change(databases_.undo(), access_meter_);
+      for (size_t i = 1; i + 1 < args.size(); i += 2) {
+        RAFTKV_CHECK(settings_.set(args[i], args[i + 1]),
+                     "the log holds a setting that this version does not know; upgrade this node");
+      }
+      access_meter_.follow(settings_.eviction.access);
+      return context.reply.ok();
+    case StateOperation::kChangeUsers:
+      acl::apply_change(users_, args, databases_.undo());
+      return context.reply.ok();
+    case StateOperation::kRecordBackup:
+      last_backup_.advance_to(stamp_.time_us - std::min(backup_done_age_us(args), stamp_.time_us),
+                              databases_.undo());
+      return context.reply.ok();
+    case StateOperation::kOpenSession:
+      return open_session(once_, args, stamp_.time_us, context.reply);
+    case StateOperation::kCloseSession:
+      return context.reply.integer(once_.close(read_session_id(args), stamp_.time_us) ? 1 : 0);
+    case StateOperation::kListSessions:
+      return list_sessions(once_, read_session_id(args), std::max(stamp_.time_us, log_time_us_),
+                           context.reply);
+    case StateOperation::kBeginImport:
+    case StateOperation::kApplyImport:
+    case StateOperation::kEndImport:
+    case StateOperation::kShowImport:
+      return import_.run(spec.operation, context,
+                         databases_.size() == 0 && libraries().all().empty());
   }
 }
 

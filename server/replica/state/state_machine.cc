@@ -184,7 +184,7 @@ bool StateMachine::run_recorded(const CommandSpec& spec, DataContext& context,
   const std::string& out = context.reply.buffer().text();
   const size_t reply_begin = out.size();
   const data::UndoLog::Position before = databases_.undo().position();
-  KeyListener* listener = recorder.begin(WriteRecorder::form_of(spec), caller.listener);
+  KeyListener* listener = recorder.begin(spec.propagation, caller.listener);
   const bool done = run(spec, context, {caller.client, listener, caller.ceiling});
   const bool changed = done && databases_.undo().position() != before;
   recorder.end(changed ? &context : nullptr, changed && out[reply_begin] == '-', caller.ceiling);

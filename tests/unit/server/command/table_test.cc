@@ -60,6 +60,22 @@ TEST(Table, ListsCommandsByName) {
       table().all(), {}, [](const CommandSpec* spec) { return std::string_view(spec->name); }));
 }
 
+TEST(Table, GivesEachCommandAndSubcommandItsOwnDenseId) {
+  const std::span<const CommandSpec> by_id = table().by_id();
+  size_t count = 0;
+  const auto check = [&](const CommandSpec& spec, const CommandSpec* container) {
+    ++count;
+    ASSERT_LT(spec.id, by_id.size()) << spec.name;
+    EXPECT_EQ(&by_id[spec.id], &spec) << spec.name;
+    EXPECT_EQ(spec.container, container) << spec.name;
+  };
+  for (const CommandSpec* spec : table().all()) {
+    check(*spec, nullptr);
+    for (const CommandSpec& subcommand : spec->subcommands) check(subcommand, spec);
+  }
+  EXPECT_EQ(count, by_id.size());
+}
+
 TEST(Table, ResolvesSubcommandsOfContainersOnly) {
   const std::vector<std::string_view> encoding = {"OBJECT", "Encoding", "k"};
   ASSERT_NE(table().resolve(encoding), nullptr);
@@ -155,6 +171,15 @@ TEST(Declarations, OfContainersHaveHelpWhereTheyHaveSubcommands) {
     if (!spec->subcommands.empty()) {
       EXPECT_NE(find_subcommand(*spec, "help"), nullptr) << spec->name;
     }
+  }
+}
+
+TEST(Declarations, KeepClientCachingForMultiAndAllSubcommandsOfClient) {
+  for (const CommandSpec& spec : table().by_id()) {
+    const std::string_view name = table().full_name(spec);
+    EXPECT_EQ((spec.flags & kKeepsClientCaching) != 0,
+              name == "multi" || name.starts_with("client|"))
+        << name;
   }
 }
 
