@@ -7,12 +7,26 @@
 #include "raft/quorum.h"
 
 namespace raftkv::raft {
+namespace {
+
+// True if the next entry for this follower is no longer in the log.
+bool behind_log(const Progress& peer, const Log& log) {
+  return peer.next() < log.first_index();
+}
+
+// True if the next entry for this follower has to be read from the disk.
+bool reads_disk(const Progress& peer, const Log& log) {
+  return peer.next() <= log.last_index() && !log.in_memory(peer.next());
+}
+
+}  // namespace
 
 Leader::Leader(Core& core)
     : core_(core),
       opening_(core.log.last_index() + 1),
       reads_(opening_),
-      next_heartbeat_(core.now + core.options.heartbeat_us) {
+      next_heartbeat_(core.now + core.options.heartbeat_us),
+      transfer_(core) {
   append(EntryKind::kNoop, core_.options.opening, core_.log.last_time_us());
   // A removed member may not know of its removal until that is committed, so it still gets the log.
   for (NodeId id : core_.members.members_since(core_.commit())) {
@@ -49,11 +63,7 @@ Progress& Leader::peer(NodeId id) {
 bool Leader::tick() {
   served_from_disk_.clear();
   if (core_.now >= quorum_deadline() || core_.disk_stalled()) return false;
-  if (core_.now >= transfer_deadline_) {
-    if (removed_) return false;
-    transfer_target_ = 0;
-    transfer_deadline_ = kNever;
-  }
+  if (!transfer_.tick()) return false;
   if (core_.now >= next_heartbeat_) {
     next_heartbeat_ = core_.now + core_.options.heartbeat_us;
     send_heartbeats();
@@ -72,22 +82,19 @@ MonotonicUs Leader::quorum_deadline() const {
 MonotonicUs Leader::next_deadline() const {
   // A follower that has had its share of disk reads gets the next batch after the next tick.
   const bool reads_on = std::ranges::any_of(peers_, [this](const Progress& peer) {
-    return !behind_log(peer) && peer.wants_append(core_.log.last_index()) && has_had_share(peer);
+    return !behind_log(peer, core_.log) && peer.wants_append(core_.log.last_index()) &&
+           has_had_share(peer);
   });
   if (reads_on) return core_.now;
   return std::min(
-      {next_heartbeat_, quorum_deadline(), core_.disk_stall_deadline(), transfer_deadline_});
-}
-
-bool Leader::active(const Progress& peer) const {
-  return core_.now < peer.last_heard() + core_.options.election_timeout_us;
+      {next_heartbeat_, quorum_deadline(), core_.disk_stall_deadline(), transfer_.deadline()});
 }
 
 // --- replication -------------------------------------------------------------------------------
 
 std::expected<Index, ProposeError> Leader::propose(Payload payload, uint64_t time_us,
                                                    EntryKind kind) {
-  if (transfer_target_ != 0 || removed_) return std::unexpected(ProposeError::kTransferring);
+  if (transfer_.blocks_proposals()) return std::unexpected(ProposeError::kTransferring);
   // Entries that a majority has committed still use our memory until our own disk has them.
   const Index settled = std::min(core_.commit(), core_.disk.durable_index());
   if (core_.log.bytes_after(settled) >= core_.options.uncommitted_bytes_max) {
@@ -111,15 +118,10 @@ void Leader::send_pending() {
   for (Progress& peer : peers_) send_appends(peer);
 }
 
-// The next entry for this follower is no longer in the log.
-bool Leader::behind_log(const Progress& peer) const {
-  return peer.next() < core_.log.first_index();
-}
-
 // A silent follower gets no snapshot, and neither does a removed member.
 bool Leader::wants_snapshot(const Progress& peer) const {
-  return behind_log(peer) && peer.mode() != Progress::Mode::kSnapshot && active(peer) &&
-         !departing(peer.id());
+  return behind_log(peer, core_.log) && peer.mode() != Progress::Mode::kSnapshot &&
+         peer.active(core_.now, core_.options) && !departing(peer.id());
 }
 
 void Leader::take_snapshot_requests(std::vector<SnapshotRequest>& requests) {
@@ -143,24 +145,21 @@ void Leader::send_appends(Progress& peer) {
     snapshot_requests_.push_back({peer.id()});
   }
   while (may_send(peer)) {
-    if (reads_disk(peer)) served_from_disk_.push_back(peer.id());
+    if (reads_disk(peer, core_.log)) served_from_disk_.push_back(peer.id());
     send_append(peer, core_.log.last_index());
   }
-}
-
-bool Leader::reads_disk(const Progress& peer) const {
-  return peer.next() <= core_.log.last_index() && !core_.log.in_memory(peer.next());
 }
 
 // Entries for a follower that is far behind are read from the disk: one batch between two ticks, so
 // that a turn stays short.
 bool Leader::has_had_share(const Progress& peer) const {
-  return reads_disk(peer) &&
+  return reads_disk(peer, core_.log) &&
          std::ranges::find(served_from_disk_, peer.id()) != served_from_disk_.end();
 }
 
 bool Leader::may_send(const Progress& peer) const {
-  return !behind_log(peer) && peer.wants_append(core_.log.last_index()) && !has_had_share(peer);
+  return !behind_log(peer, core_.log) && peer.wants_append(core_.log.last_index()) &&
+         !has_had_share(peer);
 }
 
 // Entries from peer.next() to at most `last`; last = peer.next() - 1 for an empty Append.
@@ -194,10 +193,12 @@ void Leader::on_append_reply(const Message& message, const AppendReply& reply) {
     return;
   }
   const bool news = peer.accepted(reply.match);
-  if (peer.mode() == Progress::Mode::kSnapshot && !behind_log(peer)) peer.snapshot_needless();
+  if (peer.mode() == Progress::Mode::kSnapshot && !behind_log(peer, core_.log)) {
+    peer.snapshot_needless();
+  }
   if (!news) return;
   advance_commit();
-  advance_transfer();
+  transfer_.advance(peers_);
   drop_removed_peers();
 }
 
@@ -218,7 +219,7 @@ void Leader::advance_commit() {
 void Leader::send_heartbeats() {
   start_round();
   for (Progress& peer : peers_) {
-    if (peer.wants_check() && !behind_log(peer)) send_append(peer, peer.next() - 1);
+    if (peer.wants_check() && !behind_log(peer, core_.log)) send_append(peer, peer.next() - 1);
     peer.retry_snapshot(core_.log.first_index());
   }
   drop_removed_peers();
@@ -261,7 +262,9 @@ void Leader::add_remote_read(NodeId from, uint64_t number) {
 }
 
 bool Leader::lease_valid() const {
-  if (!core_.options.lease_reads || lease_revoked_ || core_.commit() < opening_) return false;
+  if (!core_.options.lease_reads || transfer_.lease_revoked() || core_.commit() < opening_) {
+    return false;
+  }
   const uint64_t length =
       core_.options.election_timeout_us * (100 - core_.options.clock_drift_percent) / 100;
   return reads_.confirmed_at() != 0 && core_.now < reads_.confirmed_at() + length;
@@ -283,47 +286,6 @@ bool Leader::has_ready() const {
                      [&](const Progress& peer) { return may_send(peer) || wants_snapshot(peer); });
 }
 
-// --- transfer ----------------------------------------------------------------------------------
-
-bool Leader::transfer(NodeId target) {
-  if (transfer_target_ != 0) return target == 0 || target == transfer_target_;
-  declined_.clear();
-  if (!choose_successor(target)) return false;
-  transfer_has_choice_ = target == 0;
-  transfer_deadline_ = core_.now + core_.options.election_timeout_us;
-  advance_transfer();
-  return true;
-}
-
-bool Leader::choose_successor(NodeId target) {
-  const Progress* chosen = nullptr;
-  for (const Progress& peer : peers_) {
-    if (!active(peer) || (target != 0 && peer.id() != target)) continue;
-    if (!core_.config().stays_voter(peer.id())) continue;
-    if (std::ranges::find(declined_, peer.id()) != declined_.end()) continue;
-    if (chosen == nullptr || peer.match() > chosen->match()) chosen = &peer;
-  }
-  transfer_target_ = chosen == nullptr ? 0 : chosen->id();
-  transfer_ordered_ = false;
-  return chosen != nullptr;
-}
-
-void Leader::on_transfer_declined(NodeId from) {
-  if (from != transfer_target_ || !transfer_ordered_) return;
-  declined_.push_back(from);
-  if (transfer_has_choice_ && choose_successor(0)) return advance_transfer();
-  transfer_target_ = 0;
-  transfer_deadline_ = removed_ ? core_.now : kNever;
-}
-
-void Leader::advance_transfer() {
-  if (transfer_target_ == 0 || transfer_ordered_) return;
-  if (peer(transfer_target_).match() < core_.log.last_index()) return;
-  transfer_ordered_ = true;
-  lease_revoked_ = true;
-  core_.send(transfer_target_, core_.term(), TimeoutNow{});
-}
-
 // --- questions ---------------------------------------------------------------------------------
 
 std::vector<PeerStatus> Leader::peer_status() const {
@@ -336,7 +298,7 @@ std::vector<PeerStatus> Leader::peer_status() const {
                       .next = peer.next(),
                       .learner = !core_.config().is_voter(peer.id()),
                       .snapshotting = peer.mode() == Progress::Mode::kSnapshot,
-                      .active = active(peer),
+                      .active = peer.active(core_.now, core_.options),
                       .silent_us = core_.now - peer.last_heard(),
                       .round = peer.answered_round(),
                       .inflight_messages = peer.inflight_messages()});

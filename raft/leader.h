@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "raft/core.h"
+#include "raft/leadership_transfer.h"
 #include "raft/progress.h"
 #include "raft/reads.h"
 
@@ -31,10 +32,9 @@ class Leader {
   void add_remote_read(NodeId from, uint64_t number);
   std::expected<Index, ChangeError> change_members(const std::vector<MemberChange>& changes);
   // See Node. The target must be a voter that stays one after a joint phase.
-  bool transfer(NodeId target);
-  // The node that was told to campaign can't, for example because it still loads its state. The
-  // leader asks another voter, unless the host has named this one.
-  void on_transfer_declined(NodeId from);
+  bool transfer(NodeId target) { return transfer_.start(target, peers_); }
+  // The node that was told to campaign can't, for example because it still loads its state.
+  void on_transfer_declined(NodeId from) { transfer_.on_declined(from, peers_); }
   void snapshot_sent(NodeId to, Index index);
   // Whether the leader sends the log to this node: a member, or one that was just removed.
   bool knows(NodeId id) const { return find(id) != nullptr; }
@@ -47,7 +47,7 @@ class Leader {
   bool has_ready() const;
 
   bool lease_valid() const;
-  NodeId transfer_target() const { return transfer_target_; }
+  NodeId transfer_target() const { return transfer_.target(); }
   std::vector<PeerStatus> peer_status() const;
   std::string broken_invariant() const;
 
@@ -77,21 +77,15 @@ class Leader {
   void advance_membership();
   // Forgets the removed members that know of their removal.
   void drop_removed_peers();
-  bool behind_log(const Progress& peer) const;
   bool wants_snapshot(const Progress& peer) const;
   void send_appends(Progress& peer);
   bool may_send(const Progress& peer) const;
-  // Whether the next entry for this follower has to be read from the disk.
-  bool reads_disk(const Progress& peer) const;
   bool has_had_share(const Progress& peer) const;
   void send_append(Progress& peer, Index last);
   void send_heartbeats();
   void start_round();
   void update_rounds();
-  bool choose_successor(NodeId target);
-  void advance_transfer();
   MonotonicUs quorum_deadline() const;
-  bool active(const Progress& peer) const;
   std::string broken_membership() const;
 
   Core& core_;
@@ -102,15 +96,7 @@ class Leader {
   Index opening_;  // this term's no-op; until it is committed, the commit index may be too low
   Reads reads_;
   MonotonicUs next_heartbeat_;
-
-  NodeId transfer_target_ = 0;
-  MonotonicUs transfer_deadline_ = kNever;
-  bool transfer_ordered_ = false;  // the target was told to campaign
-  bool transfer_has_choice_ = false;
-  std::vector<NodeId> declined_;  // targets of this transfer that could not campaign
-  bool removed_ = false;          // no voter in the committed membership: leads only to hand over
-  // A follower that was told to campaign gets votes at once, so a lease proves nothing any more.
-  bool lease_revoked_ = false;
+  LeadershipTransfer transfer_;
 };
 
 }  // namespace raftkv::raft

@@ -9,7 +9,7 @@
 namespace raftkv::raft {
 
 std::expected<Index, ChangeError> Leader::change_members(const std::vector<MemberChange>& changes) {
-  if (transfer_target_ != 0 || removed_) return std::unexpected(ChangeError::kTransferring);
+  if (transfer_.blocks_proposals()) return std::unexpected(ChangeError::kTransferring);
   // Until an entry of this term is committed, a change of an earlier leader could still be
   // committed beside the new one. Two majorities need not overlap then (Ongaro 2015).
   const MembershipAt& now = core_.members.current();
@@ -50,16 +50,13 @@ void Leader::follow_membership() {
 }
 
 void Leader::advance_membership() {
-  if (removed_ || core_.commit() < opening_) return;
+  if (transfer_.is_final() || core_.commit() < opening_) return;
   const MembershipAt& now = core_.members.current();
   if (core_.commit() < now.index) return;
   if (now.membership.joint()) {
     append_membership(without_outgoing(now.membership));
   } else if (!core_.config().is_voter(core_.self())) {
-    // The voter with the most recent log takes over. If there is none, this node steps down and the
-    // others elect a leader.
-    removed_ = true;
-    if (!transfer(0)) transfer_deadline_ = core_.now;
+    transfer_.start_final(peers_);
   }
 }
 
@@ -99,7 +96,7 @@ std::string Leader::broken_membership() const {
       return "follower " + std::to_string(peer.id()) + " is not a member";
     }
   }
-  if (transfer_target_ != 0 && !core_.config().stays_voter(transfer_target_)) {
+  if (transfer_.target() != 0 && !core_.config().stays_voter(transfer_.target())) {
     return "the target of a transfer is not a voter";
   }
   const auto in_log = core_.members.in_log();
@@ -109,7 +106,7 @@ std::string Leader::broken_membership() const {
   if (changes > 1) return "two memberships are not committed";
   const bool settled = core_.commit() >= std::max(opening_, core_.members.current().index);
   if (settled && core_.config().joint()) return "a joint phase is not ended";
-  if (settled && !core_.config().is_voter(core_.self()) && !removed_) {
+  if (settled && !core_.config().is_voter(core_.self()) && !transfer_.is_final()) {
     return "a leader that is not a voter stays";
   }
   return "";

@@ -76,6 +76,10 @@ class Progress {
 
   void heard(MonotonicUs now) { last_heard_ = now; }
   MonotonicUs last_heard() const { return last_heard_; }
+  // True if the follower has replied within the last election timeout.
+  bool active(MonotonicUs now, const Options& options) const {
+    return now < last_heard_ + options.election_timeout_us;
+  }
 
   // The first broken invariant, see invariants.h; empty if there is none.
   std::string broken_invariant(Index last) const;

@@ -1,0 +1,52 @@
+// How a leader hands over (thesis 3.10): it stops taking proposals, waits until the target has the
+// whole log, and tells the target to campaign at once.
+#pragma once
+
+#include <span>
+#include <vector>
+
+#include "raft/core.h"
+#include "raft/progress.h"
+
+namespace raftkv::raft {
+
+// Lives as long as one leadership, which may try several transfers. `peers` are always the
+// leader's followers.
+class LeadershipTransfer {
+ public:
+  explicit LeadershipTransfer(Core& core) : core_(core) {}
+
+  // Starts a transfer to `target`; if that is 0, to the active voter with the longest log. False if
+  // there is no such voter, or if a transfer to another node is in progress.
+  bool start(NodeId target, std::span<const Progress> peers);
+  // For a leader that is no longer a voter. It steps down even if this transfer fails.
+  void start_final(std::span<const Progress> peers);
+  // Call this when a follower's log has grown.
+  void advance(std::span<const Progress> peers);
+  // The target can't campaign. Another voter is asked, unless start() has named this one.
+  void on_declined(NodeId from, std::span<const Progress> peers);
+  // Abandons a transfer after an election timeout. False if the leader must step down.
+  [[nodiscard]] bool tick();
+
+  NodeId target() const { return target_; }  // 0: none is in progress
+  MonotonicUs deadline() const { return deadline_; }
+  bool is_final() const { return final_; }
+  bool blocks_proposals() const { return target_ != 0 || final_; }
+  // A follower that was told to campaign gets votes at once, so a lease proves nothing any more.
+  // This stays true if the transfer is abandoned, because the message may still arrive.
+  bool lease_revoked() const { return lease_revoked_; }
+
+ private:
+  bool choose_target(NodeId wanted, std::span<const Progress> peers);
+
+  Core& core_;
+  NodeId target_ = 0;
+  MonotonicUs deadline_ = kNever;
+  bool timeout_now_sent_ = false;  // to target_
+  bool any_target_ = false;        // start() has named none
+  std::vector<NodeId> declined_;   // targets of this transfer that could not campaign
+  bool final_ = false;
+  bool lease_revoked_ = false;
+};
+
+}  // namespace raftkv::raft
