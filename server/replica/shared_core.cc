@@ -15,9 +15,10 @@ raft::Options core_options(const ReplicaOptions& options, bool electable) {
   core.electable = electable;
   core.lease_reads = options.read_mode == ReadMode::kLease;
   core.opening = std::make_shared<const std::string>(
-      StateMachine::encode_opening({.hash_seed = options.hash_seed,
-                                    .databases = options.databases,
-                                    .cluster_version = options.cluster_version_max}));
+      TermOpening{.hash_seed = options.hash_seed,
+                  .databases = options.databases,
+                  .cluster_version = options.cluster_version_max}
+          .encode());
   return core;
 }
 

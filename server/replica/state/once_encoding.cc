@@ -81,23 +81,20 @@ std::string OnceTable::encode_head() const {
   return out;
 }
 
-void OnceTable::encode_session(const Numbered& numbered, std::string& out) {
-  const OnceSession& session = numbered.second;
-  const uint64_t form =
-      static_cast<uint64_t>(session.protocol) + (session.owner != 0 ? kHasOwner : 0);
+void OnceTable::OnceSession::encode(uint64_t id, std::string& out) const {
+  const uint64_t form = static_cast<uint64_t>(protocol) + (owner != 0 ? kHasOwner : 0);
   for (const uint64_t number :
-       {numbered.first, session.ttl_us, session.used_us, form, session.replies_max,
-        session.reply_bytes_max, session.executed, session.acked, session.next}) {
+       {id, ttl_us, used_us, form, replies_max, reply_bytes_max, executed, acked, next}) {
     put_varint(out, number);
   }
-  if (session.owner != 0) put_varint(out, session.owner);
-  put_varint(out, session.gaps.size());
-  for (const auto& [first, last] : session.gaps) {
+  if (owner != 0) put_varint(out, owner);
+  put_varint(out, gaps.size());
+  for (const auto& [first, last] : gaps) {
     put_varint(out, first);
     put_varint(out, last);
   }
-  put_varint(out, session.replies.size());
-  for (const Kept& kept : session.replies) {
+  put_varint(out, replies.size());
+  for (const Kept& kept : replies) {
     put_varint(out, kept.sequence);
     put_varint(out, kept.reply.size());
     out.append(kept.reply);
@@ -106,7 +103,7 @@ void OnceTable::encode_session(const Numbered& numbered, std::string& out) {
 
 std::string OnceTable::encode() const {
   std::string out = encode_head();
-  for (const Numbered& session : sessions_) encode_session(session, out);
+  for (const auto& [id, session] : sessions_) session.encode(id, out);
   return out;
 }
 
@@ -127,7 +124,7 @@ void OnceTable::before_change(Numbered& session) {
   if (take_ == nullptr || session.first > cut_last_ || session.first <= cut_passed_) return;
   if (std::exchange(session.second.in_cut, cuts_) == cuts_) return;
   std::string bytes;
-  encode_session(session, bytes);
+  session.second.encode(session.first, bytes);
   take_(bytes);
 }
 
@@ -147,7 +144,7 @@ bool OnceTable::advance_cut(size_t steps) {
 
 // --- reading --------------------------------------------------------------------------------
 
-std::expected<OnceTable::OnceSession, std::string> OnceTable::decode_session(Reader& reader) {
+std::expected<OnceTable::OnceSession, std::string> OnceTable::OnceSession::decode(Reader& reader) {
   OnceSession session;
   session.ttl_us = reader.number();
   session.used_us = reader.number();
@@ -177,7 +174,7 @@ std::expected<OnceTable::OnceSession, std::string> OnceTable::decode_session(Rea
   for (uint64_t replies = reader.number(); replies > 0 && !reader.failed(); --replies) {
     const uint64_t sequence = reader.number();
     const std::string_view reply = reader.bytes(reader.number());
-    if (sequence < session.acked || !was_executed(session, sequence)) {
+    if (sequence < session.acked || !session.was_executed(sequence)) {
       return damaged("a reply to what was not executed");
     }
     session.replies.push_back({sequence, std::string(reply)});
@@ -209,7 +206,7 @@ std::expected<OnceTable, std::string> OnceTable::decode(std::string_view bytes) 
   }
   for (uint64_t count = reader.number(); count > 0 && !reader.failed(); --count) {
     const uint64_t id = reader.number();
-    auto session = decode_session(reader);
+    auto session = OnceSession::decode(reader);
     if (reader.failed()) break;
     if (!session) return std::unexpected(std::move(session.error()));
     if (id == 0 || id > table.last_id_) return damaged("the number of a session");
@@ -217,7 +214,7 @@ std::expected<OnceTable, std::string> OnceTable::decode(std::string_view bytes) 
     if (!added) return damaged("a session comes twice");
     table.deadlines_.insert(place_of(*at));
     if (!at->second.replies.empty()) table.keeping_.insert(place_of(*at));
-    table.bytes_ += memory_of(at->second);
+    table.bytes_ += at->second.memory();
   }
   if (reader.failed()) return damaged("it is cut off");
   if (!reader.done()) return damaged("bytes after its end");

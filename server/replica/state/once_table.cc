@@ -46,7 +46,7 @@ std::optional<uint64_t> OnceTable::open(const SessionOpening& opening, uint64_t 
   session.reply_bytes_max = opening.reply_bytes_max;
   session.owner = opening.owner;
   deadlines_.insert(place_of(added));
-  bytes_ += memory_of(session);
+  bytes_ += session.memory();
   return id;
 }
 
@@ -77,7 +77,7 @@ bool OnceTable::has_expired(uint64_t now_us) const {
 // A session keeps its address while it is in the undo log, so earlier records may refer to it.
 void OnceTable::remove(Sessions::iterator at) {
   before_change(*at);
-  const size_t bytes = memory_of(at->second);
+  const size_t bytes = at->second.memory();
   data::record_undo(undo_, bytes,
                     [this, session = unlink(at)]() mutable { link(std::move(session)); });
 }
@@ -86,13 +86,13 @@ void OnceTable::link(Sessions::node_type node) {
   const Numbered& session = *sessions_.insert(std::move(node)).position;
   deadlines_.insert(place_of(session));
   if (!session.second.replies.empty()) keeping_.insert(place_of(session));
-  bytes_ += memory_of(session.second);
+  bytes_ += session.second.memory();
 }
 
 OnceTable::Sessions::node_type OnceTable::unlink(Sessions::iterator at) {
   deadlines_.erase(place_of(*at));
   keeping_.erase(place_of(*at));
-  bytes_ -= memory_of(at->second);
+  bytes_ -= at->second.memory();
   return sessions_.extract(at);
 }
 
@@ -126,9 +126,8 @@ void OnceTable::use(Numbered& session, uint64_t now_us) {
   }
 }
 
-size_t OnceTable::memory_of(const OnceSession& session) {
-  return kSessionBytes + session.gaps.size() * kGapBytes + session.replies.size() * kReplyBytes +
-         session.reply_bytes;
+size_t OnceTable::OnceSession::memory() const {
+  return kSessionBytes + gaps.size() * kGapBytes + replies.size() * kReplyBytes + reply_bytes;
 }
 
 // Whether the table may grow by `more` bytes. To make room, this drops replies: first those of the
@@ -153,7 +152,7 @@ bool OnceTable::make_room(size_t more) {
 bool OnceTable::is_duplicate(uint64_t id, uint64_t sequence) const {
   const auto at = sessions_.find(id);
   if (at == sessions_.end()) return false;
-  return sequence < at->second.acked || was_executed(at->second, sequence);
+  return sequence < at->second.acked || at->second.was_executed(sequence);
 }
 
 OnceTable::Answer OnceTable::arrived(uint64_t id, uint64_t sequence, uint64_t lowest_needed,
@@ -170,9 +169,9 @@ OnceTable::Answer OnceTable::arrived(uint64_t id, uint64_t sequence, uint64_t lo
                 .reply_bytes_max = session.reply_bytes_max};
   if (sequence < session.acked) {
     answer.verdict = Verdict::kAcked;
-  } else if (!was_executed(session, sequence)) {
+  } else if (!session.was_executed(sequence)) {
     const bool fits =
-        !leaves_gap(session, sequence) || (session.gaps.size() < kGapsMax && make_room(kGapBytes));
+        !session.leaves_gap(sequence) || (session.gaps.size() < kGapsMax && make_room(kGapBytes));
     answer.verdict = fits ? Verdict::kFresh : Verdict::kTooManyGaps;
   } else if (const auto kept = session.by_sequence.find(sequence);
              kept != session.by_sequence.end()) {
@@ -188,7 +187,7 @@ void OnceTable::executed(uint64_t id, uint64_t sequence, std::optional<std::stri
   const auto at = sessions_.find(id);
   RAFTKV_CHECK(at != sessions_.end(), "a command was executed in a session that is not there");
   OnceSession& session = at->second;
-  RAFTKV_CHECK(sequence >= session.acked && !was_executed(session, sequence),
+  RAFTKV_CHECK(sequence >= session.acked && !session.was_executed(sequence),
                "a command of a session was executed twice");
   before_change(*at);
   record_numbers(*at);
@@ -197,17 +196,17 @@ void OnceTable::executed(uint64_t id, uint64_t sequence, std::optional<std::stri
   if (reply) keep(*at, sequence, *std::move(reply));
 }
 
-bool OnceTable::was_executed(const OnceSession& session, uint64_t sequence) {
-  if (sequence >= session.next) return false;
-  const auto above = session.gaps.upper_bound(sequence);
-  return above == session.gaps.begin() || std::prev(above)->second < sequence;
+bool OnceTable::OnceSession::was_executed(uint64_t sequence) const {
+  if (sequence >= next) return false;
+  const auto above = gaps.upper_bound(sequence);
+  return above == gaps.begin() || std::prev(above)->second < sequence;
 }
 
 // Whether one more gap is left when `sequence` is executed now: before it, or because it splits the
 // gap in which it lies.
-bool OnceTable::leaves_gap(const OnceSession& session, uint64_t sequence) {
-  if (sequence >= session.next) return sequence > session.next;
-  const auto gap = std::prev(session.gaps.upper_bound(sequence));
+bool OnceTable::OnceSession::leaves_gap(uint64_t sequence) const {
+  if (sequence >= next) return sequence > next;
+  const auto gap = std::prev(gaps.upper_bound(sequence));
   return gap->first != sequence && gap->second != sequence;
 }
 

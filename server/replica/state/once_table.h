@@ -131,6 +131,8 @@ class OnceTable final : public storage::SnapshotPart {
   data::Keyspace::Digest digest() const;
 
  private:
+  class Reader;
+
   struct Kept {
     uint64_t sequence = 0;
     std::string reply;
@@ -153,12 +155,16 @@ class OnceTable final : public storage::SnapshotPart {
     uint64_t in_cut = 0;  // the last cut that has written it
 
     uint64_t deadline_us() const { return used_us + ttl_us; }
+    bool was_executed(uint64_t sequence) const;
+    bool leaves_gap(uint64_t sequence) const;
+    size_t memory() const;
+    // once_encoding.cc. decode() reads what follows the id.
+    void encode(uint64_t id, std::string& out) const;
+    static std::expected<OnceSession, std::string> decode(Reader& reader);
   };
   using Sessions = std::map<uint64_t, OnceSession>;
   using Numbered = Sessions::value_type;        // a session with its number
   using Place = std::pair<uint64_t, uint64_t>;  // deadline and number: in the order of expiry
-
-  class Reader;
 
   static Place place_of(const Numbered& session) {
     return {session.second.deadline_us(), session.first};
@@ -166,8 +172,6 @@ class OnceTable final : public storage::SnapshotPart {
   Sessions::iterator find_open(uint64_t id, uint64_t now_us);
   void use(Numbered& session, uint64_t now_us);
   void remove(Sessions::iterator at);
-  static bool was_executed(const OnceSession& session, uint64_t sequence);
-  static bool leaves_gap(const OnceSession& session, uint64_t sequence);
   void mark(Numbered& session, uint64_t sequence);
   void acknowledge(Numbered& session, uint64_t lowest_needed);
   void keep(Numbered& session, uint64_t sequence, std::string reply);
@@ -181,13 +185,10 @@ class OnceTable final : public storage::SnapshotPart {
   Sessions::node_type unlink(Sessions::iterator at);
   void insert_reply(Numbered& session, std::list<Kept>::iterator before, Kept reply);
   Kept take_reply(Numbered& session, std::list<Kept>::iterator reply);
-  static size_t memory_of(const OnceSession& session);
 
   // once_encoding.cc
   void before_change(Numbered& session);
   std::string encode_head() const;
-  static void encode_session(const Numbered& session, std::string& out);
-  static std::expected<OnceSession, std::string> decode_session(Reader& reader);
 
   Sessions sessions_;
   std::set<Place> deadlines_;  // of all sessions

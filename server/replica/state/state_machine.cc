@@ -107,20 +107,16 @@ void StateMachine::restore(LoadedState state) {
   stamp_ = {.time_us = log_time_us_};
 }
 
-std::string StateMachine::encode_opening(const Opening& opening) {
-  static_assert(std::has_unique_object_representations_v<Opening>);
-  return {reinterpret_cast<const char*>(&opening), sizeof opening};
+std::string TermOpening::encode() const {
+  static_assert(std::has_unique_object_representations_v<TermOpening>);
+  return {reinterpret_cast<const char*>(this), sizeof *this};
 }
 
-void StateMachine::open_term(const raft::Entry& entry) {
-  Opening opening;
-  RAFTKV_CHECK(entry.payload->size() == sizeof opening, "a term begins in an unknown form");
-  std::memcpy(&opening, entry.payload->data(), sizeof opening);
-  if (entry.index == 1) {
-    databases_.set_hash_seed(opening.hash_seed);
-    databases_.set_cluster_version(opening.cluster_version);
-  }
-  databases_.set_count(opening.databases);
+TermOpening TermOpening::decode(std::string_view bytes) {
+  TermOpening opening;
+  RAFTKV_CHECK(bytes.size() == sizeof opening, "a term begins in an unknown form");
+  std::memcpy(&opening, bytes.data(), sizeof opening);
+  return opening;
 }
 
 namespace {
@@ -156,7 +152,13 @@ void StateMachine::advance_to(const raft::Entry& entry) {
   if (log_time_us_ == 0) access_meter_.set_start(static_cast<data::TimeMs>(entry.time_us / 1000));
   log_time_us_ = entry.time_us;
   ++counter_.stats().entries_applied;
-  if (entry.kind == raft::EntryKind::kNoop && entry.payload) open_term(entry);
+  if (entry.kind != raft::EntryKind::kNoop || !entry.payload) return;
+  const TermOpening opening = TermOpening::decode(*entry.payload);
+  if (entry.index == 1) {
+    databases_.set_hash_seed(opening.hash_seed);
+    databases_.set_cluster_version(opening.cluster_version);
+  }
+  databases_.set_count(opening.databases);
 }
 
 size_t StateMachine::expire(size_t limit, KeyListener* listener) {

@@ -67,21 +67,24 @@ enum class RunResult : uint8_t {
   kNeedsUpgrade,
 };
 
+// What the entry that opens a leader's term says. Each release must be able to read it.
+struct TermOpening {
+  // Only the seed of the cluster's first leader counts. So all replicas hash alike, and a SCAN
+  // can go on after a change of leaders.
+  uint64_t hash_seed = 0;
+  uint32_t databases = 0;        // while this leader leads
+  uint32_t cluster_version = 0;  // only that of the first leader counts
+
+  std::string encode() const;
+  // Ends the process if the bytes have another form.
+  static TermOpening decode(std::string_view bytes);
+};
+
 class StateMachine {
  public:
   // `precise_clock_ns` measures how long commands take. If it is null, as in the simulator, the
   // statistics have no times. Reads draw their random numbers from `random_seed`.
   StateMachine(uint64_t random_seed, Stats& stats, uint64_t (*precise_clock_ns)());
-
-  // What the entry that opens a leader's term says. Each release must be able to read it.
-  struct Opening {
-    // Only the seed of the cluster's first leader counts. So all replicas hash alike, and a SCAN
-    // can go on after a change of leaders.
-    uint64_t hash_seed = 0;
-    uint32_t databases = 0;        // while this leader leads
-    uint32_t cluster_version = 0;  // only that of the first leader counts
-  };
-  static std::string encode_opening(const Opening& opening);
 
   // Call this for each committed entry, in order. For an entry that this node has not executed
   // before, set the stamp and run its records afterwards.
@@ -156,7 +159,6 @@ class StateMachine {
 
  private:
   void connect_undo_log();
-  void open_term(const raft::Entry& entry);
   // Runs and counts a command. False if the ceiling has stopped it, or if it needs an upgrade.
   bool run(const CommandSpec& spec, DataContext& context, const Caller& caller);
   bool run_recorded(const CommandSpec& spec, DataContext& context, const Caller& caller);
