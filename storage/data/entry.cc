@@ -45,9 +45,9 @@ std::optional<int64_t> canonical_integer(std::string_view text) {
 
 // --- making and ending -------------------------------------------------------------------------
 
-Entry::Entry(std::string_view key, size_t room, bool with_deadline)
-    : type_(static_cast<uint64_t>(Type::kString) & 15),
-      store_(static_cast<uint64_t>(Store::kEmbedded) & 3),
+EntryHeader::EntryHeader(std::string_view key, size_t room, bool with_deadline)
+    : type_(0),
+      store_(0),
       grown_(0),
       has_deadline_(with_deadline ? 1 : 0),
       long_key_(is_long(key.size()) ? 1 : 0),
@@ -62,6 +62,12 @@ Entry::Entry(std::string_view key, size_t room, bool with_deadline)
     std::memcpy(at(long_length_offset()), &length, sizeof(length));
   }
   copy_bytes(at(key_offset()), key);
+}
+
+Entry::Entry(std::string_view key, size_t room, bool with_deadline)
+    : EntryHeader(key, room, with_deadline) {
+  type_ = static_cast<uint64_t>(Type::kString) & 15;
+  set_store(Store::kEmbedded);
 }
 
 Entry* Entry::create(std::string_view key, size_t room, bool with_deadline) {
@@ -164,12 +170,12 @@ size_t Entry::room_needed_under(size_t key_length) const {
   return store() == Store::kInteger ? kIntegerRoom : room_for_string(key_length, string_length());
 }
 
-void Entry::set_expiry(TimeMs expiry) {
+void EntryHeader::set_expiry(TimeMs expiry) {
   if (!has_deadline_) {
     RAFTKV_CHECK(expiry == kNoExpiry, "the entry has a place for a deadline");
     return;
   }
-  std::memcpy(at(sizeof(Entry)), &expiry, sizeof(expiry));
+  std::memcpy(at(sizeof(EntryHeader)), &expiry, sizeof(expiry));
 }
 
 size_t Entry::memory() const {

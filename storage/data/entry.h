@@ -24,14 +24,83 @@ namespace raftkv::data {
 // leading zero, no "-0", within 64 bits.
 std::optional<int64_t> canonical_integer(std::string_view text);
 
-class Entry {
+// The layout of an entry, and its parts that do not depend on the value.
+class EntryHeader {
+ public:
+  static constexpr size_t kKeyLengthMax = (size_t{1} << 30) - 1;
+  static constexpr size_t kRoomMax = 511;
+
+  std::string_view key() const { return {at(key_offset()), key_length()}; }
+  TimeMs expiry() const {
+    if (!has_deadline_) return kNoExpiry;
+    TimeMs expiry;
+    std::memcpy(&expiry, at(sizeof(EntryHeader)), sizeof(expiry));
+    return expiry;
+  }
+  void set_expiry(TimeMs expiry);  // kNoExpiry, or there must be a place for it
+  // One bit for each kind of cut (cut.h).
+  static constexpr unsigned kMarkBits = 2;
+  unsigned marks() const { return marks_; }
+  void set_marks(unsigned marks) { marks_ = marks & ((1 << kMarkBits) - 1); }
+  // When or how often the key was accessed (access_meter.h). Not replicated.
+  uint32_t access() const { return access_; }
+  void set_access(uint32_t access) const { access_ = access & ((1u << kAccessBits) - 1); }
+
+  // The bytes for the value.
+  size_t room() const { return room_; }
+  bool has_deadline_place() const { return has_deadline_ != 0; }
+  // Whether a value that needs `room` can be set here without wasting much more than it needs.
+  bool suits(size_t room) const { return room <= room_ && room_ <= 2 * room + 32; }
+  size_t own_memory() const { return value_offset() + room_; }  // without buffer and pages
+
+  EntryHeader(const EntryHeader&) = delete;
+  EntryHeader& operator=(const EntryHeader&) = delete;
+
+ protected:
+  // The allocation must have all parts. The fields of the value are zero.
+  EntryHeader(std::string_view key, size_t room, bool with_deadline);
+
+  static bool is_long(size_t key_length) { return key_length >> kShortKeyBits != 0; }
+  // The length of a long key is stored after the deadline.
+  size_t long_length_offset() const {
+    return sizeof(EntryHeader) + (has_deadline_ ? sizeof(TimeMs) : 0);
+  }
+  size_t key_offset() const { return long_length_offset() + (long_key_ ? sizeof(uint64_t) : 0); }
+  size_t key_length() const {
+    if (!long_key_) [[likely]]
+      return key_length_;
+    uint64_t length;
+    std::memcpy(&length, at(long_length_offset()), sizeof(length));
+    return length;
+  }
+  size_t value_offset() const { return key_offset() + key_length(); }
+  size_t pointer_offset() const { return (value_offset() + 7) & ~size_t{7}; }
+  const char* at(size_t offset) const { return reinterpret_cast<const char*>(this) + offset; }
+  char* at(size_t offset) { return reinterpret_cast<char*>(this) + offset; }
+
+  static constexpr unsigned kShortKeyBits = 10;
+  static constexpr unsigned kAccessBits = 24;
+
+  // One word. type_, store_, grown_ and embedded_length_ are for Entry.
+  uint64_t type_ : 4;
+  uint64_t store_ : 2;
+  uint64_t grown_ : 1;         // by APPEND or SETRANGE: "raw", however short it is
+  uint64_t has_deadline_ : 1;  // there is a place for a deadline; it may be kNoExpiry
+  uint64_t long_key_ : 1;      // its length is stored before the key, and not here
+  uint64_t key_length_ : kShortKeyBits;
+  uint64_t embedded_length_ : 9;
+  uint64_t room_ : 9;
+  uint64_t marks_ : kMarkBits;
+  mutable uint64_t access_ : kAccessBits;
+};
+
+// Adds the value, in one of four stores.
+class Entry : public EntryHeader {
  public:
   enum class Store : uint8_t { kInteger, kEmbedded, kBuffer, kPages };
 
-  static constexpr size_t kKeyLengthMax = (size_t{1} << 30) - 1;
   // Strings up to this length are in the entry. A string's length alone determines its store.
   static constexpr size_t kEmbeddedMax = 384;
-  static constexpr size_t kRoomMax = 511;
   // The encoding of strings up to this length is "embstr", as in Redis.
   static constexpr size_t kEmbstrMax = 44;
 
@@ -54,31 +123,10 @@ class Entry {
   static size_t room_for_container(size_t key_length, Type type, std::span<const Pages> trees);
   size_t room_needed() const { return room_needed_under(key_length()); }  // by the present value
   size_t room_needed_under(size_t key_length) const;                      // with another key
-  size_t room() const { return room_; }
-  bool has_deadline_place() const { return has_deadline_ != 0; }
-  // Whether a value that needs `room` can be set here without wasting much more than it needs.
-  bool suits(size_t room) const { return room <= room_ && room_ <= 2 * room + 32; }
 
   // --- facts -----------------------------------------------------------------------------------
-  std::string_view key() const { return {at(key_offset()), key_length()}; }
   Type type() const { return static_cast<Type>(type_); }
-  TimeMs expiry() const {
-    if (!has_deadline_) return kNoExpiry;
-    TimeMs expiry;
-    std::memcpy(&expiry, at(sizeof(Entry)), sizeof(expiry));
-    return expiry;
-  }
-  void set_expiry(TimeMs expiry);  // kNoExpiry, or there must be a place for it
-  // One bit for each kind of cut (cut.h).
-  static constexpr unsigned kMarkBits = 2;
-  unsigned marks() const { return marks_; }
-  void set_marks(unsigned marks) { marks_ = marks & ((1 << kMarkBits) - 1); }
-  // When or how often the key was accessed (access_meter.h). Not replicated.
-  uint32_t access() const { return access_; }
-  void set_access(uint32_t access) const { access_ = access & ((1u << kAccessBits) - 1); }
   size_t memory() const;  // bytes requested from the allocator, for all parts
-  size_t own_memory() const { return value_offset() + room_; }  // without buffer and pages
-
   const char* encoding() const;
   Version hold() const;
 
@@ -123,8 +171,6 @@ class Entry {
   // Undoes a write_range() into a long string, which had these `bytes` and this `length` before.
   void restore_range(size_t offset, std::string_view bytes, size_t length);
 
-  Entry(const Entry&) = delete;
-  Entry& operator=(const Entry&) = delete;
   ~Entry() = delete;
 
  private:
@@ -132,18 +178,6 @@ class Entry {
 
   Store store() const { return static_cast<Store>(store_); }
   void set_store(Store store) { store_ = static_cast<uint64_t>(store) & 3; }
-  static bool is_long(size_t key_length) { return key_length >> kShortKeyBits != 0; }
-  // The length of a long key is stored after the deadline.
-  size_t long_length_offset() const { return sizeof(Entry) + (has_deadline_ ? sizeof(TimeMs) : 0); }
-  size_t key_offset() const { return long_length_offset() + (long_key_ ? sizeof(uint64_t) : 0); }
-  size_t key_length() const {
-    if (!long_key_) [[likely]]
-      return key_length_;
-    uint64_t length;
-    std::memcpy(&length, at(long_length_offset()), sizeof(length));
-    return length;
-  }
-  size_t value_offset() const { return key_offset() + key_length(); }
   // Pointers are aligned, so that leak checkers find them. The size of everything before the key is
   // a multiple of 8, so only the length of the key determines the padding.
   static size_t padding_behind(size_t key_length) { return -key_length & 7; }
@@ -154,29 +188,12 @@ class Entry {
     const size_t places = (value_offset() + room_ - pointer_offset()) / sizeof(Pages);
     return std::min<size_t>(places, facts.trees);
   }
-  size_t pointer_offset() const { return (value_offset() + 7) & ~size_t{7}; }
-  const char* at(size_t offset) const { return reinterpret_cast<const char*>(this) + offset; }
-  char* at(size_t offset) { return reinterpret_cast<char*>(this) + offset; }
-
-  static constexpr unsigned kShortKeyBits = 10;
-  static constexpr unsigned kAccessBits = 24;
 
   StringBuffer* buffer() const;
   void set_buffer(StringBuffer* buffer);
   void release_value();
-
-  uint64_t type_ : 4;
-  uint64_t store_ : 2;
-  uint64_t grown_ : 1;         // by APPEND or SETRANGE: "raw", however short it is
-  uint64_t has_deadline_ : 1;  // there is a place for a deadline; it may be kNoExpiry
-  uint64_t long_key_ : 1;      // its length is stored before the key, and not here
-  uint64_t key_length_ : kShortKeyBits;
-  uint64_t embedded_length_ : 9;
-  uint64_t room_ : 9;
-  uint64_t marks_ : kMarkBits;
-  mutable uint64_t access_ : kAccessBits;
 };
-static_assert(sizeof(Entry) == 8);
+static_assert(sizeof(EntryHeader) == 8 && sizeof(Entry) == 8);
 static_assert(Entry::kEmbeddedMax <= Entry::kRoomMax && Entry::kRoomMax < (1 << 9));
 
 }  // namespace raftkv::data

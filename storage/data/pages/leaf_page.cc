@@ -78,6 +78,26 @@ OutsideRecord* make_outside(const Record& record, Form form, size_t packed) {
 
 }  // namespace
 
+size_t bytes_in_leaf(const Record& record, Form form) {
+  const size_t packed = packed_size(record, form);
+  return index_bytes(form) + (packed > LeafPage::kRecordBytesMax ? sizeof(OutsideRecord*) : packed);
+}
+
+Record unpack_record(std::string_view packed, Form form) {
+  if (form.value == ValueForm::kNumber) {
+    const size_t key_size = packed.size() - PackedNumber::size_by(packed.back());
+    return {packed.substr(0, key_size), packed.substr(key_size)};
+  }
+  size_t key_size = 0;
+  size_t at = 0;
+  for (unsigned shift = 0;; shift += 7) {
+    const auto byte = static_cast<uint8_t>(packed[at++]);
+    key_size |= static_cast<size_t>(byte & 0x7f) << shift;
+    if (byte < 0x80) break;
+  }
+  return {packed.substr(at, key_size), packed.substr(at + key_size)};
+}
+
 // --- making and ending -------------------------------------------------------------------------
 
 LeafPage* LeafPage::create(Form form, size_t size) {
@@ -138,7 +158,7 @@ LeafPage::Footer LeafPage::footer() const {
 // A footer for the capacity always has room: the capacity is then larger than good_size(size), and
 // sizes of allocations differ by more than a footer.
 void LeafPage::set_size(size_t size, Footer footer) {
-  static_assert(kSizeMax + kRecordBytesMax + per_record({Order::kHash, {}}) < kLeafSizeLimit);
+  static_assert(kSizeMax + kRecordBytesMax + index_bytes({Order::kHash, {}}) < kLeafSizeLimit);
   size_ = size & (kLeafSizeLimit - 1);
   has_outside_ = footer.outside_units != 0 ? 1 : 0;
   has_footer_ = has_outside_ || footer.capacity != good_size(size) ? 1 : 0;
@@ -190,7 +210,7 @@ uint32_t LeafPage::give_up_outside(Position first, unsigned number) {
 
 LeafPage::Position LeafPage::open(Position at, size_t old_size, size_t bytes, uint8_t tag) {
   const size_t records = first().begin;
-  const size_t added = per_record(form());
+  const size_t added = index_bytes(form());
   const unsigned rest = count - at.index;
   // From the end to the beginning, because everything moves up.
   std::memmove(data() + at.begin + added + bytes, data() + at.begin, old_size - at.begin);
@@ -220,7 +240,7 @@ LeafPage* LeafPage::insert(LeafPage* page, Position at, const Record& record, ui
   OutsideRecord* outside = packed > kRecordBytesMax ? make_outside(record, form, packed) : nullptr;
   const size_t bytes = outside == nullptr ? packed : sizeof(outside);
   const size_t old_size = page->size();
-  page = resize(page, old_size + per_record(form) + bytes,
+  page = resize(page, old_size + index_bytes(form) + bytes,
                 page->outside_units() + (outside == nullptr ? 0 : outside->units));
   page->write(page->open(at, old_size, bytes, tag), record, packed, outside);
   return page;
@@ -252,7 +272,7 @@ LeafPage* LeafPage::erase(LeafPage* page, unsigned first, unsigned number) {
   const size_t old_size = page->size();
   const uint32_t units = page->outside_units() - page->give_up_outside(begin, number);
   const size_t records = page->first().begin;
-  const size_t freed = number * per_record(page->form());
+  const size_t freed = number * index_bytes(page->form());
   const unsigned rest = page->count - end.index;
   char* data = page->data();
   // From the beginning to the end, because everything moves down.
@@ -301,21 +321,6 @@ uint32_t LeafPage::length_of(unsigned first, unsigned end) const {
   return length;
 }
 
-Record LeafPage::unpack(std::string_view packed, Form form) {
-  if (form.value == ValueForm::kNumber) {
-    const size_t key_size = packed.size() - PackedNumber::size_by(packed.back());
-    return {packed.substr(0, key_size), packed.substr(key_size)};
-  }
-  size_t key_size = 0;
-  size_t at = 0;
-  for (unsigned shift = 0;; shift += 7) {
-    const auto byte = static_cast<uint8_t>(packed[at++]);
-    key_size |= static_cast<size_t>(byte & 0x7f) << shift;
-    if (byte < 0x80) break;
-  }
-  return {packed.substr(at, key_size), packed.substr(at + key_size)};
-}
-
 OutsideRecord* LeafPage::outside(Position at) const {
   OutsideRecord* record;
   std::memcpy(&record, data() + at.begin, sizeof(record));
@@ -338,11 +343,6 @@ LeafPage::Position LeafPage::find(const Probe& probe) const {
     if (record(found).key == probe.key) return found;
   }
   return this->end();
-}
-
-size_t LeafPage::bytes_for(const Record& record, Form form) {
-  const size_t packed = packed_size(record, form);
-  return per_record(form) + (packed > kRecordBytesMax ? sizeof(OutsideRecord*) : packed);
 }
 
 unsigned LeafPage::middle() const {

@@ -21,6 +21,15 @@ namespace raftkv::data {
 
 struct OutsideRecord;
 
+// The bytes that each record has before all records of a leaf: its length, and perhaps one of hash.
+constexpr size_t index_bytes(Form form) {
+  return form.has_tags() ? 2 : 1;
+}
+// By how many bytes the record makes a leaf grow.
+size_t bytes_in_leaf(const Record& record, Form form);
+// Splits the bytes of a record into key and value. The form must have values.
+Record unpack_record(std::string_view packed, Form form);
+
 class LeafPage : public Page {
  public:
   // A larger page must be split.
@@ -75,7 +84,7 @@ class LeafPage : public Page {
     const uint8_t length = lengths()[at.index];
     const std::string_view packed =
         length == kOutside ? packed_outside(at) : std::string_view(data() + at.begin, length);
-    return form().has_values() ? unpack(packed, form()) : Record{packed};
+    return form().has_values() ? unpack_record(packed, form()) : Record{packed};
   }
   // The position of the record with this key, end() if there is none. The page must have bytes of
   // hash.
@@ -83,16 +92,16 @@ class LeafPage : public Page {
 
   size_t size() const { return size_; }
   // The size with one more record.
-  size_t size_with(const Record& record) const { return size_ + bytes_for(record, form()); }
+  size_t size_with(const Record& record) const { return size_ + bytes_in_leaf(record, form()); }
   // The size of a page with only this record.
   static size_t size_with(const Record& record, Form form) {
-    return sizeof(LeafPage) + bytes_for(record, form);
+    return sizeof(LeafPage) + bytes_in_leaf(record, form);
   }
   // The index that divides the records into two halves of about the same size.
   unsigned middle() const;
   // Where the records begin in a page with so many records.
   static size_t begin_of_records(Form form, size_t records) {
-    return sizeof(LeafPage) + records * per_record(form);
+    return sizeof(LeafPage) + records * index_bytes(form);
   }
   size_t memory() const {
     if (!has_footer_) return good_size(size_);
@@ -112,8 +121,6 @@ class LeafPage : public Page {
   };
 
   explicit LeafPage(Form form) : Page(form) {}
-  static constexpr size_t per_record(Form form) { return form.has_tags() ? 2 : 1; }
-  static size_t bytes_for(const Record& record, Form form);
   static constexpr size_t size_with_footer(size_t size, uint32_t outside_units) {
     return size + (outside_units == 0 ? 0 : sizeof(Footer));
   }
@@ -134,7 +141,6 @@ class LeafPage : public Page {
   // Of all records from `first` to before `end`.
   uint32_t length_of(unsigned first, unsigned end) const;
 
-  static Record unpack(std::string_view packed, Form form);
   std::string_view packed_outside(const Position& at) const;
   OutsideRecord* outside(Position at) const;
   // These return the memory of the records outside among these records, in units.
