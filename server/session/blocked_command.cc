@@ -94,7 +94,7 @@ bool BlockedCommand::may_find(const PlacedKeyView& key, data::TimeMs now) const 
   if (reads_streams(spec_)) return stream::finds(keyspace, now, args_);
   data::Clock clock = data::Clock::at(now);
   const data::Entry* entry = keyspace.find(key.key, clock);
-  return entry != nullptr && data::Keyspace::type_of(*entry) == type_of_keys(spec_);
+  return entry != nullptr && data::type_of(*entry) == type_of_keys(spec_);
 }
 
 // A follower needs no further ReadIndex: the first run had one, and it applies only committed data.

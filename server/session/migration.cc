@@ -87,7 +87,7 @@ void Migration::dump_keys(Item& item, const generic::MigrateCall& call) {
     key.watch.add({database, name}, true);
     bytes_ += sizeof(Key) + name.size() + key.watch.memory();
     data::Clock clock = item.clock();
-    key.expiry = data::Keyspace::expiry_of(*replica_.state().keyspace(database).find(name, clock));
+    key.expiry = data::expiry_of(*replica_.state().keyspace(database).find(name, clock));
     restore.array(call.replace ? 5 : 4);
     restore.bulk("RESTORE");
     restore.bulk(name);

@@ -21,7 +21,7 @@ namespace raftkv::data {
 // entry changes.
 template <typename T>
 T view_of(const Entry* entry) {
-  return T(Keyspace::trees_of(entry, T::kType));
+  return T(trees_of(entry, T::kType));
 }
 // The same for a value that is held.
 template <typename T>

@@ -59,36 +59,36 @@ void Keyspace::prefetch(std::span<const std::string_view> keys) const {
   }
 }
 
-// --- facts of an entry -------------------------------------------------------------------------
+// --- reading an entry --------------------------------------------------------------------------
 
-std::string_view Keyspace::key_of(const Entry& entry) {
+std::string_view key_of(const Entry& entry) {
   return entry.key();
 }
-Type Keyspace::type_of(const Entry& entry) {
+Type type_of(const Entry& entry) {
   return entry.type();
 }
-TimeMs Keyspace::expiry_of(const Entry& entry) {
+TimeMs expiry_of(const Entry& entry) {
   return entry.expiry();
 }
-const char* Keyspace::encoding_of(const Entry& entry) {
+const char* encoding_of(const Entry& entry) {
   return entry.encoding();
 }
-size_t Keyspace::memory_of(const Entry& entry) {
+size_t memory_of(const Entry& entry) {
   return entry.memory() + Table::kBytesPerEntry;
 }
 
 // --- strings -----------------------------------------------------------------------------------
 
-std::string_view Keyspace::string_of(const Entry& entry, IntBuffer& buffer) {
+std::string_view string_of(const Entry& entry, IntBuffer& buffer) {
   return entry.string(buffer);
 }
-size_t Keyspace::string_length(const Entry& entry) {
+size_t string_length(const Entry& entry) {
   return entry.string_length();
 }
-Version Keyspace::hold(const Entry& entry) {
+Version hold(const Entry& entry) {
   return entry.hold();
 }
-std::optional<int64_t> Keyspace::integer_of(const Entry& entry) {
+std::optional<int64_t> integer_of(const Entry& entry) {
   return entry.integer();
 }
 
@@ -156,7 +156,7 @@ size_t Keyspace::write_range(std::string_view key, size_t offset, std::string_vi
 
 // --- containers --------------------------------------------------------------------------------
 
-std::span<const Pages> Keyspace::trees_of(const Entry* entry, Type type) {
+std::span<const Pages> trees_of(const Entry* entry, Type type) {
   static const Trees kNone;
   if (entry == nullptr) return {kNone.data(), facts_of(type).trees};
   RAFTKV_CHECK(entry->type() == type, "the caller has looked at the type before");

@@ -64,6 +64,32 @@ template <typename T>
 class Edit;
 class UndoLog;
 
+// --- reading an entry ---------------------------------------------------------------------------
+
+std::string_view key_of(const Entry& entry);
+Type type_of(const Entry& entry);
+TimeMs expiry_of(const Entry& entry);  // kNoExpiry if none
+// The encoding, as OBJECT ENCODING names it. For strings: "int" (a 64-bit integer in canonical
+// form), "embstr" (at most 44 bytes), "raw" (longer, or grown by APPEND or SETRANGE).
+const char* encoding_of(const Entry& entry);
+size_t memory_of(const Entry& entry);  // bytes held, with overheads, for MEMORY USAGE
+// The present value. It never changes while the caller keeps it. A short string is copied.
+Version hold(const Entry& entry);
+// From this size on, holding a string takes less time than copying it.
+inline constexpr size_t kLargeStringBytes = 2048;
+
+// These three are only for Type::kString.
+std::string_view string_of(const Entry& entry, IntBuffer& buffer);
+size_t string_length(const Entry& entry);
+// The value if it is stored as an integer.
+std::optional<int64_t> integer_of(const Entry& entry);
+
+// The trees of pages of a container; empty ones if `entry` is null. Trees at the end that do not
+// exist may be missing. Ends the process if the entry has another type.
+std::span<const Pages> trees_of(const Entry* entry, Type type);
+
+// --- the keyspace -------------------------------------------------------------------------------
+
 // A key that is due but not yet deleted is still in the keyspace. Only find() and digest()
 // distinguish it from live keys. Methods that replace or remove a key do so whether it is live or
 // due. Methods that change a key (replace_integer, write_range, edit, set_expiry, and rename and
@@ -95,24 +121,7 @@ class Keyspace {
   // A hint that these keys will be looked up soon: their memory is fetched in parallel.
   void prefetch(std::span<const std::string_view> keys) const;
 
-  // --- facts of an entry -----------------------------------------------------------------------
-  static std::string_view key_of(const Entry& entry);
-  static Type type_of(const Entry& entry);
-  static TimeMs expiry_of(const Entry& entry);  // kNoExpiry if none
-  // The encoding, as OBJECT ENCODING names it. For strings: "int" (a 64-bit integer in canonical
-  // form), "embstr" (at most 44 bytes), "raw" (longer, or grown by APPEND or SETRANGE).
-  static const char* encoding_of(const Entry& entry);
-  static size_t memory_of(const Entry& entry);  // bytes held, with overheads, for MEMORY USAGE
-  // The present value. It never changes while the caller keeps it. A short string is copied.
-  static Version hold(const Entry& entry);
-  // From this size on, holding a string takes less time than copying it.
-  static constexpr size_t kLargeBytes = 2048;
-
-  // --- strings (the entry must be of Type::kString) --------------------------------------------
-  static std::string_view string_of(const Entry& entry, IntBuffer& buffer);
-  static size_t string_length(const Entry& entry);
-  // The value if it is stored as an integer.
-  static std::optional<int64_t> integer_of(const Entry& entry);
+  // --- strings ----------------------------------------------------------------------------------
 
   // Sets `key` to a string, whatever its type was, with the deadline `expiry`.
   void set_string(std::string_view key, std::string_view value, TimeMs expiry = kNoExpiry);
@@ -130,9 +139,6 @@ class Keyspace {
   // T. Example: `auto hash = keyspace.edit<Hash>(key); hash->set(field, value);`.
   template <typename T>
   Edit<T> edit(std::string_view key);
-  // The trees of pages of a container; empty ones if `entry` is null. Trees at the end that do not
-  // exist may be missing. Ends the process if the entry has another type.
-  static std::span<const Pages> trees_of(const Entry* entry, Type type);
 
   // --- keys ------------------------------------------------------------------------------------
 

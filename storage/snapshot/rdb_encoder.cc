@@ -16,8 +16,6 @@
 namespace raftkv::storage {
 namespace {
 
-using data::Keyspace;
-
 // Shorter strings are not worth compressing.
 constexpr size_t kCompressAbove = 20;
 // "-2147483648"
@@ -140,15 +138,15 @@ void RdbEncoder::begin_entry(std::string_view key, uint8_t code, data::TimeMs ex
 }
 
 void RdbEncoder::entry(const data::Entry& entry) {
-  const std::string_view key = Keyspace::key_of(entry);
-  if (Keyspace::type_of(entry) != data::Type::kString) return container_entry(entry);
+  const std::string_view key = data::key_of(entry);
+  if (data::type_of(entry) != data::Type::kString) return container_entry(entry);
   data::IntBuffer buffer;
-  const std::string_view text = Keyspace::string_of(entry, buffer);
-  const auto number = Keyspace::integer_of(entry);
-  const bool is_large = text.size() >= Keyspace::kLargeBytes;
-  if (!number && !is_large) return string_entry(key, text, Keyspace::expiry_of(entry));
-  begin_entry(key, rdb::kTypeString, Keyspace::expiry_of(entry));
-  if (is_large) return hold(Keyspace::hold(entry), text.size());
+  const std::string_view text = data::string_of(entry, buffer);
+  const auto number = data::integer_of(entry);
+  const bool is_large = text.size() >= data::kLargeStringBytes;
+  if (!number && !is_large) return string_entry(key, text, data::expiry_of(entry));
+  begin_entry(key, rdb::kTypeString, data::expiry_of(entry));
+  if (is_large) return hold(data::hold(entry), text.size());
   integer(*number, text);
 }
 
@@ -156,10 +154,10 @@ void RdbEncoder::container_entry(const data::Entry& entry) {
   // Up to this size, encoding a container takes about as long as holding it and copying it for a
   // write.
   constexpr size_t kEncodedMax = 4096;
-  data::Version value = Keyspace::hold(entry);
+  data::Version value = data::hold(entry);
   const TypeCodec& codec = codec_of(value.type());
-  begin_entry(Keyspace::key_of(entry), codec.code(value), Keyspace::expiry_of(entry));
-  const size_t memory = Keyspace::memory_of(entry);
+  begin_entry(data::key_of(entry), codec.code(value), data::expiry_of(entry));
+  const size_t memory = data::memory_of(entry);
   if (memory <= kEncodedMax) return codec.encode(value, *this);
   hold(std::move(value), memory);
 }

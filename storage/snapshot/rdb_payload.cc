@@ -76,7 +76,7 @@ ValueDump dump_value(const data::Version& value, int64_t unix_epoch) {
   block.unix_epoch = unix_epoch;
   RdbEncoder encoder(block);
   ValueDump dump;
-  if (value.string().size() >= data::Keyspace::kLargeBytes) {
+  if (value.string().size() >= data::kLargeStringBytes) {
     encoder.little_endian(rdb::kTypeString, 1);
     encoder.length(value.string().size());
     dump.held = value;

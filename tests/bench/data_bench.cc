@@ -128,7 +128,7 @@ void measure_lookups(const Workload& load, const Keyspace& keyspace) {
     const auto* entry = keyspace.find(key, clock);
     if (entry == nullptr) return;
     IntBuffer buffer;
-    sink = sink + static_cast<unsigned char>(Keyspace::string_of(*entry, buffer).back());
+    sink = sink + static_cast<unsigned char>(string_of(*entry, buffer).back());
   };
   const size_t n = load.count;
   measure("get, hit", n, n, [&](size_t i) { get(load.used[i]); });
@@ -140,7 +140,7 @@ void measure_lookups(const Workload& load, const Keyspace& keyspace) {
   });
   measure("get, miss", n, n, [&](size_t i) { get(load.absent[i]); });
   measure("random_entry", n / 10, n / 10,
-          [&](size_t i) { sink = sink + Keyspace::key_of(*keyspace.random_entry(i)).size(); });
+          [&](size_t i) { sink = sink + key_of(*keyspace.random_entry(i)).size(); });
   measure("digest, per key", 1, n, [&](size_t) { sink = sink + keyspace.digest(kNow).low; });
 }
 
@@ -150,8 +150,8 @@ void measure_cut(size_t keys, Keyspace& keyspace) {
   keyspace.begin_cut(CutKind::kSnapshot, [&](const Entry& entry) {
     IntBuffer buffer;
     if (block.size() >= kBlockBytes) block.clear();
-    block += Keyspace::key_of(entry);
-    block += Keyspace::string_of(entry, buffer);
+    block += key_of(entry);
+    block += string_of(entry, buffer);
   });
   measure("cut, per key", 1, keys, [&](size_t) {
     while (keyspace.advance_cut(CutKind::kSnapshot, kCutSlice)) {

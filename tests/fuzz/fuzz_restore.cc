@@ -133,7 +133,7 @@ class Dataset {
     data::Clock clock = data::Clock::at(kNow);
     const data::Entry* entry = databases_.at(0).find("k", clock);
     if (entry == nullptr) return "";
-    const data::Version value = data::Keyspace::hold(*entry);
+    const data::Version value = data::hold(*entry);
     for (const data::Pages& tree : value.trees()) {
       require(!tree.exists() || tree.problem().empty(), "a container is in order");
     }

@@ -64,7 +64,7 @@ void evict(DataContext& context) {
   const std::string_view key = context.args[2];
   const data::Entry* entry = lookup_write(context, key);
   const bool any = same_word(context.args[1], kAllKeys);
-  if (entry == nullptr || (!any && data::Keyspace::expiry_of(*entry) == data::kNoExpiry)) {
+  if (entry == nullptr || (!any && data::expiry_of(*entry) == data::kNoExpiry)) {
     return context.reply.error("ERR the key is gone, or has no time to live any more");
   }
   context.keyspace.erase(key);

@@ -96,7 +96,7 @@ std::string format_long_double(long double value) {
 }
 
 bool is_live(const data::Entry& entry, data::Clock& clock) {
-  const data::TimeMs expiry = data::Keyspace::expiry_of(entry);
+  const data::TimeMs expiry = data::expiry_of(entry);
   if (!data::is_due(expiry, clock.due_until())) return true;
   if (!data::is_due(expiry, clock.settled)) clock.unsettled = true;
   return false;
@@ -140,7 +140,7 @@ bool erase_live(DataContext& context, std::string_view key) {
 }
 
 bool type_or_reply(DataContext& context, const data::Entry* entry, data::Type type) {
-  if (!entry || data::Keyspace::type_of(*entry) == type) return true;
+  if (!entry || data::type_of(*entry) == type) return true;
   context.reply.error(kWrongType);
   return false;
 }

@@ -10,8 +10,6 @@
 namespace raftkv::server::bitmap {
 namespace {
 
-using data::Keyspace;
-
 constexpr char kNotABit[] = "ERR bit is not an integer or out of range";
 
 std::optional<uint64_t> offset_or_reply(DataContext& context) {
@@ -24,7 +22,7 @@ std::optional<uint64_t> offset_or_reply(DataContext& context) {
 uint8_t byte_of(const data::Entry* entry, uint64_t offset) {
   if (entry == nullptr) return 0;
   data::IntBuffer buffer;
-  const std::string_view bytes = Keyspace::string_of(*entry, buffer);
+  const std::string_view bytes = data::string_of(*entry, buffer);
   return offset / 8 < bytes.size() ? static_cast<uint8_t>(bytes[offset / 8]) : 0;
 }
 
@@ -68,7 +66,7 @@ void setbit(DataContext& context) {
   const uint8_t old = byte_of(entry, *offset);
   const uint8_t mask = mask_of(*offset);
   const char changed = static_cast<char>(*bit != 0 ? old | mask : old & ~mask);
-  const bool grows = entry == nullptr || Keyspace::string_length(*entry) <= *offset / 8;
+  const bool grows = entry == nullptr || data::string_length(*entry) <= *offset / 8;
   if (entry == nullptr) context.tell(EventClass::kNew, "new", key);
   if (grows || static_cast<uint8_t>(changed) != old) {
     context.tell(EventClass::kString, "setbit", key);
@@ -105,7 +103,7 @@ void bitcount(DataContext& context) {
   if (!string_or_reply(context, entry)) return;
   if (entry == nullptr || (start < 0 && end < 0 && start > end)) return context.reply.integer(0);
   data::IntBuffer buffer;
-  const std::string_view bytes = Keyspace::string_of(*entry, buffer);
+  const std::string_view bytes = data::string_of(*entry, buffer);
   const auto range = bit_range(start, end, unit, bytes.size());
   context.reply.integer(range ? static_cast<int64_t>(count_bits(bytes, *range)) : 0);
 }
@@ -140,7 +138,7 @@ void bitpos(DataContext& context) {
   if (entry == nullptr) return context.reply.integer(*bit == 1 ? -1 : 0);
   if (!string_or_reply(context, entry)) return;
   data::IntBuffer buffer;
-  const std::string_view bytes = Keyspace::string_of(*entry, buffer);
+  const std::string_view bytes = data::string_of(*entry, buffer);
   const auto range = bit_range(start, end, unit, bytes.size());
   if (!range) return context.reply.integer(-1);
   if (const auto place = find_bit(bytes, *range, *bit == 1)) {

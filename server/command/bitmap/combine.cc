@@ -57,7 +57,7 @@ std::optional<Sources> sources_or_reply(DataContext& context, Operation operatio
   Sources sources;
   const auto hold = [&](std::string_view key) {
     const data::Entry* entry = context.keyspace.find(key, context.clock);
-    data::Version held = entry != nullptr ? data::Keyspace::hold(*entry) : data::Version("");
+    data::Version held = entry != nullptr ? data::hold(*entry) : data::Version("");
     sources.longest = std::max(sources.longest, held.string().size());
     return held;
   };

@@ -159,7 +159,7 @@ std::optional<Wide> fitted(const Step& step, Wide number) {
 bool run(DataContext& context, std::string_view key, const Step& step, bool grows) {
   data::IntBuffer buffer;
   const data::Entry* entry = context.keyspace.find(key, context.clock);
-  const std::string_view string = entry != nullptr ? Keyspace::string_of(*entry, buffer) : "";
+  const std::string_view string = entry != nullptr ? data::string_of(*entry, buffer) : "";
   Window window(string, step.field);
   const Wide old = step.field.number_of(window.get());
   if (step.kind == Step::Kind::kGet) {
@@ -193,7 +193,7 @@ void run_all(DataContext& context, bool may_write) {
   bool grows = false;
   if (bytes > 0) {
     // The string gets its full length even if no number fits.
-    grows = entry == nullptr || Keyspace::string_length(*entry) < bytes;
+    grows = entry == nullptr || data::string_length(*entry) < bytes;
     if (entry == nullptr) context.tell(EventClass::kNew, "new", key);
     context.keyspace.write_range(key, grows ? bytes - 1 : 0, std::string_view("", grows ? 1 : 0));
   }

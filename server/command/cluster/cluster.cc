@@ -94,7 +94,7 @@ bool is_slot(int64_t number) {
 void visit_slot(DataContext& context, uint16_t slot,
                 const std::function<void(std::string_view)>& visit) {
   context.keyspace.for_each([&](const data::Entry& entry) {
-    const std::string_view key = data::Keyspace::key_of(entry);
+    const std::string_view key = data::key_of(entry);
     if (key_slot(key) == slot && is_live(entry, context.clock)) visit(key);
   });
 }

@@ -85,8 +85,7 @@ constexpr char kInvalidTtl[] = "ERR Invalid TTL value, must be >= 0";
 void dump(DataContext& context) {
   const data::Entry* entry = lookup_read(context, context.args[1]);
   if (!entry) return context.reply.null();
-  storage::ValueDump dump =
-      storage::dump_value(data::Keyspace::hold(*entry), context.databases.unix_epoch());
+  storage::ValueDump dump = storage::dump_value(data::hold(*entry), context.databases.unix_epoch());
   if (!dump.held) return context.reply.bulk(dump.head + dump.tail);
   const auto value = std::make_shared<const data::Version>(std::move(dump.held));
   context.reply.bulk(dump.head, value, value->string(), dump.tail);

@@ -9,7 +9,6 @@
 namespace raftkv::server::generic {
 namespace {
 
-using data::Keyspace;
 using data::kNoExpiry;
 using data::TimeMs;
 
@@ -87,7 +86,7 @@ void expire_with(DataContext& context, Unit unit, Since since, std::string_view 
   if (!deadline) return context.reply.error(invalid_expire_time(command));
   if (since == Since::kUnixEpoch) deadline = context.from_unix(*deadline);
   const data::Entry* entry = lookup_write(context, key);
-  if (!entry || !holds(*condition, Keyspace::expiry_of(*entry), *deadline)) {
+  if (!entry || !holds(*condition, data::expiry_of(*entry), *deadline)) {
     return context.reply.integer(0);
   }
   if (*deadline <= context.clock.due_until()) {
@@ -109,7 +108,7 @@ void reply_deadline(DataContext& context, Unit unit, Since since) {
   const data::AccessScope only_asks(/*lookups=*/false);
   const data::Entry* entry = lookup_read(context, context.args[1]);
   if (!entry) return context.reply.integer(-2);
-  const TimeMs deadline = Keyspace::expiry_of(*entry);
+  const TimeMs deadline = data::expiry_of(*entry);
   if (deadline == kNoExpiry) return context.reply.integer(-1);
   const TimeMs time =
       since == Since::kNow ? deadline - context.clock.now : context.to_unix(deadline);
@@ -148,7 +147,7 @@ void pexpiretime(DataContext& context) {
 
 void persist(DataContext& context) {
   const data::Entry* entry = lookup_write(context, context.args[1]);
-  const bool had = entry && Keyspace::expiry_of(*entry) != kNoExpiry;
+  const bool had = entry && data::expiry_of(*entry) != kNoExpiry;
   if (had) {
     context.keyspace.set_expiry(context.args[1], kNoExpiry);
     context.tell(EventClass::kGeneric, "persist", context.args[1]);

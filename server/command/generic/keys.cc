@@ -7,8 +7,6 @@
 namespace raftkv::server::generic {
 namespace {
 
-using data::Keyspace;
-
 void rename_with(DataContext& context, bool only_if_absent) {
   const std::string_view from = context.args[1];
   const std::string_view to = context.args[2];
@@ -70,7 +68,7 @@ void touch(DataContext& context) {
 void type(DataContext& context) {
   const data::AccessScope only_asks(/*lookups=*/false);
   const data::Entry* entry = lookup_read(context, context.args[1]);
-  context.reply.simple(entry ? data::type_name(Keyspace::type_of(*entry)) : "none");
+  context.reply.simple(entry ? data::type_name(data::type_of(*entry)) : "none");
 }
 
 void rename(DataContext& context) {
@@ -82,7 +80,7 @@ void renamenx(DataContext& context) {
 
 void object_encoding(DataContext& context) {
   const data::Entry* entry = object_or_reply(context);
-  if (entry) context.reply.bulk(Keyspace::encoding_of(*entry));
+  if (entry) context.reply.bulk(data::encoding_of(*entry));
 }
 
 void object_freq(DataContext& context) {

@@ -11,11 +11,9 @@
 namespace raftkv::server::generic {
 namespace {
 
-using data::Keyspace;
-
 bool accepts(const ScanOptions& options, const data::Entry& entry, data::Clock& clock) {
-  if (!options.matches(Keyspace::key_of(entry))) return false;
-  const char* const type = data::type_name(Keyspace::type_of(entry));
+  if (!options.matches(data::key_of(entry))) return false;
+  const char* const type = data::type_name(data::type_of(entry));
   if (options.type && !same_word(*options.type, type)) return false;
   return is_live(entry, clock);
 }
@@ -38,7 +36,7 @@ const data::Entry* draw_live(DataContext& context) {
   uint64_t cursor = context.random();
   for (int i = 0; i < kSteps && !found; ++i) {
     cursor = context.keyspace.scan(cursor, kStep, [&](const data::Entry& visited) {
-      if (data::Keyspace::expiry_of(visited) == data::kNoExpiry) found = &visited;
+      if (data::expiry_of(visited) == data::kNoExpiry) found = &visited;
     });
   }
   // There is a live key, but the search has not found it. Redis's replicas return an expired key in
@@ -53,7 +51,7 @@ void keys(DataContext& context) {
   if (!set_pattern_or_reply(context, options, context.args[1])) return;
   std::vector<std::string_view> found;
   context.keyspace.for_each([&](const data::Entry& entry) {
-    if (accepts(options, entry, context.clock)) found.push_back(Keyspace::key_of(entry));
+    if (accepts(options, entry, context.clock)) found.push_back(data::key_of(entry));
   });
   context.reply.array(found.size());
   for (const std::string_view key : found) context.reply.bulk(key);
@@ -67,7 +65,7 @@ void scan(DataContext& context) {
   const size_t count = std::min<uint64_t>(options->count, context.keyspace.size() + 1);
   std::vector<std::string_view> found;
   const uint64_t next = context.keyspace.scan(*cursor, count, [&](const data::Entry& entry) {
-    if (accepts(*options, entry, context.clock)) found.push_back(Keyspace::key_of(entry));
+    if (accepts(*options, entry, context.clock)) found.push_back(data::key_of(entry));
   });
   reply_scanned(context, next, found);
 }
@@ -75,7 +73,7 @@ void scan(DataContext& context) {
 void randomkey(DataContext& context) {
   const data::Entry* entry = draw_live(context);
   if (!entry) return context.reply.null();
-  context.reply.bulk(Keyspace::key_of(*entry));
+  context.reply.bulk(data::key_of(*entry));
 }
 
 // As in Redis, expired keys count until they are deleted. The leader does that soon.

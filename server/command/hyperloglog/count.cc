@@ -9,8 +9,6 @@
 namespace raftkv::server::hyperloglog {
 namespace {
 
-using data::Keyspace;
-
 // Merges the sketches of these keys. A key that is named several times is merged only once. Returns
 // whether any sketch is dense, or nothing after an error reply.
 std::optional<bool> merge_or_reply(DataContext& context, Args keys, Registers& registers) {
@@ -40,7 +38,7 @@ std::optional<std::string_view> sketch_or_reply(DataContext& context, const data
   if (entry == nullptr) return "";
   if (!string_or_reply(context, entry)) return std::nullopt;
   data::IntBuffer buffer;
-  const std::string_view bytes = Keyspace::string_of(*entry, buffer);
+  const std::string_view bytes = data::string_of(*entry, buffer);
   // An integer is shorter, so the bytes are the entry's own.
   if (is_sketch(bytes)) return bytes;
   context.reply.error("WRONGTYPE Key is not a valid HyperLogLog string value.");
@@ -49,7 +47,7 @@ std::optional<std::string_view> sketch_or_reply(DataContext& context, const data
 
 void store(DataContext& context, std::string_view key, const data::Entry* entry,
            const Sketch& sketch) {
-  const data::TimeMs expiry = entry != nullptr ? Keyspace::expiry_of(*entry) : data::kNoExpiry;
+  const data::TimeMs expiry = entry != nullptr ? data::expiry_of(*entry) : data::kNoExpiry;
   context.keyspace.set_string(key, sketch.bytes(), expiry);
   context.keyspace.write_range(key, 0, "");  // makes the encoding "raw", as in Redis
 }

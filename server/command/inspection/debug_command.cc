@@ -22,13 +22,13 @@ void describe_object(LocalContext& context) {
   data::Clock clock = data::Clock::at(static_cast<data::TimeMs>(context.host.log_time_us() / 1000));
   const data::Entry* entry = keyspace.find(context.args[2], clock);
   if (entry == nullptr) return context.reply.error(kNoSuchKey);
-  const storage::ValueDump dump = storage::dump_value(data::Keyspace::hold(*entry));
+  const storage::ValueDump dump = storage::dump_value(data::hold(*entry));
   // The type (1 byte) is before the value, version (2) and checksum (8) are after it.
   constexpr size_t kAround = 1 + 2 + 8;
   const size_t length = dump.head.size() + dump.held.string().size() + dump.tail.size() - kAround;
   context.reply.simple(fmt::format("Value at:{} refcount:1 encoding:{} serializedlength:{}",
-                                   static_cast<const void*>(entry),
-                                   data::Keyspace::encoding_of(*entry), length));
+                                   static_cast<const void*>(entry), data::encoding_of(*entry),
+                                   length));
 }
 
 // Replies of each type, with the same values as in Redis, for tests of client libraries.

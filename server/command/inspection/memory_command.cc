@@ -26,7 +26,7 @@ void usage(DataContext& context) {
   }
   const data::Entry* entry = context.keyspace.find(context.args[2], context.clock);
   if (!entry) return context.reply.null();
-  context.reply.integer(static_cast<int64_t>(data::Keyspace::memory_of(*entry)));
+  context.reply.integer(static_cast<int64_t>(data::memory_of(*entry)));
 }
 
 double ratio(uint64_t part, uint64_t whole) {

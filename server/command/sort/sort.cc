@@ -47,11 +47,11 @@ using Elements = std::vector<std::string_view>;
 Elements elements_of(const data::Entry* entry) {
   Elements elements;
   if (entry == nullptr) return elements;
-  if (data::Keyspace::type_of(*entry) == Type::kList) {
+  if (data::type_of(*entry) == Type::kList) {
     for (data::Cursor at = data::view_of<data::List>(entry).at(0); at; at.next()) {
       elements.push_back(at.key());
     }
-  } else if (data::Keyspace::type_of(*entry) == Type::kZset) {
+  } else if (data::type_of(*entry) == Type::kZset) {
     for (auto at = data::view_of<data::SortedSet>(entry).at(0); at; at.next()) {
       elements.push_back(at.member());
     }
@@ -92,7 +92,7 @@ class Sorter {
   // The elements of the entry that the call selects, in order, or the error.
   std::expected<Elements, const char*> sorted(const data::Entry* entry) {
     Elements elements = elements_of(entry);
-    const bool is_set = entry != nullptr && data::Keyspace::type_of(*entry) == Type::kSet;
+    const bool is_set = entry != nullptr && data::type_of(*entry) == Type::kSet;
     // Redis sorts a set for a script even without an order to sort by. An intset has its own.
     if (is_set && data::view_of<data::Set>(entry).encoding() != data::Set::Encoding::kIntset) {
       std::ranges::sort(elements);
@@ -223,7 +223,7 @@ void reply(DataContext& context, Sorter& sorter, const Options& options, const E
   uint64_t copied = 0;
   context.reply.array(elements.size() * std::max<size_t>(options.get.size(), 1));
   sorter.for_each_value(elements, [&](const Value& value) {
-    const bool held = value.entry != nullptr && value.text.size() >= data::Keyspace::kLargeBytes;
+    const bool held = value.entry != nullptr && value.text.size() >= data::kLargeStringBytes;
     if (!options.get.empty() && !held) copied += value.text.size();
     if (copied > kCopiedBytesMax) return;
     if (value.exists && value.entry == nullptr) return context.reply.bulk(value.text);
@@ -257,13 +257,13 @@ void store(DataContext& context, Sorter& sorter, const Options& options, const E
 
 bool can_be_sorted(const data::Entry* entry) {
   if (entry == nullptr) return true;
-  const Type type = data::Keyspace::type_of(*entry);
+  const Type type = data::type_of(*entry);
   return type == Type::kList || type == Type::kSet || type == Type::kZset;
 }
 
 // A set has no fixed order, so a result that is stored without sorting is sorted by its members.
 Options settled(Options options, const data::Entry* entry) {
-  const bool is_set = entry != nullptr && data::Keyspace::type_of(*entry) == Type::kSet;
+  const bool is_set = entry != nullptr && data::type_of(*entry) == Type::kSet;
   if (is_set && options.destination && !options.ordered) {
     options.ordered = true;
     options.alpha = true;

@@ -4,8 +4,6 @@
 
 namespace raftkv::server::sort {
 
-using data::Keyspace;
-
 Value Values::find(std::string_view pattern, std::string_view element) {
   if (pattern == "#") return {.text = element, .exists = true};
   const size_t star = pattern.find('*');
@@ -17,7 +15,7 @@ Value Values::find(std::string_view pattern, std::string_view element) {
   key_.append(pattern.substr(star + 1, arrow - star - 1));
   const data::Entry* entry = keyspace_.find(key_, clock_);
   if (entry == nullptr) return {};
-  const data::Type type = Keyspace::type_of(*entry);
+  const data::Type type = data::type_of(*entry);
   if (arrow < pattern.size()) {
     if (type != data::Type::kHash) return {};
     const data::Cursor found =
@@ -26,8 +24,8 @@ Value Values::find(std::string_view pattern, std::string_view element) {
   }
   if (type != data::Type::kString) return {};
   data::IntBuffer buffer;
-  std::string_view text = Keyspace::string_of(*entry, buffer);
-  if (Keyspace::integer_of(*entry)) text = numbers_.emplace_back(text);
+  std::string_view text = data::string_of(*entry, buffer);
+  if (data::integer_of(*entry)) text = numbers_.emplace_back(text);
   return {.entry = entry, .text = text, .exists = true};
 }
 

@@ -28,7 +28,7 @@ enum class Aggregate : uint8_t { kSum, kLowest, kHighest };
 class Source {
  public:
   explicit Source(const data::Entry* entry)
-      : set_(entry != nullptr && data::Keyspace::type_of(*entry) == Set::kType
+      : set_(entry != nullptr && data::type_of(*entry) == Set::kType
                  ? std::variant<SortedSet, Set>(data::view_of<Set>(entry))
                  : std::variant<SortedSet, Set>(data::view_of<SortedSet>(entry))) {}
 
@@ -155,7 +155,7 @@ std::optional<Call> call_or_reply(DataContext& context, Args words, Operation op
   }
   for (const std::string_view key : names) {
     const data::Entry* entry = lookup_read(context, key);
-    const bool plain = entry != nullptr && data::Keyspace::type_of(*entry) == Set::kType;
+    const bool plain = entry != nullptr && data::type_of(*entry) == Set::kType;
     if (!plain && !type_or_reply(context, entry, SortedSet::kType)) return std::nullopt;
     call.sources.emplace_back(entry);
   }

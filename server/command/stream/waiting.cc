@@ -14,7 +14,7 @@ const data::Entry* find(const data::Keyspace& keyspace, data::TimeMs now, std::s
 }
 
 bool is_stream(const data::Entry* entry) {
-  return entry != nullptr && data::Keyspace::type_of(*entry) == Stream::kType;
+  return entry != nullptr && data::type_of(*entry) == Stream::kType;
 }
 
 // How long until the call can claim an entry of this group that is pending now.

@@ -10,8 +10,6 @@
 namespace raftkv::server::strings {
 namespace {
 
-using data::Keyspace;
-
 // True if a string of `length` bytes at `offset` stays within the limit. Else replies with the
 // error.
 bool room_or_reply(DataContext& context, int64_t offset, size_t length) {
@@ -42,12 +40,12 @@ Slice slice_of(int64_t size, int64_t start, int64_t end) {
 
 void reply_part(DataContext& context, const data::Entry& entry, size_t first, size_t count) {
   data::IntBuffer buffer;
-  const std::string_view whole = Keyspace::string_of(entry, buffer);
+  const std::string_view whole = data::string_of(entry, buffer);
   const std::string_view part = whole.substr(first, count);
   // A small part is copied, or a client that does not read it would keep the whole value alive.
-  if (part.size() < Keyspace::kLargeBytes || part.size() < whole.size() / 4 * 3) [[likely]]
+  if (part.size() < data::kLargeStringBytes || part.size() < whole.size() / 4 * 3) [[likely]]
     return context.reply.bulk(part);
-  const auto value = std::make_shared<const data::Version>(Keyspace::hold(entry));
+  const auto value = std::make_shared<const data::Version>(data::hold(entry));
   context.reply.bulk(value, value->string().substr(first, count));
 }
 
@@ -77,7 +75,7 @@ void mget(DataContext& context) {
   context.reply.array(context.args.size() - 1);
   for (const std::string_view key : context.args.subspan(1)) {
     const data::Entry* entry = lookup_read(context, key);
-    const bool string = entry && Keyspace::type_of(*entry) == data::Type::kString;
+    const bool string = entry && data::type_of(*entry) == data::Type::kString;
     reply_value(context, string ? entry : nullptr);
     if (!values.go_on()) return;
   }
@@ -86,7 +84,7 @@ void mget(DataContext& context) {
 void strlen(DataContext& context) {
   const data::Entry* entry = lookup_read(context, context.args[1]);
   if (!string_or_reply(context, entry)) return;
-  context.reply.integer(entry ? static_cast<int64_t>(Keyspace::string_length(*entry)) : 0);
+  context.reply.integer(entry ? static_cast<int64_t>(data::string_length(*entry)) : 0);
 }
 
 void getrange(DataContext& context) {
@@ -97,7 +95,7 @@ void getrange(DataContext& context) {
   const data::Entry* entry = lookup_read(context, context.args[1]);
   if (!entry) return context.reply.bulk("");
   if (!string_or_reply(context, entry)) return;
-  const auto size = static_cast<int64_t>(Keyspace::string_length(*entry));
+  const auto size = static_cast<int64_t>(data::string_length(*entry));
   const Slice slice = slice_of(size, *start, *end);
   reply_part(context, *entry, slice.first, slice.count);
 }
@@ -112,7 +110,7 @@ void setrange(DataContext& context) {
   if (!string_or_reply(context, entry)) return;
   if (bytes.empty()) {
     // Nothing is written, so nothing is created or padded either.
-    return context.reply.integer(entry ? static_cast<int64_t>(Keyspace::string_length(*entry)) : 0);
+    return context.reply.integer(entry ? static_cast<int64_t>(data::string_length(*entry)) : 0);
   }
   if (!room_or_reply(context, *offset, bytes.size())) return;
   tell_value(context, EventClass::kString, "setrange", key, entry);
@@ -130,7 +128,7 @@ void append(DataContext& context) {
     context.keyspace.set_string(key, bytes);
     return context.reply.integer(static_cast<int64_t>(bytes.size()));
   }
-  const size_t old_length = Keyspace::string_length(*entry);
+  const size_t old_length = data::string_length(*entry);
   if (!room_or_reply(context, static_cast<int64_t>(old_length), bytes.size())) return;
   tell_value(context, EventClass::kString, "append", key, entry);
   const size_t length = context.keyspace.write_range(key, old_length, bytes);

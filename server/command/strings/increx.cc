@@ -93,7 +93,7 @@ class Increx {
     if (!string_or_reply(context_, entry)) return;
     data::IntBuffer buffer;
     Number value = 0;
-    if (entry && !read(data::Keyspace::string_of(*entry, buffer), "value", value)) return;
+    if (entry && !read(data::string_of(*entry, buffer), "value", value)) return;
     if (!fits(value)) return context_.reply.error("ERR value cannot be Infinity");
     const Sum sum = Sum{value} + by_;
     const Sum result = std::clamp<Sum>(sum, lower_, upper_);
@@ -137,7 +137,7 @@ class Increx {
 
   void store(const data::Entry* entry, std::string_view text) {
     const std::string_view key = context_.args[1];
-    const data::TimeMs before = entry ? data::Keyspace::expiry_of(*entry) : data::kNoExpiry;
+    const data::TimeMs before = entry ? data::expiry_of(*entry) : data::kNoExpiry;
     const bool keeps = !expiry_ || (call_.only_first_ttl && before != data::kNoExpiry);
     const data::TimeMs expiry = keeps ? before : *expiry_;
     if (!keeps && expiry != data::kNoExpiry && expiry <= context_.clock.due_until()) {

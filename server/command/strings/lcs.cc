@@ -232,10 +232,10 @@ void lcs(DataContext& context) {
   data::IntBuffer buffers[2];
   for (int i = 0; i < 2; ++i) {
     if (!entries[i]) continue;
-    if (data::Keyspace::type_of(*entries[i]) != data::Type::kString) {
+    if (data::type_of(*entries[i]) != data::Type::kString) {
       return context.reply.error("ERR The specified keys must contain string values");
     }
-    values[i] = data::Keyspace::string_of(*entries[i], buffers[i]);
+    values[i] = data::string_of(*entries[i], buffers[i]);
   }
   const std::optional<LcsOptions> options = parse_or_reply(context);
   if (!options) return;

@@ -8,8 +8,6 @@
 
 namespace raftkv::server::strings {
 
-using data::Keyspace;
-
 std::optional<Match> match_named(std::string_view word) {
   if (same_word(word, "IFEQ")) return Match::kEqual;
   if (same_word(word, "IFNE")) return Match::kDifferent;
@@ -27,7 +25,7 @@ const char* operand_problem(Match match, std::string_view operand) {
 
 std::string digest_of(const data::Entry& entry) {
   data::IntBuffer buffer;
-  const std::string_view text = Keyspace::string_of(entry, buffer);
+  const std::string_view text = data::string_of(entry, buffer);
   return fmt::format("{:016x}", XXH3_64bits(text.data(), text.size()));
 }
 
@@ -35,7 +33,7 @@ bool matches(const data::Entry& entry, Match match, std::string_view operand) {
   if (match == Match::kDigestEqual) return same_word(digest_of(entry), operand);
   if (match == Match::kDigestDifferent) return !same_word(digest_of(entry), operand);
   data::IntBuffer buffer;
-  return (Keyspace::string_of(entry, buffer) == operand) == (match == Match::kEqual);
+  return (data::string_of(entry, buffer) == operand) == (match == Match::kEqual);
 }
 
 void digest(DataContext& context) {
@@ -51,7 +49,7 @@ void delex(DataContext& context) {
   if (args.size() != 4) return context.reply.error(wrong_number_of_arguments("delex"));
   const data::Entry* entry = lookup_read(context, args[1]);
   if (entry == nullptr) return context.reply.integer(0);
-  if (Keyspace::type_of(*entry) != data::Type::kString) {
+  if (data::type_of(*entry) != data::Type::kString) {
     return context.reply.error("ERR Key should be of string type if conditions are specified");
   }
   const std::optional<Match> match = match_named(args[2]);

@@ -9,15 +9,13 @@
 namespace raftkv::server::strings {
 namespace {
 
-using data::Keyspace;
-
 // The value as an integer, 0 without an entry. Empty after an error reply. Also a value that is
 // stored as text may be a number, for example after APPEND.
 std::optional<int64_t> integer_value_or_reply(DataContext& context, const data::Entry* entry) {
   if (!entry) return 0;
-  if (const std::optional<int64_t> value = Keyspace::integer_of(*entry)) return value;
+  if (const std::optional<int64_t> value = data::integer_of(*entry)) return value;
   data::IntBuffer buffer;
-  return integer_or_reply(context, Keyspace::string_of(*entry, buffer));
+  return integer_or_reply(context, data::string_of(*entry, buffer));
 }
 
 void add(DataContext& context, int64_t amount) {
@@ -68,7 +66,7 @@ void incrbyfloat(DataContext& context) {
   if (!string_or_reply(context, entry)) return;
   data::IntBuffer buffer;
   const auto value =
-      entry ? parse_long_double(Keyspace::string_of(*entry, buffer)) : std::optional(0.0L);
+      entry ? parse_long_double(data::string_of(*entry, buffer)) : std::optional(0.0L);
   const auto amount = parse_long_double(context.args[2]);
   if (!value || !amount) return context.reply.error(kNotAFloat);
   const long double sum = *value + *amount;
@@ -76,7 +74,7 @@ void incrbyfloat(DataContext& context) {
     return context.reply.error("ERR increment would produce NaN or Infinity");
   }
   const std::string text = format_long_double(sum);
-  const data::TimeMs expiry = entry ? Keyspace::expiry_of(*entry) : data::kNoExpiry;
+  const data::TimeMs expiry = entry ? data::expiry_of(*entry) : data::kNoExpiry;
   tell_value(context, EventClass::kString, "incrbyfloat", key, entry);
   context.keyspace.set_string(key, text, expiry);
   context.reply.bulk(text);

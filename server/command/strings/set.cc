@@ -10,7 +10,6 @@
 namespace raftkv::server::strings {
 namespace {
 
-using data::Keyspace;
 using data::kNoExpiry;
 using data::TimeMs;
 
@@ -89,7 +88,7 @@ void set_with(DataContext& context, std::string_view key, std::string_view value
     if (!options.get) context.reply.null();
     return;
   }
-  if (options.deadline == Deadline::kKeep && old) expiry = Keyspace::expiry_of(*old);
+  if (options.deadline == Deadline::kKeep && old) expiry = data::expiry_of(*old);
   store_string(context, key, value, expiry, takes_time(options.deadline));
   if (!options.get) context.reply.ok();
 }
@@ -157,7 +156,7 @@ void getex(DataContext& context) {
   }
   reply_value(context, entry);
   if (options->deadline == Deadline::kPersist) {
-    if (Keyspace::expiry_of(*entry) == kNoExpiry) return;
+    if (data::expiry_of(*entry) == kNoExpiry) return;
     context.keyspace.set_expiry(key, kNoExpiry);
     context.tell(EventClass::kGeneric, "persist", key);
   } else if (expiry && *expiry <= context.clock.due_until()) {
@@ -218,7 +217,7 @@ void msetex(DataContext& context) {
   for (size_t i = 0; i < words; i += 2) {
     const data::Entry* old = context.keyspace.find(pairs[i], context.clock);
     const bool keeps = options->deadline == Deadline::kKeep && old;
-    store_string(context, pairs[i], pairs[i + 1], keeps ? Keyspace::expiry_of(*old) : expiry,
+    store_string(context, pairs[i], pairs[i + 1], keeps ? data::expiry_of(*old) : expiry,
                  takes_time(options->deadline));
   }
   context.reply.integer(1);

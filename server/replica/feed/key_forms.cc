@@ -46,7 +46,7 @@ void KeyForms::send_each(std::string_view command, Words words) {
 
 void KeyForms::send_ttl() {
   if (entry_ == nullptr) return send({"DEL", key_});
-  const data::TimeMs expiry = data::Keyspace::expiry_of(*entry_);
+  const data::TimeMs expiry = data::expiry_of(*entry_);
   if (expiry == data::kNoExpiry) return send({"PERSIST", key_});
   send({"PEXPIREAT", key_, unix_text(expiry)});
 }
@@ -55,22 +55,22 @@ void KeyForms::send_ttl() {
 
 void KeyForms::send_value() {
   if (entry_ == nullptr) return send({"DEL", key_});
-  if (data::Keyspace::type_of(*entry_) == data::Type::kString) return send_string();
-  if (!out_.has_room_for(data::Keyspace::memory_of(*entry_))) return;
+  if (data::type_of(*entry_) == data::Type::kString) return send_string();
+  if (!out_.has_room_for(data::memory_of(*entry_))) return;
   send_container();
-  if (data::Keyspace::expiry_of(*entry_) != data::kNoExpiry) send_ttl();
+  if (data::expiry_of(*entry_) != data::kNoExpiry) send_ttl();
 }
 
 void KeyForms::send_string() {
   data::IntBuffer buffer;
-  const std::string_view value = data::Keyspace::string_of(*entry_, buffer);
-  const data::TimeMs expiry = data::Keyspace::expiry_of(*entry_);
+  const std::string_view value = data::string_of(*entry_, buffer);
+  const data::TimeMs expiry = data::expiry_of(*entry_);
   if (expiry == data::kNoExpiry) return send({"SET", key_, value});
   send({"SET", key_, value, "PXAT", unix_text(expiry)});
 }
 
 void KeyForms::send_container() {
-  const data::Version value = data::Keyspace::hold(*entry_);
+  const data::Version value = data::hold(*entry_);
   // Redis and Valkey have different payloads for these, but the same commands.
   if (storage::has_field_ttls(value)) {
     Words fields;
@@ -92,7 +92,7 @@ void KeyForms::send_container() {
 void KeyForms::send_elements(const EditedKey& edited, bool trimmed) {
   if (entry_ == nullptr) return send({"DEL", key_});
   const Words elements(edited.elements.begin(), edited.elements.end());
-  switch (data::Keyspace::type_of(*entry_)) {
+  switch (data::type_of(*entry_)) {
     case data::Type::kHash:
       return send_fields(elements);
     case data::Type::kSet:

@@ -43,7 +43,7 @@ uint64_t Evictor::random() {
 
 bool Evictor::may_go(const data::Entry& entry) const {
   return state_.settings().eviction.policy.keys == Keys::kAll ||
-         Keyspace::expiry_of(entry) != data::kNoExpiry;
+         data::expiry_of(entry) != data::kNoExpiry;
 }
 
 Evictor::Score Evictor::score_of(const data::Entry& entry, data::TimeMs now) const {
@@ -54,7 +54,7 @@ Evictor::Score Evictor::score_of(const data::Entry& entry, data::TimeMs now) con
     case Order::kUsedLeastOften:
       return -Score{meter.frequency(data::access_of(entry), now)};
     case Order::kEarliestDeadline:
-      return -Keyspace::expiry_of(entry);
+      return -data::expiry_of(entry);
     case Order::kRandom:
       break;
   }
@@ -108,14 +108,14 @@ void Evictor::consider_earliest(uint32_t database, data::TimeMs now) {
   const data::Entry* entry = keyspace.expiring_after(data::kNoExpiry);
   for (int step = 0; step < kSteps && entry != nullptr; ++step) {
     consider(database, *entry, now);
-    entry = keyspace.expiring_after(Keyspace::expiry_of(*entry));
+    entry = keyspace.expiring_after(data::expiry_of(*entry));
   }
 }
 
 void Evictor::consider(uint32_t database, const data::Entry& entry, data::TimeMs now) {
   const Score score = score_of(entry, now);
   if (pool_.size() == kPoolMax && score <= pool_.front().score) return;
-  const PlacedKeyView key{database, Keyspace::key_of(entry)};
+  const PlacedKeyView key{database, data::key_of(entry)};
   const auto same = [&](const Candidate& one) { return PlacedKeyView(one.key) == key; };
   if (std::ranges::any_of(pool_, same)) return;
   if (pool_.size() == kPoolMax) pool_.erase(pool_.begin());

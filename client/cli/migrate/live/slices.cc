@@ -98,7 +98,7 @@ void emit_stream(const data::Version& value, std::string_view key, const Emit& e
     groups_only->set_head({});
   }
   data::Clock clock;
-  const data::Version groups = data::Keyspace::hold(*scratch.find(key, clock));
+  const data::Version groups = data::hold(*scratch.find(key, clock));
   emit({{"RESTORE", key, "0", storage::dump_value(groups).str()}});
   for (auto at = stream.at(0); at; at.next()) {
     const std::string id = stream_id_text(at.id());

@@ -241,11 +241,11 @@ class ToldKeys final : public server::KeyListener {
 std::map<std::string, std::string> contents(DataWorld& world) {
   std::map<std::string, std::string> all;
   world.keyspace.for_each([&](const data::Entry& entry) {
-    const std::string key(data::Keyspace::key_of(entry));
-    const std::string deadline = std::to_string(data::Keyspace::expiry_of(entry)) + " ";
-    const bool is_string = data::Keyspace::type_of(entry) == data::Type::kString;
+    const std::string key(data::key_of(entry));
+    const std::string deadline = std::to_string(data::expiry_of(entry)) + " ";
+    const bool is_string = data::type_of(entry) == data::Type::kString;
     data::IntBuffer buffer;
-    all[key] = deadline + (is_string ? std::string(data::Keyspace::string_of(entry, buffer))
+    all[key] = deadline + (is_string ? std::string(data::string_of(entry, buffer))
                                      : world.run_bytes({"DUMP", key}));
   });
   return all;

@@ -51,7 +51,7 @@ TEST_F(TurnShares, ASnapshotInTheMiddleOfABacklogHasTheDataOfItsIndex) {
   data::Clock clock = data::Clock::at(0);
   const data::Entry* x = saved->databases.at(0).find("x", clock);
   ASSERT_NE(x, nullptr);
-  EXPECT_EQ(data::Keyspace::integer_of(*x), 200);
+  EXPECT_EQ(data::integer_of(*x), 200);
 }
 
 // Their commit takes no time worth sharing, and their clients must not get UNKNOWN for it.

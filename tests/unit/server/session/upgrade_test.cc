@@ -117,7 +117,7 @@ TEST(ClusterVersion, OfAStreamWithProducersIsTwo) {
   data::Keyspace keyspace(1);
   const auto version = [&] {
     data::Clock clock;
-    return storage::cluster_version_for(data::Keyspace::hold(*keyspace.find("s", clock)));
+    return storage::cluster_version_for(data::hold(*keyspace.find("s", clock)));
   };
   keyspace.edit<data::Stream>("s")->groups().create("g", {}, 0);
   EXPECT_EQ(version(), 1u);
@@ -130,8 +130,7 @@ TEST_F(UnfinishedUpgrade, AValueOfTheNewVersionIsRefusedAndUsesUpNoNumber) {
   elsewhere.edit<data::Hash>("k")->set("a", "1");
   elsewhere.edit<data::Hash>("k")->set_expiry("a", data::Hash::kExpiryUnixMsMax);
   data::Clock clock;
-  const std::string payload =
-      storage::dump_value(data::Keyspace::hold(*elsewhere.find("k", clock))).str();
+  const std::string payload = storage::dump_value(data::hold(*elsewhere.find("k", clock))).str();
   const std::string session =
       std::to_string(std::stoll(client.call("RAFT.SESSION OPEN").substr(1)));
   const auto restore = [&] {

@@ -31,7 +31,7 @@ TEST(Container, MemoryIsCountedAsItGrowsAndShrinks) {
   const size_t full = keyspace.memory_used() - empty;
   EXPECT_GT(full, 20'000u * 14);
   EXPECT_LT(full, 20'000u * 24);
-  EXPECT_GT(Keyspace::memory_of(*find_entry(keyspace, "h")), 20'000u * 14);
+  EXPECT_GT(data::memory_of(*find_entry(keyspace, "h")), 20'000u * 14);
   keyspace.copy("h", "copy");
   EXPECT_GT(keyspace.memory_used() - empty, 2 * full - 100) << "writes would part the two";
   keyspace.set_string("copy", "text");
@@ -57,7 +57,7 @@ TEST(Container, SmallOnesTakeLessMemoryThanInRedis) {
     keyspace.edit<SortedSet>("zset:12345")->set(element, i);
   }
   const auto memory = [&](std::string_view key) {
-    return static_cast<double>(Keyspace::memory_of(*find_entry(keyspace, key))) / kElements;
+    return static_cast<double>(data::memory_of(*find_entry(keyspace, key))) / kElements;
   };
   EXPECT_LE(memory("hash:12345"), 0.9 * 23.4);
   EXPECT_LE(memory("list:12345"), 0.7 * 29.6);
@@ -85,7 +85,7 @@ TEST(Container, ASortedSetMayBecomeLargeUnderAnyKey) {
     const size_t empty = keyspace.live_memory();
     add(0, 100);
     if (length % 2 == 0) keyspace.set_expiry(key, 1'000);
-    const Version before = Keyspace::hold(*find_entry(keyspace, key));
+    const Version before = data::hold(*find_entry(keyspace, key));
     undo.set_recording(true);
     const UndoLog::Position savepoint = undo.savepoint();
     add(100, 200);
@@ -99,11 +99,11 @@ TEST(Container, ASortedSetMayBecomeLargeUnderAnyKey) {
     for (const std::string& name : {key, std::string("another key of another length")}) {
       const Entry* entry = find_entry(keyspace, name);
       ASSERT_NE(entry, nullptr);
-      EXPECT_EQ(Keyspace::expiry_of(*entry), length % 2 == 0 ? 1'000 : kNoExpiry);
+      EXPECT_EQ(data::expiry_of(*entry), length % 2 == 0 ? 1'000 : kNoExpiry);
       expect_members(view_of<SortedSet>(entry), 200);
     }
     expect_members(view_of<SortedSet>(before), 100);
-    const Version large = Keyspace::hold(*find_entry(keyspace, key));
+    const Version large = data::hold(*find_entry(keyspace, key));
     keyspace.set_value(key, before);
     keyspace.set_value(key, large);
     expect_members(view_of<SortedSet>(find_entry(keyspace, key)), 200);
@@ -135,7 +135,7 @@ TEST(Container, ACutSeesAnEditedOneAsItWas) {
   fill(keyspace, "small", 3, "old");
   std::vector<Version> seen;
   keyspace.begin_cut(CutKind::kSnapshot,
-                     [&](const Entry& entry) { seen.push_back(Keyspace::hold(entry)); });
+                     [&](const Entry& entry) { seen.push_back(data::hold(entry)); });
   fill(keyspace, "h", 6'000, "new");
   fill(keyspace, "small", 4, "new");
   fill(keyspace, "fresh", 1);

@@ -20,14 +20,13 @@ using Contents = std::map<std::string, Value>;
 
 Value value_of(const Entry& entry) {
   IntBuffer buffer;
-  return {std::string(Keyspace::string_of(entry, buffer)), Keyspace::expiry_of(entry)};
+  return {std::string(data::string_of(entry, buffer)), data::expiry_of(entry)};
 }
 
 Contents contents_of(const Keyspace& keyspace) {
   Contents contents;
-  keyspace.for_each([&](const Entry& entry) {
-    contents[std::string(Keyspace::key_of(entry))] = value_of(entry);
-  });
+  keyspace.for_each(
+      [&](const Entry& entry) { contents[std::string(data::key_of(entry))] = value_of(entry); });
   return contents;
 }
 
@@ -37,7 +36,7 @@ class Collector {
   void begin(Keyspace& keyspace, CutKind kind) {
     seen_.clear();
     keyspace.begin_cut(kind, [this](const Entry& entry) {
-      const std::string key(Keyspace::key_of(entry));
+      const std::string key(data::key_of(entry));
       EXPECT_TRUE(seen_.emplace(key, value_of(entry)).second) << key << " came twice";
     });
   }

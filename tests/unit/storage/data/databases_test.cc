@@ -21,10 +21,10 @@ using ContentsOfAll = std::map<std::pair<uint32_t, std::string>, std::string>;
 void note(ContentsOfAll& contents, uint32_t database, const Entry& entry) {
   IntBuffer buffer;
   const bool fresh = contents
-                         .emplace(std::pair(database, std::string(Keyspace::key_of(entry))),
-                                  Keyspace::string_of(entry, buffer))
+                         .emplace(std::pair(database, std::string(data::key_of(entry))),
+                                  data::string_of(entry, buffer))
                          .second;
-  EXPECT_TRUE(fresh) << Keyspace::key_of(entry) << " was seen twice";
+  EXPECT_TRUE(fresh) << data::key_of(entry) << " was seen twice";
 }
 
 ContentsOfAll contents_of(const Databases& databases) {

@@ -211,14 +211,14 @@ class Comparison {
     if (entry == nullptr) return;
     const ModelValue& model = model_[k];
     IntBuffer buffer;
-    ASSERT_EQ(Keyspace::key_of(*entry), k);
-    ASSERT_EQ(Keyspace::type_of(*entry), Type::kString);
-    ASSERT_EQ(Keyspace::string_of(*entry, buffer), model.value);
-    ASSERT_EQ(Keyspace::string_length(*entry), model.value.size());
-    ASSERT_EQ(Keyspace::expiry_of(*entry), model.expiry);
-    ASSERT_EQ(Keyspace::encoding_of(*entry), encoding_of(model));
-    ASSERT_EQ(Keyspace::integer_of(*entry).has_value(), encoding_of(model) == "int");
-    ASSERT_GT(Keyspace::memory_of(*entry), k.size());
+    ASSERT_EQ(data::key_of(*entry), k);
+    ASSERT_EQ(data::type_of(*entry), Type::kString);
+    ASSERT_EQ(data::string_of(*entry, buffer), model.value);
+    ASSERT_EQ(data::string_length(*entry), model.value.size());
+    ASSERT_EQ(data::expiry_of(*entry), model.expiry);
+    ASSERT_EQ(data::encoding_of(*entry), encoding_of(model));
+    ASSERT_EQ(data::integer_of(*entry).has_value(), encoding_of(model) == "int");
+    ASSERT_GT(data::memory_of(*entry), k.size());
     if (draw(8) == 0) hold(*entry, model.value);
   }
 
@@ -226,7 +226,7 @@ class Comparison {
   void hold(const Entry& entry, const std::string& value) {
     Held& held = held_[draw(held_.size())];
     ASSERT_EQ(held.version.string(), held.value);
-    held = {Keyspace::hold(entry), value};
+    held = {data::hold(entry), value};
   }
 
   void compare_all() {
@@ -235,7 +235,7 @@ class Comparison {
       if (testing::Test::HasFatalFailure()) return;
     }
     std::set<std::string> keys;
-    keyspace_.for_each([&](const Entry& entry) { keys.emplace(Keyspace::key_of(entry)); });
+    keyspace_.for_each([&](const Entry& entry) { keys.emplace(data::key_of(entry)); });
     ASSERT_EQ(keys.size(), model_.size());
     for (const auto& item : model_) ASSERT_TRUE(keys.contains(item.first));
     ASSERT_EQ(keyspace_.size(), model_.size());

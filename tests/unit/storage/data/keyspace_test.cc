@@ -25,12 +25,12 @@ std::string get(const Keyspace& keyspace, std::string_view key, TimeMs now = kNo
   const Entry* entry = find(keyspace, key, now);
   if (entry == nullptr) return "(absent)";
   IntBuffer buffer;
-  return std::string(Keyspace::string_of(*entry, buffer));
+  return std::string(data::string_of(*entry, buffer));
 }
 
 std::string encoding(const Keyspace& keyspace, std::string_view key) {
   const Entry* entry = find(keyspace, key);
-  return entry == nullptr ? "(absent)" : Keyspace::encoding_of(*entry);
+  return entry == nullptr ? "(absent)" : data::encoding_of(*entry);
 }
 
 // --- values ------------------------------------------------------------------------------------
@@ -41,8 +41,8 @@ TEST(KeyspaceStrings, AStringInCanonicalIntegerFormIsKeptAsAnInteger) {
     keyspace.set_string("k", text);
     EXPECT_EQ(encoding(keyspace, "k"), "int") << text;
     EXPECT_EQ(get(keyspace, "k"), text);
-    EXPECT_EQ(Keyspace::integer_of(*find(keyspace, "k")), std::stoll(text));
-    EXPECT_EQ(Keyspace::string_length(*find(keyspace, "k")), std::string_view(text).size());
+    EXPECT_EQ(data::integer_of(*find(keyspace, "k")), std::stoll(text));
+    EXPECT_EQ(data::string_length(*find(keyspace, "k")), std::string_view(text).size());
   }
 }
 
@@ -54,7 +54,7 @@ TEST(KeyspaceStrings, OtherNumbersAreText) {
     keyspace.set_string("k", text);
     EXPECT_EQ(encoding(keyspace, "k"), "embstr") << text;
     EXPECT_EQ(get(keyspace, "k"), text);
-    EXPECT_EQ(Keyspace::integer_of(*find(keyspace, "k")), std::nullopt);
+    EXPECT_EQ(data::integer_of(*find(keyspace, "k")), std::nullopt);
   }
 }
 
@@ -127,12 +127,12 @@ TEST(KeyspaceStrings, AValueOf100MegabytesIsKeptAndAppendedTo) {
   std::string value(100'000'000, 'x');
   value.back() = 'y';
   keyspace.set_string("k", value);
-  ASSERT_EQ(Keyspace::string_length(*find(keyspace, "k")), value.size());
+  ASSERT_EQ(data::string_length(*find(keyspace, "k")), value.size());
   // A value that was set, and not appended to, has no spare room.
   EXPECT_LT(keyspace.memory_used(), value.size() + 10'000);
   EXPECT_EQ(keyspace.write_range("k", value.size(), "tail"), value.size() + 4);
   IntBuffer buffer;
-  EXPECT_TRUE(Keyspace::string_of(*find(keyspace, "k"), buffer) == value + "tail");
+  EXPECT_TRUE(data::string_of(*find(keyspace, "k"), buffer) == value + "tail");
   EXPECT_TRUE(keyspace.erase("k"));
   EXPECT_EQ(keyspace.memory_used(), baseline);
 }
@@ -148,7 +148,7 @@ TEST(KeyspaceStrings, ManyAppendsCopyEachByteAFewTimesOnly) {
     keyspace.write_range("k", expected.size(), "0123456789");
     expected += "0123456789";
     IntBuffer buffer;
-    const char* place = Keyspace::string_of(*find(keyspace, "k"), buffer).data();
+    const char* place = data::string_of(*find(keyspace, "k"), buffer).data();
     if (std::exchange(last_place, place) != place) ++moves;
   }
   EXPECT_EQ(get(keyspace, "k"), expected);
@@ -161,10 +161,10 @@ TEST(KeyspaceStrings, OverwritingWithAValueOfTheSameSizeStaysInPlace) {
     keyspace.set_string("k", std::string(length, 'a'));
     const Entry* entry = find(keyspace, "k");
     IntBuffer buffer;
-    const char* place = Keyspace::string_of(*entry, buffer).data();
+    const char* place = data::string_of(*entry, buffer).data();
     keyspace.set_string("k", std::string(length, 'b'));
     EXPECT_EQ(find(keyspace, "k"), entry);
-    EXPECT_EQ(Keyspace::string_of(*entry, buffer).data(), place);
+    EXPECT_EQ(data::string_of(*entry, buffer).data(), place);
     EXPECT_EQ(get(keyspace, "k"), std::string(length, 'b'));
   }
 }
@@ -189,7 +189,7 @@ TEST(KeyspaceKeys, RenameMovesValueAndDeadlineOverWhatWasThere) {
     keyspace.rename("from", "to");
     EXPECT_EQ(get(keyspace, "from"), "(absent)");
     EXPECT_EQ(get(keyspace, "to"), value);
-    EXPECT_EQ(Keyspace::expiry_of(*find(keyspace, "to")), kNow + 5);
+    EXPECT_EQ(data::expiry_of(*find(keyspace, "to")), kNow + 5);
     EXPECT_EQ(keyspace.size(), 1U);
     EXPECT_EQ(keyspace.size_with_expiry(), 1U);
     keyspace.rename("to", "to");
@@ -204,7 +204,7 @@ TEST(KeyspaceKeys, ACopyIsIndependent) {
     keyspace.copy("from", "to");
     keyspace.write_range("from", 0, "changed");
     EXPECT_EQ(get(keyspace, "to"), std::string(length, 'v'));
-    EXPECT_EQ(Keyspace::expiry_of(*find(keyspace, "to")), kNow + 5);
+    EXPECT_EQ(data::expiry_of(*find(keyspace, "to")), kNow + 5);
     EXPECT_EQ(keyspace.size_with_expiry(), 2U);
     keyspace.copy("to", "to");
     EXPECT_EQ(get(keyspace, "to"), std::string(length, 'v'));
@@ -277,7 +277,7 @@ TEST(KeyspaceExpiry, ChangesOfTheValueKeepTheDeadline) {
   keyspace.write_range("k", 1, std::string(30, 'x'));
   keyspace.write_range("k", 1, std::string(3000, 'x'));
   keyspace.replace_integer("k", 3);
-  EXPECT_EQ(Keyspace::expiry_of(*find(keyspace, "k")), kNow + 5);
+  EXPECT_EQ(data::expiry_of(*find(keyspace, "k")), kNow + 5);
   EXPECT_EQ(keyspace.earliest_expiry(), kNow + 5);
   EXPECT_TRUE(keyspace.set_expiry("k", kNoExpiry));
   EXPECT_EQ(keyspace.earliest_expiry(), kNoExpiry);
@@ -428,16 +428,16 @@ TEST(KeyspaceWalk, ScanForEachAndRandomMeetTheSameKeys) {
   EXPECT_EQ(keyspace.random_entry(1), nullptr);
   for (int i = 0; i < 1000; ++i) keyspace.set_integer("k" + std::to_string(i), i);
   std::map<std::string, int> met;
-  keyspace.for_each([&](const Entry& entry) { ++met[std::string(Keyspace::key_of(entry))]; });
+  keyspace.for_each([&](const Entry& entry) { ++met[std::string(data::key_of(entry))]; });
   uint64_t cursor = 0;
   do {
-    cursor = keyspace.scan(
-        cursor, 10, [&](const Entry& entry) { ++met[std::string(Keyspace::key_of(entry))]; });
+    cursor = keyspace.scan(cursor, 10,
+                           [&](const Entry& entry) { ++met[std::string(data::key_of(entry))]; });
   } while (cursor != 0);
   EXPECT_EQ(met.size(), 1000U);
   for (const auto& [key, times] : met) EXPECT_EQ(times, 2) << key;
   for (uint64_t i = 0; i < 1000; ++i) {
-    EXPECT_TRUE(met.contains(std::string(Keyspace::key_of(*keyspace.random_entry(i)))));
+    EXPECT_TRUE(met.contains(std::string(data::key_of(*keyspace.random_entry(i)))));
   }
 }
 
@@ -548,8 +548,8 @@ TEST(KeyspaceExpiry, TheNextDeadlineAfterATimeIsFound) {
   keyspace.set_string("a", "v", 100);
   keyspace.set_string("b", "v", 200);
   keyspace.set_string("c", "v");
-  EXPECT_EQ(Keyspace::key_of(*keyspace.expiring_after(99)), "a");
-  EXPECT_EQ(Keyspace::key_of(*keyspace.expiring_after(100)), "b");
+  EXPECT_EQ(data::key_of(*keyspace.expiring_after(99)), "a");
+  EXPECT_EQ(data::key_of(*keyspace.expiring_after(100)), "b");
   EXPECT_EQ(keyspace.expiring_after(200), nullptr);
 }
 

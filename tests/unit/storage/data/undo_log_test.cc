@@ -301,10 +301,10 @@ TEST_F(Undoing, LeavesAStringAloneThatAReaderHolds) {
   keyspace.set_string("k", std::string(1000, 'v'));
   const UndoLog::Position savepoint = begin();
   keyspace.write_range("k", 0, "new");
-  const Version held = Keyspace::hold(*find("k"));
+  const Version held = data::hold(*find("k"));
   undo.roll_back(savepoint);
   EXPECT_EQ(held.string(), "new" + std::string(997, 'v'));
-  EXPECT_EQ(Keyspace::hold(*find("k")).string(), std::string(1000, 'v'));
+  EXPECT_EQ(data::hold(*find("k")).string(), std::string(1000, 'v'));
 }
 
 TEST_F(Undoing, CopiesNoPagesForAFewElementsOrADeadline) {
@@ -325,7 +325,7 @@ TEST_F(Undoing, CountsWhatWasDeletedInFullAndFreesItInSlicesAfterTheCommit) {
     const int64_t heap = thread_heap_bytes();
     fill_hash("k", 20'000);
     undo.commit(undo.savepoint());
-    const size_t memory = Keyspace::memory_of(*find("k"));
+    const size_t memory = data::memory_of(*find("k"));
     flush ? keyspace.clear() : (void)keyspace.erase("k");
     EXPECT_GE(undo.bytes(), memory);
     undo.commit(undo.savepoint());

@@ -19,11 +19,11 @@ const Entry& entry_of(const Keyspace& keyspace, std::string_view key) {
 
 std::string_view value_of(const Keyspace& keyspace, std::string_view key) {
   static IntBuffer buffer;
-  return Keyspace::string_of(entry_of(keyspace, key), buffer);
+  return data::string_of(entry_of(keyspace, key), buffer);
 }
 
 Version hold(const Keyspace& keyspace, std::string_view key) {
-  return Keyspace::hold(entry_of(keyspace, key));
+  return data::hold(entry_of(keyspace, key));
 }
 
 TEST(Version, ALongValueIsHeldWhereItLies) {

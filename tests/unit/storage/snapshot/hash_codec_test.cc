@@ -107,9 +107,8 @@ TEST(HashCodec, AFileOfOurOwnTellsWhetherAHashIsLarge) {
     }
     EXPECT_EQ(loaded.digest(1) == keyspace.digest(1), own);
     data::Clock clock;
-    EXPECT_STREQ(data::Keyspace::encoding_of(*loaded.find("small", clock)), "listpack");
-    EXPECT_STREQ(data::Keyspace::encoding_of(*loaded.find("large", clock)),
-                 own ? "hashtable" : "listpack");
+    EXPECT_STREQ(data::encoding_of(*loaded.find("small", clock)), "listpack");
+    EXPECT_STREQ(data::encoding_of(*loaded.find("large", clock)), own ? "hashtable" : "listpack");
   }
 }
 

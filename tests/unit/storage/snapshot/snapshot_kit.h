@@ -102,8 +102,8 @@ inline Dataset dataset_of(const data::Keyspace& keyspace) {
   Dataset dataset;
   keyspace.for_each([&](const data::Entry& entry) {
     data::IntBuffer buffer;
-    dataset[std::string(data::Keyspace::key_of(entry))] = {
-        std::string(data::Keyspace::string_of(entry, buffer)), data::Keyspace::expiry_of(entry)};
+    dataset[std::string(data::key_of(entry))] = {std::string(data::string_of(entry, buffer)),
+                                                 data::expiry_of(entry)};
   });
   return dataset;
 }
