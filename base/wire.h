@@ -1,12 +1,67 @@
-// The primitives of messages and log entries: numbers, flags and strings of bytes.
+// The primitives of messages, log entries and files: numbers, flags and strings of bytes.
 #pragma once
 
 #include <algorithm>
+#include <bit>
+#include <concepts>
 #include <cstdint>
+#include <cstring>
 #include <string>
 #include <string_view>
 
 namespace raftkv {
+
+// --- integers of a fixed width; little-endian unless the name says otherwise ---------------------
+
+static_assert(std::endian::native == std::endian::little, "integers are copied as they are");
+
+// `from` and `to` have sizeof(T) bytes, and need no alignment.
+template <std::unsigned_integral T>
+T load_fixed(const char* from) {
+  T value;
+  std::memcpy(&value, from, sizeof value);
+  return value;
+}
+
+template <std::unsigned_integral T>
+void store_fixed(char* to, T value) {
+  std::memcpy(to, &value, sizeof value);
+}
+
+// Appends the lowest `bytes` bytes of `value`, at most 8.
+inline void put_little_endian(std::string& out, uint64_t value, size_t bytes) {
+  out.append(reinterpret_cast<const char*>(&value), bytes);
+}
+
+inline void put_big_endian(std::string& out, uint64_t value, size_t bytes) {
+  while (bytes-- > 0) out.push_back(static_cast<char>(value >> (8 * bytes)));
+}
+
+template <std::unsigned_integral T>
+void put_fixed(std::string& out, T value) {
+  put_little_endian(out, value, sizeof value);
+}
+
+// `bytes` has at most 8 bytes. If it has none, the result is 0.
+inline uint64_t load_little_endian(std::string_view bytes) {
+  uint64_t value = 0;
+  bytes.copy(reinterpret_cast<char*>(&value), sizeof value);
+  return value;
+}
+
+inline uint64_t load_big_endian(std::string_view bytes) {
+  uint64_t value = 0;
+  for (const char byte : bytes) value = value << 8 | static_cast<uint8_t>(byte);
+  return value;
+}
+
+// In two's complement. `bytes` has 1 to 8 bytes.
+inline int64_t load_signed(std::string_view bytes) {
+  const size_t shift = 64 - 8 * bytes.size();
+  return static_cast<int64_t>(load_little_endian(bytes) << shift) >> shift;
+}
+
+// --- varints, flags, and a reader for all of these -----------------------------------------------
 
 inline constexpr size_t kVarintBytesMax = 10;
 
@@ -63,6 +118,8 @@ class WireReader {
     }
     return fail("too large a number: ", what);
   }
+
+  uint64_t fixed64(const char* what) { return load_little_endian(take(sizeof(uint64_t), what)); }
 
   // One byte with `count` flags.
   uint8_t flags(size_t count, const char* what) {

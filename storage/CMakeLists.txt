@@ -3,7 +3,7 @@ raftkv_module(data DIRS data LINK raftkv_base PkgConfig::xxhash absl::btree fmt:
 raftkv_module(disk DIRS disk LINK fmt::fmt Threads::Threads)
 raftkv_module(archive DIRS archive LINK raftkv_snapshot)
 raftkv_module(log DIRS log
-  LINK raftkv_disk raftkv_raft PkgConfig::rocksdb PkgConfig::xxhash fmt::fmt Threads::Threads UNIT 20)
+  LINK raftkv_disk raftkv_raft PkgConfig::rocksdb PkgConfig::isal PkgConfig::xxhash fmt::fmt Threads::Threads UNIT 20)
 target_link_libraries(raftkv_log PRIVATE PkgConfig::glog)
 raftkv_module(snapshot DIRS snapshot
   LINK raftkv_data raftkv_disk raftkv_raft PkgConfig::isal PkgConfig::lzf fmt::fmt Threads::Threads UNIT 20)

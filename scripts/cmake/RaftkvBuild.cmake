@@ -142,6 +142,13 @@ pkg_check_modules(glog REQUIRED IMPORTED_TARGET libglog)
 pkg_check_modules(libuv REQUIRED IMPORTED_TARGET libuv)
 pkg_check_modules(hiredis REQUIRED IMPORTED_TARGET hiredis)
 pkg_check_modules(rocksdb REQUIRED IMPORTED_TARGET rocksdb)
+# storage/log/rocksdb reads RocksDB's write-ahead log and table files itself, and their formats are private.
+set(RAFTKV_ROCKSDB_MAJOR 7 CACHE STRING "The major version of RocksDB with which the log was tested")
+if(NOT rocksdb_VERSION MATCHES "^${RAFTKV_ROCKSDB_MAJOR}\\.")
+  message(FATAL_ERROR "RocksDB ${rocksdb_VERSION} was found, but the log was tested only with version "
+    "${RAFTKV_ROCKSDB_MAJOR}. To try another major version, set -DRAFTKV_ROCKSDB_MAJOR, and run the tests in "
+    "tests/contract before you trust it with data.")
+endif()
 pkg_check_modules(xxhash REQUIRED IMPORTED_TARGET libxxhash)
 pkg_check_modules(isal REQUIRED IMPORTED_TARGET libisal)
 pkg_check_modules(lzf REQUIRED IMPORTED_TARGET liblzf)

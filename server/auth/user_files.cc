@@ -77,8 +77,8 @@ std::expected<std::vector<std::string>, std::string> read_operator_passwords(
 
 std::expected<void, std::string> write_applied_users(const std::string& data_dir, uint64_t index,
                                                      const std::string& encoded) {
-  return storage::replace_file(applied_users_path(data_dir), std::to_string(index) + "\n" + encoded,
-                               S_IRUSR | S_IWUSR);
+  return without_code(storage::replace_file(
+      applied_users_path(data_dir), std::to_string(index) + "\n" + encoded, S_IRUSR | S_IWUSR));
 }
 
 std::expected<acl::UserSet, std::string> read_initial_users(const std::string& acl_file) {

@@ -1,14 +1,14 @@
 #include "server/health/node_facts.h"
 
-#include <cstring>
-
+#include "base/wire.h"
 #include "server/peer/tagged_fields.h"
+#include "server/replica/side_message.h"
 
 namespace raftkv::server {
 
 namespace {
 
-constexpr char kFactsNote = 7;
+constexpr auto kFactsNote = static_cast<char>(SideMessageType::kNodeFacts);
 constexpr size_t kTextMax = 256;
 constexpr size_t kFollowersBytesMax = size_t{16} << 10;
 constexpr size_t kSettingsBytesMax = size_t{8} << 10;
@@ -102,8 +102,8 @@ constexpr NumberField kNumbers[] = {
 std::string encode_followers(const std::vector<NodeFacts::Follower>& followers) {
   std::string bytes;
   for (const NodeFacts::Follower& follower : followers) {
-    bytes.append(reinterpret_cast<const char*>(&follower.id), sizeof follower.id);
-    bytes.append(reinterpret_cast<const char*>(&follower.behind), sizeof follower.behind);
+    put_fixed(bytes, follower.id);
+    put_fixed(bytes, follower.behind);
   }
   return bytes;
 }
@@ -113,20 +113,22 @@ std::vector<NodeFacts::Follower> decode_followers(std::string_view bytes) {
   constexpr size_t kBytes = 2 * sizeof(uint64_t);
   for (; bytes.size() >= kBytes; bytes.remove_prefix(kBytes)) {
     NodeFacts::Follower& follower = followers.emplace_back();
-    std::memcpy(&follower.id, bytes.data(), sizeof follower.id);
-    std::memcpy(&follower.behind, bytes.data() + sizeof follower.id, sizeof follower.behind);
+    follower.id = load_fixed<uint64_t>(bytes.data());
+    follower.behind = load_fixed<uint64_t>(bytes.data() + sizeof(uint64_t));
   }
   return followers;
 }
 
-std::string_view encode_ids(const std::vector<uint64_t>& ids) {
-  return {reinterpret_cast<const char*>(ids.data()), ids.size() * sizeof(uint64_t)};
+std::string encode_ids(const std::vector<uint64_t>& ids) {
+  std::string bytes;
+  for (const uint64_t id : ids) put_fixed(bytes, id);
+  return bytes;
 }
 
 std::vector<uint64_t> decode_ids(std::string_view bytes) {
   std::vector<uint64_t> ids;
   for (; bytes.size() >= sizeof(uint64_t); bytes.remove_prefix(sizeof(uint64_t))) {
-    std::memcpy(&ids.emplace_back(), bytes.data(), sizeof(uint64_t));
+    ids.push_back(load_fixed<uint64_t>(bytes.data()));
   }
   return ids;
 }

@@ -77,7 +77,7 @@ struct NodeFacts {
   friend bool operator==(const NodeFacts&, const NodeFacts&) = default;
 };
 
-// As a note (raft::SideMessage); digest_codec.h lists the other kinds.
+// As a side message (server/replica/side_message.h).
 std::string encode_node_facts(const NodeFacts& facts);
 // Nothing if it is a note of another kind.
 std::optional<NodeFacts> decode_node_facts(std::string_view note);

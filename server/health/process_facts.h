@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "server/command/inspection/duration_histogram.h"
+#include "base/histogram.h"
 #include "server/stats/event_log.h"
 
 namespace raftkv::server {

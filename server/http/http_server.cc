@@ -8,6 +8,8 @@
 #include <utility>
 #include <vector>
 
+#include "base/check.h"
+
 namespace raftkv::server {
 
 namespace {
@@ -163,7 +165,8 @@ class HttpServer::Connection final : private ByteStream::Owner {
 };
 
 HttpServer::~HttpServer() {
-  CHECK(handles_ == 0 && connections_.empty()) << "the HTTP server was destroyed before its end";
+  RAFTKV_CHECK(handles_ == 0 && connections_.empty(),
+               "the HTTP server was destroyed before its end");
 }
 
 std::expected<void, std::string> HttpServer::start(ListenRequest where) {
@@ -171,7 +174,7 @@ std::expected<void, std::string> HttpServer::start(ListenRequest where) {
   tls_.handshakes_max = [this] { return kConnectionsMax - open_.size(); };
   auto opened = listener_.open(loop_, where, [this](int status) { accept(status); });
   if (!opened) return opened;
-  CHECK_EQ(uv_timer_init(loop_, &timer_), 0);
+  RAFTKV_CHECK(uv_timer_init(loop_, &timer_) == 0, "libuv can't make a handle");
   timer_.data = this;
   uv_timer_start(
       &timer_, [](uv_timer_t* timer) { static_cast<HttpServer*>(timer->data)->end_the_slow(); },

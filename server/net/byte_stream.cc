@@ -15,6 +15,7 @@
 #include <cstring>
 #include <vector>
 
+#include "base/check.h"
 #include "server/net/tls_acceptor.h"
 
 namespace raftkv::server {
@@ -177,7 +178,7 @@ int TlsWriter::write(std::span<const Piece> pieces) {
   pieces_.assign(pieces.begin(), pieces.end());
   total_ = 0;
   for (const Piece& piece : pieces) total_ += piece.len;
-  CHECK_GE(total_, plain_in_sending_) << "these bytes do not follow try_write()";
+  RAFTKV_CHECK(total_ >= plain_in_sending_, "these bytes do not follow try_write()");
   unsent_ = total_;
   const int error = write_rest();
   if (error != 0) unsent_ = 0;
@@ -218,18 +219,18 @@ OpenSocket::~OpenSocket() {
 }
 
 ByteStream::ByteStream(uv_loop_t* loop, Owner& owner) : owner_(owner), write_{} {
-  CHECK_EQ(uv_tcp_init(loop, &socket_.tcp_), 0) << "a handle without a socket can't fail";
+  RAFTKV_CHECK(uv_tcp_init(loop, &socket_.tcp_) == 0, "a handle without a socket can't fail");
   socket_.tcp_.data = this;
 }
 
 ByteStream::~ByteStream() {
-  CHECK(closed_) << "a stream must not be destroyed before its owner's on_closed()";
+  RAFTKV_CHECK(closed_, "a stream must not be destroyed before its owner's on_closed()");
 }
 
 // --- the beginning and the end ----------------------------------------------------------------
 
 int ByteStream::accept(ListeningSocket& listener) {
-  CHECK(listener.is_open());
+  RAFTKV_CHECK(listener.is_open(), "only an open socket accepts");
   ListeningSocket::Port& port = *listener.port_;
   if (port.ready) return attach(*port.ready);
   if (port.tls != nullptr) plain_token_ = port.tls->plain_token;
@@ -256,7 +257,7 @@ int ByteStream::connect(const sockaddr_storage& address) {
 
 void ByteStream::close() {
   if (is_closing()) return;
-  CHECK(!asking_) << "libuv can't close a stream that it is about to read";
+  RAFTKV_CHECK(!asking_, "libuv can't close a stream that it is about to read");
   if (tls() != nullptr && !tls_->writer.waits_for_room()) {
     tls_->session->end_output();
     tls_->writer.send_records();
@@ -280,7 +281,7 @@ void ByteStream::reset() {
 }
 
 OpenSocket ByteStream::detach() {
-  CHECK_EQ(unsent(), 0U) << "unsent bytes can't follow the connection to another stream";
+  RAFTKV_CHECK(unsent() == 0U, "unsent bytes can't follow the connection to another stream");
   OpenSocket socket;
   // The other side has not even taken the handshake, so the connection is given up.
   if (tls_ != nullptr && tls_->writer.waits_for_room()) return socket;
@@ -304,7 +305,7 @@ void ByteStream::set_reading(bool reading) {
 }
 
 void ByteStream::await_input() {
-  CHECK(!reading_) << "the input would be read";
+  RAFTKV_CHECK(!reading_, "the input would be read");
   awaiting_ = true;
   watch_socket(true);
 }
@@ -323,7 +324,7 @@ void ByteStream::watch_socket(bool watching) {
       [](uv_stream_t* handle, ssize_t bytes, const uv_buf_t*) {
         stream_of(handle).on_read(bytes);
       });
-  CHECK_EQ(error, 0) << "only a stream without a connection can't be read";
+  RAFTKV_CHECK(error == 0, "only a stream without a connection can't be read");
 }
 
 // Without space libuv reads nothing, and reports UV_ENOBUFS.
@@ -362,7 +363,7 @@ int ByteStream::try_write(std::span<const Piece> pieces) {
 }
 
 int ByteStream::write(std::span<const Piece> pieces) {
-  CHECK(!writing_) << "the write before is not done";
+  RAFTKV_CHECK(!writing_, "the write before is not done");
   if (tls_ != nullptr) {
     const int error = tls_->writer.write(pieces);
     writing_ = error == 0;
@@ -408,13 +409,13 @@ void ByteStream::shut_down_output() {
 // --- TLS --------------------------------------------------------------------------------------
 
 void ByteStream::start_tls(std::unique_ptr<tls::Session> session) {
-  CHECK(tls_ == nullptr && !reading_) << "TLS begins with the first byte";
+  RAFTKV_CHECK(tls_ == nullptr && !reading_, "TLS begins with the first byte");
   plain_token_.reset();
   const uv_write_cb on_sent = [](uv_write_t* request, int status) {
     stream_of(request->handle).records_sent(status);
   };
   tls_ = std::make_unique<Tls>(std::move(session), socket_.stream(), write_, on_sent);
-  CHECK_EQ(uv_idle_init(loop(), &tls_->next_turn), 0);
+  RAFTKV_CHECK(uv_idle_init(loop(), &tls_->next_turn) == 0, "libuv can't make a handle");
   tls_->next_turn.data = this;
 }
 
@@ -531,13 +532,13 @@ bool TcpSocket::has_hung_up() const {
 // --- ListeningSocket --------------------------------------------------------------------------
 
 ListeningSocket::~ListeningSocket() {
-  CHECK(!is_open()) << "a listening socket must be closed before it is destroyed";
+  RAFTKV_CHECK(!is_open(), "a listening socket must be closed before it is destroyed");
 }
 
 std::expected<void, std::string> ListeningSocket::open(uv_loop_t* loop,
                                                        const ListenRequest& request,
                                                        std::function<void(int)> on_connection) {
-  CHECK(!is_open());
+  RAFTKV_CHECK(!is_open(), "a socket is opened once");
   const auto address = listen_address(request);
   if (!address) return std::unexpected(address.error());
   port_ = std::make_unique<Port>(*this, loop, std::move(on_connection));
@@ -562,7 +563,7 @@ std::expected<void, std::string> ListeningSocket::open(uv_loop_t* loop,
 std::expected<void, std::string> ListeningSocket::open_unix(
     uv_loop_t* loop, const std::string& path, uint32_t mode, int backlog,
     std::function<void(int)> on_connection) {
-  CHECK(!is_open());
+  RAFTKV_CHECK(!is_open(), "a socket is opened once");
   const auto failure = [&](const std::string& why) {
     close([] {});
     return std::unexpected("can't listen for clients on " + path + ": " + why +
@@ -571,7 +572,7 @@ std::expected<void, std::string> ListeningSocket::open_unix(
   port_ = std::make_unique<Port>(*this, loop, std::move(on_connection));
   const int socket = ::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
   if (socket < 0) return failure(std::strerror(errno));
-  CHECK_EQ(uv_tcp_open(&port_->tcp, socket), 0) << "a new descriptor can't be in use";
+  RAFTKV_CHECK(uv_tcp_open(&port_->tcp, socket) == 0, "a new descriptor can't be in use");
   if (const auto bound = bind_unix_socket(socket, path, mode); !bound)
     return failure(bound.error());
   port_->file = path;
@@ -582,8 +583,8 @@ std::expected<void, std::string> ListeningSocket::open_unix(
 ListeningSocket::Port::Port(ListeningSocket& socket, uv_loop_t* loop,
                             std::function<void(int)> on_each)
     : owner(socket), on_connection(std::move(on_each)) {
-  CHECK_EQ(uv_tcp_init(loop, &tcp), 0) << "a handle without a socket can't fail";
-  CHECK_EQ(uv_idle_init(loop, &next_turn), 0);
+  RAFTKV_CHECK(uv_tcp_init(loop, &tcp) == 0, "a handle without a socket can't fail");
+  RAFTKV_CHECK(uv_idle_init(loop, &next_turn) == 0, "libuv can't make a handle");
   tcp.data = next_turn.data = this;
 }
 
@@ -610,7 +611,7 @@ void ListeningSocket::Port::begin_turn() {
 }
 
 void ListeningSocket::close(std::function<void()> closed) {
-  CHECK(is_open());
+  RAFTKV_CHECK(is_open(), "a socket is closed once");
   port_->closed = std::move(closed);
   if (!port_->file.empty()) ::unlink(port_->file.c_str());
   Port& port = *port_.release();

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/check.h"
 #include "base/prefetch.h"
 #include "resp/peek_keys.h"
 #include "server/command/args/local_text.h"
@@ -54,7 +55,7 @@ ClientConnection::ClientConnection(ConnectionContext& context, uint64_t id, Clie
       route_(route) {}
 
 void ClientConnection::start(RequestSink* sink) {
-  CHECK(sink_ == nullptr && sink != nullptr);
+  RAFTKV_CHECK(sink_ == nullptr && sink != nullptr, "a connection is started once, with a sink");
   sink_ = sink;
   started_ms_ = received_ms_ = uv_now(context_.loop);
   logged_in_ = sink->state().authenticated;

@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "server/command/inspection/duration_histogram.h"
+#include "base/histogram.h"
 #include "server/command/table/client_state.h"
 #include "server/command/table/host.h"
 #include "server/net/client_options.h"

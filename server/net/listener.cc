@@ -7,6 +7,7 @@
 #include <unordered_map>
 #include <utility>
 
+#include "base/check.h"
 #include "base/heap_reserve.h"
 #include "server/command/acl/access.h"
 #include "server/net/client_connection.h"
@@ -80,8 +81,8 @@ class ClientListener::Impl {
     tls_.handshakes_max = [this] { return handshakes_max(); };
   }
   ~Impl() {
-    CHECK(handles_ == 0 && clients_.empty() && closing_.empty())
-        << "the client listener was destroyed before stop() was done";
+    RAFTKV_CHECK(handles_ == 0 && clients_.empty() && closing_.empty(),
+                 "the client listener was destroyed before stop() was done");
   }
 
   std::expected<void, std::string> start();
@@ -158,7 +159,7 @@ std::expected<void, std::string> ClientListener::Impl::start() {
   auto opened = listener_.open(context_.loop, request,
                                [this](int status) { accept(listener_, open_session_, status); });
   if (!opened) return opened;
-  CHECK_EQ(uv_timer_init(context_.loop, &timer_), 0);
+  RAFTKV_CHECK(uv_timer_init(context_.loop, &timer_) == 0, "libuv can't make a handle");
   timer_.data = this;
   uv_timer_start(
       &timer_, [](uv_timer_t* timer) { static_cast<Impl*>(timer->data)->housekeep(); },
@@ -418,8 +419,8 @@ void ClientListener::Impl::close_all() {
 }
 
 void ClientListener::Impl::stop(uint64_t grace_ms, std::function<void()> done) {
-  CHECK(handles_ != 0) << "stop() without start()";
-  CHECK(!stopping_) << "stop() was called twice";
+  RAFTKV_CHECK(handles_ != 0, "stop() without start()");
+  RAFTKV_CHECK(!stopping_, "stop() was called twice");
   stopping_ = true;
   done_ = std::move(done);
   stop_deadline_ms_ = uv_now(context_.loop) + grace_ms;

@@ -12,7 +12,7 @@
 #include <string>
 #include <string_view>
 
-#include "server/command/inspection/duration_histogram.h"
+#include "base/histogram.h"
 #include "server/command/table/host.h"
 #include "server/net/byte_stream.h"
 #include "server/net/client_options.h"

@@ -1,12 +1,13 @@
 // Work that may block, done on libuv's thread pool.
 #pragma once
 
-#include <glog/logging.h>
 #include <uv.h>
 
 #include <functional>
 #include <memory>
 #include <utility>
+
+#include "base/check.h"
 
 namespace raftkv::server {
 
@@ -28,7 +29,7 @@ inline void on_pool(uv_loop_t* loop, std::function<void()> work, std::function<v
         const std::unique_ptr<Request> done(static_cast<Request*>(each->data));
         done->after();
       });
-  CHECK_EQ(error, 0) << uv_strerror(error);
+  RAFTKV_CHECK(error == 0, uv_strerror(error));
   static_cast<void>(request.release());  // the callback, which always comes, takes it back
 }
 

@@ -10,6 +10,8 @@
 #include <string>
 #include <utility>
 
+#include "base/check.h"
+
 namespace raftkv::server {
 
 class TlsAcceptor::Candidate final : private ByteStream::Owner {
@@ -125,13 +127,13 @@ class TlsAcceptor::Candidate final : private ByteStream::Owner {
 
 TlsAcceptor::TlsAcceptor(uv_loop_t* loop, TlsPolicy& policy, const char* purpose, Ready ready)
     : loop_(loop), policy_(policy), purpose_(purpose), ready_(std::move(ready)) {
-  CHECK_EQ(uv_idle_init(loop, &each_turn_), 0);
-  CHECK_EQ(uv_timer_init(loop, &timer_), 0);
+  RAFTKV_CHECK(uv_idle_init(loop, &each_turn_) == 0, "libuv can't make a handle");
+  RAFTKV_CHECK(uv_timer_init(loop, &timer_) == 0, "libuv can't make a handle");
   each_turn_.data = timer_.data = this;
 }
 
 TlsAcceptor::~TlsAcceptor() {
-  CHECK(handles_ == 0 && candidates_.empty()) << "an acceptor ends by close()";
+  RAFTKV_CHECK(handles_ == 0 && candidates_.empty(), "an acceptor ends by close()");
 }
 
 void TlsAcceptor::accept(ListeningSocket& listener) {

@@ -10,6 +10,7 @@
 #include "server/net/on_pool.h"
 #include "server/node/log_reads.h"
 #include "storage/archive/archive_writer.h"
+#include "storage/disk/file_error.h"
 #include "storage/disk/replace_file.h"
 #include "storage/disk/sync_directory.h"
 
@@ -56,7 +57,7 @@ struct FlushKeeper::Copy {
     writer.emplace(*std::move(opened));
     if (base.index == 0) return {};
     fs::create_hard_link(snapshot, writer->incoming_path(), error);
-    if (error) return std::unexpected(fmt::format("cannot link {}: {}", snapshot, error.message()));
+    if (error) return storage::cannot("link", snapshot, error.value());
     const auto added = writer->add_snapshot();
     return added ? Done() : std::unexpected(added.error());
   }
@@ -199,7 +200,7 @@ void FlushKeeper::run_step(std::function<Done(Copy&)> step) {
   on_pool(
       loop_,
       [copy = copy_, step = std::move(step)] {
-        if (const Done done = step(*copy); !done) copy->failure = done.error();
+        if (const Done done = step(*copy); !done) copy->failure = done.error().text;
       },
       [this] {
         busy_ = false;

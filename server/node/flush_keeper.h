@@ -20,6 +20,7 @@
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "raft/log_reader.h"
 #include "server/replica/flush.h"
 #include "server/replica/replica.h"
@@ -71,7 +72,7 @@ class FlushKeeper {
 
  private:
   struct Copy;
-  using Done = std::expected<void, std::string>;
+  using Done = std::expected<void, Error>;
 
   // How flushes have held up the snapshot that follows the one at `base`.
   struct Delays {

@@ -1,15 +1,15 @@
 #include "server/node/peer_loop.h"
 
-#include <glog/logging.h>
-
 #include <utility>
+
+#include "base/check.h"
 
 namespace raftkv::server {
 
 PeerLoop::PeerLoop(uv_loop_t* main_loop, std::mutex& lock) : lock_(lock) {
-  CHECK_EQ(uv_loop_init(&loop_), 0);
+  RAFTKV_CHECK(uv_loop_init(&loop_) == 0, "libuv can't make a loop");
   input_.data = wake_.data = this;
-  CHECK_EQ(uv_poll_init(main_loop, &input_, descriptor()), 0);
+  RAFTKV_CHECK(uv_poll_init(main_loop, &input_, descriptor()) == 0, "libuv can't make a handle");
   uv_poll_start(&input_, UV_READABLE, [](uv_poll_t* input, int, int) {
     static_cast<PeerLoop*>(input->data)->has_input_ = true;
   });

@@ -22,7 +22,7 @@ std::expected<std::string, std::string> SnapshotReads::read(storage::SnapshotId 
   }
   std::string bytes(std::min({count, kReadBytesMax, file.size() - offset}), '\0');
   const auto read = file.read_at(offset, bytes.data(), bytes.size());
-  if (!read) return Failure("ERR " + read.error());
+  if (!read) return Failure("ERR " + read.error().text);
   if (*read != bytes.size()) {
     return Failure(fmt::format("ERR the snapshot's file ends at byte {}, before its end at {}",
                                offset + *read, file.size()));
@@ -47,7 +47,7 @@ std::expected<SnapshotReads::OpenFile*, std::string> SnapshotReads::find(storage
     return Failure(fmt::format(
         "NOSNAPSHOT the snapshot of index {} and term {} is not there (any more); RAFT.SNAPSHOT "
         "INFO names the newest one ({})",
-        id.index, id.term, file.error()));
+        id.index, id.term, file.error().text));
   }
   files_.push_back({.id = id, .file = *std::move(file)});
   return &files_.back();

@@ -45,7 +45,7 @@ class SnapshotService::Load {
   bool done() const { return loader_.done(); }
   // Call this once, when done().
   std::expected<LoadedState, std::string> take() {
-    if (auto loaded = loader_.take(); !loaded) return std::unexpected(loaded.error());
+    if (auto loaded = loader_.take(); !loaded) return std::unexpected(loaded.error().text);
     return std::move(*state_);
   }
 
@@ -83,7 +83,7 @@ std::expected<std::string, std::string> SnapshotService::open(const std::string&
                                                               const raft::Options& options,
                                                               raft::RecoveredState& restored) {
   auto directory = storage::SnapshotDirectory::open(data_dir + "/snapshots");
-  if (!directory) return std::unexpected(directory.error());
+  if (!directory) return std::unexpected(directory.error().text);
   directory_ = std::move(*directory);
   auto start = find_start_point(log, *directory_, options, restored);
   if (!start) return std::unexpected(start.error());
@@ -99,7 +99,7 @@ void SnapshotService::start(Replica& replica, PeerLoop& peer_loop, PeerTransport
   lost_ = std::move(lost);
   if (start_.index == 0) return;
   auto file = directory_->open(start_);
-  if (!file) return lost_(file.error(), /*damaged=*/false);
+  if (!file) return lost_(file.error());
   LOG(INFO) << "loading " << path_of(start_) << ", " << (*file)->size() << " bytes";
   load_began_us_ = uv_hrtime() / 1000;
   load_ = std::make_unique<Load>(std::move(*file), start_, [this] { wake(); });
@@ -161,11 +161,15 @@ void SnapshotService::give_up_start(const std::string& why) {
         if (stopped_) return;
         const std::string path = path_of(start_);
         const std::string unusable = fmt::format("the snapshot {} can't be used: {}", path, why);
-        if (*damaged) return lost_(unusable + "; it is kept as " + path + kDamagedSuffix, true);
-        lost_(unusable +
-                  "; its bytes are as they were written, so nothing was changed: start the release "
-                  "that wrote it, or move the file away",
-              false);
+        if (*damaged) {
+          return lost_(
+              {ErrorCode::kCorruption, unusable + "; it is kept as " + path + kDamagedSuffix});
+        }
+        lost_(
+            {ErrorCode::kUnsupportedFormat,
+             unusable +
+                 "; its bytes are as they were written, so nothing was changed: start the release "
+                 "that wrote it, or move the file away"});
       });
 }
 
@@ -248,7 +252,7 @@ void SnapshotService::received(uint64_t from, const SnapshotOffer& offer,
 void SnapshotService::begin_install(std::unique_ptr<Install> install) {
   install_ = std::move(install);
   auto file = directory_->open_other(install_->partial_name);
-  if (!file) return fail_install(file.error());
+  if (!file) return fail_install(file.error().text);
   install_->load =
       std::make_unique<Load>(std::move(*file), id_of(install_->meta), [this] { wake(); });
 }
@@ -283,19 +287,19 @@ void SnapshotService::finish_install() {
 // The file gets the name of a snapshot only now, after it was loaded without an error. This node
 // may have taken a snapshot at the same index, and a damaged file must not replace that.
 void SnapshotService::name_install() {
-  auto named = std::make_shared<std::expected<void, std::string>>();
+  auto named = std::make_shared<std::expected<void, Error>>();
   on_pool(
       loop_,
       [named, partial = install_->partial, path = path_of(id_of(install_->meta)),
        folder = directory_->path()] {
         std::error_code error;
         std::filesystem::rename(partial, path, error);
-        *named = error ? std::unexpected(path + " can't be named: " + error.message())
+        *named = error ? make_error(ErrorCode::kIo, path + " can't be named: " + error.message())
                        : storage::sync_directory(folder);
       },
       [this, named] {
         if (stopped_) return;
-        if (!*named) return fail_install(named->error());
+        if (!*named) return fail_install(named->error().text);
         install_loaded();
       });
 }

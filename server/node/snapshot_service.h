@@ -13,6 +13,7 @@
 #include <optional>
 #include <string>
 
+#include "base/error.h"
 #include "raft/node.h"
 #include "server/node/peer_loop.h"
 #include "server/peer/snapshot/snapshot_io.h"
@@ -43,10 +44,10 @@ class SnapshotService {
   // Wakes the loop, because a thread has made progress. May be called from any thread.
   void wake() { uv_async_send(&async_); }
 
-  // Called when the snapshot from which this node should start can't be used. `damaged`: its file
+  // Called when the snapshot from which this node should start can't be used. kCorruption: its file
   // has another name now, so that the next start does without it. Else the file is unchanged: it
   // can't be opened, or this release does not understand it.
-  using Lost = std::function<void(const std::string& why, bool damaged)>;
+  using Lost = std::function<void(const Error& error)>;
   // The references must outlive the service. Begins to load the snapshot that open() has chosen, if
   // any, in another thread.
   void start(Replica& replica, PeerLoop& peer_loop, PeerTransport& peers, Lost lost);

@@ -1,28 +1,33 @@
 #include "server/node/standby.h"
 
-#include <glog/logging.h>
 #include <poll.h>
 #include <pthread.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <optional>
+#include <system_error>
 #include <utility>
+
+#include "base/check.h"
 
 namespace raftkv::server {
 
 Standby::Standby(PeerLoop& loop, Options options)
     : loop_(loop), options_(std::move(options)), stop_descriptor_(eventfd(0, EFD_CLOEXEC)) {
-  PCHECK(stop_descriptor_ >= 0) << "eventfd";
-  CHECK_EQ(pthread_getcpuclockid(pthread_self(), &main_cpu_clock_), 0);
+  RAFTKV_CHECK(stop_descriptor_ >= 0, "eventfd: " + std::generic_category().message(errno));
+  RAFTKV_CHECK(pthread_getcpuclockid(pthread_self(), &main_cpu_clock_) == 0,
+               "a thread has a CPU clock");
   thread_ = std::thread([this] { run(); });
   pthread_setname_np(thread_.native_handle(), "standby");
 }
 
 Standby::~Standby() {
   stopping_ = true;
-  PCHECK(eventfd_write(stop_descriptor_, 1) == 0);
+  RAFTKV_CHECK(eventfd_write(stop_descriptor_, 1) == 0,
+               "eventfd_write: " + std::generic_category().message(errno));
   thread_.join();
   close(stop_descriptor_);
 }

@@ -1,11 +1,11 @@
 #include "server/peer/dialer.h"
 
 #include <fmt/format.h>
-#include <glog/logging.h>
 
 #include <utility>
 #include <vector>
 
+#include "base/check.h"
 #include "server/peer/fault.h"
 #include "server/peer/greeting.h"
 #include "server/peer/peer_book.h"
@@ -93,8 +93,7 @@ class Dialer::Attempt final : public FrameStream::Owner {
   std::expected<void, std::string> on_frame(const Frame& frame) override {
     const auto step = greeting_->on_frame(frame);
     if (!step) {
-      refused_ = greeting_->refused();
-      return fault(step.error());
+      return fail(step.error());
     }
     if (step->welcome) return welcomed(*step->welcome);
     stream_->send(FrameType::kProof, step->proof);
@@ -110,8 +109,7 @@ class Dialer::Attempt final : public FrameStream::Owner {
 
   std::expected<void, std::string> welcomed(const Hello& welcome) {
     if (const auto verdict = judge(welcome); !verdict) {
-      refused_ = true;
-      return fault("we refuse it: " + verdict.error());
+      return fail({ErrorCode::kRefused, "we refuse it: " + verdict.error()});
     }
     std::exchange(done_, nullptr)(Connection{.stream = stream_, .welcome = welcome});
     if (stream_ == nullptr) {
@@ -122,14 +120,19 @@ class Dialer::Attempt final : public FrameStream::Owner {
     return {};
   }
 
+  // The stream closes with the error's text, which comes back in on_closed().
+  std::unexpected<std::string> fail(const Error& error) {
+    code_ = error.code;
+    return fault(error.text);
+  }
+
   void on_closed(const std::string& reason) override { end(reason); }
 
   void end(const std::string& reason) {
     const Done done = std::move(done_);
     const bool port_closed =
         stream_ != nullptr && stream_->closed_by_peer() && stream_->received_total() == 0;
-    const Result failure =
-        std::unexpected(Failure{.reason = reason, .refused = refused_, .port_closed = port_closed});
+    const Result failure = make_error(port_closed ? ErrorCode::kPortClosed : code_, reason);
     dialer_.remove(id_);
     if (done) done(failure);
   }
@@ -141,7 +144,7 @@ class Dialer::Attempt final : public FrameStream::Owner {
   uint64_t since_ms_ = 0;                // loop time at which the lookup or the connection began
   std::unique_ptr<FrameStream> stream_;  // null during the lookup
   std::optional<OutgoingGreeting> greeting_;  // once it is connected
-  bool refused_ = false;
+  ErrorCode code_ = ErrorCode::kIo;           // of the failure that ends the attempt
 };
 
 Dialer::Dialer(uv_loop_t* loop, const PeerOptions& options, PeerBook& book, std::mutex* book_lock)
@@ -154,7 +157,7 @@ Dialer::Dialer(uv_loop_t* loop, const PeerOptions& options, PeerBook& book, std:
       }) {}
 
 Dialer::~Dialer() {
-  CHECK(attempts_.empty()) << "a dialer ends by stop()";
+  RAFTKV_CHECK(attempts_.empty(), "a dialer ends by stop()");
 }
 
 Dialer::Id Dialer::dial(Request request, Done done) {

@@ -13,6 +13,7 @@
 #include <optional>
 #include <string>
 
+#include "base/error.h"
 #include "server/peer/frame_stream.h"
 #include "server/peer/hello.h"
 #include "server/peer/peer_options.h"
@@ -40,14 +41,9 @@ class Dialer {
     std::unique_ptr<FrameStream>& stream;
     const Hello& welcome;
   };
-  struct Failure {
-    std::string reason;
-    bool refused = false;  // by one of the two nodes, so dialling again soon won't help
-    // The other side refused the TCP connection, or ended it without sending a byte, as a proxy
-    // does when nothing listens behind it. False after a timeout or a failed TLS handshake.
-    bool port_closed = false;
-  };
-  using Result = std::expected<Connection, Failure>;
+  // kRefused: one of the two nodes refuses the other, so dialling again soon won't help.
+  // kPortClosed includes a proxy behind which nothing listens, but no timeout or TLS failure.
+  using Result = std::expected<Connection, Error>;
   using Done = std::function<void(const Result&)>;
   using Id = uint64_t;  // never 0
 

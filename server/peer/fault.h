@@ -1,4 +1,5 @@
-// The error texts of connections between members.
+// The error texts of connections between members. They need no code, because each of them closes
+// its connection. Only the callers of the Dialer tell errors apart, so they get an Error.
 #pragma once
 
 #include <expected>

@@ -1,19 +1,16 @@
 #include "server/peer/frame.h"
 
 #include <fmt/format.h>
-#include <glog/logging.h>
 #include <xxhash.h>
 
 #include <algorithm>
-#include <bit>
-#include <cstring>
 #include <limits>
+
+#include "base/check.h"
+#include "base/wire.h"
 
 namespace raftkv::server {
 namespace {
-
-static_assert(std::endian::native == std::endian::little,
-              "frames are written as they stand in memory");
 
 constexpr size_t kLengthAt = 0;
 constexpr size_t kTypeAt = 4;
@@ -27,20 +24,8 @@ static_assert(kChecksumAt + sizeof(uint64_t) == kFrameHeaderBytes);
 constexpr size_t kReadBytes = size_t{64} << 10;
 constexpr size_t kKeptBytes = size_t{4} << 20;
 
-template <typename T>
-T load(const char* bytes) {
-  T value;
-  std::memcpy(&value, bytes, sizeof value);
-  return value;
-}
-
-template <typename T>
-void store(char* bytes, T value) {
-  std::memcpy(bytes, &value, sizeof value);
-}
-
 uint64_t checksum(const char* header, std::string_view payload) {
-  return XXH3_64bits_withSeed(payload.data(), payload.size(), load<uint64_t>(header));
+  return XXH3_64bits_withSeed(payload.data(), payload.size(), load_fixed<uint64_t>(header));
 }
 
 bool known(uint8_t type) {
@@ -57,13 +42,13 @@ size_t begin_frame(std::string& out) {
 
 void end_frame(std::string& out, size_t begin, FrameType type) {
   const size_t length = out.size() - begin - kFrameHeaderBytes;
-  CHECK_LE(length, std::numeric_limits<uint32_t>::max()) << "the length of a frame has 32 bits";
+  RAFTKV_CHECK(length <= std::numeric_limits<uint32_t>::max(), "the length of a frame has 32 bits");
   char* const header = out.data() + begin;
-  store(header + kLengthAt, static_cast<uint32_t>(length));
-  store(header + kTypeAt, static_cast<uint8_t>(type));
-  store(header + kVersionAt, kFrameVersion);
-  store(header + kZeroAt, uint16_t{0});
-  store(header + kChecksumAt, checksum(header, {header + kFrameHeaderBytes, length}));
+  store_fixed(header + kLengthAt, static_cast<uint32_t>(length));
+  store_fixed(header + kTypeAt, static_cast<uint8_t>(type));
+  store_fixed(header + kVersionAt, kFrameVersion);
+  store_fixed(header + kZeroAt, uint16_t{0});
+  store_fixed(header + kChecksumAt, checksum(header, {header + kFrameHeaderBytes, length}));
 }
 
 void append_frame(std::string& out, FrameType type, std::string_view payload) {
@@ -83,17 +68,17 @@ std::span<char> FrameReader::space() {
 std::expected<std::optional<size_t>, std::string> FrameReader::payload_length() const {
   const std::string_view bytes = input_.view();
   if (bytes.size() < kFrameHeaderBytes) return std::nullopt;
-  const auto version = load<uint8_t>(bytes.data() + kVersionAt);
+  const auto version = load_fixed<uint8_t>(bytes.data() + kVersionAt);
   if (version != kFrameVersion) {
     return std::unexpected(
         fmt::format("unknown frame version {} (this node speaks {})", version, kFrameVersion));
   }
-  const auto type = load<uint8_t>(bytes.data() + kTypeAt);
+  const auto type = load_fixed<uint8_t>(bytes.data() + kTypeAt);
   if (!known(type)) return std::unexpected(fmt::format("unknown frame type {}", type));
-  if (load<uint16_t>(bytes.data() + kZeroAt) != 0) {
+  if (load_fixed<uint16_t>(bytes.data() + kZeroAt) != 0) {
     return std::unexpected(std::string("reserved bytes of a frame header are not zero"));
   }
-  const size_t length = load<uint32_t>(bytes.data() + kLengthAt);
+  const size_t length = load_fixed<uint32_t>(bytes.data() + kLengthAt);
   if (length > payload_bytes_max_) {
     return std::unexpected(
         fmt::format("a frame of {} bytes, more than the {} allowed", length, payload_bytes_max_));
@@ -113,7 +98,7 @@ std::expected<std::optional<Frame>, std::string> FrameReader::next() {
 
   const char* const header = input_.view().data();
   const std::string_view payload(header + kFrameHeaderBytes, **length);
-  if (load<uint64_t>(header + kChecksumAt) != checksum(header, payload)) {
+  if (load_fixed<uint64_t>(header + kChecksumAt) != checksum(header, payload)) {
     return std::unexpected(
         std::string("a frame's checksum is wrong: bytes were changed on the way"));
   }

@@ -1,8 +1,8 @@
 #include "server/peer/frame_stream.h"
 
-#include <glog/logging.h>
-
 #include <utility>
+
+#include "base/check.h"
 
 namespace raftkv::server {
 namespace {
@@ -151,7 +151,7 @@ void FrameStream::finish_ending() {
 }
 
 FrameStream::Rest FrameStream::hand_over(std::string reason) {
-  CHECK_EQ(unsent_bytes(), 0U) << "frames can't follow the socket";
+  RAFTKV_CHECK(unsent_bytes() == 0U, "frames can't follow the socket");
   stream_.socket().watch_other_side();
   Rest rest{.socket = stream_.detach(), .received = std::string(reader_.rest())};
   close(std::move(reason));

@@ -1,7 +1,6 @@
 #include "server/peer/greeting.h"
 
 #include <fmt/format.h>
-#include <glog/logging.h>
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
@@ -11,6 +10,8 @@
 #include <initializer_list>
 #include <utility>
 
+#include "base/check.h"
+#include "base/wire.h"
 #include "server/peer/fault.h"
 
 namespace raftkv::server {
@@ -29,8 +30,8 @@ constexpr std::string_view kNoWords =
 
 std::string new_nonce() {
   std::string nonce(kNonceBytes, '\0');
-  CHECK_EQ(RAND_bytes(reinterpret_cast<unsigned char*>(nonce.data()), kNonceBytes), 1)
-      << "the system gives no random bytes";
+  RAFTKV_CHECK(RAND_bytes(reinterpret_cast<unsigned char*>(nonce.data()), kNonceBytes) == 1,
+               "the system gives no random bytes");
   return nonce;
 }
 
@@ -38,8 +39,7 @@ std::string new_nonce() {
 std::string prove(std::string_view secret, std::initializer_list<std::string_view> parts) {
   std::string said;
   for (const std::string_view part : parts) {
-    const uint64_t length = part.size();
-    said.append(reinterpret_cast<const char*>(&length), sizeof length);
+    put_fixed<uint64_t>(said, part.size());
     said.append(part);
   }
   std::string proof(kProofBytes, '\0');
@@ -48,7 +48,7 @@ std::string prove(std::string_view secret, std::initializer_list<std::string_vie
       HMAC(EVP_sha256(), secret.data(), static_cast<int>(secret.size()),
            reinterpret_cast<const unsigned char*>(said.data()), said.size(),
            reinterpret_cast<unsigned char*>(proof.data()), &length);
-  CHECK(made != nullptr && length == kProofBytes) << "OpenSSL makes no HMAC-SHA256";
+  RAFTKV_CHECK(made != nullptr && length == kProofBytes, "OpenSSL makes no HMAC-SHA256");
   return proof;
 }
 
@@ -68,27 +68,26 @@ OutgoingGreeting::OutgoingGreeting(Hello hello, const std::vector<std::string>& 
   encode_hello(hello, hello_);
 }
 
-std::expected<OutgoingGreeting::Step, std::string> OutgoingGreeting::on_frame(const Frame& frame) {
+std::expected<OutgoingGreeting::Step, Error> OutgoingGreeting::on_frame(const Frame& frame) {
   if (frame.type == FrameType::kChallenge && challenge_.empty() && !frame.payload.empty()) {
     challenge_ = frame.payload;
     return Step{.proof = prove(secret_, {kDialler, channel_, hello_, challenge_})};
   }
   if (frame.type == FrameType::kRefusal) {
-    refused_ = true;
-    if (frame.payload.empty()) return fault(std::string(kNoWords));
+    if (frame.payload.empty()) return make_error(ErrorCode::kRefused, std::string(kNoWords));
     const auto words = proved(kRefuses, frame.payload);
-    if (!words) return fault(words.error());
-    return fault(std::string(kRefusedByPeer) + printable(*words));
+    if (!words) return make_error(ErrorCode::kRefused, words.error());
+    return make_error(ErrorCode::kRefused, std::string(kRefusedByPeer) + printable(*words));
   }
   if (frame.type == FrameType::kWelcome) {
     const auto bytes = proved(kWelcomes, frame.payload);
-    if (!bytes) return fault(bytes.error());
+    if (!bytes) return make_error(ErrorCode::kCorruption, bytes.error());
     auto hello = decode_hello(*bytes);
-    if (!hello) return fault(hello.error());
+    if (!hello) return make_error(ErrorCode::kCorruption, hello.error());
     return Step{.welcome = std::move(*hello)};
   }
-  return fault(
-      fmt::format("it sent a frame of type {} out of place", static_cast<unsigned>(frame.type)));
+  return make_error(ErrorCode::kCorruption, fmt::format("it sent a frame of type {} out of place",
+                                                        static_cast<unsigned>(frame.type)));
 }
 
 // The bytes after the proof, if the proof is right.

@@ -24,6 +24,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/error.h"
 #include "server/peer/frame.h"
 #include "server/peer/hello.h"
 
@@ -45,10 +46,9 @@ class OutgoingGreeting {
     std::string proof{};
     std::optional<Hello> welcome{};
   };
-  // The error ends the conversation.
-  std::expected<Step, std::string> on_frame(const Frame& frame);
-  // Whether the acceptor has refused this node. Then dialling again soon won't help.
-  bool refused() const { return refused_; }
+  // The error ends the conversation. It is kRefused if the acceptor has refused this node, and
+  // otherwise kCorruption.
+  std::expected<Step, Error> on_frame(const Frame& frame);
 
  private:
   std::expected<std::string_view, std::string> proved(std::string_view role,
@@ -58,7 +58,6 @@ class OutgoingGreeting {
   std::string secret_;
   std::string channel_;
   std::string challenge_;
-  bool refused_ = false;
 };
 
 class IncomingGreeting {

@@ -1,13 +1,12 @@
 #include "server/peer/hello.h"
 
 #include <fmt/format.h>
-#include <glog/logging.h>
 
 #include <algorithm>
-#include <array>
-#include <cstring>
 
+#include "base/check.h"
 #include "base/tls/session.h"
+#include "base/wire.h"
 #include "raft/membership.h"
 #include "server/peer/tagged_fields.h"
 
@@ -15,8 +14,8 @@ namespace raftkv::server {
 namespace {
 
 constexpr std::string_view kMagic = "RAFTKVP\n";
-using FounderBytes = std::array<uint64_t, 2>;  // id and incarnation
-constexpr size_t kFoundersBytesMax = kFoundersMax * sizeof(FounderBytes);
+constexpr size_t kFounderBytes = 2 * sizeof(uint64_t);  // id and incarnation
+constexpr size_t kFoundersBytesMax = kFoundersMax * kFounderBytes;
 constexpr size_t kAddressPairBytesMax = 2 * (kHostBytesMax + sizeof "[]:65535@");
 static_assert(kFoundersMax == raft::Configuration::kVotersMax);
 // The long fields, and less than 64 bytes for each of the others.
@@ -90,11 +89,11 @@ bool get_client(const TaggedFields& fields, std::optional<ClientSource>& client)
 }
 
 void put_founders(std::string& out, const std::map<uint64_t, uint64_t>& founders) {
-  CHECK_LE(founders.size(), kFoundersMax);
+  RAFTKV_CHECK(founders.size() <= kFoundersMax, "too many founders for a hello");
   std::string bytes;
   for (const auto& [id, incarnation] : founders) {
-    const FounderBytes one = {id, incarnation};
-    bytes.append(reinterpret_cast<const char*>(one.data()), sizeof one);
+    put_fixed(bytes, id);
+    put_fixed(bytes, incarnation);
   }
   put_field(out, kFounders, bytes);
 }
@@ -103,11 +102,10 @@ bool get_founders(const TaggedFields& fields, std::map<uint64_t, uint64_t>& foun
   if (!fields.has(kFounders)) return true;
   std::string bytes;
   if (!fields.get(kFounders, kFoundersBytesMax, bytes)) return false;
-  if (bytes.size() % sizeof(FounderBytes) != 0) return false;
-  for (size_t at = 0; at < bytes.size(); at += sizeof(FounderBytes)) {
-    FounderBytes one;
-    std::memcpy(one.data(), &bytes[at], sizeof one);
-    founders[one[0]] = one[1];
+  if (bytes.size() % kFounderBytes != 0) return false;
+  for (size_t at = 0; at < bytes.size(); at += kFounderBytes) {
+    founders[load_fixed<uint64_t>(&bytes[at])] =
+        load_fixed<uint64_t>(&bytes[at + sizeof(uint64_t)]);
   }
   return true;
 }
@@ -149,9 +147,9 @@ bool get_optional(const TaggedFields& fields, Hello& hello) {
 }  // namespace
 
 void encode_hello(const Hello& hello, std::string& out) {
-  CHECK_LE(hello.cluster_id.size(), kClusterIdBytesMax);
-  CHECK_LE(hello.client_host.size(), kHostBytesMax);
-  CHECK_LE(hello.peer_host.size(), kHostBytesMax);
+  RAFTKV_CHECK(hello.cluster_id.size() <= kClusterIdBytesMax, "the cluster id is too long");
+  RAFTKV_CHECK(hello.client_host.size() <= kHostBytesMax, "the host name is too long");
+  RAFTKV_CHECK(hello.peer_host.size() <= kHostBytesMax, "the host name is too long");
   out.append(kMagic);
   put_field(out, kNodeId, hello.node_id);
   put_field(out, kLowestVersion, hello.lowest_version);

@@ -111,7 +111,7 @@ std::expected<void, std::string> KnownPeers::write() {
   const auto written = storage::replace_file(data_dir_ + "/" + kFile, encode_peers(peers_));
   unwritten_ = !written;
   if (written) return {};
-  return std::unexpected(written.error() +
+  return std::unexpected(written.error().text +
                          "; make room on its disk, or give its rights to the user that runs this "
                          "server");
 }

@@ -4,9 +4,10 @@
 #include <glog/logging.h>
 
 #include <algorithm>
-#include <cstring>
 #include <utility>
 
+#include "base/check.h"
+#include "base/wire.h"
 #include "raft/codec.h"
 #include "server/net/sockets.h"
 #include "server/peer/fault.h"
@@ -23,11 +24,11 @@ Link::Link(uv_loop_t* loop, const PeerOptions& options, PeerBook& book, Dialer& 
       on_port_closed_(std::move(on_port_closed)) {}
 
 Link::~Link() {
-  CHECK(!timer_open_ && stream_ == nullptr) << "a link ends by stop()";
+  RAFTKV_CHECK(!timer_open_ && stream_ == nullptr, "a link ends by stop()");
 }
 
 void Link::start() {
-  CHECK_EQ(uv_timer_init(loop_, &timer_), 0);
+  RAFTKV_CHECK(uv_timer_init(loop_, &timer_) == 0, "libuv can't make a handle");
   timer_.data = this;
   timer_open_ = true;
   delay_ms_ = options_.reconnect_min_ms;
@@ -101,10 +102,10 @@ void Link::dial() {
 }
 
 void Link::dialled(const Dialer::Result& result) {
-  refused_ = !result && result.error().refused;
+  refused_ = !result && result.error().code == ErrorCode::kRefused;
   if (!result) {
-    lost(result.error().reason);
-    if (result.error().port_closed) on_port_closed_();
+    lost(result.error().text);
+    if (result.error().code == ErrorCode::kPortClosed) on_port_closed_();
     return;
   }
   state_ = State::kEstablished;
@@ -146,7 +147,7 @@ void Link::ping() {
   }
   ping_number_ = ++pings_;
   std::string payload(kPingBytes, '\0');
-  std::memcpy(payload.data(), &ping_number_, kPingBytes);
+  store_fixed(payload.data(), ping_number_);
   ping_sent_ns_ = uv_hrtime();
   stream_->send(FrameType::kPing, payload);
   ping_end_ = stream_->queued_total();
@@ -155,9 +156,8 @@ void Link::ping() {
 }
 
 std::expected<void, std::string> Link::pong(std::string_view payload) {
-  uint64_t number = 0;
   if (payload.size() != kPingBytes) return fault("it sent a pong of a wrong length");
-  std::memcpy(&number, payload.data(), kPingBytes);
+  const auto number = load_fixed<uint64_t>(payload.data());
   if (number != ping_number_ || number == 0) return fault("it sent a pong that answers no ping");
   ping_number_ = 0;
   book_.heard_pong(welcome_);

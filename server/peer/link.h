@@ -24,7 +24,7 @@ namespace raftkv::server {
 class Link final : public FrameStream::Owner {
  public:
   // The references must outlive the link. `on_port_closed` is called from the loop after each
-  // attempt that fails with Dialer::Failure::port_closed.
+  // attempt that fails with ErrorCode::kPortClosed.
   Link(uv_loop_t* loop, const PeerOptions& options, PeerBook& book, Dialer& dialer,
        const Member& peer, std::mt19937_64& random, std::function<void()> on_port_closed);
   ~Link() override;

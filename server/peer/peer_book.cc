@@ -1,11 +1,11 @@
 #include "server/peer/peer_book.h"
 
 #include <fmt/format.h>
-#include <glog/logging.h>
 
 #include <algorithm>
 #include <utility>
 
+#include "base/check.h"
 #include "server/command/cluster/member_context.h"
 #include "server/peer/founding.h"
 
@@ -59,6 +59,17 @@ bool is_usable_hint(const Member& hint) {
   return address_conflict({}, hint).empty();
 }
 
+// `known`: the sender as the log has it, or null.
+bool names_other_address(const Hello& hello, const Member* known) {
+  const auto hint = parse_address(hello.node_id, hello.listed_address);
+  return known != nullptr && hint && is_usable_hint(*hint) && !same_address(*known, *hint);
+}
+
+const Member* member_with_id(const std::vector<Member>& members, uint64_t id) {
+  const auto found = std::ranges::find(members, id, &Member::id);
+  return found == members.end() ? nullptr : &*found;
+}
+
 }  // namespace
 
 PeerBook::PeerBook(Options options) : options_(std::move(options)) {
@@ -81,15 +92,10 @@ void PeerBook::restore(const storage::Identity& identity) {
   follow_own_address(false);
 }
 
-const Member* PeerBook::listed(uint64_t id) const {
-  const auto found = std::ranges::find(options_.listed, id, &Member::id);
-  return found == options_.listed.end() ? nullptr : &*found;
-}
-
 // Nobody dials a client port to check it. So if the peer address is the one in the log, another
 // client port counts only if this node listens on it.
 std::optional<Member> PeerBook::listed_self() const {
-  const Member* const flagged = listed(self_id());
+  const Member* const flagged = member_with_id(options_.listed, self_id());
   if (flagged == nullptr) return std::nullopt;
   const Member* const own = member(self_id());
   const bool outdated = own != nullptr && same_address(*own, *flagged) &&
@@ -125,7 +131,7 @@ void PeerBook::follow_own_address(bool moved) {
   if (own == nullptr) return;
   const bool alone = members_.size() == 1;
   if (moved && own_address_ && (alone || same_address(*own_address_, *own))) own_address_.reset();
-  const Member* const flagged = listed(self_id());
+  const Member* const flagged = member_with_id(options_.listed, self_id());
   if (!alone || !first_self_ || flagged == nullptr) return;
   const std::string logged = address_text(*own);
   if (logged == address_text(*first_self_) && logged != address_text(options_.self)) {
@@ -144,7 +150,8 @@ void PeerBook::forget_former_members() {
 void PeerBook::follow(const std::vector<Member>& members, const MembershipFacts& facts) {
   for (const auto& [id, member] : std::exchange(members_, {})) removed_.insert(id);
   for (const Member& member : members) {
-    CHECK(members_.emplace(member.id, member).second) << "two members have the id " << member.id;
+    RAFTKV_CHECK(members_.emplace(member.id, member).second,
+                 "two members have the id " + std::to_string(member.id));
     removed_.erase(member.id);
   }
   index_ = facts.index;
@@ -216,10 +223,6 @@ void PeerBook::found(Founders founders, std::string cluster_id) {
 
 // --- judging ----------------------------------------------------------------------------------
 
-bool PeerBook::knows_better(const Hello& hello) const {
-  return waits_to_be_told() || (hello.seat && hello.seat->index > committed_index_);
-}
-
 // Why two nodes can't work together, regardless of the membership.
 std::string PeerBook::misfit(const Hello& hello) const {
   const Hello own = this->hello(hello.node_id, hello.purpose);
@@ -263,12 +266,6 @@ bool PeerBook::is_second_process(const Hello& hello) const {
   return peer.connected && is_other_run(hello, peer.incarnation, peer.run);
 }
 
-bool PeerBook::names_other_address(const Hello& hello) const {
-  const Member* const known = member(hello.node_id);
-  const auto hint = parse_address(hello.node_id, hello.listed_address);
-  return known != nullptr && hint && is_usable_hint(*hint) && !same_address(*known, *hint);
-}
-
 // A member that has lost its data directory, and is started without other nodes in its flags,
 // founds a cluster at once. It learns of its mistake only when the other members dial it.
 bool PeerBook::is_claimed_by(const Hello& hello) const {
@@ -298,7 +295,8 @@ std::expected<void, std::string> PeerBook::judge_process(const Hello& hello, con
     if (!rival || proved) rival = Peer::Rival{.run = hello.run};
     return refusal(second_process(hello.node_id));
   }
-  if (probe.pending && found->second.run != hello.run && names_other_address(hello)) {
+  if (probe.pending && found->second.run != hello.run &&
+      names_other_address(hello, member(hello.node_id))) {
     return refusal(fmt::format("node {} has a new address, and {}", hello.node_id, kProbeRefusal));
   }
   return {};
@@ -323,7 +321,9 @@ std::expected<void, std::string> PeerBook::judge(const Hello& hello, const Probe
                     hello.node_id, self_id()));
   }
   if (const Member* known = member(hello.node_id)) return judge_member(hello, *known);
-  if (knows_better(hello)) return judge_guest(hello);
+  const bool knows_better =
+      waits_to_be_told() || (hello.seat && hello.seat->index > committed_index_);
+  if (knows_better) return judge_guest(hello);
   if (removed_.contains(hello.node_id)) {
     return refusal(fmt::format(
         "node {} is not a member of this cluster any more; stop it, or give it an empty "
@@ -499,7 +499,7 @@ std::vector<Member> PeerBook::addresses_of(uint64_t id, const Peer& peer) const 
   if (const Member* known = member(id)) add(*known);
   if (peer.connected && peer.told) add(peer.told->where);
   if (peer.connected && peer.listed) add_hint(*peer.listed);
-  if (const Member* flagged = listed(id)) add_hint(*flagged);
+  if (const Member* flagged = member_with_id(options_.listed, id)) add_hint(*flagged);
   return all;
 }
 

@@ -163,7 +163,6 @@ class PeerBook {
   void forget_former_members();
   bool belongs() const { return member(self_id()) != nullptr; }
   bool waits_to_be_told() const;
-  bool knows_better(const Hello& hello) const;
   bool counts(const Peer::Told& told, const Member* member) const;
   std::string misfit(const Hello& hello) const;
   std::expected<void, std::string> meet(const Hello& hello);
@@ -171,10 +170,8 @@ class PeerBook {
   void found(Founders founders, std::string cluster_id);
   bool is_second_process(const Hello& hello) const;
   std::expected<void, std::string> judge_process(const Hello& hello, const Probe& probe);
-  bool names_other_address(const Hello& hello) const;
   bool is_claimed_by(const Hello& hello) const;
   std::optional<Member> listed_self() const;
-  const Member* listed(uint64_t id) const;
   std::vector<Member> addresses_of(uint64_t id, const Peer& peer) const;
   void tell_reached() const;
   std::expected<void, std::string> judge_member(const Hello& hello, const Member& member);

@@ -91,7 +91,7 @@ struct PeerOptions {
   // change at run time.
   bool uses_leases = true;
   // Called once when a peer's connection to this node has closed, and a new connection to that peer
-  // is then rejected (Dialer::Failure::port_closed). Its process has probably ended, but a firewall
+  // is then rejected (ErrorCode::kPortClosed). Its process has probably ended, but a firewall
   // or a proxy can look the same. `uses_leases` is from the hello of the closed connection. May be
   // empty.
   std::function<void(uint64_t id, bool uses_leases)> on_peer_down;

@@ -1,13 +1,14 @@
 #include "server/peer/resolver.h"
 
 #include <fmt/format.h>
-#include <glog/logging.h>
 #include <netdb.h>
 
 #include <mutex>
 #include <system_error>
 #include <thread>
 #include <utility>
+
+#include "base/check.h"
 
 namespace raftkv::server {
 namespace {
@@ -48,7 +49,7 @@ Resolver::Resolver(uv_loop_t* loop, LookUp look_up, Answered answered)
     : loop_(loop), look_up_(std::move(look_up)), answered_(std::move(answered)) {}
 
 Resolver::~Resolver() {
-  CHECK(in_flight_.empty()) << "a resolver ends by stop()";
+  RAFTKV_CHECK(in_flight_.empty(), "a resolver ends by stop()");
 }
 
 void Resolver::refresh(const std::string& host) {
@@ -61,7 +62,7 @@ void Resolver::refresh(const std::string& host) {
     Lookup& answered = *static_cast<Lookup*>(wake->data);
     answered.resolver->finish(answered);
   });
-  CHECK_EQ(error, 0) << uv_strerror(error);
+  RAFTKV_CHECK(error == 0, uv_strerror(error));
   lookup->wake.data = lookup.get();
   in_flight_.emplace(host, lookup.get());
   // RFC 6761, 6.3: localhost is this machine, also where no file or server says so.

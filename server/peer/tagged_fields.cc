@@ -1,30 +1,25 @@
 #include "server/peer/tagged_fields.h"
 
-#include <glog/logging.h>
-
-#include <bit>
 #include <limits>
+
+#include "base/check.h"
 
 namespace raftkv::server {
 
-static_assert(std::endian::native == std::endian::little,
-              "fields are written as they stand in memory");
-
 void put_field(std::string& out, uint8_t tag, std::string_view value) {
-  CHECK_LE(value.size(), std::numeric_limits<uint16_t>::max());
-  const auto length = static_cast<uint16_t>(value.size());
+  RAFTKV_CHECK(value.size() <= std::numeric_limits<uint16_t>::max(),
+               "the length of a field has 16 bits");
   out.push_back(static_cast<char>(tag));
-  out.append(reinterpret_cast<const char*>(&length), sizeof length);
+  put_fixed(out, static_cast<uint16_t>(value.size()));
   out.append(value);
 }
 
 std::expected<TaggedFields, std::string> TaggedFields::parse(std::string_view bytes) {
   TaggedFields fields;
   while (!bytes.empty()) {
-    uint16_t length = 0;
     if (bytes.size() < kFieldHeadBytes) return std::unexpected(std::string("it is cut off"));
     const auto tag = static_cast<uint8_t>(bytes.front());
-    std::memcpy(&length, bytes.data() + 1, sizeof length);
+    const auto length = load_fixed<uint16_t>(bytes.data() + 1);
     bytes.remove_prefix(kFieldHeadBytes);
     if (bytes.size() < length) return std::unexpected(std::string("it is cut off"));
     if (!fields.fields_.empty() && tag <= fields.fields_.back().tag) {

@@ -5,11 +5,12 @@
 #include <concepts>
 #include <cstddef>
 #include <cstdint>
-#include <cstring>
 #include <expected>
 #include <string>
 #include <string_view>
 #include <vector>
+
+#include "base/wire.h"
 
 namespace raftkv::server {
 
@@ -19,7 +20,9 @@ void put_field(std::string& out, uint8_t tag, std::string_view value);
 
 template <std::unsigned_integral Number>
 void put_field(std::string& out, uint8_t tag, Number value) {
-  put_field(out, tag, std::string_view(reinterpret_cast<const char*>(&value), sizeof value));
+  char bytes[sizeof value];
+  store_fixed(bytes, value);
+  put_field(out, tag, std::string_view(bytes, sizeof bytes));
 }
 
 // Refers to the bytes that it was made of.
@@ -34,7 +37,7 @@ class TaggedFields {
   bool get(uint8_t tag, Number& value) const {
     const std::string_view* const bytes = find(tag);
     if (bytes == nullptr || bytes->size() != sizeof value) return false;
-    std::memcpy(&value, bytes->data(), sizeof value);
+    value = load_fixed<Number>(bytes->data());
     return true;
   }
   bool get(uint8_t tag, size_t bytes_max, std::string& value) const;

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/check.h"
 #include "server/net/sockets.h"
 #include "server/peer/fault.h"
 #include "server/peer/transport_impl.h"
@@ -60,8 +61,8 @@ PeerTransport::Impl::Impl(uv_loop_t* loop, PeerOptions options,
 }
 
 PeerTransport::Impl::~Impl() {
-  CHECK(open_ == 0 && inbound_.empty())
-      << "the peer transport was destroyed before stop() was done";
+  RAFTKV_CHECK(open_ == 0 && inbound_.empty(),
+               "the peer transport was destroyed before stop() was done");
 }
 
 std::expected<void, std::string> PeerTransport::Impl::start() {
@@ -79,7 +80,7 @@ std::expected<void, std::string> PeerTransport::Impl::start() {
                               .tls = &tls_};
   auto opened = listener_.open(loop_, request, [this](int status) { accept(status); });
   if (!opened) return opened;
-  CHECK_EQ(uv_timer_init(loop_, &timer_), 0);
+  RAFTKV_CHECK(uv_timer_init(loop_, &timer_) == 0, "libuv can't make a handle");
   timer_.data = this;
   const uint64_t interval_ms =
       std::max<uint64_t>(1, std::min({options_.handshake_timeout_ms, options_.silence_max_ms,
@@ -102,7 +103,7 @@ void PeerTransport::Impl::restore(const storage::Identity& identity,
 }
 
 void PeerTransport::Impl::stop(std::function<void()> done) {
-  CHECK(open_ != 0 && !stopping_) << "stop() without start(), or twice";
+  RAFTKV_CHECK(open_ != 0 && !stopping_, "stop() without start(), or twice");
   stopping_ = true;
   done_ = std::move(done);
   listener_.close([this] { closed_one(); });
@@ -251,7 +252,7 @@ void PeerTransport::inquire(
     Dialer::Request request,
     std::function<void(const std::expected<std::string, std::string>&)> done) {
   impl_->dialer().dial(std::move(request), [done = std::move(done)](const Dialer::Result& result) {
-    if (!result) return done(std::unexpected(result.error().reason));
+    if (!result) return done(std::unexpected(result.error().text));
     done(result->welcome.inquiry);
   });
 }

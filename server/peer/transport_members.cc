@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/check.h"
 #include "server/net/sockets.h"
 #include "server/peer/transport_impl.h"
 
@@ -12,7 +13,7 @@ namespace raftkv::server {
 
 void PeerTransport::Impl::set_members(const std::vector<Member>& members,
                                       const MembershipFacts& facts) {
-  CHECK(open_ != 0 && !stopping_) << "the members change before start() or after stop()";
+  RAFTKV_CHECK(open_ != 0 && !stopping_, "the members change before start() or after stop()");
   const bool moved = book_.set_members(members, facts);
   // An id may belong to another node now than the one that was let in.
   for (auto& [id, contact] : contacts_) {

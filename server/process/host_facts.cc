@@ -39,7 +39,7 @@ std::expected<SnapshotFileFacts, std::string> Server::snapshot_file() {
   const raft::SnapshotMeta& newest = replica_->dataset().snapshots().newest();
   if (newest.index == 0) return SnapshotFileFacts{};
   const auto file = snapshots_->store().open({.term = newest.term, .index = newest.index});
-  if (!file) return std::unexpected(file.error());
+  if (!file) return std::unexpected(file.error().text);
   return SnapshotFileFacts{
       .index = newest.index,
       .term = newest.term,

@@ -87,7 +87,7 @@ std::expected<void, std::string> Server::open_log(raft::RecoveredState& restored
   log.memtable_bytes /= small_machine_divisor(usable_memory());
   log.first_flush_bytes = staggered(config_.node_id, log.memtable_bytes);
   auto store = storage::open_log(config_.data_dir, log);
-  if (!store) return std::unexpected(store.error());
+  if (!store) return std::unexpected(store.error().text);
   store_ = std::move(*store);
   const raft::Options& node = config_.replica.raft;
   auto recovered = recover_log(*store_, node);
@@ -176,9 +176,9 @@ std::expected<void, std::string> Server::start() {
                                        snapshots_->store(), stats_, *this);
   replica_->observers().tracking().set_keys_max(config_.clients.tracked_keys_max);
   snapshot_reads_ = std::make_unique<SnapshotReads>(snapshots_->store());
-  snapshots_->start(*replica_, *peer_loop_, *peers_, [this](const std::string& why, bool damaged) {
-    if (damaged) return start_over(why);
-    LOG(ERROR) << why;
+  snapshots_->start(*replica_, *peer_loop_, *peers_, [this](const Error& error) {
+    if (error.code == ErrorCode::kCorruption) return start_over(error.text);
+    LOG(ERROR) << error;
     google::FlushLogFiles(google::INFO);
     _exit(1);
   });

@@ -182,7 +182,7 @@ std::expected<std::string, std::string> Server::read_acl_file() const {
 
 std::expected<void, std::string> Server::write_acl_file(std::string_view text) {
   if (config_.acl_file.empty()) return Host::write_acl_file(text);
-  return storage::replace_file(config_.acl_file, text, S_IRUSR | S_IWUSR);
+  return without_code(storage::replace_file(config_.acl_file, text, S_IRUSR | S_IWUSR));
 }
 
 }  // namespace raftkv::server

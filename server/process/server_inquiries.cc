@@ -17,7 +17,7 @@ namespace raftkv::server {
 
 std::expected<void, std::string> Server::finish_setting_aside() {
   const auto folder = storage::finish_setting_aside(config_.data_dir);
-  if (!folder) return std::unexpected(folder.error());
+  if (!folder) return std::unexpected(folder.error().text);
   if (folder->empty()) return {};
   tell(Severity::kWarning, "members",
        fmt::format("This node joins as a new one. Its old data are in {}: delete that folder when "
@@ -92,7 +92,7 @@ void Server::take_answers(const std::vector<Applicant::Answer>& answers) {
   if (decision.kind == Kind::kEnroll) {
     store_identity(std::move(decision.identity));
   } else if (auto begun = storage::begin_setting_aside(config_.data_dir); !begun) {
-    exit_because(fmt::format("{}, but {}", decision.what, begun.error()), EX_IOERR);
+    exit_because(fmt::format("{}, but {}", decision.what, begun.error().text), EX_IOERR);
   }
   restart_as_planned(decision.what);
 }

@@ -68,7 +68,7 @@ void Server::exit_because(const std::string& why, int code) {
 // From here on, the cluster's id and its first membership are those of the directory.
 std::expected<void, std::string> Server::open_directory() {
   auto directory = storage::open_data_directory(config_.data_dir, new_identity(config_.node_id));
-  if (!directory) return std::unexpected(directory.error());
+  if (!directory) return std::unexpected(directory.error().text);
   directory_ = std::move(*directory);
   auto identity = identity_at_start(directory_.identity, {config_.members, config_.cluster_id});
   if (!identity) {
@@ -80,7 +80,7 @@ std::expected<void, std::string> Server::open_directory() {
   }
   if (*identity != directory_.identity) {
     if (auto stored = storage::rewrite_identity(config_.data_dir, *identity); !stored)
-      return stored;
+      return without_code(stored);
     directory_.identity = *std::move(identity);
   }
   config_.replica.raft.bootstrap =
@@ -113,7 +113,7 @@ std::expected<void, std::string> Server::check_settings_for_members() const {
 void Server::store_identity(storage::Identity identity) {
   directory_.identity = std::move(identity);
   if (auto stored = storage::rewrite_identity(config_.data_dir, directory_.identity); !stored) {
-    exit_because(stored.error() + ". Then start this node again", EX_IOERR);
+    exit_because(stored.error().text + ". Then start this node again", EX_IOERR);
   }
 }
 

@@ -1,10 +1,9 @@
 #include "server/proxy/relay.h"
 
-#include <glog/logging.h>
-
 #include <algorithm>
 #include <utility>
 
+#include "base/check.h"
 #include "server/peer/fault.h"
 
 namespace raftkv::server {
@@ -33,7 +32,7 @@ Relay::Relay(uv_loop_t* loop, std::span<char> buffer, Dialer& dialer, Port& port
       down_(leader_.stream, client_.stream, buffer, *this) {}
 
 Relay::~Relay() {
-  CHECK(sides_ == 0) << "a relay ends by gone()";
+  RAFTKV_CHECK(sides_ == 0, "a relay ends by gone()");
 }
 
 int Relay::accept(ListeningSocket& listener, unsigned keepalive_s) {
@@ -53,7 +52,7 @@ int Relay::accept(ListeningSocket& listener, unsigned keepalive_s) {
 }
 
 OpenSocket Relay::take_client() {
-  CHECK(waits()) << "bytes of this client may be elsewhere";
+  RAFTKV_CHECK(waits(), "bytes of this client may be elsewhere");
   OpenSocket socket = client_.stream.detach();
   close();
   return socket;
@@ -68,7 +67,7 @@ void Relay::refuse(std::string_view words) {
 // --- the call ---------------------------------------------------------------------------------
 
 void Relay::call(Dialer::Request leader, uint64_t term) {
-  CHECK(waits());
+  RAFTKV_CHECK(waits(), "only a client that waits is passed on");
   state_ = State::kCalling;
   leader_id_ = leader.peer_id;
   term_ = term;
@@ -77,7 +76,7 @@ void Relay::call(Dialer::Request leader, uint64_t term) {
 }
 
 void Relay::dialled(const Dialer::Result& result) {
-  if (!result) return wait_again(result.error().reason);
+  if (!result) return wait_again(result.error().text);
   FrameStream::Rest rest = result->stream->hand_over("it is a client's connection now");
   if (leader_.stream.attach(rest.socket) != 0) {
     return wait_again("this process has no descriptor left");

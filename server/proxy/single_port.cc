@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/check.h"
+
 namespace raftkv::server {
 namespace {
 
@@ -37,8 +39,8 @@ SinglePort::SinglePort(uv_loop_t* loop, ClientListener& clients, PeerTransport& 
       buffer_(std::make_unique_for_overwrite<char[]>(Pump::kBufferBytes)) {}
 
 SinglePort::~SinglePort() {
-  CHECK(handles_ == 0 && relays_.empty())
-      << "the port that is one Redis was destroyed before stop() was done";
+  RAFTKV_CHECK(handles_ == 0 && relays_.empty(),
+               "the port that is one Redis was destroyed before stop() was done");
 }
 
 std::expected<void, std::string> SinglePort::start(const std::string& host, uint16_t port) {
@@ -52,7 +54,7 @@ std::expected<void, std::string> SinglePort::start(const std::string& host, uint
     auto opened = listener_.open(loop_, request, [this](int status) { accept(listener_, status); });
     if (!opened) return opened;
   }
-  CHECK_EQ(uv_timer_init(loop_, &timer_), 0);
+  RAFTKV_CHECK(uv_timer_init(loop_, &timer_) == 0, "libuv can't make a handle");
   timer_.data = this;
   ++handles_;
   if (listener_.is_open()) begin_listening();
@@ -167,7 +169,7 @@ void SinglePort::probe_leader() {
   if (!leader) return call_failed(leader.error());
   probe_ = dialer_->dial(std::move(*leader), [this](const Dialer::Result& result) {
     probe_ = 0;
-    return result ? clear_failures() : call_failed(result.error().reason);
+    return result ? clear_failures() : call_failed(result.error().text);
   });
 }
 
@@ -272,7 +274,7 @@ void SinglePort::gone(Relay& relay) {
 }
 
 void SinglePort::stop(uint64_t grace_ms, std::function<void()> done) {
-  CHECK(handles_ != 0 && !stopping_) << "stop() without start(), or twice";
+  RAFTKV_CHECK(handles_ != 0 && !stopping_, "stop() without start(), or twice");
   stopping_ = true;
   done_ = std::move(done);
   stop_deadline_ms_ = uv_now(loop_) + grace_ms;

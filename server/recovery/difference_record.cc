@@ -93,7 +93,7 @@ std::expected<void, std::string> write_differences(const std::string& data_dir,
   auto done = sink.open();
   if (done) done = sink.append(encode_differences(record));
   if (done) done = sink.commit();
-  return done;
+  return without_code(done);
 }
 
 std::expected<DifferenceRecord, std::string> discard_what_differs(const std::string& data_dir,

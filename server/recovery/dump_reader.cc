@@ -9,6 +9,7 @@
 #include <array>
 #include <utility>
 
+#include "base/check.h"
 #include "storage/snapshot/rdb_file.h"
 #include "storage/snapshot/rdb_payload.h"
 #include "storage/snapshot/rdb_reader.h"
@@ -26,19 +27,22 @@ constexpr char kSkipAdvice[] =
 class HashedSource final : public storage::ByteSource {
  public:
   explicit HashedSource(storage::ByteSource& source) : source_(source) {
-    CHECK_EQ(EVP_DigestInit_ex(hash_.get(), EVP_sha256(), nullptr), 1);
+    RAFTKV_CHECK(EVP_DigestInit_ex(hash_.get(), EVP_sha256(), nullptr) == 1,
+                 "OpenSSL can't compute SHA-256");
   }
 
-  std::expected<size_t, std::string> read(char* to, size_t size) override {
+  std::expected<size_t, Error> read(char* to, size_t size) override {
     const auto count = source_.read(to, size);
-    if (count) CHECK_EQ(EVP_DigestUpdate(hash_.get(), to, *count), 1);
+    if (count)
+      RAFTKV_CHECK(EVP_DigestUpdate(hash_.get(), to, *count) == 1, "OpenSSL can't compute SHA-256");
     return count;
   }
   std::optional<uint64_t> remaining() const override { return source_.remaining(); }
 
   std::string finish() {
     std::array<unsigned char, SHA256_DIGEST_LENGTH> bytes{};
-    CHECK_EQ(EVP_DigestFinal_ex(hash_.get(), bytes.data(), nullptr), 1);
+    RAFTKV_CHECK(EVP_DigestFinal_ex(hash_.get(), bytes.data(), nullptr) == 1,
+                 "OpenSSL can't compute SHA-256");
     return fmt::format("{:02x}", fmt::join(bytes, ""));
   }
 
@@ -55,7 +59,7 @@ class DumpReader {
 
   std::expected<void, std::string> read() {
     auto file = storage::RdbFile::open(options_.file);
-    const std::string problem = file ? read(*file) : file.error();
+    const std::string problem = file ? read(*file) : file.error().text;
     if (problem.empty()) return {};
     return std::unexpected(fmt::format("--import_rdb={}: {}", options_.file, problem));
   }
@@ -67,7 +71,7 @@ class DumpReader {
     RdbReader reader(source, {.pass_over = true});
     for (ProgressTimer progress;;) {
       const auto item = reader.next();
-      if (!item) return item.error();
+      if (!item) return item.error().text;
       if (*item == RdbReader::Item::kEnd) break;
       if (std::string problem = take(*item, reader); !problem.empty()) return problem;
       if (!progress.is_due()) continue;
@@ -117,7 +121,7 @@ class DumpReader {
   std::string take_field(std::string_view name, std::string_view value) {
     if (!name.ends_with(UserTable::kName) && !name.ends_with(SharedSettings::kName)) return "";
     const auto taken = fields_.take(name, value);
-    return taken ? "" : taken.error();
+    return taken ? "" : taken.error().text;
   }
 
   std::string take_parts() {

@@ -27,7 +27,7 @@ constexpr raft::Term kFirstTerm = 1;
 std::expected<void, std::string> write_snapshot(const ImportRdbOptions& options,
                                                 const storage::SnapshotFacts& facts, Dump& dump) {
   auto directory = storage::SnapshotDirectory::open(options.data_dir + "/snapshots");
-  if (!directory) return Failure(directory.error());
+  if (!directory) return Failure(directory.error().text);
   std::mutex mutex;
   std::condition_variable progress;
   uint64_t steps = 0;
@@ -95,9 +95,9 @@ std::expected<uint64_t, std::string> fill_log(const ImportRdbOptions& options,
                                               const storage::Identity& identity) {
   // The start that follows will reserve space for more entries.
   const auto log = storage::open_log(options.data_dir, {.spare_wal_files = 0});
-  if (!log) return Failure(log.error());
+  if (!log) return Failure(log.error().text);
   const auto restored = (*log)->recover();
-  if (!restored) return Failure(restored.error());
+  if (!restored) return Failure(restored.error().text);
   if (restored->snapshot.index != 0) return 0;  // the last start has crashed after this step
   if (restored->hard_state.term != 0 || restored->repair_until != 0) {
     return Failure(
@@ -130,19 +130,19 @@ std::expected<uint64_t, std::string> advance_import(const ImportRdbOptions& opti
                                                     const std::string& digest) {
   const auto directory =
       storage::open_data_directory(options.data_dir, new_identity(options.node_id));
-  if (!directory) return Failure(directory.error());
+  if (!directory) return Failure(directory.error().text);
   storage::Identity identity = directory->identity;
   const auto keep = [&] { return storage::rewrite_identity(options.data_dir, identity); };
   if (!identity.has_cluster()) {
     identity.import_digest = digest;
     identity = *identity_at_start(identity, options.flags);
-    if (auto kept = keep(); !kept) return Failure(kept.error());
+    if (auto kept = keep(); !kept) return Failure(kept.error().text);
   }
   if (!identity.import_pending) return 0;
   const auto keys = fill_log(options, identity);
   if (!keys) return keys;
   identity.import_pending = false;
-  if (auto kept = keep(); !kept) return Failure(kept.error());
+  if (auto kept = keep(); !kept) return Failure(kept.error().text);
   return keys;
 }
 
@@ -150,7 +150,7 @@ std::expected<uint64_t, std::string> advance_import(const ImportRdbOptions& opti
 
 std::expected<ImportRdbReport, std::string> import_rdb(const ImportRdbOptions& options) {
   const auto found = storage::peek_identity(options.data_dir);
-  if (!found) return Failure(found.error());
+  if (!found) return Failure(found.error().text);
   const storage::Identity identity = found->value_or(storage::Identity{});
   const bool given = !options.file.empty();
   if (identity.has_cluster() && !identity.import_pending) {

@@ -31,7 +31,7 @@ std::expected<void, std::string> check_snapshot(const std::string& data_dir,
                                                 const raft::RecoveredState& restored) {
   if (restored.snapshot.index == 0) return {};
   const auto directory = storage::SnapshotDirectory::open(data_dir + "/snapshots");
-  if (!directory) return Failure(directory.error());
+  if (!directory) return Failure(directory.error().text);
   for (const raft::SnapshotMeta& meta : log.snapshots()) {
     const bool log_goes_on = restored.first_index <= meta.index + 1;
     if (log_goes_on &&
@@ -83,7 +83,7 @@ std::expected<void, std::string> rename_cluster(const std::string& data_dir,
     return Failure(
         fmt::format("{}/{} can't be removed: {}", data_dir, KnownPeers::kFile, error.message()));
   }
-  return storage::rewrite_identity(data_dir, identity);
+  return without_code(storage::rewrite_identity(data_dir, identity));
 }
 
 std::string report(const NewClusterOptions& options, const LogToKeep& source,
@@ -183,7 +183,7 @@ std::expected<std::string, std::string> begin_anew(const NewClusterOptions& opti
 
 std::expected<std::string, std::string> force_new_cluster(const NewClusterOptions& options) {
   auto directory = storage::open_existing_directory(options.data_dir, options.node_id);
-  if (!directory) return Failure(directory.error());
+  if (!directory) return Failure(directory.error().text);
   const auto differences = read_differences(options.data_dir);
   if (!differences) return Failure(differences.error());
   if (differences->discard) {

@@ -21,12 +21,12 @@ namespace fs = std::filesystem;
 // The newest snapshot with an undamaged file; index 0 if there is none.
 std::expected<raft::SnapshotMeta, std::string> newest_whole_snapshot(const std::string& data_dir) {
   const auto directory = storage::SnapshotDirectory::open(data_dir + "/snapshots");
-  if (!directory) return std::unexpected(directory.error());
+  if (!directory) return std::unexpected(directory.error().text);
   const auto files = (*directory)->list();
-  if (!files) return std::unexpected(files.error());
+  if (!files) return std::unexpected(files.error().text);
   for (const storage::SnapshotInfo& info : *files) {
     const auto file = (*directory)->open(info.id);
-    if (!file) return std::unexpected(file.error());
+    if (!file) return std::unexpected(file.error().text);
     if (const auto facts = storage::verify_snapshot(**file, info.id, "")) return facts->meta;
   }
   return raft::SnapshotMeta{};
@@ -71,7 +71,7 @@ std::expected<LogToKeep, std::string> open_or_salvage(const std::string& data_di
               ? fmt::format(
                     "the other nodes had not finished the repair of {}, which must reach entry {}",
                     path, restored->repair_until)
-              : restored.error();
+              : restored.error().text;
   }
   if (parts.empty()) return std::unexpected(why + "; use the directory of another node");
   const auto base = newest_whole_snapshot(data_dir);
@@ -82,12 +82,12 @@ std::expected<LogToKeep, std::string> open_or_salvage(const std::string& data_di
     std::error_code ignored;
     fs::remove_all(salvaged, ignored);
     return std::unexpected(
-        fmt::format("{}. Nor can a new log be made of it: {}", why, lost.error()));
+        fmt::format("{}. Nor can a new log be made of it: {}", why, lost.error().text));
   }
   auto log = storage::RocksLogStore::open(salvaged, {.spare_wal_files = 0});
-  if (!log) return std::unexpected(log.error());
+  if (!log) return std::unexpected(log.error().text);
   auto restored = (*log)->recover();
-  if (!restored) return std::unexpected(restored.error());
+  if (!restored) return std::unexpected(restored.error().text);
   return LogToKeep{.log = *std::move(log),
                    .restored = *std::move(restored),
                    .damage = why,
@@ -104,7 +104,7 @@ std::expected<void, std::string> settle(LogToKeep kept, const std::string& data_
     fs::remove_all(storage::salvaged_path(path), ignored);
     return {};
   }
-  return storage::adopt_salvaged(path, data_dir + "/" + old_name);
+  return without_code(storage::adopt_salvaged(path, data_dir + "/" + old_name));
 }
 
 }  // namespace raftkv::server

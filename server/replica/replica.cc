@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "server/replica/side_message.h"
 
 namespace raftkv::server {
 
@@ -61,16 +62,37 @@ void Replica::visit_core() {
   for (const SharedCore::Note& note : inbox.notes) on_side_message(note);
 }
 
-// A note of an unknown kind comes from a later release. Ignoring it does no harm.
+// A message of an unknown type comes from a later release. Ignoring it does no harm.
 void Replica::on_side_message(const SharedCore::Note& arrived) {
   const auto& [from, arrived_us, note] = arrived;
-  if (consensus_.ports().take_note(from, note, monotonic_us() - arrived_us)) return;
-  if (pub_sub_.on_side_message(from, note) || digests_.on_side_message(from, note)) return;
-  if (clock_sync_.on_side_message(from, note, arrived_us)) return;
-  if (const auto skipping = SkipCommand::decode(note)) return skipping_.on_note(from, *skipping);
-  if (const auto version = VersionNote::decode(note)) return versions_.hear(from, *version);
-  const auto limit = MemoryLimits::decode(note);
-  if (limit && members_.find(from) != nullptr) memory_.limits().learn(from, *limit);
+  if (note.empty()) return;
+  switch (static_cast<SideMessageType>(note.front())) {
+    case SideMessageType::kDigestReport:
+      return digests_.on_side_message(from, note);
+    case SideMessageType::kMemoryLimit:
+      if (const auto limit = MemoryLimits::decode(note); limit && members_.find(from) != nullptr) {
+        memory_.limits().learn(from, *limit);
+      }
+      return;
+    case SideMessageType::kSkipWaits:
+    case SideMessageType::kSkipApplied:
+    case SideMessageType::kSkipTakeMine:
+      if (const auto skipping = SkipCommand::decode(note)) skipping_.on_note(from, *skipping);
+      return;
+    case SideMessageType::kBusFragment:
+      return pub_sub_.on_fragment(from, note);
+    case SideMessageType::kBusAck:
+      return pub_sub_.on_ack(from, note);
+    case SideMessageType::kVersion:
+      if (const auto version = VersionNote::decode(note)) versions_.hear(from, *version);
+      return;
+    case SideMessageType::kWallClock:
+      return clock_sync_.on_side_message(from, note, arrived_us);
+    case SideMessageType::kNodeFacts:
+    case SideMessageType::kSentinel:
+      consensus_.ports().take_note(from, note, monotonic_us() - arrived_us);
+      return;
+  }
 }
 
 void Replica::loaded(LoadedState state) {

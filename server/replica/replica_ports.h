@@ -29,7 +29,7 @@ class ReplicaPorts {
   virtual void send(raft::Message message) = 0;
   // Hands this to the log writer. When it is durable, the host calls SharedCore::persisted().
   virtual void persist(raft::DiskWrite persist) = 0;
-  // A side message has arrived, `waited_us` ago. True if it was for the host itself.
+  // A side message for the host has arrived, `waited_us` ago. True if it was understood.
   virtual bool take_note(raft::NodeId from, std::string_view note, uint64_t waited_us) {
     (void)from, (void)note, (void)waited_us;
     return false;

@@ -66,7 +66,7 @@ class Output {
       return Failure(fmt::format("cannot create {}: {}", path_, std::strerror(errno)));
     }
     auto directory = storage::SnapshotDirectory::open(aside);
-    if (!directory) return Failure(directory.error());
+    if (!directory) return Failure(directory.error().text);
     directory_ = *std::move(directory);
     return {};
   }
@@ -86,7 +86,7 @@ class Output {
     if (::chmod(aside.c_str(), S_IRUSR | S_IWUSR) != 0 || !storage::rename_new(aside, path_)) {
       return Failure(fmt::format("cannot name {}: {}", path_, std::strerror(errno)));
     }
-    return storage::sync_directory(directory_->path() + "/..");
+    return without_code(storage::sync_directory(directory_->path() + "/.."));
   }
 
  private:

@@ -39,12 +39,12 @@ std::expected<History, std::string> History::open(const std::string& path) {
   history.path_ = path;
   if (storage::is_archive(path)) {
     auto archive = storage::list_archive(path);
-    if (!archive) return std::unexpected(archive.error());
+    if (!archive) return std::unexpected(archive.error().text);
     history.cluster_id_ = history.snapshots_cluster_id_ = archive->cluster_id;
     history.add(*std::move(archive));
   } else {
     const auto identity = storage::peek_identity(path);
-    if (!identity) return std::unexpected(identity.error());
+    if (!identity) return std::unexpected(identity.error().text);
     if (!*identity) return std::unexpected(path + " is neither an archive nor a data directory");
     history.cluster_id_ = (*identity)->cluster_id;
     history.add_data_directory();
@@ -76,13 +76,13 @@ void History::add_data_directory() {
     if (auto archive = storage::list_archive(it->path())) {
       add(*std::move(archive));
     } else {
-      problems_.push_back(archive.error());
+      problems_.push_back(archive.error().text);
     }
   }
   if (const auto snapshots = storage::list_snapshots(path_ + "/snapshots")) {
     bases_.insert(bases_.end(), snapshots->begin(), snapshots->end());
   } else {
-    problems_.push_back(snapshots.error());
+    problems_.push_back(snapshots.error().text);
   }
   committed_ = end();
   add_log();
@@ -90,7 +90,7 @@ void History::add_data_directory() {
 
 void History::add_log() {
   auto opened = storage::LogView::open(path_ + "/log");
-  if (!opened) return problems_.push_back(opened.error());
+  if (!opened) return problems_.push_back(opened.error().text);
   const std::shared_ptr<const storage::LogView> log = *std::move(opened);
   committed_ = std::max(committed_, log->committed());
   // A snapshot that the leader has sent is here before it replaces the log. That log may end with
@@ -130,7 +130,7 @@ std::expected<void, std::string> History::walk(raft::Index after, raft::Index la
       after = entry.index;
       return goes_on = visit(entry) && after < last;
     });
-    if (!read) return read;
+    if (!read) return std::unexpected(read.error().text);
   }
   return {};
 }

@@ -47,7 +47,7 @@ class History {
     raft::Index first = 0;
     raft::Index last = 0;
     // Visits the entries from this index on, and perhaps earlier ones.
-    std::function<std::expected<void, std::string>(raft::Index, const storage::VisitEntry&)> read;
+    std::function<std::expected<void, Error>(raft::Index, const storage::VisitEntry&)> read;
   };
 
   void add(storage::Archive archive);

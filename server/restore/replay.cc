@@ -165,7 +165,7 @@ std::expected<std::unique_ptr<OfflineState>, std::string> load_state(
   auto state = std::make_unique<OfflineState>();
   if (snapshot.id.index == 0) return state;
   auto file = storage::open_snapshot_file(snapshot.path);
-  if (!file) return Failure(file.error());
+  if (!file) return Failure(file.error().text);
   storage::SnapshotLoader loader(*std::move(file), snapshot.id, cluster_id, [] {});
   while (!loader.done()) {
     tell_progress("keys loaded", loader.progress().keys, loader.progress().keys_total);
@@ -173,7 +173,7 @@ std::expected<std::unique_ptr<OfflineState>, std::string> load_state(
     std::this_thread::sleep_for(std::chrono::milliseconds(2));
   }
   auto taken = loader.take();
-  auto loaded = taken ? state_from(*std::move(taken)) : Failure(taken.error());
+  auto loaded = taken ? state_from(*std::move(taken)) : Failure(taken.error().text);
   if (!loaded) return Failure(fmt::format("{} can't be used: {}", snapshot.path, loaded.error()));
   state->machine.restore(*std::move(loaded));
   state->term = snapshot.id.term;

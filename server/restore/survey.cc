@@ -53,7 +53,7 @@ class Surveyor {
       if (facts) {
         bases.push_back(*std::move(facts));
       } else {
-        survey_.problems.push_back(facts.error());
+        survey_.problems.push_back(facts.error().text);
       }
     }
     return bases;

@@ -1,11 +1,12 @@
 #include "server/sentinel/sentinel_note.h"
 
 #include "server/peer/tagged_fields.h"
+#include "server/replica/side_message.h"
 
 namespace raftkv::server {
 namespace {
 
-constexpr char kSentinelNote = 21;  // digest_codec.h lists the other kinds
+constexpr auto kSentinelNote = static_cast<char>(SideMessageType::kSentinel);
 constexpr size_t kNoteTextMax = 255;
 
 enum SentinelTag : uint8_t {

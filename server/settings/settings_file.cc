@@ -43,7 +43,7 @@ std::expected<void, std::string> rewrite_settings_file(
     text += '\n';
   }
   for (const auto& [name, value] : missing) text += fmt::format("{} = {}\n", name, value);
-  return storage::replace_file(path, text);
+  return without_code(storage::replace_file(path, text));
 }
 
 }  // namespace raftkv::server

@@ -3,13 +3,12 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <cerrno>
-#include <cstring>
 #include <filesystem>
 #include <fstream>
 #include <optional>
 
 #include "base/parse_number.h"
+#include "storage/disk/file_error.h"
 #include "storage/snapshot/rdb_file.h"
 #include "storage/snapshot/rdb_reader.h"
 #include "storage/snapshot/snapshot_directory.h"
@@ -19,18 +18,17 @@ namespace raftkv::storage {
 namespace {
 
 namespace fs = std::filesystem;
-using Failure = std::unexpected<std::string>;
 
 constexpr size_t kIndexDigits = 20;
 constexpr size_t kClusterIdDigits = 40;
 
-std::expected<std::vector<std::string>, std::string> names_in(const std::string& path) {
+std::expected<std::vector<std::string>, Error> names_in(const std::string& path) {
   std::vector<std::string> names;
   std::error_code error;
   for (fs::directory_iterator it(path, error), end; !error && it != end; it.increment(error)) {
     names.push_back(it->path().filename());
   }
-  if (error) return Failure(fmt::format("cannot list {}: {}", path, error.message()));
+  if (error) return cannot("list", path, error.value());
   return names;
 }
 
@@ -48,16 +46,20 @@ std::optional<Segment> segment_named(const std::string& directory, std::string_v
   return segment;
 }
 
-std::expected<std::string, std::string> cluster_of_archive(const std::string& directory) {
+std::expected<std::string, Error> cluster_of_archive(const std::string& directory) {
   const std::string path = fmt::format("{}/{}", directory, kArchiveFile);
   std::ifstream file(path);
-  if (!file) return Failure(fmt::format("cannot read {}: {}", path, std::strerror(errno)));
+  if (!file) return cannot("read", path);
   std::string line(kArchiveTitle.size() + kClusterIdDigits + 1, '\0');
   file.read(line.data(), static_cast<std::streamsize>(line.size()));
   if (!line.starts_with(kArchiveTitle) || !line.ends_with('\n')) {
-    return Failure(path + " is damaged, or of a newer release");
+    return make_error(ErrorCode::kCorruption, path + " is damaged, or of a newer release");
   }
   return line.substr(kArchiveTitle.size(), kClusterIdDigits);
+}
+
+std::unexpected<Error> unusable(const std::string& path, const Error& error) {
+  return make_error(error.code, fmt::format("{} can't be used: {}", path, error.text));
 }
 
 }  // namespace
@@ -72,9 +74,9 @@ bool is_archive(const std::string& path) {
   return fs::exists(fs::path(path) / kArchiveFile, ignored);
 }
 
-std::expected<std::vector<ArchivedSnapshot>, std::string> list_snapshots(const std::string& path) {
+std::expected<std::vector<ArchivedSnapshot>, Error> list_snapshots(const std::string& path) {
   const auto names = names_in(path);
-  if (!names) return Failure(names.error());
+  if (!names) return std::unexpected(names.error());
   std::vector<ArchivedSnapshot> snapshots;
   for (const std::string& name : *names) {
     if (SnapshotId id; parse_snapshot_name(name, id)) snapshots.push_back({id, path + "/" + name});
@@ -83,13 +85,13 @@ std::expected<std::vector<ArchivedSnapshot>, std::string> list_snapshots(const s
   return snapshots;
 }
 
-std::expected<Archive, std::string> list_archive(const std::string& path) {
+std::expected<Archive, Error> list_archive(const std::string& path) {
   auto cluster_id = cluster_of_archive(path);
-  if (!cluster_id) return Failure(cluster_id.error());
+  if (!cluster_id) return std::unexpected(cluster_id.error());
   auto snapshots = list_snapshots(path);
-  if (!snapshots) return Failure(snapshots.error());
+  if (!snapshots) return std::unexpected(snapshots.error());
   const auto names = names_in(path);
-  if (!names) return Failure(names.error());
+  if (!names) return std::unexpected(names.error());
   Archive archive{path, *std::move(cluster_id), *std::move(snapshots), {}};
   for (const std::string& name : *names) {
     auto segment = segment_named(path, name);
@@ -102,7 +104,7 @@ std::expected<Archive, std::string> list_archive(const std::string& path) {
         return true;
       });
       segment->last = last;
-      if (!read) segment->damage = read.error();
+      if (!read) segment->damage = read.error().text;
     }
     archive.segments.push_back(*std::move(segment));
   }
@@ -110,12 +112,12 @@ std::expected<Archive, std::string> list_archive(const std::string& path) {
   return archive;
 }
 
-std::expected<void, std::string> read_archived(const Archive& archive, const Segment& segment,
-                                               const VisitEntry& visit) {
+std::expected<void, Error> read_archived(const Archive& archive, const Segment& segment,
+                                         const VisitEntry& visit) {
   std::string path = segment.path;
   if (std::error_code ignored; segment.open && !fs::exists(path, ignored)) {
     const auto names = names_in(archive.path);
-    if (!names) return Failure(names.error());
+    if (!names) return std::unexpected(names.error());
     for (const std::string& name : *names) {
       const auto closed = segment_named(archive.path, name);
       if (closed && closed->first == segment.first) path = closed->path;
@@ -124,33 +126,30 @@ std::expected<void, std::string> read_archived(const Archive& archive, const Seg
   return read_segment(path, archive.cluster_id, segment.first, segment.last, visit);
 }
 
-std::expected<SnapshotFacts, std::string> read_snapshot_facts(const std::string& path) {
-  const auto unusable = [&path](const std::string& why) {
-    return Failure(fmt::format("{} can't be used: {}", path, why));
-  };
+std::expected<SnapshotFacts, Error> read_snapshot_facts(const std::string& path) {
   auto file = RdbFile::open(path);
-  if (!file) return unusable(file.error());
+  if (!file) return unusable(path, file.error());
   RdbReader reader(*file, {.own = true});
   SnapshotFactsReader fields;
   // The facts come before the parts and the keys.
   while (fields.take_parts().empty()) {
     const auto item = reader.next();
-    if (!item) return unusable(item.error());
+    if (!item) return unusable(path, item.error());
     if (*item != RdbReader::Item::kAux) break;
     const auto taken = fields.take(reader.name(), reader.value());
-    if (!taken) return unusable(taken.error());
+    if (!taken) return unusable(path, taken.error());
   }
   auto facts = fields.finish();
-  if (!facts) return unusable(facts.error());
+  if (!facts) return unusable(path, facts.error());
   return facts;
 }
 
-std::expected<SnapshotFacts, std::string> verify_archived(const ArchivedSnapshot& snapshot,
-                                                          std::string_view cluster_id) {
+std::expected<SnapshotFacts, Error> verify_archived(const ArchivedSnapshot& snapshot,
+                                                    std::string_view cluster_id) {
   const auto file = open_snapshot_file(snapshot.path);
-  if (!file) return Failure(file.error());
+  if (!file) return std::unexpected(file.error());
   auto facts = verify_snapshot(**file, snapshot.id, cluster_id);
-  if (!facts) return Failure(fmt::format("{} can't be used: {}", snapshot.path, facts.error()));
+  if (!facts) return unusable(snapshot.path, facts.error());
   return facts;
 }
 

@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "storage/archive/segment.h"
 #include "storage/snapshot/snapshot_facts.h"
 #include "storage/snapshot/snapshot_store.h"
@@ -41,21 +42,20 @@ struct Archive {
 std::string segment_name(raft::Index first, raft::Index last);
 
 bool is_archive(const std::string& path);
-[[nodiscard]] std::expected<Archive, std::string> list_archive(const std::string& path);
+[[nodiscard]] std::expected<Archive, Error> list_archive(const std::string& path);
 // The snapshots in any directory, ascending by index.
-[[nodiscard]] std::expected<std::vector<ArchivedSnapshot>, std::string> list_snapshots(
+[[nodiscard]] std::expected<std::vector<ArchivedSnapshot>, Error> list_snapshots(
     const std::string& path);
 
 // read_segment() for a segment of `archive`, which may have been closed since it was listed.
-[[nodiscard]] std::expected<void, std::string> read_archived(const Archive& archive,
-                                                             const Segment& segment,
-                                                             const VisitEntry& visit);
+[[nodiscard]] std::expected<void, Error> read_archived(const Archive& archive,
+                                                       const Segment& segment,
+                                                       const VisitEntry& visit);
 
 // Reads only the beginning of the file, so it does not notice all damage.
-[[nodiscard]] std::expected<SnapshotFacts, std::string> read_snapshot_facts(
-    const std::string& path);
+[[nodiscard]] std::expected<SnapshotFacts, Error> read_snapshot_facts(const std::string& path);
 // Reads the whole file. It must be that snapshot of that cluster (empty: of any).
-[[nodiscard]] std::expected<SnapshotFacts, std::string> verify_archived(
-    const ArchivedSnapshot& snapshot, std::string_view cluster_id);
+[[nodiscard]] std::expected<SnapshotFacts, Error> verify_archived(const ArchivedSnapshot& snapshot,
+                                                                  std::string_view cluster_id);
 
 }  // namespace raftkv::storage

@@ -8,10 +8,10 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <cstring>
 #include <filesystem>
 #include <vector>
 
+#include "storage/disk/file_error.h"
 #include "storage/disk/rename_new.h"
 #include "storage/disk/replace_file.h"
 #include "storage/disk/sync_directory.h"
@@ -20,13 +20,8 @@ namespace raftkv::storage {
 namespace {
 
 namespace fs = std::filesystem;
-using Failure = std::unexpected<std::string>;
 
 constexpr mode_t kOwnerOnly = 0600;
-
-Failure cannot(const char* what, const std::string& path) {
-  return Failure(fmt::format("cannot {} {}: {}", what, path, std::strerror(errno)));
-}
 
 // Hidden files, those of a new file system and those of an interrupted first start do not count.
 bool has_other_files(const std::string& path) {
@@ -40,21 +35,22 @@ bool has_other_files(const std::string& path) {
   return false;
 }
 
-std::expected<Descriptor, std::string> lock_archive(const std::string& path) {
+std::expected<Descriptor, Error> lock_archive(const std::string& path) {
   if (::mkdir(path.c_str(), S_IRWXU) == 0) {
-    if (auto synced = sync_directory(path + "/.."); !synced) return Failure(synced.error());
+    if (auto synced = sync_directory(path + "/.."); !synced) return std::unexpected(synced.error());
   } else if (errno != EEXIST) {
     return cannot("create", path);
   }
   if (!is_archive(path) && has_other_files(path)) {
-    return Failure(path + " is neither an archive nor empty: name a new directory");
+    return make_error(ErrorCode::kRefused,
+                      path + " is neither an archive nor empty: name a new directory");
   }
   const std::string name = path + "/.lock";
   Descriptor lock(::open(name.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, kOwnerOnly));
   if (!lock.valid()) return cannot("create", name);
   if (::flock(lock.get(), LOCK_EX | LOCK_NB) == 0) return lock;
   if (errno != EWOULDBLOCK) return cannot("lock", name);
-  return Failure(fmt::format("another backup is writing to {}", path));
+  return make_error(ErrorCode::kRefused, fmt::format("another backup is writing to {}", path));
 }
 
 void remove_incoming(const std::string& directory, const std::string& prefix) {
@@ -66,25 +62,29 @@ void remove_incoming(const std::string& directory, const std::string& prefix) {
 
 }  // namespace
 
-std::expected<ArchiveWriter, std::string> ArchiveWriter::open(const std::string& path,
-                                                              const std::string& cluster_id) {
+std::expected<ArchiveWriter, Error> ArchiveWriter::open(const std::string& path,
+                                                        const std::string& cluster_id) {
   auto lock = lock_archive(path);
-  if (!lock) return Failure(lock.error());
+  if (!lock) return std::unexpected(lock.error());
   if (!is_archive(path)) {
     const auto made = replace_file(fs::path(path) / kArchiveFile,
                                    fmt::format("{}{}\n", kArchiveTitle, cluster_id), kOwnerOnly);
-    if (!made) return Failure(made.error());
+    if (!made) return std::unexpected(made.error());
   }
   auto archive = list_archive(path);
-  if (!archive) return Failure(archive.error());
+  if (!archive) return std::unexpected(archive.error());
   if (archive->cluster_id != cluster_id) {
-    return Failure(fmt::format(
-        "{} is the archive of the cluster {}, but the nodes are of {}: name a new directory", path,
-        archive->cluster_id, cluster_id));
+    return make_error(
+        ErrorCode::kRefused,
+        fmt::format(
+            "{} is the archive of the cluster {}, but the nodes are of {}: name a new directory",
+            path, archive->cluster_id, cluster_id));
   }
   ArchiveWriter writer(*std::move(archive), *std::move(lock));
   remove_incoming(path, fs::path(writer.incoming_path()).filename());
-  if (auto closed = writer.close_abandoned_segments(); !closed) return Failure(closed.error());
+  if (auto closed = writer.close_abandoned_segments(); !closed) {
+    return std::unexpected(closed.error());
+  }
   return writer;
 }
 
@@ -164,7 +164,7 @@ ArchiveWriter::Done ArchiveWriter::name_closed(Segment& segment) const {
   return sync_directory(archive_.path);
 }
 
-std::expected<SnapshotFacts, std::string> ArchiveWriter::add_snapshot() {
+std::expected<SnapshotFacts, Error> ArchiveWriter::add_snapshot() {
   const std::string incoming = incoming_path();
   auto facts = read_snapshot_facts(incoming);
   if (!facts) return facts;
@@ -176,13 +176,13 @@ std::expected<SnapshotFacts, std::string> ArchiveWriter::add_snapshot() {
     return verify_archived({id, path}, archive_.cluster_id);
   }
   if (::rename(incoming.c_str(), path.c_str()) != 0) return cannot("rename", incoming);
-  if (auto synced = sync_directory(archive_.path); !synced) return Failure(synced.error());
+  if (auto synced = sync_directory(archive_.path); !synced) return std::unexpected(synced.error());
   snapshots.push_back({id, path});
   std::ranges::sort(snapshots, {}, [](const ArchivedSnapshot& one) { return one.id.index; });
   return facts;
 }
 
-std::expected<size_t, std::string> ArchiveWriter::remove_before(uint64_t time_us) {
+std::expected<size_t, Error> ArchiveWriter::remove_before(uint64_t time_us) {
   auto& snapshots = archive_.snapshots;
   auto& segments = archive_.segments;
   const auto base = std::find_if(snapshots.rbegin(), snapshots.rend(), [&](const auto& snapshot) {

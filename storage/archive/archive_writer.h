@@ -12,21 +12,22 @@
 #include <string_view>
 
 #include "base/descriptor.h"
+#include "base/error.h"
 #include "storage/archive/archive.h"
 
 namespace raftkv::storage {
 
 class ArchiveWriter {
  public:
-  using Done = std::expected<void, std::string>;
+  using Done = std::expected<void, Error>;
 
   // A segment is closed when it has this size.
   static constexpr uint64_t kSegmentBytes = uint64_t{64} << 20;
 
   // Makes a new archive if `path` is missing or empty. Fails if it has other files, the archive of
   // another cluster, or another writer. Closes the segment that the last writer has left open.
-  [[nodiscard]] static std::expected<ArchiveWriter, std::string> open(
-      const std::string& path, const std::string& cluster_id);
+  [[nodiscard]] static std::expected<ArchiveWriter, Error> open(const std::string& path,
+                                                                const std::string& cluster_id);
 
   const Archive& archive() const { return archive_; }
 
@@ -41,10 +42,10 @@ class ArchiveWriter {
   // begin like this.
   std::string incoming_path() const { return archive_.path + "/.incoming"; }
   // Takes the complete, durable file at incoming_path(), unless the archive has that snapshot.
-  [[nodiscard]] std::expected<SnapshotFacts, std::string> add_snapshot();
+  [[nodiscard]] std::expected<SnapshotFacts, Error> add_snapshot();
   // Removes what is not needed to restore the state at `time_us` of the log's clock, or any later
   // one. The snapshot that is needed for this is verified first. Returns the number of files.
-  [[nodiscard]] std::expected<size_t, std::string> remove_before(uint64_t time_us);
+  [[nodiscard]] std::expected<size_t, Error> remove_before(uint64_t time_us);
 
  private:
   ArchiveWriter(Archive archive, Descriptor lock)

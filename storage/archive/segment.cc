@@ -7,6 +7,7 @@
 #include <cstring>
 #include <memory>
 
+#include "base/wire.h"
 #include "storage/snapshot/crc64.h"
 #include "storage/snapshot/rdb_file.h"
 
@@ -40,10 +41,12 @@ bool has_whole_record(std::string_view bytes) {
   return bytes.size() - sizeof header >= header.payload_bytes;
 }
 
-std::expected<std::string, std::string> content_of(const std::string& path) {
+std::expected<std::string, Error> content_of(const std::string& path) {
   auto file = RdbFile::open(path);
   if (!file) return std::unexpected(file.error());
-  if (file->remaining() > kSegmentFileBytesMax) return std::unexpected("it is too large");
+  if (file->remaining() > kSegmentFileBytesMax) {
+    return make_error(ErrorCode::kCorruption, "it is too large");
+  }
   std::string bytes(file->remaining().value_or(0), '\0');
   for (size_t done = 0; done < bytes.size();) {
     const auto count = file->read(bytes.data() + done, bytes.size() - done);
@@ -66,13 +69,12 @@ void append_archive_record(const raft::Entry& entry, std::string& out) {
   out.append(reinterpret_cast<const char*>(&header), sizeof header);
   if (entry.payload) out.append(*entry.payload);
   const uint64_t checksum = record_checksum(std::string_view(out).substr(begin));
-  std::memcpy(out.data() + begin, &checksum, sizeof checksum);
+  store_fixed(out.data() + begin, checksum);
 }
 
-std::expected<raft::Entry, std::string> take_archive_record(std::string_view& bytes,
-                                                            raft::Index index) {
-  const auto wrong = [index](std::string_view what) {
-    return std::unexpected(fmt::format("entry {} {}", index, what));
+std::expected<raft::Entry, Error> take_archive_record(std::string_view& bytes, raft::Index index) {
+  const auto wrong = [index](std::string_view what, ErrorCode code = ErrorCode::kCorruption) {
+    return make_error(code, fmt::format("entry {} {}", index, what));
   };
   if (!has_whole_record(bytes)) return wrong("is cut off");
   RecordHeader header;
@@ -81,7 +83,7 @@ std::expected<raft::Entry, std::string> take_archive_record(std::string_view& by
   if (record_checksum(record) != header.checksum) return wrong("has a wrong checksum");
   if (header.index != index) return wrong("is missing");
   if (header.kind > static_cast<uint32_t>(raft::EntryKind::kInternal)) {
-    return wrong("is of a kind that only a newer release knows");
+    return wrong("is of a kind that only a newer release knows", ErrorCode::kUnsupportedFormat);
   }
   bytes.remove_prefix(record.size());
   raft::Entry entry{.term = header.term,
@@ -99,24 +101,34 @@ std::string segment_header(std::string_view cluster_id) {
   return fmt::format("{}{}\n", kSegmentTitle, cluster_id);
 }
 
-std::expected<void, std::string> read_segment(const std::string& path, std::string_view cluster_id,
-                                              raft::Index first, raft::Index last,
-                                              const VisitEntry& visit) {
+std::expected<void, Error> read_segment(const std::string& path, std::string_view cluster_id,
+                                        raft::Index first, raft::Index last,
+                                        const VisitEntry& visit) {
   const auto content = content_of(path);
-  if (!content) return std::unexpected(fmt::format("{} can't be read: {}", path, content.error()));
+  if (!content) {
+    return make_error(content.error().code,
+                      fmt::format("{} can't be read: {}", path, content.error().text));
+  }
   std::string_view bytes = *content;
   const std::string header = segment_header(cluster_id);
   if (last == kAllWritten && header.starts_with(bytes)) return {};
   if (!bytes.starts_with(header)) {
     const bool foreign = bytes.starts_with(kSegmentTitle) && bytes.size() >= header.size();
-    return std::unexpected(foreign ? fmt::format("{} is not of the cluster {}", path, cluster_id)
-                                   : fmt::format("{} is damaged, or of a newer release", path));
+    if (foreign) {
+      return make_error(ErrorCode::kRefused,
+                        fmt::format("{} is not of the cluster {}", path, cluster_id));
+    }
+    return make_error(ErrorCode::kCorruption,
+                      fmt::format("{} is damaged, or of a newer release", path));
   }
   bytes.remove_prefix(header.size());
   for (raft::Index index = first; index <= last; ++index) {
     if (last == kAllWritten && !has_whole_record(bytes)) break;
     const auto entry = take_archive_record(bytes, index);
-    if (!entry) return std::unexpected(fmt::format("{} is damaged: {}", path, entry.error()));
+    if (!entry) {
+      return make_error(entry.error().code,
+                        fmt::format("{} is damaged: {}", path, entry.error().text));
+    }
     if (!visit(*entry)) break;
   }
   return {};

@@ -1,17 +1,16 @@
 #include "storage/disk/file_remover.h"
 
 #include <fcntl.h>
-#include <fmt/format.h>
 #include <pthread.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <cerrno>
 #include <chrono>
-#include <cstring>
 #include <filesystem>
 #include <utility>
 
+#include "storage/disk/file_error.h"
 #include "storage/disk/sync_directory.h"
 
 namespace raftkv::storage {
@@ -44,14 +43,11 @@ FileRemover::~FileRemover() {
   for (const Unnamed& file : files_) ::close(file.fd);
 }
 
-std::expected<void, std::string> FileRemover::remove(const std::string& path) {
-  const auto failed = [&path] {
-    return std::unexpected(fmt::format("cannot remove {}: {}", path, std::strerror(errno)));
-  };
+std::expected<void, Error> FileRemover::remove(const std::string& path) {
   const int fd = ::open(path.c_str(), O_WRONLY | O_CLOEXEC | O_NOFOLLOW);
   if (fd < 0 && errno == ENOENT) return {};
   if (::unlink(path.c_str()) != 0 && errno != ENOENT) {
-    auto error = failed();
+    auto error = cannot("remove", path);
     if (fd >= 0) ::close(fd);
     return error;
   }

@@ -15,6 +15,8 @@
 #include <string>
 #include <thread>
 
+#include "base/error.h"
+
 namespace raftkv::storage {
 
 class FileRemover {
@@ -31,7 +33,7 @@ class FileRemover {
   // Removes the name `path`; it may be missing already. In the background, the removal becomes
   // durable, and the space is freed. If the file has another name or is open anywhere, its content
   // stays. The error says why the name is still there. Any thread.
-  [[nodiscard]] std::expected<void, std::string> remove(const std::string& path);
+  [[nodiscard]] std::expected<void, Error> remove(const std::string& path);
 
   // The same for a file whose name the caller has just removed from `directory`. `fd` is open for
   // writing; this object closes it. Any thread.

@@ -27,15 +27,16 @@ bool write_and_sync(int fd, std::string_view content) {
 
 }  // namespace
 
-std::expected<void, std::string> replace_file(const std::string& path, std::string_view content,
-                                              unsigned mode) {
+std::expected<void, Error> replace_file(const std::string& path, std::string_view content,
+                                        unsigned mode) {
   struct stat old {};
   const bool exists = ::stat(path.c_str(), &old) == 0;
   const std::string draft = path + ".tmp";
   const auto failed = [&] {
     const int error = errno;
     ::unlink(draft.c_str());
-    return std::unexpected(fmt::format("{} can't be written: {}", path, std::strerror(error)));
+    return make_error(code_of_errno(error),
+                      fmt::format("{} can't be written: {}", path, std::strerror(error)));
   };
   const int fd = ::open(draft.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, mode);
   if (fd < 0) return failed();

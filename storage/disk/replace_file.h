@@ -5,12 +5,14 @@
 #include <string>
 #include <string_view>
 
+#include "base/error.h"
+
 namespace raftkv::storage {
 
 // Keeps the permissions of an existing file; a new one gets `mode`. The error names the file, and
 // says why. After an error, the file may have either content.
-[[nodiscard]] std::expected<void, std::string> replace_file(const std::string& path,
-                                                            std::string_view content,
-                                                            unsigned mode = 0644);
+[[nodiscard]] std::expected<void, Error> replace_file(const std::string& path,
+                                                      std::string_view content,
+                                                      unsigned mode = 0644);
 
 }  // namespace raftkv::storage

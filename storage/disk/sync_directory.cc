@@ -1,22 +1,17 @@
 #include "storage/disk/sync_directory.h"
 
 #include <fcntl.h>
-#include <fmt/format.h>
 #include <unistd.h>
 
-#include <cerrno>
-#include <cstring>
+#include "storage/disk/file_error.h"
 
 namespace raftkv::storage {
 
-std::expected<void, std::string> sync_directory(const std::string& path) {
-  const auto failed = [&path](const char* what) {
-    return std::unexpected(fmt::format("cannot {} {}: {}", what, path, std::strerror(errno)));
-  };
+std::expected<void, Error> sync_directory(const std::string& path) {
   const int fd = ::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  if (fd < 0) return failed("open");
-  std::expected<void, std::string> synced;
-  if (::fsync(fd) != 0) synced = failed("sync");
+  if (fd < 0) return cannot("open", path);
+  std::expected<void, Error> synced;
+  if (::fsync(fd) != 0) synced = cannot("sync", path);
   ::close(fd);
   return synced;
 }

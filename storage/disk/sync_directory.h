@@ -3,10 +3,12 @@
 #include <expected>
 #include <string>
 
+#include "base/error.h"
+
 namespace raftkv::storage {
 
 // Syncs a directory, so that names that were changed or removed in it stay so after a crash. Waits
 // for the disk. The error names the directory and says why.
-[[nodiscard]] std::expected<void, std::string> sync_directory(const std::string& path);
+[[nodiscard]] std::expected<void, Error> sync_directory(const std::string& path);
 
 }  // namespace raftkv::storage

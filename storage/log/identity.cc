@@ -27,8 +27,6 @@ namespace {
 
 namespace fs = std::filesystem;
 
-using Failure = std::unexpected<std::string>;
-
 constexpr char kLockFile[] = "LOCK";
 constexpr char kIdentityFile[] = "IDENTITY";
 constexpr char kDraftFile[] = "IDENTITY.tmp";
@@ -165,18 +163,22 @@ std::optional<Record> decode_either(std::string_view file) {
 
 // --- the steps -----------------------------------------------------------------------------------
 
-std::expected<void, std::string> make_directory(const std::string& path) {
+std::expected<void, Error> make_directory(const std::string& path) {
   std::error_code error;
   const fs::file_status status = fs::status(path, error);
   if (fs::is_directory(status)) return {};
   if (fs::exists(status)) {
-    return Failure(fmt::format(
-        "{} is not a directory: give another path with --data_dir, or move that file away", path));
+    return make_error(
+        ErrorCode::kRefused,
+        fmt::format(
+            "{} is not a directory: give another path with --data_dir, or move that file away",
+            path));
   }
   if (!fs::create_directories(path, error) && error) {
-    return Failure(
-        fmt::format("the data directory {} can't be created: {}; create it and give the user "
-                    "that runs this server the rights to it, or give another path with --data_dir",
+    return make_error(
+        code_of_errno(error.value()),
+        fmt::format("the data directory {} can't be created: {}; create it and give the user that "
+                    "runs this server the rights to it, or give another path with --data_dir",
                     path, error.message()));
   }
   return {};
@@ -186,7 +188,7 @@ std::expected<void, std::string> make_directory(const std::string& path) {
 // first start may have left do not matter, nor do the lost+found of a new file system and the
 // hidden files of tools and volumes (.keep, .snapshot), nor what was set aside. Nothing if there is
 // no other file.
-std::expected<std::optional<std::string>, std::string> find_foreign_file(const std::string& path) {
+std::expected<std::optional<std::string>, Error> find_foreign_file(const std::string& path) {
   std::error_code error;
   for (fs::directory_iterator it(path, error), end; !error && it != end; it.increment(error)) {
     const std::string name = it->path().filename();
@@ -194,24 +196,25 @@ std::expected<std::optional<std::string>, std::string> find_foreign_file(const s
     if (name != kLockFile && name != kDraftFile && name != "lost+found") return name;
   }
   if (error) {
-    return Failure(
-        fmt::format("the data directory {} can't be read: {}; give the user that runs this "
-                    "server the rights to it",
-                    path, error.message()));
+    return make_error(ErrorCode::kIo, fmt::format("the data directory {} can't be read: {}; give "
+                                                  "the user that runs this server the rights to it",
+                                                  path, error.message()));
   }
   return std::optional<std::string>();
 }
 
-std::expected<void, std::string> check_ours_or_empty(const std::string& path) {
+std::expected<void, Error> check_ours_or_empty(const std::string& path) {
   struct stat facts = {};
   if (::stat((path + "/" + kIdentityFile).c_str(), &facts) == 0) return {};
   const auto foreign = find_foreign_file(path);
-  if (!foreign) return Failure(foreign.error());
+  if (!foreign) return std::unexpected(foreign.error());
   if (*foreign) {
-    return Failure(fmt::format(
-        "{} is not empty and not a data directory (it holds {} but no {}): give an empty or new "
-        "one with --data_dir, or restore the whole directory from its backup",
-        path, **foreign, kIdentityFile));
+    return make_error(
+        ErrorCode::kRefused,
+        fmt::format(
+            "{} is not empty and not a data directory (it holds {} but no {}): give an empty or "
+            "new one with --data_dir, or restore the whole directory from its backup",
+            path, **foreign, kIdentityFile));
   }
   return {};
 }
@@ -225,34 +228,38 @@ std::string holder_of(int lock_fd) {
   return digits.empty() ? "another process" : fmt::format("process {}", digits);
 }
 
-std::expected<Descriptor, std::string> take_lock(const std::string& path) {
+std::expected<Descriptor, Error> take_lock(const std::string& path) {
   const std::string file = path + "/" + kLockFile;
   Descriptor lock(::open(file.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644));
   if (!lock.valid()) {
-    return Failure(
-        fmt::format("the data directory {} is not writable: {} ({}); give the user that runs "
-                    "this server the rights to it, or give another one with --data_dir",
-                    path, reason(errno), kLockFile));
+    const int error = errno;
+    return make_error(
+        code_of_errno(error),
+        fmt::format("the data directory {} is not writable: {} ({}); give the user that runs this "
+                    "server the rights to it, or give another one with --data_dir",
+                    path, reason(error), kLockFile));
   }
   if (::flock(lock.get(), LOCK_EX | LOCK_NB) != 0) {
     if (errno == EWOULDBLOCK) {
-      return Failure(fmt::format(
-          "the data directory {} is in use by {}: stop that one first, or give another directory "
-          "with --data_dir",
-          path, holder_of(lock.get())));
+      return make_error(ErrorCode::kRefused,
+                        fmt::format("the data directory {} is in use by {}: stop that one first, "
+                                    "or give another directory with --data_dir",
+                                    path, holder_of(lock.get())));
     }
-    return Failure(
-        fmt::format("the data directory {} can't be locked: {}; put it on a file system that knows "
-                    "flock",
-                    path, reason(errno)));
+    return make_error(
+        ErrorCode::kIo,
+        fmt::format(
+            "the data directory {} can't be locked: {}; put it on a file system that knows flock",
+            path, reason(errno)));
   }
   const std::string pid = fmt::format("{}\n", ::getpid());
   if (::pwrite(lock.get(), pid.data(), pid.size(), 0) != static_cast<ssize_t>(pid.size()) ||
       ::ftruncate(lock.get(), static_cast<off_t>(pid.size())) != 0) {
-    return Failure(
-        fmt::format("the data directory {} is not writable: {} ({}); make room on its "
-                    "disk, or give another one with --data_dir",
-                    path, reason(errno), kLockFile));
+    const int error = errno;
+    return make_error(code_of_errno(error),
+                      fmt::format("the data directory {} is not writable: {} ({}); make room on "
+                                  "its disk, or give another one with --data_dir",
+                                  path, reason(error), kLockFile));
   }
   return lock;
 }
@@ -263,44 +270,49 @@ bool fsync_directory(const std::string& path) {
 }
 
 // After a crash, the identity is complete or not there.
-std::expected<void, std::string> write_record(const std::string& path, const Record& record) {
+std::expected<void, Error> write_record(const std::string& path, const Record& record) {
   const std::string parent = fs::absolute(path).lexically_normal().parent_path();
   if (auto written = replace_file(path + "/" + kIdentityFile, encode_twice(record)); !written) {
-    return Failure(written.error() +
-                   "; make room on its disk, or give another directory with --data_dir");
+    return make_error(written.error().code,
+                      written.error().text +
+                          "; make room on its disk, or give another directory with --data_dir");
   }
   // The parent may belong to another user, so that this process can't open it. Then the sync of
   // `path` itself must be enough.
   if (!fsync_directory(parent) && errno != EACCES) {
-    return Failure(fmt::format("{} can't be synced: {}", parent, reason(errno)));
+    return make_error(ErrorCode::kIo, fmt::format("{} can't be synced: {}", parent, reason(errno)));
   }
   return {};
 }
 
 // Nothing if there is no identity yet.
-std::expected<std::optional<Record>, std::string> read_record(const std::string& path) {
+std::expected<std::optional<Record>, Error> read_record(const std::string& path) {
   const std::string file = path + "/" + kIdentityFile;
   const Descriptor fd(::open(file.c_str(), O_RDONLY | O_CLOEXEC));
   if (!fd.valid()) {
     if (errno == ENOENT || errno == ENOTDIR) return std::optional<Record>();
-    return Failure(
+    return make_error(
+        ErrorCode::kIo,
         fmt::format("{} can't be read: {}; give the user that runs this server the rights to it",
                     file, reason(errno)));
   }
   std::string text(kIdentityFileBytesMax, '\0');
   const ssize_t size = ::read(fd.get(), text.data(), text.size());
-  if (size < 0) return Failure(fmt::format("{} can't be read: {}", file, reason(errno)));
+  if (size < 0) {
+    return make_error(ErrorCode::kIo, fmt::format("{} can't be read: {}", file, reason(errno)));
+  }
   text.resize(static_cast<size_t>(size));
   if (text.starts_with(kUnreleasedTitle)) {
-    return Failure(
-        fmt::format("{} was written by a build from before the first release. Start that build, "
-                    "save the data with raftkv-cli export, and begin a new cluster in an empty "
-                    "directory with --import_rdb",
-                    path));
+    return make_error(ErrorCode::kUnsupportedFormat,
+                      fmt::format("{} was written by a build from before the first release. Start "
+                                  "that build, save the data with raftkv-cli export, and begin a "
+                                  "new cluster in an empty directory with --import_rdb",
+                                  path));
   }
   auto record = decode_either(text);
   if (!record) {
-    return Failure(
+    return make_error(
+        ErrorCode::kCorruption,
         fmt::format("{} is damaged or of another release: restore it from a backup, or remove this "
                     "node from its cluster and add it again with an empty directory",
                     file));
@@ -308,13 +320,13 @@ std::expected<std::optional<Record>, std::string> read_record(const std::string&
   return record;
 }
 
-std::expected<void, std::string> check_belongs(const std::string& path, const Identity& found,
-                                               const Identity& wanted) {
+std::expected<void, Error> check_belongs(const std::string& path, const Identity& found,
+                                         const Identity& wanted) {
   if (found.node_id != wanted.node_id) {
-    return Failure(
-        fmt::format("the data directory {} belongs to node {}, not to node {}: check --node_id "
-                    "and --data_dir",
-                    path, found.node_id, wanted.node_id));
+    return make_error(ErrorCode::kRefused,
+                      fmt::format("the data directory {} belongs to node {}, not to node {}: check "
+                                  "--node_id and --data_dir",
+                                  path, found.node_id, wanted.node_id));
   }
   return {};
 }
@@ -327,31 +339,31 @@ bool is_cluster_id(std::string_view text) {
          });
 }
 
-std::expected<OpenedDirectory, std::string> open_data_directory(const std::string& path,
-                                                                const Identity& wanted) {
+std::expected<OpenedDirectory, Error> open_data_directory(const std::string& path,
+                                                          const Identity& wanted) {
   check_identity(wanted);
-  if (auto made = make_directory(path); !made) return Failure(made.error());
+  if (auto made = make_directory(path); !made) return std::unexpected(made.error());
   // Checked before locking, because the lock creates a file: a directory of another program must
   // stay unchanged.
-  if (auto ours = check_ours_or_empty(path); !ours) return Failure(ours.error());
+  if (auto ours = check_ours_or_empty(path); !ours) return std::unexpected(ours.error());
   auto lock = take_lock(path);
-  if (!lock) return Failure(lock.error());
+  if (!lock) return std::unexpected(lock.error());
 
   OpenedDirectory opened;
   auto found = read_record(path);
-  if (!found) return Failure(found.error());
+  if (!found) return std::unexpected(found.error());
   if (*found) {
     if (auto belongs = check_belongs(path, (*found)->identity, wanted); !belongs) {
-      return Failure(belongs.error());
+      return std::unexpected(belongs.error());
     }
     opened.identity = (*found)->identity;
     // If this write fails, the intact copy is still there.
     if ((*found)->needs_mending) (void)write_record(path, **found);
   } else {
     // Checked again, now that no other server can change the directory.
-    if (auto empty = check_ours_or_empty(path); !empty) return Failure(empty.error());
+    if (auto empty = check_ours_or_empty(path); !empty) return std::unexpected(empty.error());
     if (auto written = write_record(path, {.identity = wanted}); !written) {
-      return Failure(written.error());
+      return std::unexpected(written.error());
     }
     opened.identity = wanted;
     opened.created = true;
@@ -360,71 +372,77 @@ std::expected<OpenedDirectory, std::string> open_data_directory(const std::strin
   return opened;
 }
 
-std::expected<std::optional<Identity>, std::string> peek_identity(const std::string& path) {
+std::expected<std::optional<Identity>, Error> peek_identity(const std::string& path) {
   const auto record = read_record(path);
-  if (!record) return Failure(record.error());
+  if (!record) return std::unexpected(record.error());
   if (!*record) return std::optional<Identity>();
   return (*record)->identity;
 }
 
-std::expected<OpenedDirectory, std::string> open_existing_directory(const std::string& path,
-                                                                    uint64_t node_id) {
+std::expected<OpenedDirectory, Error> open_existing_directory(const std::string& path,
+                                                              uint64_t node_id) {
   const auto before = read_record(path);
-  if (!before) return Failure(before.error());
+  if (!before) return std::unexpected(before.error());
   if (!*before) {
-    return Failure(fmt::format("{} is no data directory (it has no {}): check --data_dir", path,
-                               kIdentityFile));
+    return make_error(ErrorCode::kRefused,
+                      fmt::format("{} is no data directory (it has no {}): check --data_dir", path,
+                                  kIdentityFile));
   }
   return open_data_directory(path, {.node_id = node_id});
 }
 
-std::expected<void, std::string> check_log_is_not_lost(const std::string& path) {
+std::expected<void, Error> check_log_is_not_lost(const std::string& path) {
   const auto exists = [&path](const char* name) {
     return ::access((path + name).c_str(), F_OK) == 0;
   };
   const auto record = read_record(path);
-  if (!record) return Failure(record.error());
+  if (!record) return std::unexpected(record.error());
   // A log without the mark is fine: the first start may have ended before it set the mark.
   const bool was_there = (*record && (*record)->log_made) || exists("/snapshots");
   if (!was_there || exists("/log/CURRENT") || exists("/log.replaced")) return {};
-  return Failure(fmt::format(
-      "{}/log is lost or incomplete (it has no CURRENT): if its file system is not mounted, mount "
-      "it; if not, this node's vote and log can't be trusted: remove the node from the cluster "
-      "(raftkv-cli members replace) and add it with an empty directory",
-      path));
+  return make_error(
+      ErrorCode::kCorruption,
+      fmt::format(
+          "{}/log is lost or incomplete (it has no CURRENT): if its file system is not mounted, "
+          "mount it; if not, this node's vote and log can't be trusted: remove the node from the "
+          "cluster (raftkv-cli members replace) and add it with an empty directory",
+          path));
 }
 
-std::expected<void, std::string> note_log_was_made(const std::string& path) {
+std::expected<void, Error> note_log_was_made(const std::string& path) {
   const auto record = read_record(path);
-  if (!record) return Failure(record.error());
+  if (!record) return std::unexpected(record.error());
   if (!*record) die(fmt::format("{} has a log before it has an identity", path));
   if ((*record)->log_made) return {};
   // The log's directory entry must be durable before the mark is. After a crash a mark without a
   // log would mean that the log was lost.
   if (!fsync_directory(path)) {
-    return Failure(fmt::format("{} can't be synced: {}", path, reason(errno)));
+    return make_error(ErrorCode::kIo, fmt::format("{} can't be synced: {}", path, reason(errno)));
   }
   return write_record(path, {.identity = (*record)->identity, .log_made = true});
 }
 
-std::expected<void, std::string> begin_setting_aside(const std::string& path) {
+std::expected<void, Error> begin_setting_aside(const std::string& path) {
   const std::string draft = path + "/" + kAsideDraft;
   if (::mkdir(draft.c_str(), 0777) == 0 && fsync_directory(path)) return {};
-  return Failure(fmt::format("{} can't be created: {}", draft, reason(errno)));
+  const int error = errno;
+  return make_error(code_of_errno(error),
+                    fmt::format("{} can't be created: {}", draft, reason(error)));
 }
 
-std::expected<std::string, std::string> finish_setting_aside(const std::string& path) {
+std::expected<std::string, Error> finish_setting_aside(const std::string& path) {
   const std::string draft = path + "/" + kAsideDraft;
   if (::access(draft.c_str(), F_OK) != 0) return "";
   const auto lock = take_lock(path);
-  if (!lock) return Failure(lock.error());
+  if (!lock) return std::unexpected(lock.error());
   const auto failed = [&draft](const std::string& what) {
-    return Failure(fmt::format("{} can't be moved into {}: {}; move it away, and start again", what,
-                               draft, reason(errno)));
+    return make_error(ErrorCode::kIo,
+                      fmt::format("{} can't be moved into {}: {}; move it away, and start again",
+                                  what, draft, reason(errno)));
   };
   for (;;) {
     const auto name = find_foreign_file(path);
-    if (!name) return Failure(name.error());
+    if (!name) return std::unexpected(name.error());
     if (!*name) break;
     const std::string file = path + "/" + **name;
     if (::rename(file.c_str(), (draft + "/" + **name).c_str()) != 0) return failed(file);
@@ -436,16 +454,16 @@ std::expected<std::string, std::string> finish_setting_aside(const std::string& 
   // The draft's name must last until all moves are durable.
   if (!fsync_directory(draft) || !fsync_directory(path) ||
       ::rename(draft.c_str(), folder.c_str()) != 0 || !fsync_directory(path)) {
-    return Failure(fmt::format("{} can't be renamed to {}: {}", draft, folder, reason(errno)));
+    return make_error(ErrorCode::kIo,
+                      fmt::format("{} can't be renamed to {}: {}", draft, folder, reason(errno)));
   }
   return folder;
 }
 
-std::expected<void, std::string> rewrite_identity(const std::string& path,
-                                                  const Identity& identity) {
+std::expected<void, Error> rewrite_identity(const std::string& path, const Identity& identity) {
   check_identity(identity);
   const auto before = read_record(path);
-  if (!before) return Failure(before.error());
+  if (!before) return std::unexpected(before.error());
   return write_record(path, {.identity = identity, .log_made = *before && (*before)->log_made});
 }
 

@@ -10,6 +10,8 @@
 #include <string_view>
 #include <vector>
 
+#include "base/error.h"
+
 namespace raftkv::storage {
 
 // A voter of a cluster's first membership.
@@ -53,35 +55,34 @@ struct OpenedDirectory {
 // `wanted.node_id`, and reads the rest of the identity from it. The error is one line for the
 // operator: what is wrong (locked by pid N, another node's, not a data directory and not empty, not
 // writable, damaged identity) and what to do.
-std::expected<OpenedDirectory, std::string> open_data_directory(const std::string& path,
-                                                                const Identity& wanted);
+std::expected<OpenedDirectory, Error> open_data_directory(const std::string& path,
+                                                          const Identity& wanted);
 
 // Takes no lock and changes nothing, so the result is only a hint until the directory is opened.
 // Nothing if `path` is missing or has no identity. The error is one line.
-std::expected<std::optional<Identity>, std::string> peek_identity(const std::string& path);
+std::expected<std::optional<Identity>, Error> peek_identity(const std::string& path);
 
 // Like open_data_directory(), but never creates one. The error is one line.
-std::expected<OpenedDirectory, std::string> open_existing_directory(const std::string& path,
-                                                                    uint64_t node_id);
+std::expected<OpenedDirectory, Error> open_existing_directory(const std::string& path,
+                                                              uint64_t node_id);
 
 // Fails if a log was there once and is missing now. It must not be created again, because this
 // node's vote was in it. The error is one line: what is missing and what to do. Call this before
 // the log of a locked directory is opened.
-std::expected<void, std::string> check_log_is_not_lost(const std::string& path);
+std::expected<void, Error> check_log_is_not_lost(const std::string& path);
 // Notes durably that there is a log: if it is missing later, that is an error. Call this after the
 // log of a locked directory was opened, and before the node promises anything.
-std::expected<void, std::string> note_log_was_made(const std::string& path);
+std::expected<void, Error> note_log_was_made(const std::string& path);
 
 // These two empty a data directory without deleting anything: its files go into a new folder
 // "removed-N" in it. The first only notes durably that this is wanted, and its caller holds the
 // lock. Call the second before each start, without the lock. It also ends what a crash has
 // interrupted. It returns the folder's path, or an empty text if nothing was wanted.
-std::expected<void, std::string> begin_setting_aside(const std::string& path);
-std::expected<std::string, std::string> finish_setting_aside(const std::string& path);
+std::expected<void, Error> begin_setting_aside(const std::string& path);
+std::expected<std::string, Error> finish_setting_aside(const std::string& path);
 
 // Gives a directory another identity. The caller holds the lock. After a crash either
 // the old or the new identity is there, complete.
-std::expected<void, std::string> rewrite_identity(const std::string& path,
-                                                  const Identity& identity);
+std::expected<void, Error> rewrite_identity(const std::string& path, const Identity& identity);
 
 }  // namespace raftkv::storage

@@ -182,26 +182,25 @@ RestoredLog::RestoredLog(const LogExtent& extent) {
   restored_.last_index = extent.first_index - 1;
 }
 
-bool RestoredLog::add(const raft::Entry& entry) {
+std::expected<void, Error> RestoredLog::add(const raft::Entry& entry) {
   if (entry.index != restored_.last_index + 1) {
-    error_ = restored_.last_index + 2 == entry.index
-                 ? fmt::format("log entry {} is missing", restored_.last_index + 1)
-                 : fmt::format("log entries {} to {} are missing", restored_.last_index + 1,
-                               entry.index - 1);
-    return false;
+    return make_error(ErrorCode::kCorruption,
+                      restored_.last_index + 2 == entry.index
+                          ? fmt::format("log entry {} is missing", restored_.last_index + 1)
+                          : fmt::format("log entries {} to {} are missing",
+                                        restored_.last_index + 1, entry.index - 1));
   }
   if (entry.term < last_term()) {
-    error_ = fmt::format("log entry {} has term {}, but the entry before it has term {}",
-                         entry.index, entry.term, last_term());
-    return false;
+    return make_error(ErrorCode::kCorruption,
+                      fmt::format("log entry {} has term {}, but the entry before it has term {}",
+                                  entry.index, entry.term, last_term()));
   }
   if (entry.kind == raft::EntryKind::kMembership) {
     auto membership = raft::decode_membership(entry.payload ? *entry.payload : std::string_view());
     if (!membership) {
-      error_ = fmt::format("the membership in log entry {} makes no sense: {}", entry.index,
-                           membership.error());
-      error_is_damage_ = false;
-      return false;
+      return make_error(ErrorCode::kUnsupportedFormat,
+                        fmt::format("the membership in log entry {} makes no sense: {}",
+                                    entry.index, membership.error()));
     }
     restored_.memberships.push_back({.index = entry.index, .membership = *std::move(membership)});
   }
@@ -210,7 +209,7 @@ bool RestoredLog::add(const raft::Entry& entry) {
   }
   restored_.last_index = entry.index;
   restored_.last_time_us = entry.time_us;
-  return true;
+  return {};
 }
 
 raft::RecoveredState RestoredLog::finish(const raft::HardState& hard_state,

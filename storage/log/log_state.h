@@ -2,10 +2,11 @@
 // share these rules.
 #pragma once
 
+#include <expected>
 #include <memory>
-#include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "raft/node.h"
 #include "raft/ready.h"
 #include "storage/log/log_extent.h"
@@ -62,13 +63,9 @@ class RestoredLog {
   // For a log that begins where `extent` says.
   explicit RestoredLog(const LogExtent& extent);
 
-  // False, with error() set, if `entry` does not fit to the entry before, or its membership is
-  // invalid.
-  bool add(const raft::Entry& entry);
-  const std::string& error() const { return error_; }
-  // True if entries are damaged or missing. False if an entry is intact but this release does not
-  // understand it.
-  bool error_is_damage() const { return error_is_damage_; }
+  // Fails with kCorruption if `entry` does not fit to the entry before, and with
+  // kUnsupportedFormat if this release does not understand its membership.
+  [[nodiscard]] std::expected<void, Error> add(const raft::Entry& entry);
   raft::Index last_index() const { return restored_.last_index; }
   raft::Term last_term() const {
     return restored_.term_starts.empty() ? restored_.base_term : restored_.term_starts.back().term;
@@ -79,8 +76,6 @@ class RestoredLog {
 
  private:
   raft::RecoveredState restored_;
-  std::string error_;
-  bool error_is_damage_ = true;
 };
 
 }  // namespace raftkv::storage

@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "raft/log_reader.h"
 #include "raft/node.h"
 #include "raft/ready.h"
@@ -20,13 +21,6 @@ struct LogStoreStats {
   uint64_t bytes_on_disk = 0;
   raft::Index first_index = 0;  // 0 while the log is empty
   raft::Index last_index = 0;   // that of the snapshot while the log is empty
-};
-
-struct WriteError {
-  // True: nothing of the batch is durable, the store is unharmed, and the same batch may be written
-  // again once the disk has room. False: the store is unusable, and the process must end.
-  bool disk_full = false;
-  std::string text;  // one line
 };
 
 // Entries that are damaged or missing.
@@ -50,10 +44,10 @@ class LogStore : public raft::LogReader {
   // extent and terms of the log, and the newest snapshot. If a crash cut off the last write, that
   // write is dropped, because it was never durable.
   //
-  // The error says in one line what is wrong. If only entries are damaged, damage() tells more. A
-  // node that can get them from other nodes may then call discard_log(). Until then the store is
+  // Errors: kCorruption, kUnsupportedFormat, kIo. If only entries are damaged, damage() tells more.
+  // A node that can get them from other nodes may then call discard_log(). Until then the store is
   // not changed.
-  virtual std::expected<raft::RecoveredState, std::string> recover() = 0;
+  virtual std::expected<raft::RecoveredState, Error> recover() = 0;
 
   // The entries that made the last recover() fail. Nothing if it succeeded or had another error.
   virtual const std::optional<LogDamage>& damage() const = 0;
@@ -66,13 +60,17 @@ class LogStore : public raft::LogReader {
   // is set, also after restarts, until the log is as recent as the lost one. The old log is kept
   // aside until then. Call this after recover(), also if that failed because of damage(), and
   // before the first write. Then call recover() once more.
-  virtual std::expected<void, std::string> discard_log(Discard what) = 0;
+  virtual std::expected<void, Error> discard_log(Discard what) = 0;
 
   // Makes all of `batch` durable, in order, with one sync. Returns only after the sync. After a
   // crash, either all of the DiskWrites are there or the first ones, each complete. (A commit index
   // that comes alone may wait for the next write: it is a hint.) Entries that a cut drops are never
   // seen again, and their space is freed in the background.
-  [[nodiscard]] virtual std::expected<void, WriteError> write(
+  //
+  // After kDiskFull nothing of the batch is durable, the store is unharmed, and the same batch may
+  // be written again once the disk has room. After any other error the store is unusable, and the
+  // process must exit.
+  [[nodiscard]] virtual std::expected<void, Error> write(
       std::span<const raft::DiskWrite* const> batch) = 0;
 
   // Any thread: the disk has little room left. Accepted entries can still be written, but no more

@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <array>
 #include <atomic>
-#include <bit>
 #include <chrono>
 #include <condition_variable>
 #include <mutex>
@@ -14,20 +13,15 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/histogram.h"
 
 namespace raftkv::storage {
 namespace {
 
 using Clock = std::chrono::steady_clock;
 
-constexpr size_t kHistogramBuckets = 18;  // the last one begins at 6.5 seconds
 constexpr uint64_t kFirstBucketUs = 100;
 constexpr std::chrono::milliseconds kRetryFullDiskEvery{50};
-
-size_t bucket_of(uint64_t sync_us) {
-  const auto bucket = static_cast<size_t>(std::bit_width(sync_us / kFirstBucketUs));
-  return std::min(bucket, kHistogramBuckets - 1);
-}
 
 size_t bytes_of(const raft::DiskWrite& persist) {
   size_t bytes = 0;
@@ -53,7 +47,6 @@ class LogWriter::Impl {
         on_durable_(std::move(on_durable)),
         on_failure_(std::move(on_failure)),
         options_(options) {
-    stats_.sync_histogram.resize(kHistogramBuckets);
     thread_ = std::thread([this] { run(); });
     pthread_setname_np(thread_.native_handle(), "log-writer");
   }
@@ -93,7 +86,9 @@ class LogWriter::Impl {
 
   LogWriterStats stats() const {
     const std::lock_guard lock(mutex_);
-    return stats_;
+    LogWriterStats stats = stats_;
+    stats.sync_histogram.assign(sync_times_.buckets().begin(), sync_times_.buckets().end());
+    return stats;
   }
   uint64_t take_longest_sync_us() {
     const std::lock_guard lock(mutex_);
@@ -150,7 +145,7 @@ class LogWriter::Impl {
     auto start = Clock::now();
     auto written = store_.write(pointers_);
     while (!written) {
-      if (!written.error().disk_full) {
+      if (written.error().code != ErrorCode::kDiskFull) {
         on_failure_(written.error().text);
         die("the log writer was to go on after a failed write: " + written.error().text);
       }
@@ -187,7 +182,7 @@ class LogWriter::Impl {
     stats_.last_sync_us = sync_us;
     stats_.sync_us += sync_us;
     longest_sync_us_ = std::max(longest_sync_us_, sync_us);
-    stats_.sync_histogram[bucket_of(sync_us)] += 1;
+    sync_times_.add(sync_us / kFirstBucketUs);
   }
 
   LogStore& store_;
@@ -201,7 +196,8 @@ class LogWriter::Impl {
   std::vector<raft::DiskWrite> durable_;  // not yet taken back
   bool asleep_ = false;
   bool ending_ = false;
-  LogWriterStats stats_;
+  LogWriterStats stats_;         // without the histogram
+  Histogram<0, 17> sync_times_;  // in units of kFirstBucketUs; the last bucket begins at 6.5 s
   uint64_t longest_sync_us_ = 0;
 
   std::atomic<bool> waits_for_room_ = false;      // the disk is full

@@ -10,10 +10,11 @@
 
 namespace raftkv::storage {
 
-std::expected<raft::RecoveredState, std::string> MemoryLogStore::recover() {
+std::expected<raft::RecoveredState, Error> MemoryLogStore::recover() {
   if (recovered_) die("recover() was called twice in one life of the process");
   if (facts_damaged_) {
-    return std::unexpected(
+    return make_error(
+        ErrorCode::kCorruption,
         "the facts of the log are damaged; remove the node from the cluster (raftkv-cli members "
         "replace) and add it with an empty directory");
   }
@@ -22,11 +23,11 @@ std::expected<raft::RecoveredState, std::string> MemoryLogStore::recover() {
   if (!damaged_.empty()) {
     damage_ = LogDamage{.text = fmt::format("log entry {} is damaged", *damaged_.begin()),
                         .membership = newest_intact_membership()};
-    return std::unexpected(damage_->text);
+    return make_error(ErrorCode::kCorruption, damage_->text);
   }
   RestoredLog log(synced_.extent());
   for (const raft::Entry& entry : entries_) {
-    if (!log.add(entry)) return std::unexpected(log.error());
+    if (auto added = log.add(entry); !added) return std::unexpected(added.error());
   }
   staged_state_ = synced_;
   commit_hint_ = hard_state_.commit;
@@ -42,7 +43,7 @@ std::optional<raft::Membership> MemoryLogStore::newest_intact_membership() const
   return std::nullopt;
 }
 
-std::expected<void, std::string> MemoryLogStore::discard_log(Discard what) {
+std::expected<void, Error> MemoryLogStore::discard_log(Discard what) {
   if (!may_discard_) die("discard_log() belongs between recover() and the first write");
   std::vector<raft::SnapshotMeta> snapshots;
   if (what == Discard::kEntries) snapshots = synced_.snapshots();
@@ -58,9 +59,8 @@ std::expected<void, std::string> MemoryLogStore::discard_log(Discard what) {
   return {};
 }
 
-std::expected<void, WriteError> MemoryLogStore::write(
-    std::span<const raft::DiskWrite* const> batch) {
-  if (full_) return std::unexpected(WriteError{.disk_full = true, .text = "the disk is full"});
+std::expected<void, Error> MemoryLogStore::write(std::span<const raft::DiskWrite* const> batch) {
+  if (full_) return make_error(ErrorCode::kDiskFull, "the disk is full");
   for (const raft::DiskWrite* persist : batch) stage(*persist);
   return sync();
 }
@@ -76,22 +76,20 @@ void MemoryLogStore::stage(const raft::DiskWrite& persist) {
                      .send_after_sync = {}});
 }
 
-std::expected<void, WriteError> MemoryLogStore::sync() {
+std::expected<void, Error> MemoryLogStore::sync() {
   return sync_through(staged_.empty() ? 0 : staged_.back().token.sequence);
 }
 
-std::expected<void, WriteError> MemoryLogStore::sync_through(uint64_t sequence) {
+std::expected<void, Error> MemoryLogStore::sync_through(uint64_t sequence) {
   if (failed_) {
-    return std::unexpected(
-        WriteError{.disk_full = false, .text = "nothing is written after a sync that failed"});
+    return make_error(ErrorCode::kIo, "nothing is written after a sync that failed");
   }
   if (fail_next_sync_) {
     fail_next_sync_ = false;
     failed_ = true;
-    return std::unexpected(
-        WriteError{.disk_full = false, .text = "the sync failed, as it was told to"});
+    return make_error(ErrorCode::kIo, "the sync failed, as it was told to");
   }
-  if (full_) return std::unexpected(WriteError{.disk_full = true, .text = "the disk is full"});
+  if (full_) return make_error(ErrorCode::kDiskFull, "the disk is full");
   while (!staged_.empty() && staged_.front().token.sequence <= sequence) {
     apply(staged_.front());
     staged_.pop_front();

@@ -26,14 +26,14 @@ class MemoryLogStore : public LogStore {
   // --- LogStore ----------------------------------------------------------------------------------
 
   // May be called again after crash(): the content of the disk is still there.
-  std::expected<raft::RecoveredState, std::string> recover() override;
+  std::expected<raft::RecoveredState, Error> recover() override;
   const std::optional<LogDamage>& damage() const override { return damage_; }
   // Those that are synced. May be called at any time.
   std::vector<raft::SnapshotMeta> snapshots() const override { return synced_.snapshots(); }
-  std::expected<void, std::string> discard_log(Discard what) override;
+  std::expected<void, Error> discard_log(Discard what) override;
 
   // Calls stage() for all, and then sync(). On a full disk nothing is staged.
-  [[nodiscard]] std::expected<void, WriteError> write(
+  [[nodiscard]] std::expected<void, Error> write(
       std::span<const raft::DiskWrite* const> batch) override;
   bool disk_full() const override { return full_; }
 
@@ -52,8 +52,8 @@ class MemoryLogStore : public LogStore {
   // Makes everything durable that was staged, or everything up to token.sequence `sequence`. After
   // an error (see fail_next_sync) the store is unusable, like a real one, until crash(). A full
   // disk is different: staged writes stay, and are synced once there is room.
-  [[nodiscard]] std::expected<void, WriteError> sync();
-  [[nodiscard]] std::expected<void, WriteError> sync_through(uint64_t sequence);
+  [[nodiscard]] std::expected<void, Error> sync();
+  [[nodiscard]] std::expected<void, Error> sync_through(uint64_t sequence);
 
   // How many DiskWrites are staged and not yet synced.
   size_t staged() const { return staged_.size(); }

@@ -4,12 +4,12 @@
 #include <xxhash.h>
 
 #include <bit>
-#include <cstring>
 #include <iterator>
 #include <memory>
 #include <span>
 #include <utility>
 
+#include "base/wire.h"
 #include "raft/codec.h"
 
 namespace raftkv::storage {
@@ -25,25 +25,6 @@ constexpr size_t kTermAt = kKindAt + 1;
 constexpr size_t kIndexAt = kTermAt + 8;
 constexpr size_t kTimeAt = kIndexAt + 8;
 static_assert(kTimeAt + 8 == kEntryHeaderBytes);
-
-constexpr uint64_t to_little(uint64_t value) {
-  return std::endian::native == std::endian::little ? value : __builtin_bswap64(value);
-}
-
-constexpr uint64_t to_big(uint64_t value) {
-  return std::endian::native == std::endian::big ? value : __builtin_bswap64(value);
-}
-
-void put_u64(char* at, uint64_t value) {
-  value = to_little(value);
-  std::memcpy(at, &value, sizeof value);
-}
-
-uint64_t get_u64(const char* at) {
-  uint64_t value = 0;
-  std::memcpy(&value, at, sizeof value);
-  return to_little(value);
-}
 
 // Covers the header after the checksum, and the payload: the hash of the header is the seed.
 uint64_t entry_checksum(const char* header, std::string_view payload) {
@@ -66,14 +47,14 @@ std::string begin_fact(char tag) {
 }
 
 std::string seal_fact(std::string record) {
-  put_u64(record.data(),
-          XXH3_64bits(record.data() + kChecksumBytes, record.size() - kChecksumBytes));
+  store_fixed<uint64_t>(
+      record.data(), XXH3_64bits(record.data() + kChecksumBytes, record.size() - kChecksumBytes));
   return record;
 }
 
 // Fails, and says what is wrong, if the frame of the fact is damaged.
 std::expected<void, std::string> check_fact(char tag, std::string_view record) {
-  const uint64_t stored = get_u64(record.data());
+  const uint64_t stored = load_fixed<uint64_t>(record.data());
   const uint64_t actual =
       XXH3_64bits(record.data() + kChecksumBytes, record.size() - kChecksumBytes);
   if (stored != actual) {
@@ -94,12 +75,7 @@ std::expected<void, std::string> check_fact(char tag, std::string_view record) {
 
 std::string encode_fact(char tag, std::span<const uint64_t> numbers) {
   std::string record = begin_fact(tag);
-  record.resize(kFactNumbersAt + numbers.size() * 8);
-  char* at = record.data() + kFactNumbersAt;
-  for (const uint64_t number : numbers) {
-    put_u64(at, number);
-    at += 8;
-  }
+  for (const uint64_t number : numbers) put_fixed(record, number);
   return seal_fact(std::move(record));
 }
 
@@ -117,7 +93,7 @@ std::expected<std::array<uint64_t, kCount>, std::string> decode_fact(char tag,
   std::array<uint64_t, kCount> numbers = {};
   const char* at = record.data() + kFactNumbersAt;
   for (size_t i = 0; i < (record.size() - kFactNumbersAt) / 8; ++i)
-    numbers[i] = get_u64(at + i * 8);
+    numbers[i] = load_fixed<uint64_t>(at + i * 8);
   return numbers;
 }
 
@@ -125,8 +101,7 @@ std::expected<std::array<uint64_t, kCount>, std::string> decode_fact(char tag,
 
 EntryKey entry_key(raft::Index index) {
   EntryKey key;
-  const uint64_t big = to_big(index);
-  std::memcpy(key.data(), &big, sizeof big);
+  store_fixed(key.data(), std::byteswap(index));
   return key;
 }
 
@@ -135,72 +110,67 @@ std::expected<raft::Index, std::string> parse_entry_key(std::string_view key) {
     return std::unexpected(
         fmt::format("a key of {} bytes where {} are due", key.size(), sizeof(EntryKey)));
   }
-  uint64_t big = 0;
-  std::memcpy(&big, key.data(), sizeof big);
-  return to_big(big);
+  return load_big_endian(key);
 }
 
 EntryHeader entry_header(const raft::Entry& entry) {
   EntryHeader header;
   header[kVersionAt] = static_cast<char>(kVersion);
   header[kKindAt] = static_cast<char>(entry.kind);
-  put_u64(header.data() + kTermAt, entry.term);
-  put_u64(header.data() + kIndexAt, entry.index);
-  put_u64(header.data() + kTimeAt, entry.time_us);
+  store_fixed<uint64_t>(header.data() + kTermAt, entry.term);
+  store_fixed<uint64_t>(header.data() + kIndexAt, entry.index);
+  store_fixed<uint64_t>(header.data() + kTimeAt, entry.time_us);
   const std::string_view payload = entry.payload ? *entry.payload : std::string_view();
-  put_u64(header.data(), entry_checksum(header.data(), payload));
+  store_fixed<uint64_t>(header.data(), entry_checksum(header.data(), payload));
   return header;
 }
 
-std::expected<raft::Entry, std::string> decode_entry_record(raft::Index index,
-                                                            std::string_view record) {
+std::expected<raft::Entry, Error> decode_entry_record(raft::Index index, std::string_view record) {
   if (record.size() < kEntryHeaderBytes) {
-    return std::unexpected(
-        fmt::format("it has {} bytes, a header alone has {}", record.size(), kEntryHeaderBytes));
+    return make_error(ErrorCode::kCorruption, fmt::format("it has {} bytes, a header alone has {}",
+                                                          record.size(), kEntryHeaderBytes));
   }
   const char* header = record.data();
   const std::string_view payload = record.substr(kEntryHeaderBytes);
-  const uint64_t stored = get_u64(header);
+  const uint64_t stored = load_fixed<uint64_t>(header);
   const uint64_t actual = entry_checksum(header, payload);
   if (stored != actual) {
-    return std::unexpected(
+    return make_error(
+        ErrorCode::kCorruption,
         fmt::format("its checksum is {:016x} but its bytes give {:016x}", stored, actual));
   }
   const auto version = static_cast<uint8_t>(header[kVersionAt]);
   if (version != kVersion) {
-    return std::unexpected(
+    return make_error(
+        ErrorCode::kUnsupportedFormat,
         fmt::format("it has format version {}, this program knows {}", version, kVersion));
   }
   const auto kind = static_cast<uint8_t>(header[kKindAt]);
   if (kind > static_cast<uint8_t>(raft::EntryKind::kInternal)) {
-    return std::unexpected(fmt::format("its kind is {}, which this program does not know", kind));
+    return make_error(ErrorCode::kUnsupportedFormat,
+                      fmt::format("its kind is {}, which this program does not know", kind));
   }
   raft::Entry entry;
-  entry.term = get_u64(header + kTermAt);
-  entry.index = get_u64(header + kIndexAt);
-  entry.time_us = get_u64(header + kTimeAt);
+  entry.term = load_fixed<uint64_t>(header + kTermAt);
+  entry.index = load_fixed<uint64_t>(header + kIndexAt);
+  entry.time_us = load_fixed<uint64_t>(header + kTimeAt);
   entry.kind = static_cast<raft::EntryKind>(kind);
   if (entry.index != index) {
-    return std::unexpected(fmt::format("it is the record of entry {}", entry.index));
+    return make_error(ErrorCode::kCorruption,
+                      fmt::format("it is the record of entry {}", entry.index));
   }
   if (!payload.empty()) entry.payload = std::make_shared<const std::string>(payload);
   return entry;
 }
 
 raft::Index claimed_index(std::string_view record) {
-  return record.size() < kEntryHeaderBytes ? 0 : get_u64(record.data() + kIndexAt);
+  return record.size() < kEntryHeaderBytes ? 0 : load_fixed<uint64_t>(record.data() + kIndexAt);
 }
 
 bool is_intact_entry_record(std::string_view record) {
   return record.size() >= kEntryHeaderBytes &&
-         get_u64(record.data()) == entry_checksum(record.data(), record.substr(kEntryHeaderBytes));
-}
-
-bool is_of_another_release(std::string_view record) {
-  if (!is_intact_entry_record(record)) return false;
-  const char* header = record.data();
-  return static_cast<uint8_t>(header[kVersionAt]) != kVersion ||
-         static_cast<uint8_t>(header[kKindAt]) > static_cast<uint8_t>(raft::EntryKind::kInternal);
+         load_fixed<uint64_t>(record.data()) ==
+             entry_checksum(record.data(), record.substr(kEntryHeaderBytes));
 }
 
 std::string encode_hard_state(const raft::HardState& state) {
@@ -241,9 +211,7 @@ std::string encode_snapshots(const std::vector<raft::SnapshotMeta>& snapshots) {
   for (const raft::SnapshotMeta& snapshot : snapshots) {
     std::string encoded;
     raft::encode_snapshot_meta(snapshot, encoded);
-    const size_t length_at = record.size();
-    record.resize(length_at + 8);
-    put_u64(record.data() + length_at, encoded.size());
+    put_fixed<uint64_t>(record, encoded.size());
     record += encoded;
   }
   return seal_fact(std::move(record));
@@ -259,10 +227,10 @@ std::expected<std::vector<raft::SnapshotMeta>, std::string> decode_snapshots(
   record.remove_prefix(kFactNumbersAt);
   std::vector<raft::SnapshotMeta> snapshots;
   while (!record.empty()) {
-    if (record.size() < 8 || get_u64(record.data()) > record.size() - 8) {
+    if (record.size() < 8 || load_fixed<uint64_t>(record.data()) > record.size() - 8) {
       return std::unexpected("a snapshot's facts are cut off");
     }
-    const uint64_t length = get_u64(record.data());
+    const uint64_t length = load_fixed<uint64_t>(record.data());
     auto snapshot = raft::decode_snapshot_meta(record.substr(8, length));
     if (!snapshot) return std::unexpected(snapshot.error());
     snapshots.push_back(*std::move(snapshot));

@@ -10,6 +10,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/error.h"
 #include "raft/types.h"
 #include "storage/log/log_extent.h"
 
@@ -30,16 +31,13 @@ inline constexpr size_t kEntryHeaderBytes = 8 + 1 + 1 + 8 + 8 + 8;
 using EntryHeader = std::array<char, kEntryHeaderBytes>;
 EntryHeader entry_header(const raft::Entry& entry);
 
-// `index` is the place where the record was found. The error says what is wrong with the record.
-std::expected<raft::Entry, std::string> decode_entry_record(raft::Index index,
-                                                            std::string_view record);
+// `index` is the place where the record was found. Fails with kUnsupportedFormat if the record is
+// intact, but this release does not know its version or kind, and otherwise with kCorruption.
+std::expected<raft::Entry, Error> decode_entry_record(raft::Index index, std::string_view record);
 // The index in the header, which may be damaged; 0 if `record` is shorter than a header.
 raft::Index claimed_index(std::string_view record);
 // Whether the checksum is right.
 bool is_intact_entry_record(std::string_view record);
-// Whether a record that can't be decoded is intact, but of another release: this one does not know
-// its version or kind.
-bool is_of_another_release(std::string_view record);
 
 // --- facts ---------------------------------------------------------------------------------------
 

@@ -2,13 +2,12 @@
 
 #include <fmt/format.h>
 
-#include <bit>
 #include <charconv>
-#include <cstring>
 #include <limits>
 #include <optional>
 
 #include "base/check.h"
+#include "base/wire.h"
 #include "storage/snapshot/rdb_format.h"
 #include "storage/snapshot/shift_expiry.h"
 #include "storage/snapshot/type/codec.h"
@@ -38,9 +37,6 @@ std::optional<int32_t> small_integer(std::string_view text) {
 }  // namespace
 
 void append_rdb_length(std::string& out, uint64_t value) {
-  const auto big_endian = [&](size_t bytes) {
-    for (size_t i = bytes; i-- > 0;) out.push_back(static_cast<char>(value >> (8 * i)));
-  };
   if (value < 1 << 6) {
     out.push_back(static_cast<char>(rdb::kLength6 | value));
   } else if (value < 1 << 14) {
@@ -48,10 +44,10 @@ void append_rdb_length(std::string& out, uint64_t value) {
     out.push_back(static_cast<char>(value));
   } else if (value <= std::numeric_limits<uint32_t>::max()) {
     out.push_back(static_cast<char>(rdb::kLength32));
-    big_endian(4);
+    put_big_endian(out, value, 4);
   } else {
     out.push_back(static_cast<char>(rdb::kLength64));
-    big_endian(8);
+    put_big_endian(out, value, 8);
   }
 }
 
@@ -62,8 +58,7 @@ void RdbEncoder::length(uint64_t value) {
 }
 
 void RdbEncoder::little_endian(uint64_t value, size_t bytes) {
-  static_assert(std::endian::native == std::endian::little);
-  block_.bytes.append(reinterpret_cast<const char*>(&value), bytes);
+  put_little_endian(block_.bytes, value, bytes);
 }
 
 void RdbEncoder::raw(std::string_view text) {

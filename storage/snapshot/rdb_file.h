@@ -6,6 +6,7 @@
 #include <optional>
 #include <string>
 
+#include "base/error.h"
 #include "storage/snapshot/rdb_source.h"
 
 namespace raftkv::storage {
@@ -14,12 +15,12 @@ class RdbFile : public ByteSource {
  public:
   // Opens only regular files: the file may have to be read twice, and its size must be known. The
   // error gives the reason, without the path.
-  [[nodiscard]] static std::expected<RdbFile, std::string> open(const std::string& path);
+  [[nodiscard]] static std::expected<RdbFile, Error> open(const std::string& path);
   RdbFile(RdbFile&& other) noexcept;
   RdbFile& operator=(RdbFile&&) = delete;
   ~RdbFile() override;
 
-  std::expected<size_t, std::string> read(char* to, size_t size) override;
+  std::expected<size_t, Error> read(char* to, size_t size) override;
   std::optional<uint64_t> remaining() const override { return left_; }
 
  private:

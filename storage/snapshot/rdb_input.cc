@@ -4,10 +4,10 @@
 #include <lzf.h>
 
 #include <algorithm>
-#include <bit>
 #include <charconv>
 #include <cstring>
 
+#include "base/wire.h"
 #include "storage/snapshot/crc64.h"
 
 namespace raftkv::storage {
@@ -17,12 +17,6 @@ constexpr size_t kBufferBytes = size_t{256} << 10;
 static_assert(RdbInput::kTakeMax <= kBufferBytes);
 // Memory for longer strings grows in such steps, as their bytes arrive.
 constexpr size_t kStepBytes = size_t{4} << 20;
-
-uint64_t big_endian(const char* bytes, size_t count) {
-  uint64_t value = 0;
-  for (size_t i = 0; i < count; ++i) value = value << 8 | static_cast<uint8_t>(bytes[i]);
-  return value;
-}
 
 }  // namespace
 
@@ -36,13 +30,13 @@ RdbInput::RdbInput(ByteSource& source, uint64_t string_bytes_max)
 
 // --- the buffer --------------------------------------------------------------------------------
 
-bool RdbInput::fail(uint64_t at, std::string_view problem) {
-  if (error_.empty()) error_ = fmt::format("at byte {}: {}", at, problem);
+bool RdbInput::fail(uint64_t at, std::string_view problem, ErrorCode code) {
+  if (!failed()) error_ = {.code = code, .text = fmt::format("at byte {}: {}", at, problem)};
   return false;
 }
 
 bool RdbInput::fail_in(std::string_view what) {
-  error_ += fmt::format(" (in {})", what);
+  error_.text += fmt::format(" (in {})", what);
   return false;
 }
 
@@ -58,7 +52,9 @@ uint64_t RdbInput::checksum() {
 
 bool RdbInput::fetch() {
   const auto count = source_.read(buffer_.data() + end_, capacity_ - end_);
-  if (!count) return fail(base_ + end_, "reading failed: " + count.error());
+  if (!count) {
+    return fail(base_ + end_, "reading failed: " + count.error().text, count.error().code);
+  }
   end_ += *count;
   return *count != 0;
 }
@@ -124,11 +120,9 @@ bool RdbInput::byte(uint8_t& value, const char* what) {
 }
 
 bool RdbInput::integer(uint64_t& value, size_t bytes, const char* what) {
-  static_assert(std::endian::native == std::endian::little);
   std::string_view taken;
   if (!take(taken, bytes, what)) return false;
-  value = 0;
-  std::memcpy(&value, taken.data(), bytes);
+  value = load_little_endian(taken);
   return true;
 }
 
@@ -156,7 +150,7 @@ bool RdbInput::first_of_length(uint8_t first, uint64_t& value, const char* what)
   }
   const size_t size = first == rdb::kLength32 ? 4 : 8;
   if (!take(bytes, size, what)) return false;
-  value = big_endian(bytes.data(), size);
+  value = load_big_endian(bytes);
   return true;
 }
 

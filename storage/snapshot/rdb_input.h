@@ -11,6 +11,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/error.h"
 #include "storage/snapshot/rdb_format.h"
 #include "storage/snapshot/rdb_source.h"
 
@@ -48,11 +49,12 @@ class RdbInput {
   std::optional<uint64_t> remaining() const;
 
   // Records what is wrong, and at which offset. Always returns false.
-  bool fail(uint64_t at, std::string_view problem);
+  bool fail(uint64_t at, std::string_view problem, ErrorCode code = ErrorCode::kCorruption);
   // After a failure: adds to the error what was being read. Always returns false.
   bool fail_in(std::string_view what);
-  bool failed() const { return !error_.empty(); }
-  const std::string& error() const { return error_; }
+  bool failed() const { return !error_.text.empty(); }
+  // kCorruption, unless the source has failed.
+  const Error& error() const { return error_; }
 
  private:
   bool ensure(size_t bytes, const char* what);
@@ -77,7 +79,7 @@ class RdbInput {
   uint64_t checksum_ = 0;  // of all before buffer_[digested_]
   std::string packed_;     // a compressed string
   char text_[24];          // an integer
-  std::string error_;
+  Error error_;
 };
 
 }  // namespace raftkv::storage

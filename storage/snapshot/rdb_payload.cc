@@ -2,9 +2,9 @@
 
 #include <fmt/format.h>
 
-#include <cstring>
 #include <utility>
 
+#include "base/wire.h"
 #include "storage/snapshot/crc64.h"
 #include "storage/snapshot/rdb_encoder.h"
 #include "storage/snapshot/rdb_format.h"
@@ -18,16 +18,6 @@ namespace {
 constexpr size_t kVersionBytes = 2;
 constexpr size_t kChecksumBytes = 8;
 static_assert(kFooterBytes == kVersionBytes + kChecksumBytes);
-
-uint64_t little_endian(std::string_view bytes) {
-  uint64_t value = 0;
-  std::memcpy(&value, bytes.data(), bytes.size());
-  return value;
-}
-
-void append(std::string& out, uint64_t value, size_t bytes) {
-  out.append(reinterpret_cast<const char*>(&value), bytes);
-}
 
 // False if the input has failed. `unsupported`: see ValueInput.
 bool read_value(RdbInput& input, unsigned version, data::TimeMs unix_epoch, data::Version& value,
@@ -60,15 +50,15 @@ bool read_value(RdbInput& input, unsigned version, data::TimeMs unix_epoch, data
 std::string footer_problem(std::string_view payload) {
   if (payload.size() < kFooterBytes) return "it is shorter than its version and checksum";
   const size_t summed = payload.size() - kChecksumBytes;
-  if (crc64(0, payload.substr(0, summed)) != little_endian(payload.substr(summed))) {
+  if (crc64(0, payload.substr(0, summed)) != load_little_endian(payload.substr(summed))) {
     return "its checksum is wrong";
   }
   return "";
 }
 
 void append_footer(std::string& payload) {
-  append(payload, rdb::kVersionWritten, kVersionBytes);
-  append(payload, crc64(0, payload), kChecksumBytes);
+  put_little_endian(payload, rdb::kVersionWritten, kVersionBytes);
+  put_little_endian(payload, crc64(0, payload), kChecksumBytes);
 }
 
 ValueDump dump_value(const data::Version& value, int64_t unix_epoch) {
@@ -86,10 +76,11 @@ ValueDump dump_value(const data::Version& value, int64_t unix_epoch) {
   // Not compressed, because LZF may find other matches each time. A script may write a dumped value
   // again, and then it must be the same on every replica.
   dump.head = std::move(block.bytes);
-  append(dump.tail, has_field_ttls(value) ? rdb::kVersionWithFieldTtls : rdb::kVersionWritten,
-         kVersionBytes);
+  put_little_endian(dump.tail,
+                    has_field_ttls(value) ? rdb::kVersionWithFieldTtls : rdb::kVersionWritten,
+                    kVersionBytes);
   const uint64_t checksum = crc64(crc64(crc64(0, dump.head), dump.held.string()), dump.tail);
-  append(dump.tail, checksum, kChecksumBytes);
+  put_little_endian(dump.tail, checksum, kChecksumBytes);
   return dump;
 }
 
@@ -105,7 +96,7 @@ std::expected<data::Version, PayloadError> restore_value(std::string_view payloa
   ViewSource source(payload.substr(0, payload.size() - kFooterBytes));
   RdbInput input(source);
   const auto version = static_cast<unsigned>(
-      little_endian(payload.substr(payload.size() - kFooterBytes, kVersionBytes)));
+      load_little_endian(payload.substr(payload.size() - kFooterBytes, kVersionBytes)));
   data::Version value;
   std::string unsupported;
   if (read_value(input, version, unix_epoch, value, unsupported) && unsupported.empty() &&
@@ -113,7 +104,7 @@ std::expected<data::Version, PayloadError> restore_value(std::string_view payloa
     input.fail(input.offset(), "bytes follow behind the value");
   }
   if (input.failed())
-    return std::unexpected(PayloadError{PayloadError::Kind::kFormat, input.error()});
+    return std::unexpected(PayloadError{PayloadError::Kind::kFormat, input.error().text});
   if (unsupported.empty()) return value;
   return std::unexpected(PayloadError{PayloadError::Kind::kUnsupported, std::move(unsupported)});
 }

@@ -12,6 +12,7 @@
 #include <string>
 #include <string_view>
 
+#include "base/error.h"
 #include "storage/data/databases.h"
 #include "storage/snapshot/rdb_input.h"
 #include "storage/snapshot/rdb_source.h"
@@ -46,7 +47,7 @@ class RdbReader {
 
   // Reads the next item. After kEnd or an error, each further call returns the same. An error names
   // the offset in the file. What the accessors return is valid until the next call.
-  [[nodiscard]] std::expected<Item, std::string> next();
+  [[nodiscard]] std::expected<Item, Error> next();
 
   // Frees value() and container() now, and not only with the next key.
   void release_value();

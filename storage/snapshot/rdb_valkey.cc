@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "base/wire.h"
 #include "storage/snapshot/crc64.h"
 #include "storage/snapshot/rdb_packer.h"
 #include "storage/snapshot/rdb_reader.h"
@@ -40,7 +41,7 @@ std::expected<void, std::string> rewrite_for_valkey(ByteSource& snapshot, const 
   out.header(rdb::kVersionOfValkey);
   for (;;) {
     const auto item = reader.next();
-    if (!item) return std::unexpected(item.error());
+    if (!item) return std::unexpected(item.error().text);
     if (*item == Item::kAux) out.aux(reader.name(), reader.value());
     if (*item == Item::kLibrary) out.library(reader.value());
     if (*item == Item::kResize) {
@@ -57,7 +58,7 @@ std::expected<void, std::string> rewrite_for_valkey(ByteSource& snapshot, const 
     std::string piece;
     packer.pack(std::exchange(block, {}), piece, [](size_t) {});
     checksum = crc64(checksum, piece);
-    if (ends) piece.append(reinterpret_cast<const char*>(&checksum), sizeof checksum);
+    if (ends) put_fixed(piece, checksum);
     if (auto written = write(piece); !written || ends) return written;
   }
 }

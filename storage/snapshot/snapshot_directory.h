@@ -6,13 +6,14 @@
 #include <memory>
 #include <string>
 
+#include "base/error.h"
 #include "storage/disk/file_remover.h"
 #include "storage/snapshot/snapshot_store.h"
 
 namespace raftkv::storage {
 
 // Opens a snapshot's file at any place. The error names the path and says why.
-[[nodiscard]] std::expected<std::shared_ptr<const SnapshotFile>, std::string> open_snapshot_file(
+[[nodiscard]] std::expected<std::shared_ptr<const SnapshotFile>, Error> open_snapshot_file(
     const std::string& path);
 
 class SnapshotDirectory : public SnapshotStore {
@@ -20,17 +21,16 @@ class SnapshotDirectory : public SnapshotStore {
   // Creates the directory if it is missing. Removes the unfinished files of writers that a crash
   // interrupted, so no writer may be active in it. Other files stay. The error names the path and
   // says why.
-  [[nodiscard]] static std::expected<std::unique_ptr<SnapshotDirectory>, std::string> open(
+  [[nodiscard]] static std::expected<std::unique_ptr<SnapshotDirectory>, Error> open(
       const std::string& path);
 
   std::unique_ptr<SnapshotWriter> write(SnapshotId id, SnapshotWriterOptions options) override;
-  std::expected<std::shared_ptr<const SnapshotFile>, std::string> open(
-      SnapshotId id) const override;
+  std::expected<std::shared_ptr<const SnapshotFile>, Error> open(SnapshotId id) const override;
   // Opens a file that does not have the name of a snapshot yet.
-  std::expected<std::shared_ptr<const SnapshotFile>, std::string> open_other(
+  std::expected<std::shared_ptr<const SnapshotFile>, Error> open_other(
       const std::string& name) const;
-  std::expected<std::vector<SnapshotInfo>, std::string> list() const override;
-  std::expected<void, std::string> remove(SnapshotId id) override;
+  std::expected<std::vector<SnapshotInfo>, Error> list() const override;
+  std::expected<void, Error> remove(SnapshotId id) override;
 
   const std::string& path() const { return path_; }
   std::string path_of(SnapshotId id) const { return path_ + "/" + snapshot_name(id); }

@@ -59,17 +59,19 @@ bool append_unhexed(std::string_view text, std::string& out) {
   return true;
 }
 
-std::expected<uint64_t, std::string> number(std::string_view name, std::string_view text) {
+std::expected<uint64_t, Error> number(std::string_view name, std::string_view text) {
   uint64_t value = 0;
   if (parse_number(text, value)) return value;
-  return std::unexpected(fmt::format("the field {} is no number: '{}'", name, text.substr(0, 40)));
+  return make_error(ErrorCode::kCorruption,
+                    fmt::format("the field {} is no number: '{}'", name, text.substr(0, 40)));
 }
 
-std::expected<void, std::string> take_cluster_version(std::string_view text, SnapshotFacts& facts) {
+std::expected<void, Error> take_cluster_version(std::string_view text, SnapshotFacts& facts) {
   const auto version = number(kVersionField, text);
   if (!version) return std::unexpected(version.error());
   if (*version == 0 || *version > data::kNewestClusterVersion) {
-    return std::unexpected(
+    return make_error(
+        ErrorCode::kUnsupportedFormat,
         fmt::format("it has cluster version {}, but this release supports only 1 to {}", *version,
                     data::kNewestClusterVersion));
   }
@@ -77,8 +79,8 @@ std::expected<void, std::string> take_cluster_version(std::string_view text, Sna
   return {};
 }
 
-std::unexpected<std::string> not_hexadecimal(std::string_view field) {
-  return std::unexpected(fmt::format("the field {} is not hexadecimal", field));
+std::unexpected<Error> not_hexadecimal(std::string_view field) {
+  return make_error(ErrorCode::kCorruption, fmt::format("the field {} is not hexadecimal", field));
 }
 
 }  // namespace
@@ -114,10 +116,10 @@ void encode_part_piece(std::string_view part, std::string_view piece, RdbEncoder
   out.aux(fmt::format("{}{}", kPartPrefix, part), hex(piece));
 }
 
-std::expected<void, std::string> SnapshotFactsReader::take(std::string_view name,
-                                                           std::string_view value) {
+std::expected<void, Error> SnapshotFactsReader::take(std::string_view name,
+                                                     std::string_view value) {
   if (!name.starts_with(kOurs)) return {};
-  const auto set = [&](uint64_t& fact, bool& has) -> std::expected<void, std::string> {
+  const auto set = [&](uint64_t& fact, bool& has) -> std::expected<void, Error> {
     const auto parsed = number(name, value);
     if (!parsed) return std::unexpected(parsed.error());
     fact = *parsed;
@@ -143,22 +145,23 @@ std::expected<void, std::string> SnapshotFactsReader::take(std::string_view name
     const auto count = number(name, value);
     if (!count) return std::unexpected(count.error());
     if (*count == 0 || *count > data::Databases::kMax) {
-      return std::unexpected(
-          fmt::format("the field {} is {}, not from 1 to {}", name, *count, data::Databases::kMax));
+      return make_error(ErrorCode::kCorruption, fmt::format("the field {} is {}, not from 1 to {}",
+                                                            name, *count, data::Databases::kMax));
     }
     facts_.databases = static_cast<uint32_t>(*count);
     return {};
   }
   if (name == kUnixEpochField) {
     if (parse_number(value, facts_.unix_epoch)) return {};
-    return std::unexpected(fmt::format("the field {} is not a number", name));
+    return make_error(ErrorCode::kCorruption, fmt::format("the field {} is not a number", name));
   }
   if (name == kMembershipField) {
     std::string bytes;
     if (!append_unhexed(value, bytes)) return not_hexadecimal(name);
     auto membership = raft::decode_membership(bytes);
     if (!membership) {
-      return std::unexpected(fmt::format("the field {}: {}", name, membership.error()));
+      return make_error(ErrorCode::kCorruption,
+                        fmt::format("the field {}: {}", name, membership.error()));
     }
     facts_.meta.membership = std::move(*membership);
     return {};
@@ -168,14 +171,17 @@ std::expected<void, std::string> SnapshotFactsReader::take(std::string_view name
     if (!append_unhexed(value, part)) return not_hexadecimal(name);
     return {};
   }
-  return std::unexpected(fmt::format("the field {} is not known", name));
+  return make_error(ErrorCode::kUnsupportedFormat, fmt::format("the field {} is not known", name));
 }
 
-std::expected<SnapshotFacts, std::string> SnapshotFactsReader::finish() {
-  if (!format_)
-    return std::unexpected("the file is not a snapshot of a cluster: it has no raftkv-format");
+std::expected<SnapshotFacts, Error> SnapshotFactsReader::finish() {
+  if (!format_) {
+    return make_error(ErrorCode::kRefused,
+                      "the file is not a snapshot of a cluster: it has no raftkv-format");
+  }
   if (*format_ == 0 || *format_ > kFormat) {
-    return std::unexpected(
+    return make_error(
+        ErrorCode::kUnsupportedFormat,
         fmt::format("the snapshot has format {}, and only 1 to {} are known", *format_, kFormat));
   }
   const std::array<std::pair<bool, std::string_view>, 5> needed = {
@@ -185,7 +191,9 @@ std::expected<SnapshotFacts, std::string> SnapshotFactsReader::finish() {
        {has_time_, kTimeField},
        {has_hash_seed_, kHashSeedField}}};
   for (const auto& [has, name] : needed) {
-    if (!has) return std::unexpected(fmt::format("the field {} is missing", name));
+    if (!has) {
+      return make_error(ErrorCode::kCorruption, fmt::format("the field {} is missing", name));
+    }
   }
   return std::move(facts_);
 }

@@ -10,6 +10,7 @@
 #include <string_view>
 #include <utility>
 
+#include "base/error.h"
 #include "raft/types.h"
 #include "storage/data/databases.h"
 #include "storage/snapshot/rdb_encoder.h"
@@ -40,13 +41,12 @@ void encode_part_piece(std::string_view part, std::string_view piece, RdbEncoder
 class SnapshotFactsReader {
  public:
   // Skips fields that are not ours. The error names the field and what is wrong with it.
-  [[nodiscard]] std::expected<void, std::string> take(std::string_view name,
-                                                      std::string_view value);
+  [[nodiscard]] std::expected<void, Error> take(std::string_view name, std::string_view value);
   // 0 until their fields were read. In a file of ours, that is before the first key.
   data::TimeMs unix_epoch() const { return facts_.unix_epoch; }
   uint64_t hash_seed() const { return facts_.hash_seed; }
   // After the last field. Fails if one is missing: a dump of a stock Redis is not a snapshot.
-  [[nodiscard]] std::expected<SnapshotFacts, std::string> finish();
+  [[nodiscard]] std::expected<SnapshotFacts, Error> finish();
   // The content of each part, with its pieces put together.
   SnapshotParts take_parts() { return std::move(parts_); }
 

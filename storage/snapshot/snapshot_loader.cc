@@ -8,13 +8,12 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/wire.h"
 #include "storage/snapshot/crc64.h"
 #include "storage/snapshot/rdb_reader.h"
 
 namespace raftkv::storage {
 namespace {
-
-using Failure = std::unexpected<std::string>;
 
 std::string what_is_wrong(const SnapshotFacts& facts, SnapshotId id, std::string_view cluster_id) {
   if (facts.meta.index != id.index || facts.meta.term != id.term) {
@@ -36,9 +35,9 @@ struct Beside {
 // Reads the file to its end. Calls on_resize(reader, facts so far) and on_key(reader, keys so far)
 // for what belongs to the dataset.
 template <typename OnResize, typename OnKey>
-std::expected<SnapshotFacts, std::string> read_snapshot(const SnapshotFile& file, SnapshotId id,
-                                                        std::string_view cluster_id, Beside& beside,
-                                                        OnResize on_resize, OnKey on_key) {
+std::expected<SnapshotFacts, Error> read_snapshot(const SnapshotFile& file, SnapshotId id,
+                                                  std::string_view cluster_id, Beside& beside,
+                                                  OnResize on_resize, OnKey on_key) {
   using Item = RdbReader::Item;
   SnapshotFileSource source(file);
   RdbReader reader(source, {.own = true});
@@ -47,7 +46,7 @@ std::expected<SnapshotFacts, std::string> read_snapshot(const SnapshotFile& file
   uint64_t announced = 0;
   while (true) {
     const auto item = reader.next();
-    if (!item) return Failure(item.error());
+    if (!item) return std::unexpected(item.error());
     if (*item == Item::kEnd) break;
     if (*item == Item::kResize) {
       announced += reader.keys_announced();
@@ -55,37 +54,37 @@ std::expected<SnapshotFacts, std::string> read_snapshot(const SnapshotFile& file
     }
     if (*item == Item::kKey) {
       ++keys;
-      if (std::string problem = on_key(reader, keys); !problem.empty())
-        return Failure(std::move(problem));
+      if (auto taken = on_key(reader, keys); !taken) return std::unexpected(taken.error());
     }
     if (*item == Item::kLibrary) beside.libraries.emplace_back(reader.value());
     if (*item == Item::kAux) {
       if (auto taken = facts_reader.take(reader.name(), reader.value()); !taken) {
-        return Failure(taken.error());
+        return std::unexpected(taken.error());
       }
       reader.set_unix_epoch(facts_reader.unix_epoch());
     }
   }
   auto facts = facts_reader.finish();
-  if (!facts) return Failure(facts.error());
+  if (!facts) return std::unexpected(facts.error());
   if (std::string wrong = what_is_wrong(*facts, id, cluster_id); !wrong.empty())
-    return Failure(std::move(wrong));
+    return make_error(ErrorCode::kRefused, std::move(wrong));
   if (keys != announced) {
-    return Failure(fmt::format("it has {} keys, but says that they are {}", keys, announced));
+    return make_error(ErrorCode::kCorruption,
+                      fmt::format("it has {} keys, but says that they are {}", keys, announced));
   }
   beside.parts = facts_reader.take_parts();
   return facts;
 }
 
-Failure named(SnapshotId id, const std::string& problem) {
-  return Failure(fmt::format("{}: {}", snapshot_name(id), problem));
+std::unexpected<Error> named(SnapshotId id, const Error& error) {
+  return make_error(error.code, fmt::format("{}: {}", snapshot_name(id), error.text));
 }
 
 }  // namespace
 
-std::expected<LoadedSnapshot, std::string> load_snapshot(const SnapshotFile& file, SnapshotId id,
-                                                         std::string_view cluster_id,
-                                                         LoadProgress* progress) {
+std::expected<LoadedSnapshot, Error> load_snapshot(const SnapshotFile& file, SnapshotId id,
+                                                   std::string_view cluster_id,
+                                                   LoadProgress* progress) {
   constexpr uint64_t kReportEvery = 1024;
   // Every key takes at least this much in the file. So no room is made for more keys than can come.
   constexpr uint64_t kKeyBytesMin = 3;
@@ -105,19 +104,24 @@ std::expected<LoadedSnapshot, std::string> load_snapshot(const SnapshotFile& fil
     keyspace.reserve(keys);
     room -= keys;
   };
-  const auto add = [&](const RdbReader& reader, uint64_t keys) -> std::string {
-    if (!store_key(reader, databases))
-      return fmt::format("the key {} comes twice", printable_key(reader.key()));
-    if (keys % kReportEvery != 0) return "";
+  const auto add = [&](const RdbReader& reader, uint64_t keys) -> std::expected<void, Error> {
+    if (!store_key(reader, databases)) {
+      return make_error(ErrorCode::kCorruption,
+                        fmt::format("the key {} comes twice", printable_key(reader.key())));
+    }
+    if (keys % kReportEvery != 0) return {};
     shown.keys = keys;
     shown.bytes = reader.offset();
-    return shown.cancel ? "the load was cancelled" : "";
+    if (shown.cancel) return make_error(ErrorCode::kCancelled, "the load was cancelled");
+    return {};
   };
   Beside beside;
   auto facts = read_snapshot(file, id, cluster_id, beside, make_room, add);
   if (!facts) return named(id, facts.error());
   if (databases.size() == 0) databases.set_hash_seed(facts->hash_seed);
-  if (databases.hash_seed() != facts->hash_seed) return named(id, "its keys come before its facts");
+  if (databases.hash_seed() != facts->hash_seed) {
+    return named(id, {ErrorCode::kCorruption, "its keys come before its facts"});
+  }
   databases.set_count(facts->databases);
   databases.set_unix_epoch(facts->unix_epoch);
   databases.set_cluster_version(facts->cluster_version);
@@ -127,12 +131,12 @@ std::expected<LoadedSnapshot, std::string> load_snapshot(const SnapshotFile& fil
                         std::move(beside.libraries)};
 }
 
-std::expected<SnapshotFacts, std::string> verify_snapshot(const SnapshotFile& file, SnapshotId id,
-                                                          std::string_view cluster_id) {
+std::expected<SnapshotFacts, Error> verify_snapshot(const SnapshotFile& file, SnapshotId id,
+                                                    std::string_view cluster_id) {
   Beside unused;
   auto facts = read_snapshot(
       file, id, cluster_id, unused, [](const RdbReader&, const SnapshotFactsReader&) {},
-      [](const RdbReader&, uint64_t) { return std::string(); });
+      [](const RdbReader&, uint64_t) { return std::expected<void, Error>(); });
   if (!facts) return named(id, facts.error());
   return facts;
 }
@@ -152,11 +156,7 @@ bool is_undamaged(const SnapshotFile& file) {
   }
   const auto read = file.read_at(end, step.data(), kChecksumBytes);
   if (!read || *read != kChecksumBytes) return false;
-  uint64_t stored = 0;
-  for (size_t i = kChecksumBytes; i-- > 0;) {
-    stored = stored << 8 | static_cast<unsigned char>(step[i]);
-  }
-  return stored == computed;
+  return load_fixed<uint64_t>(step.data()) == computed;
 }
 
 // --- beside ------------------------------------------------------------------------------------
@@ -169,7 +169,9 @@ class SnapshotLoader::Impl {
                           on_done = std::move(on_done), use = std::move(use)] {
       result.emplace(load_snapshot(*file, id, cluster_id, &progress));
       if (use && *result) {
-        if (auto used = use(**result); !used) *result = named(id, used.error());
+        if (auto used = use(**result); !used) {
+          *result = named(id, {ErrorCode::kCorruption, used.error()});
+        }
       }
       done = true;
       if (on_done) on_done();
@@ -178,7 +180,7 @@ class SnapshotLoader::Impl {
   }
 
   LoadProgress progress;
-  std::optional<std::expected<LoadedSnapshot, std::string>> result;  // the thread's until done
+  std::optional<std::expected<LoadedSnapshot, Error>> result;  // the thread's until done
   std::atomic<bool> done = false;
   std::thread thread;
 };
@@ -203,9 +205,9 @@ bool SnapshotLoader::done() const {
   return impl_->done;
 }
 
-std::expected<LoadedSnapshot, std::string> SnapshotLoader::take() {
+std::expected<LoadedSnapshot, Error> SnapshotLoader::take() {
   RAFTKV_CHECK(impl_->done && impl_->result.has_value(), "a load is taken once, when it is done");
-  std::expected<LoadedSnapshot, std::string> taken = std::move(*impl_->result);
+  std::expected<LoadedSnapshot, Error> taken = std::move(*impl_->result);
   impl_->result.reset();
   return taken;
 }

@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "storage/data/databases.h"
 #include "storage/snapshot/snapshot_facts.h"
 #include "storage/snapshot/snapshot_store.h"
@@ -35,14 +36,18 @@ struct LoadProgress {
 // Reads the whole file and checks it: the checksum, that it is the snapshot `id` of this cluster
 // (empty: of any), and that it has as many keys as it says. Due keys are loaded like others,
 // because the dataset is that of the snapshot's index. The error says what is wrong and, for
-// damage, at which byte.
-[[nodiscard]] std::expected<LoadedSnapshot, std::string> load_snapshot(
-    const SnapshotFile& file, SnapshotId id, std::string_view cluster_id,
-    LoadProgress* progress = nullptr);
+// damage, at which byte. The checksum is at the end of the file, so damage may also show as
+// kUnsupportedFormat, or as kRefused (another snapshot), and the other way round: see
+// is_undamaged().
+[[nodiscard]] std::expected<LoadedSnapshot, Error> load_snapshot(const SnapshotFile& file,
+                                                                 SnapshotId id,
+                                                                 std::string_view cluster_id,
+                                                                 LoadProgress* progress = nullptr);
 
 // The same checks, without making a dataset. Returns what the file says about itself.
-[[nodiscard]] std::expected<SnapshotFacts, std::string> verify_snapshot(
-    const SnapshotFile& file, SnapshotId id, std::string_view cluster_id);
+[[nodiscard]] std::expected<SnapshotFacts, Error> verify_snapshot(const SnapshotFile& file,
+                                                                  SnapshotId id,
+                                                                  std::string_view cluster_id);
 
 // Whether the file's bytes are those that were once written, even if this release can't read them.
 bool is_undamaged(const SnapshotFile& file);
@@ -50,7 +55,8 @@ bool is_undamaged(const SnapshotFile& file);
 // load_snapshot() in a thread of its own.
 class SnapshotLoader {
  public:
-  // What the owner does with a complete file on that thread already. If it fails, the load fails.
+  // What the owner does with a complete file on that thread already. If it fails, the load fails
+  // with kCorruption.
   using Use = std::function<std::expected<void, std::string>(LoadedSnapshot&)>;
 
   // `on_done` is called once, on that thread, to wake the owner.
@@ -65,7 +71,7 @@ class SnapshotLoader {
   void cancel();
   bool done() const;
   // May be called once, after done().
-  [[nodiscard]] std::expected<LoadedSnapshot, std::string> take();
+  [[nodiscard]] std::expected<LoadedSnapshot, Error> take();
 
  private:
   class Impl;

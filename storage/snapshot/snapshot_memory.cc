@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/wire.h"
 #include "storage/snapshot/crc64.h"
 #include "storage/snapshot/rdb_packer.h"
 
@@ -84,7 +85,7 @@ class SnapshotMemoryWriter final : public SnapshotWriter {
   }
   void append_checksum() {
     const uint64_t checksum = crc64(0, bytes_);
-    bytes_.append(reinterpret_cast<const char*>(&checksum), sizeof(checksum));
+    put_fixed(bytes_, checksum);
   }
   bool fail_if_told() {
     if (disk_->next_error.empty()) return false;
@@ -124,8 +125,7 @@ class MemoryFile : public SnapshotFile {
  public:
   explicit MemoryFile(Bytes bytes) : bytes_(std::move(bytes)) {}
   uint64_t size() const override { return bytes_->size(); }
-  std::expected<size_t, std::string> read_at(uint64_t offset, char* to,
-                                             size_t size) const override {
+  std::expected<size_t, Error> read_at(uint64_t offset, char* to, size_t size) const override {
     if (offset >= bytes_->size()) return 0;
     return bytes_->copy(to, size, offset);
   }
@@ -146,16 +146,17 @@ std::unique_ptr<SnapshotWriter> SnapshotMemory::write(SnapshotId id,
   return std::make_unique<SnapshotMemoryWriter>(disk_, id, std::move(options));
 }
 
-std::expected<std::shared_ptr<const SnapshotFile>, std::string> SnapshotMemory::open(
+std::expected<std::shared_ptr<const SnapshotFile>, Error> SnapshotMemory::open(
     SnapshotId id) const {
   const auto found = disk_->files.find(id);
   if (found == disk_->files.end()) {
-    return std::unexpected(fmt::format("cannot open {}: there is no such file", snapshot_name(id)));
+    return make_error(ErrorCode::kIo,
+                      fmt::format("cannot open {}: there is no such file", snapshot_name(id)));
   }
   return std::make_shared<const MemoryFile>(found->second);
 }
 
-std::expected<std::vector<SnapshotInfo>, std::string> SnapshotMemory::list() const {
+std::expected<std::vector<SnapshotInfo>, Error> SnapshotMemory::list() const {
   std::vector<SnapshotInfo> found;
   for (auto it = disk_->files.rbegin(); it != disk_->files.rend(); ++it) {
     found.push_back({it->first, it->second->size()});
@@ -163,7 +164,7 @@ std::expected<std::vector<SnapshotInfo>, std::string> SnapshotMemory::list() con
   return found;
 }
 
-std::expected<void, std::string> SnapshotMemory::remove(SnapshotId id) {
+std::expected<void, Error> SnapshotMemory::remove(SnapshotId id) {
   disk_->files.erase(id);
   return {};
 }

@@ -7,6 +7,7 @@
 #include <memory>
 #include <string>
 
+#include "base/error.h"
 #include "storage/snapshot/snapshot_store.h"
 
 namespace raftkv::storage {
@@ -21,10 +22,9 @@ class SnapshotMemory : public SnapshotStore {
   ~SnapshotMemory() override;
 
   std::unique_ptr<SnapshotWriter> write(SnapshotId id, SnapshotWriterOptions options) override;
-  std::expected<std::shared_ptr<const SnapshotFile>, std::string> open(
-      SnapshotId id) const override;
-  std::expected<std::vector<SnapshotInfo>, std::string> list() const override;
-  std::expected<void, std::string> remove(SnapshotId id) override;
+  std::expected<std::shared_ptr<const SnapshotFile>, Error> open(SnapshotId id) const override;
+  std::expected<std::vector<SnapshotInfo>, Error> list() const override;
+  std::expected<void, Error> remove(SnapshotId id) override;
 
   // The disk has written everything. The backlog becomes empty, and the files of writers that have
   // finished are there.

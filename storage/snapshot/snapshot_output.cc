@@ -10,6 +10,7 @@
 #include <cstring>
 #include <utility>
 
+#include "storage/disk/file_error.h"
 #include "storage/disk/sync_directory.h"
 
 namespace raftkv::storage {
@@ -20,10 +21,6 @@ constexpr size_t kPageBytes = 4096;
 
 size_t whole_pages(size_t bytes) {
   return std::max((bytes + kPageBytes - 1) / kPageBytes, size_t{1}) * kPageBytes;
-}
-
-std::string reason(const char* what, const std::string& path) {
-  return fmt::format("{} {}: {}", what, path, std::strerror(errno));
 }
 
 }  // namespace
@@ -44,23 +41,22 @@ void SnapshotOutput::close() {
   ::close(std::exchange(fd_, -1));
 }
 
-std::unexpected<std::string> SnapshotOutput::failed(const char* what) const {
-  return std::unexpected(reason(what, temporary_));
-}
-
 // Bypasses the page cache if the file system can. Otherwise the next commit of the file system's
 // journal writes all these pages to the disk. A sync of the log is such a commit, and would wait
 // for all of them. Besides, these pages will not be read soon.
-std::expected<void, std::string> SnapshotOutput::open() {
+std::expected<void, Error> SnapshotOutput::open() {
   fd_ = ::open(temporary_.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
-  if (fd_ < 0) return failed("cannot create");
+  if (fd_ < 0) return cannot("create", temporary_);
   direct_ = ::fcntl(fd_, F_SETFL, O_DIRECT) == 0;
   buffer_.reset(static_cast<char*>(std::aligned_alloc(kPageBytes, step_bytes_)));
-  if (buffer_ == nullptr) return failed("no memory to write");
+  if (buffer_ == nullptr) {
+    return make_error(ErrorCode::kIo,
+                      fmt::format("no memory to write {}: {}", temporary_, std::strerror(errno)));
+  }
   return {};
 }
 
-std::expected<void, std::string> SnapshotOutput::append(std::string_view bytes) {
+std::expected<void, Error> SnapshotOutput::append(std::string_view bytes) {
   while (!bytes.empty()) {
     const size_t count = std::min(step_bytes_ - buffered_, bytes.size());
     std::memcpy(buffer_.get() + buffered_, bytes.data(), count);
@@ -73,7 +69,7 @@ std::expected<void, std::string> SnapshotOutput::append(std::string_view bytes) 
   return {};
 }
 
-std::expected<void, std::string> SnapshotOutput::write_step() {
+std::expected<void, Error> SnapshotOutput::write_step() {
   if (auto written = write_all({buffer_.get(), buffered_}); !written) return written;
   if (!direct_ && buffered_ == step_bytes_) {
     if (auto started = write_back(); !started) return started;
@@ -82,14 +78,14 @@ std::expected<void, std::string> SnapshotOutput::write_step() {
   return {};
 }
 
-std::expected<void, std::string> SnapshotOutput::write_all(std::string_view bytes) {
+std::expected<void, Error> SnapshotOutput::write_all(std::string_view bytes) {
   while (!bytes.empty()) {
     const ssize_t count = ::write(fd_, bytes.data(), bytes.size());
     if (count < 0 && errno == EINTR) continue;
     // Some file systems accept the flag, but not such writes. And the file's end is not a whole
     // page.
     if (count < 0 && errno == EINVAL && stop_direct()) continue;
-    if (count < 0) return failed("cannot write");
+    if (count < 0) return cannot("write", temporary_);
     bytes.remove_prefix(static_cast<size_t>(count));
     written_ += static_cast<uint64_t>(count);
   }
@@ -103,7 +99,7 @@ bool SnapshotOutput::stop_direct() {
 
 // Starts the write-back of the last step, and waits for the step before it. So at most two steps
 // are dirty or being written at any time. This is not a sync, but it leaves less to do for one.
-std::expected<void, std::string> SnapshotOutput::write_back() {
+std::expected<void, Error> SnapshotOutput::write_back() {
   const auto wait =
       SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER;
   const auto step = static_cast<off64_t>(step_bytes_);
@@ -112,15 +108,15 @@ std::expected<void, std::string> SnapshotOutput::write_back() {
   if (result == 0 && start >= step) result = ::sync_file_range(fd_, start - step, step, wait);
   // Some file systems can't do this, and write back in their own way.
   if (result != 0 && errno != ENOSYS && errno != EOPNOTSUPP && errno != EINVAL) {
-    return failed("cannot write back");
+    return cannot("write back", temporary_);
   }
   return {};
 }
 
-std::expected<void, std::string> SnapshotOutput::commit() {
+std::expected<void, Error> SnapshotOutput::commit() {
   if (auto written = write_step(); !written) return written;
-  if (::fdatasync(fd_) != 0) return failed("cannot sync");
-  if (::rename(temporary_.c_str(), path_.c_str()) != 0) return failed("cannot rename");
+  if (::fdatasync(fd_) != 0) return cannot("sync", temporary_);
+  if (::rename(temporary_.c_str(), path_.c_str()) != 0) return cannot("rename", temporary_);
   close();
   return sync_directory(directory_);
 }

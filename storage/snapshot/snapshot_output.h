@@ -8,6 +8,8 @@
 #include <string>
 #include <string_view>
 
+#include "base/error.h"
+
 namespace raftkv::storage {
 
 class SnapshotOutput {
@@ -23,10 +25,10 @@ class SnapshotOutput {
   SnapshotOutput& operator=(const SnapshotOutput&) = delete;
 
   // Errors name the file and say why. After an error, only the destructor may be called.
-  [[nodiscard]] std::expected<void, std::string> open();
-  [[nodiscard]] std::expected<void, std::string> append(std::string_view bytes);
+  [[nodiscard]] std::expected<void, Error> open();
+  [[nodiscard]] std::expected<void, Error> append(std::string_view bytes);
   // Makes the file durable, and gives it its own name.
-  [[nodiscard]] std::expected<void, std::string> commit();
+  [[nodiscard]] std::expected<void, Error> commit();
 
   uint64_t bytes() const { return appended_; }
 
@@ -35,11 +37,11 @@ class SnapshotOutput {
     void operator()(char* memory) const { std::free(memory); }
   };
 
-  std::expected<void, std::string> write_step();
-  std::expected<void, std::string> write_all(std::string_view bytes);
-  std::expected<void, std::string> write_back();
+  std::expected<void, Error> write_step();
+  std::expected<void, Error> write_all(std::string_view bytes);
+  std::expected<void, Error> write_back();
   bool stop_direct();
-  std::unexpected<std::string> failed(const char* what) const;
+
   void close();
 
   const std::string directory_;

@@ -15,6 +15,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/error.h"
 #include "raft/types.h"
 #include "storage/snapshot/rdb_encoder.h"
 #include "storage/snapshot/rdb_source.h"
@@ -45,8 +46,8 @@ class SnapshotFile {
   virtual ~SnapshotFile() = default;
   virtual uint64_t size() const = 0;
   // Reads up to `size` bytes from `offset` on; fewer only at the end.
-  [[nodiscard]] virtual std::expected<size_t, std::string> read_at(uint64_t offset, char* to,
-                                                                   size_t size) const = 0;
+  [[nodiscard]] virtual std::expected<size_t, Error> read_at(uint64_t offset, char* to,
+                                                             size_t size) const = 0;
 };
 
 struct SnapshotWriterOptions {
@@ -105,12 +106,12 @@ class SnapshotStore {
   // Begins to write a file. When it is done, it replaces a file with the same id. If it can't be
   // opened, the state becomes kFailed.
   virtual std::unique_ptr<SnapshotWriter> write(SnapshotId id, SnapshotWriterOptions options) = 0;
-  [[nodiscard]] virtual std::expected<std::shared_ptr<const SnapshotFile>, std::string> open(
+  [[nodiscard]] virtual std::expected<std::shared_ptr<const SnapshotFile>, Error> open(
       SnapshotId id) const = 0;
   // All files, the newest first.
-  [[nodiscard]] virtual std::expected<std::vector<SnapshotInfo>, std::string> list() const = 0;
+  [[nodiscard]] virtual std::expected<std::vector<SnapshotInfo>, Error> list() const = 0;
   // The file is no longer listed; it may be missing already. After a crash it may be there again.
-  [[nodiscard]] virtual std::expected<void, std::string> remove(SnapshotId id) = 0;
+  [[nodiscard]] virtual std::expected<void, Error> remove(SnapshotId id) = 0;
 };
 
 // "snapshot-<index>-<term>.rdb"
@@ -122,7 +123,7 @@ bool parse_snapshot_name(std::string_view name, SnapshotId& id);
 class SnapshotFileSource : public ByteSource {
  public:
   explicit SnapshotFileSource(const SnapshotFile& file) : file_(file) {}
-  std::expected<size_t, std::string> read(char* to, size_t size) override;
+  std::expected<size_t, Error> read(char* to, size_t size) override;
   std::optional<uint64_t> remaining() const override { return file_.size() - offset_; }
 
  private:

@@ -11,6 +11,7 @@
 #include <thread>
 #include <utility>
 
+#include "base/wire.h"
 #include "storage/snapshot/crc64.h"
 #include "storage/snapshot/rdb_packer.h"
 
@@ -18,7 +19,7 @@ namespace raftkv::storage {
 namespace {
 
 using Clock = std::chrono::steady_clock;
-using Outcome = std::expected<void, std::string>;
+using Outcome = std::expected<void, Error>;
 
 // Old values of overwritten keys wait in memory. If they are more than this, the rate has no limit.
 constexpr size_t kCopiedPatientMax = size_t{8} << 20;
@@ -91,7 +92,7 @@ class SnapshotThread final : public SnapshotWriter {
     {
       const std::lock_guard lock(mutex_);
       state_ = !outcome ? State::kFailed : done ? State::kDone : State::kAbandoned;
-      if (!outcome) error_ = outcome.error();
+      if (!outcome) error_ = outcome.error().text;
       queue_.clear();
     }
     wake_owner();
@@ -162,7 +163,8 @@ class SnapshotThread final : public SnapshotWriter {
 
   Outcome commit() {
     if (options_.append_checksum) {
-      const std::string_view bytes(reinterpret_cast<const char*>(&checksum_), sizeof(checksum_));
+      std::string bytes;
+      put_fixed(bytes, checksum_);
       if (Outcome appended = sink_->append(bytes); !appended) return appended;
       written_.store(sink_->bytes(), std::memory_order_relaxed);
     }

@@ -58,8 +58,8 @@ class DataDirectory : public testing::Test {
     const auto opened = open_data_directory(path_, wanted);
     EXPECT_FALSE(opened);
     if (opened) return "";
-    EXPECT_THAT(opened.error(), Not(HasSubstr("\n")));
-    return opened.error();
+    EXPECT_THAT(opened.error().text, Not(HasSubstr("\n")));
+    return opened.error().text;
   }
 
   TempDir dir_;
@@ -240,6 +240,7 @@ TEST_F(DataDirectory, ACrashAtAnyStepOfMakingItLeavesItNew) {
 TEST_F(DataDirectory, InUseIsRefusedAndTheHolderIsNamed) {
   const auto held = open_data_directory(path_, identity());
   ASSERT_TRUE(held);
+  EXPECT_EQ(open_data_directory(path_, identity()).error().code, ErrorCode::kRefused);
   EXPECT_THAT(error(), AllOf(HasSubstr("in use by process " + std::to_string(::getpid())),
                              HasSubstr("stop")));
 }
@@ -275,8 +276,8 @@ TEST_F(DataDirectory, ThatLostWhatWasPromisedByItsLogIsRefused) {
   for (int attempt = 0; attempt < 2; ++attempt) {
     const auto opened = open_log(path_);
     ASSERT_FALSE(opened);
-    EXPECT_THAT(opened.error(), AllOf(HasSubstr(path_ + "/log is lost"), HasSubstr("mount"),
-                                      HasSubstr("members replace"), Not(HasSubstr("\n"))));
+    EXPECT_THAT(opened.error().text, AllOf(HasSubstr(path_ + "/log is lost"), HasSubstr("mount"),
+                                           HasSubstr("members replace"), Not(HasSubstr("\n"))));
     EXPECT_FALSE(fs::exists(path_ + "/log"));
   }
   EXPECT_FALSE(open_once().created) << "it keeps its identity";

@@ -24,8 +24,9 @@ TEST_P(DamagedStore, ADamagedEntryIsToldAndNothingIsChanged) {
     const auto refused = store().recover();
     ASSERT_FALSE(refused);
     ASSERT_TRUE(store().damage());
-    EXPECT_EQ(refused.error(), store().damage()->text);
-    EXPECT_THAT(refused.error(), testing::HasSubstr("log entry 4"));
+    EXPECT_EQ(refused.error().text, store().damage()->text);
+    EXPECT_THAT(refused.error().text, testing::HasSubstr("log entry 4"));
+    EXPECT_EQ(refused.error().code, ErrorCode::kCorruption);
     EXPECT_EQ(store().damage()->membership, membership(70)) << "it stands behind the damage";
     world_->restart();
   }

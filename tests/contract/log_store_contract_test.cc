@@ -444,7 +444,7 @@ TEST_P(LogStoreContract, AFullDiskRefusesAWriteWhichSucceedsOnceThereIsRoom) {
   auto refused = store().write(group);
   while (refused && std::chrono::steady_clock::now() < looked_by) refused = store().write(group);
   ASSERT_FALSE(refused) << "a full disk took every write for two seconds";
-  EXPECT_TRUE(refused.error().disk_full) << refused.error().text;
+  EXPECT_EQ(refused.error().code, ErrorCode::kDiskFull) << refused.error().text;
   EXPECT_THAT(describe(read(store(), 1, 1)), ElementsAre(describe(entry(1, 1, "before"))));
   EXPECT_TRUE(store().disk_full());
   world_->set_disk_full(false);

@@ -64,7 +64,7 @@ class RocksWorld : public StoreWorld {
  private:
   void open() {
     auto opened = RocksLogStore::open(dir_ / "log", options_);
-    if (!opened) throw std::runtime_error(opened.error());
+    if (!opened) throw std::runtime_error(opened.error().text);
     store_ = *std::move(opened);
   }
 
@@ -301,7 +301,7 @@ Contents contents(const LogStore& store, const raft::RecoveredState& restored) {
 raft::RecoveredState StoreWorld::reopen() {
   restart();
   auto restored = store().recover();
-  if (!restored) throw std::runtime_error(restored.error());
+  if (!restored) throw std::runtime_error(restored.error().text);
   return *restored;
 }
 

@@ -24,23 +24,21 @@ using testing::SizeIs;
 // A store whose writes wait until the test lets them through. It remembers its groups.
 class GatedStore : public LogStore {
  public:
-  std::expected<raft::RecoveredState, std::string> recover() override {
-    return raft::RecoveredState{};
-  }
+  std::expected<raft::RecoveredState, Error> recover() override { return raft::RecoveredState{}; }
 
   const std::optional<LogDamage>& damage() const override { return damage_; }
   std::vector<raft::SnapshotMeta> snapshots() const override { return {}; }
-  std::expected<void, std::string> discard_log(Discard /*what*/) override { return {}; }
+  std::expected<void, Error> discard_log(Discard /*what*/) override { return {}; }
   bool disk_full() const override { return nearly_full_; }
 
-  std::expected<void, WriteError> write(std::span<const raft::DiskWrite* const> batch) override {
+  std::expected<void, Error> write(std::span<const raft::DiskWrite* const> batch) override {
     std::unique_lock lock(mutex_);
     ++entered_;
     changed_.notify_all();
     changed_.wait(lock, [this] { return open_ || passes_ > 0; });
     if (passes_ > 0) --passes_;
-    if (fails_) return std::unexpected(WriteError{.disk_full = false, .text = "the disk is gone"});
-    if (full_) return std::unexpected(WriteError{.disk_full = true, .text = "no room"});
+    if (fails_) return make_error(ErrorCode::kIo, "the disk is gone");
+    if (full_) return make_error(ErrorCode::kDiskFull, "no room");
     std::vector<uint64_t> group;
     for (const raft::DiskWrite* persist : batch) group.push_back(persist->token.sequence);
     groups_.push_back(group);

@@ -126,7 +126,7 @@ TEST_F(MemoryStore, DamagedFactsAreRefused) {
   store_.crash(0);
   const auto restored = store_.recover();
   ASSERT_FALSE(restored);
-  EXPECT_THAT(restored.error(), HasSubstr("remove the node from the cluster"));
+  EXPECT_THAT(restored.error().text, HasSubstr("remove the node from the cluster"));
 }
 
 TEST_F(MemoryStore, OnAFullDiskWhatIsStagedStaysStaged) {
@@ -134,7 +134,7 @@ TEST_F(MemoryStore, OnAFullDiskWhatIsStagedStaysStaged) {
   store_.set_disk_full(true);
   const auto full = store_.sync_through(1);
   ASSERT_FALSE(full);
-  EXPECT_TRUE(full.error().disk_full);
+  EXPECT_EQ(full.error().code, ErrorCode::kDiskFull);
   EXPECT_EQ(store_.staged(), 1);
   store_.set_disk_full(false);
   sync();

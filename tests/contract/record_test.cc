@@ -59,7 +59,7 @@ TEST(Record, AnEntryCutOffAnywhereIsNoticed) {
 TEST(Record, AnEntryAtTheWrongPlaceIsNoticed) {
   const auto decoded = decode_entry_record(6, record_of(entry(5, 3)));
   ASSERT_FALSE(decoded);
-  EXPECT_THAT(decoded.error(), HasSubstr("record of entry 5"));
+  EXPECT_THAT(decoded.error().text, HasSubstr("record of entry 5"));
 }
 
 TEST(Record, FactsAreReadBackAsTheyWereWritten) {

@@ -295,7 +295,7 @@ class FailingDisk : public testing::Test {
     EXPECT_TRUE(store_->recover());
   }
 
-  std::expected<void, WriteError> try_write(const Write& write) {
+  std::expected<void, Error> try_write(const Write& write) {
     const raft::DiskWrite* group[] = {&write.get()};
     return store_->write(group);
   }
@@ -327,7 +327,7 @@ TEST_F(FailingDisk, AFailedSyncIsAnErrorAndIsNeverHealed) {
   const auto failed = try_write(Write().append(2, 1));
   ASSERT_FALSE(failed);
   EXPECT_THAT(failed.error().text, HasSubstr("the sync failed"));
-  EXPECT_FALSE(failed.error().disk_full);
+  EXPECT_EQ(failed.error().code, ErrorCode::kIo);
 
   faults_.sync_fails = false;
   const uint64_t before = faults_.syncs;
@@ -345,7 +345,7 @@ TEST_F(FailingDisk, ASyncThatFailsForWantOfRoomIsAFailedSyncAllTheSame) {
   faults_.sync_finds_no_room = true;
   const auto failed = try_write(Write().append(2, 1));
   ASSERT_FALSE(failed);
-  EXPECT_FALSE(failed.error().disk_full);
+  EXPECT_EQ(failed.error().code, ErrorCode::kIo);
   faults_.sync_finds_no_room = false;
   EXPECT_FALSE(try_write(Write().append(2, 1))) << "a write after a failed sync succeeded";
 }
@@ -357,7 +357,7 @@ TEST_F(FailingDisk, RocksDbThatRanIntoTheEndOfTheDiskGoesOnOnceThereIsRoom) {
   for (int attempt = 0; attempt < 3; ++attempt) {
     const auto full = try_write(more);
     ASSERT_FALSE(full);
-    EXPECT_TRUE(full.error().disk_full) << full.error().text;
+    EXPECT_EQ(full.error().code, ErrorCode::kDiskFull) << full.error().text;
     EXPECT_EQ(describe(read(*store_, 1, 1)), std::vector{describe(entry(1, 1, "kept"))});
   }
   faults_.append_fails = false;
@@ -384,7 +384,7 @@ TEST_F(FailingDisk, AWriteOfWhichAPartOrAllReachedAFullDiskIsWrittenAgainAndOnce
     faults_.append_fails = true;
     const auto full = try_write(more);
     ASSERT_FALSE(full);
-    EXPECT_TRUE(full.error().disk_full) << full.error().text;
+    EXPECT_EQ(full.error().code, ErrorCode::kDiskFull) << full.error().text;
     faults_.append_fails = false;
     faults_.append_part = 0;
     const auto written = try_write(more);

@@ -50,8 +50,8 @@ class DamagedRocks : public testing::Test {
 
   // What a restart finds, or its error. If entries are damaged, they are discarded, and the log is
   // empty.
-  std::expected<Contents, std::string> find() const { return find(path_); }
-  static std::expected<Contents, std::string> find(const std::string& path) {
+  std::expected<Contents, Error> find() const { return find(path_); }
+  static std::expected<Contents, Error> find(const std::string& path) {
     auto opened = RocksLogStore::open(path, options());
     if (!opened) return std::unexpected(opened.error());
     auto restored = (*opened)->recover();
@@ -68,19 +68,19 @@ class DamagedRocks : public testing::Test {
     std::string damage;
     for (int life = 0; life < 2; ++life) {
       auto opened = RocksLogStore::open(path_, options());
-      if (!opened) return opened.error();
+      if (!opened) return opened.error().text;
       const auto restored = (*opened)->recover();
       EXPECT_FALSE(restored);
       EXPECT_TRUE((*opened)->damage());
       if (restored) return "";
-      EXPECT_TRUE(damage.empty() || damage == restored.error()) << "it has become another one";
-      damage = restored.error();
+      EXPECT_TRUE(damage.empty() || damage == restored.error().text) << "it has become another one";
+      damage = restored.error().text;
     }
     return damage;
   }
   // The same as find(), for a copy of the directory in which one file has other contents.
-  std::expected<Contents, std::string> find_with(const fs::path& file,
-                                                 const std::string& replaced) const {
+  std::expected<Contents, Error> find_with(const fs::path& file,
+                                           const std::string& replaced) const {
     const std::string copy = dir_ / "copy";
     fs::remove_all(copy);
     fs::remove_all(copy + ".damaged");
@@ -215,7 +215,7 @@ TEST_F(DamagedRocks, AFlippedByteInTheWriteAheadLogNeverPassesForSomethingElse) 
       EXPECT_EQ(*found, all_but_last) << at;
       ++taken_for_torn;
     } else {
-      EXPECT_THAT(found.error(), HasSubstr("damaged")) << at;
+      EXPECT_THAT(found.error().text, HasSubstr("damaged")) << at;
       ++noticed;
     }
   }
@@ -230,8 +230,8 @@ TEST_F(DamagedRocks, DamageInTheMiddleOfTheWriteAheadLogLeavesTheFilesAlone) {
   for (int attempt = 0; attempt < 2; ++attempt) {
     const auto found = find();
     ASSERT_FALSE(found);
-    EXPECT_THAT(found.error(), AllOf(HasSubstr("is followed by write"), HasSubstr(path_),
-                                     HasSubstr("remove the node from the cluster")));
+    EXPECT_THAT(found.error().text, AllOf(HasSubstr("is followed by write"), HasSubstr(path_),
+                                          HasSubstr("remove the node from the cluster")));
     EXPECT_TRUE(slurp(file) == damaged) << "the evidence was changed";
   }
 }
@@ -248,7 +248,8 @@ TEST_F(DamagedRocks, AMissingWriteAheadLogBetweenTableFilesAndTheRestIsNoticed) 
   fs::copy(late_log, early);
   const auto found = find(early);
   ASSERT_FALSE(found);
-  EXPECT_THAT(found.error(), HasSubstr("write 3 is followed by write 5"));
+  EXPECT_THAT(found.error().text, HasSubstr("write 3 is followed by write 5"));
+  EXPECT_EQ(found.error().code, ErrorCode::kCorruption);
 }
 
 // --- the table files ---------------------------------------------------------------------------
@@ -324,8 +325,8 @@ TEST_F(DamagedRocks, AMissingCurrentFileNeverMakesANewDatabase) {
   for (int attempt = 0; attempt < 2; ++attempt) {
     const auto found = find();
     ASSERT_FALSE(found);
-    EXPECT_THAT(found.error(), AllOf(HasSubstr("CURRENT is missing"), HasSubstr(path_),
-                                     HasSubstr("remove the node from the cluster")));
+    EXPECT_THAT(found.error().text, AllOf(HasSubstr("CURRENT is missing"), HasSubstr(path_),
+                                          HasSubstr("remove the node from the cluster")));
     EXPECT_EQ(files(".sst"), tables);
   }
   fs::rename(path_ + ".current", path_ + "/CURRENT");
@@ -349,7 +350,7 @@ TEST_F(DamagedRocks, AManifestThatLostItsEndNeverBringsBackAnEarlierDay) {
   for (size_t size = 0; size < bytes.size(); size += 3) {
     const auto found = find_with(manifest, bytes.substr(0, size));
     if (!found) {
-      EXPECT_THAT(found.error(), HasSubstr("remove the node from the cluster")) << size;
+      EXPECT_THAT(found.error().text, HasSubstr("remove the node from the cluster")) << size;
       ++refused;
     } else if (found->repair_until == 0) {
       EXPECT_EQ(*found, *intact) << size;
@@ -469,7 +470,8 @@ TEST_F(DamagedRocks, AnEntryOfAnotherReleaseIsNotThrownAway) {
   for (int attempt = 0; attempt < 2; ++attempt) {
     const auto found = find();
     ASSERT_FALSE(found);
-    EXPECT_THAT(found.error(), HasSubstr("log entry 2 was written by another release"));
+    EXPECT_THAT(found.error().text, HasSubstr("log entry 2 was written by another release"));
+    EXPECT_EQ(found.error().code, ErrorCode::kUnsupportedFormat);
   }
 }
 
@@ -482,7 +484,8 @@ TEST_F(DamagedRocks, AMembershipThatMakesNoSenseIsNotThrownAway) {
   for (int attempt = 0; attempt < 2; ++attempt) {
     const auto found = find();
     ASSERT_FALSE(found);
-    EXPECT_THAT(found.error(), HasSubstr("the membership in log entry 1 makes no sense"));
+    EXPECT_THAT(found.error().text, HasSubstr("the membership in log entry 1 makes no sense"));
+    EXPECT_EQ(found.error().code, ErrorCode::kUnsupportedFormat);
   }
 }
 
@@ -498,14 +501,14 @@ TEST_F(DamagedRocks, ADamagedOrVanishedRecordOfSnapshotsIsRefused) {
   });
   auto found = find();
   ASSERT_FALSE(found);
-  EXPECT_THAT(found.error(), AllOf(HasSubstr("record of snapshots is damaged"),
-                                   HasSubstr("raftkv-cli members replace")));
+  EXPECT_THAT(found.error().text, AllOf(HasSubstr("record of snapshots is damaged"),
+                                        HasSubstr("raftkv-cli members replace")));
   tamper([](rocksdb::DB& db, auto*, auto* meta) {
     ASSERT_TRUE(db.Delete({}, meta, kSnapshotsKey).ok());
   });
   found = find();
   ASSERT_FALSE(found);
-  EXPECT_THAT(found.error(), HasSubstr("one at 4 was recorded last"));
+  EXPECT_THAT(found.error().text, HasSubstr("one at 4 was recorded last"));
   tamper([&](rocksdb::DB& db, auto*, auto* meta) {
     ASSERT_TRUE(db.Put({}, meta, kSnapshotsKey, record).ok());
   });
@@ -521,7 +524,7 @@ TEST_F(DamagedRocks, ADamagedHardStateIsNoticed) {
   });
   const auto found = find();
   ASSERT_FALSE(found);
-  EXPECT_THAT(found.error(), HasSubstr("hard state (term and vote)"));
+  EXPECT_THAT(found.error().text, HasSubstr("hard state (term and vote)"));
 }
 
 TEST_F(DamagedRocks, AVanishedOrDamagedPositionIsNoticed) {
@@ -532,13 +535,15 @@ TEST_F(DamagedRocks, AVanishedOrDamagedPositionIsNoticed) {
   auto found = find();
   ASSERT_FALSE(found);
   // An older table file still contains the position, which shows that something is missing.
-  EXPECT_THAT(found.error(), HasSubstr("holds write 2, but the files that the manifest names end"));
+  EXPECT_THAT(found.error().text,
+              HasSubstr("holds write 2, but the files that the manifest names end"));
   tamper([](rocksdb::DB& db, auto*, auto* meta) {
     ASSERT_TRUE(db.Put({}, meta, kPositionKey, "nonsense").ok());
   });
   found = find();
   ASSERT_FALSE(found);
-  EXPECT_THAT(found.error(), HasSubstr("position is damaged"));
+  EXPECT_THAT(found.error().text, HasSubstr("position is damaged"));
+  EXPECT_EQ(found.error().code, ErrorCode::kCorruption);
 }
 
 TEST_F(DamagedRocks, ADatabaseWhoseMakingWasCutOffIsMadeAnew) {
@@ -561,7 +566,7 @@ TEST_F(DamagedRocks, TwoStoresInOneDirectoryAreRefused) {
   live([&](LogStore&) {
     const auto second = find();
     ASSERT_FALSE(second);
-    EXPECT_THAT(second.error(), HasSubstr("lock"));
+    EXPECT_THAT(second.error().text, HasSubstr("lock"));
   });
 }
 

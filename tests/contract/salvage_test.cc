@@ -401,7 +401,7 @@ TEST_F(Salvage, EntriesOfAnotherReleaseAreNotThrownAway) {
   });
   const auto lost = salvage_log({{.path = dir_ / "log"}}, {}, dir_ / "new");
   ASSERT_FALSE(lost);
-  EXPECT_THAT(lost.error(), testing::HasSubstr("written by another release"));
+  EXPECT_THAT(lost.error().text, testing::HasSubstr("written by another release"));
 }
 
 }  // namespace

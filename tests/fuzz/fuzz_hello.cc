@@ -74,7 +74,7 @@ void check_refusal(std::string_view bytes) {
   const auto step = dialler.on_frame({FrameType::kChallenge, acceptor.challenge(dialler.hello())});
   require(step && acceptor.check(step->proof), "a dialler with the secret is accepted");
   const auto end = dialler.on_frame({FrameType::kRefusal, acceptor.refusal(bytes)});
-  require(!end && end.error().ends_with(printable(bytes)), "the reason reaches the dialler");
+  require(!end && end.error().text.ends_with(printable(bytes)), "the reason reaches the dialler");
 }
 
 std::vector<std::string> seeds() {

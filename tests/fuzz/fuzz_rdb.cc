@@ -23,7 +23,7 @@ class PieceSource : public ByteSource {
  public:
   PieceSource(std::string_view bytes, size_t piece, bool tells_size)
       : bytes_(bytes), piece_(piece), tells_size_(tells_size) {}
-  std::expected<size_t, std::string> read(char* to, size_t size) override {
+  std::expected<size_t, raftkv::Error> read(char* to, size_t size) override {
     require(size > 0, "a read asks for something");
     const size_t count = std::min({size, piece_, bytes_.size()});
     bytes_.copy(to, count);
@@ -53,7 +53,7 @@ Outcome read_all(std::string_view file, size_t piece, bool tells_size) {
   while (true) {
     const auto item = reader.next();
     if (!item) {
-      outcome.error = item.error();
+      outcome.error = item.error().text;
       require(outcome.error.starts_with("at byte "), "an error names its place");
       require(!reader.next().has_value(), "an error is the end");
       return outcome;

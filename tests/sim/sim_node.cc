@@ -251,7 +251,7 @@ void SimNode::start_sync() {
 
 void SimNode::sync_group(size_t group) {
   const auto synced = disk_.sync_through(writing_[group - 1].token.sequence);
-  if (!synced && synced.error().disk_full) {
+  if (!synced && synced.error().code == ErrorCode::kDiskFull) {
     world_.after(kFullDiskRetryUs, [this, group, life = life_] {
       if (life == life_ && up()) sync_group(group);
     });

@@ -19,9 +19,9 @@ std::expected<server::LoadedState, std::string> load_file(const storage::Snapsho
                                                           storage::SnapshotId id,
                                                           const std::string& cluster_id) {
   auto file = store.open(id);
-  if (!file) return std::unexpected(file.error());
+  if (!file) return std::unexpected(file.error().text);
   auto loaded = storage::load_snapshot(**file, id, cluster_id);
-  if (!loaded) return std::unexpected(loaded.error());
+  if (!loaded) return std::unexpected(loaded.error().text);
   return server::state_from(std::move(*loaded));
 }
 

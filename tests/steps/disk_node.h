@@ -146,7 +146,7 @@ class DiskNode final : public server::ReplicaPorts {
     replica_ = std::make_unique<server::Replica>(options_, std::move(*restored), *store_,
                                                  service_.store(), stats_, *this);
     service_.start(*replica_, peer_loop_, peers_,
-                   [](const std::string& why, bool) { ADD_FAILURE() << why; });
+                   [](const Error& error) { ADD_FAILURE() << error; });
     loop_.end_of_turn = [this] {
       peer_loop_.run();
       settle();

@@ -92,7 +92,7 @@ class Beside final : public SnapshotPart {
 
 void write(Databases& databases, const std::string& path) {
   auto store = SnapshotDirectory::open(path);
-  if (!store) fail(store.error());
+  if (!store) fail(store.error().text);
   SnapshotFacts facts;
   facts.meta.index = 7;
   facts.meta.term = 3;
@@ -133,7 +133,7 @@ void read(const std::string& path) {
   RdbReader reader(source);
   while (true) {
     const auto item = reader.next();
-    if (!item) fail(item.error());
+    if (!item) fail(item.error().text);
     if (*item == RdbReader::Item::kEnd) return;
     if (*item != RdbReader::Item::kKey) continue;
     fmt::print("{} {} {} {}\n", reader.database(), hex(reader.key()), hex(reader.value()),
@@ -143,13 +143,13 @@ void read(const std::string& path) {
 
 void load(const std::string& directory) {
   const auto store = SnapshotDirectory::open(directory);
-  if (!store) fail(store.error());
+  if (!store) fail(store.error().text);
   const SnapshotId id{.term = 3, .index = 7};
   const auto file = (*store)->open(id);
-  if (!file) fail(file.error());
+  if (!file) fail(file.error().text);
   const auto begun = Clock::now();
   const auto loaded = load_snapshot(**file, id, "");
-  if (!loaded) fail(loaded.error());
+  if (!loaded) fail(loaded.error().text);
   fmt::print("{} keys in {:.3f} s\n", loaded->databases.size(), seconds_since(begun));
   std::_Exit(0);  // faster than freeing all keys one by one
 }

@@ -72,7 +72,7 @@ class Archiver {
       }
       source_.reset();
       if (const auto synced = writer_ ? writer_->sync() : storage::ArchiveWriter::Done(); !synced) {
-        return std::unexpected(synced.error());
+        return std::unexpected(synced.error().text);
       }
       // Backoff: a node that is down refuses at once, so the retries would spin.
       std::this_thread::sleep_for(kPollPause);
@@ -95,7 +95,7 @@ class Archiver {
     if (Step tended = tend_snapshot(); !tended) return tended;
     const auto bytes = fetch();
     if (!bytes) return std::unexpected(bytes.error());
-    if (auto stored = make_durable(); !stored) return final_error(stored.error());
+    if (auto stored = make_durable(); !stored) return final_error(stored.error().text);
     if (Step tended = tend_goal(*bytes != 0); !tended) return tended;
     // Caught up. RAFT.BACKUP LOG does not block, so new entries are polled for.
     if (!done_ && next_ > source_last_) std::this_thread::sleep_for(kPollPause);
@@ -139,7 +139,7 @@ class Archiver {
 
   std::expected<void, std::string> open_archive(const std::string& cluster_id) {
     auto writer = storage::ArchiveWriter::open(plan_.directory, cluster_id);
-    if (!writer) return std::unexpected(writer.error());
+    if (!writer) return std::unexpected(writer.error().text);
     writer_.emplace(*std::move(writer));
     const storage::Archive& archive = writer_->archive();
     if (!archive.snapshots.empty()) {
@@ -157,7 +157,7 @@ class Archiver {
           return true;
         });
     if (!read)
-      return std::unexpected(read.error() + ". Move that file away, or name a new directory");
+      return std::unexpected(read.error().text + ". Move that file away, or name a new directory");
     return {};
   }
 
@@ -168,7 +168,7 @@ class Archiver {
     if (!part) return std::unexpected(part.error());
     std::string_view records = part->records;
     const auto entry = storage::take_archive_record(records, last_.index);
-    if (!entry) return std::unexpected(SourceError{node_.to_string() + ": " + entry.error()});
+    if (!entry) return std::unexpected(SourceError{node_.to_string() + ": " + entry.error().text});
     if (place_of(*entry) == last_) return {};
     return final_error(fmt::format(
         "{} has another entry {} than the archive, so this is another cluster with the same id: "
@@ -189,18 +189,19 @@ class Archiver {
     raft::Index index = next_;
     for (std::string_view rest = part->records; !rest.empty(); ++index) {
       const auto entry = storage::take_archive_record(rest, index);
-      if (!entry) return std::unexpected(SourceError{node_.to_string() + ": " + entry.error()});
+      if (!entry)
+        return std::unexpected(SourceError{node_.to_string() + ": " + entry.error().text});
       last = *entry;
     }
     if (auto added = writer_->append(part->records, next_, last.index); !added) {
-      return final_error(added.error());
+      return final_error(added.error().text);
     }
     last_ = place_of(last);
     next_ = index;
     return part->records.size();
   }
 
-  std::expected<void, std::string> make_durable() {
+  storage::ArchiveWriter::Done make_durable() {
     const auto now = Clock::now();
     if (now < sync_at_) return {};
     sync_at_ = now + kSyncEvery;
@@ -250,14 +251,14 @@ class Archiver {
     }
     snapshot_retry_ = kSnapshotRetryMin;
     const auto facts = writer_->add_snapshot();
-    if (!facts) return final_error(facts.error());
+    if (!facts) return final_error(facts.error().text);
     const raft::SnapshotMeta& meta = facts->meta;
     snapshot_ = meta;
     outcome_ = {.snapshot_index = meta.index, .keys = exported->keys};
     if (plan_.keep) {
       const auto keep_us = static_cast<uint64_t>(std::chrono::microseconds(*plan_.keep).count());
       const auto removed = writer_->remove_before(meta.time_us - std::min(meta.time_us, keep_us));
-      if (!removed) return final_error(removed.error());
+      if (!removed) return final_error(removed.error().text);
       outcome_.removed_files = *removed;
     }
     if (plan_.follow) {
@@ -297,7 +298,7 @@ class Archiver {
 
   Step reach_goal() {
     const auto stored = plan_.follow ? writer_->sync() : writer_->close_segment();
-    if (!stored) return final_error(stored.error());
+    if (!stored) return final_error(stored.error().text);
     const Goal goal = *std::exchange(goal_, std::nullopt);
     const std::string error = report(goal);
     if (std::exchange(report_error_, error) != error && !error.empty()) {

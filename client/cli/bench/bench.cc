@@ -161,7 +161,10 @@ class Worker {
     if (succeeded == 0) co_return;
     note_gap();
     last_success_ = Clock::now();
-    if (start >= warm_at_) outcome_.latency.add(latency, succeeded);
+    if (start >= warm_at_) {
+      const int64_t latency_ns = std::chrono::nanoseconds(latency).count();
+      outcome_.latency_ns.add(static_cast<uint64_t>(std::max<int64_t>(latency_ns, 0)), succeeded);
+    }
     load_.count_success(succeeded);
   }
 
@@ -290,7 +293,7 @@ void BenchOutcome::merge(BenchOutcome&& other) {
   reads += other.reads;
   errors += other.errors;
   unknown += other.unknown;
-  latency.merge(other.latency);
+  latency_ns.add_all(other.latency_ns);
   longest_gap = std::max(longest_gap, other.longest_gap);
   verified += other.verified;
   lost += other.lost;

@@ -8,9 +8,9 @@
 #include <string>
 #include <vector>
 
+#include "base/histogram.h"
 #include "client/address.h"
 #include "client/cli/bench/bench_type.h"
-#include "client/cli/bench/latency_histogram.h"
 #include "client/cluster_client.h"
 
 namespace raftkv::client {
@@ -49,7 +49,8 @@ struct BenchOutcome {
   uint64_t errors = 0;   // operations that were not done
   uint64_t unknown = 0;  // writes that may or may not have been done
   std::chrono::duration<double> elapsed{0};
-  LatencyHistogram latency;  // of operations that succeeded and started after the warm-up
+  // Of operations that succeeded and started after the warm-up. Exact to 1 %, up to an hour.
+  Histogram<7, 42> latency_ns;
   // The longest time that one connection was without a success.
   std::chrono::nanoseconds longest_gap{0};
   uint64_t verified = 0;    // acknowledged writes that were read back with their value

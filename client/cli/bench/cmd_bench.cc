@@ -30,8 +30,12 @@ std::string bench_type_names() {
   return names;
 }
 
-double ms(std::chrono::nanoseconds latency) {
-  return static_cast<double>(latency.count()) / 1e6;
+double ms(std::chrono::nanoseconds duration) {
+  return static_cast<double>(duration.count()) / 1e6;
+}
+
+double latency_ms(const BenchOutcome& outcome, double share) {
+  return static_cast<double>(outcome.latency_ns.quantile_estimate(share)) / 1e6;
 }
 
 double per_second(const BenchOutcome& outcome) {
@@ -42,8 +46,7 @@ double per_second(const BenchOutcome& outcome) {
 std::string line_of(const BenchOutcome& outcome) {
   std::string line =
       fmt::format("writes={} throughput={:.0f}ops/sec p50={:.2f}ms p99={:.2f}ms", outcome.writes,
-                  per_second(outcome), ms(outcome.latency.percentile(0.50)),
-                  ms(outcome.latency.percentile(0.99)));
+                  per_second(outcome), latency_ms(outcome, 0.50), latency_ms(outcome, 0.99));
   if (outcome.reads > 0) line += fmt::format(" reads={}", outcome.reads);
   if (outcome.failed() > 0) {
     line += fmt::format(" errors={} unknown={}", outcome.errors, outcome.unknown);
@@ -62,10 +65,10 @@ std::string json_of(const BenchOutcome& outcome) {
                                  {"unknown", outcome.unknown},
                                  {"elapsed_s", outcome.elapsed.count()},
                                  {"throughput_ops_per_s", per_second(outcome)},
-                                 {"p50_ms", ms(outcome.latency.percentile(0.50))},
-                                 {"p99_ms", ms(outcome.latency.percentile(0.99))},
-                                 {"p999_ms", ms(outcome.latency.percentile(0.999))},
-                                 {"max_ms", ms(outcome.latency.percentile(1.0))},
+                                 {"p50_ms", latency_ms(outcome, 0.50)},
+                                 {"p99_ms", latency_ms(outcome, 0.99)},
+                                 {"p999_ms", latency_ms(outcome, 0.999)},
+                                 {"max_ms", latency_ms(outcome, 1.0)},
                                  {"longest_gap_ms", ms(outcome.longest_gap)},
                                  {"verified", outcome.verified},
                                  {"lost", outcome.lost},

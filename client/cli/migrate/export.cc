@@ -107,11 +107,11 @@ std::expected<void, std::string> verify(const std::string& path, ExportOutcome& 
     return Failure("what came is damaged: " + why);
   };
   auto source = storage::RdbFile::open(path);
-  if (!source) return damaged(source.error());
+  if (!source) return damaged(source.error().text);
   storage::RdbReader reader(*source, {.own = true});
   for (;;) {
     const auto item = reader.next();
-    if (!item) return damaged(item.error());
+    if (!item) return damaged(item.error().text);
     if (*item == storage::RdbReader::Item::kEnd) break;
     if (*item != storage::RdbReader::Item::kKey) continue;
     ++outcome.keys;
@@ -131,7 +131,7 @@ std::expected<void, std::string> convert_for_valkey(FileAside& file, ExportOutco
         outcome.released_streams.text()));
   }
   auto snapshot = storage::RdbFile::open(file.aside());
-  if (!snapshot) return Failure(snapshot.error());
+  if (!snapshot) return Failure(snapshot.error().text);
   if (auto emptied = file.begin_again(); !emptied) return emptied;
   const auto append = [&file](std::string_view piece) { return file.append(piece); };
   if (auto written = storage::rewrite_for_valkey(*snapshot, append); !written) return written;

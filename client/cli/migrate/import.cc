@@ -21,11 +21,11 @@ using Item = RdbReader::Item;
 template <typename Visit>
 std::expected<void, std::string> read_keys(const std::string& file, Visit visit) {
   auto source = storage::RdbFile::open(file);
-  if (!source) return std::unexpected(fmt::format("cannot read {}: {}", file, source.error()));
+  if (!source) return std::unexpected(fmt::format("cannot read {}: {}", file, source.error().text));
   RdbReader reader(*source, {.pass_over = true});
   while (true) {
     const auto item = reader.next();
-    if (!item) return std::unexpected(fmt::format("{}: {}", file, item.error()));
+    if (!item) return std::unexpected(fmt::format("{}: {}", file, item.error().text));
     if (!visit(reader, *item) || *item == Item::kEnd) return {};
   }
 }

@@ -13,10 +13,10 @@
 #include <utility>
 #include <vector>
 
+#include "base/histogram.h"
 #include "raft/node.h"
 #include "server/command/connection/client_pause.h"
 #include "server/command/inspection/command_timing.h"
-#include "server/command/inspection/duration_histogram.h"
 #include "server/command/scripting/running_script.h"
 #include "server/command/table/client_state.h"
 #include "server/command/table/command.h"

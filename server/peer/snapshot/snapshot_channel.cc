@@ -6,6 +6,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/check.h"
+
 namespace raftkv::server {
 namespace {
 
@@ -32,8 +34,8 @@ SnapshotChannel::~SnapshotChannel() {
 // --- sending ----------------------------------------------------------------------------------
 
 void SnapshotChannel::send(uint64_t to, std::shared_ptr<SnapshotSource> source, Done done) {
-  CHECK(source != nullptr && done);
-  CHECK_NE(to, book_.self_id()) << "a snapshot to oneself";
+  RAFTKV_CHECK(source != nullptr && done, "a transfer needs a source and a callback");
+  RAFTKV_CHECK(to != book_.self_id(), "a snapshot to oneself");
   outgoing_.push_back({.to = to, .source = std::move(source), .done = std::move(done)});
   schedule();
 }
@@ -66,7 +68,7 @@ void SnapshotChannel::schedule() {
 void SnapshotChannel::finished(SnapshotSender& sender) {
   const auto found = std::ranges::find_if(
       outgoing_, [&](const Outgoing& each) { return each.sender.get() == &sender; });
-  CHECK(found != outgoing_.end());
+  RAFTKV_CHECK(found != outgoing_.end(), "an unknown sender has finished");
   const SnapshotResult result = sender.result();
   const Done done = std::move(found->done);
   if (!result) not_before_ms_[found->to] = uv_now(loop_) + options_.snapshots.retry_ms;
@@ -178,15 +180,16 @@ void SnapshotChannel::begin() {
   current_waits_ = false;
   auto sink = options_.snapshots.offered(current_->from(), current_->offer());
   if (!sink) return current_->refuse(sink.error());
-  CHECK(*sink != nullptr);
+  RAFTKV_CHECK(*sink != nullptr, "an accepted offer needs a sink");
   LOG(INFO) << "receiving a snapshot of " << current_->offer().size << " bytes from peer "
             << current_->from();
   current_->start(std::move(*sink));
 }
 
 void SnapshotChannel::complete(SnapshotReceiver& receiver, std::unique_ptr<SnapshotSink> sink) {
-  CHECK(options_.snapshots.received) << "a host that takes offers must take snapshots";
-  CHECK(!installing_ && current_ == &receiver);
+  RAFTKV_CHECK(options_.snapshots.received, "a host that takes offers must take snapshots");
+  RAFTKV_CHECK(!installing_ && current_ == &receiver,
+               "only the current receiver completes, and only once");
   installing_ = {.from = receiver.from(), .offer = receiver.offer()};
   LOG(INFO) << "the snapshot of peer " << receiver.from() << " is here";
   // The receiver may be gone when the host answers.
@@ -198,7 +201,7 @@ void SnapshotChannel::complete(SnapshotReceiver& receiver, std::unique_ptr<Snaps
 
 void SnapshotChannel::installed(const SnapshotResult& result) {
   if (stopping_) return;
-  CHECK(installing_) << "the result of a snapshot was said twice";
+  RAFTKV_CHECK(installing_, "the result of a snapshot was said twice");
   if (result) {
     LOG(INFO) << "the snapshot of peer " << installing_->from << " is installed at index "
               << *result;

@@ -13,6 +13,7 @@
 #include <system_error>
 #include <utility>
 
+#include "base/check.h"
 #include "base/descriptor.h"
 #include "server/net/on_pool.h"
 #include "server/peer/fault.h"
@@ -250,7 +251,7 @@ const std::string& FileSnapshotSink::path() const {
 }
 
 void FileSnapshotSink::run(std::function<void(State&)> work, std::function<void()> after) {
-  CHECK(!state_->busy && !state_->ended) << "one operation at a time, and none after abort()";
+  RAFTKV_CHECK(!state_->busy && !state_->ended, "one operation at a time, and none after abort()");
   state_->busy = true;
   on_pool(
       loop_, [state = state_, work = std::move(work)] { work(*state); },
@@ -287,7 +288,7 @@ void FileSnapshotSink::finish(Done done) {
 }
 
 void FileSnapshotSink::abort(bool keep, std::function<void()> done) {
-  CHECK(!state_->ended) << "a sink was aborted twice";
+  RAFTKV_CHECK(!state_->ended, "a sink was aborted twice");
   state_->ended = true;
   auto begin = [loop = loop_, state = state_, keep, done = std::move(done)] {
     on_pool(

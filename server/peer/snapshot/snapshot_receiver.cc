@@ -1,10 +1,10 @@
 #include "server/peer/snapshot/snapshot_receiver.h"
 
 #include <fmt/format.h>
-#include <glog/logging.h>
 
 #include <utility>
 
+#include "base/check.h"
 #include "server/peer/fault.h"
 #include "server/peer/hello.h"
 #include "server/peer/snapshot/snapshot_frames.h"
@@ -70,7 +70,7 @@ void SnapshotReceiver::start(std::unique_ptr<SnapshotSink> sink) {
 }
 
 void SnapshotReceiver::opened(uint64_t offset) {
-  CHECK_LE(offset, offer_.size) << "a sink that holds more than the whole";
+  RAFTKV_CHECK(offset <= offer_.size, "a sink that holds more than the whole");
   received_ = written_ = offset;
   state_ = State::kReceiving;
   since_ms_ = uv_now(loop_);

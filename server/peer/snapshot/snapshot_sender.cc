@@ -4,9 +4,10 @@
 #include <glog/logging.h>
 
 #include <algorithm>
-#include <cstring>
 #include <utility>
 
+#include "base/check.h"
+#include "base/wire.h"
 #include "server/net/sockets.h"
 #include "server/peer/fault.h"
 #include "server/peer/snapshot/snapshot_frames.h"
@@ -21,13 +22,13 @@ SnapshotSender::SnapshotSender(Shared& shared, Member peer, std::shared_ptr<Snap
       self_(std::make_shared<SnapshotSender*>(this)) {}
 
 SnapshotSender::~SnapshotSender() {
-  CHECK(timers_open_ == 0 && stream_ == nullptr) << "a snapshot's sender ends by `finished`";
+  RAFTKV_CHECK(timers_open_ == 0 && stream_ == nullptr, "a snapshot's sender ends by `finished`");
   *self_ = nullptr;
 }
 
 void SnapshotSender::start() {
   for (uv_timer_t* timer : {&timer_, &pace_timer_}) {
-    CHECK_EQ(uv_timer_init(shared_.loop, timer), 0);
+    RAFTKV_CHECK(uv_timer_init(shared_.loop, timer) == 0, "libuv can't make a handle");
     timer->data = this;
     ++timers_open_;
   }
@@ -79,8 +80,8 @@ void SnapshotSender::dial() {
 
 void SnapshotSender::dialled(const Dialer::Result& result) {
   if (!result) {
-    const Dialer::Failure& failure = result.error();
-    return failure.refused ? conclude(fault(failure.reason)) : lost(failure.reason);
+    const Error& error = result.error();
+    return error.code == ErrorCode::kRefused ? conclude(fault(error.text)) : lost(error.text);
   }
   state_ = State::kOffering;
   ++connection_;
@@ -216,7 +217,7 @@ void SnapshotSender::tick() {
   if (stream_->unsent_bytes() != 0) return stream_->flush();
   std::string number(kPingBytes, '\0');
   ++pings_;
-  std::memcpy(number.data(), &pings_, kPingBytes);
+  store_fixed<uint64_t>(number.data(), pings_);
   stream_->send(FrameType::kPing, number);
   stream_->flush();
   taken_ = stream_->sent_total();

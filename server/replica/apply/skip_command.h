@@ -26,6 +26,7 @@
 #include "raft/log_reader.h"
 #include "raft/node.h"
 #include "server/replica/apply/command_place.h"
+#include "server/replica/side_message.h"
 
 namespace raftkv::server {
 
@@ -47,9 +48,12 @@ class SkipCommand {
   // --- what members tell each other ------------------------------------------------------------
   struct Note {
     enum class Kind : uint8_t {
-      kWaits = 3,     // the sender waits before the command
-      kApplied = 4,   // the sender has applied it
-      kTakeMine = 5,  // the sender has applied it, and leads with a log that begins after it
+      // The sender waits before the command.
+      kWaits = static_cast<uint8_t>(SideMessageType::kSkipWaits),
+      // The sender has applied it.
+      kApplied = static_cast<uint8_t>(SideMessageType::kSkipApplied),
+      // The sender has applied it, and leads with a log that begins after it.
+      kTakeMine = static_cast<uint8_t>(SideMessageType::kSkipTakeMine),
     };
     Kind kind = Kind::kWaits;
     CommandPlace command;

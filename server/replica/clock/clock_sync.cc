@@ -5,12 +5,13 @@
 #include <utility>
 
 #include "base/wire.h"
+#include "server/replica/side_message.h"
 
 namespace raftkv::server {
 namespace {
 
-// The type of the note; digest_codec.h lists the others. The wall clock follows, in microseconds.
-constexpr uint8_t kWallClockNote = 20;
+// The type of the side message. The wall clock follows, in microseconds.
+constexpr auto kWallClockNote = static_cast<uint8_t>(SideMessageType::kWallClock);
 // Later times count as this one, the year 20,000 or so, which keeps sums of times within 63 bits.
 constexpr uint64_t kWallUsMax = uint64_t{1} << 59;
 
@@ -41,13 +42,12 @@ void ClockSync::report() {
   consensus_.send_note(consensus_.node().leader(), std::move(note));
 }
 
-bool ClockSync::on_side_message(raft::NodeId from, std::string_view note,
+void ClockSync::on_side_message(raft::NodeId from, std::string_view note,
                                 raft::MonotonicUs arrived_us) {
   WireReader in(note);
-  if (in.byte("the note's type") != kWallClockNote) return false;
+  if (in.byte("the note's type") != kWallClockNote) return;
   const auto wall_us = static_cast<int64_t>(std::min(in.varint("the wall clock"), kWallUsMax));
   if (!in.failed()) clocks_.record(from, wall_us, arrived_us);
-  return true;
 }
 
 std::optional<WallClocks::Verdict> ClockSync::judge() const {

@@ -22,8 +22,8 @@ class ClockSync {
   void begin_leading();
   // Call this in each turn, after entries were applied.
   void advance();
-  // False if the note is not a report of a wall clock.
-  bool on_side_message(raft::NodeId from, std::string_view note, raft::MonotonicUs arrived_us);
+  // Takes another member's report of its wall clock.
+  void on_side_message(raft::NodeId from, std::string_view note, raft::MonotonicUs arrived_us);
 
   // How far the cluster's Unix time is ahead of this node's wall clock; 0 while it is unknown.
   int64_t skew_us() const;

@@ -36,9 +36,11 @@ std::expected<raft::RecoveredState, std::string> give_up(storage::LogStore& log,
     return std::unexpected(lost + kNobodyElse + (log_is_damaged ? kUnlessAdded : ""));
   }
   if (auto discarded = log.discard_log(what); !discarded) {
-    return std::unexpected(discarded.error());
+    return std::unexpected(discarded.error().text);
   }
-  return log.recover();
+  auto recovered = log.recover();
+  if (!recovered) return std::unexpected(recovered.error().text);
+  return *std::move(recovered);
 }
 
 }  // namespace
@@ -47,16 +49,16 @@ std::expected<RecoveredLog, std::string> recover_log(storage::LogStore& log,
                                                      const raft::Options& options) {
   auto recovered = log.recover();
   if (recovered) return RecoveredLog{.restored = *std::move(recovered), .notice = ""};
-  if (!log.damage()) return std::unexpected(recovered.error());
+  if (!log.damage()) return std::unexpected(recovered.error().text);
   const storage::LogDamage damage = *log.damage();
   const std::vector<raft::SnapshotMeta> snapshots = log.snapshots();
   const raft::Membership& older =
       snapshots.empty() ? options.bootstrap : snapshots.front().membership;
-  recovered = give_up(log, storage::Discard::kEntries, damage.membership.value_or(older),
-                      options.id, damage.text);
-  if (!recovered) return std::unexpected(recovered.error());
+  auto emptied = give_up(log, storage::Discard::kEntries, damage.membership.value_or(older),
+                         options.id, damage.text);
+  if (!emptied) return std::unexpected(emptied.error());
   return RecoveredLog{
-      .restored = *std::move(recovered),
+      .restored = *std::move(emptied),
       .notice = damage.text + "; this node can't lead until the others have repaired it"};
 }
 

@@ -232,7 +232,7 @@ void SnapshotKeeper::remove_old_files() {
   if (!files) return;
   for (const storage::SnapshotInfo& file : *files) {
     if (file.id >= id_of(newest_) || file.id == previous_) continue;
-    if (auto removed = store_.remove(file.id); !removed) status_.error = removed.error();
+    if (auto removed = store_.remove(file.id); !removed) status_.error = removed.error().text;
   }
 }
 

@@ -28,7 +28,7 @@ std::expected<StartPoint, std::string> find_start_point(storage::LogStore& log,
       if (!is_there(snapshots, id)) continue;
       // The file exists, but can't be opened. It must not count as lost, or others would have to
       // send its data again.
-      return std::unexpected(file.error() +
+      return std::unexpected(file.error().text +
                              "; give its rights to the user that runs this server, or mend the "
                              "disk, and start again");
     }

@@ -102,10 +102,8 @@ void DigestChecks::report_digest() {
   consensus_.send_note(leader, encode_digest_report(*report));
 }
 
-bool DigestChecks::on_side_message(raft::NodeId from, std::string_view note) {
-  const auto report = decode_digest_report(note);
-  if (report) poll_.report(from, *report);
-  return report.has_value();
+void DigestChecks::on_side_message(raft::NodeId from, std::string_view note) {
+  if (const auto report = decode_digest_report(note)) poll_.report(from, *report);
 }
 
 void DigestChecks::leave_if_different() {

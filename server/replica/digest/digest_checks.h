@@ -32,8 +32,8 @@ class DigestChecks {
   // Computes a slice of the digest, reports it, and on the leader proposes checks and verdicts.
   // True if there is more to do at once.
   bool advance();
-  // Takes another member's report. False if the note is of another kind.
-  bool on_side_message(raft::NodeId from, std::string_view note);
+  // Takes another member's report.
+  void on_side_message(raft::NodeId from, std::string_view note);
   // The next check comes soon, whatever the interval is.
   void hurry() { poll_.hurry(); }
   // Gives up the digest that is being computed. Call this before the dataset is replaced.

@@ -2,35 +2,23 @@
 
 #include "base/check.h"
 #include "base/wire.h"
+#include "server/replica/side_message.h"
 
 namespace raftkv::server {
 
 namespace {
 
 enum class EntryType : uint8_t { kCheck = 1, kVerdict = 2, kSkip = 3, kClock = 4, kUpgrade = 5 };
-enum class NoteType : uint8_t { kReport = 1 };
-
-constexpr size_t kHalfBytes = 8;
-
-void put_half(std::string& out, uint64_t value) {
-  for (size_t i = 0; i < kHalfBytes; ++i) put_byte(out, static_cast<uint8_t>(value >> 8 * i));
-}
 
 void put_digest(std::string& out, const Digest& digest) {
-  put_half(out, digest.low);
-  put_half(out, digest.high);
-}
-
-uint64_t take_half(WireReader& in) {
-  uint64_t value = 0;
-  for (size_t i = 0; i < kHalfBytes; ++i) value |= uint64_t{in.byte("the digest")} << 8 * i;
-  return value;
+  put_fixed(out, digest.low);
+  put_fixed(out, digest.high);
 }
 
 Digest take_digest(WireReader& in) {
   Digest digest;
-  digest.low = take_half(in);
-  digest.high = take_half(in);
+  digest.low = in.fixed64("the digest");
+  digest.high = in.fixed64("the digest");
   return digest;
 }
 
@@ -51,7 +39,7 @@ InternalEntry take_entry(WireReader& in) {
       return skip;
     }
     case EntryType::kClock:
-      return ClockReset{.unix_epoch = static_cast<data::TimeMs>(take_half(in))};
+      return ClockReset{.unix_epoch = static_cast<data::TimeMs>(in.fixed64("the digest"))};
     case EntryType::kUpgrade:
       return Upgrade{.version = static_cast<uint32_t>(in.varint("the cluster version"))};
   }
@@ -76,7 +64,7 @@ std::string encode_internal_entry(const InternalEntry& entry) {
   }
   if (const auto* reset = std::get_if<ClockReset>(&entry)) {
     put_byte(out, static_cast<uint8_t>(EntryType::kClock));
-    put_half(out, static_cast<uint64_t>(reset->unix_epoch));
+    put_fixed(out, static_cast<uint64_t>(reset->unix_epoch));
     return out;
   }
   if (const auto* upgrade = std::get_if<Upgrade>(&entry)) {
@@ -105,7 +93,7 @@ InternalEntry decode_internal_entry(std::string_view bytes) {
 
 std::string encode_digest_report(const DigestReport& report) {
   std::string out;
-  put_byte(out, static_cast<uint8_t>(NoteType::kReport));
+  put_byte(out, static_cast<uint8_t>(SideMessageType::kDigestReport));
   put_varint(out, report.index);
   put_digest(out, report.digest);
   return out;
@@ -114,7 +102,7 @@ std::string encode_digest_report(const DigestReport& report) {
 std::expected<DigestReport, std::string> decode_digest_report(std::string_view bytes) {
   WireReader in(bytes);
   DigestReport report;
-  if (in.byte("the note's type") != static_cast<uint8_t>(NoteType::kReport)) {
+  if (in.byte("the note's type") != static_cast<uint8_t>(SideMessageType::kDigestReport)) {
     in.fail("is of an unknown ", "type");
   }
   report.index = in.varint("the report's index");

@@ -8,8 +8,6 @@
 //           4 clock     the Unix epoch, 8 bytes
 //           5 upgrade   the cluster version
 //   note    1 report    index, digest
-//           (other notes: 2 memory_limits.h, 3 to 5 skip_command.h, 7 monitor,
-//           8 and 9 bus_notes.h, 10 member_versions.h, 20 clock_sync.cc, 21 sentinel_note.h)
 //
 // An entry that can't be parsed, or is of an unknown kind, ends the process: otherwise this node
 // would miss a decision that the others follow. A note like that is an error that the receiver may

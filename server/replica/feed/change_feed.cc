@@ -247,7 +247,7 @@ std::expected<void, Obstacle> ChangeFeed::find_snapshot(ReplicaLink& link) {
   }
   if (snapshots.newest().index < link.snapshot().index) return {};
   auto file = store_.open(link.snapshot());
-  if (!file) return std::unexpected(Obstacle::for_all(file.error()));
+  if (!file) return std::unexpected(Obstacle::for_all(file.error().text));
   link.send_file(*std::move(file));
   return {};
 }

@@ -7,6 +7,7 @@
 #include <chrono>
 #include <utility>
 
+#include "base/wire.h"
 #include "server/command/info/process_memory.h"
 #include "storage/snapshot/crc64.h"
 #include "storage/snapshot/rdb_reader.h"
@@ -45,7 +46,7 @@ class RdbTransfer::Pass final : private storage::ByteSource {
     for (uint64_t begin = kRdbHeaderBytes; begin < decode_until; begin = reader_.offset()) {
       record_bytes_ = 0;
       const auto item = reader_.next();
-      if (!item) return unreadable(item.error());
+      if (!item) return unreadable(item.error().text);
       if (begin == kRdbHeaderBytes) write_header();
       if (*item == Item::kEnd) break;
       const auto replacement = replacement_for(*item);
@@ -59,8 +60,9 @@ class RdbTransfer::Pass final : private storage::ByteSource {
     }
     if (auto copied = copy_until(transfer_.file_->size() - sizeof checksum_); !copied)
       return copied;
-    const uint64_t checksum = checksum_;
-    write({reinterpret_cast<const char*>(&checksum), sizeof checksum});
+    std::string checksum;
+    put_fixed(checksum, checksum_);
+    write(checksum);
     return {};
   }
 
@@ -74,13 +76,13 @@ class RdbTransfer::Pass final : private storage::ByteSource {
   // Nothing: the record stays as it is.
   using Replacement = std::expected<std::optional<std::string>, Obstacle>;
 
-  std::expected<size_t, std::string> read(char* to, size_t size) override {
+  std::expected<size_t, Error> read(char* to, size_t size) override {
     while (record_bytes_ >= kLargeRecordBytes && !transfer_.stopped_ &&
            !large_record_.owns_lock() && !large_record_.try_lock()) {
       // Polls the lock, because the loop thread may be waiting for this thread to stop.
       std::this_thread::sleep_for(std::chrono::milliseconds(1));
     }
-    if (transfer_.stopped_) return std::unexpected("the transfer was stopped");
+    if (transfer_.stopped_) return make_error(ErrorCode::kCancelled, "the transfer was stopped");
     const auto count = source_.read(to, size);
     record_bytes_ += count.value_or(0);
     return count;
@@ -146,7 +148,7 @@ class RdbTransfer::Pass final : private storage::ByteSource {
     for (std::string piece; copied_ < end && !transfer_.stopped_; copied_ += piece.size()) {
       piece.resize(std::min<uint64_t>(end - copied_, kTransferPieceBytes));
       const auto count = transfer_.file_->read_at(copied_, piece.data(), piece.size());
-      if (count != piece.size()) return unreadable(count ? "it is too short" : count.error());
+      if (count != piece.size()) return unreadable(count ? "it is too short" : count.error().text);
       write(piece);
     }
     return {};

@@ -6,13 +6,13 @@
 #include <utility>
 
 #include "base/wire.h"
+#include "server/replica/side_message.h"
 
 namespace raftkv::server {
 
 namespace {
 
-// See digest_codec.h for the other kinds of notes.
-constexpr uint8_t kVersionNote = 10;
+constexpr auto kVersionNote = static_cast<uint8_t>(SideMessageType::kVersion);
 constexpr raft::MonotonicUs kVersionAgainUs = 1'000'000;
 // A member that is silent for longer may be on its way back to an older release.
 constexpr raft::MonotonicUs kVersionValidUs = 2'500'000;

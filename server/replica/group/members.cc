@@ -1,25 +1,81 @@
 #include "server/replica/group/members.h"
 
+#include <algorithm>
+
+#include "server/command/cluster/member_context.h"
 #include "server/replica/group/used_ids.h"
 
 namespace raftkv::server {
 
+Members::Members(Consensus& consensus, MemoryLimits& limits, const raft::RecoveredState& recovered)
+    : consensus_(consensus), limits_(limits) {
+  const auto names_self = [self = consensus.id()](const raft::Membership& membership) {
+    return membership.contexts.contains(self);
+  };
+  belonged_ =
+      names_self(consensus.options().raft.bootstrap) || names_self(recovered.snapshot.membership) ||
+      std::ranges::any_of(recovered.memberships,
+                          [&](const raft::MembershipAt& at) { return names_self(at.membership); });
+  read_membership();
+}
+
+bool Members::refresh() {
+  const CoreHandle& node = consensus_.node();
+  // The index nearly always says whether the membership has changed. But in a new term, another
+  // entry may have replaced the one at the same index.
+  if (node.membership().index == in_force_.index && node.term() == seen_in_) return false;
+  seen_in_ = node.term();
+  if (node.membership() == in_force_) return false;
+  read_membership();
+  return true;
+}
+
+void Members::read_membership() {
+  const CoreHandle& node = consensus_.node();
+  in_force_ = node.membership();
+  seen_in_ = node.term();
+  members_ = members_of(in_force_.membership);
+  promotes_ = std::ranges::any_of(members_, [](const Member& member) {
+    return member.role == MemberRole::kLearner && member.promote;
+  });
+  belonged_ = belonged_ || belongs();
+  std::erase_if(rounds_, [this](const auto& round) { return find(round.first) == nullptr; });
+}
+
+const Member* Members::find(uint64_t id) const {
+  const auto found = std::ranges::lower_bound(members_, id, {}, &Member::id);
+  return found == members_.end() || found->id != id ? nullptr : &*found;
+}
+
+MembershipState Members::self() const {
+  if (const Member* own = find(consensus_.id())) {
+    switch (own->role) {
+      case MemberRole::kVoter:
+        return MembershipState::kVoter;
+      case MemberRole::kLearner:
+        return MembershipState::kLearner;
+      case MemberRole::kLeaving:
+        return MembershipState::kLeaving;
+    }
+  }
+  return belonged_ ? MembershipState::kRemoved : MembershipState::kWaiting;
+}
+
 MembershipFacts Members::facts() const {
-  const raft::MembershipAt& at = book_.in_force();
-  return {.index = at.index,
-          .joint = at.membership.joint(),
-          .committed = at.index <= consensus_.node().commit_index(),
+  return {.index = in_force_.index,
+          .joint = in_force_.membership.joint(),
+          .committed = in_force_.index <= consensus_.node().commit_index(),
           .self = self()};
 }
 
 void Members::follow_log() {
-  const bool changed = book_.follow(consensus_.node());
-  const bool committed = book_.in_force().index <= consensus_.node().commit_index();
+  const bool changed = refresh();
+  const bool committed = in_force_.index <= consensus_.node().commit_index();
   if (!changed && membership_told_ && committed == told_committed_) return;
   if (changed || !membership_told_) limits_.follow(in_force());
   membership_told_ = true;
   told_committed_ = committed;
-  consensus_.ports().membership_changed(facts(), book_.all());
+  consensus_.ports().membership_changed(facts(), members_);
 }
 
 void Members::tell_all(const std::string& note) {
@@ -47,8 +103,22 @@ std::expected<raft::Index, raft::ChangeError> Members::change_all(
 }
 
 raft::NodeId Members::promotable() {
-  return book_.promotable(consensus_.node(), consensus_.monotonic_us(),
-                          consensus_.options().raft.election_timeout_us);
+  const CoreHandle& node = consensus_.node();
+  if (!promotes_ || !node.membership_settled()) return 0;
+  const raft::MonotonicUs now = consensus_.monotonic_us();
+  for (const raft::PeerStatus& peer : node.status().peers) {
+    const Member* member = find(peer.id);
+    if (member == nullptr || member->role != MemberRole::kLearner || !member->promote) continue;
+    if (!peer.active || peer.snapshotting) {
+      rounds_.erase(peer.id);
+      continue;
+    }
+    Round& round = rounds_.try_emplace(peer.id, Round{node.commit_index(), now}).first->second;
+    if (peer.match < round.goal) continue;
+    if (now - round.began <= consensus_.options().raft.election_timeout_us) return peer.id;
+    round = {node.commit_index(), now};
+  }
+  return 0;
 }
 
 }  // namespace raftkv::server

@@ -4,28 +4,27 @@
 
 #include <cstdint>
 #include <expected>
+#include <map>
 #include <string>
 #include <vector>
 
+#include "server/command/table/host.h"
 #include "server/replica/consensus.h"
-#include "server/replica/group/member_book.h"
 #include "server/replica/memory/memory_limits.h"
 
 namespace raftkv::server {
 
 class Members {
  public:
-  Members(Consensus& consensus, MemoryLimits& limits, const raft::RecoveredState& recovered)
-      : consensus_(consensus),
-        limits_(limits),
-        book_(consensus.id(), consensus.node(), recovered, consensus.options().raft.bootstrap) {}
+  // `recovered` is what the core began with. It says whether this node was a member before.
+  Members(Consensus& consensus, MemoryLimits& limits, const raft::RecoveredState& recovered);
 
-  const std::vector<Member>& all() const { return book_.all(); }  // sorted by id
-  const Member* find(uint64_t id) const { return book_.find(id); }
-  const raft::Membership& in_force() const { return book_.in_force().membership; }
-  MembershipState self() const { return book_.self(); }
+  const std::vector<Member>& all() const { return members_; }  // sorted by id
+  const Member* find(uint64_t id) const;
+  const raft::Membership& in_force() const { return in_force_.membership; }
+  MembershipState self() const;
   // Whether this node is one of the members.
-  bool belongs() const { return book_.belongs(); }
+  bool belongs() const { return find(consensus_.id()) != nullptr; }
   MembershipFacts facts() const;
 
   // Reads the membership from the core. Call this before anything is sent, because a message may be
@@ -41,14 +40,34 @@ class Members {
   // A removal among `changes` must come from removal_of().
   std::expected<raft::Index, raft::ChangeError> change_all(
       const std::vector<raft::MemberChange>& changes);
-  // The learner that has caught up and is to become a voter; 0 if there is none.
+  // Call this once a turn. Returns the learner that should be promoted now, or 0. A learner catches
+  // up in rounds. A round ends when the learner has all that was committed when the round began. If
+  // a round lasts no longer than an election timeout, the learner would not delay the others for
+  // longer than that as a voter (thesis 4.2.1).
   raft::NodeId promotable();
-  void stop_leading() { book_.forget_rounds(); }
+  // The next leader measures rounds of its own.
+  void stop_leading() { rounds_.clear(); }
 
  private:
+  struct Round {
+    raft::Index goal = 0;
+    raft::MonotonicUs began = 0;
+  };
+
+  // True if the core has another membership now. Cheap if it has not.
+  bool refresh();
+  void read_membership();
+
   Consensus& consensus_;
   MemoryLimits& limits_;
-  MemberBook book_;
+  raft::MembershipAt in_force_;
+  raft::Term seen_in_ = 0;
+  // This node was a member once. Before that, its log passes through memberships from the time
+  // before it was added, and their lack of this node does not mean that it was removed.
+  bool belonged_ = false;
+  std::vector<Member> members_;
+  bool promotes_ = false;  // there is a learner that is to be promoted automatically
+  std::map<raft::NodeId, Round> rounds_;
   // Whether the host knows the membership, and whether it was committed then.
   bool membership_told_ = false;
   bool told_committed_ = false;

@@ -4,13 +4,13 @@
 #include <utility>
 
 #include "base/wire.h"
+#include "server/replica/side_message.h"
 
 namespace raftkv::server {
 
 namespace {
 
-// See digest_codec.h for the other kinds of notes.
-constexpr uint8_t kLimitNote = 2;
+constexpr auto kLimitNote = static_cast<uint8_t>(SideMessageType::kMemoryLimit);
 constexpr raft::MonotonicUs kLimitAgainUs = 10'000'000;
 
 }  // namespace

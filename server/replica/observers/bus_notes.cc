@@ -3,13 +3,13 @@
 #include <utility>
 
 #include "base/wire.h"
+#include "server/replica/side_message.h"
 
 namespace raftkv::server {
 namespace {
 
-// digest_codec.h lists the other types of notes.
-constexpr uint8_t kBusFragmentNote = 8;
-constexpr uint8_t kBusAckNote = 9;
+constexpr auto kBusFragmentNote = static_cast<uint8_t>(SideMessageType::kBusFragment);
+constexpr auto kBusAckNote = static_cast<uint8_t>(SideMessageType::kBusAck);
 
 }  // namespace
 

@@ -34,12 +34,12 @@ void PubSub::roll_back() {
   held_bytes_ = 0;
 }
 
-bool PubSub::on_side_message(raft::NodeId from, std::string_view note) {
-  const auto fragment = decode_bus_fragment(note);
-  if (fragment) receiver_.on_fragment(from, *fragment);
-  const auto ack = decode_bus_ack(note);
-  if (ack) sender_.on_ack(from, *ack);
-  return fragment || ack;
+void PubSub::on_fragment(raft::NodeId from, std::string_view note) {
+  if (const auto fragment = decode_bus_fragment(note)) receiver_.on_fragment(from, *fragment);
+}
+
+void PubSub::on_ack(raft::NodeId from, std::string_view note) {
+  if (const auto ack = decode_bus_ack(note)) sender_.on_ack(from, *ack);
 }
 
 void PubSub::end_turn() {

@@ -35,8 +35,9 @@ class PubSub final : private GatedOutput {
   // True if messages are in flight to a member that is not known to be down.
   bool awaits_acks() const { return sender_.awaits_acks(); }
 
-  // False if the note is not about published messages.
-  bool on_side_message(raft::NodeId from, std::string_view note);
+  // Side messages of the bus (bus_notes.h).
+  void on_fragment(raft::NodeId from, std::string_view note);
+  void on_ack(raft::NodeId from, std::string_view note);
   void end_turn();
   // When a turn is needed even without input, on the monotonic clock.
   raft::MonotonicUs next_deadline() const;

@@ -1,8 +1,9 @@
 #include "server/replica/state/library_codec.h"
 
 #include <cstdint>
-#include <cstring>
 #include <utility>
+
+#include "base/wire.h"
 
 namespace raftkv::server {
 
@@ -14,20 +15,14 @@ namespace {
 using Number = uint32_t;
 
 void append(std::string& out, size_t value) {
-  const auto number = static_cast<Number>(value);
-  out.append(reinterpret_cast<const char*>(&number), sizeof number);
+  put_fixed(out, static_cast<Number>(value));
 }
 
 class Reader {
  public:
   explicit Reader(std::string_view& bytes) : bytes_(bytes) {}
 
-  Number number() {
-    Number value = 0;
-    const std::string_view taken = text(sizeof value);
-    std::memcpy(&value, taken.data(), taken.size());
-    return value;
-  }
+  Number number() { return static_cast<Number>(load_little_endian(text(sizeof(Number)))); }
   std::string_view text(size_t size) {
     failed_ = failed_ || size > bytes_.size();
     if (failed_) return {};

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/wire.h"
 #include "server/lua/interpreter.h"
 
 namespace raftkv::server {
@@ -16,10 +17,6 @@ namespace {
 constexpr char kScriptsVersion = 1;
 constexpr size_t kBytesBesideSource = 256;
 
-void append_number(std::string& out, uint64_t value) {
-  out.append(reinterpret_cast<const char*>(&value), sizeof value);
-}
-
 std::string_view take(std::string_view& bytes, uint64_t size) {
   const std::string_view taken = bytes.substr(0, size);
   bytes.remove_prefix(taken.size());
@@ -27,10 +24,7 @@ std::string_view take(std::string_view& bytes, uint64_t size) {
 }
 
 uint64_t take_number(std::string_view& bytes) {
-  uint64_t value = 0;
-  const std::string_view taken = take(bytes, sizeof value);
-  std::memcpy(&value, taken.data(), taken.size());
-  return value;
+  return load_little_endian(take(bytes, sizeof(uint64_t)));
 }
 
 }  // namespace
@@ -86,8 +80,8 @@ void ScriptTable::begin_cut(Take take) {
   RAFTKV_CHECK(take_ == nullptr, "a cut of the scripts begins when the one before it is over");
   take_ = std::move(take);
   std::string head(1, kScriptsVersion);
-  append_number(head, last_order_);
-  append_number(head, scripts_.size());
+  put_fixed<uint64_t>(head, last_order_);
+  put_fixed<uint64_t>(head, scripts_.size());
   take_(head);
   for (const auto& [sha, script] : scripts_) cut_.push_back(script);
 }
@@ -96,8 +90,8 @@ bool ScriptTable::advance_cut(size_t steps) {
   RAFTKV_CHECK(take_ != nullptr, "only a cut that runs goes on");
   for (; steps > 0 && !cut_.empty(); --steps) {
     std::string head;
-    append_number(head, cut_.back().order);
-    append_number(head, cut_.back().source->size());
+    put_fixed<uint64_t>(head, cut_.back().order);
+    put_fixed<uint64_t>(head, cut_.back().source->size());
     take_(head);
     take_(*cut_.back().source);
     cut_.pop_back();

@@ -7,8 +7,8 @@
 
 namespace raftkv::storage {
 
-std::expected<std::unique_ptr<RocksLogStore>, std::string> open_log(
-    const std::string& data_dir, const RocksLogOptions& options) {
+std::expected<std::unique_ptr<RocksLogStore>, Error> open_log(const std::string& data_dir,
+                                                              const RocksLogOptions& options) {
   if (auto there = check_log_is_not_lost(data_dir); !there) return std::unexpected(there.error());
   std::error_code ignored;
   const bool existed = std::filesystem::exists(data_dir + "/log/CURRENT", ignored);

@@ -105,7 +105,9 @@ Survey survey_log(const RocksDatabase& database, const LogExtent& extent,
   };
   visit_records(database, extent, [&](raft::Index index, std::string_view record) {
     const auto entry = decode_entry_record(index, record);
-    if (!entry && is_of_another_release(record)) survey.of_another_release = index;
+    if (!entry && entry.error().code == ErrorCode::kUnsupportedFormat) {
+      survey.of_another_release = index;
+    }
     // An old entry of an earlier term shows again if the write that replaced it is lost.
     if (!entry || entry->term < term) return;
     term = entry->term;

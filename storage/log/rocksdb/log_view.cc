@@ -22,24 +22,24 @@ std::string manifest_version(const std::string& path) {
 
 // A running node reuses a file of the write-ahead log once a table file has its content. A reader
 // that meets this would miss writes without an error, so it has to start again.
-std::expected<std::unique_ptr<RocksDatabase>, std::string> open_unchanged(const std::string& path) {
+std::expected<std::unique_ptr<RocksDatabase>, Error> open_unchanged(const std::string& path) {
   for (int attempt = 0; attempt < kViewAttemptsMax; ++attempt) {
     const std::string before = manifest_version(path);
     auto opened = RocksDatabase::open(path, RocksDatabase::Mode::kReadOnly, {});
     if (manifest_version(path) != before) continue;
-    if (!opened) return std::unexpected(opened.error().ToString());
+    if (!opened) return status_error(opened.error());
     return *std::move(opened);
   }
-  return std::unexpected("the node writes faster than it can be opened; stop the node");
+  return make_error(ErrorCode::kIo, "the node writes faster than it can be opened; stop the node");
 }
 
 }  // namespace
 
 LogView::~LogView() = default;
 
-std::expected<std::unique_ptr<LogView>, std::string> LogView::open(const std::string& path) {
-  const auto fail = [&path](const std::string& why) {
-    return std::unexpected(fmt::format("the log in {} can't be read: {}", path, why));
+std::expected<std::unique_ptr<LogView>, Error> LogView::open(const std::string& path) {
+  const auto fail = [&path](const Error& error) {
+    return make_error(error.code, fmt::format("the log in {} can't be read: {}", path, error.text));
   };
   auto database = open_unchanged(path);
   if (!database) return fail(database.error());
@@ -56,7 +56,7 @@ std::expected<std::unique_ptr<LogView>, std::string> LogView::open(const std::st
   return view;
 }
 
-std::expected<void, std::string> LogView::read(
+std::expected<void, Error> LogView::read(
     raft::Index from, const std::function<bool(const raft::Entry&)>& visit) const {
   rocksdb::ReadOptions options;
   options.fill_cache = false;
@@ -65,13 +65,15 @@ std::expected<void, std::string> LogView::read(
   const EntryKey key = entry_key(from);
   it->Seek({key.data(), key.size()});
   for (raft::Index index = from; index <= last_; ++index, it->Next()) {
-    const auto fail = [&](const std::string& why) {
-      return std::unexpected(fmt::format(
-          "entry {} in {} can't be read: {}. If the node runs, it may just have cut its log: try "
-          "again",
-          index, path_, why));
+    const auto fail = [&](const Error& error) {
+      return make_error(error.code, fmt::format("entry {} in {} can't be read: {}. If the node "
+                                                "runs, it may just have cut its log: try again",
+                                                index, path_, error.text));
     };
-    if (!it->Valid()) return fail(it->status().ok() ? "it is missing" : it->status().ToString());
+    if (!it->Valid()) {
+      return fail(it->status().ok() ? Error{ErrorCode::kCorruption, "it is missing"}
+                                    : status_error(it->status()).error());
+    }
     const auto entry = decode_entry_record(index, {it->value().data(), it->value().size()});
     if (!entry) return fail(entry.error());
     if (!visit(*entry)) break;

@@ -7,6 +7,7 @@
 #include <memory>
 #include <string>
 
+#include "base/error.h"
 #include "raft/types.h"
 
 namespace raftkv::storage {
@@ -16,7 +17,7 @@ class RocksDatabase;
 class LogView {
  public:
   // `path`: as for RocksLogStore. Errors are one line.
-  static std::expected<std::unique_ptr<LogView>, std::string> open(const std::string& path);
+  static std::expected<std::unique_ptr<LogView>, Error> open(const std::string& path);
   ~LogView();
 
   raft::Index first() const { return first_; }
@@ -25,7 +26,7 @@ class LogView {
   raft::Index committed() const { return committed_; }
 
   // Visits the entries from `from` to last(), until `visit` returns false.
-  [[nodiscard]] std::expected<void, std::string> read(
+  [[nodiscard]] std::expected<void, Error> read(
       raft::Index from, const std::function<bool(const raft::Entry&)>& visit) const;
 
  private:

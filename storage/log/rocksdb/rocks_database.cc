@@ -10,6 +10,17 @@
 
 namespace raftkv::storage {
 
+ErrorCode code_of_status(const rocksdb::Status& status) {
+  if (status.IsCorruption() || status.IsPathNotFound() || status.IsNotFound()) {
+    return ErrorCode::kCorruption;
+  }
+  return status.IsNoSpace() ? ErrorCode::kDiskFull : ErrorCode::kIo;
+}
+
+std::unexpected<Error> status_error(const rocksdb::Status& status) {
+  return make_error(code_of_status(status), status.ToString());
+}
+
 std::expected<std::unique_ptr<RocksDatabase>, rocksdb::Status> RocksDatabase::open(
     const std::string& path, Mode mode, const Options& options) {
   rocksdb::DBOptions db_options = log_db_options(options.env);
@@ -48,24 +59,25 @@ RocksDatabase::~RocksDatabase() {
   for (rocksdb::ColumnFamilyHandle* handle : handles_) db_->DestroyColumnFamilyHandle(handle);
 }
 
-std::expected<std::optional<std::string>, std::string> RocksDatabase::read_fact(
-    const char* key) const {
+std::expected<std::optional<std::string>, Error> RocksDatabase::read_fact(const char* key) const {
   std::string value;
   const rocksdb::Status status = db_->Get(rocksdb::ReadOptions(), meta_, key, &value);
   if (status.IsNotFound()) return std::nullopt;
   if (!status.ok()) {
-    return std::unexpected(fmt::format("the {} can't be read: {}", key, status.ToString()));
+    return make_error(code_of_status(status),
+                      fmt::format("the {} can't be read: {}", key, status.ToString()));
   }
   return value;
 }
 
-std::expected<LogFacts, std::string> RocksDatabase::read_facts() const {
+std::expected<LogFacts, Error> RocksDatabase::read_facts() const {
   LogFacts facts;
   const auto position = read_fact(kPositionKey);
   if (!position) return std::unexpected(position.error());
   if (*position) {
     const auto decoded = decode_position(**position);
-    if (!decoded) return std::unexpected("the position is damaged: " + decoded.error());
+    if (!decoded)
+      return make_error(ErrorCode::kCorruption, "the position is damaged: " + decoded.error());
     facts.position = *decoded;
   }
   const auto state = read_fact(kHardStateKey);
@@ -73,7 +85,8 @@ std::expected<LogFacts, std::string> RocksDatabase::read_facts() const {
   if (*state) {
     const auto decoded = decode_hard_state(**state);
     if (!decoded) {
-      return std::unexpected("the hard state (term and vote) is damaged: " + decoded.error());
+      return make_error(ErrorCode::kCorruption,
+                        "the hard state (term and vote) is damaged: " + decoded.error());
     }
     facts.hard_state = *decoded;
   }
@@ -82,17 +95,20 @@ std::expected<LogFacts, std::string> RocksDatabase::read_facts() const {
   if (*snapshots) {
     auto decoded = decode_snapshots(**snapshots);
     if (!decoded) {
-      return std::unexpected("the record of snapshots is damaged: " + decoded.error());
+      return make_error(ErrorCode::kCorruption,
+                        "the record of snapshots is damaged: " + decoded.error());
     }
     facts.snapshots = *std::move(decoded);
   }
 
   const raft::Index newest = facts.snapshots.empty() ? 0 : facts.snapshots.front().index;
   if (!facts.position && (*state || *snapshots)) {
-    return std::unexpected("the position is missing, though other facts are there");
+    return make_error(ErrorCode::kCorruption,
+                      "the position is missing, though other facts are there");
   }
   if (facts.position && facts.position->snapshot_index != newest) {
-    return std::unexpected(
+    return make_error(
+        ErrorCode::kCorruption,
         fmt::format("the newest recorded snapshot is at {}, but one at {} was recorded last",
                     newest, facts.position->snapshot_index));
   }

@@ -11,10 +11,17 @@
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "raft/types.h"
 #include "storage/log/record.h"
 
 namespace raftkv::storage {
+
+// kCorruption if a failed status means that bytes are damaged or missing, and not just out of
+// reach.
+ErrorCode code_of_status(const rocksdb::Status& status);
+// The same code, with RocksDB's text.
+std::unexpected<Error> status_error(const rocksdb::Status& status);
 
 // The content of the column family `meta`.
 struct LogFacts {
@@ -51,13 +58,13 @@ class RocksDatabase {
   const std::vector<rocksdb::ColumnFamilyHandle*>& families() const { return handles_; }
 
   // The error is one line: which fact is damaged, and how.
-  std::expected<LogFacts, std::string> read_facts() const;
+  std::expected<LogFacts, Error> read_facts() const;
   // Durable when this returns.
   rocksdb::Status write_facts(const LogFacts& facts);
 
  private:
   RocksDatabase() = default;
-  std::expected<std::optional<std::string>, std::string> read_fact(const char* key) const;
+  std::expected<std::optional<std::string>, Error> read_fact(const char* key) const;
 
   rocksdb::Env* plain_env_ = nullptr;
   std::unique_ptr<rocksdb::Env> guarded_env_;  // must outlive db_

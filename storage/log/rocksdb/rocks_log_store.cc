@@ -61,8 +61,9 @@ uint64_t random_origin() {
   return (uint64_t{random()} << 32 | random()) | 1;
 }
 
-WriteError fatal(std::string text) {
-  return {.disk_full = false, .text = std::move(text)};
+// The store is unusable. So the code is never kDiskFull, which would make the caller try again.
+std::unexpected<Error> fatal(std::string text) {
+  return make_error(ErrorCode::kIo, std::move(text));
 }
 
 }  // namespace
@@ -74,10 +75,10 @@ class RocksLogStore::Impl {
   Impl(const Impl&) = delete;
   Impl& operator=(const Impl&) = delete;
 
-  std::expected<void, std::string> open();
-  std::expected<raft::RecoveredState, std::string> recover();
-  std::expected<void, std::string> discard_log(Discard what);
-  std::expected<void, WriteError> write(std::span<const raft::DiskWrite* const> batch);
+  std::expected<void, Error> open();
+  std::expected<raft::RecoveredState, Error> recover();
+  std::expected<void, Error> discard_log(Discard what);
+  std::expected<void, Error> write(std::span<const raft::DiskWrite* const> batch);
   void read(raft::Index first, raft::Index last, size_t bytes_limit,
             std::vector<raft::Entry>& out) const;
   LogStoreStats stats() const;
@@ -97,14 +98,14 @@ class RocksLogStore::Impl {
   };
 
   // Opening and closing.
-  std::expected<void, std::string> make_wal_preallocator();
+  std::expected<void, Error> make_wal_preallocator();
   rocksdb::Status open_database(RocksDatabase::Mode mode);
   bool only_the_log_is_damaged() const;
   void close();
-  std::expected<void, WriteError> reopen();
+  std::expected<void, Error> reopen();
 
   // Recovery.
-  std::expected<LogFacts, std::string> recover_facts() const;
+  std::expected<LogFacts, Error> recover_facts() const;
 
   // Writing.
   Draft begin_draft() const;
@@ -112,7 +113,7 @@ class RocksLogStore::Impl {
   void stage_entries(const std::vector<raft::Entry>& entries, Draft& draft) const;
   void stage_deletions(raft::Index first, raft::Index last, Draft& draft) const;
   void stage_facts(uint64_t write_number, Draft& draft) const;
-  std::expected<void, WriteError> commit(Draft& draft, bool sync);
+  std::expected<void, Error> commit(Draft& draft, bool sync);
   void take_over(Draft& draft);
 
   void flush_first(size_t bytes);
@@ -168,9 +169,10 @@ RocksLogStore::Impl::Impl(std::string path, RocksLogOptions options)
       listener_(std::make_shared<LogListener>(sweeper_)),
       first_flush_after_(options_.first_flush_bytes) {}
 
-std::expected<void, std::string> RocksLogStore::Impl::open() {
-  const auto fail = [this](const std::string& why) {
-    return std::unexpected(fmt::format("the log store in {} can't be opened: {}", path_, why));
+std::expected<void, Error> RocksLogStore::Impl::open() {
+  const auto fail = [this](const Error& error, std::string_view advice = "") {
+    return make_error(error.code, fmt::format("the log store in {} can't be opened: {}{}", path_,
+                                              error.text, advice));
   };
   if (auto finished = finish_replacement(path_, base_env_); !finished) {
     return fail(finished.error());
@@ -179,19 +181,20 @@ std::expected<void, std::string> RocksLogStore::Impl::open() {
   const bool exists = base_env_->FileExists(path_ + "/CURRENT").ok();
   if (!exists) {
     if (auto none = check_holds_no_write(path_, base_env_); !none) {
-      return fail(none.error() + kWhatToDo);
+      return fail(none.error(), kWhatToDo);
     }
   }
   if (exists) {
     auto audit = audit_wal(path_, base_env_);
-    if (!audit) return fail(audit.error() + kWhatToDo);
+    if (!audit) return fail(audit.error(), kWhatToDo);
     audit_ = *audit;
   }
   if (auto made = make_wal_preallocator(); !made) return fail(made.error());
   const rocksdb::Status status = open_database(RocksDatabase::Mode::kReadWrite);
   if (status.ok()) return {};
-  if (!exists || !means_damage(status)) return fail(status.ToString());
-  if (!only_the_log_is_damaged()) return fail(status.ToString() + kWhatToDo);
+  const Error error = status_error(status).error();
+  if (!exists || error.code != ErrorCode::kCorruption) return fail(error);
+  if (!only_the_log_is_damaged()) return fail(error, kWhatToDo);
   unreadable_ =
       fmt::format("the log's table files in {} can't be opened: {}", path_, status.ToString());
   // No file may come or go while recover() looks at the damage.
@@ -200,13 +203,13 @@ std::expected<void, std::string> RocksLogStore::Impl::open() {
   return {};
 }
 
-std::expected<void, std::string> RocksLogStore::Impl::make_wal_preallocator() {
+std::expected<void, Error> RocksLogStore::Impl::make_wal_preallocator() {
   const size_t file_bytes = options_.memtable_bytes + options_.memtable_bytes / 4;
   wal_preallocator_ =
       std::make_shared<WalPreallocator>(std::make_shared<SlowUnlink>(base_env_->GetFileSystem()),
                                         path_, options_.spare_wal_files, file_bytes);
   const rocksdb::Status made = base_env_->CreateDirIfMissing(path_);
-  if (!made.ok()) return std::unexpected(made.ToString());
+  if (!made.ok()) return status_error(made);
   wal_preallocator_->start();
   env_ = rocksdb::NewCompositeEnv(wal_preallocator_);
   return {};
@@ -246,16 +249,16 @@ void RocksLogStore::Impl::close() {
 
 // RocksDB met a full disk. The failed write was not synced. Whether its bytes are on the disk does
 // not matter: the whole write will be repeated, with the same result.
-std::expected<void, WriteError> RocksLogStore::Impl::reopen() {
+std::expected<void, Error> RocksLogStore::Impl::reopen() {
   const auto fail = [this](const std::string& why) {
     failure_ =
         fmt::format("the log in {} can't be opened again after the disk was full: {}", path_, why);
-    return std::unexpected(fatal(failure_));
+    return fatal(failure_);
   };
   const std::unique_lock lock(database_mutex_);
   database_.reset();
   const auto audit = audit_wal(path_, base_env_);
-  if (!audit) return fail(audit.error());
+  if (!audit) return fail(audit.error().text);
   const std::optional<Position>& last = audit->last;
   const uint64_t found = last ? last->write_number : 0;
   if (found != write_number_ && found != write_number_ + 1) {
@@ -273,7 +276,7 @@ std::expected<void, WriteError> RocksLogStore::Impl::reopen() {
   // Durable entries can be read in the meantime.
   const rocksdb::Status readable = open_database(RocksDatabase::Mode::kReadOnly);
   if (!readable.ok()) return fail(readable.ToString());
-  return std::unexpected(WriteError{.disk_full = true, .text = status.ToString()});
+  return make_error(ErrorCode::kDiskFull, status.ToString());
 }
 
 // Deletes the table files that have only dropped entries. Files on level 0 and files in a
@@ -295,11 +298,14 @@ void RocksLogStore::Impl::sweep() {
 
 // --- recovery ---------------------------------------------------------------------------------
 
-std::expected<raft::RecoveredState, std::string> RocksLogStore::Impl::recover() {
+std::expected<raft::RecoveredState, Error> RocksLogStore::Impl::recover() {
   if (recovered_) die("recover() was called twice");
   damage_.reset();
   auto facts = recover_facts();
-  if (!facts) return std::unexpected(fmt::format("{} in {}{}", facts.error(), path_, kWhatToDo));
+  if (!facts) {
+    return make_error(facts.error().code,
+                      fmt::format("{} in {}{}", facts.error().text, path_, kWhatToDo));
+  }
   const std::optional<Position>& position = facts->position;
   LogExtent extent = position ? position->extent : LogExtent{};
   // Earlier releases did not store the lost term. No entry has a later term than its node.
@@ -309,20 +315,20 @@ std::expected<raft::RecoveredState, std::string> RocksLogStore::Impl::recover() 
   RestoredLog log(extent);
   if (!database_) {
     auto assessed = assess_wreck(path_, extent, unreadable_);
-    if (!assessed) return std::unexpected(assessed.error() + kWhatToDo);
+    if (!assessed) return make_error(assessed.error().code, assessed.error().text + kWhatToDo);
     damage_ = *std::move(assessed);
   } else if (auto walked = walk_log(*database_, extent, options_.progress, log); !walked) {
     const std::string what = fmt::format("{} in {}", walked.error().text, path_);
-    if (!walked.error().is_damage) return std::unexpected(what);
+    if (walked.error().code != ErrorCode::kCorruption) return make_error(walked.error().code, what);
     damage_ = assess_damage(*database_, extent, what);
   }
   if (damage_ && !position) {
     const std::string what = std::exchange(damage_, {})->text + ", and no position is there";
-    return std::unexpected(what + kWhatToDo);
+    return make_error(ErrorCode::kCorruption, what + kWhatToDo);
   }
   found_ = *facts;
   if (position) found_->position->extent = extent;
-  if (damage_) return std::unexpected(damage_->text);
+  if (damage_) return make_error(ErrorCode::kCorruption, damage_->text);
   write_number_ = position ? position->write_number : 0;
   origin_ = position && position->origin != 0 ? position->origin : random_origin();
   hard_state_ = facts->hard_state;
@@ -336,13 +342,13 @@ std::expected<raft::RecoveredState, std::string> RocksLogStore::Impl::recover() 
   return std::move(log).finish(hard_state_, state_);
 }
 
-std::expected<LogFacts, std::string> RocksLogStore::Impl::recover_facts() const {
+std::expected<LogFacts, Error> RocksLogStore::Impl::recover_facts() const {
   std::unique_ptr<RocksDatabase> facts_only;
   if (!database_) {
     auto opened = RocksDatabase::open(
         path_, RocksDatabase::Mode::kReadOnlyFacts,
         {.memtable_bytes = options_.memtable_bytes, .env = base_env_, .listener = nullptr});
-    if (!opened) return std::unexpected(opened.error().ToString());
+    if (!opened) return status_error(opened.error());
     facts_only = *std::move(opened);
   }
   auto facts = (database_ ? database_ : facts_only)->read_facts();
@@ -350,14 +356,15 @@ std::expected<LogFacts, std::string> RocksLogStore::Impl::recover_facts() const 
     return position ? position->write_number : 0;
   };
   if (facts && facts->position != audit_.last) {
-    return std::unexpected(
+    return make_error(
+        ErrorCode::kCorruption,
         fmt::format("the database ends with write {}, but its files were seen to end with write {}",
                     write_of(facts->position), write_of(audit_.last)));
   }
   return facts;
 }
 
-std::expected<void, std::string> RocksLogStore::Impl::discard_log(Discard what) {
+std::expected<void, Error> RocksLogStore::Impl::discard_log(Discard what) {
   if (!found_) die("discard_log() belongs between recover() and the first write");
   LogFacts facts = *std::exchange(found_, std::nullopt);
   if (what == Discard::kAll) facts.snapshots.clear();
@@ -382,17 +389,17 @@ std::expected<void, std::string> RocksLogStore::Impl::discard_log(Discard what) 
   audit_ = {.flushed = std::nullopt, .last = facts.position};
   const rocksdb::Status status = open_database(RocksDatabase::Mode::kReadWrite);
   if (status.ok()) return {};
-  return std::unexpected(
-      fmt::format("the emptied log in {} can't be opened: {}", path_, status.ToString()));
+  return make_error(code_of_status(status), fmt::format("the emptied log in {} can't be opened: {}",
+                                                        path_, status.ToString()));
 }
 
 // --- writing ----------------------------------------------------------------------------------
 
-std::expected<void, WriteError> RocksLogStore::Impl::write(
+std::expected<void, Error> RocksLogStore::Impl::write(
     std::span<const raft::DiskWrite* const> batch) {
   if (!recovered_) die("write() was called before recover()");
   if (!failure_.empty()) {
-    return std::unexpected(fatal("nothing is written after a write that failed: " + failure_));
+    return fatal("nothing is written after a write that failed: " + failure_);
   }
   found_.reset();
   Draft draft = begin_draft();
@@ -465,10 +472,9 @@ void RocksLogStore::Impl::stage_facts(uint64_t write_number, Draft& draft) const
   check_put(draft.updates.Put(meta, kPositionKey, encode_position(position)), "the position");
 }
 
-std::expected<void, WriteError> RocksLogStore::Impl::commit(Draft& draft, bool sync) {
+std::expected<void, Error> RocksLogStore::Impl::commit(Draft& draft, bool sync) {
   if (!room_.allows(draft.updates.GetDataSize())) {
-    return std::unexpected(
-        WriteError{.disk_full = true, .text = fmt::format("the disk of {} is full", path_)});
+    return make_error(ErrorCode::kDiskFull, fmt::format("the disk of {} is full", path_));
   }
   if (ran_full_ || listener_->background_full()) {
     ran_full_ = true;
@@ -484,10 +490,10 @@ std::expected<void, WriteError> RocksLogStore::Impl::commit(Draft& draft, bool s
     // After a failed sync nothing is certain, whatever the reason was.
     if (status.IsNoSpace() && !wal_preallocator_->sync_failed()) {
       ran_full_ = true;
-      return std::unexpected(WriteError{.disk_full = true, .text = std::move(text)});
+      return make_error(ErrorCode::kDiskFull, std::move(text));
     }
     failure_ = std::move(text);
-    return std::unexpected(fatal(failure_));
+    return fatal(failure_);
   }
   write_number_ = write_number;
   if (first_flush_after_ != 0) flush_first(draft.updates.GetDataSize());
@@ -544,7 +550,7 @@ void RocksLogStore::Impl::read(raft::Index first, raft::Index last, size_t bytes
     if (view(it->key()) != view(slice(entry_key(index)))) break;
     auto entry = decode_entry_record(index, view(it->value()));
     if (!entry) {
-      die(fmt::format("log entry {} in {} is damaged: {}{}", index, path_, entry.error(),
+      die(fmt::format("log entry {} in {} is damaged: {}{}", index, path_, entry.error().text,
                       kStartAgain));
     }
     if (index > first && bytes + entry->bytes() > bytes_limit) return;
@@ -581,7 +587,7 @@ LogStoreStats RocksLogStore::Impl::stats() const {
 RocksLogStore::RocksLogStore(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
 RocksLogStore::~RocksLogStore() = default;
 
-std::expected<std::unique_ptr<RocksLogStore>, std::string> RocksLogStore::open(
+std::expected<std::unique_ptr<RocksLogStore>, Error> RocksLogStore::open(
     const std::string& path, const RocksLogOptions& options) {
   auto impl = std::make_unique<Impl>(path, options);
   const auto opened = impl->open();
@@ -589,7 +595,7 @@ std::expected<std::unique_ptr<RocksLogStore>, std::string> RocksLogStore::open(
   return std::unique_ptr<RocksLogStore>(new RocksLogStore(std::move(impl)));
 }
 
-std::expected<raft::RecoveredState, std::string> RocksLogStore::recover() {
+std::expected<raft::RecoveredState, Error> RocksLogStore::recover() {
   return impl_->recover();
 }
 const std::optional<LogDamage>& RocksLogStore::damage() const {
@@ -598,11 +604,10 @@ const std::optional<LogDamage>& RocksLogStore::damage() const {
 std::vector<raft::SnapshotMeta> RocksLogStore::snapshots() const {
   return impl_->snapshots();
 }
-std::expected<void, std::string> RocksLogStore::discard_log(Discard what) {
+std::expected<void, Error> RocksLogStore::discard_log(Discard what) {
   return impl_->discard_log(what);
 }
-std::expected<void, WriteError> RocksLogStore::write(
-    std::span<const raft::DiskWrite* const> batch) {
+std::expected<void, Error> RocksLogStore::write(std::span<const raft::DiskWrite* const> batch) {
   return impl_->write(batch);
 }
 bool RocksLogStore::disk_full() const {

@@ -16,6 +16,7 @@
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "storage/log/log_store.h"
 
 namespace rocksdb {
@@ -50,21 +51,21 @@ class RocksLogStore : public LogStore {
  public:
   // Opens or creates the store in the directory `path`, whose parent exists. If the write-ahead log
   // is damaged, nothing on the disk is changed. The error is one line.
-  static std::expected<std::unique_ptr<RocksLogStore>, std::string> open(
+  static std::expected<std::unique_ptr<RocksLogStore>, Error> open(
       const std::string& path, const RocksLogOptions& options = {});
 
   ~RocksLogStore() override;
   RocksLogStore(const RocksLogStore&) = delete;
   RocksLogStore& operator=(const RocksLogStore&) = delete;
 
-  std::expected<raft::RecoveredState, std::string> recover() override;
+  std::expected<raft::RecoveredState, Error> recover() override;
   const std::optional<LogDamage>& damage() const override;
   std::vector<raft::SnapshotMeta> snapshots() const override;
-  std::expected<void, std::string> discard_log(Discard what) override;
+  std::expected<void, Error> discard_log(Discard what) override;
 
   // A group whose DiskWrites only move the commit index needs no sync: that index is a hint, and is
   // written with the next group. A group without any change is not written.
-  [[nodiscard]] std::expected<void, WriteError> write(
+  [[nodiscard]] std::expected<void, Error> write(
       std::span<const raft::DiskWrite* const> batch) override;
   bool disk_full() const override;
 

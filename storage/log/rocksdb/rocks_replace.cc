@@ -62,9 +62,10 @@ rocksdb::Status make_fresh(const std::string& path, const LogFacts& facts, size_
   return (*database)->write_facts(facts);
 }
 
-std::expected<void, std::string> told(const std::string& path, const rocksdb::Status& status) {
+std::expected<void, Error> told(const std::string& path, const rocksdb::Status& status) {
   if (status.ok()) return {};
-  return std::unexpected(
+  return make_error(
+      code_of_status(status),
       fmt::format("the damaged log in {} can't be replaced: {}", path, status.ToString()));
 }
 
@@ -81,19 +82,19 @@ rocksdb::Status remove_kept(const std::string& path, rocksdb::Env* env) {
   return exists(env, kept_path(path)) ? remove_directory(kept_path(path), env) : rocksdb::Status();
 }
 
-std::expected<void, std::string> replace_database(const std::string& path, const LogFacts& facts,
-                                                  size_t memtable_bytes, rocksdb::Env* env) {
+std::expected<void, Error> replace_database(const std::string& path, const LogFacts& facts,
+                                            size_t memtable_bytes, rocksdb::Env* env) {
   const rocksdb::Status status = make_fresh(path, facts, memtable_bytes, env);
   return status.ok() ? put_in_place(path, env) : told(path, status);
 }
 
-std::expected<void, std::string> put_in_place(const std::string& path, rocksdb::Env* env) {
+std::expected<void, Error> put_in_place(const std::string& path, rocksdb::Env* env) {
   rocksdb::Status status = sync_parent(path, env);
   if (status.ok()) status = move_into_place(path, env);
   return told(path, status);
 }
 
-std::expected<void, std::string> finish_replacement(const std::string& path, rocksdb::Env* env) {
+std::expected<void, Error> finish_replacement(const std::string& path, rocksdb::Env* env) {
   rocksdb::Status status;
   if (!exists(env, path) && exists(env, replaced_path(path))) {
     // The old one is moved away only when the new one is complete.
@@ -103,10 +104,11 @@ std::expected<void, std::string> finish_replacement(const std::string& path, roc
   }
   for (const std::string& other : {fresh_path(path), kept_path(path)}) {
     if (exists(env, path) || !exists(env, other)) continue;
-    return std::unexpected(fmt::format(
-        "{} is missing, but {} is there: somebody moved files; put the log back, or remove this "
-        "node from the cluster (raftkv-cli members replace) and add it with an empty directory",
-        path, other));
+    return make_error(ErrorCode::kCorruption,
+                      fmt::format("{} is missing, but {} is there: somebody moved files; put the "
+                                  "log back, or remove this node from the cluster (raftkv-cli "
+                                  "members replace) and add it with an empty directory",
+                                  path, other));
   }
   if (exists(env, fresh_path(path))) status = remove_directory(fresh_path(path), env);
   if (status.ok()) status = keep_replaced(path, env);

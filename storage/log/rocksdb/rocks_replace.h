@@ -9,6 +9,7 @@
 #include <expected>
 #include <string>
 
+#include "base/error.h"
 #include "storage/log/rocksdb/rocks_database.h"
 
 namespace rocksdb {
@@ -21,14 +22,14 @@ namespace raftkv::storage {
 // open. The old one is kept as kept_path(). If one is kept there already, the old one is deleted:
 // it was damaged during a repair, and has only entries that other nodes have sent again. After a
 // crash in between, finish_replacement() finishes or reverts this.
-std::expected<void, std::string> replace_database(const std::string& path, const LogFacts& facts,
-                                                  size_t memtable_bytes, rocksdb::Env* env);
+std::expected<void, Error> replace_database(const std::string& path, const LogFacts& facts,
+                                            size_t memtable_bytes, rocksdb::Env* env);
 
 // The second half: moves a database from fresh_path() to `path`, in the same way.
-std::expected<void, std::string> put_in_place(const std::string& path, rocksdb::Env* env);
+std::expected<void, Error> put_in_place(const std::string& path, rocksdb::Env* env);
 
 // Call this before anything reads the database at `path`.
-std::expected<void, std::string> finish_replacement(const std::string& path, rocksdb::Env* env);
+std::expected<void, Error> finish_replacement(const std::string& path, rocksdb::Env* env);
 
 std::string fresh_path(const std::string& path);
 std::string kept_path(const std::string& path);

@@ -12,37 +12,33 @@ namespace {
 
 constexpr raft::Index kProgressStep = 100'000;
 
-std::unexpected<WalkFault> damage(std::string text) {
-  return std::unexpected(WalkFault{.is_damage = true, .text = std::move(text)});
-}
-std::unexpected<WalkFault> refusal(std::string text) {
-  return std::unexpected(WalkFault{.is_damage = false, .text = std::move(text)});
+std::unexpected<Error> damage(std::string text) {
+  return make_error(ErrorCode::kCorruption, std::move(text));
 }
 
-std::expected<void, WalkFault> add_record(std::string_view key, std::string_view record,
-                                          RestoredLog& log) {
+std::expected<void, Error> add_record(std::string_view key, std::string_view record,
+                                      RestoredLog& log) {
   const auto index = parse_entry_key(key);
   if (!index) return damage(fmt::format("the log holds {}", index.error()));
   const auto entry = decode_entry_record(*index, record);
-  if (!entry && is_of_another_release(record)) {
-    return refusal(fmt::format("log entry {} was written by another release: {}; start that one",
-                               *index, entry.error()));
+  if (!entry && entry.error().code == ErrorCode::kUnsupportedFormat) {
+    return make_error(entry.error().code,
+                      fmt::format("log entry {} was written by another release: {}; start that one",
+                                  *index, entry.error().text));
   }
-  if (!entry) return damage(fmt::format("log entry {} is damaged: {}", *index, entry.error()));
-  if (log.add(*entry)) return {};
-  if (!log.error_is_damage()) return refusal(log.error() + "; start the release that wrote it");
-  return damage(log.error());
+  if (!entry) return damage(fmt::format("log entry {} is damaged: {}", *index, entry.error().text));
+  auto added = log.add(*entry);
+  if (!added && added.error().code == ErrorCode::kUnsupportedFormat) {
+    added.error().text += "; start the release that wrote it";
+  }
+  return added;
 }
 
 }  // namespace
 
-bool means_damage(const rocksdb::Status& status) {
-  return status.IsCorruption() || status.IsPathNotFound() || status.IsNotFound();
-}
-
-std::expected<void, WalkFault> walk_log(const RocksDatabase& database, const LogExtent& extent,
-                                        const std::function<void(raft::Index)>& progress,
-                                        RestoredLog& log) {
+std::expected<void, Error> walk_log(const RocksDatabase& database, const LogExtent& extent,
+                                    const std::function<void(raft::Index)>& progress,
+                                    RestoredLog& log) {
   rocksdb::ReadOptions options;
   options.verify_checksums = true;
   options.fill_cache = false;
@@ -59,8 +55,9 @@ std::expected<void, WalkFault> walk_log(const RocksDatabase& database, const Log
   if (!it->status().ok()) {
     const std::string text = fmt::format("the log can't be read after entry {}: {}",
                                          log.last_index(), it->status().ToString());
-    if (means_damage(it->status())) return damage(text);
-    return refusal(text + "; check the disk, then start this node again");
+    const ErrorCode code = code_of_status(it->status());
+    if (code == ErrorCode::kCorruption) return damage(text);
+    return make_error(code, text + "; check the disk, then start this node again");
   }
   if (log.last_index() != extent.last_index || log.last_term() != extent.last_term) {
     return damage(fmt::format(

@@ -54,7 +54,7 @@ class NewLog {
   }
 
   // `known_end`: the last entry that there was, according to the sources; 0: not known.
-  std::expected<Salvaged, std::string> finish(raft::Index known_end, raft::Term term) {
+  std::expected<Salvaged, Error> finish(raft::Index known_end, raft::Term term) {
     write();
     if (status_.ok()) {
       status_ = database_.db().Flush(rocksdb::FlushOptions(), database_.families());
@@ -69,7 +69,7 @@ class NewLog {
     facts.hard_state = {.term = std::max(term, last_.term), .vote = 0, .commit = last_.index};
     if (base_.index != 0) facts.snapshots = {base_};
     if (status_.ok()) status_ = database_.write_facts(facts);
-    if (!status_.ok()) return std::unexpected(status_.ToString());
+    if (!status_.ok()) return status_error(status_);
     if (known_end > last_.index) lost_.push_back({.first = last_.index + 1, .last = known_end});
     return Salvaged{.lost = std::move(lost_), .open_end = known_end == 0 ? last_.index : 0};
   }
@@ -122,7 +122,7 @@ class PartReader {
   PartReader(const LogPart& part, const std::string& directory, NewLog& log)
       : part_(part), log_(log), source_(directory), all_files_(directory + ".all") {}
 
-  std::expected<void, std::string> read() {
+  std::expected<void, Error> read() {
     if (auto opened = source_.open(part_.path, Wreck::By::kManifest); !opened) {
       looked_at_all_ = true;
       if (opened = source_.open(part_.path, Wreck::By::kAllFiles); !opened) return opened;
@@ -146,7 +146,7 @@ class PartReader {
       fill_gap(extent.last_index, std::numeric_limits<raft::Term>::max());
     }
     if (error_.empty()) return {};
-    return std::unexpected(error_);
+    return make_error(ErrorCode::kUnsupportedFormat, error_);
   }
 
   raft::Index known_end() const { return known_end_; }  // 0: it is not known
@@ -189,12 +189,15 @@ class PartReader {
 
 }  // namespace
 
-std::expected<Salvaged, std::string> salvage_log(const std::vector<LogPart>& parts,
-                                                 const raft::SnapshotMeta& base,
-                                                 const std::string& into) {
+std::expected<Salvaged, Error> salvage_log(const std::vector<LogPart>& parts,
+                                           const raft::SnapshotMeta& base,
+                                           const std::string& into) {
   const auto made = RocksDatabase::open(into, RocksDatabase::Mode::kReadWrite,
                                         {.memtable_bytes = kSalvageMemtableBytes});
-  if (!made) return std::unexpected(fmt::format("{}: {}", into, made.error().ToString()));
+  if (!made) {
+    return make_error(code_of_status(made.error()),
+                      fmt::format("{}: {}", into, made.error().ToString()));
+  }
   NewLog log(**made, base);
   raft::Index known_end = 0;
   raft::Term term = 0;
@@ -212,15 +215,15 @@ std::string salvaged_path(const std::string& path) {
   return fresh_path(path);
 }
 
-std::expected<void, std::string> adopt_salvaged(const std::string& path,
-                                                const std::string& old_path) {
+std::expected<void, Error> adopt_salvaged(const std::string& path, const std::string& old_path) {
   std::error_code error;
   // The log that an earlier repair kept aside has been read, too.
   fs::rename(kept_path(path), old_path + ".damaged", error);
   if (auto placed = put_in_place(path, rocksdb::Env::Default()); !placed) return placed;
   fs::rename(kept_path(path), old_path, error);
   if (!error) return {};
-  return std::unexpected(fmt::format("{} can't be renamed: {}", kept_path(path), error.message()));
+  return make_error(ErrorCode::kIo,
+                    fmt::format("{} can't be renamed: {}", kept_path(path), error.message()));
 }
 
 }  // namespace raftkv::storage

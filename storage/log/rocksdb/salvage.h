@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "raft/types.h"
 #include "storage/log/rocksdb/log_survey.h"
 
@@ -28,14 +29,12 @@ struct Salvaged {
 // Makes a log in `into`, which must not exist yet. It has all intact entries of `parts` after the
 // snapshot `base` (index 0: none). The parts are in ascending order, and are not changed. The error
 // is one line.
-std::expected<Salvaged, std::string> salvage_log(const std::vector<LogPart>& parts,
-                                                 const raft::SnapshotMeta& base,
-                                                 const std::string& into);
+std::expected<Salvaged, Error> salvage_log(const std::vector<LogPart>& parts,
+                                           const raft::SnapshotMeta& base, const std::string& into);
 
 // Where to make a log that will replace the one at `path`.
 std::string salvaged_path(const std::string& path);
 // Moves that log to `path`. The old one, which no process has open, becomes `old_path`.
-std::expected<void, std::string> adopt_salvaged(const std::string& path,
-                                                const std::string& old_path);
+std::expected<void, Error> adopt_salvaged(const std::string& path, const std::string& old_path);
 
 }  // namespace raftkv::storage

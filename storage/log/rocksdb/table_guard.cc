@@ -25,12 +25,6 @@ constexpr size_t kTypeAndChecksumBytes = 5;
 constexpr size_t kTableEndBytes = 16 << 10;
 constexpr std::string_view kPropertiesName = "rocksdb.properties";
 
-uint32_t u32_at(std::string_view bytes, size_t at) {
-  uint32_t number = 0;
-  for (size_t i = 4; i-- > 0;) number = number << 8 | static_cast<uint8_t>(bytes[at + i]);
-  return number;
-}
-
 // `end` is the end of a file, from the offset `from` on. Reads a place, and returns the block there
 // if it is intact.
 std::optional<std::string_view> take_block(WireReader& place, std::string_view end, uint64_t from) {
@@ -40,7 +34,7 @@ std::optional<std::string_view> take_block(WireReader& place, std::string_view e
   end.remove_prefix(offset - from);
   if (size > end.size() || end.size() - size < kTypeAndChecksumBytes) return std::nullopt;
   const auto checksum = static_cast<uint32_t>(XXH3_64bits(end.data(), size));
-  if (end[size] != rocksdb::kNoCompression || u32_at(end, size + 1) != checksum)
+  if (end[size] != rocksdb::kNoCompression || load_fixed<uint32_t>(&end[size + 1]) != checksum)
     return std::nullopt;
   return end.substr(0, size);
 }
@@ -49,7 +43,8 @@ bool is_safe_to_open(std::string_view end, uint64_t from) {
   if (end.size() < kFooterBytes) return false;
   const std::string_view footer = end.substr(end.size() - kFooterBytes);
   // No other format is written. RocksDB would take zeros here for a format without checksums.
-  if (footer[0] != rocksdb::kXXH3 || u32_at(footer, kFooterVersionAt) != kTableFormatVersion)
+  if (footer[0] != rocksdb::kXXH3 ||
+      load_fixed<uint32_t>(&footer[kFooterVersionAt]) != kTableFormatVersion)
     return false;
   WireReader places(footer.substr(1));
   const auto directory = take_block(places, end, from);

@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <optional>
 
+#include "base/wire.h"
 #include "storage/log/record.h"
 
 // A table file begins with its blocks of data, which are not compressed (rocks_options.cc):
@@ -41,8 +42,7 @@ std::optional<std::string_view> take_row(std::string_view& rest) {
 void skip_block_end(std::string_view& rest) {
   uint32_t before = 0;
   for (size_t count = 0; 4 * count + 4 + kBlockTrailerBytes <= rest.size(); ++count) {
-    uint32_t number = 0;
-    for (size_t i = 4; i-- > 0;) number = number << 8 | static_cast<uint8_t>(rest[4 * count + i]);
+    const auto number = load_fixed<uint32_t>(&rest[4 * count]);
     if (count > 0 && number == count) return rest.remove_prefix(4 * count + 4 + kBlockTrailerBytes);
     if (count == 0 ? number != 0 : number <= before) return;
     before = number;

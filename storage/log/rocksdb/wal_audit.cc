@@ -12,6 +12,7 @@
 #include <string_view>
 #include <vector>
 
+#include "storage/log/rocksdb/rocks_database.h"
 #include "storage/log/rocksdb/rocks_options.h"
 #include "storage/log/rocksdb/table_guard.h"
 #include "storage/log/rocksdb/wal_reader.h"
@@ -65,14 +66,17 @@ class TableFilesOnly : public rocksdb::WalFilter {
 };
 
 // The position in the table files, without the write-ahead log.
-std::expected<std::optional<Position>, std::string> read_flushed_position(
+std::expected<std::optional<Position>, Error> read_flushed_position(
     rocksdb::DB& db, rocksdb::ColumnFamilyHandle* meta) {
   std::string value;
   const rocksdb::Status status = db.Get(rocksdb::ReadOptions(), meta, kPositionKey, &value);
   if (status.IsNotFound()) return std::optional<Position>();
-  if (!status.ok()) return std::unexpected(status.ToString());
+  if (!status.ok()) return status_error(status);
   const auto position = decode_position(value);
-  if (!position) return std::unexpected("the stored position is damaged: " + position.error());
+  if (!position) {
+    return make_error(ErrorCode::kCorruption,
+                      "the stored position is damaged: " + position.error());
+  }
   return *position;
 }
 
@@ -83,8 +87,7 @@ struct TableFiles {
   std::optional<Position> flushed;
 };
 
-std::expected<TableFiles, std::string> look_at_table_files(const std::string& path,
-                                                           rocksdb::Env* env) {
+std::expected<TableFiles, Error> look_at_table_files(const std::string& path, rocksdb::Env* env) {
   TableFilesOnly filter;
   rocksdb::DBOptions options = log_db_options(env);
   options.create_if_missing = false;
@@ -94,7 +97,7 @@ std::expected<TableFiles, std::string> look_at_table_files(const std::string& pa
 
   std::vector<std::string> families;
   rocksdb::Status status = rocksdb::DB::ListColumnFamilies(options, path, &families);
-  if (!status.ok()) return std::unexpected(status.ToString());
+  if (!status.ok()) return status_error(status);
   // If a crash interrupted the making of the database, our families are missing: nothing was
   // written.
   if (std::ranges::find(families, kMetaFamily) == families.end()) return TableFiles{};
@@ -106,7 +109,7 @@ std::expected<TableFiles, std::string> look_at_table_files(const std::string& pa
   std::vector<rocksdb::ColumnFamilyHandle*> handles;
   rocksdb::DB* raw = nullptr;
   status = rocksdb::DB::OpenForReadOnly(options, path, descriptors, &handles, &raw);
-  if (!status.ok()) return std::unexpected(status.ToString());
+  if (!status.ok()) return status_error(status);
   const std::unique_ptr<rocksdb::DB> db(raw);
 
   rocksdb::ColumnFamilyHandle* meta = handles[1];
@@ -119,12 +122,12 @@ std::expected<TableFiles, std::string> look_at_table_files(const std::string& pa
 }
 
 // Paths of the files with this ending, oldest first.
-std::expected<std::vector<std::string>, std::string> find_files(const std::string& path,
-                                                                std::string_view ending,
-                                                                rocksdb::Env* env) {
+std::expected<std::vector<std::string>, Error> find_files(const std::string& path,
+                                                          std::string_view ending,
+                                                          rocksdb::Env* env) {
   std::vector<std::string> names;
   const rocksdb::Status status = env->GetChildren(path, &names);
-  if (!status.ok()) return std::unexpected(status.ToString());
+  if (!status.ok()) return status_error(status);
   std::erase_if(names, [&](const std::string& name) { return !name.ends_with(ending); });
   std::ranges::sort(names);  // numbers have six digits or more, and longer ones are later
   std::ranges::stable_sort(names, {}, &std::string::size);
@@ -134,9 +137,8 @@ std::expected<std::vector<std::string>, std::string> find_files(const std::strin
 
 // Follows the write numbers through one file. `last` is the last write so far, and is moved on to
 // the last one in the file. Files that were flushed but not yet deleted repeat older numbers.
-std::expected<void, std::string> follow_writes(const std::string& file, rocksdb::Env* env,
-                                               uint32_t meta_family_id,
-                                               std::optional<Position>& last) {
+std::expected<void, Error> follow_writes(const std::string& file, rocksdb::Env* env,
+                                         uint32_t meta_family_id, std::optional<Position>& last) {
   auto reader = WalReader::open(env, file);
   if (!reader) return std::unexpected(reader.error());
   std::string record;
@@ -147,14 +149,17 @@ std::expected<void, std::string> follow_writes(const std::string& file, rocksdb:
     const auto position = position_in(record, meta_family_id);
     if (reader->searched() && !(position && may_follow(*position, last))) continue;
     if (!position) {
-      return std::unexpected(
+      return make_error(
+          ErrorCode::kCorruption,
           fmt::format("the position in a write in {} is damaged: {}", file, position.error()));
     }
     const uint64_t last_number = last ? last->write_number : 0;
     if (position->write_number > last_number + 1) {
-      return std::unexpected(fmt::format(
-          "write {} is followed by write {} in {}: the writes between are damaged or missing",
-          last_number, position->write_number, file));
+      return make_error(
+          ErrorCode::kCorruption,
+          fmt::format(
+              "write {} is followed by write {} in {}: the writes between are damaged or missing",
+              last_number, position->write_number, file));
     }
     if (position->write_number == last_number + 1) last = *position;
   }
@@ -191,25 +196,23 @@ bool may_follow(const Position& position, const std::optional<Position>& last) {
   return !last || last->origin == 0 || position.origin == last->origin;
 }
 
-std::expected<void, std::string> check_no_table_file_is_later(const std::string& path,
-                                                              uint64_t last_number,
-                                                              rocksdb::Env* env) {
+std::expected<void, Error> check_no_table_file_is_later(const std::string& path,
+                                                        uint64_t last_number, rocksdb::Env* env) {
   const auto files = find_files(path, ".sst", env);
   if (!files) return std::unexpected(files.error());
   for (const std::string& file : *files) {
     const auto position = position_in_table_file(file, guard_tables(*env).get());
     if (position && position->write_number > last_number) {
-      return std::unexpected(
-          fmt::format("{} holds write {}, but the files that the manifest names end with write {}: "
-                      "the manifest "
-                      "is damaged, or files are missing",
-                      file, position->write_number, last_number));
+      return make_error(ErrorCode::kCorruption,
+                        fmt::format("{} holds write {}, but the files that the manifest names end "
+                                    "with write {}: the manifest is damaged, or files are missing",
+                                    file, position->write_number, last_number));
     }
   }
   return {};
 }
 
-std::expected<WalAudit, std::string> audit_wal(const std::string& path, rocksdb::Env* env) {
+std::expected<WalAudit, Error> audit_wal(const std::string& path, rocksdb::Env* env) {
   const auto tables = look_at_table_files(path, guard_tables(*env).get());
   if (!tables) return std::unexpected(tables.error());
   if (!tables->complete) return WalAudit{};
@@ -228,16 +231,17 @@ std::expected<WalAudit, std::string> audit_wal(const std::string& path, rocksdb:
   return audit;
 }
 
-std::expected<void, std::string> check_holds_no_write(const std::string& path, rocksdb::Env* env) {
+std::expected<void, Error> check_holds_no_write(const std::string& path, rocksdb::Env* env) {
   std::vector<std::string> names;
   const rocksdb::Status status = env->GetChildren(path, &names);
   if (status.IsNotFound() || status.IsPathNotFound()) return {};  // not made yet
-  if (!status.ok()) return std::unexpected(status.ToString());
+  if (!status.ok()) return status_error(status);
   const auto found = std::ranges::find_if(names, [](const std::string& name) {
     return name.ends_with(".log") || name.ends_with(".sst");
   });
   if (found == names.end()) return {};
-  return std::unexpected(fmt::format("the file CURRENT is missing, but {} is there", *found));
+  return make_error(ErrorCode::kCorruption,
+                    fmt::format("the file CURRENT is missing, but {} is there", *found));
 }
 
 }  // namespace raftkv::storage

@@ -18,6 +18,7 @@
 #include <optional>
 #include <string>
 
+#include "base/error.h"
 #include "storage/log/record.h"
 
 namespace rocksdb {
@@ -33,7 +34,7 @@ struct WalAudit {
 
 // Reads the database at `path` (which must exist) without changing it. The error is one line: what
 // is missing, or what RocksDB says.
-std::expected<WalAudit, std::string> audit_wal(const std::string& path, rocksdb::Env* env);
+std::expected<WalAudit, Error> audit_wal(const std::string& path, rocksdb::Env* env);
 
 // The position in a record of the write-ahead log: each write has one.
 std::expected<Position, std::string> position_in(const std::string& record,
@@ -45,14 +46,13 @@ bool may_follow(const Position& position, const std::optional<Position>& last);
 
 // Fails if a table file has a later write than `last_number`, the last one that was found: then the
 // manifest does not name all table files. The error is one line.
-std::expected<void, std::string> check_no_table_file_is_later(const std::string& path,
-                                                              uint64_t last_number,
-                                                              rocksdb::Env* env);
+std::expected<void, Error> check_no_table_file_is_later(const std::string& path,
+                                                        uint64_t last_number, rocksdb::Env* env);
 
 // For a directory without CURRENT, the file that names all others. RocksDB would make an empty
 // database there, and delete what it does not know. Fails, with one line, if a file is there that
 // may have a write, because then CURRENT was lost. A crash while a database is made leaves no such
 // file.
-std::expected<void, std::string> check_holds_no_write(const std::string& path, rocksdb::Env* env);
+std::expected<void, Error> check_holds_no_write(const std::string& path, rocksdb::Env* env);
 
 }  // namespace raftkv::storage

@@ -1,9 +1,12 @@
 #include "storage/log/rocksdb/wal_reader.h"
 
+#include <isa-l/crc.h>
 #include <rocksdb/env.h>
 
-#include <array>
 #include <utility>
+
+#include "base/wire.h"
+#include "storage/log/rocksdb/rocks_database.h"
 
 namespace raftkv::storage {
 namespace {
@@ -14,29 +17,12 @@ constexpr size_t kHeaderBytes = 7;  // masked crc u32, length u16, type u8; litt
 // A record that does not fit into the rest of a block is cut into fragments.
 enum FragmentType : uint8_t { kFull = 1, kFirst = 2, kMiddle = 3, kLast = 4 };
 
-constexpr std::array<uint32_t, 256> make_crc_table() {
-  std::array<uint32_t, 256> table = {};
-  for (uint32_t i = 0; i < table.size(); ++i) {
-    uint32_t crc = i;
-    for (int bit = 0; bit < 8; ++bit) crc = (crc >> 1) ^ ((crc & 1) != 0 ? 0x82f63b78U : 0U);
-    table[i] = crc;
-  }
-  return table;
-}
-
-uint32_t byte_at(std::string_view bytes, size_t at) {
-  return static_cast<uint8_t>(bytes[at]);
-}
-
 }  // namespace
 
 uint32_t masked_crc32c(std::string_view bytes) {
-  static constexpr std::array<uint32_t, 256> kTable = make_crc_table();
-  uint32_t crc = ~0U;
-  for (size_t i = 0; i < bytes.size(); ++i) {
-    crc = (crc >> 8) ^ kTable[(crc ^ byte_at(bytes, i)) & 0xff];
-  }
-  crc = ~crc;
+  // ISA-L only reads the buffer, and leaves both inversions to its caller.
+  auto* const buffer = reinterpret_cast<unsigned char*>(const_cast<char*>(bytes.data()));
+  const uint32_t crc = ~crc32_iscsi(buffer, static_cast<int>(bytes.size()), ~0U);
   return ((crc >> 15) | (crc << 17)) + 0xa282ead8U;
 }
 
@@ -52,14 +38,14 @@ WalReader::WalReader(std::unique_ptr<rocksdb::SequentialFile> file)
 WalReader::~WalReader() = default;
 WalReader::WalReader(WalReader&&) noexcept = default;
 
-std::expected<WalReader, std::string> WalReader::open(rocksdb::Env* env, const std::string& file) {
+std::expected<WalReader, Error> WalReader::open(rocksdb::Env* env, const std::string& file) {
   std::unique_ptr<rocksdb::SequentialFile> opened;
   const rocksdb::Status status = env->NewSequentialFile(file, &opened, rocksdb::EnvOptions());
-  if (!status.ok()) return std::unexpected(status.ToString());
+  if (!status.ok()) return status_error(status);
   return WalReader(std::move(opened));
 }
 
-std::expected<bool, std::string> WalReader::next(std::string& record) {
+std::expected<bool, Error> WalReader::next(std::string& record) {
   record.clear();
   bool in_record = false;
   while (true) {
@@ -84,10 +70,10 @@ std::expected<bool, std::string> WalReader::next(std::string& record) {
   }
 }
 
-std::expected<bool, std::string> WalReader::read_block() {
+std::expected<bool, Error> WalReader::read_block() {
   rocksdb::Slice read;
   const rocksdb::Status status = file_->Read(kBlockBytes, &read, buffer_.data());
-  if (!status.ok()) return std::unexpected(status.ToString());
+  if (!status.ok()) return status_error(status);
   block_ = {read.data(), read.size()};
   searching_ = in_gap_;
   return !block_.empty();
@@ -97,15 +83,14 @@ std::expected<bool, std::string> WalReader::read_block() {
 // none.
 bool WalReader::take_fragment(Fragment& fragment) {
   for (; block_.size() >= kHeaderBytes; block_.remove_prefix(1), in_gap_ = searching_ = true) {
-    const uint32_t type = byte_at(block_, 6);
+    const auto type = static_cast<uint8_t>(block_[6]);
     if (type < kFull || type > kLast) continue;
-    const size_t length = byte_at(block_, 4) | byte_at(block_, 5) << 8;
+    const size_t length = load_fixed<uint16_t>(&block_[4]);
     if (length > block_.size() - kHeaderBytes) continue;
-    const uint32_t stored = byte_at(block_, 0) | byte_at(block_, 1) << 8 |
-                            byte_at(block_, 2) << 16 | byte_at(block_, 3) << 24;
+    const auto stored = load_fixed<uint32_t>(block_.data());
     // The checksum covers the type and the data.
     if (stored != masked_crc32c(block_.substr(6, 1 + length))) continue;
-    fragment = {.type = static_cast<uint8_t>(type),
+    fragment = {.type = type,
                 .behind_gap = std::exchange(in_gap_, false),
                 .searched = searching_,
                 .data = block_.substr(kHeaderBytes, length)};

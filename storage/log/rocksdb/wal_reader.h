@@ -13,6 +13,8 @@
 #include <string>
 #include <string_view>
 
+#include "base/error.h"
+
 namespace rocksdb {
 class Env;
 class SequentialFile;
@@ -21,19 +23,19 @@ class SequentialFile;
 namespace raftkv::storage {
 
 // CRC-32C (Castagnoli) as RocksDB stores it: rotated and offset, because a checksum over data that
-// contain their own checksum would be weak.
+// contain their own checksum would be weak. `bytes` is shorter than 2 GiB.
 uint32_t masked_crc32c(std::string_view bytes);
 
 class WalReader {
  public:
-  static std::expected<WalReader, std::string> open(rocksdb::Env* env, const std::string& file);
+  static std::expected<WalReader, Error> open(rocksdb::Env* env, const std::string& file);
   ~WalReader();
   WalReader(WalReader&&) noexcept;
   WalReader& operator=(WalReader&&) = delete;
 
   // Stores the next intact record in `record`. False at the end of the file. An error means that
   // the file can't be read, and not that its content is damaged.
-  std::expected<bool, std::string> next(std::string& record);
+  std::expected<bool, Error> next(std::string& record);
   // Whether the last record was found by searching, after damage or a gap. It may be a part of a
   // client's data that only looks like a record.
   bool searched() const { return searched_; }
@@ -42,7 +44,7 @@ class WalReader {
   struct Fragment;
 
   explicit WalReader(std::unique_ptr<rocksdb::SequentialFile> file);
-  std::expected<bool, std::string> read_block();
+  std::expected<bool, Error> read_block();
   bool take_fragment(Fragment& fragment);
 
   std::unique_ptr<rocksdb::SequentialFile> file_;

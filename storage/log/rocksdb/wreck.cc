@@ -30,7 +30,7 @@ Wreck::~Wreck() {
   fs::remove_all(directory_, ignored);
 }
 
-std::expected<void, std::string> Wreck::open(const std::string& path, By by) {
+std::expected<void, Error> Wreck::open(const std::string& path, By by) {
   database_.reset();
   auto done = link_files(path);
   if (done) done = open_links(by);
@@ -40,16 +40,16 @@ std::expected<void, std::string> Wreck::open(const std::string& path, By by) {
   if (done) {
     const rocksdb::Status flushed =
         database_->db().Flush(rocksdb::FlushOptions(), database_->families());
-    if (!flushed.ok()) done = std::unexpected(flushed.ToString());
+    if (!flushed.ok()) done = status_error(flushed);
   }
   if (done && by == By::kManifest) {
     done = check_no_table_file_is_later(path, last_write(), rocksdb::Env::Default());
   }
   if (done) return {};
-  return std::unexpected(fmt::format("{}: {}", path, done.error()));
+  return make_error(done.error().code, fmt::format("{}: {}", path, done.error().text));
 }
 
-std::expected<void, std::string> Wreck::link_files(const std::string& path) {
+std::expected<void, Error> Wreck::link_files(const std::string& path) {
   logs_.clear();
   std::error_code error;
   fs::remove_all(directory_, error);
@@ -63,23 +63,23 @@ std::expected<void, std::string> Wreck::link_files(const std::string& path) {
       if (error) break;
     }
   }
-  if (error) return std::unexpected(error.message());
+  if (error) return make_error(code_of_errno(error.value()), error.message());
   std::ranges::sort(logs_);  // numbers have six digits or more, and longer ones are later
   std::ranges::stable_sort(logs_, {}, [](const fs::path& log) { return log.native().size(); });
   return {};
 }
 
-std::expected<void, std::string> Wreck::open_links(By by) {
+std::expected<void, Error> Wreck::open_links(By by) {
   if (by == By::kAllFiles) {
     const rocksdb::Status repaired = rocksdb::RepairDB(
         directory_, log_db_options(guard_tables(*rocksdb::Env::Default()).get()),
         {{rocksdb::kDefaultColumnFamilyName, meta_family_options(kRepairMemtableBytes)},
          {kLogFamily, log_family_options(kRepairMemtableBytes)},
          {kMetaFamily, meta_family_options(kRepairMemtableBytes)}});
-    if (!repaired.ok()) return std::unexpected(repaired.ToString());
+    if (!repaired.ok()) return status_error(repaired);
   }
   auto opened = RocksDatabase::open(directory_, RocksDatabase::Mode::kWreck, {});
-  if (!opened) return std::unexpected(opened.error().ToString());
+  if (!opened) return status_error(opened.error());
   database_ = *std::move(opened);
   const auto facts = database_->read_facts();
   last_ = facts ? facts->position : std::nullopt;
@@ -88,7 +88,7 @@ std::expected<void, std::string> Wreck::open_links(By by) {
 
 // Applies every intact write that is not in table files. RocksDB itself would leave out the rest of
 // a block after damage.
-std::expected<void, std::string> Wreck::replay(const fs::path& log) {
+std::expected<void, Error> Wreck::replay(const fs::path& log) {
   auto reader = WalReader::open(rocksdb::Env::Default(), log);
   if (!reader) return std::unexpected(reader.error());
   rocksdb::WriteOptions options;
@@ -104,18 +104,19 @@ std::expected<void, std::string> Wreck::replay(const fs::path& log) {
     last_ = *position;
     rocksdb::WriteBatch batch(record);
     const rocksdb::Status written = database_->db().Write(options, &batch);
-    if (!written.ok()) return std::unexpected(written.ToString());
+    if (!written.ok()) return status_error(written);
   }
 }
 
-std::expected<LogDamage, std::string> assess_wreck(const std::string& path, const LogExtent& extent,
-                                                   const std::string& what) {
+std::expected<LogDamage, Error> assess_wreck(const std::string& path, const LogExtent& extent,
+                                             const std::string& what) {
   Wreck wreck(path + ".wreck");
   auto opened = wreck.open(path, Wreck::By::kManifest);
   if (!opened) opened = wreck.open(path, Wreck::By::kAllFiles);
   if (opened) return assess_damage(wreck.database(), extent, what);
-  return std::unexpected(
-      fmt::format("{}; who votes can't be read from them either: {}", what, opened.error()));
+  return make_error(
+      opened.error().code,
+      fmt::format("{}; who votes can't be read from them either: {}", what, opened.error().text));
 }
 
 }  // namespace raftkv::storage

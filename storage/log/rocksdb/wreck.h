@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "base/error.h"
 #include "storage/log/log_extent.h"
 #include "storage/log/log_store.h"
 #include "storage/log/record.h"
@@ -31,13 +32,13 @@ class Wreck {
 
   // Afterwards all entries are in table files. May be called once more after an error. The error is
   // one line.
-  std::expected<void, std::string> open(const std::string& path, By by);
+  std::expected<void, Error> open(const std::string& path, By by);
   const RocksDatabase& database() const { return *database_; }
 
  private:
-  std::expected<void, std::string> link_files(const std::string& path);
-  std::expected<void, std::string> open_links(By by);
-  std::expected<void, std::string> replay(const std::filesystem::path& log);
+  std::expected<void, Error> link_files(const std::string& path);
+  std::expected<void, Error> open_links(By by);
+  std::expected<void, Error> replay(const std::filesystem::path& log);
 
   uint64_t last_write() const { return last_ ? last_->write_number : 0; }
 
@@ -49,7 +50,7 @@ class Wreck {
 
 // assess_damage() (log_survey.h) for the database at `path`, which can't be opened as it is. The
 // error is one line.
-std::expected<LogDamage, std::string> assess_wreck(const std::string& path, const LogExtent& extent,
-                                                   const std::string& what);
+std::expected<LogDamage, Error> assess_wreck(const std::string& path, const LogExtent& extent,
+                                             const std::string& what);
 
 }  // namespace raftkv::storage

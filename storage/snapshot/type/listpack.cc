@@ -2,12 +2,12 @@
 
 #include <charconv>
 #include <cstdint>
-#include <cstring>
 #include <iterator>
 #include <limits>
 #include <optional>
 
 #include "base/check.h"
+#include "base/wire.h"
 #include "storage/data/entry.h"
 
 namespace raftkv::storage {
@@ -36,7 +36,7 @@ void append_integer(std::string& out, int64_t value) {
   const auto bits = static_cast<uint64_t>(value);
   const auto with_form = [&](uint8_t form, size_t bytes) {
     out.push_back(static_cast<char>(form));
-    append_number(out, bits, bytes);
+    put_little_endian(out, bits, bytes);
   };
   if (value >= 0 && value < 0x80) {
     out.push_back(static_cast<char>(value));
@@ -62,7 +62,7 @@ void append_string(std::string& out, std::string_view text) {
     out.push_back(static_cast<char>(text.size()));
   } else {
     out.push_back(static_cast<char>(kString32));
-    append_number(out, text.size(), 4);
+    put_little_endian(out, text.size(), 4);
   }
   out.append(text);
 }
@@ -92,17 +92,10 @@ struct Element {
   std::string_view text;
 };
 
-int64_t signed_number(std::string_view bytes) {
-  uint64_t value = 0;
-  std::memcpy(&value, bytes.data(), bytes.size());
-  const size_t shift = 64 - 8 * bytes.size();
-  return static_cast<int64_t>(value << shift) >> shift;
-}
-
 // Nothing if the bytes are not an integer element.
 std::optional<Element> integer_element(std::string_view bytes, size_t size) {
   if (bytes.size() <= size) return std::nullopt;
-  return Element{1 + size, signed_number(bytes.substr(1, size)), {}};
+  return Element{1 + size, load_signed(bytes.substr(1, size)), {}};
 }
 
 std::optional<Element> string_element(std::string_view bytes, size_t header, size_t length) {
@@ -132,9 +125,8 @@ std::optional<Element> first_element(std::string_view bytes) {
   }
   switch (first) {
     case kString32: {
-      uint32_t length = 0;
-      if (bytes.size() < 1 + sizeof(length)) return std::nullopt;
-      std::memcpy(&length, bytes.data() + 1, sizeof(length));
+      if (bytes.size() < 1 + sizeof(uint32_t)) return std::nullopt;
+      const auto length = load_fixed<uint32_t>(bytes.data() + 1);
       return string_element(bytes, 1 + sizeof(length), length);
     }
     case kInteger16:
@@ -170,8 +162,8 @@ std::string ListpackWriter::finish() {
   RAFTKV_CHECK(bytes_.size() <= std::numeric_limits<uint32_t>::max(), "a listpack is small");
   const auto size = static_cast<uint32_t>(bytes_.size());
   const auto count = static_cast<uint16_t>(std::min(count_, kCountUnknown));
-  std::memcpy(bytes_.data(), &size, sizeof(size));
-  std::memcpy(bytes_.data() + sizeof(size), &count, sizeof(count));
+  store_fixed(bytes_.data(), size);
+  store_fixed(bytes_.data() + sizeof(size), count);
   return std::move(bytes_);
 }
 
@@ -181,14 +173,11 @@ void ListpackWriter::set_first(std::string& listpack, uint8_t number) {
 }
 
 ListpackReader::ListpackReader(std::string_view bytes) {
-  uint32_t size = 0;
-  uint16_t announced = 0;
   damaged_ = bytes.size() <= kListpackHeaderBytes || bytes.back() != kEnd;
   if (damaged_) return;
-  std::memcpy(&size, bytes.data(), sizeof(size));
-  std::memcpy(&announced, bytes.data() + sizeof(size), sizeof(announced));
+  const auto size = load_fixed<uint32_t>(bytes.data());
   damaged_ = size != bytes.size();
-  announced_ = announced;
+  announced_ = load_fixed<uint16_t>(bytes.data() + sizeof(size));
   if (!damaged_) rest_ = bytes.substr(kListpackHeaderBytes, size - kListpackHeaderBytes - 1);
 }
 

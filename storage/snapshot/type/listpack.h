@@ -15,11 +15,6 @@
 
 namespace raftkv::storage {
 
-// Appends the lowest bytes of a number, as all packed forms of Redis have them.
-inline void append_number(std::string& out, uint64_t value, size_t bytes) {
-  out.append(reinterpret_cast<const char*>(&value), bytes);
-}
-
 // False for the sizes of text whose element has one form in Redis 7, which we write, and another in
 // Redis 8 and Valkey 9. These load the old form, and crash when they read the element.
 inline bool is_portable(std::string_view text) {

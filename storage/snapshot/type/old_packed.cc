@@ -2,9 +2,9 @@
 
 #include <charconv>
 #include <cstdint>
-#include <cstring>
 #include <iterator>
 
+#include "base/wire.h"
 #include "storage/data/keyspace.h"
 
 namespace raftkv::storage {
@@ -31,15 +31,10 @@ class PackedBytes {
     const std::string_view taken = take(1);
     return taken.empty() ? 0 : static_cast<uint8_t>(taken[0]);
   }
-  uint64_t little_endian(size_t size) {
-    uint64_t value = 0;
-    const std::string_view taken = take(size);
-    if (!taken.empty()) std::memcpy(&value, taken.data(), size);
-    return value;
-  }
+  uint64_t little_endian(size_t size) { return load_little_endian(take(size)); }
   int64_t little_endian_signed(size_t size) {
-    const size_t shift = 64 - 8 * size;
-    return static_cast<int64_t>(little_endian(size) << shift) >> shift;
+    const std::string_view taken = take(size);
+    return taken.empty() ? 0 : load_signed(taken);
   }
 
  private:

@@ -7,10 +7,10 @@
 #include "storage/data/type/set.h"
 
 #include <algorithm>
-#include <cstring>
 #include <utility>
 #include <vector>
 
+#include "base/wire.h"
 #include "storage/data/entry.h"
 #include "storage/snapshot/rdb_format.h"
 #include "storage/snapshot/type/codec.h"
@@ -45,9 +45,9 @@ std::string integers_of(const Set& set) {
   }
   const size_t width = std::max(width_of(numbers.front()), width_of(numbers.back()));
   std::string out;
-  append_number(out, width, 4);
-  append_number(out, numbers.size(), 4);
-  for (const int64_t number : numbers) append_number(out, static_cast<uint64_t>(number), width);
+  put_little_endian(out, width, 4);
+  put_little_endian(out, numbers.size(), 4);
+  for (const int64_t number : numbers) put_little_endian(out, static_cast<uint64_t>(number), width);
   return out;
 }
 
@@ -85,21 +85,15 @@ bool decode_members(ValueInput& input, Set::Editor& set) {
 }
 
 bool read_integers(std::string_view packed, const PackedVisitor& visit) {
-  uint32_t width = 0;
-  uint32_t count = 0;
-  constexpr size_t kHeaderBytes = sizeof(width) + sizeof(count);
+  constexpr size_t kHeaderBytes = 2 * sizeof(uint32_t);
   if (packed.size() < kHeaderBytes) return false;
-  std::memcpy(&width, packed.data(), sizeof(width));
-  std::memcpy(&count, packed.data() + sizeof(width), sizeof(count));
+  const auto width = load_fixed<uint32_t>(packed.data());
+  const auto count = load_fixed<uint32_t>(packed.data() + sizeof(width));
   packed.remove_prefix(kHeaderBytes);
   if (width != 2 && width != 4 && width != 8) return false;
   if (packed.size() != uint64_t{width} * count) return false;
   for (; !packed.empty(); packed.remove_prefix(width)) {
-    uint64_t bits = 0;
-    std::memcpy(&bits, packed.data(), width);
-    const size_t shift = 64 - 8 * size_t{width};
-    const int64_t number = static_cast<int64_t>(bits << shift) >> shift;
-    if (!visit(std::to_string(number))) return false;
+    if (!visit(std::to_string(load_signed(packed.substr(0, width))))) return false;
   }
   return true;
 }

@@ -109,7 +109,7 @@ class PsyncRun {
     const Emit emit = [&](Words command) { migration_.add_and_send(reader.database(), command); };
     for (;;) {
       const auto item = reader.next();
-      if (!item) return std::unexpected("the data of the source: " + item.error());
+      if (!item) return std::unexpected("the data of the source: " + item.error().text);
       if (*item == storage::RdbReader::Item::kEnd) return {};
       if (*item == storage::RdbReader::Item::kUnsupportedKey) {
         return std::unexpected(fmt::format("key {}: RaftKV can't hold keys {}",
@@ -160,7 +160,8 @@ class PsyncRun {
     progress_.positions[feed.name].id = feed.link.place().id;
     if (feed.link.stream().unread() == 0) return false;
     const auto bytes = feed.link.stream().read(buffer_.data(), buffer_.size());
-    const auto taken = bytes ? feed.applier->take({buffer_.data(), *bytes}) : without_value(bytes);
+    if (!bytes) return std::unexpected(bytes.error().text);
+    const auto taken = feed.applier->take({buffer_.data(), *bytes});
     if (!taken) return std::unexpected(taken.error());
     return true;
   }

@@ -37,14 +37,14 @@ void Spool::close() {
   changed_.notify_one();
 }
 
-OrError<size_t> Spool::read(char* to, size_t size) {
+std::expected<size_t, Error> Spool::read(char* to, size_t size) {
   constexpr uint64_t kFreedAtOnce = uint64_t{16} << 20;
   std::unique_lock lock(mutex_);
   changed_.wait(lock, [this] { return closed_ || read_ < written_; });
   size = std::min<uint64_t>(size, written_ - read_);
   lock.unlock();
   const ssize_t count = pread(file_.get(), to, size, static_cast<off_t>(read_));
-  if (count < 0) return failure();
+  if (count < 0) return make_error(ErrorCode::kIo, failure().error());
   if (read_ - freed_ >= kFreedAtOnce) {
     // On a file system without holes the file just grows.
     static_cast<void>(fallocate(file_.get(), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,

@@ -24,7 +24,7 @@ class Spool final : public storage::ByteSource {
   void close();
 
   // Waits for bytes. Returns 0 when all are read and the spool is closed.
-  OrError<size_t> read(char* to, size_t size) override;
+  std::expected<size_t, Error> read(char* to, size_t size) override;
   std::optional<uint64_t> remaining() const override { return std::nullopt; }
   uint64_t unread() const;
 

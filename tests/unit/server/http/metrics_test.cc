@@ -113,19 +113,5 @@ TEST(Metrics, StandTogetherAndAreToldOnce) {
   }
 }
 
-TEST(DurationHistogram, KnowsQuantilesToWithinAFifth) {
-  DurationHistogram histogram;
-  EXPECT_EQ(histogram.quantile(0.5), 0);
-  for (uint64_t us = 1; us <= 1000; ++us) histogram.add(us);
-  EXPECT_NEAR(static_cast<double>(histogram.quantile(0.5)), 500, 100);
-  EXPECT_NEAR(static_cast<double>(histogram.quantile(0.99)), 990, 200);
-  EXPECT_EQ(histogram.below(64), 63);
-  EXPECT_EQ(histogram.below(512), 511);
-  EXPECT_EQ(histogram.sum(), 500'500);
-  DurationHistogram later = histogram;
-  later.add(uint64_t{1} << 60);
-  EXPECT_EQ(later.since(histogram).count(), 1);
-}
-
 }  // namespace
 }  // namespace raftkv::server

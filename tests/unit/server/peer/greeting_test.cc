@@ -72,8 +72,8 @@ TEST(Greeting, WhoHasNoSecretOrAnotherOneIsNotBelieved) {
     EXPECT_THAT(hello.error(), HasSubstr("does not know the cluster's secret"));
     const auto step = meeting.dialler.on_frame({FrameType::kRefusal, ""});
     ASSERT_FALSE(step);
-    EXPECT_THAT(step.error(), HasSubstr("give both the same --cluster_secret_file"));
-    EXPECT_TRUE(meeting.dialler.refused());
+    EXPECT_THAT(step.error().text, HasSubstr("give both the same --cluster_secret_file"));
+    EXPECT_EQ(step.error().code, ErrorCode::kRefused);
   }
   EXPECT_FALSE(IncomingGreeting({kNew}).check(""));
 }
@@ -100,25 +100,27 @@ TEST(Greeting, WhoOnlyRepeatsOrRenamesAProofIsNoMember) {
   for (const std::string& welcome : {proof + own, proof, own, std::string()}) {
     const auto step = meeting.dialler.on_frame({FrameType::kWelcome, welcome});
     ASSERT_FALSE(step);
-    EXPECT_THAT(step.error(), HasSubstr("somebody else answers at this address"));
+    EXPECT_THAT(step.error().text, HasSubstr("somebody else answers at this address"));
+    EXPECT_EQ(step.error().code, ErrorCode::kCorruption);
   }
   ASSERT_TRUE(meeting.acceptor.check(proof));
   const std::string refusal = meeting.acceptor.refusal("you are not\nwanted");
   EXPECT_FALSE(meeting.dialler.on_frame({FrameType::kWelcome, refusal}));
-  EXPECT_FALSE(meeting.dialler.refused());
   const auto step = meeting.dialler.on_frame({FrameType::kRefusal, refusal});
   ASSERT_FALSE(step);
-  EXPECT_EQ(step.error(), "it refuses us: you are not?wanted");
+  EXPECT_EQ(step.error().text, "it refuses us: you are not?wanted");
+  EXPECT_EQ(step.error().code, ErrorCode::kRefused);
   std::string forged = refusal;
   forged.back() = 'D';
-  EXPECT_THAT(meeting.dialler.on_frame({FrameType::kRefusal, forged}).error(),
+  EXPECT_THAT(meeting.dialler.on_frame({FrameType::kRefusal, forged}).error().text,
               HasSubstr("somebody else answers"));
 }
 
 TEST(Greeting, NobodyIsWelcomedBeforeAChallenge) {
   OutgoingGreeting dialler(hello_of(1, 2), {});
   EXPECT_FALSE(dialler.on_frame({FrameType::kWelcome, std::string(200, 'w')}));
-  EXPECT_THAT(dialler.on_frame({FrameType::kPong, "12345678"}).error(), HasSubstr("out of place"));
+  EXPECT_THAT(dialler.on_frame({FrameType::kPong, "12345678"}).error().text,
+              HasSubstr("out of place"));
 }
 
 }  // namespace

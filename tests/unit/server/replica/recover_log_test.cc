@@ -164,11 +164,11 @@ TEST_F(RecoverLog, TheOnlyVoterKeepsALogWhoseSnapshotIsMissing) {
 // A snapshot file exists, but can't be read.
 class Unreadable : public storage::SnapshotMemory {
  public:
-  std::expected<std::shared_ptr<const storage::SnapshotFile>, std::string> open(
+  std::expected<std::shared_ptr<const storage::SnapshotFile>, Error> open(
       storage::SnapshotId /*id*/) const override {
-    return std::unexpected("cannot open it: Permission denied");
+    return make_error(ErrorCode::kIo, "cannot open it: Permission denied");
   }
-  std::expected<std::vector<storage::SnapshotInfo>, std::string> list() const override {
+  std::expected<std::vector<storage::SnapshotInfo>, Error> list() const override {
     return std::vector<storage::SnapshotInfo>{{.id = {.term = 1, .index = 1}, .bytes = 100}};
   }
 };

@@ -122,7 +122,7 @@ TEST(FileRemover, AnErrorNamesTheFile) {
   FileRemover remover;
   const auto removed = remover.remove(dir / "folder");
   ASSERT_FALSE(removed.has_value());
-  EXPECT_NE(removed.error().find(dir / "folder"), std::string::npos) << removed.error();
+  EXPECT_NE(removed.error().text.find(dir / "folder"), std::string::npos) << removed.error().text;
   EXPECT_TRUE(fs::exists(dir / "folder"));
 }
 

@@ -40,7 +40,7 @@ inline RdbContents read_rdb(storage::ByteSource& source, storage::RdbReaderOptio
   while (true) {
     const auto item = reader.next();
     if (!item) {
-      contents.error = item.error();
+      contents.error = item.error().text;
       return contents;
     }
     if (*item == Item::kEnd) return contents;

@@ -293,8 +293,8 @@ class PieceSource : public ByteSource {
  public:
   PieceSource(std::string_view bytes, size_t piece, size_t breaks_at = SIZE_MAX)
       : bytes_(bytes), piece_(piece), breaks_at_(breaks_at) {}
-  std::expected<size_t, std::string> read(char* to, size_t size) override {
-    if (given_ >= breaks_at_) return std::unexpected("the disk is broken");
+  std::expected<size_t, Error> read(char* to, size_t size) override {
+    if (given_ >= breaks_at_) return make_error(ErrorCode::kIo, "the disk is broken");
     const size_t count = std::min({size, piece_, bytes_.size() - given_});
     bytes_.copy(to, count, given_);
     given_ += count;
@@ -308,6 +308,13 @@ class PieceSource : public ByteSource {
   size_t breaks_at_;
   size_t given_ = 0;
 };
+
+TEST(RdbReader, TellsAFailedReadFromDamage) {
+  PieceSource broken("REDIS0011", 1, /*breaks_at=*/3);
+  EXPECT_EQ(storage::RdbReader(broken).next().error().code, ErrorCode::kIo);
+  PieceSource cut_off("RED", 1);
+  EXPECT_EQ(storage::RdbReader(cut_off).next().error().code, ErrorCode::kCorruption);
+}
 
 TEST(RdbReader, HowTheStreamIsCutMakesNoDifference) {
   const std::string file = varied_file();

@@ -60,7 +60,7 @@ std::vector<SnapshotId> ids(const SnapshotStore& store) {
 
 std::string read_file(const SnapshotStore& store, SnapshotId id) {
   const auto file = store.open(id);
-  return file ? bytes_of(**file) : "-" + file.error();
+  return file ? bytes_of(**file) : "-" + file.error().text;
 }
 
 TEST(SnapshotName, IsReadOnlyAsItIsWritten) {
@@ -195,9 +195,9 @@ TEST(SnapshotDirectory, AnErrorNamesThePath) {
   std::ofstream(dir / "file") << "x";
   const auto store = SnapshotDirectory::open(dir / "file/snapshots");
   ASSERT_FALSE(store.has_value());
-  EXPECT_THAT(store.error(), HasSubstr(dir / "file"));
+  EXPECT_THAT(store.error().text, HasSubstr(dir / "file"));
   const auto good = std::move(*SnapshotDirectory::open(dir / "good"));
-  EXPECT_THAT(good->open(id_of(1, 1)).error(), HasSubstr("snapshot-1-1.rdb: No such file"));
+  EXPECT_THAT(good->open(id_of(1, 1)).error().text, HasSubstr("snapshot-1-1.rdb: No such file"));
 }
 
 TEST(SnapshotDirectory, ADirectoryThatCanNotBeWrittenToShowsAsFailure) {

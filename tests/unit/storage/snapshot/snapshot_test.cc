@@ -39,9 +39,9 @@ void take_snapshot(Databases& databases, SnapshotStore& store, const storage::Sn
 
 Dataset load(const SnapshotStore& store, storage::SnapshotId id) {
   const auto file = store.open(id);
-  if (!file) return {{file.error(), {}}};
+  if (!file) return {{file.error().text, {}}};
   auto loaded = load_snapshot(**file, id, kCluster);
-  if (!loaded) return {{loaded.error(), {}}};
+  if (!loaded) return {{loaded.error().text, {}}};
   return dataset_of(loaded->databases.at(0));
 }
 
@@ -358,11 +358,11 @@ TEST(SnapshotLoad, OnlyTheRightSnapshotOfTheRightClusterIsTaken) {
   fill(keyspace, 10);
   take_snapshot(databases, store, facts(10, 2));
   const auto file = *store.open(id_of(10, 2));
-  EXPECT_THAT(load_snapshot(*file, id_of(11, 2), kCluster).error(),
+  EXPECT_THAT(load_snapshot(*file, id_of(11, 2), kCluster).error().text,
               HasSubstr("index 10 and term 2"));
-  EXPECT_THAT(load_snapshot(*file, id_of(10, 3), kCluster).error(),
+  EXPECT_THAT(load_snapshot(*file, id_of(10, 3), kCluster).error().text,
               HasSubstr("index 10 and term 2"));
-  EXPECT_THAT(load_snapshot(*file, id_of(10, 2), std::string(40, 'd')).error(),
+  EXPECT_THAT(load_snapshot(*file, id_of(10, 2), std::string(40, 'd')).error().text,
               HasSubstr("cluster"));
   EXPECT_TRUE(load_snapshot(*file, id_of(10, 2), "").has_value());
 }
@@ -406,7 +406,7 @@ TEST(SnapshotLoad, WhatIsNoSnapshotIsSaidToBeNone) {
   const auto error_of = [&](const std::string& records) {
     put_file(store, rdb_file(records));
     const auto loaded = load_snapshot(**store.open(id_of(10, 2)), id_of(10, 2), kCluster);
-    return loaded ? "" : loaded.error();
+    return loaded ? "" : loaded.error().text;
   };
   const std::string two_keys = "\xfe\x00\xfb\x02\x00\0\x01"s + "a\x01v\0\x01"s + "b\x01v";
   EXPECT_EQ(error_of(good + two_keys), "");
@@ -430,7 +430,7 @@ TEST(SnapshotLoad, WhatIsNoSnapshotIsSaidToBeNone) {
       error_of(good + "\xfe\x00\xfb\x81\xff\xff\xff\xff\xff\xff\xff\xff\x00\0\x01"s + "a\x01v"),
       HasSubstr("it has 1 keys"));
   put_file(store, rdb_file("").substr(0, 9));
-  EXPECT_THAT(load_snapshot(**store.open(id_of(10, 2)), id_of(10, 2), kCluster).error(),
+  EXPECT_THAT(load_snapshot(**store.open(id_of(10, 2)), id_of(10, 2), kCluster).error().text,
               HasSubstr("snapshot-10-2.rdb: at byte 9"));
 }
 
@@ -472,7 +472,8 @@ TEST(SnapshotLoad, CanBeCancelled) {
   progress.cancel = true;
   const auto loaded = load_snapshot(**store.open(id_of(10, 2)), id_of(10, 2), kCluster, &progress);
   ASSERT_FALSE(loaded.has_value());
-  EXPECT_THAT(loaded.error(), HasSubstr("cancelled"));
+  EXPECT_THAT(loaded.error().text, HasSubstr("cancelled"));
+  EXPECT_EQ(loaded.error().code, ErrorCode::kCancelled);
   SnapshotLoader loader(*store.open(id_of(10, 2)), id_of(10, 2), kCluster, {});
 }
 
