@@ -154,7 +154,7 @@ int main(int argc, char** argv) {
                                         .before_index = FLAGS_restore_before_index,
                                         .json = FLAGS_print_json});
   }
-  // After restart_process(), ps and pgrep would know this process as "exe".
+  // After a restart in place (restart_process.h), ps and pgrep would know this process as "exe".
   prctl(PR_SET_NAME, program_invocation_short_name);
   google::InitGoogleLogging(argv[0]);
   std::signal(SIGPIPE, SIG_IGN);

@@ -14,13 +14,13 @@ UserWatch::UserWatch(uv_loop_t* loop, Host& host, std::string data_dir)
     : loop_(loop),
       host_(host),
       data_dir_(std::move(data_dir)),
-      seen_(host.access().accounts()),
+      seen_(host.services.access().accounts()),
       written_changes_(seen_->users().changes) {
-  host.access().set_catching_up(true);
+  host.services.access().set_catching_up(true);
 }
 
 bool UserWatch::follow(bool caught_up) {
-  acl::Access& access = host_.access();
+  acl::Access& access = host_.services.access();
   const bool changed = access.accounts() != seen_;
   if (changed) {
     access.audit().users_changed(seen_->users(), access.accounts()->users());
@@ -34,19 +34,20 @@ bool UserWatch::follow(bool caught_up) {
 
 void UserWatch::close_revoked() {
   std::vector<uint64_t> revoked;
-  host_.for_each_client([&](const ClientState& client) {
-    if (host_.access().is_revoked(client)) revoked.push_back(client.id);
+  host_.clients.for_each([&](const ClientState& client) {
+    if (host_.services.access().is_revoked(client)) revoked.push_back(client.id);
   });
-  for (const uint64_t id : revoked) host_.kill_client(id);
+  for (const uint64_t id : revoked) host_.clients.kill(id);
 }
 
 // One write at a time, so that the newest users stay in the file.
 void UserWatch::write() {
-  const acl::UserSet& users = host_.access().users().in_force();
+  const acl::UserSet& users = host_.services.access().users().in_force();
   if (writing_ || written_changes_ == users.changes || uv_now(loop_) < retry_ms_) return;
   writing_ = true;
   const auto result = std::make_shared<std::expected<void, std::string>>();
-  const auto work = [this, result, index = host_.applied_index(), encoded = users.encode()] {
+  const auto work = [this, result, index = host_.dataset.applied_index(),
+                     encoded = users.encode()] {
     *result = write_applied_users(data_dir_, index, encoded);
   };
   on_pool(loop_, work, [this, result, changes = users.changes] {

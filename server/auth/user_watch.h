@@ -9,6 +9,7 @@
 #include <string>
 
 #include "server/command/acl/access.h"
+#include "server/command/table/host.h"
 
 namespace raftkv::server {
 

@@ -10,7 +10,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/command/table/host.h"
+#include "server/membership/member.h"
 #include "storage/log/identity.h"
 
 namespace raftkv::server {

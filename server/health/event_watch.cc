@@ -91,9 +91,9 @@ void EventWatch::tell_slow_turn(uint64_t us, uint64_t now_us) {
                     us / 1000));
 }
 
-void EventWatch::see(const Host& host, uint64_t now_us) {
-  see_snapshots(host.snapshot_status());
-  see_syncs(host.disk(), now_us);
+void EventWatch::see(const Persistence& persistence, uint64_t now_us) {
+  see_snapshots(persistence.snapshot_status());
+  see_syncs(persistence.disk(), now_us);
   tell_emptied(now_us);
 }
 

@@ -11,7 +11,8 @@
 #include <string_view>
 #include <vector>
 
-#include "server/command/table/host.h"
+#include "raft/node.h"
+#include "server/command/table/persistence.h"
 #include "server/health/findings.h"
 #include "server/stats/event_log.h"
 
@@ -50,7 +51,7 @@ class EventWatch {
   // Records the duration of the slowest sync since the last call. Call it before see().
   void record_slowest_sync(uint64_t us) { slowest_sync_us_ = std::max(slowest_sync_us_, us); }
   // Snapshots and syncs. Twice a second is enough.
-  void see(const Host& host, uint64_t now_us);
+  void see(const Persistence& persistence, uint64_t now_us);
 
  private:
   // Limits repeated events, which would push all others out of the list.

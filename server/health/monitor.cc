@@ -8,6 +8,8 @@
 
 #include "server/command/admin/version.h"
 #include "server/command/cluster/member_context.h"
+#include "server/command/connection/client_pause.h"
+#include "server/command/scripting/running_script.h"
 #include "storage/data/databases.h"
 
 namespace raftkv::server {
@@ -111,11 +113,11 @@ Monitor::Monitor(Host& host, const ProcessFacts& process, std::string http, Send
     : host_(host), process_(process), http_(std::move(http)), send_(std::move(send)) {}
 
 void Monitor::tick(uint64_t now_us) {
-  note_members(now_us_ == 0 ? host_.started_monotonic_us() : now_us);
+  note_members(now_us_ == 0 ? host_.node.started_monotonic_us() : now_us);
   if (now_us_ == 0) led_us_ = disk_progress_us_ = now_us;
   now_us_ = now_us;
   look_for_leader();
-  const uint64_t second = host_.wall_us() / 1'000'000;
+  const uint64_t second = host_.node.wall_us() / 1'000'000;
   const bool again = std::exchange(second_, second) == second;
   if (!again) own_ = measure();
   note_followers();
@@ -129,52 +131,52 @@ void Monitor::tick(uint64_t now_us) {
 }
 
 void Monitor::look_for_leader() {
-  const raft::Status status = host_.raft_status();
+  const raft::Status status = host_.cluster.raft_status();
   if (status.leader == 0) return;
   led_us_ = now_us_;
-  if (caught_up_ || host_.loading()) return;
-  if (status.leader == host_.self_id()) {
+  if (caught_up_ || host_.dataset.loading()) return;
+  if (status.leader == host_.cluster.self_id()) {
     target_ = status.commit;
   } else if (const NodeFacts* facts = facts_of(status.leader); facts != nullptr && target_ == 0) {
     target_ = facts->commit;
   }
-  caught_up_ = target_ != 0 && host_.applied_index() >= target_;
+  caught_up_ = target_ != 0 && host_.dataset.applied_index() >= target_;
 }
 
 NodeFacts Monitor::measure() {
-  const Stats& stats = host_.stats();
-  const DiskFacts disk = host_.disk();
-  const raft::Status status = host_.raft_status();
+  const Stats& stats = host_.node.stats();
+  const DiskFacts disk = host_.persistence.disk();
+  const raft::Status status = host_.cluster.raft_status();
   NodeFacts facts{
       .release = kRaftkvVersion,
       .http = http_,
-      .uptime_s = (now_us_ - std::min(now_us_, host_.started_monotonic_us())) / 1'000'000,
-      .applied = host_.applied_index(),
+      .uptime_s = (now_us_ - std::min(now_us_, host_.node.started_monotonic_us())) / 1'000'000,
+      .applied = host_.dataset.applied_index(),
       .commit = status.commit,
       .free_bytes = process_.disk_free_bytes,
-      .memory_bytes = host_.memory().counted,
-      .loading = host_.loading(),
+      .memory_bytes = host_.dataset.memory().counted,
+      .loading = host_.dataset.loading(),
       .disk_full = disk.full,
       .sync_minute_p99_us = sync_minute_p99(disk.sync_histogram),
       .resident_bytes = process_.resident_bytes,
       .usable_bytes = process_.usable_bytes,
-      .clients = host_.client_count() + host_.relayed_client_count(),
+      .clients = host_.clients.count() + host_.clients.proxied_count(),
       .log_bytes = disk.log_bytes,
       .differed_s = process_.differed_s,
       .open_to_network = process_.open_to_network,
       .admits_operator = process_.admits_operator,
       .repairing = status.repairing,
       .machine = process_.machine,
-      .snapshot_error = host_.snapshot_status().error,
+      .snapshot_error = host_.persistence.snapshot_status().error,
       .proxy_error = process_.proxy_error,
       .clients_fit = process_.clients_fit,
       .write_wait_us = write_wait_us(status),
-      .pauses_writes = host_.client_pause().holds_writes(host_.monotonic_us()),
+      .pauses_writes = host_.services.client_pause().holds_writes(host_.node.monotonic_us()),
       .lacks_memory = lacks_memory(),
       .tls_expiry_s = process_.tls.expiry_s,
       .tls_error = process_.tls.reload_error,
       .reload_error = process_.reload_error,
-      .keys = host_.databases().size()};
+      .keys = host_.dataset.databases().size()};
   if (process_.flush.index != 0) {
     facts.flush_index = process_.flush.index;
     facts.flush_keys = process_.flush.keys;
@@ -182,9 +184,10 @@ NodeFacts Monitor::measure() {
     facts.data_dir = process_.data_dir;
   }
   constexpr uint64_t kLongScriptUs = 2'000'000;
-  const RunningScript* script = host_.running_script();
-  facts.long_script = script != nullptr && host_.monotonic_us() >= script->since_us + kLongScriptUs;
-  const std::vector<Setting> settings = host_.settings();
+  const RunningScript* script = host_.services.running_script();
+  facts.long_script =
+      script != nullptr && host_.node.monotonic_us() >= script->since_us + kLongScriptUs;
+  const std::vector<Setting> settings = host_.settings.all();
   facts.memory_max_bytes = number_in(settings, "maxmemory");
   facts.snapshot_log_bytes = number_in(settings, "snapshot_log_bytes");
   facts.leader_priority = number_in(settings, "leader_priority");
@@ -213,11 +216,12 @@ uint64_t Monitor::take_rate(uint64_t counter, uint64_t& previous) const {
 
 void Monitor::note_members(uint64_t since_us) {
   std::erase_if(member_since_us_, [this](const auto& one) { return !is_member(one.first); });
-  for (const Member& member : host_.members()) member_since_us_.try_emplace(member.id, since_us);
+  for (const Member& member : host_.cluster.members())
+    member_since_us_.try_emplace(member.id, since_us);
 }
 
 void Monitor::note_followers() {
-  const raft::Status status = host_.raft_status();
+  const raft::Status status = host_.cluster.raft_status();
   own_.leader = status.leader;
   own_.followers.clear();
   // A new leader does not know yet how far the logs of silent members reach.
@@ -232,7 +236,7 @@ void Monitor::note_unheard() {
   own_.unheard.clear();
   const auto before = std::exchange(missed_since_us_, {});
   const NodeFacts* leader = facts_of(own_.leader);
-  if (leader == nullptr || own_.leader == host_.self_id()) return;
+  if (leader == nullptr || own_.leader == host_.cluster.self_id()) return;
   for (const NodeFacts::Follower& follower : leader->followers) {
     if (facts_of(follower.id) != nullptr || !is_member(follower.id)) continue;
     const auto known = before.find(follower.id);
@@ -243,7 +247,7 @@ void Monitor::note_unheard() {
 }
 
 void Monitor::note_disk_wait() {
-  const raft::Status status = host_.raft_status();
+  const raft::Status status = host_.cluster.raft_status();
   const bool progressed = std::exchange(durable_index_, status.durable) != status.durable;
   if (progressed || status.durable >= status.last) disk_progress_us_ = now_us_;
   own_.disk_wait_us = now_us_ - disk_progress_us_;
@@ -253,7 +257,7 @@ void Monitor::note_disk_wait() {
 // the time when an entry came is not known exactly.
 uint64_t Monitor::write_wait_us(const raft::Status& status) {
   const bool leads = status.role == raft::Role::kLeader;
-  if (!leads || host_.applied_index() >= awaited_index_) {
+  if (!leads || host_.dataset.applied_index() >= awaited_index_) {
     awaited_index_ = status.last;
     awaited_since_us_ = now_us_;
   }
@@ -261,7 +265,7 @@ uint64_t Monitor::write_wait_us(const raft::Status& status) {
 }
 
 bool Monitor::lacks_memory() {
-  const auto& errors = host_.stats().errors;
+  const auto& errors = host_.node.stats().errors;
   const auto found = errors.find("OOM");
   const uint64_t count = found == errors.end() ? 0 : found->second;
   if (count > std::exchange(memory_errors_, count)) memory_lacked_us_ = now_us_;
@@ -282,16 +286,16 @@ uint64_t Monitor::sync_minute_p99(const std::vector<uint64_t>& histogram) {
 }
 
 void Monitor::tell_others() {
-  own_.wall_us = host_.wall_us();
+  own_.wall_us = host_.node.wall_us();
   const std::string note = encode_node_facts(own_);
-  for (const Member& member : host_.members()) {
-    if (member.id != host_.self_id()) send_(member.id, note);
+  for (const Member& member : host_.cluster.members()) {
+    if (member.id != host_.cluster.self_id()) send_(member.id, note);
   }
   std::erase_if(heard_, [this](const auto& one) { return !is_member(one.first); });
 }
 
 bool Monitor::is_member(uint64_t id) const {
-  const std::vector<Member>& members = host_.members();
+  const std::vector<Member>& members = host_.cluster.members();
   return std::ranges::find(members, id, &Member::id) != members.end();
 }
 
@@ -300,9 +304,10 @@ bool Monitor::hear(uint64_t from, std::string_view note, uint64_t waited_us) {
   if (!facts) return false;
   if (!is_member(from)) return true;
   Heard& heard = heard_[from];
-  heard.at_us = std::max(now_us_, host_.monotonic_us());
+  heard.at_us = std::max(now_us_, host_.node.monotonic_us());
   if (facts->wall_us != 0) {
-    heard.clock_us.push_back(static_cast<int64_t>(facts->wall_us + waited_us - host_.wall_us()));
+    heard.clock_us.push_back(
+        static_cast<int64_t>(facts->wall_us + waited_us - host_.node.wall_us()));
     if (heard.clock_us.size() > kClocksKept) heard.clock_us.pop_front();
   }
   heard.facts = std::move(*facts);
@@ -310,15 +315,15 @@ bool Monitor::hear(uint64_t from, std::string_view note, uint64_t waited_us) {
 }
 
 const NodeFacts* Monitor::facts_of(uint64_t member) const {
-  if (member == host_.self_id()) return &own_;
+  if (member == host_.cluster.self_id()) return &own_;
   const auto heard = heard_.find(member);
   const bool lately = heard != heard_.end() && now_us_ < heard->second.at_us + kSilentUs;
   return lately ? &heard->second.facts : nullptr;
 }
 
 void Monitor::take_sample(uint64_t second) {
-  Sample sample{.second = second, .leader = host_.raft_status().leader};
-  for (const Member& member : host_.members()) {
+  Sample sample{.second = second, .leader = host_.cluster.raft_status().leader};
+  for (const Member& member : host_.cluster.members()) {
     const NodeFacts* facts = facts_of(member.id);
     if (facts == nullptr) continue;
     sample.commands += facts->commands;
@@ -359,15 +364,15 @@ MemberFacts Monitor::member_facts(const Member& member, const raft::Status& stat
       heard_by_leader = leader->leader != status.leader;
     }
   }
-  if (member.id == host_.self_id()) {
+  if (member.id == host_.cluster.self_id()) {
     facts.told = own_;
-    facts.told->loading = host_.loading();  // also before the first measurement
+    facts.told->loading = host_.dataset.loading();  // also before the first measurement
     // Messages may get through in one direction only.
     facts.answers = heard_by_leader || member.id == status.leader;
     facts.behind_s = behind_s(own_.applied);
     return facts;
   }
-  const uint64_t now = std::max(now_us_, host_.monotonic_us());
+  const uint64_t now = std::max(now_us_, host_.node.monotonic_us());
   const auto heard = heard_.find(member.id);
   // A member that was never heard counts as silent since it was added, or this node started.
   const auto since = member_since_us_.find(member.id);
@@ -401,23 +406,24 @@ MemberFacts Monitor::member_facts(const Member& member, const raft::Status& stat
 }
 
 ClusterFacts Monitor::cluster() const {
-  const raft::Status status = host_.raft_status();
-  const MembershipFacts membership = host_.membership();
-  ClusterFacts facts{.self = host_.self_id(),
+  const raft::Status status = host_.cluster.raft_status();
+  const MembershipFacts membership = host_.cluster.membership();
+  ClusterFacts facts{.self = host_.cluster.self_id(),
                      .belonging = membership.self,
                      .leader = status.leader,
                      .leaderless_us = status.leader != 0 ? 0 : now_us_ - led_us_,
                      .changing = membership.joint || !membership.committed,
-                     .data_undecided = host_.digest_status().undecided,
-                     .now_s = host_.wall_us() / 1'000'000,
-                     .clock_skew_us = host_.clock_skew_us()};
-  if (host_.members().size() == 1) facts.listed_nodes = nodes_in_cluster_flag(host_.settings());
+                     .data_undecided = host_.persistence.digest_status().undecided,
+                     .now_s = host_.node.wall_us() / 1'000'000,
+                     .clock_skew_us = host_.cluster.clock_skew_us()};
+  if (host_.cluster.members().size() == 1)
+    facts.listed_nodes = nodes_in_cluster_flag(host_.settings.all());
   facts.application = process_.application;
   facts.awaited_founders = process_.awaited_founders;
-  facts.versions = host_.versions();
+  facts.versions = host_.cluster.versions();
   facts.backup_age_s = process_.backup_age_s;
-  facts.import_source = host_.import_source();
-  for (const Member& member : host_.members()) {
+  facts.import_source = host_.dataset.import_source();
+  for (const Member& member : host_.cluster.members()) {
     facts.members.push_back(member_facts(member, status));
   }
   return facts;

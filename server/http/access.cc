@@ -32,7 +32,8 @@ std::optional<std::string> decode_base64(std::string_view text) {
 // does HTTP. But a browser that may connect also runs pages of other sites. Such a page can't read
 // the replies of this node, unless the site's own name resolves to this address (DNS rebinding). So
 // other names are refused, except those of the members.
-std::optional<HttpResponse> connection_refusal(const Host& host, const acl::Accounts& accounts,
+std::optional<HttpResponse> connection_refusal(const ClusterState& cluster,
+                                               const acl::Accounts& accounts,
                                                const HttpRequest& request, bool protected_mode) {
   if (!request.tls_refusal.empty()) {
     return HttpResponse{.status = 403, .body = std::string(request.tls_refusal)};
@@ -50,7 +51,7 @@ std::optional<HttpResponse> connection_refusal(const Host& host, const acl::Acco
   const auto is_named = [name](const Member& member) {
     return same_word(name, member.client_host) || same_word(name, member.peer_host);
   };
-  if (std::ranges::any_of(host.members(), is_named)) return std::nullopt;
+  if (std::ranges::any_of(cluster.members(), is_named)) return std::nullopt;
   return HttpResponse{
       .status = 403,
       .body =
@@ -101,31 +102,32 @@ bool is_safe_from_dns_rebinding(std::string_view name) {
 
 std::optional<HttpResponse> http_refusal(Host& host, const HttpRequest& request,
                                          bool shows_events) {
-  acl::Access& access = host.access();
+  acl::Access& access = host.services.access();
   const acl::Accounts& accounts = *access.accounts();
   const bool protected_mode =
       request.from_loopback || setting_value(host, "protected-mode") != "no";
-  if (auto refusal = connection_refusal(host, accounts, request, protected_mode)) return refusal;
+  if (auto refusal = connection_refusal(host.cluster, accounts, request, protected_mode))
+    return refusal;
   ClientState client;
   client.address = request.address;
   client.from_loopback = request.from_loopback;
   access.welcome(client);
   if (const auto given = basic_credentials(request.authorization)) {
-    (void)access.log_in(host, client, {given->user, given->password}, "HTTP");
+    (void)access.log_in(host.node, client, {given->user, given->password}, "HTTP");
   }
   if (!client.authenticated) return ask_for_password(request);
   const acl::User& user = *accounts.find(client.login);
   const acl::Denial denial = denial_of_page(user, shows_events);
   if (!denial) return std::nullopt;
   if (client.login.proof == acl::Login::Proof::kNone) return ask_for_password(request);
-  access.record(host, client, denial, "toplevel");
+  access.record(host.node, client, denial, "toplevel");
   return HttpResponse{.status = 403, .body = acl::denial_details(denial, user.name()) + "\n"};
 }
 
-std::optional<HttpResponse> http_refusal(const Host& host, const StandbyAccess& access,
+std::optional<HttpResponse> http_refusal(const ClusterState& cluster, const StandbyAccess& access,
                                          const HttpRequest& request) {
   const acl::Accounts& accounts = *access.accounts;
-  if (auto refusal = connection_refusal(host, accounts, request, access.protected_mode)) {
+  if (auto refusal = connection_refusal(cluster, accounts, request, access.protected_mode)) {
     return refusal;
   }
   if (!access.guesses->admits(request.address, "", access.now_us)) return ask_for_password(request);

@@ -146,12 +146,12 @@ std::string busy_metrics_text(const raft::Status& status, uint64_t away_us) {
 
 std::string metrics_text(Host& host, const ProcessFacts& process) {
   MetricsText text;
-  write_role(host.raft_status(), 0, text);
+  write_role(host.cluster.raft_status(), 0, text);
   text.one("disk_free_bytes", "Free space on the disk of the data directory.",
            static_cast<double>(process.disk_free_bytes));
   write_links(process.links, text);
   write_tls(process.tls, text);
-  write_syncs(host.disk(), process.sync_us, text);
+  write_syncs(host.persistence.disk(), process.sync_us, text);
   text.histogram(
       "request_duration_seconds",
       "Time from a request to its reply. Of each connection one request is timed at a time.",

@@ -47,14 +47,14 @@ const Routes::Route Routes::kRoutes[] = {
 
 std::vector<ReadyCheck> ready_checks(const Host& host, const ProcessFacts& process,
                                      const Monitor& monitor) {
-  const MembershipState self = host.membership().self;
+  const MembershipState self = host.cluster.membership().self;
   return {
       {"member",
        self != MembershipState::kWaiting && self != MembershipState::kRemoved &&
            process.awaited_founders.empty(),
        "it does not belong to a cluster"},
-      {"loaded", !host.loading(), "it is loading its data"},
-      {"leader", host.raft_status().leader != 0, "it knows no leader"},
+      {"loaded", !host.dataset.loading(), "it is loading its data"},
+      {"leader", host.cluster.raft_status().leader != 0, "it knows no leader"},
       {"caught up", monitor.caught_up(),
        "it still lacks entries that were committed when it started"},
       {"proxy", process.proxy_error.empty(), "it can't pass its clients on to the leader"},
@@ -62,8 +62,9 @@ std::vector<ReadyCheck> ready_checks(const Host& host, const ProcessFacts& proce
   };
 }
 
-std::optional<HttpResponse> answer_while_busy(const Host& host, const raft::Status& status,
-                                              const BusyFacts& busy, const HttpRequest& request) {
+std::optional<HttpResponse> answer_while_busy(const ClusterState& cluster,
+                                              const raft::Status& status, const BusyFacts& busy,
+                                              const HttpRequest& request) {
   const auto verdict = [&busy](bool good, std::string_view yes, std::string_view no) {
     return HttpResponse{.status = good ? 200 : 503,
                         .body = fmt::format("{}\nbusy: a command has been running for {} ms\n",
@@ -75,7 +76,7 @@ std::optional<HttpResponse> answer_while_busy(const Host& host, const raft::Stat
   if (request.path == "/readyz") return verdict(ready, "ok", "not ready");
   if (request.path == "/leader") return verdict(ready && leads, "leader", "not the leader");
   if (request.path != "/metrics") return std::nullopt;
-  if (auto refusal = http_refusal(host, busy.access, request)) return refusal;
+  if (auto refusal = http_refusal(cluster, busy.access, request)) return refusal;
   return HttpResponse{.type = kMetricsType, .body = busy_metrics_text(status, busy.away_us)};
 }
 
@@ -119,14 +120,14 @@ HttpResponse Routes::ready(const HttpRequest& request) {
 
 // For load balancers that send writes to the leader: only the leader replies with 200.
 HttpResponse Routes::leader(const HttpRequest&) {
-  const raft::Status status = host_.raft_status();
+  const raft::Status status = host_.cluster.raft_status();
   const bool leads = status.role == raft::Role::kLeader && status.transfer_target == 0 &&
-                     !host_.loading() && !process_.stopping;
+                     !host_.dataset.loading() && !process_.stopping;
   return {.status = leads ? 200 : 503, .body = leads ? "leader\n" : "not the leader\n"};
 }
 
 HttpResponse Routes::metrics(const HttpRequest&) {
-  const uint64_t now_us = host_.wall_us();
+  const uint64_t now_us = host_.node.wall_us();
   if (metrics_.empty() || now_us < metrics_us_ || now_us >= metrics_us_ + kMetricsKeptUs) {
     metrics_ = metrics_text(host_, process_);
     metrics_us_ = now_us;

@@ -31,10 +31,11 @@ struct BusyFacts {
   bool was_ready = false;  // by ready_checks(), shortly before
   StandbyAccess access{};
 };
-// The standby's response; nothing if only the main thread can answer. Asks `host` only for its
+// The standby's response; nothing if only the main thread can answer. Asks `cluster` only for its
 // members.
-std::optional<HttpResponse> answer_while_busy(const Host& host, const raft::Status& status,
-                                              const BusyFacts& busy, const HttpRequest& request);
+std::optional<HttpResponse> answer_while_busy(const ClusterState& cluster,
+                                              const raft::Status& status, const BusyFacts& busy,
+                                              const HttpRequest& request);
 
 class Routes {
  public:

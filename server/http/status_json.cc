@@ -116,11 +116,11 @@ std::string status_json(const Host& host, const Monitor& monitor, const EventLog
   }
   const uint64_t since_us = std::min(since_s, UINT64_MAX / 1'000'000) * 1'000'000;
   return text_of({{"self", cluster.self},
-                  {"cluster_id", host.cluster_id()},
-                  {"cluster_name", cluster_name(monitor.own().settings, host.cluster_id())},
-                  {"time_ms", host.wall_us() / 1000},
+                  {"cluster_id", host.cluster.cluster_id()},
+                  {"cluster_name", cluster_name(monitor.own().settings, host.cluster.cluster_id())},
+                  {"time_ms", host.node.wall_us() / 1000},
                   {"leader", cluster.leader},
-                  {"term", host.raft_status().term},
+                  {"term", host.cluster.raft_status().term},
                   {"backup_age_s", number_or_null(cluster.backup_age_s)},
                   {"findings", std::move(found)},
                   {"members", std::move(members)},

@@ -16,12 +16,14 @@
 #include <span>
 #include <string_view>
 
+#include "base/histogram.h"
 #include "server/net/byte_stream.h"
 #include "server/net/client_input.h"
 #include "server/net/client_output.h"
 #include "server/net/client_source.h"
 #include "server/net/connection_context.h"
 #include "server/session/request_sink.h"
+#include "server/stats/stats.h"
 
 namespace raftkv::server {
 

@@ -12,9 +12,9 @@
 
 #include "base/histogram.h"
 #include "server/command/table/client_state.h"
-#include "server/command/table/host.h"
 #include "server/net/client_options.h"
 #include "server/net/shed_queue.h"
+#include "server/stats/stats.h"
 
 namespace raftkv::server {
 

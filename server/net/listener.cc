@@ -70,8 +70,8 @@ ClientState initial_state(ClientConnection& connection) {
 
 class ClientListener::Impl {
  public:
-  Impl(uv_loop_t* loop, ClientOptions options, Stats& stats, Host& host, OpenSession open_session)
-      : host_(host), open_session_(std::move(open_session)) {
+  Impl(uv_loop_t* loop, ClientOptions options, Stats& stats, Views views, OpenSession open_session)
+      : views_(views), open_session_(std::move(open_session)) {
     context_.loop = loop;
     context_.options = std::move(options);
     context_.stats = &stats;
@@ -93,7 +93,7 @@ class ClientListener::Impl {
   std::string_view lend(bool from_loopback);
   void prepare_to_lend() { has_room(kLentDescriptors); }
   void take_back() { --lent_; }
-  bool password_required() const { return host_.access().password_required(); }
+  bool password_required() const { return views_.services.access().password_required(); }
   void resume();
   void flush();
   bool kill(uint64_t client_id);
@@ -123,7 +123,7 @@ class ClientListener::Impl {
   void finish_if_stopped();
   void handle_closed();
 
-  Host& host_;
+  const Views views_;
   OpenSession open_session_;
   ConnectionContext context_;
   TlsPolicy tls_;
@@ -208,7 +208,7 @@ std::string_view ClientListener::Impl::refusal(bool from_loopback, size_t descri
   std::string_view why;
   if (!has_room(descriptors)) {
     why = kTooManyClients;
-  } else if (!from_loopback && !host_.access().password_required() &&
+  } else if (!from_loopback && !views_.services.access().password_required() &&
              context_.options.protected_mode) {
     why = kProtectedMode;
   }
@@ -219,7 +219,8 @@ std::string_view ClientListener::Impl::refusal(bool from_loopback, size_t descri
 // The stricter of the two nodes decides. Otherwise one node with wrong settings would be a way
 // around those of all others.
 std::string_view ClientListener::Impl::refusal_of_relayed(const ClientSource& source) const {
-  if (source.password_required && !host_.access().password_required()) return kLeaderLacksPassword;
+  if (source.password_required && !views_.services.access().password_required())
+    return kLeaderLacksPassword;
   if (tls_.terms.mode != TlsMode::kRequire) return {};
   if (source.channel == ClientChannel::kPlain) return kLeaderRequiresTls;
   const bool anonymous = source.channel == ClientChannel::kAnonymousTls;
@@ -278,12 +279,12 @@ void ClientListener::Impl::welcome(std::unique_ptr<ClientConnection> made, int e
     state.address = source->address;
     state.local_address = source->local_address;
   }
-  state.created_us = host_.monotonic_us();
+  state.created_us = views_.node.monotonic_us();
   state.from_loopback = from_loopback;
   // The TLS of a relayed client ends at the other node.
   const std::string name =
       source != nullptr ? source->certificate_name : connection.stream().certificate_name();
-  host_.access().welcome(state, context_.options.certificate_names_user ? name : "");
+  views_.services.access().welcome(state, context_.options.certificate_names_user ? name : "");
   clients_.emplace_hint(clients_.end(), connection.id(), std::move(made));
   connection.start(open_session(connection, std::move(state)));
   if (context_.not_logged_in.size() > not_logged_in_max(source != nullptr)) shed_one();
@@ -343,7 +344,7 @@ void ClientListener::Impl::evict_clients() {
   if (limit == 0) return;
   trim_clients(limit);
   if (all.buffers + all.unsent <= limit) return;
-  const MemoryFacts facts = host_.memory();
+  const MemoryFacts facts = views_.dataset.memory();
   size_t shared = facts.retained + facts.excess_reply_bytes;
   const auto size_of = [&shared](const ClientMemory& memory) {
     return memory.buffers + std::min(memory.unsent, shared);
@@ -397,8 +398,9 @@ void ClientListener::Impl::closed(ClientConnection& connection) {
 void ClientListener::Impl::housekeep() {
   if (stopping_ && uv_now(context_.loop) >= stop_deadline_ms_) return close_all();
   const size_t limit = context_.options.buffer_bytes_max;
-  context_.output_is_scarce = (limit != 0 && context_.memory.unsent > limit) ||
-                              (context_.memory.unsent != 0 && host_.memory().replies_take_too_much);
+  context_.output_is_scarce =
+      (limit != 0 && context_.memory.unsent > limit) ||
+      (context_.memory.unsent != 0 && views_.dataset.memory().replies_take_too_much);
   const size_t count = clients_.size() / kHousekeepingSlices + 1;
   auto next = clients_.upper_bound(housekept_id_);
   for (size_t done = 0; done < count && next != clients_.end(); ++done) {
@@ -446,10 +448,10 @@ void ClientListener::Impl::handle_closed() {
   done();
 }
 
-ClientListener::ClientListener(uv_loop_t* loop, ClientOptions options, Stats& stats, Host& host,
+ClientListener::ClientListener(uv_loop_t* loop, ClientOptions options, Stats& stats, Views views,
                                OpenSession open_session)
-    : impl_(
-          std::make_unique<Impl>(loop, std::move(options), stats, host, std::move(open_session))) {}
+    : impl_(std::make_unique<Impl>(loop, std::move(options), stats, views,
+                                   std::move(open_session))) {}
 ClientListener::~ClientListener() = default;
 
 std::expected<void, std::string> ClientListener::start() {

@@ -13,7 +13,9 @@
 #include <string_view>
 
 #include "base/histogram.h"
-#include "server/command/table/host.h"
+#include "server/command/table/command_services.h"
+#include "server/command/table/dataset_view.h"
+#include "server/command/table/node_control.h"
 #include "server/net/byte_stream.h"
 #include "server/net/client_options.h"
 #include "server/net/client_source.h"
@@ -28,7 +30,14 @@ class ClientListener {
   // addresses, the descriptor and the time of the connection are set in the state.
   using OpenSession = std::function<RequestSink*(SessionOwner&, ClientState)>;
 
-  ClientListener(uv_loop_t* loop, ClientOptions options, Stats& stats, Host& host,
+  // What the listener asks of its node. These must outlive it.
+  struct Views {
+    const DatasetView& dataset;  // for the memory that replies hold
+    CommandServices& services;   // for the users
+    const NodeControl& node;     // for the clock
+  };
+
+  ClientListener(uv_loop_t* loop, ClientOptions options, Stats& stats, Views views,
                  OpenSession open_session);
   // Allowed before start(), after a failed start(), or after stop() has called `done`.
   ~ClientListener();

@@ -7,7 +7,7 @@
 #include <map>
 
 #include "raft/log_reader.h"
-#include "server/command/cluster/backup_command.h"
+#include "server/command/table/persistence.h"
 #include "server/replica/replica.h"
 
 namespace raftkv::server {
@@ -20,7 +20,7 @@ class LogReads {
   // The references must outlive this object.
   LogReads(Replica& replica, const raft::LogReader& log) : replica_(replica), log_(log) {}
 
-  // See BackupSource::read_log().
+  // See Persistence::read_log().
   LogPart read(const ClientState& client, raft::Index index, uint64_t bytes);
   // Call this now and then. Forgets the readers that have been silent for as long as a follower
   // may.

@@ -13,7 +13,7 @@
 #include <string>
 #include <vector>
 
-#include "server/command/table/host.h"
+#include "server/membership/member.h"
 #include "server/peer/hello.h"
 
 namespace raftkv::server {

@@ -17,7 +17,7 @@
 #include <vector>
 
 #include "server/cluster/cluster_identity.h"
-#include "server/command/table/host.h"
+#include "server/membership/member.h"
 #include "server/peer/hello.h"
 #include "server/peer/known_peers.h"
 

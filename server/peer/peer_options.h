@@ -13,7 +13,7 @@
 
 #include "base/tls/context.h"
 #include "server/cluster/cluster_identity.h"
-#include "server/command/table/host.h"
+#include "server/membership/member.h"
 #include "server/net/byte_stream.h"
 #include "server/peer/hello.h"
 #include "server/peer/known_peers.h"

@@ -1,5 +1,6 @@
 #include "server/process/restart_process.h"
 
+#include <glog/logging.h>
 #include <unistd.h>
 
 #include <cstdlib>
@@ -16,8 +17,8 @@ constexpr char kReasonVariable[] = "RAFTKV_RESTARTED_BECAUSE";
 // The kernel refuses a variable of 128 KiB.
 constexpr size_t kReasonBytesMax = 4096;
 
-}  // namespace
-
+// Returns only if the restart is not possible.
+//
 // The reason is in the environment of the new process only. To change the environment of this one
 // would not be safe, because other threads may be reading it.
 void restart_process(const std::string& why) {
@@ -39,6 +40,28 @@ void restart_process(const std::string& why) {
   environment.push_back(nullptr);
   // All open files are closed by this, because they were opened with O_CLOEXEC.
   execve("/proc/self/exe", arguments.data(), environment.data());
+}
+
+}  // namespace
+
+void exit_because(const std::string& why, int code) {
+  LOG(ERROR) << why;
+  google::FlushLogFiles(google::INFO);
+  _exit(code);
+}
+
+void restart_as_planned(const std::string& why) {
+  LOG(INFO) << why << ": this node restarts";
+  google::FlushLogFiles(google::INFO);
+  restart_process("");
+  exit_because("this process can't start itself again: start it by hand", 1);
+}
+
+void start_over(const std::string& why) {
+  LOG(ERROR) << "restarting: " << why;
+  google::FlushLogFiles(google::INFO);
+  restart_process(why);
+  LOG(FATAL) << "this process can't start itself again: start it by hand";
 }
 
 std::string why_restarted() {

@@ -14,6 +14,7 @@
 #include <mutex>
 #include <utility>
 
+#include "base/check.h"
 #include "base/parse_number.h"
 #include "storage/disk/replace_file.h"
 
@@ -45,7 +46,8 @@ ServiceManager::ServiceManager() : address_(environment_value("NOTIFY_SOCKET")) 
   socket_ = Descriptor(socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0));
   const std::chrono::microseconds interval(watchdog_timeout_us() / kPingsPerTimeout);
   if (!present() || interval.count() <= 0) return;
-  CHECK_EQ(pthread_getcpuclockid(pthread_self(), &main_cpu_clock_), 0);
+  RAFTKV_CHECK(pthread_getcpuclockid(pthread_self(), &main_cpu_clock_) == 0,
+               "a thread has a CPU clock");
   watchdog_ = std::jthread(
       [this, interval](const std::stop_token& stop) { feed_watchdog(stop, interval); });
 }

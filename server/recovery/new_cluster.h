@@ -8,7 +8,7 @@
 #include <optional>
 #include <string>
 
-#include "server/command/table/host.h"
+#include "server/membership/member.h"
 
 namespace raftkv::server {
 

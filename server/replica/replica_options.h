@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "raft/node.h"
+#include "server/command/inspection/command_timing.h"
 #include "server/command/table/host.h"
 #include "server/replica/apply/command_place.h"
 #include "server/replica/dataset/snapshot_keeper.h"

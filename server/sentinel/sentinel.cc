@@ -52,20 +52,20 @@ void Sentinel::stop() {
 SentinelNote Sentinel::own_note() const {
   return {.single = options_.single,
           .sentinel = options_.sentinel,
-          .run_id = host_.run_id(),
+          .run_id = host_.node.run_id(),
           .on_loopback = options_.on_loopback};
 }
 
 // Each note repeats a question that is open, because notes may be lost.
 void Sentinel::greet(uint64_t member) {
-  if (member == host_.self_id()) return;
+  if (member == host_.cluster.self_id()) return;
   SentinelNote note = own_note();
   if (member == leader_ && answered_ < asked_) note.question = asked_;
   peers_.send(member, note.encode());
 }
 
 void Sentinel::greet_all() {
-  for (const Member& member : host_.members()) greet(member.id);
+  for (const Member& member : host_.cluster.members()) greet(member.id);
 }
 
 bool Sentinel::hear(uint64_t from, std::string_view bytes) {
@@ -79,7 +79,7 @@ bool Sentinel::hear(uint64_t from, std::string_view bytes) {
     wake_clients();
   }
   if (!leads() || stopping_) return true;
-  if (note->transfer_term == term_) host_.transfer_leadership(0);
+  if (note->transfer_term == term_) host_.cluster.transfer_leadership(0);
   if (note->question != 0) {
     SentinelNote answer = own_note();
     answer.answer = note->question;
@@ -105,7 +105,7 @@ void Sentinel::learn(const Member& member, const SentinelNote& note) {
 }
 
 const Member* Sentinel::find_member(uint64_t id) const {
-  const std::vector<Member>& members = host_.members();
+  const std::vector<Member>& members = host_.cluster.members();
   const auto found = std::ranges::find(members, id, &Member::id);
   return found == members.end() ? nullptr : &*found;
 }
@@ -124,7 +124,7 @@ bool Sentinel::leader_is_busy() const {
 void Sentinel::update() {
   const std::vector<uint64_t> connected = peers_.connected();
   const auto is_connected = [&](uint64_t id) { return std::ranges::count(connected, id) != 0; };
-  const bool belongs = find_member(host_.self_id()) != nullptr;
+  const bool belongs = find_member(host_.cluster.self_id()) != nullptr;
   has_leader_ = leads() ? !stopping_ : belongs && is_connected(leader_);
   if (has_leader_) leaderless_ms_ = 0;
   std::erase_if(others_, [this](const auto& one) { return find_member(one.first) == nullptr; });
@@ -158,19 +158,19 @@ void Sentinel::wake_clients() {
 }
 
 SentinelNode Sentinel::own_node(std::string_view local_host) const {
-  const Member* self = find_member(host_.self_id());
+  const Member* self = find_member(host_.cluster.self_id());
   if (self != nullptr && !names_no_host(self->client_host)) local_host = self->client_host;
-  return {.id = host_.self_id(),
+  return {.id = host_.cluster.self_id(),
           .single = with_host(options_.single, local_host),
           .sentinel = with_host(options_.sentinel, local_host),
-          .run_id = host_.run_id(),
+          .run_id = host_.node.run_id(),
           .down = stopping_ || leaderless_ms_ >= options_.down_after_ms};
 }
 
 SentinelView Sentinel::view(std::string_view local_host) const {
   const SentinelNode own = own_node(local_host);
   const SentinelNode* leader = remote_leader();
-  const std::vector<Member>& members = host_.members();
+  const std::vector<Member>& members = host_.cluster.members();
   const auto learners = std::ranges::count(members, MemberRole::kLearner, &Member::role);
   SentinelView view{.master = leader != nullptr ? *leader : own,
                     .replicas = {},
@@ -190,8 +190,8 @@ SentinelView Sentinel::view(std::string_view local_host) const {
 std::string_view Sentinel::fail_over() {
   constexpr std::string_view kInProgress = "INPROG Failover already in progress";
   if (leads()) {
-    if (host_.handing_over()) return kInProgress;
-    return host_.transfer_leadership(0) ? "" : "NOGOODSLAVE No suitable replica to promote";
+    if (host_.cluster.handing_over()) return kInProgress;
+    return host_.cluster.transfer_leadership(0) ? "" : "NOGOODSLAVE No suitable replica to promote";
   }
   update();
   if (has_leader_ && !others_.contains(leader_)) {
@@ -236,8 +236,9 @@ std::string Sentinel::describe(bool as_sentinel, const SentinelNode& node) const
   const Endpoint master = announced_.value_or(own_node({}).single);
   const std::string of_master = fmt::format("{} {} {}", options_.name, master.host, master.port);
   if (as_sentinel) {
-    return fmt::format("sentinel {} {} {} @ {}", cluster_node_name(host_.cluster_id(), node.id),
-                       node.sentinel.host, node.sentinel.port, of_master);
+    return fmt::format("sentinel {} {} {} @ {}",
+                       cluster_node_name(host_.cluster.cluster_id(), node.id), node.sentinel.host,
+                       node.sentinel.port, of_master);
   }
   if (node.single == master) return "master " + of_master;
   return fmt::format("slave {} {} {} @ {}", node.single.to_string(), node.single.host,

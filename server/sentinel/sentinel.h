@@ -81,7 +81,7 @@ class Sentinel {
   Subscriptions& subscriptions() { return subscriptions_; }
 
  private:
-  bool leads() const { return leader_ == host_.self_id(); }
+  bool leads() const { return leader_ == host_.cluster.self_id(); }
   // Null if that is this node, or if it is unknown or down.
   const SentinelNode* remote_leader() const;
   bool leader_is_busy() const;

@@ -38,7 +38,8 @@ void unsubscribe_from_events(Sentinel& sentinel, LocalContext& context) {
 }
 
 void reply_sentinel_id(Sentinel&, LocalContext& context) {
-  context.reply.bulk(cluster_node_name(context.host.cluster_id(), context.host.self_id()));
+  context.reply.bulk(
+      cluster_node_name(context.host.cluster.cluster_id(), context.host.cluster.self_id()));
 }
 
 void refuse_reconfiguration(Sentinel&, LocalContext& context) {

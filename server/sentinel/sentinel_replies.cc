@@ -89,11 +89,12 @@ Fields master_fields(const Sentinel& sentinel, const SentinelView& view) {
 
 void write_server(const Sentinel&, const LocalContext& context, InfoText& text) {
   const Host& host = context.host;
-  const uint64_t uptime_s = (host.monotonic_us() - host.started_monotonic_us()) / 1'000'000;
+  const uint64_t uptime_s =
+      (host.node.monotonic_us() - host.node.started_monotonic_us()) / 1'000'000;
   text.field("redis_version", kRedisVersion);
   text.field("redis_mode", kSentinelMode);
   text.field("raftkv_version", kRaftkvVersion);
-  text.field("run_id", host.run_id());
+  text.field("run_id", host.node.run_id());
   text.field("tcp_port", split_address(context.client.local_address).port);
   text.field("uptime_in_seconds", uptime_s);
   text.field("uptime_in_days", uptime_s / 86'400);
@@ -101,7 +102,7 @@ void write_server(const Sentinel&, const LocalContext& context, InfoText& text) 
 
 void write_clients(const Sentinel&, const LocalContext& context, InfoText& text) {
   size_t clients = 0;
-  context.host.for_each_client([&](const ClientState& client) { clients += client.sentinel; });
+  context.host.clients.for_each([&](const ClientState& client) { clients += client.sentinel; });
   text.field("connected_clients", clients);
 }
 
@@ -158,7 +159,7 @@ void replicas(Sentinel& sentinel, LocalContext& context) {
                          {"master-host", view->master.single.host},
                          {"master-port", text_of(view->master.single.port)},
                          {"slave-priority", "100"},
-                         {"slave-repl-offset", text_of(context.host.applied_index())},
+                         {"slave-repl-offset", text_of(context.host.dataset.applied_index())},
                          {"replica-announced", "1"}};
     reply_fields(context.reply, fields_of(sentinel, node, instance, more));
   }
@@ -169,7 +170,7 @@ void sentinels(Sentinel& sentinel, LocalContext& context) {
   if (!view) return;
   context.reply.array(view->sentinels.size());
   for (const SentinelNode& node : view->sentinels) {
-    const std::string id = cluster_node_name(context.host.cluster_id(), node.id);
+    const std::string id = cluster_node_name(context.host.cluster.cluster_id(), node.id);
     const Fields more = {{"last-hello-message", text_of(node.silent_ms)},
                          {"voted-leader", "?"},
                          {"voted-leader-epoch", "0"}};

@@ -31,7 +31,8 @@ SentinelSession* SentinelSession::open(Sentinel& sentinel, Host& host, SessionOw
 void SentinelSession::close() {
   sentinel_.subscriptions().remove_all(*this);
   sentinel_.forget(owner_);
-  host_.tracking().leave(state_.id);  // another client may have redirected its messages here
+  host_.services.tracking().leave(
+      state_.id);  // another client may have redirected its messages here
   delete this;
 }
 
@@ -44,8 +45,9 @@ std::string SentinelSession::refusal(const SentinelCommand& command) const {
   if (command.needs == SentinelCommand::Needs::kPassword) {
     constexpr std::string_view kTransfer[] = {"raft.transfer"};
     const CommandSpec& transfer = *CommandTable::instance().resolve(kTransfer);
-    if (const acl::Denial denial = host_.access().check(state_.login, transfer, kTransfer)) {
-      host_.access().record(host_, state_, denial, "toplevel");
+    if (const acl::Denial denial =
+            host_.services.access().check(state_.login, transfer, kTransfer)) {
+      host_.services.access().record(host_.node, state_, denial, "toplevel");
       return acl::denial_error(denial, state_.login.user);
     }
   }
@@ -69,11 +71,11 @@ Execution SentinelSession::execute(Args args) {
     return Execution::kWait;
   }
   ++state_.commands;
-  state_.last_command_us = host_.monotonic_us();
+  state_.last_command_us = host_.node.monotonic_us();
   // CLIENT LIST can name only the commands that the other ports have, too.
   state_.last_command = CommandTable::instance().resolve(args);
   if (command.needs == SentinelCommand::Needs::kPassword) {
-    host_.access().audit().command(acl::Audit::describe(state_, args));
+    host_.services.access().audit().command(acl::Audit::describe(state_, args));
   }
   LocalContext context{host_, state_, args, reply};
   command.run != nullptr ? command.run(sentinel_, context) : command.spec->local(context);

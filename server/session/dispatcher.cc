@@ -179,7 +179,7 @@ Execution Dispatcher::deny(const Verdict& verdict, Args args) {
   if (access.is_revoked(client)) return context_.leave();
   if (may_lack_users()) return context_.wait.begin(WaitReason::kReadIndex);
   client.last_command = verdict.spec;
-  access.record(context_.requester.host, client, verdict.denial,
+  access.record(context_.requester.host.node, client, verdict.denial,
                 context_.multi.active() ? "multi" : "toplevel");
   return reject(verdict, args);
 }
@@ -191,7 +191,7 @@ bool Dispatcher::may_log_in_soon(const CommandSpec& spec, Args args) {
   const std::optional<acl::Credentials> credentials = credentials_in(spec, args);
   if (!credentials) return false;
   const auto login =
-      context_.replica.access().verify(context_.requester.host, context_.client, *credentials);
+      context_.replica.access().verify(context_.requester.host.node, context_.client, *credentials);
   return !login && login.error() == acl::kWrongPassword && may_lack_users();
 }
 

@@ -106,10 +106,10 @@ void SessionContext::record_duration(const CommandSpec& spec, Args args, uint64_
 // Shows SELECT with the database that it selects. EXEC is not shown here, but after its commands.
 void SessionContext::show_to_monitors(const CommandSpec& spec, Args args) {
   if (spec.flags & kEndsMulti) return;
-  const uint32_t database =
-      spec.flags & kSelectsDatabase
-          ? parse_database(args[1], requester.host.database_count()).value_or(client.database)
-          : client.database;
+  const uint32_t database = spec.flags & kSelectsDatabase
+                                ? parse_database(args[1], requester.host.dataset.database_count())
+                                      .value_or(client.database)
+                                : client.database;
   replica.monitors().show(spec, args, database, client.address);
 }
 

@@ -8,7 +8,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/command/table/host.h"
+#include "server/command/table/settings.h"
 
 namespace raftkv::server {
 

@@ -59,11 +59,4 @@ class EventLog {
   std::deque<Event> events_;
 };
 
-// A host that keeps events. The server is one, simulated nodes are not.
-class EventSource {
- public:
-  virtual ~EventSource() = default;
-  virtual const EventLog& events() const = 0;
-};
-
 }  // namespace raftkv::server

@@ -4,7 +4,6 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "server/stats/event_log.h"
 
@@ -16,13 +15,6 @@ struct Finding {
   uint64_t node = 0;        // the member that it is about, 0: the cluster
   std::string what{};
   std::string advice{};  // what to do, empty if there is nothing to be done
-};
-
-// A host that judges its cluster. The server is one, simulated nodes are not.
-class FindingSource {
- public:
-  virtual ~FindingSource() = default;
-  virtual std::vector<Finding> cluster_findings() const = 0;
 };
 
 }  // namespace raftkv::server

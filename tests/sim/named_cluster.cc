@@ -105,7 +105,7 @@ void NamedCluster::carry(size_t from, const std::string& cluster_id, SnapshotTra
   });
 }
 
-// --- what server/process/server_inquiries.cc does ------------------------------------------------
+// --- what server/process/enrollment.cc does ------------------------------------------------------
 
 void NamedCluster::ask(size_t from) {
   Machine& machine = machines_[from];

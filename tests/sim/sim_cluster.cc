@@ -439,7 +439,8 @@ std::string SimCluster::run() {
   for (auto& node : nodes_) {
     if (node->up()) totals_.once_duplicates += node->stats().once_duplicates;
     if (profile_.upgrades > 0 && node->up() && node->applied_index() != 0 && !node->loading()) {
-      totals_.upgrades |= node->databases().cluster_version() == data::kNewestClusterVersion;
+      totals_.upgrades |=
+          node->replica().state().databases().cluster_version() == data::kNewestClusterVersion;
     }
     const NodeCounts counts = node->counts();
     totals_.snapshots += counts.snapshots;

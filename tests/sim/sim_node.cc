@@ -45,7 +45,10 @@ SimNode::SimNode(World& world, const Trace& trace, uint64_t id, std::vector<serv
       send_snapshot_(std::move(send_snapshot)),
       flags_{.listed = std::move(members), .cluster_id = cluster_id_} {}
 
-SimNode::~SimNode() = default;
+// A session that the replica keeps alive uses host_.
+SimNode::~SimNode() {
+  replica_.reset();
+}
 
 raft::MonotonicUs SimNode::now_monotonic_us() {
   const auto now = static_cast<int64_t>(world_.now_us());
@@ -183,7 +186,7 @@ void SimNode::enqueue(std::function<void()> input) {
 server::Session* SimNode::connect(server::SessionOwner& owner) {
   server::ClientState client;
   client.id = ++connections_;
-  return server::Session::open(*replica_, *this, owner, std::move(client));
+  return server::Session::open(*replica_, host_.get(), owner, std::move(client));
 }
 
 // Most commands have few check points, and a transaction or a script may have hundreds.

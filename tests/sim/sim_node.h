@@ -15,11 +15,11 @@
 
 #include "raft/types.h"
 #include "server/cluster/cluster_identity.h"
-#include "server/command/table/host.h"
 #include "server/replica/replica.h"
 #include "server/session/session.h"
 #include "storage/log/memory_log_store.h"
 #include "storage/snapshot/snapshot_memory.h"
+#include "tests/sim/sim_host.h"
 #include "tests/sim/trace.h"
 #include "tests/sim/workload.h"
 #include "tests/sim/world.h"
@@ -99,7 +99,7 @@ class WatchedLog final : public storage::MemoryLogStore {
   mutable std::vector<raft::Index> reads;
 };
 
-class SimNode final : public server::ReplicaPorts, public server::Host {
+class SimNode final : public server::ReplicaPorts {
  public:
   using Send = std::function<void(raft::Message)>;
   using SendSnapshot = std::function<void(SnapshotTransfer)>;
@@ -218,6 +218,14 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
   server::Replica& replica() { return *replica_; }
   server::SharedCore& core() { return replica_->consensus().shared(); }
   uint64_t id() const { return id_; }
+  const std::string& cluster_id() const { return cluster_id_; }
+  server::Stats& stats() { return stats_; }
+  // These need a process that is up.
+  raft::Status raft_status() const { return replica_->node().status(); }
+  const std::vector<server::Member>& members() const { return replica_->members().all(); }
+  server::MembershipFacts membership() const { return replica_->members().facts(); }
+  uint64_t applied_index() const { return replica_->state().applied_index(); }
+  bool loading() const { return replica_->dataset().loading(); }
   // How often the process was started. Code that keeps a pointer into the process checks this
   // first.
   uint64_t life() const { return life_; }
@@ -249,46 +257,6 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
   void dataset_differs(const server::DigestDifference& difference) override;
   void digests_undecided(raft::Index index) override;
   void cluster_is_newer(uint32_t) override { too_old(*this); }
-
-  // --- Host
-  raft::Status raft_status() const override { return replica_->node().status(); }
-  uint64_t self_id() const override { return id_; }
-  const std::vector<server::Member>& members() const override { return replica_->members().all(); }
-  server::MembershipFacts membership() const override { return replica_->members().facts(); }
-  const std::string& cluster_id() const override { return cluster_id_; }
-  const std::string& run_id() const override { return cluster_id_; }
-  const data::Databases& databases() const override { return replica_->state().databases(); }
-  uint32_t database_count() const override { return replica_->state().database_count(); }
-  uint64_t applied_index() const override { return replica_->state().applied_index(); }
-  uint64_t log_time_us() const override { return replica_->state().log_time_us(); }
-  server::Subscriptions& subscriptions() override { return replica_->pub_sub().subscriptions(); }
-  server::Tracking& tracking() override { return replica_->observers().tracking(); }
-  uint64_t snapshot_index() const override { return replica_->snapshot_status().index; }
-  bool loading() const override { return replica_->dataset().loading(); }
-  server::Stats& stats() override { return stats_; }
-  server::DiskFacts disk() const override { return {}; }
-  uint64_t wall_us() const override { return world_.now_us(); }
-  uint64_t monotonic_us() const override { return world_.now_us(); }
-  uint64_t started_monotonic_us() const override { return 0; }
-  void for_each_client(const std::function<void(const server::ClientState&)>&) const override {}
-  const server::ClientState* find_client(uint64_t) const override { return nullptr; }
-  size_t client_count() const override { return 0; }
-  size_t blocked_client_count() const override { return 0; }
-  bool kill_client(uint64_t) override { return false; }
-  server::CommandTiming& command_timing() override { return replica_->state().timing(); }
-  server::acl::Access& access() override { return replica_->access(); }
-  server::Monitors& monitors() override { return replica_->monitors(); }
-  server::ClientPause& client_pause() override { return replica_->pause(); }
-  std::vector<server::Setting> settings() const override { return {}; }
-  std::expected<void, server::SettingRefusal> change_settings(
-      std::span<const server::SettingChange> changes) override {
-    if (changes.empty()) return {};
-    return std::unexpected(server::SettingRefusal{changes.front().name, "no settings here"});
-  }
-  bool transfer_leadership(uint64_t target) override {
-    return replica_->leadership().transfer(target);
-  }
-  void request_shutdown() override {}
 
  private:
   void schedule_turn();
@@ -360,7 +328,8 @@ class SimNode final : public server::ReplicaPorts, public server::Host {
   bool crash_at_write_ = false;
   bool faults_ended_ = false;
   NodeCounts told_;  // what the trace has reported of this life
-  std::unique_ptr<server::Replica> replica_;
+  server::ReplicaSlot replica_;
+  SimHost host_{world_, replica_, cluster_id_, stats_};
   uint64_t life_ = 0;
   uint64_t connections_ = 0;
   uint64_t incarnation_ = 0;  // how many nodes had this id before

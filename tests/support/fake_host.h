@@ -1,5 +1,6 @@
-// A host for local commands. It consists of plain fields, which a test sets as needed. At first it
-// is member 1 of three on ports 7001 to 7003, leader of term 5, with an empty keyspace.
+// A host for local commands, and all of its parts. It consists of plain fields, which a test sets
+// as needed. At first it is member 1 of three on ports 7001 to 7003, leader of term 5, with an
+// empty keyspace.
 #pragma once
 
 #include <algorithm>
@@ -11,16 +12,25 @@
 #include <vector>
 
 #include "server/command/acl/access.h"
+#include "server/command/connection/client_pause.h"
 #include "server/command/connection/tracking.h"
+#include "server/command/inspection/command_timing.h"
 #include "server/command/inspection/monitors.h"
 #include "server/command/pubsub/subscriptions.h"
 #include "server/command/table/host.h"
 
 namespace raftkv::test {
 
-class FakeHost : public server::Host {
+class FakeHost : public server::ClusterState,
+                 public server::DatasetView,
+                 public server::CommandServices,
+                 public server::ClientRegistry,
+                 public server::Settings,
+                 public server::Persistence,
+                 public server::NodeControl,
+                 public server::Host {
  public:
-  FakeHost() {
+  FakeHost() : Host{*this, *this, *this, *this, *this, *this, *this} {
     for (uint64_t id = 1; id <= 3; ++id) {
       const auto port = static_cast<uint16_t>(7000 + id);
       members_field.push_back({.id = id,
@@ -65,9 +75,10 @@ class FakeHost : public server::Host {
   bool loading() const override { return loading_field; }
   server::Subscriptions& subscriptions() override { return subscriptions_field; }
   server::Tracking& tracking() override { return tracking_field; }
-  server::TrackingFacts tracking_facts() const override { return tracking_field.facts(); }
 
   server::Stats& stats() override { return stats_field; }
+  const server::EventLog& events() const override { return events_field; }
+  std::vector<server::Finding> cluster_findings() const override { return findings_field; }
   server::DiskFacts disk() const override { return disk_field; }
   std::optional<server::PeerTraffic> peer_traffic() const override { return traffic_field; }
 
@@ -75,17 +86,16 @@ class FakeHost : public server::Host {
   uint64_t monotonic_us() const override { return monotonic_us_field; }
   uint64_t started_monotonic_us() const override { return started_us_field; }
 
-  void for_each_client(
-      const std::function<void(const server::ClientState&)>& visit) const override {
+  void for_each(const std::function<void(const server::ClientState&)>& visit) const override {
     for (const auto& [id, client] : clients_field) visit(client);
   }
-  const server::ClientState* find_client(uint64_t id) const override {
+  const server::ClientState* find(uint64_t id) const override {
     const auto found = clients_field.find(id);
     return found == clients_field.end() ? nullptr : &found->second;
   }
-  size_t client_count() const override { return clients_field.size(); }
+  size_t count() const override { return clients_field.size(); }
   size_t blocked_client_count() const override { return blocked_field; }
-  bool kill_client(uint64_t id) override {
+  bool kill(uint64_t id) override {
     if (clients_field.erase(id) == 0) return false;
     killed_field.push_back(id);
     return true;
@@ -100,11 +110,11 @@ class FakeHost : public server::Host {
     access().set_passwords({.of_default = {server::acl::hash_password(password)}});
   }
   std::expected<std::string, std::string> read_acl_file() const override {
-    return acl_file_field.empty() ? Host::read_acl_file() : acl_file_field;
+    return acl_file_field.empty() ? Settings::read_acl_file() : acl_file_field;
   }
 
-  std::vector<server::Setting> settings() const override { return settings_field; }
-  std::expected<void, server::SettingRefusal> change_settings(
+  std::vector<server::Setting> all() const override { return settings_field; }
+  std::expected<void, server::SettingRefusal> change(
       std::span<const server::SettingChange> changes) override {
     for (const server::SettingChange& change : changes) {
       if (change.value != "bad") continue;
@@ -164,6 +174,8 @@ class FakeHost : public server::Host {
   std::expected<std::string, std::string> snapshot_bytes_field;
   std::vector<std::vector<uint64_t>> snapshot_reads_field;
   server::Stats stats_field;
+  server::EventLog events_field;
+  std::vector<server::Finding> findings_field;
   server::DiskFacts disk_field;
   std::optional<server::PeerTraffic> traffic_field;
   uint64_t wall_us_field = 1'700'000'000'123'456;

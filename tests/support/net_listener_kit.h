@@ -135,7 +135,8 @@ class ListenerTest : public testing::Test {
   void start() {
     options_.listen_host = "127.0.0.1";
     listener_ = std::make_unique<ClientListener>(
-        loop_.get(), options_, stats_, host_, [this](SessionOwner& owner, ClientState state) {
+        loop_.get(), options_, stats_, ClientListener::Views{host_, host_, host_},
+        [this](SessionOwner& owner, ClientState state) {
           return new ScriptedSink(world_, owner, std::move(state));
         });
     const auto started = listener_->start();

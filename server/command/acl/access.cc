@@ -53,9 +53,10 @@ void Access::welcome(ClientState& client, std::string_view certificate_name) con
   }
 }
 
-std::expected<Login, std::string_view> Access::verify(const Host& host, const ClientState& client,
+std::expected<Login, std::string_view> Access::verify(const NodeControl& node,
+                                                      const ClientState& client,
                                                       Credentials credentials) {
-  const uint64_t now_us = host.monotonic_us();
+  const uint64_t now_us = node.monotonic_us();
   Login login{.user = std::string(credentials.user),
               .proof = Login::Proof::kPassword,
               .password_hash = hash_password(credentials.password)};
@@ -73,21 +74,21 @@ std::expected<Login, std::string_view> Access::verify(const Host& host, const Cl
   return std::unexpected(kWrongPassword);
 }
 
-std::expected<void, std::string_view> Access::log_in(Host& host, ClientState& client,
+std::expected<void, std::string_view> Access::log_in(NodeControl& node, ClientState& client,
                                                      Credentials credentials,
                                                      std::string_view command) {
-  auto login = verify(host, client, credentials);
+  auto login = verify(node, client, credentials);
   if (login) {
     client.login = std::move(*login);
     client.authenticated = true;
     if (client.login.user_id == kOperatorId) audit_.operator_logged_in(client);
     return {};
   }
-  ++host.stats().wrong_passwords;
+  ++node.stats().wrong_passwords;
   denials_.add({"auth", client.multi_queued >= 0 ? "multi" : "toplevel", command, credentials.user,
-                client_line(client, host.monotonic_us())},
-               host.wall_us() / 1000);
-  audit_.login_failed(client, users_.in_force().find(credentials.user).get(), host.monotonic_us());
+                client_line(client, node.monotonic_us())},
+               node.wall_us() / 1000);
+  audit_.login_failed(client, users_.in_force().find(credentials.user).get(), node.monotonic_us());
   return std::unexpected(login.error());
 }
 
@@ -117,10 +118,10 @@ Denial Access::check_anew(const Login& login, const CommandSpec& spec, Args args
   return {};
 }
 
-void Access::record(Host& host, const ClientState& client, const Denial& denial,
+void Access::record(NodeControl& node, const ClientState& client, const Denial& denial,
                     std::string_view context) {
   DenialLog::Denied denied{"key", context, denial.object, client.login.user, ""};
-  Stats& stats = host.stats();
+  Stats& stats = node.stats();
   if (denial.reason == Denial::Reason::kChannel) {
     denied.reason = "channel";
     ++stats.denied_channels;
@@ -131,9 +132,9 @@ void Access::record(Host& host, const ClientState& client, const Denial& denial,
     denied.object = CommandTable::instance().full_name(*denial.command);
     ++stats.denied_commands;
   }
-  const std::string line = client_line(client, host.monotonic_us());
+  const std::string line = client_line(client, node.monotonic_us());
   denied.client = line;
-  denials_.add(denied, host.wall_us() / 1000);
+  denials_.add(denied, node.wall_us() / 1000);
 }
 
 // --- changes of users ---------------------------------------------------------------------------

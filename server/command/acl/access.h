@@ -13,7 +13,8 @@
 #include "server/command/acl/denial_log.h"
 #include "server/command/acl/guess_limiter.h"
 #include "server/command/acl/users.h"
-#include "server/command/table/host.h"
+#include "server/command/table/client_state.h"
+#include "server/command/table/node_control.h"
 
 namespace raftkv::server::acl {
 
@@ -43,10 +44,10 @@ class Access {
   // or else `default`, which may need a password.
   void welcome(ClientState& client, std::string_view certificate_name = {}) const;
   // Checks the password, and counts a wrong one as a guess. The error is one of the two above.
-  std::expected<Login, std::string_view> verify(const Host& host, const ClientState& client,
+  std::expected<Login, std::string_view> verify(const NodeControl& node, const ClientState& client,
                                                 Credentials credentials);
   // The same, but the client becomes that user, and a failure is recorded. `command`: for ACL LOG.
-  std::expected<void, std::string_view> log_in(Host& host, ClientState& client,
+  std::expected<void, std::string_view> log_in(NodeControl& node, ClientState& client,
                                                Credentials credentials, std::string_view command);
 
   // --- calls
@@ -61,7 +62,7 @@ class Access {
   // True while a change of the user is in flight. A denial may not be final then.
   bool is_changing(const Login& login) const { return users_.in_flight(login.user) != nullptr; }
   // Adds to ACL LOG and to the counters. `context`: as in DenialLog.
-  void record(Host& host, const ClientState& client, const Denial& denial,
+  void record(NodeControl& node, const ClientState& client, const Denial& denial,
               std::string_view context);
 
   // --- changes of users

@@ -7,6 +7,7 @@
 
 #include "base/check.h"
 #include "server/command/acl/acl_file.h"
+#include "server/command/acl/login.h"
 #include "server/command/args/local_text.h"
 
 namespace raftkv::server::acl {
@@ -52,8 +53,8 @@ Changed delete_users(const UserSet& base, Args names) {
   return changed;
 }
 
-Changed load_users(const UserSet& base, Host& host) {
-  const auto text = host.read_acl_file();
+Changed load_users(const UserSet& base, const Settings& settings) {
+  const auto text = settings.read_acl_file();
   if (!text) return std::unexpected("ERR " + text.error());
   const auto loaded =
       parse_acl_file(*text, [&](std::string_view name) { return id_for(base, name); });
@@ -78,12 +79,12 @@ bool is_secret_of_change(Args, size_t place) {
   return place > 1;
 }
 
-std::vector<std::string> plan_change(const Users& users, Host& host, Args args,
+std::vector<std::string> plan_change(const Users& users, const Settings& settings, Args args,
                                      resp::ReplyWriter& reply) {
   const UserSet& base = base_of(users);
   const bool deletes = same_word(args[1], "deluser");
   Changed changed = deletes            ? delete_users(base, args.subspan(2))
-                    : args.size() == 2 ? load_users(base, host)
+                    : args.size() == 2 ? load_users(base, settings)
                                        : set_user(base, args[2], args.subspan(3));
   if (!changed) {
     reply.error(changed.error());

@@ -10,7 +10,8 @@
 #include <vector>
 
 #include "server/command/acl/users.h"
-#include "server/command/table/host.h"
+#include "server/command/table/command.h"
+#include "server/command/table/settings.h"
 
 namespace raftkv::server::acl {
 
@@ -18,7 +19,7 @@ namespace raftkv::server::acl {
 bool is_secret_of_change(Args args, size_t place);
 
 // Replies to a client's call. Returns the command for the log, or nothing if no user changes.
-std::vector<std::string> plan_change(const Users& users, Host& host, Args args,
+std::vector<std::string> plan_change(const Users& users, const Settings& settings, Args args,
                                      resp::ReplyWriter& reply);
 // Executes such a command of the log.
 void apply_change(Users& users, Args logged, data::UndoLog& undo);

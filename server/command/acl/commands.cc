@@ -18,7 +18,7 @@ namespace raftkv::server::acl {
 namespace {
 
 const Accounts& accounts_of(const LocalContext& context) {
-  return *context.host.access().accounts();
+  return *context.host.services.access().accounts();
 }
 
 // The passwords of `requirepass` are not shown, but they end `nopass`.
@@ -52,7 +52,7 @@ void save(LocalContext& context) {
   for (const auto& [name, user] : accounts_of(context).users().all()) {
     text += line_of(*user, user->flags()) + "\n";
   }
-  const auto written = context.host.write_acl_file(text);
+  const auto written = context.host.settings.write_acl_file(text);
   written ? context.reply.ok() : context.reply.error("ERR " + written.error());
 }
 
@@ -143,16 +143,16 @@ void genpass(LocalContext& context) {
 }
 
 void show_log(LocalContext& context) {
-  DenialLog& denials = context.host.access().denials();
+  DenialLog& denials = context.host.services.access().denials();
   if (context.args.size() == 3 && same_word(context.args[2], "reset")) {
     denials.clear();
-    context.host.access().audit().command(Audit::describe(context.client, context.args));
+    context.host.services.access().audit().command(Audit::describe(context.client, context.args));
     return context.reply.ok();
   }
   const std::optional<int64_t> count = number_or_reply(context, 10);
   if (!count) return;
   denials.reply(context.reply, static_cast<size_t>(std::max<int64_t>(*count, 0)),
-                context.host.wall_us() / 1000);
+                context.host.node.wall_us() / 1000);
 }
 
 void dryrun(LocalContext& context) {

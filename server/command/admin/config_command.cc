@@ -109,13 +109,13 @@ void config_set(LocalContext& context) {
 }
 
 void config_resetstat(LocalContext& context) {
-  context.host.stats().reset();
+  context.host.node.stats().reset();
   context.reply.ok();
 }
 
 void config_rewrite(LocalContext& context) {
   if (refuse_at_single_port(context, "CONFIG REWRITE")) return;
-  const auto written = context.host.rewrite_settings();
+  const auto written = context.host.settings.rewrite();
   if (!written) return context.reply.error("ERR " + written.error());
   context.reply.ok();
 }
@@ -139,7 +139,7 @@ std::string config_set_failure(std::string_view name, std::string_view reason) {
 std::string change_node_settings(Host& host, Args pairs) {
   const auto changes = plan_changes(host, pairs);
   if (!changes) return changes.error();
-  const auto changed = host.change_settings(*changes);
+  const auto changed = host.settings.change(*changes);
   return changed ? "" : config_set_failure(changed.error().name, changed.error().reason);
 }
 
@@ -147,14 +147,14 @@ std::vector<Setting> all_settings(const Host& host) {
   std::map<std::string, Setting> merged;
   for (const Fact& fact : kFacts) merged[fact.name] = Setting{fact.name, fact.value, false};
   merged[std::string(kNotifyEvents)] =
-      Setting{std::string(kNotifyEvents), host.notified_events().letters(), true};
-  merged["databases"] = Setting{"databases", std::to_string(host.database_count()), false};
-  for (const Member& member : host.members()) {
-    if (member.id != host.self_id()) continue;
+      Setting{std::string(kNotifyEvents), host.dataset.notified_events().letters(), true};
+  merged["databases"] = Setting{"databases", std::to_string(host.dataset.database_count()), false};
+  for (const Member& member : host.cluster.members()) {
+    if (member.id != host.cluster.self_id()) continue;
     merged["port"] = Setting{"port", std::to_string(member.client_port), false};
     merged["bind"] = Setting{"bind", member.client_host, false};
   }
-  for (Setting& setting : host.settings()) {
+  for (Setting& setting : host.settings.all()) {
     std::string name = setting.name;
     merged[std::move(name)] = std::move(setting);
   }

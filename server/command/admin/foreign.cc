@@ -51,8 +51,8 @@ std::optional<FailoverCall> failover_or_reply(LocalContext& context) {
 }
 
 // The member with this address for clients, 0 if there is none.
-uint64_t member_at(const Host& host, std::string_view address, std::string_view port) {
-  for (const Member& member : host.members()) {
+uint64_t member_at(const ClusterState& cluster, std::string_view address, std::string_view port) {
+  for (const Member& member : cluster.members()) {
     if (member.client_host == address && std::to_string(member.client_port) == port) {
       return member.id;
     }
@@ -65,24 +65,24 @@ void failover(LocalContext& context) {
   if (!call) return;
   Host& host = context.host;
   if (call->abort) {
-    return context.reply.error(host.handing_over()
+    return context.reply.error(host.cluster.handing_over()
                                    ? "ERR leadership is being handed over. That can't be stopped, "
                                      "and takes no longer than an election timeout"
                                    : "ERR No failover in progress.");
   }
-  if (host.handing_over()) return context.reply.error("ERR FAILOVER already in progress.");
-  if (host.raft_status().role != raft::Role::kLeader) {
+  if (host.cluster.handing_over()) return context.reply.error("ERR FAILOVER already in progress.");
+  if (host.cluster.raft_status().role != raft::Role::kLeader) {
     return context.reply.error("ERR FAILOVER is not valid when server is a replica.");
   }
   if (call->force) {
     return context.reply.error(
         "ERR FAILOVER can't be forced: a node that lacks acknowledged writes can't lead");
   }
-  const uint64_t target = call->host.empty() ? 0 : member_at(host, call->host, call->port);
-  if (!call->host.empty() && (target == 0 || target == host.self_id())) {
+  const uint64_t target = call->host.empty() ? 0 : member_at(host.cluster, call->host, call->port);
+  if (!call->host.empty() && (target == 0 || target == host.cluster.self_id())) {
     return context.reply.error("ERR FAILOVER target HOST and PORT is not a replica.");
   }
-  if (!host.transfer_leadership(target)) {
+  if (!host.cluster.transfer_leadership(target)) {
     return context.reply.error("ERR FAILOVER requires connected replicas.");
   }
   context.reply.ok();
@@ -90,11 +90,11 @@ void failover(LocalContext& context) {
 
 // The log corresponds to Redis's append only file. A snapshot makes it shorter.
 void bgrewriteaof(LocalContext& context) {
-  const SnapshotStatus status = context.host.snapshot_status();
+  const SnapshotStatus status = context.host.persistence.snapshot_status();
   if (status.in_progress || status.requested) {
     return context.reply.error("ERR Background append only file rewriting already in progress");
   }
-  context.host.request_snapshot();
+  context.host.persistence.request_snapshot();
   context.reply.simple("Background append only file rewriting started");
 }
 

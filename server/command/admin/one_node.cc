@@ -11,8 +11,8 @@ namespace raftkv::server {
 bool refuse_at_single_port(LocalContext& context, std::string_view command) {
   if (!context.client.standalone) return false;
   const Host& host = context.host;
-  const auto self = std::ranges::find(host.members(), host.self_id(), &Member::id);
-  const std::string own = self == host.members().end()
+  const auto self = std::ranges::find(host.cluster.members(), host.cluster.self_id(), &Member::id);
+  const std::string own = self == host.cluster.members().end()
                               ? ""
                               : fmt::format(" (that of n{}, which leads now: {}:{})", self->id,
                                             self->client_host, self->client_port);

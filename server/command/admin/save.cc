@@ -15,11 +15,12 @@ void bgsave(LocalContext& context) {
   if (options.size() > 1 || (!options.empty() && !same_word(options[0], "schedule"))) {
     return context.reply.error(kSyntaxError);
   }
-  const SnapshotStatus status = context.host.snapshot_status();
+  const SnapshotStatus status = context.host.persistence.snapshot_status();
   if (status.in_progress || status.requested) {
     return context.reply.error("ERR Background save already in progress");
   }
-  if (context.host.request_snapshot()) return context.reply.simple("Background saving started");
+  if (context.host.persistence.request_snapshot())
+    return context.reply.simple("Background saving started");
   context.reply.error("ERR this node has nothing to save yet");
 }
 

@@ -17,7 +17,7 @@ namespace raftkv::server {
 namespace {
 
 void time(LocalContext& context) {
-  const uint64_t now_us = context.host.wall_us();
+  const uint64_t now_us = context.host.node.wall_us();
   context.reply.array(2);
   context.reply.bulk_integer(static_cast<int64_t>(now_us / 1'000'000));
   context.reply.bulk_integer(static_cast<int64_t>(now_us % 1'000'000));
@@ -52,10 +52,10 @@ void role_of_follower(const ClusterView& view, uint64_t applied, resp::ReplyWrit
 
 void role(LocalContext& context) {
   const ClusterView view = view_cluster(context.host, context.client);
-  if (context.host.raft_status().role == raft::Role::kLeader) {
+  if (context.host.cluster.raft_status().role == raft::Role::kLeader) {
     role_of_leader(view, context.reply);
   } else {
-    role_of_follower(view, context.host.applied_index(), context.reply);
+    role_of_follower(view, context.host.dataset.applied_index(), context.reply);
   }
 }
 
@@ -88,7 +88,7 @@ void shutdown(LocalContext& context) {
   if (abort) return context.reply.error("ERR No shutdown in progress.");
   if (refuse_at_single_port(context, "SHUTDOWN")) return;
   context.client.close_after_reply = true;
-  context.host.request_shutdown();
+  context.host.node.request_shutdown();
 }
 
 constexpr ArgDoc kInfoArguments[] = {

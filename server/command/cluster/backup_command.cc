@@ -12,12 +12,10 @@ void backup_log(LocalContext& context) {
   const auto index = parse_integer(context.args[2]);
   const auto bytes = parse_integer(context.args[3]);
   if (!index || !bytes || *index < 0 || *bytes < 0) return context.reply.error(kNotAnInteger);
-  auto* source = dynamic_cast<BackupSource*>(&context.host);
-  if (source == nullptr) return context.reply.error("ERR this node does not give out its log");
-  const LogPart part = source->read_log(context.client, static_cast<uint64_t>(*index),
-                                        static_cast<uint64_t>(*bytes));
+  const LogPart part = context.host.persistence.read_log(
+      context.client, static_cast<uint64_t>(*index), static_cast<uint64_t>(*bytes));
   context.reply.array(4);
-  context.reply.bulk(context.host.cluster_id());
+  context.reply.bulk(context.host.cluster.cluster_id());
   context.reply.integer(static_cast<int64_t>(part.first));
   context.reply.integer(static_cast<int64_t>(part.last));
   context.reply.bulk(part.records);

@@ -32,7 +32,7 @@ void cluster_leader(LocalContext& context) {
 
 void cluster_info(LocalContext& context) {
   std::string text = cluster_info_text(view_cluster(context.host, context.client));
-  if (const std::optional<PeerTraffic> traffic = context.host.peer_traffic()) {
+  if (const std::optional<PeerTraffic> traffic = context.host.cluster.peer_traffic()) {
     text += fmt::format("cluster_stats_messages_sent:{}\r\ncluster_stats_messages_received:{}\r\n",
                         traffic->messages_sent, traffic->messages_received);
   }
@@ -43,15 +43,15 @@ void cluster_info(LocalContext& context) {
 void cluster_links(LocalContext& context) {
   const Host& host = context.host;
   resp::ReplyWriter& reply = context.reply;
-  const std::vector<LinkFacts> links = host.links();
+  const std::vector<LinkFacts> links = host.cluster.links();
   reply.array(links.size());
   for (const LinkFacts& link : links) {
     reply.map(6);
     reply.bulk("direction");
     reply.bulk(link.outbound ? "to" : "from");
     reply.bulk("node");
-    reply.bulk(cluster_node_name(host.cluster_id(), link.member));
-    number_field(reply, "create-time", host.wall_us() / 1000 - link.age_ms);
+    reply.bulk(cluster_node_name(host.cluster.cluster_id(), link.member));
+    number_field(reply, "create-time", host.node.wall_us() / 1000 - link.age_ms);
     reply.bulk("events");
     reply.bulk(link.unsent_bytes == 0 ? "r" : "rw");
     number_field(reply, "send-buffer-allocated", link.unsent_bytes);
@@ -72,12 +72,13 @@ void cluster_nodes(LocalContext& context) {
 }
 
 void cluster_myid(LocalContext& context) {
-  context.reply.bulk(cluster_node_name(context.host.cluster_id(), context.host.self_id()));
+  context.reply.bulk(
+      cluster_node_name(context.host.cluster.cluster_id(), context.host.cluster.self_id()));
 }
 
 // All nodes belong to one shard. Its name is made with the id 0, which no member has.
 void cluster_myshardid(LocalContext& context) {
-  context.reply.bulk(cluster_node_name(context.host.cluster_id(), 0));
+  context.reply.bulk(cluster_node_name(context.host.cluster.cluster_id(), 0));
 }
 
 void cluster_keyslot(LocalContext& context) {
@@ -170,11 +171,11 @@ void cluster_failover(LocalContext& context) {
   if (!view.has_leader) {
     return context.reply.error("CLUSTERDOWN no leader is known, an election may be running");
   }
-  context.reply.error(
-      fmt::format("ERR send RAFT.TRANSFER{} to the leader, {} (or raftkv-cli transfer{})",
-                  view.leader()->self ? " [id]" : fmt::format(" {}", context.host.self_id()),
-                  client_address(*view.leader()),
-                  view.leader()->self ? "" : fmt::format(" --to {}", context.host.self_id())));
+  context.reply.error(fmt::format(
+      "ERR send RAFT.TRANSFER{} to the leader, {} (or raftkv-cli transfer{})",
+      view.leader()->self ? " [id]" : fmt::format(" {}", context.host.cluster.self_id()),
+      client_address(*view.leader()),
+      view.leader()->self ? "" : fmt::format(" --to {}", context.host.cluster.self_id())));
 }
 
 // --- the members, one by one --------------------------------------------------------------------

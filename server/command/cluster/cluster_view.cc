@@ -18,21 +18,21 @@ ViewedNode view_member(const Member& member, const Host& host, const raft::Statu
                        const ClientState& client) {
   ViewedNode node;
   node.id = member.id;
-  node.name = cluster_node_name(host.cluster_id(), member.id);
+  node.name = cluster_node_name(host.cluster.cluster_id(), member.id);
   node.host = member.client_host;
   node.port = member.client_port;
   node.peer_port = member.peer_port;
   node.leader = member.id == status.leader;
-  node.self = member.id == host.self_id();
+  node.self = member.id == host.cluster.self_id();
   if (node.self && names_no_host(node.host)) {
     node.host = split_address(client.local_address).host;
   }
   if (node.self) {
-    node.offset = host.applied_index();
+    node.offset = host.dataset.applied_index();
   } else if (const raft::PeerStatus* peer = find_peer(status, member.id)) {
     node.reachable = peer->active;
     node.offset = peer->match;
-    const uint64_t wall_us = host.wall_us();
+    const uint64_t wall_us = host.node.wall_us();
     node.heard_ms = (wall_us - std::min(wall_us, peer->silent_us)) / 1000;
   } else if (node.leader) {
     node.offset = status.commit;
@@ -41,9 +41,9 @@ ViewedNode view_member(const Member& member, const Host& host, const raft::Statu
 }
 
 // A node that waits to be added knows no member, not even itself.
-Member self_as_member(const Host& host, const ClientState& client) {
+Member self_as_member(const ClusterState& cluster, const ClientState& client) {
   const std::optional<int64_t> port = parse_integer(split_address(client.local_address).port);
-  return {.id = host.self_id(), .client_port = static_cast<uint16_t>(port.value_or(0))};
+  return {.id = cluster.self_id(), .client_port = static_cast<uint16_t>(port.value_or(0))};
 }
 
 // Without a leader this node is the best master: it is up, which the last leader may not be, and it
@@ -95,16 +95,16 @@ bool names_no_host(std::string_view host) {
 }
 
 ClusterView view_cluster(const Host& host, const ClientState& client) {
-  const raft::Status status = host.raft_status();
-  const MembershipState self = host.membership().self;
+  const raft::Status status = host.cluster.raft_status();
+  const MembershipState self = host.cluster.membership().self;
   ClusterView view;
   view.term = status.term;
   view.commit = status.commit;
-  for (const Member& member : host.members()) {
+  for (const Member& member : host.cluster.members()) {
     view.nodes.push_back(view_member(member, host, status, client));
   }
   if (view.nodes.empty()) {
-    view.nodes.push_back(view_member(self_as_member(host, client), host, status, client));
+    view.nodes.push_back(view_member(self_as_member(host.cluster, client), host, status, client));
   }
   put_master_first(view.nodes);
   // A leader does not reply to nodes outside of the membership.

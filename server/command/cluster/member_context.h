@@ -18,7 +18,7 @@
 #include <vector>
 
 #include "raft/types.h"
-#include "server/command/table/host.h"
+#include "server/membership/member.h"
 
 namespace raftkv::server {
 

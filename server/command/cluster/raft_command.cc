@@ -21,10 +21,10 @@ void text_field(resp::ReplyWriter& reply, std::string_view name, std::string_vie
 }
 
 // Other nodes than the leader write -1 for what only the leader knows.
-void write_member(const Host& host, const raft::Status& status, const Member& member,
+void write_member(const ClusterState& cluster, const raft::Status& status, const Member& member,
                   resp::ReplyWriter& reply) {
   const bool leads = status.role == raft::Role::kLeader;
-  const bool self = member.id == host.self_id();
+  const bool self = member.id == cluster.self_id();
   const auto peer = std::ranges::find(status.peers, member.id, &raft::PeerStatus::id);
   int64_t match = -1;
   int64_t active = -1;
@@ -37,7 +37,7 @@ void write_member(const Host& host, const raft::Status& status, const Member& me
   }
   reply.map(11);
   number_field(reply, "id", member.id);
-  text_field(reply, "name", cluster_node_name(host.cluster_id(), member.id));
+  text_field(reply, "name", cluster_node_name(cluster.cluster_id(), member.id));
   text_field(reply, "node_name", name_of(member));
   text_field(reply, "role", member_role_text(member.role));
   text_field(reply, "client", client_endpoint(member).to_string());
@@ -56,23 +56,24 @@ void write_member(const Host& host, const raft::Status& status, const Member& me
 
 void members_list(LocalContext& context) {
   const Host& host = context.host;
-  const raft::Status status = host.raft_status();
-  const MembershipFacts facts = host.membership();
+  const raft::Status status = host.cluster.raft_status();
+  const MembershipFacts facts = host.cluster.membership();
   resp::ReplyWriter& reply = context.reply;
   reply.map(7);
-  text_field(reply, "cluster_id", host.cluster_id());
-  number_field(reply, "answered_by", host.self_id());
+  text_field(reply, "cluster_id", host.cluster.cluster_id());
+  number_field(reply, "answered_by", host.cluster.self_id());
   number_field(reply, "leader", status.leader);
   number_field(reply, "term", status.term);
   number_field(reply, "index", facts.index);
   text_field(reply, "phase", membership_phase_text(facts));
   reply.bulk("members");
-  reply.array(host.members().size());
-  for (const Member& member : host.members()) write_member(host, status, member, reply);
+  reply.array(host.cluster.members().size());
+  for (const Member& member : host.cluster.members())
+    write_member(host.cluster, status, member, reply);
 }
 
 void upgrade_status(LocalContext& context) {
-  const VersionFacts versions = context.host.versions();
+  const VersionFacts versions = context.host.cluster.versions();
   resp::ReplyWriter& reply = context.reply;
   reply.map(2);
   number_field(reply, "cluster_version", versions.cluster);
@@ -95,9 +96,7 @@ void events(LocalContext& context) {
     if (!number || *number < 0) return context.reply.error(kNotAnInteger);
     since_us = static_cast<uint64_t>(*number);
   }
-  static const EventLog kNone;
-  const auto* source = dynamic_cast<const EventSource*>(&context.host);
-  const EventLog& log = source == nullptr ? kNone : source->events();
+  const EventLog& log = context.host.node.events();
   const auto first = log.after(since_us);
   context.reply.array(static_cast<size_t>(log.all().end() - first));
   for (auto event = first; event != log.all().end(); ++event) {
@@ -110,9 +109,7 @@ void events(LocalContext& context) {
 }
 
 void findings(LocalContext& context) {
-  const auto* source = dynamic_cast<const FindingSource*>(&context.host);
-  const std::vector<Finding> all =
-      source == nullptr ? std::vector<Finding>() : source->cluster_findings();
+  const std::vector<Finding> all = context.host.node.cluster_findings();
   context.reply.array(all.size());
   for (const Finding& finding : all) {
     context.reply.map(5);

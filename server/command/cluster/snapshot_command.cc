@@ -11,11 +11,11 @@ namespace raftkv::server {
 namespace {
 
 void snapshot_info(LocalContext& context) {
-  const auto file = context.host.snapshot_file();
+  const auto file = context.host.persistence.snapshot_file();
   resp::ReplyWriter& reply = context.reply;
   if (!file) return reply.error("ERR " + file.error());
   reply.map(5);
-  number_field(reply, "node", context.host.self_id());
+  number_field(reply, "node", context.host.cluster.self_id());
   number_field(reply, "index", file->index);
   number_field(reply, "term", file->term);
   number_field(reply, "time_ms", file->time_us / 1000);
@@ -30,10 +30,11 @@ void snapshot_read(LocalContext& context) {
     numbers[i] = static_cast<uint64_t>(*number);
   }
   const auto [index, term, offset, count] = numbers;
-  const auto bytes = context.host.read_snapshot(index, term, offset, count);
+  const auto bytes = context.host.persistence.read_snapshot(index, term, offset, count);
   if (!bytes) return context.reply.error(bytes.error());
   if (offset == 0)
-    context.host.access().audit().command(acl::Audit::describe(context.client, context.args));
+    context.host.services.access().audit().command(
+        acl::Audit::describe(context.client, context.args));
   context.reply.bulk(*bytes);
 }
 

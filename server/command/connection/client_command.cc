@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "server/command/args/local_text.h"
+#include "server/command/connection/client_pause.h"
 #include "server/command/connection/tracking.h"
 #include "server/command/pubsub/subscriptions.h"
 
@@ -55,7 +56,8 @@ void client_capa(LocalContext& context) {
 }
 
 void client_info(LocalContext& context) {
-  context.reply.verbatim("txt", client_line(context.client, context.host.monotonic_us()) + "\n");
+  context.reply.verbatim("txt",
+                         client_line(context.client, context.host.node.monotonic_us()) + "\n");
 }
 
 // Sets `flag` by the argument "on" or "off".

@@ -16,11 +16,11 @@ std::expected<int64_t, std::string> kill_clients(LocalContext& context, Args fil
   const auto filter = ClientFilter::parse(context, filters, ClientFilter::Purpose::kKill);
   if (!filter) return std::unexpected(filter.error());
   int64_t killed = 0;
-  for (const ClientState* client : filter->select(context.host)) {
+  for (const ClientState* client : filter->select(context.host.clients)) {
     if (client->id == context.client.id) {
       context.client.close_after_reply = true;  // it still gets the reply
       ++killed;
-    } else if (context.host.kill_client(client->id)) {
+    } else if (context.host.clients.kill(client->id)) {
       ++killed;
     }
   }
@@ -33,9 +33,9 @@ void client_list(LocalContext& context) {
   const auto filter =
       ClientFilter::parse(context, context.args.subspan(2), ClientFilter::Purpose::kList);
   if (!filter) return context.reply.error(filter.error());
-  const uint64_t now_us = context.host.monotonic_us();
+  const uint64_t now_us = context.host.node.monotonic_us();
   std::string lines;
-  for (const ClientState* client : filter->select(context.host)) {
+  for (const ClientState* client : filter->select(context.host.clients)) {
     lines += client_line(*client, now_us) + "\n";
   }
   context.reply.verbatim("txt", lines);
@@ -61,7 +61,7 @@ void client_unblock(LocalContext& context) {
   }
   const std::optional<int64_t> id = parse_integer(args[2]);
   if (!id) return context.reply.error(kNotAnInteger);
-  const ClientState* client = context.host.find_client(static_cast<uint64_t>(*id));
+  const ClientState* client = context.host.clients.find(static_cast<uint64_t>(*id));
   const bool done =
       client != nullptr && client->listener != nullptr && client->listener->unblock(with_error);
   context.reply.integer(done ? 1 : 0);

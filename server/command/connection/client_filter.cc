@@ -52,7 +52,7 @@ ParsedTest by_ip(const FilterCall& call) {
 }
 
 ParsedTest by_user(const FilterCall& call) {
-  const acl::UserSet& users = call.context.host.access().users().in_force();
+  const acl::UserSet& users = call.context.host.services.access().users().in_force();
   if (users.find(call.value) == nullptr && call.value != acl::kOperator) {
     return std::unexpected(fmt::format("ERR No such user '{}'", call.value));
   }
@@ -77,14 +77,14 @@ ParsedTest by_seconds(const FilterCall& call) {
   if (*seconds < 1)
     return std::unexpected(fmt::format("ERR {} should be greater than 0", call.name));
   return [least = static_cast<uint64_t>(*seconds),
-          now_us = call.context.host.monotonic_us()](const ClientState& client) {
+          now_us = call.context.host.node.monotonic_us()](const ClientState& client) {
     return seconds_between(client.*kSince, now_us) >= least;
   };
 }
 
 ParsedTest by_database(const FilterCall& call) {
   const std::optional<int64_t> number = parse_integer(call.value);
-  const uint32_t count = call.context.host.database_count();
+  const uint32_t count = call.context.host.dataset.database_count();
   const std::string name = upper_word(call.name);
   if (!number)
     return std::unexpected(fmt::format("ERR {} is not an integer or out of range", name));
@@ -191,9 +191,9 @@ std::expected<ClientFilter, std::string> ClientFilter::parse(const LocalContext&
   return filter;
 }
 
-std::vector<const ClientState*> ClientFilter::select(const Host& host) const {
+std::vector<const ClientState*> ClientFilter::select(const ClientRegistry& clients) const {
   std::vector<const ClientState*> chosen(ids_.size());
-  host.for_each_client([&](const ClientState& client) {
+  clients.for_each([&](const ClientState& client) {
     const auto passes = [&client](const auto& test) { return test.second(client); };
     if (excluded_ids_.contains(client.id) || !std::ranges::all_of(tests_, passes)) return;
     if (ids_.empty()) return chosen.push_back(&client);

@@ -26,7 +26,7 @@ class ClientFilter {
 
   // The clients that pass all filters: in the order in which ID names them, or else by id. Takes
   // time in the number of clients, however many words there were.
-  std::vector<const ClientState*> select(const Host& host) const;
+  std::vector<const ClientState*> select(const ClientRegistry& clients) const;
 
  private:
   using Ids = std::unordered_map<uint64_t, size_t>;  // each with its place in the call

@@ -20,15 +20,15 @@ void client_pause(LocalContext& context) {
   }
   if (*timeout_ms < 0) return context.reply.error("ERR timeout is negative");
   constexpr int64_t kLongestMs = std::numeric_limits<int64_t>::max() / 1'000'000;
-  const uint64_t until_us =
-      context.host.monotonic_us() + static_cast<uint64_t>(std::min(*timeout_ms, kLongestMs)) * 1000;
-  ClientPause& pause = context.host.client_pause();
+  const uint64_t until_us = context.host.node.monotonic_us() +
+                            static_cast<uint64_t>(std::min(*timeout_ms, kLongestMs)) * 1000;
+  ClientPause& pause = context.host.services.client_pause();
   writes ? pause.hold_writes(until_us) : pause.hold_all(until_us);
   context.reply.ok();
 }
 
 void client_unpause(LocalContext& context) {
-  context.host.client_pause().end();
+  context.host.services.client_pause().end();
   context.reply.ok();
 }
 

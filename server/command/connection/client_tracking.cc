@@ -33,7 +33,7 @@ bool take_redirect(LocalContext& context, std::string_view text, TrackingCall& c
     return false;
   }
   call.options.redirect = static_cast<uint64_t>(*id);
-  const ClientState* receiver = context.host.find_client(call.options.redirect);
+  const ClientState* receiver = context.host.clients.find(call.options.redirect);
   call.redirect = receiver != nullptr ? receiver->listener : nullptr;
   if (call.redirect != nullptr) return true;
   context.reply.error("ERR The client ID you want redirect to does not exist");
@@ -148,14 +148,14 @@ void client_tracking(LocalContext& context) {
   const auto call = call_or_reply(context);
   if (!call) return;
   if (same_word(context.args[2], "off")) {
-    stop_tracking(context.host.tracking(), client);
+    stop_tracking(context.host.services.tracking(), client);
     return context.reply.ok();
   }
   if (!same_word(context.args[2], "on")) return context.reply.error(kSyntaxError);
   const std::string problem = problem_of(*call, client.tracker);
   if (!problem.empty()) return context.reply.error(problem);
-  client.tracker = context.host.tracking().start(client.id, *client.listener, call->options,
-                                                 call->redirect, call->prefixes);
+  client.tracker = context.host.services.tracking().start(
+      client.id, *client.listener, call->options, call->redirect, call->prefixes);
   context.reply.ok();
 }
 

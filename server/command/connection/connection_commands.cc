@@ -40,8 +40,8 @@ void echo(LocalContext& context) {
 
 // False after an error reply. The client then stays who it was.
 bool log_in(LocalContext& context, acl::Credentials credentials) {
-  const auto done = context.host.access().log_in(context.host, context.client, credentials,
-                                                 upper_word(context.args[0]));
+  const auto done = context.host.services.access().log_in(context.host.node, context.client,
+                                                          credentials, upper_word(context.args[0]));
   if (!done) context.reply.error(done.error());
   return done.has_value();
 }
@@ -52,7 +52,7 @@ std::optional<acl::Credentials> credentials_of_auth(Args args) {
 
 void auth(LocalContext& context) {
   if (context.args.size() > 3) return context.reply.error(kSyntaxError);
-  const acl::Accounts& accounts = *context.host.access().accounts();
+  const acl::Accounts& accounts = *context.host.services.access().accounts();
   if (context.args.size() == 2 &&
       accounts.takes_any_password(*accounts.users().find(acl::kDefaultUser))) {
     return context.reply.error(
@@ -105,7 +105,8 @@ void hello_reply(LocalContext& context) {
   } else {
     reply.bulk(context.client.standalone ? kStandaloneMode : kClusterMode);
     reply.bulk("role");
-    reply.bulk(context.host.raft_status().role == raft::Role::kLeader ? "master" : "replica");
+    reply.bulk(context.host.cluster.raft_status().role == raft::Role::kLeader ? "master"
+                                                                              : "replica");
   }
   reply.bulk("modules");
   reply.array(0);
@@ -140,7 +141,7 @@ std::optional<acl::Credentials> credentials_of_hello(Args args) {
 }
 
 void select(LocalContext& context) {
-  const auto number = parse_database(context.args[1], context.host.database_count());
+  const auto number = parse_database(context.args[1], context.host.dataset.database_count());
   if (!number) return context.reply.error(number.error());
   context.client.database = *number;
   context.reply.ok();
@@ -154,7 +155,7 @@ void quit(LocalContext& context) {
 void reset(LocalContext& context) {
   ClientState& client = context.client;
   client.reset_requested = true;
-  context.host.access().welcome(client);
+  context.host.services.access().welcome(client);
   client.name.clear();
   client.database = 0;
   client.protocol = resp::Protocol::kResp2;

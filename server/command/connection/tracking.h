@@ -20,9 +20,18 @@
 
 #include "server/command/connection/prefix_tree.h"
 #include "server/command/pubsub/subscriptions.h"
-#include "server/command/table/host.h"
+#include "server/command/table/client_state.h"
+#include "server/command/table/command.h"
 
 namespace raftkv::server {
+
+// Client-side caching (CLIENT TRACKING) on this node.
+struct TrackingFacts {
+  size_t clients = 0;
+  size_t keys = 0;
+  size_t items = 0;  // pairs of a key and a client that keeps it
+  size_t prefixes = 0;
+};
 
 struct TrackingOptions {
   bool broadcast = false;  // BCAST: it is told of all keys with its prefixes, read or not

@@ -3,9 +3,9 @@
 namespace raftkv::server {
 
 DatasetFacts facts_of(const Host& host) {
-  const data::Databases& databases = host.databases();
+  const data::Databases& databases = host.dataset.databases();
   const data::TimeMs now =
-      static_cast<data::TimeMs>(host.wall_us() / 1000) + databases.unix_epoch();
+      static_cast<data::TimeMs>(host.node.wall_us() / 1000) + databases.unix_epoch();
   DatasetFacts facts;
   facts.memory_used = databases.memory_used();
   databases.for_each([&](uint32_t number, const data::Keyspace& keyspace) {

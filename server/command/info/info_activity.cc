@@ -18,23 +18,23 @@ void write_info_clients(const InfoSource& source, InfoText& text) {
   size_t output_max = 0;
   size_t subscribers = 0;
   size_t watchers = 0;
-  host.for_each_client([&](const ClientState& client) {
+  host.clients.for_each([&](const ClientState& client) {
     subscribers += client.listener != nullptr && client.listener->subscribed_to_any();
     watchers += client.watched != 0;
     input_max = std::max(input_max, client.input_bytes);
     output_max = std::max(output_max, client.output_bytes);
   });
-  text.field("connected_clients", host.client_count());
+  text.field("connected_clients", host.clients.count());
   text.field("maxclients", number_setting(host, "maxclients"));
   text.field("client_recent_max_input_buffer", input_max);
   text.field("client_recent_max_output_buffer", output_max);
-  text.field("blocked_clients", host.blocked_client_count());
-  text.field("relayed_clients", host.relayed_client_count());
-  text.field("tracking_clients", host.tracking_facts().clients);
+  text.field("blocked_clients", host.services.blocked_client_count());
+  text.field("relayed_clients", host.clients.proxied_count());
+  text.field("tracking_clients", host.services.tracking().facts().clients);
   text.field("pubsub_clients", subscribers);
   text.field("watching_clients", watchers);
   text.field("clients_in_timeout_table", 0);
-  const ObservedKeys keys = host.observed_keys();
+  const ObservedKeys keys = host.services.observed_keys();
   text.field("total_watched_keys", keys.watched);
   text.field("total_blocking_keys", keys.blocking);
 }
@@ -42,9 +42,9 @@ void write_info_clients(const InfoSource& source, InfoText& text) {
 namespace {
 
 void write_loading(const Host& host, InfoText& text) {
-  text.field("loading", host.loading() ? 1 : 0);
+  text.field("loading", host.dataset.loading() ? 1 : 0);
   text.field("async_loading", 0);
-  const std::optional<LoadFacts> load = host.load_facts();
+  const std::optional<LoadFacts> load = host.persistence.load_facts();
   if (!load) return;
   const uint64_t left = load->bytes_total - std::min(load->bytes_total, load->bytes);
   // The estimate assumes that the speed stays the same, as in Redis.
@@ -55,7 +55,7 @@ void write_loading(const Host& host, InfoText& text) {
                                                 : static_cast<double>(load->bytes) * 100 /
                                                       static_cast<double>(load->bytes_total);
   text.field("loading_start_time",
-             (host.wall_us() - std::min(host.wall_us(), load->elapsed_us)) / 1'000'000);
+             (host.node.wall_us() - std::min(host.node.wall_us(), load->elapsed_us)) / 1'000'000);
   text.field("loading_total_bytes", load->bytes_total);
   text.field("loading_loaded_bytes", load->bytes);
   text.ratio("loading_loaded_perc", percent);
@@ -64,21 +64,22 @@ void write_loading(const Host& host, InfoText& text) {
 
 // Snapshots correspond to Redis's RDB files.
 void write_saves(const Host& host, InfoText& text) {
-  const SnapshotStatus status = host.snapshot_status();
+  const SnapshotStatus status = host.persistence.snapshot_status();
   const bool attempted = status.saves + status.failures > 0;
   text.field("rdb_changes_since_last_save",
-             host.applied_index() - std::min(host.applied_index(), host.snapshot_index()));
+             host.dataset.applied_index() -
+                 std::min(host.dataset.applied_index(), host.persistence.snapshot_index()));
   text.field("rdb_bgsave_in_progress", status.in_progress || status.requested ? 1 : 0);
   text.field("rdb_last_save_time", last_save_s(host));
   text.field("rdb_last_bgsave_status", status.error.empty() ? "ok" : "err");
   text.field("rdb_last_bgsave_time_sec",
              attempted ? static_cast<int64_t>(status.took_us / 1'000'000) : -1);
-  text.field(
-      "rdb_current_bgsave_time_sec",
-      status.in_progress
-          ? static_cast<int64_t>((host.wall_us() - std::min(host.wall_us(), status.began_wall_us)) /
-                                 1'000'000)
-          : -1);
+  text.field("rdb_current_bgsave_time_sec",
+             status.in_progress
+                 ? static_cast<int64_t>(
+                       (host.node.wall_us() - std::min(host.node.wall_us(), status.began_wall_us)) /
+                       1'000'000)
+                 : -1);
   text.field("rdb_saves", status.saves);
   text.field("current_save_keys_processed", status.in_progress ? status.keys_done : 0);
   text.field("current_save_keys_total", status.in_progress ? status.keys_total : 0);
@@ -87,10 +88,10 @@ void write_saves(const Host& host, InfoText& text) {
 }  // namespace
 
 uint64_t last_save_s(const Host& host) {
-  const uint64_t saved_us = host.snapshot_status().saved_wall_us;
+  const uint64_t saved_us = host.persistence.snapshot_status().saved_wall_us;
   if (saved_us != 0) return saved_us / 1'000'000;
-  const uint64_t uptime_us = host.monotonic_us() - host.started_monotonic_us();
-  return (host.wall_us() - std::min(host.wall_us(), uptime_us)) / 1'000'000;
+  const uint64_t uptime_us = host.node.monotonic_us() - host.node.started_monotonic_us();
+  return (host.node.wall_us() - std::min(host.node.wall_us(), uptime_us)) / 1'000'000;
 }
 
 void write_info_persistence(const InfoSource& source, InfoText& text) {
@@ -98,7 +99,7 @@ void write_info_persistence(const InfoSource& source, InfoText& text) {
   write_loading(host, text);
   write_saves(host, text);
   // The replicated log corresponds to Redis's append only file, synced at each write.
-  const DiskFacts disk = host.disk();
+  const DiskFacts disk = host.persistence.disk();
   text.field("aof_enabled", 1);
   text.field("aof_rewrite_in_progress", 0);
   text.field("aof_rewrite_scheduled", 0);
@@ -114,7 +115,7 @@ void write_info_persistence(const InfoSource& source, InfoText& text) {
 }
 
 void write_info_stats(const InfoSource& source, InfoText& text) {
-  const Stats& stats = source.host.stats();
+  const Stats& stats = source.host.node.stats();
   uint64_t error_replies = 0;
   for (const auto& [code, count] : stats.errors) error_replies += count;
 
@@ -141,14 +142,14 @@ void write_info_stats(const InfoSource& source, InfoText& text) {
   text.field("keyspace_hits", stats.keyspace_hits);
   text.field("keyspace_misses", stats.keyspace_misses);
   text.field("evicted_scripts", stats.evicted_scripts);
-  const Subscriptions& subscriptions = source.host.subscriptions();
+  const Subscriptions& subscriptions = source.host.services.subscriptions();
   text.field("pubsub_channels", subscriptions.names(ChannelKind::kChannel));
   text.field("pubsub_patterns", subscriptions.names(ChannelKind::kPattern));
   text.field("pubsubshard_channels", subscriptions.names(ChannelKind::kShard));
   text.field("latest_fork_usec", 0);
   text.field("total_forks", 0);
   text.field("migrate_cached_sockets", 0);
-  const TrackingFacts tracking = source.host.tracking_facts();
+  const TrackingFacts tracking = source.host.services.tracking().facts();
   text.field("tracking_total_keys", tracking.keys);
   text.field("tracking_total_items", tracking.items);
   text.field("tracking_total_prefixes", tracking.prefixes);
@@ -168,7 +169,7 @@ void write_info_stats(const InfoSource& source, InfoText& text) {
 }
 
 void write_info_commandstats(const InfoSource& source, InfoText& text) {
-  for (const auto& [name, one] : source.host.stats().commands) {
+  for (const auto& [name, one] : source.host.node.stats().commands) {
     if (one.calls == 0 && one.rejected == 0 && one.failed == 0) continue;
     const double us_per_call =
         one.calls == 0 ? 0 : static_cast<double>(one.us) / static_cast<double>(one.calls);
@@ -186,7 +187,7 @@ void write_info_latencystats(const InfoSource& source, InfoText& text) {
   const auto percentiles =
       parse_percentiles(setting_value(source.host, "latency-tracking-info-percentiles"));
   if (!percentiles || percentiles->empty()) return;
-  for (const auto& [name, one] : source.host.stats().commands) {
+  for (const auto& [name, one] : source.host.node.stats().commands) {
     if (one.times.count() == 0) continue;
     // quantile() takes a part below 1. This part means the slowest call.
     const double slowest = 1 - 0.5 / static_cast<double>(one.times.count());
@@ -201,7 +202,7 @@ void write_info_latencystats(const InfoSource& source, InfoText& text) {
 }
 
 void write_info_errorstats(const InfoSource& source, InfoText& text) {
-  for (const auto& [code, count] : source.host.stats().errors) {
+  for (const auto& [code, count] : source.host.node.stats().errors) {
     text.record(fmt::format("errorstat_{}", code), {"errorstat", code}, {{"count", count}});
   }
 }

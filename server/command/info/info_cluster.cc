@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "server/command/cluster/backup_command.h"
 #include "server/command/cluster/cluster_view.h"
 #include "server/command/cluster/member_context.h"
 #include "server/command/info/info.h"
@@ -44,8 +43,8 @@ void write_replicas(const ClusterView& view, const raft::Status& status, InfoTex
 }
 
 // They are not among the slaves: clients would read from them, and a Sentinel might promote one.
-void write_external_replicas(const Host& host, InfoText& text) {
-  const std::vector<ExternalReplicaFacts> replicas = host.external_replicas();
+void write_external_replicas(const CommandServices& services, InfoText& text) {
+  const std::vector<ExternalReplicaFacts> replicas = services.external_replicas();
   text.field("external_replicas", replicas.size());
   int number = 0;
   for (const ExternalReplicaFacts& replica : replicas) {
@@ -66,8 +65,8 @@ void write_master(const ClusterView& view, const Host& host, InfoText& text) {
     text.field("master_last_io_seconds_ago", -1);
   }
   text.field("master_sync_in_progress", 0);
-  text.field("slave_read_repl_offset", host.applied_index());
-  text.field("slave_repl_offset", host.applied_index());
+  text.field("slave_read_repl_offset", host.dataset.applied_index());
+  text.field("slave_repl_offset", host.dataset.applied_index());
   text.field("slave_priority", 100);
   text.field("slave_read_only", 1);
   text.field("replica_announced", 1);
@@ -104,9 +103,9 @@ const char* belonging_text(MembershipState self) {
   return "unknown";
 }
 
-void write_raft_members(const Host& host, InfoText& text) {
-  const MembershipFacts facts = host.membership();
-  const std::vector<Member>& members = host.members();
+void write_raft_members(const ClusterState& cluster, InfoText& text) {
+  const MembershipFacts facts = cluster.membership();
+  const std::vector<Member>& members = cluster.members();
   text.field("raft_members", members.size());
   text.field("raft_voters", std::ranges::count(members, MemberRole::kVoter, &Member::role));
   text.field("raft_membership", belonging_text(facts.self));
@@ -129,22 +128,21 @@ std::string one_line(std::string text) {
 }
 
 void write_raft_snapshots(const Host& host, InfoText& text) {
-  const SnapshotStatus snapshots = host.snapshot_status();
+  const SnapshotStatus snapshots = host.persistence.snapshot_status();
   text.field("raft_snapshots_taken", snapshots.saves);
   text.field("raft_snapshots_failed", snapshots.failures);
   text.field("raft_snapshots_installed", snapshots.installs);
   text.field("raft_snapshot_bytes", snapshots.bytes);
   text.field("raft_snapshot_in_progress", snapshots.in_progress || snapshots.requested ? 1 : 0);
   text.field("raft_snapshot_last_error", one_line(snapshots.error));
-  const auto* source = dynamic_cast<const BackupSource*>(&host);
-  const auto backup_age_s = source != nullptr ? source->backup_age_s() : std::nullopt;
+  const auto backup_age_s = host.persistence.backup_age_s();
   text.field("raft_backup_age_seconds", backup_age_s ? static_cast<int64_t>(*backup_age_s) : -1);
-  const raft::Status status = host.raft_status();
+  const raft::Status status = host.cluster.raft_status();
   text.field("raft_repairing", status.repairing ? 1 : 0);
 }
 
-void write_raft_digests(const Host& host, InfoText& text) {
-  const DigestStatus digests = host.digest_status();
+void write_raft_digests(const Persistence& persistence, InfoText& text) {
+  const DigestStatus digests = persistence.digest_status();
   text.field("raft_digest_in_progress", digests.in_progress ? 1 : 0);
   text.field("raft_digest_checks", digests.checks);
   text.field("raft_digest_last_index", digests.last_index);
@@ -183,7 +181,7 @@ std::string digest_text(const data::Keyspace::Digest& digest) {
 
 void write_info_replication(const InfoSource& source, InfoText& text) {
   const Host& host = source.host;
-  const raft::Status status = host.raft_status();
+  const raft::Status status = host.cluster.raft_status();
   const ClusterView view = view_cluster(host, source.client);
   if (status.role == raft::Role::kLeader) {
     text.field("role", "master");
@@ -192,11 +190,11 @@ void write_info_replication(const InfoSource& source, InfoText& text) {
     text.field("role", "slave");
     write_master(view, host, text);
   }
-  write_external_replicas(host, text);
-  const DiskFacts disk = host.disk();
+  write_external_replicas(host.services, text);
+  const DiskFacts disk = host.persistence.disk();
   text.field("master_failover_state",
              status.transfer_target != 0 ? "failover-in-progress" : "no-failover");
-  text.field("master_replid", host.cluster_id());
+  text.field("master_replid", host.cluster.cluster_id());
   text.field("master_replid2", std::string(40, '0'));
   text.field("master_repl_offset", status.commit);
   text.field("second_repl_offset", -1);
@@ -214,39 +212,39 @@ void write_info_cluster(const InfoSource& source, InfoText& text) {
 
 void write_info_raft(const InfoSource& source, InfoText& text) {
   Host& host = source.host;
-  const raft::Status status = host.raft_status();
+  const raft::Status status = host.cluster.raft_status();
   const ClusterView view = view_cluster(host, source.client);
-  const DiskFacts disk = host.disk();
-  const Stats& stats = host.stats();
-  text.field("raft_node_id", host.self_id());
-  text.field("raft_cluster_id", host.cluster_id());
-  const VersionFacts versions = host.versions();
+  const DiskFacts disk = host.persistence.disk();
+  const Stats& stats = host.node.stats();
+  text.field("raft_node_id", host.cluster.self_id());
+  text.field("raft_cluster_id", host.cluster.cluster_id());
+  const VersionFacts versions = host.cluster.versions();
   text.field("raft_cluster_version", versions.cluster);
   text.field("raft_cluster_version_supported", versions.own);
-  text.field("raft_import_source", host.import_source());
-  write_raft_members(host, text);
+  text.field("raft_import_source", host.dataset.import_source());
+  write_raft_members(host.cluster, text);
   text.field("raft_role", role_text(status.role));
   text.field("raft_term", status.term);
   text.field("raft_leader_id", status.leader);
   text.field("raft_leader_addr", view.has_leader ? client_address(*view.leader()) : "");
   text.field("raft_commit_index", status.commit);
-  text.field("raft_applied_index", host.applied_index());
+  text.field("raft_applied_index", host.dataset.applied_index());
   text.field("raft_last_index", status.last);
   text.field("raft_durable_index", status.durable);
-  text.field("raft_snapshot_index", host.snapshot_index());
+  text.field("raft_snapshot_index", host.persistence.snapshot_index());
   text.field("raft_first_index", disk.first_index);
   write_raft_snapshots(host, text);
-  write_raft_digests(host, text);
+  write_raft_digests(host.persistence, text);
   text.field("raft_log_bytes", disk.log_bytes);
   text.field("raft_disk_full", disk.full ? 1 : 0);
-  text.field("raft_log_time_ms", host.log_time_us() / 1000);
-  text.field("raft_clock_skew_ms", host.clock_skew_us() / 1000);
+  text.field("raft_log_time_ms", host.dataset.log_time_us() / 1000);
+  text.field("raft_clock_skew_ms", host.cluster.clock_skew_us() / 1000);
   text.field("raft_syncs", disk.syncs);
   text.field("raft_sync_us_last", disk.last_sync_us);
   text.field("raft_sync_histogram", histogram_text(disk.sync_histogram));
   text.field("raft_entries_applied", stats.entries_applied);
   text.field("raft_commands_applied", stats.commands_applied);
-  const SessionFacts sessions = host.sessions();
+  const SessionFacts sessions = host.dataset.sessions();
   text.field("raft_sessions", sessions.count);
   text.field("raft_session_bytes", sessions.bytes);
   text.field("raft_once_duplicates", stats.once_duplicates);

@@ -12,7 +12,6 @@
 #include "server/command/info/dataset_facts.h"
 #include "server/command/info/info.h"
 #include "server/command/info/process_memory.h"
-#include "server/command/scripting/script_facts.h"
 
 namespace raftkv::server {
 namespace {
@@ -46,7 +45,8 @@ void write_cpu(InfoText& text, std::string_view suffix, int who) {
 
 void write_info_server(const InfoSource& source, InfoText& text) {
   const Host& host = source.host;
-  const uint64_t uptime_s = (host.monotonic_us() - host.started_monotonic_us()) / 1'000'000;
+  const uint64_t uptime_s =
+      (host.node.monotonic_us() - host.node.started_monotonic_us()) / 1'000'000;
   text.field("redis_version", kRedisVersion);
   text.field("redis_git_sha1", "00000000");
   text.field("redis_git_dirty", 0);
@@ -58,9 +58,9 @@ void write_info_server(const InfoSource& source, InfoText& text) {
   text.field("gcc_version", fmt::format("{}.{}.{}", __GNUC__, __GNUC_MINOR__, __GNUC_PATCHLEVEL__));
   text.field("process_id", getpid());
   text.field("process_supervised", "no");
-  text.field("run_id", host.run_id());
+  text.field("run_id", host.node.run_id());
   text.field("tcp_port", number_setting(host, "port"));
-  text.field("server_time_usec", host.wall_us());
+  text.field("server_time_usec", host.node.wall_us());
   text.field("uptime_in_seconds", uptime_s);
   text.field("uptime_in_days", uptime_s / 86'400);
   text.field("executable", executable_path());
@@ -76,7 +76,7 @@ void write_info_memory(const InfoSource& source, InfoText& text) {
   const uint64_t resident = memory.resident;
   const uint64_t peak = std::max(used, memory.resident_peak);
   uint64_t client_bytes = 0;
-  host.for_each_client(
+  host.clients.for_each(
       [&](const ClientState& client) { client_bytes += client.input_bytes + client.output_bytes; });
 
   text.bytes("used_memory", used);
@@ -89,8 +89,7 @@ void write_info_memory(const InfoSource& source, InfoText& text) {
   text.field("used_memory_dataset_perc", fmt::format("{:.2f}%", percent(dataset, used)));
   text.bytes("total_system_memory", static_cast<uint64_t>(sysconf(_SC_PHYS_PAGES)) *
                                         static_cast<uint64_t>(sysconf(_SC_PAGESIZE)));
-  const auto* source_of_scripts = dynamic_cast<const ScriptFactsSource*>(&host);
-  const ScriptFacts scripts = source_of_scripts ? source_of_scripts->script_facts() : ScriptFacts();
+  const ScriptFacts scripts = host.dataset.script_facts();
   text.bytes("used_memory_lua", 0);
   text.bytes("used_memory_scripts", scripts.bytes);
   text.field("number_of_cached_scripts", scripts.scripts);
@@ -98,7 +97,7 @@ void write_info_memory(const InfoSource& source, InfoText& text) {
   text.field("number_of_libraries", scripts.libraries);
   text.bytes("maxmemory", number_setting(host, "maxmemory"));
   text.field("maxmemory_policy", setting_value(host, "maxmemory-policy"));
-  const MemoryFacts facts = host.memory();
+  const MemoryFacts facts = host.dataset.memory();
   text.bytes("maxmemory_of_members", facts.smallest_limit);
   text.ratio("mem_fragmentation_ratio",
              used == 0 ? 0 : static_cast<double>(resident) / static_cast<double>(used));

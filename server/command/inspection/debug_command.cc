@@ -18,8 +18,9 @@ namespace {
 
 // DEBUG OBJECT. It describes the value on this node, leader or not.
 void describe_object(LocalContext& context) {
-  const data::Keyspace& keyspace = context.host.databases().at(context.client.database);
-  data::Clock clock = data::Clock::at(static_cast<data::TimeMs>(context.host.log_time_us() / 1000));
+  const data::Keyspace& keyspace = context.host.dataset.databases().at(context.client.database);
+  data::Clock clock =
+      data::Clock::at(static_cast<data::TimeMs>(context.host.dataset.log_time_us() / 1000));
   const data::Entry* entry = keyspace.find(context.args[2], clock);
   if (entry == nullptr) return context.reply.error(kNoSuchKey);
   const storage::ValueDump dump = storage::dump_value(data::hold(*entry));
@@ -106,7 +107,7 @@ void repeat_error(LocalContext& context) {
 }
 
 void set_active_expiry(LocalContext& context) {
-  context.host.set_active_expiry(parse_integer(context.args[2]).value_or(0) != 0);
+  context.host.services.set_active_expiry(parse_integer(context.args[2]).value_or(0) != 0);
   context.reply.ok();
 }
 

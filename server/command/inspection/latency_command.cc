@@ -13,11 +13,11 @@ namespace raftkv::server {
 namespace {
 
 LatencyMonitor& monitor_of(LocalContext& context) {
-  return context.host.command_timing().latency();
+  return context.host.services.command_timing().latency();
 }
 
 uint64_t now_s(const LocalContext& context) {
-  return context.host.wall_us() / 1'000'000;
+  return context.host.node.wall_us() / 1'000'000;
 }
 
 void reply_sample(resp::ReplyWriter& reply, const LatencyMonitor::Sample& sample) {
@@ -58,7 +58,8 @@ void graph(LocalContext& context) {
 }
 
 void latency_doctor(LocalContext& context) {
-  context.reply.verbatim("txt", latency_report(context.host.command_timing(), now_s(context)));
+  context.reply.verbatim("txt",
+                         latency_report(context.host.services.command_timing(), now_s(context)));
 }
 
 void latency_reset(LocalContext& context) {
@@ -95,7 +96,7 @@ void reply_histogram(resp::ReplyWriter& reply, const DurationHistogram& times) {
 // once, so the reply is never longer than without names.
 void histogram(LocalContext& context) {
   std::map<std::string_view, const DurationHistogram*> unnamed;
-  for (const auto& [name, stats] : context.host.stats().commands) {
+  for (const auto& [name, stats] : context.host.node.stats().commands) {
     if (stats.times.count() != 0) unnamed.emplace(name, &stats.times);
   }
   std::vector<std::pair<std::string_view, const DurationHistogram*>> found;

@@ -37,9 +37,9 @@ int64_t difference(uint64_t more, uint64_t less) {
   return static_cast<int64_t>(more) - static_cast<int64_t>(less);
 }
 
-uint64_t client_bytes(const Host& host) {
+uint64_t client_bytes(const ClientRegistry& clients) {
   uint64_t bytes = 0;
-  host.for_each_client([&](const ClientState& client) {
+  clients.for_each([&](const ClientState& client) {
     bytes += client.input_bytes + client.output_bytes + client.multi_bytes;
   });
   return bytes;
@@ -78,7 +78,7 @@ void stats(LocalContext& context) {
   reply.bytes("peak.allocated", memory.resident_peak);
   reply.bytes("total.allocated", memory.allocated);
   reply.bytes("startup.allocated", memory.at_start);
-  reply.bytes("clients.normal", client_bytes(host));
+  reply.bytes("clients.normal", client_bytes(host.clients));
   reply.bytes("overhead.total", difference(memory.allocated, dataset));
   reply.bytes("keys.count", keys);
   reply.bytes("keys.bytes-per-key", keys == 0 ? 0 : beyond_start / keys);
@@ -104,8 +104,8 @@ void memory_doctor(LocalContext& context) {
   constexpr double kMuch = 1.5;
   const Host& host = context.host;
   const ProcessMemory memory = process_memory();
-  const uint64_t clients = client_bytes(host);
-  const MemoryFacts facts = host.memory();
+  const uint64_t clients = client_bytes(host.clients);
+  const MemoryFacts facts = host.dataset.memory();
   std::string report;
   if (facts.smallest_limit != 0 && facts.counted > facts.smallest_limit / 10 * 9) {
     report += fmt::format(
@@ -144,7 +144,7 @@ void malloc_stats(LocalContext& context) {
 }
 
 void purge(LocalContext& context) {
-  context.host.release_memory();
+  context.host.node.release_memory();
   context.reply.ok();
 }
 

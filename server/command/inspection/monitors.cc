@@ -65,7 +65,7 @@ void monitor(LocalContext& context) {
     return context.reply.error("ERR MONITOR isn't allowed for DENY BLOCKING client");
   }
   client.monitors = true;
-  context.host.monitors().add(*client.listener);
+  context.host.services.monitors().add(*client.listener);
   context.reply.ok();
 }
 

@@ -6,6 +6,7 @@
 #include <ranges>
 
 #include "server/command/args/local_text.h"
+#include "server/command/inspection/command_timing.h"
 #include "server/command/inspection/introspection_command.h"
 #include "server/command/table/host.h"
 #include "server/command/table/secrets.h"
@@ -21,7 +22,7 @@ std::string shortened(std::string_view word) {
 
 void slowlog_get(LocalContext& context) {
   if (context.args.size() > 3) return reply_too_many_arguments(context);
-  const std::deque<SlowCommand>& all = context.host.command_timing().slow_log().all();
+  const std::deque<SlowCommand>& all = context.host.services.command_timing().slow_log().all();
   size_t count = 10;
   if (context.args.size() == 3) {
     const std::optional<int64_t> wanted = parse_integer(context.args[2]);
@@ -47,11 +48,11 @@ void slowlog_get(LocalContext& context) {
 
 void slowlog_len(LocalContext& context) {
   context.reply.integer(
-      static_cast<int64_t>(context.host.command_timing().slow_log().all().size()));
+      static_cast<int64_t>(context.host.services.command_timing().slow_log().all().size()));
 }
 
 void slowlog_reset(LocalContext& context) {
-  context.host.command_timing().slow_log().clear();
+  context.host.services.command_timing().slow_log().clear();
   context.reply.ok();
 }
 

@@ -34,7 +34,7 @@ void reply_names(LocalContext& context, ChannelKind kind) {
   const auto pattern = Glob::compile(all ? "" : context.args[2]);
   if (!pattern) return context.reply.error(pattern.error());
   std::vector<std::string_view> names;
-  context.host.subscriptions().for_each_name(kind, [&](std::string_view name) {
+  context.host.services.subscriptions().for_each_name(kind, [&](std::string_view name) {
     if (all || pattern->matches(name)) names.push_back(name);
   });
   context.reply.array(names.size());
@@ -46,7 +46,7 @@ void reply_numbers(LocalContext& context, ChannelKind kind) {
   context.reply.array(2 * names.size());  // not a map, in RESP3 either
   for (const std::string_view name : names) {
     context.reply.bulk(name);
-    const size_t listeners = context.host.subscriptions().listeners_of(kind, name);
+    const size_t listeners = context.host.services.subscriptions().listeners_of(kind, name);
     context.reply.integer(static_cast<int64_t>(listeners));
   }
 }
@@ -80,22 +80,22 @@ void unsubscribe_in(Subscriptions& subscriptions, LocalContext& context, Channel
 }
 
 void subscribe(LocalContext& context) {
-  subscribe_in(context.host.subscriptions(), context, ChannelKind::kChannel);
+  subscribe_in(context.host.services.subscriptions(), context, ChannelKind::kChannel);
 }
 void psubscribe(LocalContext& context) {
-  subscribe_in(context.host.subscriptions(), context, ChannelKind::kPattern);
+  subscribe_in(context.host.services.subscriptions(), context, ChannelKind::kPattern);
 }
 void ssubscribe(LocalContext& context) {
-  subscribe_in(context.host.subscriptions(), context, ChannelKind::kShard);
+  subscribe_in(context.host.services.subscriptions(), context, ChannelKind::kShard);
 }
 void unsubscribe(LocalContext& context) {
-  unsubscribe_in(context.host.subscriptions(), context, ChannelKind::kChannel);
+  unsubscribe_in(context.host.services.subscriptions(), context, ChannelKind::kChannel);
 }
 void punsubscribe(LocalContext& context) {
-  unsubscribe_in(context.host.subscriptions(), context, ChannelKind::kPattern);
+  unsubscribe_in(context.host.services.subscriptions(), context, ChannelKind::kPattern);
 }
 void sunsubscribe(LocalContext& context) {
-  unsubscribe_in(context.host.subscriptions(), context, ChannelKind::kShard);
+  unsubscribe_in(context.host.services.subscriptions(), context, ChannelKind::kShard);
 }
 
 void channels(LocalContext& context) {
@@ -111,7 +111,7 @@ void shard_numbers(LocalContext& context) {
   reply_numbers(context, ChannelKind::kShard);
 }
 void patterns(LocalContext& context) {
-  const size_t patterns = context.host.subscriptions().names(ChannelKind::kPattern);
+  const size_t patterns = context.host.services.subscriptions().names(ChannelKind::kPattern);
   context.reply.integer(static_cast<int64_t>(patterns));
 }
 

@@ -155,14 +155,14 @@ constexpr CommandSpec kScriptSubcommands[] = {
 }  // namespace
 
 void kill_script(LocalContext& context, bool function) {
-  const RunningScript* running = context.host.running_script();
+  const RunningScript* running = context.host.services.running_script();
   if (running == nullptr) {
     return context.reply.error("NOTBUSY No scripts in execution right now.");
   }
   if (running->function != function) {
     return context.reply.error(busy_error(*running));
   }
-  context.host.kill_script();
+  context.host.services.kill_script();
   context.reply.ok();
 }
 

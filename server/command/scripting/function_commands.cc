@@ -1,7 +1,6 @@
 #include "server/command/scripting/function_commands.h"
 
 #include "server/command/args/local_text.h"
-#include "server/command/scripting/script_facts.h"
 #include "server/command/table/doc_args.h"
 #include "server/command/table/host.h"
 
@@ -43,9 +42,8 @@ void tell_running(const RunningScript& running, uint64_t now_us, resp::ReplyWrit
 
 // FUNCTION STATS while a script has the dataset, so that the state machine can't answer.
 void tell_numbers_beside(LocalContext& context) {
-  const auto* source = dynamic_cast<const ScriptFactsSource*>(&context.host);
-  tell_numbers(source != nullptr ? source->script_facts() : ScriptFacts(),
-               context.host.running_script(), context.host.monotonic_us(), context.reply);
+  tell_numbers(context.host.dataset.script_facts(), context.host.services.running_script(),
+               context.host.node.monotonic_us(), context.reply);
 }
 
 constexpr CommandSpec kFunctionSubcommands[] = {

@@ -4,8 +4,8 @@
 #include <span>
 
 #include "server/command/scripting/running_script.h"
-#include "server/command/scripting/script_facts.h"
 #include "server/command/table/command.h"
+#include "server/command/table/dataset_view.h"
 
 namespace raftkv::server {
 

@@ -138,7 +138,7 @@ void Item::change_users(const CommandSpec& spec, Args args, resp::ReplyWriter& r
   depend_on_all();
   const size_t begin = reply.buffer().text().size();
   const std::vector<std::string> planned =
-      acl::plan_change(state_.users(), requester_->host, args, reply);
+      acl::plan_change(state_.users(), requester_->host.settings, args, reply);
   if (planned.empty()) {
     const std::string_view text = std::string_view(reply.buffer().text()).substr(begin);
     state_.counter().count_call(spec, text);
@@ -155,16 +155,17 @@ void Item::change_users(const CommandSpec& spec, Args args, resp::ReplyWriter& r
 }
 
 void Item::audit(std::string description) {
-  observers_.defer(
-      [this, text = std::move(description)] { requester_->host.access().audit().command(text); });
+  observers_.defer([this, text = std::move(description)] {
+    requester_->host.services.access().audit().command(text);
+  });
 }
 
 acl::Denial Item::check_permission(const CommandSpec& spec, Args args, std::string_view context) {
-  acl::Access& access = requester_->host.access();
+  acl::Access& access = requester_->host.services.access();
   const acl::Denial denial = access.check(requester_->client.login, spec, args);
   if (!denial) [[likely]]
     return denial;
-  access.record(requester_->host, requester_->client, denial, context);
+  access.record(requester_->host.node, requester_->client, denial, context);
   if (view_ == View::Kind::kExecuted) depend_on_all();  // the rule may be in flight
   return denial;
 }
@@ -178,7 +179,8 @@ uint64_t Item::session_owner() const {
 bool Item::refuses_session(const CommandSpec& spec, Args args, resp::ReplyWriter& reply) {
   const std::optional<uint64_t> owner = state_.once().owner_of(used_session(spec, args));
   if (!owner || *owner == session_owner()) return false;
-  const acl::User* user = requester_->host.access().accounts()->find(requester_->client.login);
+  const acl::User* user =
+      requester_->host.services.access().accounts()->find(requester_->client.login);
   if (user != nullptr && user->is_unrestricted()) return false;
   depend_on_all();
   reply.error("NOPERM another user has opened this session");

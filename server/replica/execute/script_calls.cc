@@ -44,7 +44,7 @@ void ScriptRunner::call(Args args, resp::ReplyWriter& reply) {
 bool ScriptRunner::permits(Args args) {
   const CommandSpec& spec = *CommandTable::instance().resolve(args);
   const Requester& requester = item_.requester();
-  const acl::Access& access = requester.host.access();
+  const acl::Access& access = requester.host.services.access();
   if (access.is_changing(requester.client.login)) item_.depend_on_all();
   return !access.check(requester.client.login, spec, args);
 }

@@ -57,7 +57,7 @@ size_t ChangeFeed::bytes_max() const {
 
 std::expected<ReplicaLink*, std::string> ChangeFeed::attach(ReplicaLink::Connection connection,
                                                             Args args) {
-  if (recorder_.if_on() == nullptr) start(connection.host);
+  if (recorder_.if_on() == nullptr) start(connection.host.node);
   const bool has_offsets = args.size() > 1;
   ReplicaLink link(std::move(connection), has_offsets ? replication_id_ : "",
                    consensus_.monotonic_us());
@@ -149,8 +149,8 @@ std::vector<ExternalReplicaFacts> ChangeFeed::replicas() const {
 
 // --- the feed ------------------------------------------------------------------------------------
 
-void ChangeFeed::start(const Host& host) {
-  replication_id_ = fmt::format("{:.24}{:016x}", host.run_id(), ++starts_);
+void ChangeFeed::start(const NodeControl& node) {
+  replication_id_ = fmt::format("{:.24}{:016x}", node.run_id(), ++starts_);
   unix_epoch_ = state_.unix_epoch();
   last_write_ = state_.applied_index();
   snapshot_failures_ = dataset_.snapshots().status().failures;

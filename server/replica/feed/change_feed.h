@@ -76,7 +76,7 @@ class ChangeFeed {
   size_t bytes_max() const;
   std::string refusal_of_full_sync(const ReplicaLink& link) const;
   std::optional<uint64_t> resumable_offset(Args args, ReplicaHandshake::Server server) const;
-  void start(const Host& host);
+  void start(const NodeControl& node);
   void record_item(BatchNumber batch);
   void advance(bool current);
   void take_commits();

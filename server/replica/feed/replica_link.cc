@@ -128,7 +128,7 @@ void ReplicaLink::end(std::string_view error) {
   connection_.client.close_after_reply = true;
   connection_.output_ready();
   // A replica that does not read would keep its connection for ever.
-  if (!error.empty() && room() == 0) connection_.host.kill_client(connection_.client.id);
+  if (!error.empty() && room() == 0) connection_.host.clients.kill(connection_.client.id);
 }
 
 }  // namespace raftkv::server

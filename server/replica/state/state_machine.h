@@ -13,7 +13,7 @@
 #include "base/memory_ceiling.h"
 #include "raft/types.h"
 #include "resp/reply_writer.h"
-#include "server/command/scripting/script_facts.h"
+#include "server/command/inspection/command_timing.h"
 #include "server/command/table/command.h"
 #include "server/command/table/host.h"
 #include "server/command/transaction/once_command.h"

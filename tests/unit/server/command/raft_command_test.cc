@@ -129,49 +129,28 @@ TEST(ClusterAdministration, NamesWhatToUse) {
   EXPECT_THAT(world.run({"CLUSTER", "FAILOVER"}), StartsWith("-CLUSTERDOWN "));
 }
 
-struct NotingHost : test::FakeHost, EventSource, FindingSource {
-  const EventLog& events() const override { return log; }
-  std::vector<Finding> cluster_findings() const override { return found; }
-  EventLog log;
-  std::vector<Finding> found;
-};
-
-std::string answer_of(NotingHost& host, std::string_view command,
-                      const std::vector<std::string_view>& words) {
-  resp::ReplyBuffer bytes;
-  resp::ReplyWriter reply(bytes, resp::Protocol::kResp2);
-  ClientState client;
-  LocalContext context{host, client, Args(words), reply};
-  CommandTable::instance().find(command)->local(context);
-  return bytes.str();
-}
-
-std::string events_of(NotingHost& host, const std::vector<std::string_view>& words) {
-  return answer_of(host, "raft.events", words);
-}
-
 TEST(RaftEvents, TellsWhatIsNewToTheClient) {
-  NotingHost host;
-  host.log.add(100, Severity::kNote, "members", "one");
-  host.log.add(200, Severity::kWarning, "slow", "two");
+  LocalWorld world;
+  world.host.events_field.add(100, Severity::kNote, "members", "one");
+  world.host.events_field.add(200, Severity::kWarning, "slow", "two");
   const std::string second = "*8\r\n" + field("time_us", 200) +
                              "$8\r\nseverity\r\n$7\r\nwarning\r\n$4\r\nkind\r\n$4\r\nslow\r\n"
                              "$4\r\ntext\r\n$3\r\ntwo\r\n";
-  EXPECT_EQ(events_of(host, {"RAFT.EVENTS", "SINCE", "100"}), "*1\r\n" + second);
-  EXPECT_THAT(events_of(host, {"RAFT.EVENTS"}), StartsWith("*2\r\n"));
-  EXPECT_EQ(events_of(host, {"RAFT.EVENTS", "SINCE", "200"}), "*0\r\n");
-  EXPECT_EQ(events_of(host, {"RAFT.EVENTS", "SINCE"}), "-ERR syntax error\r\n");
-  EXPECT_THAT(events_of(host, {"RAFT.EVENTS", "SINCE", "-1"}), StartsWith("-ERR value"));
+  EXPECT_EQ(world.run({"RAFT.EVENTS", "SINCE", "100"}), "*1\r\n" + second);
+  EXPECT_THAT(world.run({"RAFT.EVENTS"}), StartsWith("*2\r\n"));
+  EXPECT_EQ(world.run({"RAFT.EVENTS", "SINCE", "200"}), "*0\r\n");
+  EXPECT_EQ(world.run({"RAFT.EVENTS", "SINCE"}), "-ERR syntax error\r\n");
+  EXPECT_THAT(world.run({"RAFT.EVENTS", "SINCE", "-1"}), StartsWith("-ERR value"));
 }
 
 TEST(RaftFindings, TellsRuleNodeAndAdvice) {
-  NotingHost host;
-  host.found = {{Severity::kWarning, "silent", 3, "n3 is silent.", "Start it."}};
-  EXPECT_EQ(answer_of(host, "raft.findings", {"RAFT.FINDINGS"}),
+  LocalWorld world;
+  world.host.findings_field = {{Severity::kWarning, "silent", 3, "n3 is silent.", "Start it."}};
+  EXPECT_EQ(world.run({"RAFT.FINDINGS"}),
             "*1\r\n*10\r\n$8\r\nseverity\r\n$7\r\nwarning\r\n$4\r\nrule\r\n$6\r\nsilent\r\n" +
                 field("node", 3) +
                 "$4\r\nwhat\r\n$13\r\nn3 is silent.\r\n$6\r\nadvice\r\n$9\r\nStart it.\r\n");
-  EXPECT_EQ(LocalWorld().run({"RAFT.FINDINGS"}), "*0\r\n") << "a host that does not judge";
+  EXPECT_EQ(LocalWorld().run({"RAFT.FINDINGS"}), "*0\r\n");
 }
 
 }  // namespace

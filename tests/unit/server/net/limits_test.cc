@@ -373,7 +373,7 @@ TEST_F(ListenerLimitsTest, AnOccupiedPortIsOneClearLine) {
   const Acceptor squatter;
   options_.listen_host = "127.0.0.1";
   options_.listen_port = squatter.port();
-  ClientListener second(loop_.get(), options_, stats_, host_, nullptr);
+  ClientListener second(loop_.get(), options_, stats_, {host_, host_, host_}, nullptr);
   const auto started = second.start();
   ASSERT_FALSE(started);
   EXPECT_THAT(started.error(), AllOf(HasSubstr("can't listen for clients on 127.0.0.1:"),

@@ -53,7 +53,8 @@ class RelayTest : public PeerTransportTest {
     ClientOptions clients;
     clients.listen_host = "127.0.0.1";
     place.clients = std::make_unique<ClientListener>(
-        loop_.get(), clients, place.stats, place.host,
+        loop_.get(), clients, place.stats,
+        ClientListener::Views{place.host, place.host, place.host},
         [&place](SessionOwner& owner, ClientState state) {
           return new ScriptedSink(place.world, owner, std::move(state));
         });

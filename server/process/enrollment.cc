@@ -1,58 +1,82 @@
-// How the process asks its peers for its id (server/cluster/applicant.h), and answers others.
+#include "server/process/enrollment.h"
+
 #include <fmt/format.h>
 #include <glog/logging.h>
 #include <sysexits.h>
 #include <unistd.h>
 
+#include <functional>
 #include <memory>
+#include <mutex>
 #include <utility>
 
+#include "server/node/system_clocks.h"
 #include "server/peer/founding.h"
-#include "server/process/server.h"
+#include "server/process/restart_process.h"
 #include "server/settings/name_settings.h"
 
 namespace raftkv::server {
 
+Enrollment::Enrollment(const Config& config, PeerLoop& peer_loop, TurnLoop& turns,
+                       const ReplicaSlot& replica, DataDirectory& directory, PeerNetwork& peers,
+                       EventReporter& events, ProcessFacts& facts)
+    : config_(config),
+      peer_loop_(peer_loop),
+      turns_(turns),
+      replica_(replica),
+      directory_(directory),
+      peers_(peers),
+      events_(events),
+      facts_(facts) {}
+
+void Enrollment::add_peer_callbacks(PeerOptions& options) {
+  options.on_inquiry = std::bind_front(&Enrollment::answer_inquiry, this);
+  options.refusal = std::bind_front(&Enrollment::refusal_without_id, this);
+}
+
 // --- asking ------------------------------------------------------------------------------------
 
-std::expected<void, std::string> Server::finish_setting_aside() {
+std::expected<void, std::string> Enrollment::finish_setting_aside() {
   const auto folder = storage::finish_setting_aside(config_.data_dir);
   if (!folder) return std::unexpected(folder.error().text);
   if (folder->empty()) return {};
-  tell(Severity::kWarning, "members",
-       fmt::format("This node joins as a new one. Its old data are in {}: delete that folder when "
-                   "you no longer need it.",
-                   *folder));
+  events_.report(
+      Severity::kWarning, "members",
+      fmt::format("This node joins as a new one. Its old data are in {}: delete that folder when "
+                  "you no longer need it.",
+                  *folder));
   return {};
 }
 
-void Server::start_applicant() {
+void Enrollment::start(std::expected<std::string, std::string> import_digest) {
   if (!config_.named()) return;
+  import_digest_ = std::move(import_digest);
   applies_ = true;
   applicant_.emplace(Applicant::Options{.name = config_.node_name,
                                         .addresses = config_.announced,
                                         .peers = config_.peers,
                                         .import_digest = import_digest_.value_or("")},
-                     directory_.identity);
-  if (!directory_.identity.has_cluster()) {
-    process_.application = {
+                     directory_.identity());
+  if (!directory_.identity().has_cluster()) {
+    facts_.application = {
         .what = config_.node_name + " has an empty data directory, and is asking its peers",
         .advice = "Wait for a moment."};
     return;
   }
   use_up_bootstrap(config_.bootstrap);
   if (!config_.bootstrap.starts_with('/') || ::access(config_.bootstrap.c_str(), F_OK) != 0) return;
-  tell(Severity::kWarning, "members",
-       fmt::format("This node can't delete {}. Delete it on all nodes, or they found an empty "
-                   "cluster if their volumes are ever missing.",
-                   config_.bootstrap));
+  events_.report(
+      Severity::kWarning, "members",
+      fmt::format("This node can't delete {}. Delete it on all nodes, or they found an empty "
+                  "cluster if their volumes are ever missing.",
+                  config_.bootstrap));
 }
 
-void Server::ask_peers() {
-  if (!applies_ || shutdown_requested_ || std::exchange(asking_, true)) return;
-  std::string no_founding = bootstrap_refusal(config_.bootstrap, now_wall_us() / 1'000'000);
+void Enrollment::ask_peers() {
+  if (!applies_ || facts_.stopping || std::exchange(asking_, true)) return;
+  std::string no_founding = bootstrap_refusal(config_.bootstrap, wall_clock_us() / 1'000'000);
   if (no_founding.empty() && !import_digest_) no_founding = import_digest_.error();
-  const std::lock_guard lock(consensus_lock());
+  const std::lock_guard lock(peer_loop_.lock());
   const std::vector<Endpoint>& peers = applicant_->begin_round(std::move(no_founding));
   const auto answers = std::make_shared<std::vector<Applicant::Answer>>(peers.size());
   const auto missing = std::make_shared<size_t>(peers.size());
@@ -64,33 +88,34 @@ void Server::ask_peers() {
       answer = bytes ? decode_answer(*bytes) : std::unexpected(bytes.error());
       // A name may have addresses at which nobody listens, or those of several nodes.
       if (!answer || peer_endpoint(answer->from.member) != asked) ++attempts_[i];
-      if (--*missing == 0) peer_loop_->post([=, this] { take_answers(*answers); });
+      if (--*missing == 0) peer_loop_.post([=, this] { take_answers(*answers); });
     };
-    peers_->inquire({.purpose = Purpose::kInquiry,
-                     .host = peers[i].host,
-                     .port = peers[i].port,
-                     .attempt = attempts_[i],
-                     .inquiry = encode_inquiry(applicant_->card())},
-                    done);
+    peers_.transport().inquire({.purpose = Purpose::kInquiry,
+                                .host = peers[i].host,
+                                .port = peers[i].port,
+                                .attempt = attempts_[i],
+                                .inquiry = encode_inquiry(applicant_->card())},
+                               done);
   }
-  turns_->hurry();
+  turns_.hurry();
 }
 
-void Server::take_answers(const std::vector<Applicant::Answer>& answers) {
+void Enrollment::take_answers(const std::vector<Applicant::Answer>& answers) {
   using Kind = Applicant::Decision::Kind;
   asking_ = false;
-  if (!applies_ || shutdown_requested_) return;
+  if (!applies_ || facts_.stopping) return;
   // Held until the restart, so that no peer gets an answer from the state before the decision.
-  const std::lock_guard lock(consensus_lock());
-  Applicant::Decision decision = applicant_->end_round(answers, core().node().status().last == 0);
+  const std::lock_guard lock(peer_loop_.lock());
+  Applicant::Decision decision =
+      applicant_->end_round(answers, replica_->consensus().shared().node().status().last == 0);
   applies_ = decision.kind != Kind::kDone;
   if (decision.kind == Kind::kAskAgain || decision.kind == Kind::kDone) {
-    if (decision.what != process_.application.what) LOG(INFO) << decision.what;
-    process_.application = {std::move(decision.what), std::move(decision.advice)};
+    if (decision.what != facts_.application.what) LOG(INFO) << decision.what;
+    facts_.application = {std::move(decision.what), std::move(decision.advice)};
     return;
   }
   if (decision.kind == Kind::kEnroll) {
-    store_identity(std::move(decision.identity));
+    directory_.store_identity(std::move(decision.identity));
   } else if (auto begun = storage::begin_setting_aside(config_.data_dir); !begun) {
     exit_because(fmt::format("{}, but {}", decision.what, begun.error().text), EX_IOERR);
   }
@@ -99,9 +124,9 @@ void Server::take_answers(const std::vector<Applicant::Answer>& answers) {
 
 // --- answering, under the consensus lock ---------------------------------------------------------
 
-Registrar Server::registrar() {
-  const storage::Identity& identity = directory_.identity;
-  const raft::Node& node = core().node();
+Registrar Enrollment::registrar() {
+  const storage::Identity& identity = directory_.identity();
+  const raft::Node& node = replica_->consensus().shared().node();
   return {.card = applicant_ ? applicant_->card()
                              : NodeCard{.member = config_.announced,
                                         .incarnation = identity.incarnation,
@@ -113,35 +138,35 @@ Registrar Server::registrar() {
           .election_timeout_us = config_.replica.raft.election_timeout_us};
 }
 
-std::expected<std::string, std::string> Server::answer_inquiry(std::string_view inquiry) {
+std::expected<std::string, std::string> Enrollment::answer_inquiry(std::string_view inquiry) {
   const auto asker = decode_inquiry(inquiry);
   if (!asker) return std::unexpected(asker.error());
   if (applicant_) applicant_->hear_of(asker->cluster_id);
   const Registrar::Ruling ruling = registrar().rule(*asker);
-  if (!ruling.changes.empty() && !peer_loop_->crowded()) {
-    peer_loop_->post([this, asker = *asker] { admit(asker); });
+  if (!ruling.changes.empty() && !peer_loop_.crowded()) {
+    peer_loop_.post([this, asker = *asker] { admit(asker); });
   }
   return encode_answer(ruling.answer);
 }
 
-std::string Server::refusal_without_id(const Hello& hello) {
-  if (!applicant_ || directory_.identity.has_cluster()) return "";
+std::string Enrollment::refusal_without_id(const Hello& hello) {
+  if (!applicant_ || directory_.identity().has_cluster()) return "";
   if (!hello.founding()) applicant_->hear_of(printable(hello.cluster_id));
   return empty_directory(hello.target_id);
 }
 
 // Main thread, without the lock. The members may have changed since the answer, so it rules again.
-void Server::admit(const NodeCard& asker) {
-  if (shutdown_requested_) return;
+void Enrollment::admit(const NodeCard& asker) {
+  if (facts_.stopping) return;
   replica_->consensus().begin_turn();
   const Registrar::Ruling ruling = [&] {
-    const std::lock_guard lock(consensus_lock());
+    const std::lock_guard lock(peer_loop_.lock());
     return registrar().rule(asker);
   }();
   if (ruling.changes.empty() || !replica_->leadership().change_all_members(ruling.changes)) return;
-  tell(Severity::kNote, "members",
-       fmt::format("{} at {} has an empty data directory: {}.", asker.name,
-                   peer_endpoint(asker.member).to_string(), ruling.answer.text));
+  events_.report(Severity::kNote, "members",
+                 fmt::format("{} at {} has an empty data directory: {}.", asker.name,
+                             peer_endpoint(asker.member).to_string(), ruling.answer.text));
 }
 
 }  // namespace raftkv::server

@@ -1,19 +1,21 @@
-// CONFIG GET, SET and REWRITE, and SIGHUP: how settings are read and changed while the process
-// runs.
+#include "server/process/runtime_settings.h"
+
 #include <fmt/format.h>
 #include <glog/logging.h>
+#include <sys/stat.h>
 
 #include <algorithm>
+#include <map>
 #include <optional>
 #include <utility>
 
+#include "server/auth/user_files.h"
 #include "server/command/args/local_text.h"
-#include "server/process/server.h"
 #include "server/settings/setting_table.h"
 #include "server/settings/settings_file.h"
+#include "storage/disk/replace_file.h"
 
 namespace raftkv::server {
-
 namespace {
 
 constexpr std::string_view kRequirepass = "requirepass";
@@ -82,7 +84,20 @@ std::expected<void, std::string> keep_passwords(std::string_view text, bool requ
 
 }  // namespace
 
-std::vector<Setting> Server::settings() const {
+RuntimeSettings::RuntimeSettings(Config& config, std::mutex& consensus_lock,
+                                 const ReplicaSlot& replica, NodePersistence& persistence,
+                                 ClientPorts& client_ports, const StatusService& status,
+                                 CertificateWatch& certificates, EventReporter& events)
+    : config_(config),
+      consensus_lock_(consensus_lock),
+      replica_(replica),
+      persistence_(persistence),
+      client_ports_(client_ports),
+      status_(status),
+      certificates_(certificates),
+      events_(events) {}
+
+std::vector<Setting> RuntimeSettings::all() const {
   std::vector<Setting> settings;
   for (const SettingSpec& spec : setting_table()) {
     if (spec.kind == SettingSpec::Kind::kSecret) continue;  // see below
@@ -102,11 +117,11 @@ std::vector<Setting> Server::settings() const {
   settings.push_back({"port", std::to_string(config_.listen_port), false});
   settings.push_back({"bind", config_.listen_host, false});
   settings.push_back({"peer_port", std::to_string(config_.peer_port), false});
-  settings.push_back({"http_port", std::to_string(http_->port()), false});
+  settings.push_back({"http_port", std::to_string(status_.port()), false});
   return settings;
 }
 
-std::expected<void, SettingRefusal> Server::change_settings(
+std::expected<void, SettingRefusal> RuntimeSettings::change(
     std::span<const SettingChange> changes) {
   Config wanted = config_;
   InertSettings limits = inert_settings_;
@@ -114,7 +129,7 @@ std::expected<void, SettingRefusal> Server::change_settings(
   for (const SettingChange& change : changes) {
     std::expected<void, std::string> changed;
     if (change.name == kRequirepass) {
-      changed = keep_passwords(change.value, access().password_required());
+      changed = keep_passwords(change.value, replica_->access().password_required());
     } else if (InertSettings::has(change.name)) {
       changed = limits.change(change.name, change.value);
     } else {
@@ -127,7 +142,7 @@ std::expected<void, SettingRefusal> Server::change_settings(
     return std::unexpected(SettingRefusal{std::string(suspect), *conflict});
   }
   if (wanted.tls != config_.tls) {
-    if (const auto used = use_tls(wanted.tls); !used) {
+    if (const auto used = certificates_.use(wanted.tls); !used) {
       const auto about_tls = [](const SettingChange& each) { return each.name.starts_with("tls"); };
       return std::unexpected(
           SettingRefusal{std::ranges::find_if(changes, about_tls)->name, used.error()});
@@ -141,58 +156,45 @@ std::expected<void, SettingRefusal> Server::change_settings(
     if (value == current_value(spec, before)) continue;
     any_changed = true;
     // The client's own text may have any length.
-    tell(Severity::kNote, "settings",
-         fmt::format("{} is {} from now on", spec.config_name(), setting_text(spec, value)));
+    events_.report(
+        Severity::kNote, "settings",
+        fmt::format("{} is {} from now on", spec.config_name(), setting_text(spec, value)));
   }
   if (any_changed) apply_settings();
   return {};
 }
 
-Config Server::exchange_config(Config config) {
-  const std::lock_guard lock(consensus_lock());
+Config RuntimeSettings::exchange_config(Config config) {
+  const std::lock_guard lock(consensus_lock_);
   return std::exchange(config_, std::move(config));
 }
 
 // Passes on the settings that may change while the server runs.
-void Server::apply_settings() {
-  clients_->options() = config_.clients;
+void RuntimeSettings::apply_settings() {
+  client_ports_.listener().options() = config_.clients;
   replica_->observers().tracking().set_keys_max(config_.clients.tracked_keys_max);
   replica_->memory().limits().set_own(config_.replica.maxmemory);
-  command_timing().configure(config_.replica.timing);
+  replica_->state().timing().configure(config_.replica.timing);
   replica_->set_busy_reply_ms(config_.replica.busy_reply_ms);
   replica_->set_unread_push_bytes_max(config_.clients.output_limits.pubsub->hard_bytes);
   replica_->set_backlog_bytes_max(config_.clients.output_limits.replica->hard_bytes);
-  flushes_->set_keep_us(config_.flush_keep_us);
-  access().denials().set_length_max(config_.acl_log_length);
+  persistence_.flushes().set_keep_us(config_.flush_keep_us);
+  replica_->access().denials().set_length_max(config_.acl_log_length);
   apply_log_level();
 }
 
 // glog's own flags count until the setting differs from its default.
-void Server::apply_log_level() {
+void RuntimeSettings::apply_log_level() {
   const LogLevel level = config_.log_level;
   if (std::exchange(log_level_, level) == level) return;
-  const std::lock_guard lock(consensus_lock());  // the standby logs, too
+  const std::lock_guard lock(consensus_lock_);  // the standby logs, too
   FLAGS_v = level == LogLevel::kDebug ? 2 : level == LogLevel::kVerbose ? 1 : 0;
   FLAGS_minloglevel = level == LogLevel::kNothing   ? google::GLOG_FATAL
                       : level == LogLevel::kWarning ? google::GLOG_WARNING
                                                     : google::GLOG_INFO;
 }
 
-// For SIGHUP. A refused file is reported until the next one, because it would also stop a restart.
-void Server::reload() {
-  const auto accepted = reload_settings();
-  const auto passwords = reload_passwords(accepted.has_value());
-  process_.reload_error.clear();
-  for (const auto& step : {passwords, accepted}) {
-    if (step) continue;
-    tell(Severity::kError, "settings", "SIGHUP: " + step.error());
-    process_.reload_error = step.error();
-  }
-  service_manager_.reloaded(process_.reload_error);
-}
-
-// Reads the file of --config again, and applies the settings that may change while the server runs.
-std::expected<void, std::string> Server::reload_settings() {
+std::expected<void, std::string> RuntimeSettings::reload() {
   if (config_.given.file().empty()) return {};
   const auto refuse = [](const std::string& error) {
     return std::unexpected(error + ". The node keeps its current settings");
@@ -213,7 +215,7 @@ std::expected<void, std::string> Server::reload_settings() {
     return refuse(given->with_place(*conflict) + ". One of these values comes from CONFIG SET");
   }
   if (merged.tls != config_.tls) {
-    if (const auto used = use_tls(merged.tls); !used) return refuse(used.error());
+    if (const auto used = certificates_.use(merged.tls); !used) return refuse(used.error());
   }
   if (changed.empty()) LOG(INFO) << "SIGHUP: no setting has changed in " << given->file();
   for (const std::string& name : changed) {
@@ -236,7 +238,7 @@ std::expected<void, std::string> Server::reload_settings() {
 }
 
 // Writes the settings that CONFIG SET has changed into that file.
-std::expected<void, std::string> Server::rewrite_settings() {
+std::expected<void, std::string> RuntimeSettings::rewrite() {
   const std::string& file = config_.given.file();
   if (file.empty()) return std::unexpected("The server is running without a config file");
   auto given = config_.given.read_again();
@@ -263,6 +265,15 @@ std::expected<void, std::string> Server::rewrite_settings() {
   // Lines that somebody has edited meanwhile are not in force: the next SIGHUP must find them new.
   config_.given = config_.given.with_lines(changed);
   return {};
+}
+
+std::expected<std::string, std::string> RuntimeSettings::read_acl_file() const {
+  return config_.acl_file.empty() ? Settings::read_acl_file() : read_acl_text(config_.acl_file);
+}
+
+std::expected<void, std::string> RuntimeSettings::write_acl_file(std::string_view text) {
+  if (config_.acl_file.empty()) return Settings::write_acl_file(text);
+  return without_code(storage::replace_file(config_.acl_file, text, S_IRUSR | S_IWUSR));
 }
 
 }  // namespace raftkv::server

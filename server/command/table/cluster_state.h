@@ -1,0 +1,65 @@
+// What this node knows of its cluster: the Raft group, its members and the links to them.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "raft/node.h"
+#include "server/membership/member.h"
+
+namespace raftkv::server {
+
+// See docs/operating/upgrades.md.
+struct VersionFacts {
+  uint32_t cluster = 0;  // 0: this node has applied nothing yet
+  uint32_t own = 0;      // the newest version that this node supports
+  // The same for each member, by id; 0 if it has not told this node lately.
+  std::map<uint64_t, uint32_t> supported{};
+};
+
+// Messages between this node and the other members since it started.
+struct PeerTraffic {
+  uint64_t messages_sent = 0;
+  uint64_t messages_received = 0;
+};
+
+// A connection between this node and another member. There is one for each direction.
+struct LinkFacts {
+  uint64_t member = 0;
+  bool outbound = false;  // this node has dialled, and sends on it
+  uint64_t age_ms = 0;
+  uint64_t unsent_bytes = 0;
+};
+
+// Main thread, without the consensus lock, except where a function says otherwise.
+class ClusterState {
+ public:
+  virtual ~ClusterState() = default;
+
+  virtual uint64_t self_id() const = 0;
+  virtual const std::string& cluster_id() const = 0;  // 40 hexadecimal characters
+  virtual raft::Status raft_status() const = 0;
+  // Sorted by id. The standby thread may call this, too, under the consensus lock.
+  virtual const std::vector<Member>& members() const = 0;
+  virtual MembershipFacts membership() const = 0;
+  virtual VersionFacts versions() const { return {}; }
+  // How far the cluster's Unix time is ahead of this node's wall clock; 0 while it is unknown.
+  virtual int64_t clock_skew_us() const { return 0; }
+
+  // Nothing if the node does not count messages.
+  virtual std::optional<PeerTraffic> peer_traffic() const { return std::nullopt; }
+  virtual std::vector<LinkFacts> links() const { return {}; }
+
+  // Begins a leadership transfer. `target` 0: to the most caught-up follower. False if none begins.
+  virtual bool transfer_leadership(uint64_t target) = 0;
+  virtual bool handing_over() const { return false; }
+};
+
+// The 40-character node id that the cluster view shows for a member. It depends only on cluster id
+// and member id, so it is the same on every node and never changes.
+std::string cluster_node_name(const std::string& cluster_id, uint64_t member_id);
+
+}  // namespace raftkv::server

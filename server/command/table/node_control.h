@@ -1,0 +1,33 @@
+// The process of this node: its clocks, what it has recorded, and its shutdown.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "server/stats/event_log.h"
+#include "server/stats/finding.h"
+#include "server/stats/stats.h"
+
+namespace raftkv::server {
+
+// Main thread only.
+class NodeControl {
+ public:
+  virtual ~NodeControl() = default;
+
+  virtual const std::string& run_id() const = 0;  // new at each start, 40 hexadecimal digits
+  virtual uint64_t wall_us() const = 0;           // Unix time
+  virtual uint64_t monotonic_us() const = 0;      // of this turn
+  virtual uint64_t started_monotonic_us() const = 0;
+
+  virtual Stats& stats() = 0;
+  virtual const EventLog& events() const = 0;
+  virtual std::vector<Finding> cluster_findings() const { return {}; }
+
+  // Returns free memory to the system, in another thread than the loop's.
+  virtual void release_memory() {}
+  virtual void request_shutdown() = 0;
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,57 @@
+// The settings of this node as CONFIG reads and changes them, and its ACL file.
+#pragma once
+
+#include <expected>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace raftkv::server {
+
+inline constexpr char kNoAclFile[] =
+    "This Redis instance is not configured to use an ACL file. Users need none here: ACL SETUSER "
+    "changes them on all nodes, and they stay";
+
+// A setting as CONFIG shows it, under Redis's name ("maxclients"), or the flag's if Redis has none.
+struct Setting {
+  std::string name;
+  std::string value;
+  bool writable = false;  // CONFIG SET may change it at run time
+};
+
+// One pair of a CONFIG SET.
+struct SettingChange {
+  std::string name;  // in lower case
+  std::string_view value;
+};
+
+// Why a CONFIG SET is refused.
+struct SettingRefusal {
+  std::string name;
+  std::string reason;  // in Redis's words: "argument must be 'yes' or 'no'"
+};
+
+// Main thread only. The errors have no code.
+class Settings {
+ public:
+  virtual ~Settings() = default;
+
+  virtual std::vector<Setting> all() const = 0;
+  // Makes all changes or none. Only the result of all changes must be free of conflicts.
+  virtual std::expected<void, SettingRefusal> change(std::span<const SettingChange> changes) = 0;
+  // Writes the settings that were changed by change() into the configuration file.
+  virtual std::expected<void, std::string> rewrite() {
+    return std::unexpected("The server is running without a config file");
+  }
+
+  // The file of the setting `aclfile`.
+  virtual std::expected<std::string, std::string> read_acl_file() const {
+    return std::unexpected(kNoAclFile);
+  }
+  virtual std::expected<void, std::string> write_acl_file(std::string_view) {
+    return std::unexpected(kNoAclFile);
+  }
+};
+
+}  // namespace raftkv::server

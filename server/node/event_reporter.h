@@ -1,0 +1,25 @@
+// Writes events into the log of the process, and keeps them for RAFT.EVENTS and the status page.
+// Main thread only.
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "server/stats/event_log.h"
+
+namespace raftkv::server {
+
+class EventReporter {
+ public:
+  // `events` must outlive this object.
+  explicit EventReporter(EventLog& events) : events_(events) {}
+
+  void report(Severity severity, std::string_view kind, const std::string& text);
+  // Reports an event of the kind "security". `loglevel warning` does not suppress its log line.
+  void audit(Severity severity, const std::string& text);
+
+ private:
+  EventLog& events_;
+};
+
+}  // namespace raftkv::server

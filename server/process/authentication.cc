@@ -1,0 +1,147 @@
+#include "server/process/authentication.h"
+
+#include <fmt/format.h>
+#include <glog/logging.h>
+#include <sys/stat.h>
+
+#include <mutex>
+#include <utility>
+
+#include "server/auth/passwords.h"
+#include "server/auth/user_files.h"
+
+namespace raftkv::server {
+namespace {
+
+bool others_can_read(const std::string& file) {
+  struct stat facts = {};
+  return ::stat(file.c_str(), &facts) == 0 && (facts.st_mode & S_IROTH) != 0;
+}
+
+std::string secret_is_needed() {
+  return fmt::format("a node with peers needs a cluster secret, or anybody could act as a peer: {}",
+                     kSecretAdvice);
+}
+
+}  // namespace
+
+Authentication::Authentication(const Config& config, uv_loop_t* loop, PeerLoop& peer_loop,
+                               TurnLoop& turns, const ReplicaSlot& replica, EventReporter& events)
+    : config_(config),
+      loop_(loop),
+      peer_loop_(peer_loop),
+      turns_(turns),
+      replica_(replica),
+      events_(events) {}
+
+std::expected<void, std::string> Authentication::read_cluster_secrets() {
+  auto secrets = ClusterSecrets::open(config_.cluster_secret_file);
+  if (!secrets) return std::unexpected(secrets.error());
+  secrets_.emplace(std::move(*secrets));
+  return check_secret_for(config_.members.size());
+}
+
+void Authentication::add_peer_callbacks(PeerOptions& options) {
+  options.secrets = [this] { return secrets_->current(); };
+}
+
+std::expected<void, std::string> Authentication::check_secret_for(size_t nodes) const {
+  const std::string refusal = nodes > 1 || config_.may_join() ? refusal_of_peers() : "";
+  if (refusal.empty()) return {};
+  return std::unexpected(refusal);
+}
+
+std::string Authentication::refusal_of_peers() const {
+  const std::lock_guard lock(peer_loop_.lock());
+  return secrets_->empty() ? secret_is_needed() : "";
+}
+
+std::expected<void, std::string> Authentication::read_client_files() {
+  // It is read again later. Here a mistake in it counts as a wrong setting.
+  if (auto users = read_initial_users(config_.acl_file); !users)
+    return std::unexpected(users.error());
+  return read_passwords();
+}
+
+std::expected<void, std::string> Authentication::read_passwords() {
+  Passwords passwords;
+  if (!config_.requirepass_file.empty()) {
+    auto read = Passwords::read(config_.requirepass_file);
+    if (!read) return std::unexpected(read.error());
+    passwords = std::move(*read);
+  }
+  if (!config_.requirepass.empty()) {
+    const std::string& file = config_.given.file();
+    if (const auto added = passwords.add(config_.requirepass); !added) {
+      return std::unexpected(fmt::format("{}: requirepass: {}", file, added.error()));
+    }
+    if (others_can_read(file)) {
+      LOG(WARNING) << file << " has a password, and all users of this machine can read it: chmod "
+                   << "o-r " << file;
+    }
+  }
+  auto of_operator = read_operator_passwords(config_.data_dir);
+  if (!of_operator) return std::unexpected(of_operator.error());
+  passwords_ = {.of_default = passwords.hashes(), .of_operator = std::move(*of_operator)};
+  return {};
+}
+
+std::expected<void, std::string> Authentication::reload_passwords(bool settings_accepted) {
+  const acl::NodePasswords before = passwords_;
+  if (auto read = read_passwords(); !read) {
+    return std::unexpected(read.error() + ". The previous passwords stay in force");
+  }
+  replica_->access().set_passwords(passwords_);
+  turns_.hurry();
+  if (passwords_.of_operator != before.of_operator) {
+    events_.audit(Severity::kWarning, passwords_.of_operator.empty()
+                                          ? "SIGHUP: the operator can't log in any more."
+                                          : "SIGHUP: the operator can log in from this machine.");
+  } else if (!settings_accepted && config_.requirepass_file.empty()) {
+    return {};
+  } else if (!passwords_.of_default.empty()) {
+    const bool count = replica_->access().users().in_force().find(acl::kDefaultUser)->nopass();
+    events_.report(
+        count ? Severity::kNote : Severity::kWarning, "settings",
+        fmt::format("SIGHUP: the passwords in {} {}",
+                    settings_accepted ? "the files" : config_.requirepass_file,
+                    count ? "count from now on; clients that are connected stay so"
+                          : "do not count, because the user default has its own (ACL SETUSER)"));
+  } else if (!before.of_default.empty() && !replica_->access().password_required()) {
+    events_.report(
+        Severity::kWarning, "settings",
+        "SIGHUP: clients need no password from now on: requirepass is no longer in the settings");
+  } else if (config_.given.file().empty()) {
+    LOG(INFO) << "SIGHUP: there is nothing to read again";
+  }
+  return {};
+}
+
+std::expected<void, std::string> Authentication::start_users(Host& host) {
+  auto read = read_users_at_start(config_.data_dir, config_.acl_file, replica_->state().users());
+  if (!read) return read;
+  replica_->access().set_passwords(passwords_);
+  replica_->access().denials().set_length_max(config_.acl_log_length);
+  replica_->access().audit().set_tell(
+      [this](Severity severity, const std::string& text) { events_.audit(severity, text); });
+  if (!config_.acl_file.empty() && replica_->access().users().remembers()) {
+    LOG(INFO) << "the cluster has users of its own, so --aclfile counts only for ACL LOAD";
+  }
+  if (!passwords_.of_operator.empty()) {
+    events_.audit(
+        Severity::kWarning,
+        "The operator can log in from this machine. When that is no longer needed, remove " +
+            config_.data_dir + "/operator_password and send SIGHUP.");
+  }
+  user_watch_.emplace(loop_, host, config_.data_dir);
+  standby_accounts_ = replica_->access().accounts();
+  return {};
+}
+
+void Authentication::follow_users(bool caught_up) {
+  if (!user_watch_->follow(caught_up)) return;
+  const std::lock_guard lock(peer_loop_.lock());
+  standby_accounts_ = replica_->access().accounts();
+}
+
+}  // namespace raftkv::server

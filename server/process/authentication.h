@@ -1,0 +1,73 @@
+// Who may connect to the process: the users and passwords of clients, and the secrets of peers.
+// Main thread, without the consensus lock, except where a function says otherwise. All errors are
+// one line for the operator.
+#pragma once
+
+#include <uv.h>
+
+#include <cstddef>
+#include <expected>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "server/auth/cluster_secrets.h"
+#include "server/auth/user_watch.h"
+#include "server/command/table/host.h"
+#include "server/node/event_reporter.h"
+#include "server/node/peer_loop.h"
+#include "server/node/turn_loop.h"
+#include "server/replica/replica_views.h"
+#include "server/settings/config.h"
+
+namespace raftkv::server {
+
+class Authentication {
+ public:
+  // The references must outlive this object.
+  Authentication(const Config& config, uv_loop_t* loop, PeerLoop& peer_loop, TurnLoop& turns,
+                 const ReplicaSlot& replica, EventReporter& events);
+
+  // --- peers ---------------------------------------------------------------------------------
+
+  // Call this first.
+  std::expected<void, std::string> read_cluster_secrets();
+  void add_peer_callbacks(PeerOptions& options);
+  // Fails if a cluster of `nodes` members needs a secret, and this node has none.
+  std::expected<void, std::string> check_secret_for(size_t nodes) const;
+  // Why this node can't have peers. Empty if it can.
+  std::string refusal_of_peers() const;
+
+  // --- clients -------------------------------------------------------------------------------
+
+  // Checks the ACL file, and reads the passwords.
+  std::expected<void, std::string> read_client_files();
+  // Call this once the replica exists. `host` must live until the loop ends.
+  std::expected<void, std::string> start_users(Host& host);
+  // For SIGHUP. After an error the previous passwords stay in force.
+  std::expected<void, std::string> reload_passwords(bool settings_accepted);
+  // Call this in each turn, before replies are sent. `caught_up`: as for UserWatch::follow().
+  void follow_users(bool caught_up);
+  bool admits_operator() const { return !passwords_.of_operator.empty(); }
+  // Under the consensus lock: the accounts as of the last turn.
+  const acl::Accounts* standby_accounts() const { return standby_accounts_.get(); }
+
+ private:
+  std::expected<void, std::string> read_passwords();
+
+  const Config& config_;
+  uv_loop_t* const loop_;
+  PeerLoop& peer_loop_;
+  TurnLoop& turns_;
+  const ReplicaSlot& replica_;
+  EventReporter& events_;
+
+  acl::NodePasswords passwords_;
+  std::optional<UserWatch> user_watch_;
+
+  // Under the consensus lock.
+  std::optional<ClusterSecrets> secrets_;
+  std::shared_ptr<const acl::Accounts> standby_accounts_;
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,49 @@
+// The TLS certificates of the ports for clients and for HTTP. They are renewed when their files or
+// their settings change. Main thread, without the consensus lock. The errors are one line for the
+// operator.
+#pragma once
+
+#include <uv.h>
+
+#include <expected>
+#include <string>
+
+#include "server/auth/certificates.h"
+#include "server/health/process_facts.h"
+#include "server/node/event_reporter.h"
+#include "server/process/client_ports.h"
+#include "server/process/status_service.h"
+#include "server/settings/config.h"
+
+namespace raftkv::server {
+
+class CertificateWatch {
+ public:
+  // The references must outlive this object.
+  CertificateWatch(const Config& config, uv_loop_t* loop, ClientPorts& client_ports,
+                   StatusService& status, EventReporter& events, ProcessFacts& facts);
+
+  // Call this first. Reads the files.
+  std::expected<void, std::string> read();
+  // Passes what read() has found to the ports, which must be bound.
+  void start() { apply(certificates_); }
+  // For CONFIG SET and SIGHUP. After an error nothing has changed.
+  std::expected<void, std::string> use(const TlsSettings& settings);
+  // Call this twice a second. Looks for changes of the files.
+  void tick();
+
+ private:
+  void apply(Certificates certificates);
+
+  const Config& config_;
+  uv_loop_t* const loop_;
+  ClientPorts& client_ports_;
+  StatusService& status_;
+  EventReporter& events_;
+  ProcessFacts& facts_;
+
+  Certificates certificates_;
+  bool reading_ = false;  // in the thread pool
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,93 @@
+#include "server/process/client_ports.h"
+
+#include <utility>
+#include <vector>
+
+#include "server/sentinel/sentinel_session.h"
+#include "server/session/session.h"
+
+namespace raftkv::server {
+
+ClientPorts::ClientPorts(const Config& config, uv_loop_t* loop, PeerLoop& peer_loop,
+                         const ReplicaSlot& replica, PeerNetwork& peers)
+    : config_(config), loop_(loop), peer_loop_(peer_loop), replica_(replica), peers_(peers) {}
+
+void ClientPorts::add_peer_callbacks(PeerOptions& options) {
+  options.serves_clients = [this]() -> std::expected<void, std::string> {
+    if (peer_loop_.crowded()) return std::unexpected("this node is busy");
+    if (!serves_proxied_) return std::unexpected("this node does not lead");
+    return {};
+  };
+  options.on_client = [this](OpenSocket socket, const ClientSource& source) {
+    peer_loop_.post([this, socket = std::move(socket), source]() mutable {
+      if (single_->serves_clients()) single_->serve(std::move(socket), source);
+    });
+  };
+}
+
+std::expected<void, std::string> ClientPorts::bind_client_port(Host& host) {
+  listener_ = std::make_unique<ClientListener>(
+      loop_, config_.clients, host.node.stats(),
+      ClientListener::Views{.dataset = host.dataset, .services = host.services, .node = host.node},
+      [this, &host](SessionOwner& owner, ClientState state) {
+        return Session::open(*replica_, host, owner, std::move(state));
+      });
+  return listener_->start();
+}
+
+std::expected<void, std::string> ClientPorts::bind_other_ports(Host& host, const BindHosts& hosts) {
+  single_ = std::make_unique<SinglePort>(loop_, *listener_, peers_.transport(),
+                                         config_.replica.raft.election_timeout_us / 1000);
+  if (auto bound = single_->start(hosts.single, config_.single_port); !bound) return bound;
+  if (auto bound = single_->listen_unix(config_.unix_socket, config_.unix_socket_mode); !bound) {
+    return bound;
+  }
+  return bind_sentinel_port(host, hosts.sentinel);
+}
+
+std::expected<void, std::string> ClientPorts::bind_sentinel_port(Host& host,
+                                                                 const std::string& listen_host) {
+  if (config_.sentinel_host.empty()) return {};
+  const auto send = [this](uint64_t to, std::string note) {
+    replica_->consensus().send_note(to, std::move(note));
+  };
+  const auto connected = [this] {
+    std::vector<uint64_t> ids;
+    for (const PeerLinkStatus& link : peers_.link_status()) {
+      if (link.connected) ids.push_back(link.id);
+    }
+    return ids;
+  };
+  sentinel_.emplace(host, config_.sentinel, Sentinel::Peers{send, connected});
+  const ListenRequest request{.host = listen_host,
+                              .port = config_.sentinel_port,
+                              .purpose = "clients of Sentinel",
+                              .flag = "--sentinel_listen",
+                              .backlog = kClientBacklog};
+  return listener_->listen_also(request, [this, &host](SessionOwner& owner, ClientState state) {
+    return SentinelSession::open(*sentinel_, host, owner, std::move(state));
+  });
+}
+
+void ClientPorts::stop(const std::function<void()>& done) {
+  const auto one_done = [this, done] {
+    if (--draining_ports_ == 0) done();
+  };
+  draining_ports_ = 2;
+  listener_->stop(config_.shutdown_grace_ms, one_done);
+  single_->stop(config_.shutdown_grace_ms, one_done);
+}
+
+void ClientPorts::follow_leader() {
+  const SinglePort::Leader leader = leader_now();
+  single_->follow(leader);
+  if (sentinel_) sentinel_->follow(leader.id, leader.term);
+}
+
+SinglePort::Leader ClientPorts::leader_now() const {
+  const raft::NodeId id = replica_->node().leader();
+  if (id == 0) return {};
+  return {.id = id, .term = replica_->node().term(), .here = replica_->is_leader()};
+}
+
+}  // namespace raftkv::server

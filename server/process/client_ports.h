@@ -1,0 +1,80 @@
+// The ports for clients: the client port, the single port with the unix socket, and the Sentinel
+// port. Main thread, without the consensus lock, except where a function says otherwise.
+#pragma once
+
+#include <uv.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "server/command/table/host.h"
+#include "server/net/listener.h"
+#include "server/node/peer_loop.h"
+#include "server/process/bind_hosts.h"
+#include "server/process/peer_network.h"
+#include "server/proxy/single_port.h"
+#include "server/replica/replica_views.h"
+#include "server/sentinel/sentinel.h"
+#include "server/settings/config.h"
+
+namespace raftkv::server {
+
+class ClientPorts final : public ClientRegistry {
+ public:
+  // The references must outlive this object.
+  ClientPorts(const Config& config, uv_loop_t* loop, PeerLoop& peer_loop,
+              const ReplicaSlot& replica, PeerNetwork& peers);
+
+  // Sets the callbacks by which the clients arrive that other members proxy to this node.
+  void add_peer_callbacks(PeerOptions& options);
+  // `host` must outlive the sessions. The errors are one line for the operator.
+  std::expected<void, std::string> bind_client_port(Host& host);
+  // Call this after the peer transport has started.
+  std::expected<void, std::string> bind_other_ports(Host& host, const BindHosts& hosts);
+  // Calls `done` when all connections have got their replies, or after --shutdown_grace_ms.
+  void stop(const std::function<void()>& done);
+
+  // Call this in each turn, before messages to peers and replies are sent.
+  void follow_leader();
+  // Under the consensus lock: lets the peer loop know whether this node takes proxied clients.
+  void publish_to_peer_loop() { serves_proxied_ = single_->serves_clients(); }
+  bool has_pending_work() const {
+    return (sentinel_ && sentinel_->has_pending_work()) || listener_->has_pending_work();
+  }
+
+  ClientListener& listener() { return *listener_; }
+  const SinglePort& single_port() const { return *single_; }
+  // Empty without --sentinel_listen.
+  std::optional<Sentinel>& sentinel() { return sentinel_; }
+
+  void for_each(const std::function<void(const ClientState&)>& visit) const override {
+    listener_->for_each(visit);
+  }
+  const ClientState* find(uint64_t id) const override { return listener_->find(id); }
+  size_t count() const override { return listener_->size(); }
+  size_t proxied_count() const override { return single_->relayed(); }
+  bool kill(uint64_t id) override { return listener_->kill(id); }
+
+ private:
+  std::expected<void, std::string> bind_sentinel_port(Host& host, const std::string& listen_host);
+  SinglePort::Leader leader_now() const;
+
+  const Config& config_;
+  uv_loop_t* const loop_;
+  PeerLoop& peer_loop_;
+  const ReplicaSlot& replica_;
+  PeerNetwork& peers_;
+
+  std::optional<Sentinel> sentinel_;
+  std::unique_ptr<ClientListener> listener_;
+  std::unique_ptr<SinglePort> single_;
+  bool serves_proxied_ = false;  // under the consensus lock: as of the last turn
+  int draining_ports_ = 0;       // after stop(): those that still have connections
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,167 @@
+#include "server/process/cluster_bootstrap.h"
+
+#include <fmt/format.h>
+#include <glog/logging.h>
+#include <sysexits.h>
+
+#include <functional>
+#include <mutex>
+#include <thread>
+#include <utility>
+
+#include "server/node/system_clocks.h"
+#include "server/process/restart_process.h"
+#include "server/recovery/dump_reader.h"
+#include "server/settings/name_settings.h"
+
+namespace raftkv::server {
+namespace {
+
+// The other founders learn from this node's handshake that the cluster is founded. If it restarted
+// at once, they would begin their import only after this one.
+constexpr uint64_t kLingerUs = 400'000;
+
+// "n2 (connection refused) and n3"; empty if no node is awaited.
+std::string awaited_text(const std::vector<PeerLinkStatus>& links) {
+  std::string text;
+  for (const PeerLinkStatus& link : links) {
+    if (!link.awaited) continue;
+    const std::string why = link.connected ? "it has not connected to this node" : link.last_error;
+    text += fmt::format("{}n{}", text.empty() ? "" : " and ", link.id);
+    if (!why.empty()) text += fmt::format(" ({})", why);
+  }
+  return text;
+}
+
+}  // namespace
+
+ClusterBootstrap::ClusterBootstrap(const Config& config, PeerLoop& peer_loop,
+                                   const ReplicaSlot& replica, DataDirectory& directory,
+                                   const PeerNetwork& peers, StatusService& status,
+                                   EventReporter& events, ProcessFacts& facts)
+    : config_(config),
+      peer_loop_(peer_loop),
+      replica_(replica),
+      directory_(directory),
+      peers_(peers),
+      status_(status),
+      events_(events),
+      facts_(facts) {}
+
+std::expected<void, std::string> ClusterBootstrap::import_dump() {
+  std::jthread health_checks;
+  if (!config_.import_rdb.empty()) health_checks = status_.serve_during_import();
+  const ImportRdbOptions options{.file = config_.import_rdb,
+                                 .data_dir = config_.data_dir,
+                                 .node_id = config_.node_id,
+                                 .flags = {config_.members, config_.cluster_id},
+                                 .databases = config_.replica.databases,
+                                 .cluster_version = config_.replica.cluster_version_max};
+  const auto report = import_rdb(options);
+  if (!report) return std::unexpected(report.error());
+  if (report->ignored && config_.named() && !report->has_cluster) {
+    check_dump_for_founding(options);
+  } else if (report->ignored) {
+    events_.report(
+        Severity::kWarning, "data",
+        fmt::format("--import_rdb={} is ignored, because this node belongs to a cluster already. "
+                    "Remove the setting. A restore needs empty data directories on all nodes",
+                    config_.import_rdb));
+  }
+  return {};
+}
+
+// The node does not know yet whether it will need the file, so a missing one must not stop it.
+void ClusterBootstrap::check_dump_for_founding(const ImportRdbOptions& options) {
+  const bool may_come = config_.bootstrap.starts_with('/');
+  if (may_come || bootstrap_refusal(config_.bootstrap, wall_clock_us() / 1'000'000).empty()) {
+    import_digest_ = check_dump(options);
+  } else {
+    import_digest_ = std::unexpected("--bootstrap did not allow that when this node started");
+  }
+}
+
+// The replica has started with an empty log, so the import needs another start.
+void ClusterBootstrap::restart_for_import() {
+  const std::lock_guard lock(peer_loop_.lock());
+  if (!directory_.identity().import_pending || facts_.stopping) return;
+  if (monotonic_clock_us() < founded_us_ + kLingerUs) return;
+  restart_as_planned("all founders have the same file");
+}
+
+void ClusterBootstrap::add_peer_callbacks(PeerOptions& options) {
+  options.on_founded = std::bind_front(&ClusterBootstrap::store_founding, this);
+  options.on_joined = std::bind_front(&ClusterBootstrap::store_joining, this);
+  options.on_claimed = std::bind_front(&ClusterBootstrap::exit_as_second_cluster, this);
+}
+
+void ClusterBootstrap::store_founding(const Founders& founders, const std::string& id) {
+  directory_.store_identity(as_founder(directory_.identity(), {config_.members, id}, founders));
+  founded_us_ = monotonic_clock_us();
+  peer_loop_.post([this, id] {
+    directory_.set_cluster_id(id);
+    replica_->dataset().snapshots().set_cluster_id(id);
+    facts_.awaited_founders.clear();
+    events_.report(Severity::kNote, "members", fmt::format("Cluster {} is founded.", id));
+  });
+}
+
+// A founder can't join, because the log does not have the first membership. This node has exchanged
+// no Raft message yet, so it may return to the state before the founding.
+void ClusterBootstrap::store_joining(const Founders& founders) {
+  const storage::Identity& own = directory_.identity();
+  const auto self = founders.find(own.node_id);
+  if (self == founders.end() || self->second != own.incarnation) {
+    return directory_.store_identity(as_joined(own, founders));
+  }
+  directory_.store_identity({.node_id = own.node_id, .incarnation = own.incarnation});
+  exit_because("this node is a founder of its cluster: start it with --cluster instead of --join",
+               EX_CONFIG);
+}
+
+void ClusterBootstrap::exit_as_second_cluster(uint64_t claimed_by) const {
+  exit_because(
+      fmt::format("this node has founded cluster {0} alone, but node {1} knows it as a member of "
+                  "another cluster with that id. It exits; what was written here is not in that "
+                  "cluster. If its data directory was lost: start it with an empty one, a new id "
+                  "and --join, and run raftkv-cli members replace --id {2}. If that cluster is "
+                  "obsolete, stop its nodes",
+                  directory_.identity().cluster_id, claimed_by, config_.node_id),
+      EX_CONFIG);
+}
+
+void ClusterBootstrap::watch_links() {
+  const std::vector<PeerLinkStatus> links = peers_.link_status();
+  std::vector<uint64_t> awaited;
+  for (const PeerLinkStatus& link : links) {
+    if (link.awaited) awaited.push_back(link.id);
+    if (!link.duplicate) continue;
+    exit_because(
+        fmt::format(
+            "node {} has found that another process runs as node {}, and one of the two has "
+            "a copy of the other's data directory. This one exits, but it may be the "
+            "original. If it is the copy and has never served, delete it. Otherwise stop "
+            "both, and run raftkv-cli members replace --id {}",
+            link.id, config_.node_id, config_.node_id),
+        EX_CONFIG);
+  }
+  facts_.awaited_founders = awaited_text(links);
+  if (std::exchange(awaited_founders_, awaited) == awaited || awaited.empty()) return;
+  LOG(INFO) << "a new cluster needs all nodes in --cluster: this node waits for "
+            << facts_.awaited_founders;
+}
+
+// A node that was removed while it was down does not find that in its own log, but other members
+// say so.
+std::string ClusterBootstrap::refusal_by_members() const {
+  if (!facts_.application.what.empty()) return facts_.application.what;
+  if (!facts_.awaited_founders.empty()) {
+    return "the cluster is not founded yet: this node waits for " + facts_.awaited_founders;
+  }
+  for (const PeerLinkStatus& link : peers_.link_status()) {
+    if (link.refused) return fmt::format("node {} says why: {}", link.id, link.last_error);
+  }
+  return "";
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,67 @@
+// How a node gets its cluster: it imports a dump, founds the cluster with the other nodes in
+// --cluster, or joins one. The peer transport decides (server/peer/founding.h), and this class
+// stores the result. Main thread, without the consensus lock, except for the transport's callbacks.
+#pragma once
+
+#include <cstdint>
+#include <expected>
+#include <string>
+#include <vector>
+
+#include "server/cluster/cluster_identity.h"
+#include "server/health/process_facts.h"
+#include "server/node/event_reporter.h"
+#include "server/node/peer_loop.h"
+#include "server/process/data_directory.h"
+#include "server/process/peer_network.h"
+#include "server/process/status_service.h"
+#include "server/recovery/import_rdb.h"
+#include "server/replica/replica_views.h"
+#include "server/settings/config.h"
+
+namespace raftkv::server {
+
+class ClusterBootstrap {
+ public:
+  // The references must outlive this object.
+  ClusterBootstrap(const Config& config, PeerLoop& peer_loop, const ReplicaSlot& replica,
+                   DataDirectory& directory, const PeerNetwork& peers, StatusService& status,
+                   EventReporter& events, ProcessFacts& facts);
+
+  // Call this before the data directory is opened. Blocks until the file in --import_rdb is read.
+  // The error is one line for the operator.
+  std::expected<void, std::string> import_dump();
+  // Of --import_rdb on a node that has a name and no id. An error only prevents a founding.
+  const std::expected<std::string, std::string>& import_digest() const { return import_digest_; }
+  void add_peer_callbacks(PeerOptions& options);
+
+  // Call these two twice a second. The first logs the founders that this node waits for, and exits
+  // if another process runs as this node. The second restarts the process when an import is due.
+  void watch_links();
+  void restart_for_import();
+  // See ReplicaPorts::refusal_by_members().
+  std::string refusal_by_members() const;
+
+ private:
+  void check_dump_for_founding(const ImportRdbOptions& options);
+
+  // Under the consensus lock, in the main thread or in the standby.
+  void store_founding(const Founders& founders, const std::string& id);
+  void store_joining(const Founders& founders);
+  void exit_as_second_cluster(uint64_t claimed_by) const;
+
+  const Config& config_;
+  PeerLoop& peer_loop_;
+  const ReplicaSlot& replica_;
+  DataDirectory& directory_;
+  const PeerNetwork& peers_;
+  StatusService& status_;
+  EventReporter& events_;
+  ProcessFacts& facts_;
+
+  std::expected<std::string, std::string> import_digest_;
+  std::vector<uint64_t> awaited_founders_;  // as last logged
+  uint64_t founded_us_ = 0;                 // by this process; under the consensus lock
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,68 @@
+#include "server/process/data_directory.h"
+
+#include <fmt/format.h>
+#include <sysexits.h>
+#include <xxhash.h>
+
+#include "server/cluster/cluster_identity.h"
+#include "server/command/cluster/member_context.h"
+#include "server/process/restart_process.h"
+
+namespace raftkv::server {
+namespace {
+
+// Machines that are cloned from a waiting node have its incarnation, and each would take the id of
+// the first. So the last bits of an incarnation tell for which name it was drawn.
+uint64_t incarnation_for(const std::string& name, const storage::Identity& empty) {
+  constexpr uint64_t kNameBits = 0xffff;
+  const uint64_t tag = XXH3_64bits(name.data(), name.size()) & kNameBits;
+  if ((empty.incarnation & kNameBits) == tag) return empty.incarnation;
+  return (new_identity(empty.node_id).incarnation & ~kNameBits) | tag;
+}
+
+}  // namespace
+
+std::expected<void, std::string> DataDirectory::open() {
+  auto directory = storage::open_data_directory(config_.data_dir, new_identity(config_.node_id));
+  if (!directory) return std::unexpected(directory.error().text);
+  directory_ = std::move(*directory);
+  auto identity = identity_at_start(directory_.identity, {config_.members, config_.cluster_id});
+  if (!identity) {
+    return std::unexpected(
+        fmt::format("the data directory {} {}", config_.data_dir, identity.error()));
+  }
+  if (config_.named() && !identity->has_cluster()) {
+    identity->incarnation = incarnation_for(config_.node_name, *identity);
+  }
+  if (*identity != directory_.identity) {
+    if (auto stored = storage::rewrite_identity(config_.data_dir, *identity); !stored)
+      return without_code(stored);
+    directory_.identity = *std::move(identity);
+  }
+  config_.replica.raft.bootstrap =
+      bootstrap_membership(first_members(directory_.identity, config_.members));
+  config_.replica.snapshots.cluster_id = cluster_id_ = directory_.identity.cluster_id;
+  return {};
+}
+
+// To take the members of such a log from the flags could lose data.
+std::expected<void, std::string> DataDirectory::check_members_are_stored(
+    const raft::RecoveredState& restored) const {
+  const bool stored = !first_members(directory_.identity, {}).empty() ||
+                      restored.snapshot.index != 0 || !restored.memberships.empty();
+  if (stored || restored.last_index == 0 || config_.may_join()) return {};
+  return std::unexpected(fmt::format(
+      "the data directory {} has a log, but no members. If this node was being added, start it "
+      "with --join again",
+      config_.data_dir));
+}
+
+// Blocks the loop for a sync, which delays nobody: this node serves nothing yet.
+void DataDirectory::store_identity(storage::Identity identity) {
+  directory_.identity = std::move(identity);
+  if (auto stored = storage::rewrite_identity(config_.data_dir, directory_.identity); !stored) {
+    exit_because(stored.error().text + ". Then start this node again", EX_IOERR);
+  }
+}
+
+}  // namespace raftkv::server

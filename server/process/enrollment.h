@@ -1,0 +1,71 @@
+// How a node with --node_name asks its peers for its id (server/cluster/applicant.h), and how each
+// node answers such inquiries (server/cluster/registrar.h). Main thread, without the consensus
+// lock, except for the transport's callbacks.
+#pragma once
+
+#include <cstdint>
+#include <expected>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/cluster/applicant.h"
+#include "server/cluster/registrar.h"
+#include "server/health/process_facts.h"
+#include "server/node/event_reporter.h"
+#include "server/node/peer_loop.h"
+#include "server/node/turn_loop.h"
+#include "server/process/data_directory.h"
+#include "server/process/peer_network.h"
+#include "server/replica/replica_views.h"
+#include "server/settings/config.h"
+
+namespace raftkv::server {
+
+class Enrollment {
+ public:
+  // The references must outlive this object.
+  Enrollment(const Config& config, PeerLoop& peer_loop, TurnLoop& turns, const ReplicaSlot& replica,
+             DataDirectory& directory, PeerNetwork& peers, EventReporter& events,
+             ProcessFacts& facts);
+
+  // Call this before the data directory is opened. If the last process has decided to join as a new
+  // node, moves the old data away. The error is one line for the operator.
+  std::expected<void, std::string> finish_setting_aside();
+  void add_peer_callbacks(PeerOptions& options);
+  // Call this once the replica exists. `import_digest`: ClusterBootstrap::import_digest().
+  void start(std::expected<std::string, std::string> import_digest);
+  // Call this twice a second. Begins a round of inquiries, whose result may restart the process.
+  void ask_peers();
+  // This process has seen its own removal, so it must not apply again.
+  void withdraw() { applies_ = false; }
+
+ private:
+  void take_answers(const std::vector<Applicant::Answer>& answers);
+  void admit(const NodeCard& asker);
+
+  // Under the consensus lock, in the main thread or in the standby.
+  Registrar registrar();
+  std::expected<std::string, std::string> answer_inquiry(std::string_view inquiry);
+  std::string refusal_without_id(const Hello& hello);
+
+  const Config& config_;
+  PeerLoop& peer_loop_;
+  TurnLoop& turns_;
+  const ReplicaSlot& replica_;
+  DataDirectory& directory_;
+  PeerNetwork& peers_;
+  EventReporter& events_;
+  ProcessFacts& facts_;
+
+  std::expected<std::string, std::string> import_digest_;
+  bool asking_ = false;   // a round of inquiries is in flight
+  bool applies_ = false;  // until Applicant::Decision::Kind::kDone, or withdraw()
+
+  // Under the consensus lock.
+  std::optional<Applicant> applicant_;  // with --node_name
+  std::vector<uint64_t> attempts_;      // Dialer::Request::attempt of each peer that it asks
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,93 @@
+#include "server/process/node_persistence.h"
+
+#include <algorithm>
+#include <filesystem>
+
+#include "server/node/system_clocks.h"
+
+namespace raftkv::server {
+
+NodePersistence::NodePersistence(const Config& config, uv_loop_t* loop, TurnLoop& turns,
+                                 const ReplicaSlot& replica, NodeStorage& storage,
+                                 EventReporter& events, ProcessFacts& facts)
+    : config_(config),
+      loop_(loop),
+      turns_(turns),
+      replica_(replica),
+      storage_(storage),
+      events_(events),
+      facts_(facts) {}
+
+void NodePersistence::start() {
+  snapshot_reads_.emplace(storage_.snapshots().store());
+  log_reads_.emplace(*replica_, storage_.log());
+  flushes_.emplace(loop_, *replica_, storage_.log(), config_.data_dir,
+                   FlushKeeper::Ports{.tell =
+                                          [this](Severity severity, const std::string& text) {
+                                            events_.report(severity, "data", text);
+                                          },
+                                      .wake = [this] { turns_.hurry(); }});
+  flushes_->set_keep_us(config_.flush_keep_us);
+  std::error_code ignored;
+  facts_.data_dir = std::filesystem::weakly_canonical(config_.data_dir, ignored);
+}
+
+void NodePersistence::tick(uint64_t now_us) {
+  snapshot_reads_->close_idle(now_us);
+  log_reads_->forget_idle();
+  facts_.backup_age_s = backup_age_s();
+  const KeptFlushes flush = flushes_->largest().value_or(KeptFlushes());
+  facts_.flush = {.index = flush.index, .keys = flush.keys, .age_s = seconds_since(flush.time_us)};
+}
+
+DiskFacts NodePersistence::disk() const {
+  DiskFacts facts;
+  facts.full = storage_.disk_full();
+  const storage::LogStoreStats log = storage_.log().stats();
+  facts.log_bytes = log.bytes_on_disk;
+  facts.first_index = log.first_index;
+  const storage::LogWriterStats writer = storage_.writer().stats();
+  facts.syncs = writer.syncs;
+  facts.persists = writer.persists;
+  facts.synced_bytes = writer.bytes;
+  facts.last_sync_us = writer.last_sync_us;
+  facts.sync_histogram = writer.sync_histogram;
+  return facts;
+}
+
+DigestStatus NodePersistence::digest_status() const {
+  DigestStatus status = replica_->digests().status();
+  status.mismatches = storage_.differences().count;
+  status.last_mismatch = storage_.differences().last;
+  return status;
+}
+
+std::expected<SnapshotFileFacts, std::string> NodePersistence::snapshot_file() {
+  const raft::SnapshotMeta& newest = replica_->dataset().snapshots().newest();
+  if (newest.index == 0) return SnapshotFileFacts{};
+  const auto file = storage_.snapshots().store().open({.term = newest.term, .index = newest.index});
+  if (!file) return std::unexpected(file.error().text);
+  return SnapshotFileFacts{
+      .index = newest.index,
+      .term = newest.term,
+      .time_us = newest.time_us - static_cast<uint64_t>(replica_->state().unix_epoch() * 1000),
+      .bytes = (*file)->size()};
+}
+
+std::expected<std::string, std::string> NodePersistence::read_snapshot(uint64_t index,
+                                                                       uint64_t term,
+                                                                       uint64_t offset,
+                                                                       uint64_t count) {
+  return snapshot_reads_->read({.term = term, .index = index}, offset, count, monotonic_clock_us());
+}
+
+std::optional<uint64_t> NodePersistence::backup_age_s() const {
+  const uint64_t time_us = replica_->state().last_backup().time_us();
+  return time_us != 0 ? std::optional(seconds_since(time_us)) : std::nullopt;
+}
+
+uint64_t NodePersistence::seconds_since(uint64_t log_time_us) const {
+  return (std::max(replica_->consensus().log_now_us(), log_time_us) - log_time_us) / 1'000'000;
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,65 @@
+// Serves the node's storage to commands and to backups, and keeps the state from before a flush so
+// that the flush can be undone. Main thread, without the consensus lock.
+#pragma once
+
+#include <uv.h>
+
+#include <cstdint>
+#include <expected>
+#include <optional>
+#include <string>
+
+#include "server/command/table/persistence.h"
+#include "server/health/process_facts.h"
+#include "server/node/flush_keeper.h"
+#include "server/node/log_reads.h"
+#include "server/node/snapshot_reads.h"
+#include "server/node/turn_loop.h"
+#include "server/process/node_storage.h"
+
+namespace raftkv::server {
+
+class NodePersistence final : public Persistence {
+ public:
+  // The references must outlive this object.
+  NodePersistence(const Config& config, uv_loop_t* loop, TurnLoop& turns,
+                  const ReplicaSlot& replica, NodeStorage& storage, EventReporter& events,
+                  ProcessFacts& facts);
+
+  // Call this once the replica exists, before any other function.
+  void start();
+  // Call this twice a second. Forgets idle readers, and updates the ages of backup and flush.
+  void tick(uint64_t now_us);
+  FlushKeeper& flushes() { return *flushes_; }
+
+  DiskFacts disk() const override;
+  DigestStatus digest_status() const override;
+  uint64_t snapshot_index() const override { return replica_->snapshot_status().index; }
+  SnapshotStatus snapshot_status() const override { return replica_->snapshot_status(); }
+  std::optional<LoadFacts> load_facts() const override { return storage_.snapshots().load_facts(); }
+  bool request_snapshot() override { return replica_->dataset().request_snapshot(); }
+  std::expected<SnapshotFileFacts, std::string> snapshot_file() override;
+  std::expected<std::string, std::string> read_snapshot(uint64_t index, uint64_t term,
+                                                        uint64_t offset, uint64_t count) override;
+  LogPart read_log(const ClientState& client, uint64_t index, uint64_t bytes) override {
+    return log_reads_->read(client, index, bytes);
+  }
+  std::optional<uint64_t> backup_age_s() const override;
+
+ private:
+  uint64_t seconds_since(uint64_t log_time_us) const;
+
+  const Config& config_;
+  uv_loop_t* const loop_;
+  TurnLoop& turns_;
+  const ReplicaSlot& replica_;
+  NodeStorage& storage_;
+  EventReporter& events_;
+  ProcessFacts& facts_;
+
+  std::optional<SnapshotReads> snapshot_reads_;
+  std::optional<LogReads> log_reads_;
+  std::optional<FlushKeeper> flushes_;
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,159 @@
+#include "server/process/node_storage.h"
+
+#include <fmt/format.h>
+#include <glog/logging.h>
+#include <sysexits.h>
+
+#include <functional>
+#include <vector>
+
+#include "server/command/info/info.h"
+#include "server/node/stagger.h"
+#include "server/process/restart_process.h"
+#include "server/replica/dataset/recover_log.h"
+#include "server/settings/machine_memory.h"
+#include "storage/log/rocksdb/directory_log.h"
+
+namespace raftkv::server {
+
+NodeStorage::NodeStorage(Config& config, uv_loop_t* loop, PeerLoop& peer_loop,
+                         const ReplicaSlot& replica, DataDirectory& directory,
+                         EventReporter& events)
+    : config_(config),
+      peer_loop_(peer_loop),
+      replica_(replica),
+      directory_(directory),
+      events_(events),
+      snapshots_(loop) {}
+
+void NodeStorage::add_peer_callbacks(PeerOptions& options) {
+  options.snapshots.offered = [this](uint64_t from, const SnapshotOffer& offer) {
+    if (!directory_.identity().import_pending) return snapshots_.offered(from, offer);
+    return decltype(snapshots_.offered(from, offer))(std::unexpect, "not ready yet");
+  };
+  options.snapshots.received = std::bind_front(&SnapshotService::received, &snapshots_);
+}
+
+std::expected<raft::RecoveredState, std::string> NodeStorage::recover() {
+  if (auto opened = directory_.open(); !opened) return std::unexpected(opened.error());
+  raft::RecoveredState restored;
+  if (auto opened = open_log(restored); !opened) return std::unexpected(opened.error());
+  if (auto opened = open_apply_record(restored); !opened) return std::unexpected(opened.error());
+  return restored;
+}
+
+std::expected<void, std::string> NodeStorage::open_log(raft::RecoveredState& restored) {
+  storage::RocksLogOptions log;
+  log.memtable_bytes /= small_machine_divisor(usable_memory());
+  log.first_flush_bytes = staggered(config_.node_id, log.memtable_bytes);
+  auto store = storage::open_log(config_.data_dir, log);
+  if (!store) return std::unexpected(store.error().text);
+  store_ = std::move(*store);
+  const raft::Options& node = config_.replica.raft;
+  auto recovered = recover_log(*store_, node);
+  if (!recovered) return std::unexpected(recovered.error());
+  if (!recovered->notice.empty()) events_.report(Severity::kError, "disk", recovered->notice);
+  restored = std::move(recovered->restored);
+  if (auto stored = directory_.check_members_are_stored(restored); !stored) return stored;
+  auto differences = discard_what_differs(config_.data_dir, *store_, node, restored);
+  if (!differences) return std::unexpected(differences.error());
+  differences_ = std::move(*differences);
+  const auto opened = snapshots_.open(config_.data_dir, *store_, node, restored);
+  if (!opened) return std::unexpected(opened.error());
+  if (!opened->empty()) events_.report(Severity::kError, "disk", *opened);
+  LOG(INFO) << "data directory " << config_.data_dir << ": term " << restored.hard_state.term
+            << ", last index " << restored.last_index << ", committed at least "
+            << restored.hard_state.commit;
+  return {};
+}
+
+std::expected<void, std::string> NodeStorage::open_apply_record(
+    const raft::RecoveredState& restored) {
+  auto record = ApplyRecord::open(config_.data_dir);
+  if (!record) return std::unexpected(record.error());
+  apply_record_.emplace(std::move(*record));
+  config_.replica.progress = apply_record_->progress();
+  if (const auto& death = apply_record_->death()) {
+    events_.report(Severity::kWarning, "process", describe(*death, *store_, restored));
+  }
+  const std::vector<CommandPlace> named = config_.replica.skip_commands;
+  std::erase_if(config_.replica.skip_commands, [&](const CommandPlace& wanted) {
+    std::string notice;
+    const auto skipped = command_to_skip(wanted, named, *apply_record_, *store_, restored, notice);
+    events_.report(Severity::kWarning, "data", notice);
+    return !skipped;
+  });
+  return {};
+}
+
+std::unique_ptr<Replica> NodeStorage::create_replica(const raft::RecoveredState& restored,
+                                                     Stats& stats, ReplicaPorts& ports) {
+  start_writer();
+  config_.replica.snapshots.cut.writer.on_progress = [this] { snapshots_.wake(); };
+  return std::make_unique<Replica>(config_.replica, restored, *store_, snapshots_.store(), stats,
+                                   ports);
+}
+
+void NodeStorage::start_writer() {
+  durable_async_.data = this;
+  uv_async_init(peer_loop_.get(), &durable_async_, [](uv_async_t* async) {
+    auto* self = static_cast<NodeStorage*>(async->data);
+    for (raft::DiskWrite& write : self->writer_->take_durable()) {
+      self->replica_->consensus().shared().persisted(std::move(write));
+    }
+  });
+  writer_ = std::make_unique<storage::LogWriter>(
+      *store_, [this] { uv_async_send(&durable_async_); },
+      [](const std::string& error) {
+        exit_because("the log could not be written: " + error +
+                         "; this node ends here, because what was written before may be lost as "
+                         "well. Check the disk, then start it again",
+                     EX_IOERR);  // packaging/raftkv.service does not restart it then
+      });
+}
+
+void NodeStorage::start_snapshots(PeerTransport& peers) {
+  snapshots_.start(*replica_, peer_loop_, peers, [](const Error& error) {
+    if (error.code == ErrorCode::kCorruption) start_over(error.text);
+    exit_because(error.text, 1);
+  });
+}
+
+void NodeStorage::close() {
+  // An unfinished snapshot is useless. Its thread must end now, because it wakes the loop.
+  replica_->dataset().snapshots().end();
+  snapshots_.stop();
+  // The writer's thread wakes the loop through this handle. The writer ends after it has synced
+  // what is queued.
+  writer_.reset();
+  uv_close(reinterpret_cast<uv_handle_t*>(&durable_async_), nullptr);
+}
+
+void NodeStorage::record_difference(const DigestDifference& difference) {
+  differences_.discard = true;
+  ++differences_.count;
+  differences_.last =
+      !difference.why.empty()
+          ? difference.why
+          : fmt::format(
+                "at index {} the digest of this node's dataset was {}, that of the majority {}",
+                difference.index, digest_text(difference.own), digest_text(difference.majority));
+  events_.report(
+      Severity::kError, "data",
+      fmt::format("THE DATA OF THIS NODE DIFFER FROM THE OTHERS': {}. What was read here since may "
+                  "have been wrong. This node serves nothing any more{}, discards its dataset, its "
+                  "log and its snapshots, starts again, and gets all of it from the leader; until "
+                  "then it can't lead. Look for the cause: memory, disk, or a defect of this "
+                  "program",
+                  differences_.last,
+                  replica_->node().is_leader() ? ", hands over leadership" : ""));
+  if (auto written = write_differences(config_.data_dir, differences_); !written) {
+    exit_because(written.error() +
+                     ". This node ends here: without that file its next start would serve the same "
+                     "data. Remove it from the cluster (raftkv-cli members replace) and add it "
+                     "with an empty directory",
+                 1);
+  }
+}
+
+}  // namespace raftkv::server

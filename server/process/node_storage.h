@@ -1,0 +1,87 @@
+// The durable state of a node: the log with its writer thread, the snapshots, and the records of
+// earlier crashes and digest mismatches. Main thread, without the consensus lock, except where a
+// function says otherwise.
+#pragma once
+
+#include <uv.h>
+
+#include <expected>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "server/node/event_reporter.h"
+#include "server/node/peer_loop.h"
+#include "server/node/snapshot_service.h"
+#include "server/peer/transport.h"
+#include "server/process/data_directory.h"
+#include "server/recovery/apply_record.h"
+#include "server/recovery/difference_record.h"
+#include "server/replica/replica_views.h"
+#include "server/settings/config.h"
+#include "storage/log/log_writer.h"
+#include "storage/log/rocksdb/rocks_log_store.h"
+
+namespace raftkv::server {
+
+class NodeStorage {
+ public:
+  // The references must outlive this object.
+  NodeStorage(Config& config, uv_loop_t* loop, PeerLoop& peer_loop, const ReplicaSlot& replica,
+              DataDirectory& directory, EventReporter& events);
+  NodeStorage(const NodeStorage&) = delete;
+  NodeStorage& operator=(const NodeStorage&) = delete;
+
+  // Sets the callbacks by which snapshots of other nodes arrive.
+  void add_peer_callbacks(PeerOptions& options);
+
+  // --- the start, in this order --------------------------------------------------------------
+
+  // Opens the data directory, recovers the log, and chooses the snapshot to start from. The error
+  // is one line for the operator.
+  std::expected<raft::RecoveredState, std::string> recover();
+  // Starts the log writer, and creates the replica for the slot.
+  std::unique_ptr<Replica> create_replica(const raft::RecoveredState& restored, Stats& stats,
+                                          ReplicaPorts& ports);
+  // Begins to load the chosen snapshot. The process exits or restarts if that fails.
+  void start_snapshots(PeerTransport& peers);
+
+  // Ends the threads, after the queued writes are synced. The handles close with the next
+  // iteration of their loops.
+  void close();
+
+  // --- while the node runs -------------------------------------------------------------------
+
+  // Main thread or standby, under the consensus lock.
+  void persist(raft::DiskWrite write) { writer_->submit(std::move(write)); }
+  // Main thread or standby. False before the start and after close(), when nothing is written.
+  bool disk_full() const { return writer_ != nullptr && writer_->disk_full(); }
+  // Notes durably that the next start discards the data. The process exits if that fails.
+  void record_difference(const DigestDifference& difference);
+
+  const DifferenceRecord& differences() const { return differences_; }
+  const storage::RocksLogStore& log() const { return *store_; }
+  storage::LogWriter& writer() { return *writer_; }
+  SnapshotService& snapshots() { return snapshots_; }
+
+ private:
+  std::expected<void, std::string> open_log(raft::RecoveredState& restored);
+  std::expected<void, std::string> open_apply_record(const raft::RecoveredState& restored);
+  void start_writer();
+
+  Config& config_;
+  PeerLoop& peer_loop_;
+  const ReplicaSlot& replica_;
+  DataDirectory& directory_;
+  EventReporter& events_;
+
+  DifferenceRecord differences_;
+  std::optional<ApplyRecord> apply_record_;
+  SnapshotService snapshots_;
+  std::unique_ptr<storage::RocksLogStore> store_;
+  uv_async_t durable_async_{};  // the writer's thread wakes the peer loop by it
+  std::unique_ptr<storage::LogWriter> writer_;
+};
+
+}  // namespace raftkv::server

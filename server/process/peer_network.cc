@@ -1,0 +1,132 @@
+#include "server/process/peer_network.h"
+
+#include <glog/logging.h>
+
+#include <functional>
+#include <mutex>
+
+#include "server/net/on_pool.h"
+
+namespace raftkv::server {
+
+PeerNetwork::PeerNetwork(const Config& config, PeerLoop& peer_loop, const ReplicaSlot& replica,
+                         const DataDirectory& directory, EventWatch& watch)
+    : ReplicaClusterState(replica),
+      config_(config),
+      peer_loop_(peer_loop),
+      directory_(directory),
+      watch_(watch) {}
+
+std::expected<void, std::string> PeerNetwork::start(const std::string& listen_host,
+                                                    PeerOptions options) {
+  options.lock = &peer_loop_.lock();
+  options.tls = config_.peer_tls;
+  options.cluster_id = config_.cluster_id;
+  options.self_id = config_.node_id;
+  options.self = config_.announced;
+  options.listen_host = listen_host;
+  options.listen_port = config_.peer_port;
+  options.listed = config_.members;
+  options.queue_bytes_max = config_.peer_queue_bytes_max;
+  options.snapshots.rate_bytes_per_s = config_.snapshot_rate_bytes;
+  options.on_reached = [this] {
+    if (!std::exchange(addresses_changed_, true)) peer_loop_.post([this] { follow_addresses(); });
+  };
+  options.on_known = std::bind_front(&PeerNetwork::keep_known, this);
+  options.on_part_of_message = [this](uint64_t id) {
+    replica_->consensus().shared().receiving_from(id);
+  };
+  options.uses_leases = config_.replica.read_mode == ReadMode::kLease;
+  options.on_peer_down = [this](uint64_t id, bool uses_leases) {
+    replica_->consensus().shared().peer_down(id, uses_leases);
+  };
+  transport_ = std::make_unique<PeerTransport>(peer_loop_.get(), std::move(options),
+                                               std::bind_front(&PeerNetwork::receive, this));
+  return transport_->start();
+}
+
+std::expected<void, std::string> PeerNetwork::restore() {
+  auto known_peers = KnownPeers::open(config_.data_dir);
+  if (!known_peers) return std::unexpected(known_peers.error());
+  known_peers_.emplace(std::move(*known_peers));
+  transport_->restore(directory_.identity(), known_peers_->all());
+  return {};
+}
+
+// Founders that lack the imported data must not elect one of them.
+void PeerNetwork::send(const raft::Message& message) {
+  if (directory_.identity().import_pending) return;
+  ++traffic_.messages_sent;
+  transport_->send(message);
+}
+
+void PeerNetwork::receive(raft::Message message) {
+  if (directory_.identity().import_pending) return;  // see send()
+  ++traffic_.messages_received;
+  watch_.see_message(message);
+  replica_->consensus().shared().step(std::move(message));
+}
+
+std::vector<PeerLinkStatus> PeerNetwork::link_status() const {
+  const std::lock_guard lock(peer_loop_.lock());
+  return transport_->status();
+}
+
+Member PeerNetwork::reached(const Member& logged) const {
+  const std::lock_guard lock(peer_loop_.lock());
+  return transport_->reached(logged);
+}
+
+void PeerNetwork::set_members(const std::vector<Member>& members, const MembershipFacts& facts) {
+  const std::lock_guard lock(peer_loop_.lock());
+  transport_->set_members(members, facts);
+}
+
+void PeerNetwork::follow_addresses() {
+  const std::lock_guard lock(peer_loop_.lock());
+  addresses_changed_ = false;
+  reached_members_ = replica_->members().all();
+  for (Member& member : reached_members_) member = transport_->reached(member);
+}
+
+std::optional<PeerTraffic> PeerNetwork::peer_traffic() const {
+  const std::lock_guard lock(peer_loop_.lock());
+  return traffic_;
+}
+
+std::vector<LinkFacts> PeerNetwork::links() const {
+  std::vector<LinkFacts> links;
+  for (const PeerLinkStatus& link : link_status()) {
+    if (link.connected) links.push_back({link.id, true, link.age_ms, link.queued_bytes});
+    if (link.inbound_age_ms) links.push_back({link.id, false, *link.inbound_age_ms, 0});
+  }
+  return links;
+}
+
+// Writes in another thread, because a busy disk may take longer to sync than an election timeout.
+// Nothing waits for that. At worst, the process ends before it is written, and a member is not
+// noticed whose directory was wiped at the same moment.
+void PeerNetwork::keep_known(uint64_t id, const std::optional<KnownPeer>& peer) {
+  known_changes_.emplace_back(id, peer);
+  if (!writes_known_peers_) write_known_peers();
+}
+
+void PeerNetwork::write_known_peers() {
+  writes_known_peers_ = true;
+  on_pool(
+      peer_loop_.get(),
+      [this, changes = std::exchange(known_changes_, {})] {
+        for (const auto& [id, peer] : changes) {
+          const auto kept = peer ? known_peers_->learn(id, *peer) : known_peers_->forget(id);
+          // Without the file, a member whose directory was wiped is noticed only until this process
+          // ends.
+          if (!kept) LOG(ERROR) << kept.error();
+        }
+      },
+      [this] {
+        writes_known_peers_ = false;
+        if (!known_changes_.empty()) write_known_peers();
+      });
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,80 @@
+// The connections to the other members, and the addresses at which the members are reached. The
+// transport runs in the peer loop (server/node/peer_loop.h), so its callbacks run under the
+// consensus lock, in the main thread or in the standby.
+#pragma once
+
+#include <cstdint>
+#include <expected>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "server/health/event_watch.h"
+#include "server/node/peer_loop.h"
+#include "server/peer/known_peers.h"
+#include "server/peer/transport.h"
+#include "server/process/data_directory.h"
+#include "server/replica/replica_views.h"
+#include "server/settings/config.h"
+
+namespace raftkv::server {
+
+class PeerNetwork final : public ReplicaClusterState {
+ public:
+  // The references must outlive this object.
+  PeerNetwork(const Config& config, PeerLoop& peer_loop, const ReplicaSlot& replica,
+              const DataDirectory& directory, EventWatch& watch);
+
+  // --- before the loops run; the errors are one line for the operator ------------------------
+
+  // Binds the peer port. `options` has the callbacks of the other parts of the process.
+  std::expected<void, std::string> start(const std::string& listen_host, PeerOptions options);
+  // Passes the identity and the known peers in the open data directory to the transport.
+  std::expected<void, std::string> restore();
+
+  // --- under the consensus lock --------------------------------------------------------------
+
+  PeerTransport& transport() { return *transport_; }
+  void send(const raft::Message& message);
+
+  // --- main thread, without the lock ---------------------------------------------------------
+
+  std::vector<PeerLinkStatus> link_status() const;
+  // `logged` with the addresses at which it is reached now.
+  Member reached(const Member& logged) const;
+  // Dials new members, and disconnects removed ones.
+  void set_members(const std::vector<Member>& members, const MembershipFacts& facts);
+  // Updates members().
+  void follow_addresses();
+
+  const std::string& cluster_id() const override { return directory_.cluster_id(); }
+  const std::vector<Member>& members() const override { return reached_members_; }
+  std::optional<PeerTraffic> peer_traffic() const override;
+  std::vector<LinkFacts> links() const override;
+
+ private:
+  void receive(raft::Message message);
+  void keep_known(uint64_t id, const std::optional<KnownPeer>& peer);
+  void write_known_peers();
+
+  const Config& config_;
+  PeerLoop& peer_loop_;
+  const DataDirectory& directory_;
+  EventWatch& watch_;
+
+  // Those of the log, with the addresses that work. Only the main thread writes, under the lock.
+  std::vector<Member> reached_members_;
+  // Set by restore(). Later, only one thread of the pool at a time changes them.
+  std::optional<KnownPeers> known_peers_;
+
+  // Under the consensus lock.
+  std::vector<std::pair<uint64_t, std::optional<KnownPeer>>> known_changes_;  // not written yet
+  bool writes_known_peers_ = false;
+  bool addresses_changed_ = false;  // follow_addresses() is posted
+  PeerTraffic traffic_;
+  std::unique_ptr<PeerTransport> transport_;
+};
+
+}  // namespace raftkv::server

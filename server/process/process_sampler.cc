@@ -1,0 +1,135 @@
+#include "server/process/process_sampler.h"
+
+#include <fmt/format.h>
+#include <sys/resource.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <filesystem>
+#include <fstream>
+#include <memory>
+#include <optional>
+#include <system_error>
+#include <utility>
+
+#include "server/net/fd_limit.h"
+#include "server/net/loopback_name.h"
+#include "server/net/on_pool.h"
+#include "server/settings/machine_memory.h"
+
+namespace raftkv::server {
+namespace {
+
+// The memory of the process, as the kernel counts it.
+uint64_t resident_bytes() {
+  uint64_t total_pages = 0;
+  uint64_t resident_pages = 0;
+  std::ifstream("/proc/self/statm") >> total_pages >> resident_pages;
+  return resident_pages * static_cast<uint64_t>(sysconf(_SC_PAGESIZE));
+}
+
+}  // namespace
+
+ProcessSampler::ProcessSampler(const Config& config, uv_loop_t* loop, const ReplicaSlot& replica,
+                               NodeStorage& storage, const PeerNetwork& peers,
+                               ClientPorts& client_ports, const Authentication& authentication,
+                               EventReporter& events, ProcessFacts& facts)
+    : config_(config),
+      loop_(loop),
+      replica_(replica),
+      storage_(storage),
+      peers_(peers),
+      client_ports_(client_ports),
+      authentication_(authentication),
+      events_(events),
+      facts_(facts) {}
+
+void ProcessSampler::start() {
+  facts_.usable_bytes = usable_memory();
+  // Containers share the kernel of their machine, so this id is the same in all of them.
+  std::ifstream("/proc/sys/kernel/random/boot_id") >> facts_.machine;
+  struct stat file {};
+  const std::string record = config_.data_dir + "/" + DifferenceRecord::kFile;
+  if (storage_.differences().count != 0 && stat(record.c_str(), &file) == 0) {
+    facts_.differed_s = static_cast<uint64_t>(file.st_mtime);
+  }
+}
+
+void ProcessSampler::sample() {
+  report_disk_full();
+  measure_disk();
+  facts_.sync_us = storage_.writer().stats().sync_us;
+  facts_.replies = client_ports_.listener().reply_times();
+  facts_.resident_bytes = resident_bytes();
+  rlimit files{};
+  if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
+    const bool relays = !config_.single_host.empty() || !config_.unix_socket.empty();
+    facts_.clients_fit = clients_that_fit(files.rlim_cur, relays);
+  }
+  const bool in_network = !names_loopback(config_.listen_host) ||
+                          (!config_.single_host.empty() && !names_loopback(config_.single_host));
+  facts_.open_to_network = in_network && !client_ports_.listener().options().protected_mode &&
+                           !replica_->access().password_required();
+  facts_.admits_operator = authentication_.admits_operator();
+  facts_.proxy_error = client_ports_.single_port().proxy_error();
+  facts_.links.clear();
+  for (PeerLinkStatus& link : peers_.link_status()) {
+    if (!link.member) continue;
+    facts_.links.push_back({.id = link.id,
+                            .connected = link.connected,
+                            .round_trip_us = link.round_trip_us,
+                            .last_error = std::move(link.last_error)});
+  }
+}
+
+void ProcessSampler::report_disk_full() {
+  const bool full = storage_.disk_full();
+  if (full == reported_disk_full_) return;
+  reported_disk_full_ = full;
+  if (full) {
+    events_.report(
+        Severity::kError, "disk",
+        fmt::format("the disk of {} is full or nearly so: writes are refused until there is room "
+                    "again",
+                    config_.data_dir));
+  } else {
+    events_.report(Severity::kGood, "disk",
+                   fmt::format("there is room on the disk of {} again", config_.data_dir));
+  }
+}
+
+// Asks in another thread, because a file system on a network may not answer.
+void ProcessSampler::measure_disk() {
+  if (std::exchange(measures_disk_, true)) return;
+  auto free_bytes = std::make_shared<std::optional<uint64_t>>();
+  on_pool(
+      loop_,
+      [free_bytes, directory = config_.data_dir] {
+        std::error_code unknown;
+        const auto space = std::filesystem::space(directory, unknown);
+        if (!unknown) *free_bytes = space.available;
+      },
+      [this, free_bytes] {
+        measures_disk_ = false;
+        if (*free_bytes) facts_.disk_free_bytes = **free_bytes;
+      });
+}
+
+void ProcessSampler::sample_rates(Stats& stats, uint64_t now_us) {
+  if (last_.time_us != 0 && last_.resets == stats.resets && now_us > last_.time_us) {
+    const double seconds = static_cast<double>(now_us - last_.time_us) / 1e6;
+    const auto rate = [seconds](uint64_t value, uint64_t before) {
+      return static_cast<double>(value - before) / seconds;
+    };
+    stats.ops_per_second = rate(stats.commands_processed, last_.commands);
+    stats.input_kbps = rate(stats.input_bytes, last_.input_bytes) / 1024;
+    stats.output_kbps = rate(stats.output_bytes, last_.output_bytes) / 1024;
+  }
+  last_ = {.time_us = now_us,
+           .resets = stats.resets,
+           .commands = stats.commands_processed,
+           .input_bytes = stats.input_bytes,
+           .output_bytes = stats.output_bytes};
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,106 @@
+#include "server/process/replica_host.h"
+
+#include <fmt/format.h>
+#include <glog/logging.h>
+#include <sysexits.h>
+
+#include "server/command/args/local_text.h"
+#include "server/command/info/info.h"
+#include "server/process/restart_process.h"
+
+namespace raftkv::server {
+
+ReplicaHost::ReplicaHost(const Config& config, uv_loop_t* loop, PeerLoop& peer_loop,
+                         const ReplicaSlot& replica, NodeStorage& storage,
+                         NodePersistence& persistence, PeerNetwork& peers,
+                         ClientPorts& client_ports, const Authentication& authentication,
+                         StatusService& status, const ClusterBootstrap& bootstrap,
+                         MembershipWatch& membership, EventWatch& watch, EventReporter& events)
+    : config_(config),
+      loop_(loop),
+      peer_loop_(peer_loop),
+      replica_(replica),
+      storage_(storage),
+      persistence_(persistence),
+      peers_(peers),
+      client_ports_(client_ports),
+      authentication_(authentication),
+      status_(status),
+      bootstrap_(bootstrap),
+      membership_(membership),
+      watch_(watch),
+      events_(events) {}
+
+bool ReplicaHost::take_note(raft::NodeId from, std::string_view note, uint64_t waited_us) {
+  if (status_.monitor().hear(from, note, waited_us)) return true;
+  auto& sentinel = client_ports_.sentinel();
+  return sentinel && sentinel->hear(from, note);
+}
+
+void ReplicaHost::leadership_changed(const raft::Status& status) {
+  LOG(INFO) << "term " << status.term << ": " << raft::role_name(status.role)
+            << (status.leader == 0 ? std::string(", no leader known")
+                                   : fmt::format(", leader {}", status.leader))
+            << ", last index " << status.last << ", commit " << status.commit;
+}
+
+void ReplicaHost::digests_undecided(raft::Index index) {
+  const DigestStatus& own = replica_->digests().status();
+  events_.report(
+      Severity::kError, "data",
+      fmt::format("THE DATA OF THE NODES DIFFER: at index {} no majority has the same. This node's "
+                  "digest is {}. Nobody can tell whose data are right, so all nodes go on: compare "
+                  "raft_digest_last_value in the INFO of all nodes, and replace those whose data "
+                  "you do not trust",
+                  index, own.last_index == index ? digest_text(own.last_value) : "not known"));
+}
+
+void ReplicaHost::cluster_is_newer(uint32_t version) {
+  exit_because(
+      fmt::format("the cluster has version {}, but this node supports only up to {}, so it "
+                  "ends here. Its data are unharmed: start it with the release that the "
+                  "other nodes run",
+                  version, config_.replica.cluster_version_max),
+      EX_CONFIG);  // packaging/raftkv.service does not restart it then
+}
+
+void ReplicaHost::flush_applied(const Flush& flush) {
+  persistence_.flushes().note(flush);
+  // One event for the whole cluster, and none for what was committed before this start.
+  if (replica_->consensus().leading() && flush.index > replica_->dataset().load_until()) {
+    watch_.see_emptied(upper_word(flush.command->name), flush.client, flush.index,
+                       replica_->monotonic_us());
+  }
+}
+
+void ReplicaHost::tell_skipping(const std::string& what) {
+  events_.report(Severity::kWarning, "data", what);
+}
+
+void ReplicaHost::tell_of_external_replica(bool warning, const std::string& what) {
+  events_.report(warning ? Severity::kWarning : Severity::kNote, "replicas", what);
+}
+
+void ReplicaHost::messages_lost(raft::NodeId from, size_t subscribers) {
+  events_.report(
+      Severity::kWarning, "members",
+      fmt::format("messages that were published on node {} did not arrive, so this node has "
+                  "disconnected its subscribers ({}); check that node and the network to it",
+                  from, subscribers));
+}
+
+void ReplicaHost::log_script_message(int level, std::string_view text) {
+  constexpr size_t kBytesMax = 1024;
+  constexpr int kWarning = 3;
+  constexpr int kNotice = 2;
+  text = text.substr(0, kBytesMax);
+  if (level >= kWarning) {
+    LOG(WARNING) << "script: " << text;
+  } else if (level == kNotice) {
+    LOG(INFO) << "script: " << text;
+  } else {
+    VLOG(1) << "script: " << text;
+  }
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,93 @@
+// The server's side of ReplicaPorts: it passes the replica's output to network and disk, and words
+// the replica's events. replica_ports.h says which thread calls what, and under which lock.
+#pragma once
+
+#include <uv.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "server/health/event_watch.h"
+#include "server/node/remote_servers.h"
+#include "server/node/system_clocks.h"
+#include "server/process/cluster_bootstrap.h"
+#include "server/process/membership_watch.h"
+#include "server/process/node_persistence.h"
+#include "server/process/node_storage.h"
+#include "server/process/status_service.h"
+#include "server/replica/replica_ports.h"
+#include "storage/data/allocate.h"
+
+namespace raftkv::server {
+
+class ReplicaHost final : public ReplicaPorts {
+ public:
+  // The references must outlive this object.
+  ReplicaHost(const Config& config, uv_loop_t* loop, PeerLoop& peer_loop,
+              const ReplicaSlot& replica, NodeStorage& storage, NodePersistence& persistence,
+              PeerNetwork& peers, ClientPorts& client_ports, const Authentication& authentication,
+              StatusService& status, const ClusterBootstrap& bootstrap, MembershipWatch& membership,
+              EventWatch& watch, EventReporter& events);
+
+  std::mutex& consensus_lock() const override { return peer_loop_.lock(); }
+  raft::MonotonicUs now_monotonic_us() override { return monotonic_clock_us(); }
+  uint64_t now_wall_us() override { return wall_clock_us(); }
+  size_t dataset_heap_bytes() const override { return data::heap_bytes(); }
+
+  void send(raft::Message message) override { peers_.send(message); }
+  void send_snapshot(raft::NodeId to, const raft::SnapshotMeta& meta) override {
+    storage_.snapshots().send(to, meta);
+  }
+  bool take_note(raft::NodeId from, std::string_view note, uint64_t waited_us) override;
+  std::string refusal_by_members() const override { return bootstrap_.refusal_by_members(); }
+  std::string refusal_of_peers() const override { return authentication_.refusal_of_peers(); }
+  Member reached(const Member& logged) const override { return peers_.reached(logged); }
+  std::shared_ptr<RemoteServer> connect_to(const RemoteServer::Address& address) override {
+    return remote_servers_.connect(loop_, address);
+  }
+
+  void persist(raft::DiskWrite write) override { storage_.persist(std::move(write)); }
+  bool disk_full() const override { return storage_.disk_full(); }
+
+  void leadership_changed(const raft::Status& status) override;
+  void membership_changed(const MembershipFacts& facts,
+                          const std::vector<Member>& members) override {
+    membership_.on_change(facts, members);
+  }
+  void dataset_differs(const DigestDifference& difference) override {
+    storage_.record_difference(difference);
+  }
+  void digests_undecided(raft::Index index) override;
+  void cluster_is_newer(uint32_t version) override;
+  void flush_applied(const Flush& flush) override;
+  void tell_skipping(const std::string& what) override;
+  void tell_of_external_replica(bool warning, const std::string& what) override;
+  void messages_lost(raft::NodeId from, size_t subscribers) override;
+  void log_script_message(int level, std::string_view text) override;
+
+ private:
+  const Config& config_;
+  uv_loop_t* const loop_;
+  PeerLoop& peer_loop_;
+  const ReplicaSlot& replica_;
+  NodeStorage& storage_;
+  NodePersistence& persistence_;
+  PeerNetwork& peers_;
+  ClientPorts& client_ports_;
+  const Authentication& authentication_;
+  StatusService& status_;
+  const ClusterBootstrap& bootstrap_;
+  MembershipWatch& membership_;
+  EventWatch& watch_;
+  EventReporter& events_;
+
+  RemoteServers remote_servers_;
+};
+
+}  // namespace raftkv::server

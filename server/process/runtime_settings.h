@@ -1,0 +1,61 @@
+// CONFIG GET, SET and REWRITE, and SIGHUP: how settings are read and changed while the process
+// runs. Main thread, without the consensus lock. It takes that lock to replace the configuration,
+// because the standby thread reads it.
+#pragma once
+
+#include <expected>
+#include <mutex>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/command/table/settings.h"
+#include "server/node/event_reporter.h"
+#include "server/process/certificate_watch.h"
+#include "server/process/client_ports.h"
+#include "server/process/node_persistence.h"
+#include "server/process/status_service.h"
+#include "server/replica/replica_views.h"
+#include "server/settings/config.h"
+#include "server/settings/inert_settings.h"
+
+namespace raftkv::server {
+
+class RuntimeSettings final : public Settings {
+ public:
+  // The references must outlive this object.
+  RuntimeSettings(Config& config, std::mutex& consensus_lock, const ReplicaSlot& replica,
+                  NodePersistence& persistence, ClientPorts& client_ports,
+                  const StatusService& status, CertificateWatch& certificates,
+                  EventReporter& events);
+
+  // Reads the file of --config again, and applies the settings that may change while the server
+  // runs. The error is one line for the operator; nothing has changed then.
+  std::expected<void, std::string> reload();
+  void apply_log_level();
+
+  std::vector<Setting> all() const override;
+  std::expected<void, SettingRefusal> change(std::span<const SettingChange> changes) override;
+  std::expected<void, std::string> rewrite() override;
+  std::expected<std::string, std::string> read_acl_file() const override;
+  std::expected<void, std::string> write_acl_file(std::string_view text) override;
+
+ private:
+  Config exchange_config(Config config);
+  void apply_settings();
+
+  Config& config_;
+  std::mutex& consensus_lock_;
+  const ReplicaSlot& replica_;
+  NodePersistence& persistence_;
+  ClientPorts& client_ports_;
+  const StatusService& status_;
+  CertificateWatch& certificates_;
+  EventReporter& events_;
+
+  InertSettings inert_settings_;
+  LogLevel log_level_ = LogLevel::kNotice;  // as last applied
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,102 @@
+#include "server/process/status_service.h"
+
+#include <glog/logging.h>
+#include <poll.h>
+
+#include <algorithm>
+
+#include "server/net/sockets.h"
+
+namespace raftkv::server {
+namespace {
+
+// In a shorter absence HTTP requests wait for the main thread, whose responses are complete.
+constexpr uint64_t kHttpWaitUs = 500'000;
+
+HttpResponse answer_during_import(const HttpRequest& request) {
+  if (request.path == "/livez") return {.body = "ok\n"};
+  return {.status = 503, .body = "not ready: it is reading the file in --import_rdb\n"};
+}
+
+}  // namespace
+
+StatusService::StatusService(const Config& config, PeerLoop& peer_loop, const ReplicaSlot& replica,
+                             const ClusterState& cluster, const Authentication& authentication,
+                             const ProcessFacts& facts)
+    : config_(config),
+      peer_loop_(peer_loop),
+      replica_(replica),
+      cluster_(cluster),
+      authentication_(authentication),
+      facts_(facts) {}
+
+// If the default port can't be used, and the operator has not asked for it, the node runs without
+// HTTP.
+std::expected<void, std::string> StatusService::start(Host& host, const std::string& listen_host) {
+  http_ = std::make_unique<HttpServer>(peer_loop_.get());
+  std::string where;
+  if (config_.http_port != 0) {
+    const auto bound = http_->start({.host = listen_host,
+                                     .port = config_.http_port,
+                                     .purpose = "HTTP",
+                                     .flag = "--http_listen"});
+    if (!bound && config_.http_wanted) return bound;
+    if (!bound) LOG(WARNING) << bound.error() << ". This node runs without it";
+    if (bound) where = format_host_port(config_.http_host, config_.http_port);
+  }
+  monitor_ = std::make_unique<Monitor>(host, facts_, where, [this](uint64_t to, std::string note) {
+    replica_->consensus().send_note(to, std::move(note));
+  });
+  routes_ = std::make_unique<Routes>(host, facts_, *monitor_);
+  return {};
+}
+
+std::jthread StatusService::serve_during_import() {
+  return std::jthread([this](const std::stop_token& stop) {
+    constexpr int kWaitMs = 20;
+    for (pollfd input{peer_loop_.descriptor(), POLLIN, 0}; !stop.stop_requested();) {
+      ::poll(&input, 1, kWaitMs);
+      const std::lock_guard lock(peer_loop_.lock());
+      peer_loop_.run();
+      http_->answer(answer_during_import);
+    }
+  });
+}
+
+void StatusService::set_tls(const TlsTerms& terms) {
+  const std::lock_guard lock(peer_loop_.lock());
+  http_->set_tls(terms);
+}
+
+void StatusService::record_readiness(const Host& host) {
+  const bool ready =
+      std::ranges::all_of(ready_checks(host, facts_, *monitor_), &ReadyCheck::passed);
+  const std::lock_guard lock(peer_loop_.lock());
+  was_ready_ = ready;
+}
+
+bool StatusService::answer(std::unique_lock<std::mutex>& lock) {
+  return http_->answer([&](const HttpRequest& request) {
+    lock.unlock();
+    HttpResponse response = routes_->answer(request);
+    lock.lock();
+    return response;
+  });
+}
+
+void StatusService::answer_as_standby() {
+  SharedCore& core = replica_->consensus().shared();
+  const BusyFacts busy{.away_us = core.away_us(),
+                       .hangs = core.main_thread_hangs(),
+                       .was_ready = was_ready_,
+                       .access = {.accounts = authentication_.standby_accounts(),
+                                  .guesses = &standby_guesses_,
+                                  .now_us = core.monotonic_us(),
+                                  .protected_mode = config_.clients.protected_mode}};
+  if (busy.away_us < kHttpWaitUs) return;
+  http_->answer([&](const HttpRequest& request) {
+    return answer_while_busy(cluster_, core.node().status(), busy, request);
+  });
+}
+
+}  // namespace raftkv::server

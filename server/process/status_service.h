@@ -1,0 +1,72 @@
+// The health monitor, and the HTTP port that shows its results. The port runs in the peer loop
+// (server/node/peer_loop.h), so that health checks get an answer while the main thread is away.
+#pragma once
+
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <thread>
+#include <utility>
+
+#include "server/command/acl/guess_limiter.h"
+#include "server/health/monitor.h"
+#include "server/http/http_server.h"
+#include "server/http/routes.h"
+#include "server/node/peer_loop.h"
+#include "server/process/authentication.h"
+#include "server/replica/replica_views.h"
+#include "server/settings/config.h"
+
+namespace raftkv::server {
+
+class StatusService {
+ public:
+  // The references must outlive this object.
+  StatusService(const Config& config, PeerLoop& peer_loop, const ReplicaSlot& replica,
+                const ClusterState& cluster, const Authentication& authentication,
+                const ProcessFacts& facts);
+
+  // --- main thread, without the consensus lock -----------------------------------------------
+
+  // Call this first. `host` must live until the loop ends. The error is one line for the operator.
+  std::expected<void, std::string> start(Host& host, const std::string& listen_host);
+  // Before the loops run: answers health checks in a thread, until the result is destroyed.
+  std::jthread serve_during_import();
+  void set_tls(const TlsTerms& terms);
+  // Call this twice a second. The standby answers /readyz from the last result.
+  void record_readiness(const Host& host);
+  Monitor& monitor() { return *monitor_; }
+  const Monitor& monitor() const { return *monitor_; }
+  uint16_t port() const { return http_->port(); }  // 0: there is none
+
+  // --- under the consensus lock --------------------------------------------------------------
+
+  // Main thread, in each turn. Releases `lock` while it computes a response. True if requests are
+  // left for the next turn.
+  bool answer(std::unique_lock<std::mutex>& lock);
+  // Standby thread, in each of its turns.
+  void answer_as_standby();
+  // `done` is called under the lock, too.
+  void stop(std::function<void()> done) { http_->stop(std::move(done)); }
+
+ private:
+  const Config& config_;
+  PeerLoop& peer_loop_;
+  const ReplicaSlot& replica_;
+  const ClusterState& cluster_;
+  const Authentication& authentication_;
+  const ProcessFacts& facts_;
+
+  std::unique_ptr<Monitor> monitor_;
+  std::unique_ptr<Routes> routes_;
+
+  // Under the consensus lock.
+  bool was_ready_ = false;
+  acl::GuessLimiter standby_guesses_;
+  std::unique_ptr<HttpServer> http_;
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,142 @@
+#include "server/process/turn_runner.h"
+
+#include <glog/logging.h>
+
+#include <algorithm>
+#include <chrono>
+#include <cstdlib>
+#include <functional>
+#include <mutex>
+#include <thread>
+#include <utility>
+
+#include "server/node/system_clocks.h"
+#include "server/process/restart_process.h"
+
+namespace raftkv::server {
+namespace {
+
+// Sending replies may let waiting commands run, which need another turn. So many turns may follow
+// each other before the sockets are polled again.
+constexpr int kTurnsInARow = 4;
+// For tests of the threads: if this variable is set, the standby takes over at once, and the main
+// thread leaves it some time for that in each turn.
+constexpr char kAlwaysStandby[] = "RAFTKV_TEST_ALWAYS_STANDBY";
+constexpr std::chrono::microseconds kTimeForStandby{200};
+
+}  // namespace
+
+TurnRunner::TurnRunner(const Config& config, PeerLoop& peer_loop, const ReplicaSlot& replica,
+                       const NodeStorage& storage, NodePersistence& persistence, PeerNetwork& peers,
+                       ClientPorts& client_ports, Authentication& authentication,
+                       StatusService& status, GracefulShutdown& shutdown, EventWatch& watch,
+                       ProcessFacts& facts)
+    : config_(config),
+      peer_loop_(peer_loop),
+      replica_(replica),
+      storage_(storage),
+      persistence_(persistence),
+      peers_(peers),
+      client_ports_(client_ports),
+      authentication_(authentication),
+      status_(status),
+      shutdown_(shutdown),
+      watch_(watch),
+      facts_(facts) {}
+
+TurnLoop::Rest TurnRunner::run() {
+  const uint64_t began_us =
+      replica_->consensus().in_turn() ? replica_->monotonic_us() : monotonic_clock_us();
+  take_peer_input();
+  bool more = end_replica_turns();
+  if (persistence_.flushes().advance(peers_.cluster_id())) more = true;
+  if (shutdown_.requested()) shutdown_.advance();
+  const TurnLoop::Rest peers = leave_peers();
+  record_turn(began_us);
+  if (replica_->dataset().may_be_discarded() && !shutdown_.requested()) {
+    start_over("its data differed from the others': " + storage_.differences().last);
+  }
+  const uint64_t deadline_us =
+      std::min({replica_->next_deadline(), peers.deadline_us, shutdown_.deadline_us()});
+  return {.more = more || peers.more || client_ports_.has_pending_work(),
+          .deadline_us = deadline_us};
+}
+
+void TurnRunner::take_peer_input() {
+  // Only in tests: the sleep forces the interleaving of the two threads that is otherwise rare.
+  if (always_standby_) std::this_thread::sleep_for(kTimeForStandby);
+  peer_loop_.run_if_due(monotonic_clock_us());
+  replica_->visit_core();
+}
+
+// The input of clients has reached the replica by now. Messages to peers are sent before replies to
+// clients, because commands of other clients wait for them. True if there is more to do at once.
+bool TurnRunner::end_replica_turns() {
+  for (int i = 0; i < kTurnsInARow; ++i) {
+    client_ports_.listener().resume();
+    const bool more = replica_->end_turn();
+    authentication_.follow_users(status_.monitor().caught_up() ||
+                                 replica_->executor().is_current());
+    client_ports_.follow_leader();
+    flush_peers();
+    client_ports_.listener().flush();
+    // Commands that waited may have run while replies were sent.
+    if (!replica_->consensus().in_turn()) return more;
+  }
+  return true;
+}
+
+void TurnRunner::flush_peers() {
+  const std::lock_guard lock(peer_loop_.lock());
+  client_ports_.publish_to_peer_loop();
+  peers_.transport().flush();
+}
+
+TurnLoop::Rest TurnRunner::leave_peers() {
+  std::unique_lock lock(peer_loop_.lock());
+  const bool more = status_.answer(lock);
+  const uint64_t deadline_us = consensus_deadline();
+  if (standby_) standby_->visited(deadline_us);
+  return {.more = more, .deadline_us = deadline_us};
+}
+
+void TurnRunner::record_turn(uint64_t began_us) {
+  const uint64_t now_us = monotonic_clock_us();
+  facts_.turns.add(now_us - began_us);
+  watch_.see_turn(now_us - began_us, now_us);
+  replica_->state().timing().see_event(kLoopEvent, now_us - began_us);
+  const CoreHandle& node = replica_->node();
+  if (watch_.led_otherwise(node.term(), node.leader())) {
+    watch_.see_leadership(node.status(), now_us);
+  }
+}
+
+void TurnRunner::start_standby() {
+  always_standby_ = std::getenv(kAlwaysStandby) != nullptr;
+  Standby::Options options{.look_us = config_.replica.raft.heartbeat_us,
+                           .now_us = monotonic_clock_us,
+                           .turn = std::bind_front(&TurnRunner::standby_turn, this)};
+  if (always_standby_) options.patience_us = 0;
+  standby_.emplace(peer_loop_, std::move(options));
+}
+
+uint64_t TurnRunner::standby_turn(uint64_t main_cpu_us) {
+  SharedCore& core = replica_->consensus().shared();
+  const bool hung_before = core.main_thread_hangs();
+  core.standby_turn(main_cpu_us);
+  peers_.transport().flush();
+  if (core.main_thread_hangs() && !hung_before) {
+    LOG(WARNING) << "the main thread has served no client for " << core.away_us() / 1000
+                 << " ms, so this node does not lead until it is back (--main_thread_stall_ms, "
+                    "--main_thread_busy_ms)";
+  }
+  status_.answer_as_standby();
+  return consensus_deadline();
+}
+
+uint64_t TurnRunner::consensus_deadline() {
+  return std::min(replica_->consensus().shared().node().next_deadline(),
+                  peer_loop_.renew_deadline(monotonic_clock_us()));
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,23 @@
+#include "server/replica/replica_views.h"
+
+namespace raftkv::server {
+
+MemoryFacts ReplicaDatasetView::memory() const {
+  const MemoryBudget& memory = replica_->memory();
+  return {.counted = memory.used(),
+          .smallest_limit = memory.limits().smallest(),
+          .retained = memory.retained(),
+          .excess_reply_bytes = memory.excess_reply_bytes(replica_->is_leader()),
+          .replies_take_too_much = memory.replies_take_too_much()};
+}
+
+SessionFacts ReplicaDatasetView::sessions() const {
+  return {replica_->state().once().count(), replica_->state().once().bytes()};
+}
+
+ObservedKeys ReplicaCommandServices::observed_keys() const {
+  return {.watched = replica_->observers().watches().key_count(),
+          .blocking = replica_->observers().key_waits().key_count()};
+}
+
+}  // namespace raftkv::server

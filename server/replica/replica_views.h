@@ -1,0 +1,85 @@
+// The parts of Host (server/command/table/host.h) that a replica provides. The server and the
+// simulator share them. Main thread, without the consensus lock.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "server/command/table/cluster_state.h"
+#include "server/command/table/command_services.h"
+#include "server/command/table/dataset_view.h"
+#include "server/replica/replica.h"
+
+namespace raftkv::server {
+
+// Holds the replica of a node. A node binds its ports before it recovers its log, so objects that
+// are older than the replica refer to this. They must not use the replica while the slot is empty.
+using ReplicaSlot = std::unique_ptr<Replica>;
+
+// A subclass adds what the replica does not know: the cluster's id, and the members' addresses.
+class ReplicaClusterState : public ClusterState {
+ public:
+  explicit ReplicaClusterState(const ReplicaSlot& replica) : replica_(replica) {}
+
+  uint64_t self_id() const override { return replica_->options().raft.id; }
+  raft::Status raft_status() const override { return replica_->node().status(); }
+  MembershipFacts membership() const override { return replica_->members().facts(); }
+  VersionFacts versions() const override { return replica_->versions().facts(); }
+  int64_t clock_skew_us() const override { return replica_->clock_sync().skew_us(); }
+  bool transfer_leadership(uint64_t target) override {
+    return replica_->leadership().transfer(target);
+  }
+  bool handing_over() const override { return replica_->leadership().transferring(); }
+
+ protected:
+  const ReplicaSlot& replica_;
+};
+
+class ReplicaDatasetView final : public DatasetView {
+ public:
+  explicit ReplicaDatasetView(const ReplicaSlot& replica) : replica_(replica) {}
+
+  const data::Databases& databases() const override { return replica_->state().databases(); }
+  uint32_t database_count() const override { return replica_->state().database_count(); }
+  uint64_t applied_index() const override { return replica_->state().applied_index(); }
+  uint64_t log_time_us() const override { return replica_->state().log_time_us(); }
+  bool loading() const override { return replica_->dataset().loading(); }
+  MemoryFacts memory() const override;
+  SessionFacts sessions() const override;
+  ScriptFacts script_facts() const override { return replica_->state().script_facts(); }
+  std::string import_source() const override { return replica_->state().import().source(); }
+  EventClasses notified_events() const override { return replica_->state().settings().events; }
+
+ private:
+  const ReplicaSlot& replica_;
+};
+
+class ReplicaCommandServices final : public CommandServices {
+ public:
+  explicit ReplicaCommandServices(const ReplicaSlot& replica) : replica_(replica) {}
+
+  acl::Access& access() override { return replica_->access(); }
+  Subscriptions& subscriptions() override { return replica_->pub_sub().subscriptions(); }
+  Tracking& tracking() override { return replica_->observers().tracking(); }
+  Monitors& monitors() override { return replica_->monitors(); }
+  ClientPause& client_pause() override { return replica_->pause(); }
+  CommandTiming& command_timing() override { return replica_->state().timing(); }
+  size_t blocked_client_count() const override { return replica_->blocked_count(); }
+  ObservedKeys observed_keys() const override;
+  std::vector<ExternalReplicaFacts> external_replicas() const override {
+    return replica_->feed().replicas();
+  }
+  const RunningScript* running_script() const override {
+    return replica_->executor().scripts().running();
+  }
+  void kill_script() override { replica_->executor().scripts().kill(); }
+  void set_active_expiry(bool on) override { replica_->executor().set_active_expiry(on); }
+
+ private:
+  const ReplicaSlot& replica_;
+};
+
+}  // namespace raftkv::server
