@@ -105,7 +105,7 @@ class Core {
 
   SnapshotMeta snapshot_;  // the newest one; the disk may not have recorded it yet
   LogEnd lost_;
-  std::optional<LogCut> cut_;    // for the next DiskWrite
+  std::optional<LogCompaction> cut_;    // for the next DiskWrite
   std::vector<Message> sealed_;  // for the next DiskWrite
   // Messages that wait for a DiskWrite that was handed out already: its sequence, and the message.
   std::deque<std::pair<uint64_t, Message>> held_;

@@ -21,7 +21,7 @@ struct PersistToken {
 // How a write changes the beginning of the log. A cut that replaces the log comes before the
 // write's entries are appended. Any other cut comes after them, because its snapshot may cover some
 // of them.
-struct LogCut {
+struct LogCompaction {
   // The snapshot that replaces the dropped entries. Its file is durable already. This write records
   // it as the newest one.
   SnapshotMeta snapshot;
@@ -38,7 +38,7 @@ struct LogCut {
 struct DiskWrite {
   PersistToken token;
   std::optional<HardState> hard_state;
-  std::optional<LogCut> cut{};
+  std::optional<LogCompaction> cut{};
   // Contiguous. They replace all stored entries from entries.front().index on.
   std::vector<Entry> entries;
   // To be sent when, and only when, this write and all writes before it are durable.

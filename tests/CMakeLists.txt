@@ -28,7 +28,7 @@ file(GLOB sim_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*.cc)
 # The book of peers by itself, without the sockets of the library that it belongs to.
 set(peer ${CMAKE_SOURCE_DIR}/server/peer)
 file(GLOB cluster CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/server/cluster/*.cc)
-add_library(raftkv_sim_book STATIC ${peer}/peer_book.cc ${peer}/hello.cc ${peer}/tagged_fields.cc
+add_library(raftkv_sim_book STATIC ${peer}/peer_registry.cc ${peer}/hello.cc ${peer}/tagged_fields.cc
   ${peer}/founding.cc ${cluster})
 target_link_libraries(raftkv_sim_book PUBLIC raftkv_replica raftkv_log PkgConfig::glog)
 raftkv_use_profile(raftkv_sim_book plain)

@@ -1,6 +1,6 @@
 // What a node with --node_name asks its peers, and what they answer. The node that asks is in
 // applicant.h, and the one that answers in registrar.h. An inquiry needs no membership, only the
-// cluster's secret (server/peer/greeting.h).
+// cluster's secret (server/peer/handshake.h).
 #pragma once
 
 #include <cstddef>

@@ -25,12 +25,12 @@ constexpr std::array<std::string_view, 8> kLeadersSettings = {
     "digest_interval", "heartbeat_ms",        "max_entry_bytes", "session_replies",
     "session_ttl",     "session_reply_bytes", "sessions_max",    "sessions_bytes_max"};
 
-using Members = std::vector<const MemberFacts*>;
+using Members = std::vector<const MemberStatus*>;
 
 // The members that answer and have sent their facts.
-Members telling(const ClusterFacts& facts) {
+Members telling(const ClusterStatus& facts) {
   Members members;
-  for (const MemberFacts& member : facts.members) {
+  for (const MemberStatus& member : facts.members) {
     if (member.answers && member.told) members.push_back(&member);
   }
   return members;
@@ -39,9 +39,9 @@ Members telling(const ClusterFacts& facts) {
 // Only a note, because most flushes are wanted, and the finding stays for long.
 void judge_flushes(const Members& members, std::vector<Finding>& all) {
   const auto member = std::ranges::max_element(
-      members, {}, [](const MemberFacts* one) { return one->told->flush_keys; });
+      members, {}, [](const MemberStatus* one) { return one->told->flush_keys; });
   if (member == members.end() || (*member)->told->flush_index == 0) return;
-  const NodeFacts& told = *(*member)->told;
+  const NodeReport& told = *(*member)->told;
   all.push_back(
       {Severity::kNote, "flush", 0,
        fmt::format("A flush deleted {} key{} {} ago, at log index {}.", told.flush_keys,
@@ -54,7 +54,7 @@ void judge_flushes(const Members& members, std::vector<Finding>& all) {
 }
 
 // Only a note, because it would stay for ever if the operator has given up backups.
-void judge_backup(const ClusterFacts& facts, std::vector<Finding>& all) {
+void judge_backup(const ClusterStatus& facts, std::vector<Finding>& all) {
   constexpr uint64_t kNightlySeconds = 26 * 3600;
   if (facts.backup_age_s.value_or(0) <= kNightlySeconds) return;
   all.push_back(
@@ -63,8 +63,8 @@ void judge_backup(const ClusterFacts& facts, std::vector<Finding>& all) {
        "Read the output of raftkv-cli backup: journalctl -u raftkv-backup."});
 }
 
-void judge_voters(const ClusterFacts& facts, std::vector<Finding>& all) {
-  const auto votes = [](const MemberFacts& member) { return member.role != MemberRole::kLearner; };
+void judge_voters(const ClusterStatus& facts, std::vector<Finding>& all) {
+  const auto votes = [](const MemberStatus& member) { return member.role != MemberRole::kLearner; };
   const auto voters = static_cast<size_t>(std::ranges::count_if(facts.members, votes));
   if (facts.changing) {
     // After a start, only a leader can tell that the last change was committed.
@@ -87,7 +87,7 @@ void judge_voters(const ClusterFacts& facts, std::vector<Finding>& all) {
                    "Add or remove one."});
   }
   std::map<std::string, std::vector<uint64_t>> machines;
-  for (const MemberFacts& member : facts.members) {
+  for (const MemberStatus& member : facts.members) {
     if (votes(member) && member.told && !member.told->machine.empty()) {
       machines[member.told->machine].push_back(member.id);
     }
@@ -105,13 +105,13 @@ void judge_voters(const ClusterFacts& facts, std::vector<Finding>& all) {
 }
 
 // Writes need only the connections to the leader. An election needs the others, too.
-void judge_links(const ClusterFacts& facts, const Members& members, std::vector<Finding>& all) {
+void judge_links(const ClusterStatus& facts, const Members& members, std::vector<Finding>& all) {
   const auto matters = [&facts](uint64_t id) {
-    const auto member = std::ranges::find(facts.members, id, &MemberFacts::id);
+    const auto member = std::ranges::find(facts.members, id, &MemberStatus::id);
     return member != facts.members.end() && member->answers && member->role != MemberRole::kLearner;
   };
   std::string text;
-  for (const MemberFacts* member : members) {
+  for (const MemberStatus* member : members) {
     std::vector<uint64_t> unheard = member->told->unheard;
     std::erase_if(unheard, std::not_fn(matters));
     if (unheard.empty() || !matters(member->id)) continue;
@@ -126,8 +126,8 @@ void judge_links(const ClusterFacts& facts, const Members& members, std::vector<
 }
 
 void compare_releases(const Members& members, std::vector<Finding>& all) {
-  const MemberFacts* first = nullptr;
-  for (const MemberFacts* member : members) {
+  const MemberStatus* first = nullptr;
+  for (const MemberStatus* member : members) {
     if (member->told->release.empty()) continue;
     if (first == nullptr) first = member;
     if (member->told->release == first->told->release) continue;
@@ -139,7 +139,7 @@ void compare_releases(const Members& members, std::vector<Finding>& all) {
   }
 }
 
-void judge_upgrade(const VersionFacts& versions, std::vector<Finding>& all) {
+void judge_upgrade(const VersionStatus& versions, std::vector<Finding>& all) {
   std::vector<uint64_t> newer;
   std::vector<uint64_t> others;
   for (const auto& [id, supported] : versions.supported) {
@@ -162,7 +162,7 @@ constexpr std::string_view kPolicy = "maxmemory-policy";
 void compare_settings(const Members& members, std::vector<Finding>& all) {
   // Name -> value -> the members that have it.
   std::map<std::string, std::map<std::string, std::vector<uint64_t>>> settings;
-  for (const MemberFacts* member : members) {
+  for (const MemberStatus* member : members) {
     for (const auto& [name, value] : member->told->settings) {
       settings[name][value].push_back(member->id);
     }
@@ -186,14 +186,14 @@ void compare_settings(const Members& members, std::vector<Finding>& all) {
 
 void compare_clocks(const Members& members, std::vector<Finding>& all) {
   Members by_clock;
-  for (const MemberFacts* member : members) {
+  for (const MemberStatus* member : members) {
     if (member->told->wall_us != 0) by_clock.push_back(member);
   }
   if (by_clock.size() < 2) return;
-  std::ranges::sort(by_clock, {}, &MemberFacts::clock_us);
+  std::ranges::sort(by_clock, {}, &MemberStatus::clock_us);
   // Most clocks are right, and so is the one in the middle.
-  const MemberFacts& right = *by_clock[(by_clock.size() - 1) / 2];
-  for (const MemberFacts* member : by_clock) {
+  const MemberStatus& right = *by_clock[(by_clock.size() - 1) / 2];
+  for (const MemberStatus* member : by_clock) {
     const int64_t ahead_us = member->clock_us - right.clock_us;
     if (std::abs(ahead_us) < kClocksApartUs) continue;
     all.push_back(
@@ -206,10 +206,10 @@ void compare_clocks(const Members& members, std::vector<Finding>& all) {
 }
 
 // The cause is usually at the leader, and then the same for all. So one finding names them all.
-void judge_proxies(const ClusterFacts& facts, const Members& members, std::vector<Finding>& all) {
+void judge_proxies(const ClusterStatus& facts, const Members& members, std::vector<Finding>& all) {
   std::vector<uint64_t> failing;
   std::string reason;
-  for (const MemberFacts* member : members) {
+  for (const MemberStatus* member : members) {
     if (member->told->proxy_error.empty() || member->told->leader != facts.leader) continue;
     failing.push_back(member->id);
     reason = member->told->proxy_error;
@@ -231,7 +231,7 @@ void judge_proxies(const ClusterFacts& facts, const Members& members, std::vecto
 // If one node is open, usually all are. So one finding names them all.
 void judge_access(const Members& members, std::vector<Finding>& all) {
   std::vector<uint64_t> open;
-  for (const MemberFacts* member : members) {
+  for (const MemberStatus* member : members) {
     if (member->told->open_to_network) open.push_back(member->id);
     if (!member->told->admits_operator) continue;
     all.push_back(
@@ -253,7 +253,7 @@ void judge_access(const Members& members, std::vector<Finding>& all) {
 // Nodes are usually set up alike. So one finding names all that have the same limits.
 void judge_open_files(const Members& members, std::vector<Finding>& all) {
   std::map<std::pair<uint64_t, uint64_t>, std::vector<uint64_t>> short_of_files;
-  for (const MemberFacts* member : members) {
+  for (const MemberStatus* member : members) {
     const uint64_t fit = member->told->clients_fit;
     const uint64_t wanted = clients_max(*member->told);
     if (fit != 0 && fit < wanted) short_of_files[{fit, wanted}].push_back(member->id);
@@ -268,10 +268,10 @@ void judge_open_files(const Members& members, std::vector<Finding>& all) {
 }
 
 // The smallest limit of all members counts, because all must hold what the leader accepts.
-void judge_memory(const ClusterFacts& facts, const Members& members, std::vector<Finding>& all) {
+void judge_memory(const ClusterStatus& facts, const Members& members, std::vector<Finding>& all) {
   uint64_t used = 0;
-  const MemberFacts* smallest = nullptr;
-  for (const MemberFacts* member : members) {
+  const MemberStatus* smallest = nullptr;
+  for (const MemberStatus* member : members) {
     if (member->id == facts.leader || facts.leader == 0) {
       used = std::max(used, member->told->memory_bytes);
     }
@@ -283,7 +283,7 @@ void judge_memory(const ClusterFacts& facts, const Members& members, std::vector
   const uint64_t limit = smallest->told->memory_max_bytes;
   // A large command is refused long before the last byte is taken.
   const bool refused = std::ranges::any_of(
-      members, [](const MemberFacts* member) { return member->told->lacks_memory; });
+      members, [](const MemberStatus* member) { return member->told->lacks_memory; });
   const auto setting = smallest->told->settings.find(kPolicy);
   const std::string policy =
       setting == smallest->told->settings.end() ? "noeviction" : setting->second;
@@ -307,17 +307,17 @@ void judge_memory(const ClusterFacts& facts, const Members& members, std::vector
 }  // namespace
 
 // The cluster's time is wrong if a quorum of the voters' wall clocks is far from it, on one side.
-void judge_cluster_time(const ClusterFacts& facts, const Members& members,
+void judge_cluster_time(const ClusterStatus& facts, const Members& members,
                         std::vector<Finding>& all) {
   if (facts.clock_skew_us == 0) return;
   const int64_t sign = facts.clock_skew_us > 0 ? 1 : -1;
   std::vector<int64_t> distances_us;
-  for (const MemberFacts* member : members) {
+  for (const MemberStatus* member : members) {
     if (member->role == MemberRole::kVoter && member->told->wall_us != 0)
       distances_us.push_back(sign * (facts.clock_skew_us - member->clock_us));
   }
   const auto quorum = static_cast<size_t>(std::ranges::count(facts.members, MemberRole::kVoter,
-                                                             &MemberFacts::role)) /
+                                                             &MemberStatus::role)) /
                           2 +
                       1;
   if (distances_us.size() < quorum) return;
@@ -332,7 +332,7 @@ void judge_cluster_time(const ClusterFacts& facts, const Members& members,
                  "are wrong, set them (timedatectl)."});
 }
 
-void compare_members(const ClusterFacts& facts, std::vector<Finding>& all) {
+void compare_members(const ClusterStatus& facts, std::vector<Finding>& all) {
   const Members members = telling(facts);
   if (facts.data_undecided != 0) {
     all.push_back({Severity::kError, "data", 0, "No majority of the nodes has the same data.",

@@ -60,7 +60,7 @@ void EventWatch::see_leadership(const raft::Status& status, uint64_t now_us) {
                     status.leader == status.id ? ", this node," : "", status.term, pause));
 }
 
-void EventWatch::on_membership(const MembershipFacts& facts, const std::vector<Member>& members,
+void EventWatch::on_membership(const MembershipStatus& facts, const std::vector<Member>& members,
                                uint64_t now_us) {
   // A new node passes through old memberships while it catches up.
   if (facts.self == MembershipState::kWaiting) return;
@@ -113,7 +113,7 @@ void EventWatch::see_snapshots(const SnapshotStatus& now) {
   snapshots_ = now;
 }
 
-void EventWatch::see_syncs(const DiskFacts& disk, uint64_t now_us) {
+void EventWatch::see_syncs(const DiskStats& disk, uint64_t now_us) {
   uint64_t slow = 0;
   for (size_t i = 0; i < disk.sync_histogram.size(); ++i) {
     // Bucket i begins at 100 us * 2^(i - 1).
@@ -152,8 +152,8 @@ void EventWatch::tell_emptied(uint64_t now_us) {
 
 // The member itself has lost its events, because it has restarted itself. A difference that is
 // older than what this node knows of the member is no news.
-void EventWatch::see_members(const ClusterFacts& cluster) {
-  for (const MemberFacts& member : cluster.members) {
+void EventWatch::see_members(const ClusterStatus& cluster) {
+  for (const MemberStatus& member : cluster.members) {
     if (!member.told || member.id == cluster.self) continue;
     const uint64_t differed_s = member.told->differed_s;
     uint64_t& known = differed_s_.try_emplace(member.id, differed_s).first->second;

@@ -44,10 +44,10 @@ class EventWatch {
                    uint64_t now_us);
   // Takes each membership that comes into force, and again when it is committed. Reports the first
   // one, and then the changes that are complete and committed.
-  void on_membership(const MembershipFacts& facts, const std::vector<Member>& members,
+  void on_membership(const MembershipStatus& facts, const std::vector<Member>& members,
                      uint64_t now_us);
   // What the other members say of themselves.
-  void see_members(const ClusterFacts& cluster);
+  void see_members(const ClusterStatus& cluster);
   // Records the duration of the slowest sync since the last call. Call it before see().
   void record_slowest_sync(uint64_t us) { slowest_sync_us_ = std::max(slowest_sync_us_, us); }
   // Snapshots and syncs. Twice a second is enough.
@@ -62,7 +62,7 @@ class EventWatch {
 
   void tell_slow_turn(uint64_t us, uint64_t now_us);
   void see_snapshots(const SnapshotStatus& snapshots);
-  void see_syncs(const DiskFacts& disk, uint64_t now_us);
+  void see_syncs(const DiskStats& disk, uint64_t now_us);
   void tell_emptied(uint64_t now_us);
 
   const Tell tell_;
@@ -83,7 +83,7 @@ class EventWatch {
   std::string emptied_how_;  // the first time since that was told, in words
   uint64_t emptied_ = 0;     // how often, since that was told
   uint64_t emptied_told_us_ = 0;
-  std::map<uint64_t, uint64_t> differed_s_;  // by member: NodeFacts::differed_s
+  std::map<uint64_t, uint64_t> differed_s_;  // by member: NodeReport::differed_s
 };
 
 }  // namespace raftkv::server

@@ -17,9 +17,9 @@ constexpr uint64_t kElectionUs = 3'000'000;
 // A write that waits for this long has met more than a slow disk or a short pause.
 constexpr uint64_t kWriteWaitUs = 3'000'000;
 
-std::string names(const std::vector<const MemberFacts*>& members) {
+std::string names(const std::vector<const MemberStatus*>& members) {
   std::vector<uint64_t> ids;
-  for (const MemberFacts* member : members) ids.push_back(member->id);
+  for (const MemberStatus* member : members) ids.push_back(member->id);
   return node_names(ids);
 }
 
@@ -30,15 +30,15 @@ std::string count(size_t number, bool first_word) {
   return word;
 }
 
-bool votes(const ClusterFacts& facts, uint64_t id) {
-  const auto member = std::ranges::find(facts.members, id, &MemberFacts::id);
+bool votes(const ClusterStatus& facts, uint64_t id) {
+  const auto member = std::ranges::find(facts.members, id, &MemberStatus::id);
   return member != facts.members.end() && member->role != MemberRole::kLearner;
 }
 
 // The voters, and which of them answer.
 struct Quorum {
-  explicit Quorum(const ClusterFacts& facts) {
-    for (const MemberFacts& member : facts.members) {
+  explicit Quorum(const ClusterStatus& facts) {
+    for (const MemberStatus& member : facts.members) {
       if (!member.answers) silent.push_back(&member);
       if (member.role == MemberRole::kLearner) continue;
       ++voters;
@@ -53,11 +53,11 @@ struct Quorum {
   size_t voters = 0;
   size_t answering = 0;
   size_t storing = 0;                      // of those that answer: they have room for writes
-  std::vector<const MemberFacts*> silent;  // learners, too
+  std::vector<const MemberStatus*> silent;  // learners, too
 };
 
 // How many nodes may be taken down, whichever they are. `found`: the findings about the members.
-size_t spare_nodes(const ClusterFacts& facts, const Quorum& quorum,
+size_t spare_nodes(const ClusterStatus& facts, const Quorum& quorum,
                    const std::vector<Finding>& found) {
   constexpr std::array<std::string_view, 5> kWaitFor = {"disk-hangs", "loading", "repairing",
                                                         "behind", "link"};
@@ -69,25 +69,25 @@ size_t spare_nodes(const ClusterFacts& facts, const Quorum& quorum,
 }
 
 // "n3 has not answered for 12 s": the time is that of the member that was heard last.
-std::string silence(const std::vector<const MemberFacts*>& silent) {
+std::string silence(const std::vector<const MemberStatus*>& silent) {
   uint64_t shortest_us = UINT64_MAX;
-  for (const MemberFacts* member : silent) shortest_us = std::min(shortest_us, member->silent_us);
+  for (const MemberStatus* member : silent) shortest_us = std::min(shortest_us, member->silent_us);
   const std::string error = silent.size() == 1 ? silent[0]->last_error : "";
   return fmt::format("{} {} {}{}", names(silent), silent.size() == 1 ? "has" : "have",
                      silence_text(shortest_us), error.empty() ? "" : fmt::format(" ({})", error));
 }
 
-std::string no_service(const ClusterFacts& facts) {
+std::string no_service(const ClusterStatus& facts) {
   return fmt::format("Nothing can be read or written through {}.", node_name(facts.self));
 }
 
 // Without a quorum no member can be replaced, so the usual advice for a lost directory fails.
 // `voters`: those that do not answer. Nothing if none of them has lost its data.
-std::optional<Finding> lost_data(const ClusterFacts& facts, const Quorum& quorum,
-                                 const std::vector<const MemberFacts*>& voters) {
-  std::vector<const MemberFacts*> lost;
-  std::vector<const MemberFacts*> silent;
-  for (const MemberFacts* voter : voters) (has_lost_data(*voter) ? lost : silent).push_back(voter);
+std::optional<Finding> lost_data(const ClusterStatus& facts, const Quorum& quorum,
+                                 const std::vector<const MemberStatus*>& voters) {
+  std::vector<const MemberStatus*> lost;
+  std::vector<const MemberStatus*> silent;
+  for (const MemberStatus* voter : voters) (has_lost_data(*voter) ? lost : silent).push_back(voter);
   if (lost.empty()) return std::nullopt;
   const bool one = lost.size() == 1;
   return Finding{
@@ -103,13 +103,13 @@ std::optional<Finding> lost_data(const ClusterFacts& facts, const Quorum& quorum
           names(lost), quorum.answering == 1 ? node_name(facts.self) : "one remaining node")};
 }
 
-Finding no_majority(const ClusterFacts& facts, const Quorum& quorum) {
+Finding no_majority(const ClusterStatus& facts, const Quorum& quorum) {
   const std::string effect = no_service(facts);
   const size_t missing = quorum.majority() - quorum.answering;
-  std::vector<const MemberFacts*> voters = quorum.silent;
-  std::erase_if(voters, [](const MemberFacts* m) { return m->role == MemberRole::kLearner; });
+  std::vector<const MemberStatus*> voters = quorum.silent;
+  std::erase_if(voters, [](const MemberStatus* m) { return m->role == MemberRole::kLearner; });
   // A voter that runs has to be repaired. A forced new cluster beside it would split the data.
-  for (const MemberFacts* voter : voters) {
+  for (const MemberStatus* voter : voters) {
     if (has_lost_data(*voter) || waiting_replacement(facts, *voter)) continue;
     if (auto cause = known_cause(*voter)) {
       cause->severity = Severity::kError;
@@ -130,9 +130,9 @@ Finding no_majority(const ClusterFacts& facts, const Quorum& quorum) {
 }
 
 // Other members follow a leader that this node does not hear. Nothing if there is none.
-std::optional<Finding> cut_off(const ClusterFacts& facts) {
+std::optional<Finding> cut_off(const ClusterStatus& facts) {
   if (facts.leader != 0 || facts.leaderless_us < kElectionUs) return std::nullopt;
-  const auto follows = [&facts](const MemberFacts& member) {
+  const auto follows = [&facts](const MemberStatus& member) {
     return member.id != facts.self && member.answers && member.told && member.told->leader != 0;
   };
   const auto follower = std::ranges::find_if(facts.members, follows);
@@ -148,8 +148,8 @@ std::optional<Finding> cut_off(const ClusterFacts& facts) {
 }
 
 // The leader answers, and its writes do not get through.
-std::optional<Finding> waiting_writes(const ClusterFacts& facts) {
-  const auto leader = std::ranges::find(facts.members, facts.leader, &MemberFacts::id);
+std::optional<Finding> waiting_writes(const ClusterStatus& facts) {
+  const auto leader = std::ranges::find(facts.members, facts.leader, &MemberStatus::id);
   if (leader == facts.members.end() || !leader->told || leader->told->leader != facts.leader) {
     return std::nullopt;
   }
@@ -168,7 +168,7 @@ std::optional<Finding> waiting_writes(const ClusterFacts& facts) {
   }
   if (leader->told->write_wait_us < kWriteWaitUs) return std::nullopt;
   std::vector<uint64_t> behind;
-  for (const MemberFacts& member : facts.members) {
+  for (const MemberStatus& member : facts.members) {
     if (member.answers && member.behind.value_or(0) != 0) behind.push_back(member.id);
   }
   return Finding{
@@ -181,7 +181,7 @@ std::optional<Finding> waiting_writes(const ClusterFacts& facts) {
                         node_names(behind), behind.size() == 1 ? "has" : "have")};
 }
 
-Finding import_mode(const ClusterFacts& facts) {
+Finding import_mode(const ClusterStatus& facts) {
   return {
       Severity::kWarning, "import", 0,
       fmt::format("The cluster is in import mode, for a migration from {}: writes get READONLY.",
@@ -190,7 +190,7 @@ Finding import_mode(const ClusterFacts& facts) {
 }
 
 // Removes the finding that explains why the voters elect nobody from `found`, and returns it.
-std::optional<Finding> take_cause_of_no_leader(const ClusterFacts& facts, const Quorum& quorum,
+std::optional<Finding> take_cause_of_no_leader(const ClusterStatus& facts, const Quorum& quorum,
                                                std::vector<Finding>& found) {
   const auto of_voter = [&facts](std::string_view rule) {
     return
@@ -206,7 +206,7 @@ std::optional<Finding> take_cause_of_no_leader(const ClusterFacts& facts, const 
   return cause;
 }
 
-Finding no_leader(const ClusterFacts& facts, const Quorum& quorum, std::vector<Finding>& found) {
+Finding no_leader(const ClusterStatus& facts, const Quorum& quorum, std::vector<Finding>& found) {
   const bool lasts = facts.leaderless_us >= kElectionUs;
   if (auto cause = take_cause_of_no_leader(facts, quorum, found)) {
     if (lasts) cause->severity = Severity::kError;
@@ -230,7 +230,7 @@ std::string may_fail(size_t spare) {
 }
 
 // Of a cluster that has a leader and a quorum.
-std::string standing(const ClusterFacts& facts, const Quorum& quorum, size_t spare) {
+std::string standing(const ClusterStatus& facts, const Quorum& quorum, size_t spare) {
   if (facts.members.size() == 1) {
     return fmt::format("{} serves alone, and may not be taken down.", node_name(facts.self));
   }
@@ -243,9 +243,9 @@ std::string standing(const ClusterFacts& facts, const Quorum& quorum, size_t spa
 
 // One finding for each member that does not answer. Learners come first, because a voter that is
 // being replaced is expected to be down, and the replacement waits for the learner.
-std::vector<Finding> missing_members(const ClusterFacts& facts, const Quorum& quorum) {
+std::vector<Finding> missing_members(const ClusterStatus& facts, const Quorum& quorum) {
   std::vector<Finding> found;
-  for (const MemberFacts* member : quorum.silent) {
+  for (const MemberStatus* member : quorum.silent) {
     auto cause = waiting_replacement(facts, *member);
     if (!cause) cause = known_cause(*member);
     found.push_back(cause.value_or(silent_member(facts, *member)));
@@ -257,7 +257,7 @@ std::vector<Finding> missing_members(const ClusterFacts& facts, const Quorum& qu
 }
 
 // Nothing if this node has a leader, and that has a quorum.
-std::optional<Finding> outage(const ClusterFacts& facts, const Quorum& quorum,
+std::optional<Finding> outage(const ClusterStatus& facts, const Quorum& quorum,
                               std::vector<Finding>& found) {
   if (auto self = cut_off(facts)) return self;
   if (!quorum.there()) return no_majority(facts, quorum);
@@ -265,9 +265,9 @@ std::optional<Finding> outage(const ClusterFacts& facts, const Quorum& quorum,
   return std::nullopt;
 }
 
-Finding unfounded(const ClusterFacts& facts) {
+Finding unfounded(const ClusterStatus& facts) {
   std::vector<uint64_t> down;
-  for (const MemberFacts& member : facts.members) {
+  for (const MemberStatus& member : facts.members) {
     if (is_down(member)) down.push_back(member.id);
   }
   return {
@@ -280,7 +280,7 @@ Finding unfounded(const ClusterFacts& facts) {
 }
 
 // Nothing if this node belongs to the cluster.
-std::optional<Finding> outside_of_cluster(const ClusterFacts& facts) {
+std::optional<Finding> outside_of_cluster(const ClusterStatus& facts) {
   if (!facts.awaited_founders.empty()) return unfounded(facts);
   if (!facts.application.what.empty()) {
     return Finding{Severity::kError, "no-id", facts.self,
@@ -303,11 +303,11 @@ std::optional<Finding> outside_of_cluster(const ClusterFacts& facts) {
 
 }  // namespace
 
-std::vector<Finding> findings(const ClusterFacts& facts) {
+std::vector<Finding> findings(const ClusterStatus& facts) {
   if (auto alone = outside_of_cluster(facts)) return {std::move(*alone)};
   std::vector<Finding> all;
   if (auto writes = waiting_writes(facts)) all.push_back(std::move(*writes));
-  for (const MemberFacts& member : facts.members) judge_member(facts, member, all);
+  for (const MemberStatus& member : facts.members) judge_member(facts, member, all);
   compare_members(facts, all);
   if (!facts.import_source.empty()) all.push_back(import_mode(facts));
   const Quorum quorum(facts);

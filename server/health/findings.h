@@ -9,13 +9,13 @@
 #include <vector>
 
 #include "server/command/table/host.h"
-#include "server/health/node_facts.h"
-#include "server/health/process_facts.h"
+#include "server/health/node_report.h"
+#include "server/health/process_status.h"
 #include "server/stats/finding.h"
 
 namespace raftkv::server {
 
-struct MemberFacts {
+struct MemberStatus {
   uint64_t id = 0;
   MemberRole role = MemberRole::kVoter;
   std::string address{};  // for clients
@@ -27,11 +27,11 @@ struct MemberFacts {
   std::optional<uint64_t> behind{};  // entries, as the leader knows it
   uint64_t behind_s = 0;             // for how long it has lacked the first of these
   int64_t clock_us = 0;              // how far its clock is ahead of this node's
-  std::optional<NodeFacts> told{};   // its newest report about itself
+  std::optional<NodeReport> told{};   // its newest report about itself
 };
 
 // The cluster as one node sees it.
-struct ClusterFacts {
+struct ClusterStatus {
   uint64_t self = 0;
   MembershipState belonging = MembershipState::kVoter;
   uint64_t leader = 0;                 // 0: none is known
@@ -40,11 +40,11 @@ struct ClusterFacts {
   uint64_t data_undecided = 0;         // DigestStatus::undecided
   uint64_t now_s = 0;                  // Unix time
   int64_t clock_skew_us = 0;           // how far the cluster's time is ahead of this node's clock
-  std::vector<MemberFacts> members{};  // by id, this node included
+  std::vector<MemberStatus> members{};  // by id, this node included
   size_t listed_nodes = 0;         // in this node's --cluster; known only if it is the sole member
-  std::string awaited_founders{};  // ProcessFacts::awaited_founders
-  ApplicationFacts application{};
-  VersionFacts versions{};
+  std::string awaited_founders{};  // ProcessStatus::awaited_founders
+  ApplicationStats application{};
+  VersionStatus versions{};
   std::optional<uint64_t> backup_age_s{};  // nothing: there was no backup
   std::string import_source{};             // empty unless the cluster is in import mode
 };
@@ -52,6 +52,6 @@ struct ClusterFacts {
 // The most severe finding comes first, and there is always at least one. The first says whether all
 // is well. Unless it is an error, it also names the leader, and says whether a node may be taken
 // down. Where the cause of a problem is known, its symptoms have no findings of their own.
-std::vector<Finding> findings(const ClusterFacts& facts);
+std::vector<Finding> findings(const ClusterStatus& facts);
 
 }  // namespace raftkv::server

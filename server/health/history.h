@@ -12,7 +12,7 @@ struct Sample {
   uint64_t second = 0;     // Unix time
   uint64_t leader = 0;     // 0: none
   uint64_t commands = 0;   // in that second, of all nodes
-  uint64_t median_us = 0;  // of the leader's replies (NodeFacts)
+  uint64_t median_us = 0;  // of the leader's replies (NodeReport)
   uint64_t p99_us = 0;
   uint64_t sync_p99_us = 0;  // on the slowest disk
   uint64_t behind = 0;       // entries, of the follower that is behind most

@@ -32,7 +32,7 @@ bool nearly(uint64_t value, uint64_t limit) {
   return limit != 0 && value > limit / 10 * 9;
 }
 
-void judge_disk(bool leads, const std::string& who, const NodeFacts& told, uint64_t id,
+void judge_disk(bool leads, const std::string& who, const NodeReport& told, uint64_t id,
                 std::vector<Finding>& all) {
   if (told.disk_full) {
     all.push_back({leads ? Severity::kError : Severity::kWarning, "disk-full", id,
@@ -53,7 +53,7 @@ void judge_disk(bool leads, const std::string& who, const NodeFacts& told, uint6
   }
 }
 
-void judge_snapshots(const std::string& who, const NodeFacts& told, uint64_t id,
+void judge_snapshots(const std::string& who, const NodeReport& told, uint64_t id,
                      std::vector<Finding>& all) {
   if (!told.snapshot_error.empty()) {
     all.push_back({Severity::kWarning, "snapshot", id,
@@ -69,7 +69,7 @@ void judge_snapshots(const std::string& who, const NodeFacts& told, uint64_t id,
   }
 }
 
-void judge_process(const std::string& who, const NodeFacts& told, uint64_t id,
+void judge_process(const std::string& who, const NodeReport& told, uint64_t id,
                    std::vector<Finding>& all) {
   if (!told.reload_error.empty()) {
     all.push_back({Severity::kWarning, "reload", id,
@@ -92,7 +92,7 @@ void judge_process(const std::string& who, const NodeFacts& told, uint64_t id,
   }
 }
 
-void judge_certificate(uint64_t now_s, const std::string& who, const NodeFacts& told, uint64_t id,
+void judge_certificate(uint64_t now_s, const std::string& who, const NodeReport& told, uint64_t id,
                        std::vector<Finding>& all) {
   if (!told.tls_error.empty()) {
     all.push_back({Severity::kWarning, "tls-files", id,
@@ -112,7 +112,7 @@ void judge_certificate(uint64_t now_s, const std::string& who, const NodeFacts& 
 }
 
 // "1204 log entries and 42 s": what is 0 or not known is left out.
-std::string distance_text(const MemberFacts& member) {
+std::string distance_text(const MemberStatus& member) {
   const std::string time = member.behind_s == 0 ? "" : duration_text(member.behind_s * 1'000'000);
   if (member.behind.value_or(0) == 0) return time;
   return fmt::format("{} log entries{}{}", *member.behind, time.empty() ? "" : " and ", time);
@@ -120,12 +120,12 @@ std::string distance_text(const MemberFacts& member) {
 
 }  // namespace
 
-uint64_t clients_max(const NodeFacts& told) {
+uint64_t clients_max(const NodeReport& told) {
   const auto most = told.settings.find("maxclients");
   return most == told.settings.end() ? 0 : std::strtoull(most->second.c_str(), nullptr, 10);
 }
 
-void judge_member(const ClusterFacts& facts, const MemberFacts& member, std::vector<Finding>& all) {
+void judge_member(const ClusterStatus& facts, const MemberStatus& member, std::vector<Finding>& all) {
   if (!member.answers) return;
   const std::string who = node_name(member.id);
   if (auto disk = hanging_disk(member)) {
@@ -146,7 +146,7 @@ void judge_member(const ClusterFacts& facts, const MemberFacts& member, std::vec
                    "processor or its network is too slow for the writes."});
   }
   if (!member.told) return;
-  const NodeFacts& told = *member.told;
+  const NodeReport& told = *member.told;
   judge_disk(member.id == facts.leader, who, told, member.id, all);
   judge_snapshots(who, told, member.id, all);
   judge_process(who, told, member.id, all);

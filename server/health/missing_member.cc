@@ -17,8 +17,8 @@ constexpr uint64_t kHeardUs = 1'500'000;
 // Below the default of --disk_stall_ms, so that the cause is known when a leader steps down.
 constexpr uint64_t kDiskHangsUs = 1'500'000;
 
-// The link's error has the reason, and most have an advice after it (server/peer/peer_book.cc).
-std::optional<Finding> failed_handshake(const MemberFacts& member) {
+// The link's error has the reason, and most have an advice after it (server/peer/peer_registry.cc).
+std::optional<Finding> failed_handshake(const MemberStatus& member) {
   const std::string_view error = member.last_error;
   if (!error.starts_with("we refuse it") && !error.starts_with("it refuses us")) {
     return std::nullopt;
@@ -35,7 +35,7 @@ std::optional<Finding> failed_handshake(const MemberFacts& member) {
 }
 
 // The id of another node that answers at the member's address; 0 if there is none.
-uint64_t node_in_place_of(const MemberFacts& member) {
+uint64_t node_in_place_of(const MemberStatus& member) {
   constexpr std::string_view kRefusal = "it refuses us: this is node ";
   const std::string& error = member.last_error;
   uint64_t id = 0;
@@ -45,7 +45,7 @@ uint64_t node_in_place_of(const MemberFacts& member) {
   return id;
 }
 
-std::string advice_on_silence(const ClusterFacts& facts, const MemberFacts& member) {
+std::string advice_on_silence(const ClusterStatus& facts, const MemberStatus& member) {
   const std::string who = node_name(member.id);
   const bool only_leader_misses =
       facts.leader != 0 && facts.leader != facts.self && member.silent_us < kHeardUs;
@@ -61,7 +61,7 @@ std::string advice_on_silence(const ClusterFacts& facts, const MemberFacts& memb
     return fmt::format("{}. Its name is {}. If its disk is lost, start it with an empty one.",
                        action, member.name);
   }
-  const auto learner = std::ranges::find(facts.members, MemberRole::kLearner, &MemberFacts::role);
+  const auto learner = std::ranges::find(facts.members, MemberRole::kLearner, &MemberStatus::role);
   if (learner != facts.members.end()) {
     return fmt::format("{}, unless {} is replacing it.", action, node_name(learner->id));
   }
@@ -71,18 +71,18 @@ std::string advice_on_silence(const ClusterFacts& facts, const MemberFacts& memb
 }  // namespace
 
 // A machine refuses connections to a port on which no process listens.
-bool is_down(const MemberFacts& member) {
+bool is_down(const MemberStatus& member) {
   return member.last_error == "connection refused";
 }
 
-bool has_lost_data(const MemberFacts& member) {
+bool has_lost_data(const MemberStatus& member) {
   return member.last_error.contains(fmt::format("node {} is not the one that it was", member.id)) ||
          member.last_error.contains(fmt::format("node {} has an empty data directory", member.id));
 }
 
-std::optional<Finding> waiting_replacement(const ClusterFacts& facts, const MemberFacts& member) {
+std::optional<Finding> waiting_replacement(const ClusterStatus& facts, const MemberStatus& member) {
   const uint64_t id = node_in_place_of(member);
-  if (id == 0 || std::ranges::count(facts.members, id, &MemberFacts::id) != 0) return std::nullopt;
+  if (id == 0 || std::ranges::count(facts.members, id, &MemberStatus::id) != 0) return std::nullopt;
   return Finding{
       Severity::kWarning, "replacement", member.id,
       fmt::format("{} waits at the address of {}.", node_name(id), node_name(member.id)),
@@ -91,7 +91,7 @@ std::optional<Finding> waiting_replacement(const ClusterFacts& facts, const Memb
                   member.id, id, member.address, member.peer_address)};
 }
 
-std::optional<Finding> hanging_disk(const MemberFacts& member) {
+std::optional<Finding> hanging_disk(const MemberStatus& member) {
   if (!member.told || member.silent_us >= kHeardUs) return std::nullopt;
   // A full disk finishes no write either, and has its own finding.
   if (member.told->disk_wait_us < kDiskHangsUs || member.told->disk_full) return std::nullopt;
@@ -102,12 +102,12 @@ std::optional<Finding> hanging_disk(const MemberFacts& member) {
                  "finishes."};
 }
 
-std::optional<Finding> known_cause(const MemberFacts& member) {
+std::optional<Finding> known_cause(const MemberStatus& member) {
   if (auto disk = hanging_disk(member)) return disk;
   return failed_handshake(member);
 }
 
-Finding silent_member(const ClusterFacts& facts, const MemberFacts& member) {
+Finding silent_member(const ClusterStatus& facts, const MemberStatus& member) {
   const std::string who =
       node_name(member.id) + (member.role == MemberRole::kLearner ? ", a learner," : "");
   const std::string error = member.last_error.empty() ? "" : " (" + member.last_error + ")";

@@ -55,8 +55,8 @@ constexpr std::string_view kSharedSettings[] = {"client-query-buffer-limit",
                                                 "tls-auth-clients",
                                                 "tls-auth-clients-user"};
 
-NodeFacts::Settings shared_settings(const std::vector<Setting>& all) {
-  NodeFacts::Settings shared;
+NodeReport::Settings shared_settings(const std::vector<Setting>& all) {
+  NodeReport::Settings shared;
   for (const Setting& setting : all) {
     if (std::ranges::find(kSharedSettings, setting.name) == std::end(kSharedSettings)) continue;
     shared[setting.name] = setting.value.empty() ? "(none)" : setting.value;
@@ -109,7 +109,7 @@ uint64_t sync_p99(const std::vector<uint64_t>& counts, const std::vector<uint64_
 
 }  // namespace
 
-Monitor::Monitor(Host& host, const ProcessFacts& process, std::string http, Send send)
+Monitor::Monitor(Host& host, const ProcessStatus& process, std::string http, Send send)
     : host_(host), process_(process), http_(std::move(http)), send_(std::move(send)) {}
 
 void Monitor::tick(uint64_t now_us) {
@@ -137,17 +137,17 @@ void Monitor::look_for_leader() {
   if (caught_up_ || host_.dataset.loading()) return;
   if (status.leader == host_.cluster.self_id()) {
     target_ = status.commit;
-  } else if (const NodeFacts* facts = facts_of(status.leader); facts != nullptr && target_ == 0) {
+  } else if (const NodeReport* facts = facts_of(status.leader); facts != nullptr && target_ == 0) {
     target_ = facts->commit;
   }
   caught_up_ = target_ != 0 && host_.dataset.applied_index() >= target_;
 }
 
-NodeFacts Monitor::measure() {
+NodeReport Monitor::measure() {
   const Stats& stats = host_.node.stats();
-  const DiskFacts disk = host_.persistence.disk();
+  const DiskStats disk = host_.persistence.disk();
   const raft::Status status = host_.cluster.raft_status();
-  NodeFacts facts{
+  NodeReport facts{
       .release = kRaftkvVersion,
       .http = http_,
       .uptime_s = (now_us_ - std::min(now_us_, host_.node.started_monotonic_us())) / 1'000'000,
@@ -235,9 +235,9 @@ void Monitor::note_followers() {
 void Monitor::note_unheard() {
   own_.unheard.clear();
   const auto before = std::exchange(missed_since_us_, {});
-  const NodeFacts* leader = facts_of(own_.leader);
+  const NodeReport* leader = facts_of(own_.leader);
   if (leader == nullptr || own_.leader == host_.cluster.self_id()) return;
-  for (const NodeFacts::Follower& follower : leader->followers) {
+  for (const NodeReport::Follower& follower : leader->followers) {
     if (facts_of(follower.id) != nullptr || !is_member(follower.id)) continue;
     const auto known = before.find(follower.id);
     const uint64_t since_us = known == before.end() ? now_us_ : known->second;
@@ -287,7 +287,7 @@ uint64_t Monitor::sync_minute_p99(const std::vector<uint64_t>& histogram) {
 
 void Monitor::tell_others() {
   own_.wall_us = host_.node.wall_us();
-  const std::string note = encode_node_facts(own_);
+  const std::string note = encode_node_report(own_);
   for (const Member& member : host_.cluster.members()) {
     if (member.id != host_.cluster.self_id()) send_(member.id, note);
   }
@@ -300,7 +300,7 @@ bool Monitor::is_member(uint64_t id) const {
 }
 
 bool Monitor::hear(uint64_t from, std::string_view note, uint64_t waited_us) {
-  auto facts = decode_node_facts(note);
+  auto facts = decode_node_report(note);
   if (!facts) return false;
   if (!is_member(from)) return true;
   Heard& heard = heard_[from];
@@ -314,7 +314,7 @@ bool Monitor::hear(uint64_t from, std::string_view note, uint64_t waited_us) {
   return true;
 }
 
-const NodeFacts* Monitor::facts_of(uint64_t member) const {
+const NodeReport* Monitor::facts_of(uint64_t member) const {
   if (member == host_.cluster.self_id()) return &own_;
   const auto heard = heard_.find(member);
   const bool lately = heard != heard_.end() && now_us_ < heard->second.at_us + kSilentUs;
@@ -324,7 +324,7 @@ const NodeFacts* Monitor::facts_of(uint64_t member) const {
 void Monitor::take_sample(uint64_t second) {
   Sample sample{.second = second, .leader = host_.cluster.raft_status().leader};
   for (const Member& member : host_.cluster.members()) {
-    const NodeFacts* facts = facts_of(member.id);
+    const NodeReport* facts = facts_of(member.id);
     if (facts == nullptr) continue;
     sample.commands += facts->commands;
     sample.errors += facts->errors.value_or(0);
@@ -333,7 +333,7 @@ void Monitor::take_sample(uint64_t second) {
     sample.median_us = facts->median_us;
     sample.p99_us = facts->p99_us;
     sample.commit = facts->commit;
-    for (const NodeFacts::Follower& follower : facts->followers) {
+    for (const NodeReport::Follower& follower : facts->followers) {
       sample.behind = std::max(sample.behind, follower.behind);
     }
   }
@@ -348,15 +348,15 @@ uint64_t Monitor::behind_s(uint64_t applied) const {
   return first == samples.end() ? 0 : samples.back().second - first->second;
 }
 
-MemberFacts Monitor::member_facts(const Member& member, const raft::Status& status) const {
-  MemberFacts facts{.id = member.id,
+MemberStatus Monitor::member_facts(const Member& member, const raft::Status& status) const {
+  MemberStatus facts{.id = member.id,
                     .role = member.role,
                     .address = client_endpoint(member).to_string(),
                     .peer_address = peer_endpoint(member).to_string(),
                     .name = name_of(member)};
   bool heard_by_leader = true;  // as far as this node knows
-  if (const NodeFacts* leader = facts_of(status.leader)) {
-    const auto known = std::ranges::find(leader->followers, member.id, &NodeFacts::Follower::id);
+  if (const NodeReport* leader = facts_of(status.leader)) {
+    const auto known = std::ranges::find(leader->followers, member.id, &NodeReport::Follower::id);
     if (known != leader->followers.end()) {
       facts.behind = known->behind;
     } else {
@@ -405,10 +405,10 @@ MemberFacts Monitor::member_facts(const Member& member, const raft::Status& stat
   return facts;
 }
 
-ClusterFacts Monitor::cluster() const {
+ClusterStatus Monitor::cluster() const {
   const raft::Status status = host_.cluster.raft_status();
-  const MembershipFacts membership = host_.cluster.membership();
-  ClusterFacts facts{.self = host_.cluster.self_id(),
+  const MembershipStatus membership = host_.cluster.membership();
+  ClusterStatus facts{.self = host_.cluster.self_id(),
                      .belonging = membership.self,
                      .leader = status.leader,
                      .leaderless_us = status.leader != 0 ? 0 : now_us_ - led_us_,

@@ -13,8 +13,8 @@
 #include "server/command/table/host.h"
 #include "server/health/findings.h"
 #include "server/health/history.h"
-#include "server/health/node_facts.h"
-#include "server/health/process_facts.h"
+#include "server/health/node_report.h"
+#include "server/health/process_status.h"
 
 namespace raftkv::server {
 
@@ -22,18 +22,18 @@ class Monitor {
  public:
   using Send = std::function<void(uint64_t to, std::string note)>;
 
-  // `http`: NodeFacts::http.
-  Monitor(Host& host, const ProcessFacts& process, std::string http, Send send);
+  // `http`: NodeReport::http.
+  Monitor(Host& host, const ProcessStatus& process, std::string http, Send send);
 
   // To be called twice a second, with the monotonic clock.
   void tick(uint64_t now_us);
   // A note of another member. False if the note is not for this class.
   bool hear(uint64_t from, std::string_view note, uint64_t waited_us = 0);
 
-  ClusterFacts cluster() const;
+  ClusterStatus cluster() const;
   const History& history() const { return history_; }
   // What this node told the others last.
-  const NodeFacts& own() const { return own_; }
+  const NodeReport& own() const { return own_; }
   // Whether this node has reached the commit index that it saw when it learned of a leader. Only
   // then are its data worth reading. This stays true, because a follower always lags a little.
   bool caught_up() const { return caught_up_; }
@@ -41,11 +41,11 @@ class Monitor {
  private:
   struct Heard {
     uint64_t at_us = 0;  // monotonic
-    NodeFacts facts;
+    NodeReport facts;
     std::deque<int64_t> clock_us;  // how far it seemed ahead, the last times
   };
 
-  NodeFacts measure();
+  NodeReport measure();
   uint64_t take_rate(uint64_t counter, uint64_t& previous) const;
   void note_members(uint64_t since_us);
   void note_followers();
@@ -57,19 +57,19 @@ class Monitor {
   void take_sample(uint64_t second);
   void look_for_leader();
   bool is_member(uint64_t id) const;
-  MemberFacts member_facts(const Member& member, const raft::Status& status) const;
+  MemberStatus member_facts(const Member& member, const raft::Status& status) const;
   // The member's recent facts; null if the member is silent.
-  const NodeFacts* facts_of(uint64_t member) const;
+  const NodeReport* facts_of(uint64_t member) const;
   uint64_t behind_s(uint64_t applied) const;
   uint64_t sync_minute_p99(const std::vector<uint64_t>& histogram);
 
   Host& host_;
-  const ProcessFacts& process_;
+  const ProcessStatus& process_;
   const std::string http_;
   const Send send_;
 
   History history_;
-  NodeFacts own_;
+  NodeReport own_;
   std::map<uint64_t, Heard> heard_;
   // By member: since when this node knows that it is one.
   std::map<uint64_t, uint64_t> member_since_us_;
@@ -94,7 +94,7 @@ class Monitor {
   uint64_t commands_ = 0;
   uint64_t errors_ = 0;
   DurationHistogram replies_;
-  std::vector<uint64_t> syncs_;  // DiskFacts::sync_histogram
+  std::vector<uint64_t> syncs_;  // DiskStats::sync_histogram
   // The same, half a minute to a minute ago, and up to half a minute ago.
   std::vector<uint64_t> minute_syncs_;
   std::vector<uint64_t> half_minute_syncs_;

@@ -9,9 +9,9 @@ namespace {
 constexpr uint64_t kSuccessorBehindSecondsMax = 1;
 constexpr uint64_t kFreshReportUs = 2'000'000;
 
-bool could_lead(const MemberFacts& member, uint64_t election_timeout_us) {
+bool could_lead(const MemberStatus& member, uint64_t election_timeout_us) {
   if (member.role != MemberRole::kVoter || !member.answers || !member.told) return false;
-  const NodeFacts& node = *member.told;
+  const NodeReport& node = *member.told;
   return member.silent_us < kFreshReportUs && member.behind_s <= kSuccessorBehindSecondsMax &&
          !node.loading && !node.repairing && !node.disk_full &&
          node.disk_wait_us < election_timeout_us && node.unheard.empty();
@@ -19,17 +19,17 @@ bool could_lead(const MemberFacts& member, uint64_t election_timeout_us) {
 
 }  // namespace
 
-uint64_t PreferredLeader::successor(const ClusterFacts& facts, uint64_t election_timeout_us,
+uint64_t PreferredLeader::successor(const ClusterStatus& facts, uint64_t election_timeout_us,
                                     uint64_t now_us) {
   const std::map<uint64_t, uint64_t> before = std::exchange(healthy_since_us_, {});
-  const auto self = std::ranges::find(facts.members, facts.self, &MemberFacts::id);
+  const auto self = std::ranges::find(facts.members, facts.self, &MemberStatus::id);
   if (facts.leader != facts.self || facts.changing || self == facts.members.end()) return 0;
   // The next leader would not keep the pause.
   if (self->told->pauses_writes) return 0;
   if (now_us - handed_over_us_ >= kForgetUs) doublings_ = 0;
 
-  const MemberFacts* best = &*self;
-  for (const MemberFacts& member : facts.members) {
+  const MemberStatus* best = &*self;
+  for (const MemberStatus& member : facts.members) {
     if (!could_lead(member, election_timeout_us)) continue;
     if (member.told->leader_priority <= self->told->leader_priority) continue;
     const auto known = before.find(member.id);

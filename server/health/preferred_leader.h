@@ -20,7 +20,7 @@ class PreferredLeader {
 
   // Call this twice a second, with the monotonic clock. Returns the node to which this one should
   // hand over now, or 0.
-  uint64_t successor(const ClusterFacts& facts, uint64_t election_timeout_us, uint64_t now_us);
+  uint64_t successor(const ClusterStatus& facts, uint64_t election_timeout_us, uint64_t now_us);
 
  private:
   std::map<uint64_t, uint64_t> healthy_since_us_;  // of the voters that rank above this leader

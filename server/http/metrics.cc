@@ -82,7 +82,7 @@ void write_numbers(std::vector<InfoNumber> numbers, MetricsText& text) {
   }
 }
 
-void write_syncs(const DiskFacts& disk, uint64_t sync_us, MetricsText& text) {
+void write_syncs(const DiskStats& disk, uint64_t sync_us, MetricsText& text) {
   constexpr std::string_view kName = "raft_sync_duration_seconds";
   text.begin(kName, "histogram", "How long writing to the log took, with its sync.");
   uint64_t count = 0;
@@ -107,7 +107,7 @@ void write_links(const std::vector<PeerLink>& links, MetricsText& text) {
         [](const PeerLink& link) { return static_cast<double>(link.round_trip_us) / 1e6; });
 }
 
-void write_tls(const TlsFacts& tls, MetricsText& text) {
+void write_tls(const TlsStatus& tls, MetricsText& text) {
   text.one("tls_plain_clients", "Connections of clients to this node without TLS.",
            static_cast<double>(tls.plain_clients));
   text.one("tls_certificate_expiry_timestamp_seconds",
@@ -144,7 +144,7 @@ std::string busy_metrics_text(const raft::Status& status, uint64_t away_us) {
   return text.take();
 }
 
-std::string metrics_text(Host& host, const ProcessFacts& process) {
+std::string metrics_text(Host& host, const ProcessStatus& process) {
   MetricsText text;
   write_role(host.cluster.raft_status(), 0, text);
   text.one("disk_free_bytes", "Free space on the disk of the data directory.",

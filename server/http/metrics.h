@@ -9,7 +9,7 @@
 #include <string_view>
 
 #include "server/command/table/host.h"
-#include "server/health/process_facts.h"
+#include "server/health/process_status.h"
 
 namespace raftkv::server {
 
@@ -28,7 +28,7 @@ std::span<const MetricSpec> metric_specs();
 // The numbers of INFO that have no metric.
 std::span<const std::string_view> facts_without_metric();
 
-std::string metrics_text(Host& host, const ProcessFacts& process);
+std::string metrics_text(Host& host, const ProcessStatus& process);
 // The few metrics that need no main thread, which has been away for `away_us`.
 std::string busy_metrics_text(const raft::Status& status, uint64_t away_us);
 

@@ -45,7 +45,7 @@ const Routes::Route Routes::kRoutes[] = {
     {"/api/events", &Routes::events, false, true},
 };
 
-std::vector<ReadyCheck> ready_checks(const Host& host, const ProcessFacts& process,
+std::vector<ReadyCheck> ready_checks(const Host& host, const ProcessStatus& process,
                                      const Monitor& monitor) {
   const MembershipState self = host.cluster.membership().self;
   return {
@@ -63,7 +63,7 @@ std::vector<ReadyCheck> ready_checks(const Host& host, const ProcessFacts& proce
 }
 
 std::optional<HttpResponse> answer_while_busy(const ClusterState& cluster,
-                                              const raft::Status& status, const BusyFacts& busy,
+                                              const raft::Status& status, const BusyStatus& busy,
                                               const HttpRequest& request) {
   const auto verdict = [&busy](bool good, std::string_view yes, std::string_view no) {
     return HttpResponse{.status = good ? 200 : 503,

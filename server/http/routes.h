@@ -21,11 +21,11 @@ struct ReadyCheck {
   bool passed = false;
   std::string_view otherwise;  // what is wrong if it has not passed
 };
-std::vector<ReadyCheck> ready_checks(const Host& host, const ProcessFacts& process,
+std::vector<ReadyCheck> ready_checks(const Host& host, const ProcessStatus& process,
                                      const Monitor& monitor);
 
 // What the standby thread knows while the main thread is away.
-struct BusyFacts {
+struct BusyStatus {
   uint64_t away_us = 0;
   bool hangs = false;      // for so long that this node gives up its leadership
   bool was_ready = false;  // by ready_checks(), shortly before
@@ -34,13 +34,13 @@ struct BusyFacts {
 // The standby's response; nothing if only the main thread can answer. Asks `cluster` only for its
 // members.
 std::optional<HttpResponse> answer_while_busy(const ClusterState& cluster,
-                                              const raft::Status& status, const BusyFacts& busy,
+                                              const raft::Status& status, const BusyStatus& busy,
                                               const HttpRequest& request);
 
 class Routes {
  public:
   // The arguments must outlive this object.
-  Routes(Host& host, const ProcessFacts& process, const Monitor& monitor)
+  Routes(Host& host, const ProcessStatus& process, const Monitor& monitor)
       : host_(host), process_(process), monitor_(monitor) {}
 
   HttpResponse answer(const HttpRequest& request);
@@ -62,7 +62,7 @@ class Routes {
   static const Route kRoutes[];
 
   Host& host_;
-  const ProcessFacts& process_;
+  const ProcessStatus& process_;
   const Monitor& monitor_;
   // The last response to /metrics. It is reused for a moment, because it is expensive to produce.
   std::string metrics_;

@@ -28,7 +28,7 @@ Json number_or_null(const std::optional<uint64_t>& number) {
 
 // The name by which Sentinel clients know the cluster. Its default does not tell clusters apart, so
 // the beginning of the id stands in for it.
-std::string cluster_name(const NodeFacts::Settings& settings, const std::string& cluster_id) {
+std::string cluster_name(const NodeReport::Settings& settings, const std::string& cluster_id) {
   const auto name = settings.find("sentinel_name");
   if (name != settings.end() && name->second != "mymaster") return name->second;
   return cluster_id.substr(0, 8);
@@ -37,7 +37,7 @@ std::string cluster_name(const NodeFacts::Settings& settings, const std::string&
 // The URL of a member's own status page. Empty if a browser that shows this page may be unable to
 // open it. A machine that forwards ports to containers may not know their names. So there the URL
 // has the name of that machine, and the port that the member has inside.
-std::string page_of(const MemberFacts& member, const std::string& forwarded_by) {
+std::string page_of(const MemberStatus& member, const std::string& forwarded_by) {
   if (!member.told) return "";
   const auto http = parse_endpoint(member.told->http);
   const auto client = parse_endpoint(member.address);
@@ -49,7 +49,7 @@ std::string page_of(const MemberFacts& member, const std::string& forwarded_by) 
                      format_host_port(everywhere ? reachable : http->host, http->port));
 }
 
-Json json_of(const MemberFacts& member, const std::string& forwarded_by) {
+Json json_of(const MemberStatus& member, const std::string& forwarded_by) {
   Json json = {{"id", member.id},
                {"role", member_role_text(member.role)},
                {"address", member.address},
@@ -101,7 +101,7 @@ Json json_of(const History& history, uint64_t since_s) {
 
 std::string status_json(const Host& host, const Monitor& monitor, const EventLog& events,
                         uint64_t since_s, const std::string& forwarded_by) {
-  const ClusterFacts cluster = monitor.cluster();
+  const ClusterStatus cluster = monitor.cluster();
   Json found = Json::array();
   for (const Finding& finding : findings(cluster)) {
     found.push_back({{"severity", severity_name(finding.severity)},
@@ -111,7 +111,7 @@ std::string status_json(const Host& host, const Monitor& monitor, const EventLog
                      {"advice", finding.advice}});
   }
   Json members = Json::array();
-  for (const MemberFacts& member : cluster.members) {
+  for (const MemberStatus& member : cluster.members) {
     members.push_back(json_of(member, forwarded_by));
   }
   const uint64_t since_us = std::min(since_s, UINT64_MAX / 1'000'000) * 1'000'000;

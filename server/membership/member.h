@@ -43,7 +43,7 @@ enum class MembershipState : uint8_t {
 };
 
 // The membership in force on this node: the newest in its log, committed or not.
-struct MembershipFacts {
+struct MembershipStatus {
   raft::Index index = 0;  // of its log entry, 0: the first membership of the group
   bool joint = false;     // on the way from one set of voters to another
   bool committed = true;  // as far as this node knows

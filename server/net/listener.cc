@@ -108,7 +108,7 @@ class ClientListener::Impl {
   void accept(ListeningSocket& listener, const OpenSession& open_session, int status);
   bool has_room(size_t descriptors);
   void shed_one();
-  size_t not_logged_in_max(bool single_port) const;
+  size_t not_logged_in_max(bool standalone_port) const;
   size_t handshakes_max() const;
   std::string_view refusal(bool from_loopback, size_t descriptors);
   std::string_view refusal_of_relayed(const ClientSource& source) const;
@@ -292,10 +292,10 @@ void ClientListener::Impl::welcome(std::unique_ptr<ClientConnection> made, int e
 
 // Nodes that pass clients on can't tell which of them have logged in. So for the single port this
 // limit keeps a quarter of their places free, assuming that they have as many as this node.
-size_t ClientListener::Impl::not_logged_in_max(bool single_port) const {
+size_t ClientListener::Impl::not_logged_in_max(bool standalone_port) const {
   const size_t clients_max = context_.options.clients_max;
   const size_t limit = std::max(kNotLoggedInLimitMin, clients_max / 2);
-  if (!single_port) return limit;
+  if (!standalone_port) return limit;
   const size_t places = clients_max * std::min(descriptors_, descriptors_for_) / descriptors_for_;
   return std::min(limit, places - places / 4);
 }
@@ -344,7 +344,7 @@ void ClientListener::Impl::evict_clients() {
   if (limit == 0) return;
   trim_clients(limit);
   if (all.buffers + all.unsent <= limit) return;
-  const MemoryFacts facts = views_.dataset.memory();
+  const MemoryStats facts = views_.dataset.memory();
   size_t shared = facts.retained + facts.excess_reply_bytes;
   const auto size_of = [&shared](const ClientMemory& memory) {
     return memory.buffers + std::min(memory.unsent, shared);

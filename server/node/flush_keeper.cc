@@ -45,7 +45,7 @@ struct FlushKeeper::Copy {
     const std::string snapshot = data_dir + "/snapshots/" + storage::snapshot_name(base);
     if (base.index != 0) {
       // After --force_new_cluster the snapshot has the old id, and an archive has only one.
-      const auto facts = storage::read_snapshot_facts(snapshot);
+      const auto facts = storage::read_snapshot_header(snapshot);
       if (!facts) return std::unexpected(facts.error());
       cluster_id = facts->cluster_id;
     }
@@ -120,7 +120,7 @@ void FlushKeeper::note(const Flush& flush) {
 // A leader begins a snapshot only after the writes in flight are applied. If there is always a
 // flush among those, the log would never be cut.
 bool FlushKeeper::would_starve_snapshot(const Flush& flush) const {
-  const SnapshotKeeper& snapshots = replica_.dataset().snapshots();
+  const SnapshotManager& snapshots = replica_.dataset().snapshots();
   return delays_.base == snapshots.newest().index && delays_.count >= kArchivesMax &&
          flush.keys <= delays_.keys_max && snapshots.is_wanted(replica_.state());
 }
@@ -154,7 +154,7 @@ bool FlushKeeper::advance(const std::string& cluster_id) {
     if (has_expired(kept)) remove(path_of(kept));
     return has_expired(kept);
   });
-  SnapshotKeeper& snapshots = replica_.dataset().snapshots();
+  SnapshotManager& snapshots = replica_.dataset().snapshots();
   if (!snapshots.is_held() || busy_ || stopped_) return false;
   if (copy_ != nullptr) continue_copy();
   if (copy_ != nullptr) return false;

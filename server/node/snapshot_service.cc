@@ -106,7 +106,7 @@ void SnapshotService::start(Replica& replica, PeerLoop& peer_loop, PeerTransport
   uv_timer_start(
       &progress_timer_,
       [](uv_timer_t* timer) {
-        const auto facts = static_cast<SnapshotService*>(timer->data)->load_facts();
+        const auto facts = static_cast<SnapshotService*>(timer->data)->load_progress();
         if (!facts || facts->bytes_total == 0) return;
         LOG(INFO) << "loaded " << 100 * facts->bytes / facts->bytes_total << " % of the snapshot, "
                   << facts->keys << " keys";
@@ -114,10 +114,10 @@ void SnapshotService::start(Replica& replica, PeerLoop& peer_loop, PeerTransport
       kTellProgressMs, kTellProgressMs);
 }
 
-std::optional<LoadFacts> SnapshotService::load_facts() const {
+std::optional<LoadStatus> SnapshotService::load_progress() const {
   if (load_ == nullptr) return std::nullopt;
   const storage::LoadProgress& progress = load_->progress();
-  return LoadFacts{.bytes = progress.bytes,
+  return LoadStatus{.bytes = progress.bytes,
                    .bytes_total = progress.bytes_total,
                    .keys = progress.keys,
                    .keys_total = progress.keys_total,
@@ -311,7 +311,7 @@ void SnapshotService::install_loaded() {
     LOG(INFO) << "installed the snapshot at index " << install->meta.index << " of node "
               << install->from << ", " << keys << " keys";
   }
-  // Otherwise the replica has reached that index by itself, and its SnapshotKeeper removes the file
+  // Otherwise the replica has reached that index by itself, and its SnapshotManager removes the file
   // later. For the sender that is the same.
   end_install(install->meta.index);
 }

@@ -52,7 +52,7 @@ class SnapshotService {
   // any, in another thread.
   void start(Replica& replica, PeerLoop& peer_loop, PeerTransport& peers, Lost lost);
   // The progress while the first snapshot is being loaded, for INFO.
-  std::optional<LoadFacts> load_facts() const;
+  std::optional<LoadStatus> load_progress() const;
 
   // --- to and from other nodes -----------------------------------------------------------------
 

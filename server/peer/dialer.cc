@@ -7,8 +7,8 @@
 
 #include "base/check.h"
 #include "server/peer/fault.h"
-#include "server/peer/greeting.h"
-#include "server/peer/peer_book.h"
+#include "server/peer/handshake.h"
+#include "server/peer/peer_registry.h"
 
 namespace raftkv::server {
 namespace {
@@ -42,7 +42,7 @@ class Dialer::Attempt final : public FrameStream::Owner {
     if (stream_ == nullptr) {
       return end(fmt::format("the name server has not answered for {} yet", request_.host));
     }
-    stream_->close(greeting_ ? "no answer to the handshake in time" : "no connection in time");
+    stream_->close(handshake_ ? "no answer to the handshake in time" : "no connection in time");
   }
 
   void cancel() {
@@ -82,16 +82,16 @@ class Dialer::Attempt final : public FrameStream::Owner {
     stream_->set_timeouts(kPeerKeepaliveS, dialer_.options_.silence_max_ms);
     const auto lock = lock_if_any(dialer_.book_lock_);
     Hello hello = inquires() ? Hello{.purpose = request_.purpose, .inquiry = request_.inquiry}
-                             : dialer_.book_.hello(request_.peer_id, request_.purpose);
+                             : dialer_.registry_.hello(request_.peer_id, request_.purpose);
     hello.client = request_.client;
     hello.uses_leases = dialer_.options_.uses_leases;
-    greeting_.emplace(std::move(hello), dialer_.options_.current_secrets(), stream_->channel());
-    stream_->send(FrameType::kHello, greeting_->hello());
+    handshake_.emplace(std::move(hello), dialer_.options_.current_secrets(), stream_->channel());
+    stream_->send(FrameType::kHello, handshake_->hello());
     stream_->flush();
   }
 
   std::expected<void, std::string> on_frame(const Frame& frame) override {
-    const auto step = greeting_->on_frame(frame);
+    const auto step = handshake_->on_frame(frame);
     if (!step) {
       return fail(step.error());
     }
@@ -104,7 +104,7 @@ class Dialer::Attempt final : public FrameStream::Owner {
   std::expected<void, std::string> judge(const Hello& welcome) {
     if (inquires()) return {};
     const auto lock = lock_if_any(dialer_.book_lock_);
-    return dialer_.book_.judge_answer(welcome, request_.peer_id);
+    return dialer_.registry_.judge_answer(welcome, request_.peer_id);
   }
 
   std::expected<void, std::string> welcomed(const Hello& welcome) {
@@ -143,14 +143,14 @@ class Dialer::Attempt final : public FrameStream::Owner {
   Done done_;                            // empty once it was called or cancelled
   uint64_t since_ms_ = 0;                // loop time at which the lookup or the connection began
   std::unique_ptr<FrameStream> stream_;  // null during the lookup
-  std::optional<OutgoingGreeting> greeting_;  // once it is connected
+  std::optional<OutgoingHandshake> handshake_;  // once it is connected
   ErrorCode code_ = ErrorCode::kIo;           // of the failure that ends the attempt
 };
 
-Dialer::Dialer(uv_loop_t* loop, const PeerOptions& options, PeerBook& book, std::mutex* book_lock)
+Dialer::Dialer(uv_loop_t* loop, const PeerOptions& options, PeerRegistry& book, std::mutex* book_lock)
     : loop_(loop),
       options_(options),
-      book_(book),
+      registry_(book),
       book_lock_(book_lock),
       resolver_(loop, options.look_up, [this](const std::string& host, const std::string& error) {
         for_each_attempt([&](Attempt& attempt) { attempt.on_lookup(host, error); });

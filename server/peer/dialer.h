@@ -1,5 +1,5 @@
 // Opens all connections to the peer ports of other nodes: for messages, snapshots and clients. It
-// resolves the name, connects, shakes hands (greeting.h), and checks who has answered. Callers
+// resolves the name, connects, shakes hands (handshake.h), and checks who has answered. Callers
 // decide when to try again. Loop thread only.
 #pragma once
 
@@ -21,7 +21,7 @@
 
 namespace raftkv::server {
 
-class PeerBook;
+class PeerRegistry;
 
 class Dialer {
  public:
@@ -49,7 +49,7 @@ class Dialer {
 
   // The references must outlive the dialer. One that runs in another loop than the transport takes
   // `book_lock` whenever it uses the book or the secrets.
-  Dialer(uv_loop_t* loop, const PeerOptions& options, PeerBook& book,
+  Dialer(uv_loop_t* loop, const PeerOptions& options, PeerRegistry& book,
          std::mutex* book_lock = nullptr);
   // After stop() is done, if dial() was ever called.
   ~Dialer();
@@ -75,7 +75,7 @@ class Dialer {
 
   uv_loop_t* loop_;
   const PeerOptions& options_;
-  PeerBook& book_;
+  PeerRegistry& registry_;
   std::mutex* book_lock_;
   Resolver resolver_;
   std::map<Id, std::unique_ptr<Attempt>> attempts_;

@@ -24,7 +24,7 @@
 namespace raftkv::server {
 
 enum class FrameType : uint8_t {
-  // The handshake (server/peer/greeting.h):
+  // The handshake (server/peer/handshake.h):
   kHello = 1,    // the first frame of a dialler
   kWelcome = 2,  // the acceptor's answer, or
   kRefusal = 3,  // a text that says why the acceptor refuses the dialler

@@ -1,5 +1,5 @@
 // What a node says about itself when it meets another node. The dialler sends it in its first
-// frame, and the acceptor in its reply (server/peer/greeting.h).
+// frame, and the acceptor in its reply (server/peer/handshake.h).
 #pragma once
 
 #include <cstddef>

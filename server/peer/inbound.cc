@@ -8,11 +8,11 @@
 #include "server/peer/fault.h"
 
 namespace raftkv::server {
-Inbound::Inbound(uv_loop_t* loop, const PeerOptions& options, const PeerBook& book,
+Inbound::Inbound(uv_loop_t* loop, const PeerOptions& options, const PeerRegistry& book,
                  InboundOwner& owner)
     : loop_(loop),
       options_(options),
-      book_(book),
+      registry_(book),
       owner_(owner),
       stream_(loop, *this, kHandshakeBytesMax),
       opened_ms_(uv_now(loop)) {}
@@ -40,18 +40,18 @@ std::expected<void, std::string> Inbound::on_frame(const Frame& frame) {
 }
 
 std::expected<void, std::string> Inbound::greet(const Frame& frame) {
-  if (frame.type == FrameType::kHello && !greeting_) return challenge(frame.payload);
-  if (frame.type != FrameType::kProof || !greeting_)
+  if (frame.type == FrameType::kHello && !handshake_) return challenge(frame.payload);
+  if (frame.type != FrameType::kProof || !handshake_)
     return fault("it did not begin with a hello and its proof");
-  const auto hello = greeting_->check(frame.payload);
+  const auto hello = handshake_->check(frame.payload);
   if (hello) return admit(*hello);
   refuse_without_words(hello.error());
   return {};
 }
 
 std::expected<void, std::string> Inbound::challenge(std::string_view hello) {
-  greeting_.emplace(options_.current_secrets(), stream_.channel());
-  stream_.send(FrameType::kChallenge, greeting_->challenge(hello));
+  handshake_.emplace(options_.current_secrets(), stream_.channel());
+  stream_.send(FrameType::kChallenge, handshake_->challenge(hello));
   stream_.flush();
   return {};
 }
@@ -61,7 +61,7 @@ std::expected<void, std::string> Inbound::admit(const Hello& hello) {
     refuse(
         fmt::format("node {} requires TLS, and node {} dials without: give that one "
                     "--peer_tls=require or prefer",
-                    book_.self_id(), hello.node_id));
+                    registry_.self_id(), hello.node_id));
     return {};
   }
   if (hello.purpose == Purpose::kInquiry && options_.on_inquiry) {
@@ -90,9 +90,9 @@ std::expected<void, std::string> Inbound::admit(const Hello& hello) {
 }
 
 void Inbound::welcome(const Hello& hello) {
-  stream_.send(FrameType::kWelcome, greeting_->welcome(book_.hello(hello.node_id, hello.purpose)));
+  stream_.send(FrameType::kWelcome, handshake_->welcome(registry_.hello(hello.node_id, hello.purpose)));
   stream_.flush();
-  greeting_.reset();
+  handshake_.reset();
 }
 
 std::expected<void, std::string> Inbound::hand_over(const Hello& hello) {
@@ -114,12 +114,12 @@ void Inbound::answer(std::string_view inquiry) {
   if (!answer) return refuse(answer.error());
   served_ = true;
   stream_.send(FrameType::kWelcome,
-               greeting_->welcome({.purpose = Purpose::kInquiry, .inquiry = *std::move(answer)}));
+               handshake_->welcome({.purpose = Purpose::kInquiry, .inquiry = *std::move(answer)}));
   stream_.close_after_sending("its inquiry is answered");
 }
 
 void Inbound::refuse(const std::string& reason) {
-  stream_.send(FrameType::kRefusal, greeting_->refusal(reason));
+  stream_.send(FrameType::kRefusal, handshake_->refusal(reason));
   stream_.close_after_sending(reason);
 }
 
@@ -132,10 +132,10 @@ void Inbound::refuse_without_words(const std::string& reason) {
 std::expected<void, std::string> Inbound::deliver(std::string_view payload) {
   auto message = raft::decode_message(payload);
   if (!message) return fault("a message that can't be read: " + message.error());
-  if (message->from != peer_id() || message->to != book_.self_id()) {
+  if (message->from != peer_id() || message->to != registry_.self_id()) {
     return fault(
         fmt::format("a message from node {} to node {} on a connection from node {} to node {}",
-                    message->from, message->to, peer_id(), book_.self_id()));
+                    message->from, message->to, peer_id(), registry_.self_id()));
   }
   owner_.message(std::move(*message));
   return {};

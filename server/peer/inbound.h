@@ -13,8 +13,8 @@
 
 #include "raft/types.h"
 #include "server/peer/frame_stream.h"
-#include "server/peer/greeting.h"
-#include "server/peer/peer_book.h"
+#include "server/peer/handshake.h"
+#include "server/peer/peer_registry.h"
 #include "server/peer/peer_options.h"
 #include "server/peer/snapshot/snapshot_receiver.h"
 
@@ -46,7 +46,7 @@ class InboundOwner {
 
 class Inbound final : public FrameStream::Owner {
  public:
-  Inbound(uv_loop_t* loop, const PeerOptions& options, const PeerBook& book, InboundOwner& owner);
+  Inbound(uv_loop_t* loop, const PeerOptions& options, const PeerRegistry& book, InboundOwner& owner);
 
   void accept(ListeningSocket& listener);
   void close(std::string reason) { stream_.close(std::move(reason)); }
@@ -81,11 +81,11 @@ class Inbound final : public FrameStream::Owner {
 
   uv_loop_t* loop_;
   const PeerOptions& options_;
-  const PeerBook& book_;
+  const PeerRegistry& registry_;
   InboundOwner& owner_;
   FrameStream stream_;
   const uint64_t opened_ms_;
-  std::optional<IncomingGreeting> greeting_;  // from the hello to the welcome
+  std::optional<IncomingHandshake> handshake_;  // from the hello to the welcome
   Hello hello_;                               // once the handshake is over
   std::string remote_ = "?";
   uint64_t source_ = 0;

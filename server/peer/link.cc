@@ -13,11 +13,11 @@
 #include "server/peer/fault.h"
 
 namespace raftkv::server {
-Link::Link(uv_loop_t* loop, const PeerOptions& options, PeerBook& book, Dialer& dialer,
+Link::Link(uv_loop_t* loop, const PeerOptions& options, PeerRegistry& book, Dialer& dialer,
            const Member& peer, std::mt19937_64& random, std::function<void()> on_port_closed)
     : loop_(loop),
       options_(options),
-      book_(book),
+      registry_(book),
       dialer_(dialer),
       peer_(peer),
       random_(random),
@@ -112,7 +112,7 @@ void Link::dialled(const Dialer::Result& result) {
   stream_ = std::move(result->stream);
   stream_->set_owner(*this);
   welcome_ = result->welcome;
-  book_.answered(welcome_, peer_);
+  registry_.answered(welcome_, peer_);
   established_ms_ = uv_now(loop_);
   last_error_.clear();
   ping_number_ = 0;
@@ -160,7 +160,7 @@ std::expected<void, std::string> Link::pong(std::string_view payload) {
   const auto number = load_fixed<uint64_t>(payload.data());
   if (number != ping_number_ || number == 0) return fault("it sent a pong that answers no ping");
   ping_number_ = 0;
-  book_.heard_pong(welcome_);
+  registry_.heard_pong(welcome_);
   const uint64_t sample_us = std::max<uint64_t>(1, (uv_hrtime() - ping_sent_ns_) / 1000);
   // Smoothed as TCP does it: one eighth of each new sample.
   round_trip_us_ = round_trip_us_ == 0 ? sample_us : (7 * round_trip_us_ + sample_us) / 8;
@@ -198,7 +198,7 @@ void Link::flush() {
 
 void Link::judge_again() {
   if (!connected()) return;
-  const auto verdict = book_.judge_answer(welcome_, peer_.id);
+  const auto verdict = registry_.judge_answer(welcome_, peer_.id);
   if (!verdict) drop("we refuse it now: " + verdict.error());
 }
 

@@ -15,8 +15,8 @@
 #include "raft/types.h"
 #include "server/peer/dialer.h"
 #include "server/peer/frame_stream.h"
-#include "server/peer/greeting.h"
-#include "server/peer/peer_book.h"
+#include "server/peer/handshake.h"
+#include "server/peer/peer_registry.h"
 #include "server/peer/peer_options.h"
 
 namespace raftkv::server {
@@ -25,7 +25,7 @@ class Link final : public FrameStream::Owner {
  public:
   // The references must outlive the link. `on_port_closed` is called from the loop after each
   // attempt that fails with ErrorCode::kPortClosed.
-  Link(uv_loop_t* loop, const PeerOptions& options, PeerBook& book, Dialer& dialer,
+  Link(uv_loop_t* loop, const PeerOptions& options, PeerRegistry& book, Dialer& dialer,
        const Member& peer, std::mt19937_64& random, std::function<void()> on_port_closed);
   ~Link() override;
   Link(const Link&) = delete;
@@ -97,7 +97,7 @@ class Link final : public FrameStream::Owner {
 
   uv_loop_t* loop_;
   const PeerOptions& options_;
-  PeerBook& book_;
+  PeerRegistry& registry_;
   Dialer& dialer_;
   const Member peer_;
   std::mt19937_64& random_;

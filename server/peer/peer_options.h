@@ -56,7 +56,7 @@ struct PeerOptions {
   // This node is joining a group that knows it. While it knows no other member, it accepts any node
   // of its cluster, and replies at the address that this other node names.
   bool joining = false;
-  // As in PeerBook::Options.
+  // As in PeerRegistry::Options.
   std::vector<Member> listed;
   std::function<void(const Founders& founders, const std::string& cluster_id)> on_founded;
   std::function<void()> on_reached;

@@ -19,7 +19,7 @@ namespace {
 // (server/proxy).
 constexpr size_t kUnauthenticatedMax = 128;
 
-PeerBook::Options book_options(const PeerOptions& options) {
+PeerRegistry::Options book_options(const PeerOptions& options) {
   Member self = options.self;
   for (const Member& member : options.members) {
     if (member.id == options.self_id && self.peer_host.empty()) self = member;
@@ -48,10 +48,10 @@ PeerTransport::Impl::Impl(uv_loop_t* loop, PeerOptions options,
     : loop_(loop),
       options_(std::move(options)),
       on_message_(std::move(on_message)),
-      book_(book_options(options_)),
+      registry_(book_options(options_)),
       random_(std::random_device{}()),
-      dialer_(loop, options_, book_),
-      snapshots_(loop, options_, book_, dialer_) {
+      dialer_(loop, options_, registry_),
+      snapshots_(loop, options_, registry_, dialer_) {
   if (options_.tls == PeerTls::kOff) return;
   options_.tls_context = tls::Context::self_signed();
   // Inbound refuses plain text, because it can tell a member why.
@@ -96,9 +96,9 @@ std::expected<void, std::string> PeerTransport::Impl::start() {
 
 void PeerTransport::Impl::restore(const storage::Identity& identity,
                                   std::map<uint64_t, KnownPeer> known) {
-  book_.restore(identity);
-  book_.remember(std::move(known));
-  founding_ = book_.founding();
+  registry_.restore(identity);
+  registry_.remember(std::move(known));
+  founding_ = registry_.founding();
   follow_book();
 }
 
@@ -136,7 +136,7 @@ void PeerTransport::Impl::accept(int status) {
     }
     return;
   }
-  auto made = std::make_unique<Inbound>(loop_, options_, book_, *this);
+  auto made = std::make_unique<Inbound>(loop_, options_, registry_, *this);
   Inbound& connection = *made;
   inbound_.emplace(&connection, std::move(made));
   connection.accept(listener_);
@@ -155,7 +155,7 @@ void PeerTransport::Impl::send(const raft::Message& message) {
 }
 
 void PeerTransport::Impl::flush() {
-  if (founding_ && !book_.founding() && !stopping_) {
+  if (founding_ && !registry_.founding() && !stopping_) {
     founding_ = false;
     dial_all_again();
   }
@@ -198,7 +198,7 @@ std::vector<PeerLinkStatus> PeerTransport::Impl::status() const {
                           .last_error = link.last_error(),
                           .refused = link.refused(),
                           .member = contact.standing == PeerState::kMember,
-                          .awaited = book_.awaits(id),
+                          .awaited = registry_.awaits(id),
                           .duplicate = link.was_told(kDuplicateRefusal),
                           .age_ms = uv_now(loop_) - link.established_ms()};
     if (contact.inbound != nullptr) {
@@ -229,7 +229,7 @@ Member PeerTransport::reached(const Member& logged) const {
   return impl_->reached(logged);
 }
 
-void PeerTransport::set_members(const std::vector<Member>& members, const MembershipFacts& facts) {
+void PeerTransport::set_members(const std::vector<Member>& members, const MembershipStatus& facts) {
   impl_->set_members(members, facts);
 }
 void PeerTransport::send_snapshot(uint64_t to, std::shared_ptr<SnapshotSource> source,

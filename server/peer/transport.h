@@ -3,7 +3,7 @@
 //
 // The members may change while it runs. The connection to a removed member stays for a moment,
 // because the message that commits the removal needs a reply. A node that is not a member is
-// refused, unless it may know a newer membership than this node (server/peer/peer_book.h). Then it
+// refused, unless it may know a newer membership than this node (server/peer/peer_registry.h). Then it
 // gets replies at the address that it names.
 //
 // Snapshots travel on connections of their own, slowed down, so that no message waits for them.
@@ -58,7 +58,7 @@ class PeerTransport {
   // Binds and starts to dial. Ignores SIGPIPE. The error is one line for the operator ("can't
   // listen on ...: address already in use; ...").
   std::expected<void, std::string> start();
-  // What the data directory says, if that was not known before start(); see PeerBook::restore().
+  // What the data directory says, if that was not known before start(); see PeerRegistry::restore().
   // Only before the loop runs: a handshake tells it. While the identity has no cluster, all
   // messages are dropped.
   void restore(const storage::Identity& identity, std::map<uint64_t, KnownPeer> known);
@@ -69,7 +69,7 @@ class PeerTransport {
   // Call this after start(), when another membership is in force (raft::Node::membership(): after
   // an append or a rollback), or is known to be committed. New members and changed addresses are
   // dialled, and removed members are disconnected. This node need not be among the members.
-  void set_members(const std::vector<Member>& members, const MembershipFacts& facts);
+  void set_members(const std::vector<Member>& members, const MembershipStatus& facts);
 
   // Sends a snapshot to a member, or queues it. `done` is called once, from the loop and never from
   // within this call, and not at all once stop() was called.
@@ -93,7 +93,7 @@ class PeerTransport {
   // One vectored write per peer. Called once at the end of a turn.
   void flush();
 
-  // See PeerBook::reached().
+  // See PeerRegistry::reached().
   Member reached(const Member& logged) const;
 
   // By ascending id.

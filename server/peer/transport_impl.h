@@ -21,7 +21,7 @@
 #include "server/net/tls_policy.h"
 #include "server/peer/inbound.h"
 #include "server/peer/link.h"
-#include "server/peer/peer_book.h"
+#include "server/peer/peer_registry.h"
 #include "server/peer/snapshot/snapshot_channel.h"
 #include "server/peer/transport.h"
 
@@ -38,7 +38,7 @@ class PeerTransport::Impl final : public InboundOwner {
   std::expected<void, std::string> start();
   void stop(std::function<void()> done);
   void restore(const storage::Identity& identity, std::map<uint64_t, KnownPeer> known);
-  Member reached(const Member& logged) const { return book_.reached(logged); }
+  Member reached(const Member& logged) const { return registry_.reached(logged); }
   void send(const raft::Message& message);
   void flush();
   std::vector<PeerLinkStatus> status() const;
@@ -48,14 +48,14 @@ class PeerTransport::Impl final : public InboundOwner {
 
   std::expected<Dialer::Request, std::string> proxy_request(uint64_t to, ClientSource client) const;
   std::unique_ptr<Dialer> make_dialer(uv_loop_t* loop) {
-    return std::make_unique<Dialer>(loop, options_, book_, options_.lock);
+    return std::make_unique<Dialer>(loop, options_, registry_, options_.lock);
   }
 
   // transport_members.cc
-  void set_members(const std::vector<Member>& members, const MembershipFacts& facts);
+  void set_members(const std::vector<Member>& members, const MembershipStatus& facts);
 
  private:
-  using PeerState = PeerBook::PeerState;
+  using PeerState = PeerRegistry::PeerState;
   // The connections with one peer.
   struct Contact {
     PeerState standing = PeerState::kMember;  // as last seen in the book
@@ -107,7 +107,7 @@ class PeerTransport::Impl final : public InboundOwner {
   uv_loop_t* loop_;
   PeerOptions options_;
   std::function<void(raft::Message)> on_message_;
-  PeerBook book_;
+  PeerRegistry registry_;
   std::mt19937_64 random_;
   Dialer dialer_;
   SnapshotChannel snapshots_;

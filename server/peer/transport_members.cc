@@ -12,16 +12,16 @@
 namespace raftkv::server {
 
 void PeerTransport::Impl::set_members(const std::vector<Member>& members,
-                                      const MembershipFacts& facts) {
+                                      const MembershipStatus& facts) {
   RAFTKV_CHECK(open_ != 0 && !stopping_, "the members change before start() or after stop()");
-  const bool moved = book_.set_members(members, facts);
+  const bool moved = registry_.set_members(members, facts);
   // An id may belong to another node now than the one that was let in.
   for (auto& [id, contact] : contacts_) {
-    if (book_.reachable_member(id) == nullptr) continue;
+    if (registry_.reachable_member(id) == nullptr) continue;
     contact.link->judge_again();
     if (contact.earlier != nullptr) contact.earlier->judge_again();
     if (contact.inbound == nullptr) continue;
-    const auto verdict = book_.judge(contact.inbound->hello());
+    const auto verdict = registry_.judge(contact.inbound->hello());
     if (!verdict) contact.inbound->close(verdict.error());
   }
   if (moved) {
@@ -35,14 +35,14 @@ void PeerTransport::Impl::set_members(const std::vector<Member>& members,
 // This node's hello has changed, and a peer learns it only from a new connection.
 void PeerTransport::Impl::dial_all_again() {
   for (auto& [id, contact] : contacts_) {
-    if (book_.peers().contains(id)) retire(std::move(contact.link));
+    if (registry_.peers().contains(id)) retire(std::move(contact.link));
   }
   follow_book();
 }
 
 // Dials new peers, and dials a peer that has moved at its new address.
 void PeerTransport::Impl::follow_book() {
-  for (const auto& [id, peer] : book_.peers()) {
+  for (const auto& [id, peer] : registry_.peers()) {
     Contact& contact = contacts_[id];
     const PeerState before = std::exchange(contact.standing, peer.standing);
     if (peer.standing == PeerState::kLeaving && before != PeerState::kLeaving) {
@@ -67,7 +67,7 @@ void PeerTransport::Impl::redirect(Contact& contact, const Member& where) {
   if (contact.earlier != nullptr && contact.earlier->leads_to(where)) {
     contact.link = std::move(contact.earlier);
   } else {
-    contact.link = std::make_unique<Link>(loop_, options_, book_, dialer_, where, random_,
+    contact.link = std::make_unique<Link>(loop_, options_, registry_, dialer_, where, random_,
                                           [this, id = where.id] { on_port_closed(id); });
     contact.dialling_since_ms.reset();
     ++open_;
@@ -104,8 +104,8 @@ void PeerTransport::Impl::try_other_addresses() {
         std::min(contact.addresses_tried / kAddressesPerDoubling, kDoublingsMax);
     if (now_ms - *contact.dialling_since_ms <= options_.handshake_timeout_ms << doublings) continue;
     if (contact.link->last_error().empty()) continue;
-    book_.try_other_address(id);
-    if (!contact.link->leads_to(book_.peers().at(id).where)) ++contact.addresses_tried;
+    registry_.try_other_address(id);
+    if (!contact.link->leads_to(registry_.peers().at(id).where)) ++contact.addresses_tried;
   }
   follow_book();
 }
@@ -116,7 +116,7 @@ void PeerTransport::Impl::drop_removed_peers() {
   std::vector<std::pair<uint64_t, const char*>> over;
   for (const auto& [id, contact] : contacts_) {
     const bool silent = !contact.in_use().connected() && contact.inbound == nullptr;
-    if (!book_.peers().contains(id)) {
+    if (!registry_.peers().contains(id)) {
       over.emplace_back(id, "");
     } else if (contact.standing == PeerState::kLeaving &&
                (silent || uv_now(loop_) - contact.leaving_since_ms >= options_.leave_ms)) {
@@ -124,7 +124,7 @@ void PeerTransport::Impl::drop_removed_peers() {
     }
   }
   for (const auto& [id, reason] : over) {
-    book_.part(id);
+    registry_.part(id);
     auto contact = contacts_.extract(id);
     if (contact.mapped().inbound != nullptr) contact.mapped().inbound->close(reason);
     retire(std::move(contact.mapped().link));
@@ -168,21 +168,21 @@ std::expected<void, std::string> PeerTransport::Impl::judge(const Hello& hello) 
     return std::unexpected(std::move(refusal));
   }
   const auto contact = contacts_.find(hello.node_id);
-  const Member* const stored = book_.member(hello.node_id);
+  const Member* const stored = registry_.member(hello.node_id);
   if (contact == contacts_.end() || stored == nullptr || !contact->second.link->leads_to(*stored)) {
-    return book_.judge(hello);
+    return registry_.judge(hello);
   }
   const Link& link = *contact->second.link;
   // kProbeRefusal does not count as pending, or two nodes could wait for each other.
   const bool pending =
       !link.connected() && (link.last_error().empty() || link.was_told(kSecondProcessRefusal));
-  return book_.judge(hello, {.pending = pending, .welcome = link.welcome()});
+  return registry_.judge(hello, {.pending = pending, .welcome = link.welcome()});
 }
 
 void PeerTransport::Impl::established(Inbound& connection, const Hello& hello) {
   unauthenticated_.remove(connection);
   if (connection.is_for_snapshot()) return;
-  book_.arrived(hello);
+  registry_.arrived(hello);
   follow_book();
   Contact& contact = contacts_.at(hello.node_id);
   if (contact.inbound != nullptr) {
@@ -240,7 +240,7 @@ void PeerTransport::Impl::gone(Inbound& connection, const std::string& reason) {
       if (!stopping_) {
         contact.closed_hello = connection.hello();
         contact.link->redial_soon();
-        book_.left(found->first);
+        registry_.left(found->first);
         follow_book();
       }
     }

@@ -62,7 +62,7 @@ std::string advice_for(const std::string& given) {
 
 std::expected<BindHosts, std::string> find_bind_hosts(const Config& config) {
   BindHosts hosts{.client = config.listen_host,
-                  .single = config.single_host,
+                  .single = config.standalone_host,
                   .sentinel = config.sentinel_host,
                   .peer = config.peer_host,
                   .http = config.http_host};
@@ -97,7 +97,7 @@ void log_bind_hosts(const Config& config, const BindHosts& bound, size_t members
             << describe(config.peer_host, bound.peer, config.peer_port);
   if (!bound.single.empty()) {
     LOG(INFO) << "clients of one address are served on "
-              << describe(config.single_host, bound.single, config.single_port);
+              << describe(config.standalone_host, bound.single, config.standalone_port);
   }
   if (!bound.sentinel.empty()) {
     LOG(INFO) << "clients of Sentinel find the master " << config.sentinel.name << " on "
@@ -107,7 +107,7 @@ void log_bind_hosts(const Config& config, const BindHosts& bound, size_t members
     LOG(INFO) << "clients on this machine are served on " << config.unix_socket;
   }
   const std::map<std::string, std::string> by_name = {{config.listen_host, bound.client},
-                                                      {config.single_host, bound.single},
+                                                      {config.standalone_host, bound.single},
                                                       {config.sentinel_host, bound.sentinel},
                                                       {config.peer_host, bound.peer}};
   for (const auto& [name, address] : by_name) {

@@ -13,7 +13,7 @@ namespace raftkv::server {
 
 CertificateWatch::CertificateWatch(const Config& config, uv_loop_t* loop, ClientPorts& client_ports,
                                    StatusService& status, EventReporter& events,
-                                   ProcessFacts& facts)
+                                   ProcessStatus& facts)
     : config_(config),
       loop_(loop),
       client_ports_(client_ports),

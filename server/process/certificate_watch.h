@@ -9,7 +9,7 @@
 #include <string>
 
 #include "server/auth/certificates.h"
-#include "server/health/process_facts.h"
+#include "server/health/process_status.h"
 #include "server/node/event_reporter.h"
 #include "server/process/client_ports.h"
 #include "server/process/status_service.h"
@@ -21,7 +21,7 @@ class CertificateWatch {
  public:
   // The references must outlive this object.
   CertificateWatch(const Config& config, uv_loop_t* loop, ClientPorts& client_ports,
-                   StatusService& status, EventReporter& events, ProcessFacts& facts);
+                   StatusService& status, EventReporter& events, ProcessStatus& facts);
 
   // Call this first. Reads the files.
   std::expected<void, std::string> read();
@@ -40,7 +40,7 @@ class CertificateWatch {
   ClientPorts& client_ports_;
   StatusService& status_;
   EventReporter& events_;
-  ProcessFacts& facts_;
+  ProcessStatus& facts_;
 
   Certificates certificates_;
   bool reading_ = false;  // in the thread pool

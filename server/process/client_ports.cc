@@ -20,7 +20,7 @@ void ClientPorts::add_peer_callbacks(PeerOptions& options) {
   };
   options.on_client = [this](OpenSocket socket, const ClientSource& source) {
     peer_loop_.post([this, socket = std::move(socket), source]() mutable {
-      if (single_->serves_clients()) single_->serve(std::move(socket), source);
+      if (standalone_->serves_clients()) standalone_->serve(std::move(socket), source);
     });
   };
 }
@@ -36,10 +36,10 @@ std::expected<void, std::string> ClientPorts::bind_client_port(Host& host) {
 }
 
 std::expected<void, std::string> ClientPorts::bind_other_ports(Host& host, const BindHosts& hosts) {
-  single_ = std::make_unique<SinglePort>(loop_, *listener_, peers_.transport(),
+  standalone_ = std::make_unique<StandalonePort>(loop_, *listener_, peers_.transport(),
                                          config_.replica.raft.election_timeout_us / 1000);
-  if (auto bound = single_->start(hosts.single, config_.single_port); !bound) return bound;
-  if (auto bound = single_->listen_unix(config_.unix_socket, config_.unix_socket_mode); !bound) {
+  if (auto bound = standalone_->start(hosts.single, config_.standalone_port); !bound) return bound;
+  if (auto bound = standalone_->listen_unix(config_.unix_socket, config_.unix_socket_mode); !bound) {
     return bound;
   }
   return bind_sentinel_port(host, hosts.sentinel);
@@ -49,7 +49,7 @@ std::expected<void, std::string> ClientPorts::bind_sentinel_port(Host& host,
                                                                  const std::string& listen_host) {
   if (config_.sentinel_host.empty()) return {};
   const auto send = [this](uint64_t to, std::string note) {
-    replica_->consensus().send_note(to, std::move(note));
+    replica_->consensus().send_side_message(to, std::move(note));
   };
   const auto connected = [this] {
     std::vector<uint64_t> ids;
@@ -75,16 +75,16 @@ void ClientPorts::stop(const std::function<void()>& done) {
   };
   draining_ports_ = 2;
   listener_->stop(config_.shutdown_grace_ms, one_done);
-  single_->stop(config_.shutdown_grace_ms, one_done);
+  standalone_->stop(config_.shutdown_grace_ms, one_done);
 }
 
 void ClientPorts::follow_leader() {
-  const SinglePort::Leader leader = leader_now();
-  single_->follow(leader);
+  const StandalonePort::Leader leader = leader_now();
+  standalone_->follow(leader);
   if (sentinel_) sentinel_->follow(leader.id, leader.term);
 }
 
-SinglePort::Leader ClientPorts::leader_now() const {
+StandalonePort::Leader ClientPorts::leader_now() const {
   const raft::NodeId id = replica_->node().leader();
   if (id == 0) return {};
   return {.id = id, .term = replica_->node().term(), .here = replica_->is_leader()};

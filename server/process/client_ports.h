@@ -17,7 +17,7 @@
 #include "server/node/peer_loop.h"
 #include "server/process/bind_hosts.h"
 #include "server/process/peer_network.h"
-#include "server/proxy/single_port.h"
+#include "server/proxy/standalone_port.h"
 #include "server/replica/replica_views.h"
 #include "server/sentinel/sentinel.h"
 #include "server/settings/config.h"
@@ -42,13 +42,13 @@ class ClientPorts final : public ClientRegistry {
   // Call this in each turn, before messages to peers and replies are sent.
   void follow_leader();
   // Under the consensus lock: lets the peer loop know whether this node takes proxied clients.
-  void publish_to_peer_loop() { serves_proxied_ = single_->serves_clients(); }
+  void publish_to_peer_loop() { serves_proxied_ = standalone_->serves_clients(); }
   bool has_pending_work() const {
     return (sentinel_ && sentinel_->has_pending_work()) || listener_->has_pending_work();
   }
 
   ClientListener& listener() { return *listener_; }
-  const SinglePort& single_port() const { return *single_; }
+  const StandalonePort& standalone_port() const { return *standalone_; }
   // Empty without --sentinel_listen.
   std::optional<Sentinel>& sentinel() { return sentinel_; }
 
@@ -57,12 +57,12 @@ class ClientPorts final : public ClientRegistry {
   }
   const ClientState* find(uint64_t id) const override { return listener_->find(id); }
   size_t count() const override { return listener_->size(); }
-  size_t proxied_count() const override { return single_->relayed(); }
+  size_t proxied_count() const override { return standalone_->relayed(); }
   bool kill(uint64_t id) override { return listener_->kill(id); }
 
  private:
   std::expected<void, std::string> bind_sentinel_port(Host& host, const std::string& listen_host);
-  SinglePort::Leader leader_now() const;
+  StandalonePort::Leader leader_now() const;
 
   const Config& config_;
   uv_loop_t* const loop_;
@@ -72,7 +72,7 @@ class ClientPorts final : public ClientRegistry {
 
   std::optional<Sentinel> sentinel_;
   std::unique_ptr<ClientListener> listener_;
-  std::unique_ptr<SinglePort> single_;
+  std::unique_ptr<StandalonePort> standalone_;
   bool serves_proxied_ = false;  // under the consensus lock: as of the last turn
   int draining_ports_ = 0;       // after stop(): those that still have connections
 };

@@ -38,7 +38,7 @@ std::string awaited_text(const std::vector<PeerLinkStatus>& links) {
 ClusterBootstrap::ClusterBootstrap(const Config& config, PeerLoop& peer_loop,
                                    const ReplicaSlot& replica, DataDirectory& directory,
                                    const PeerNetwork& peers, StatusService& status,
-                                   EventReporter& events, ProcessFacts& facts)
+                                   EventReporter& events, ProcessStatus& facts)
     : config_(config),
       peer_loop_(peer_loop),
       replica_(replica),

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "server/cluster/cluster_identity.h"
-#include "server/health/process_facts.h"
+#include "server/health/process_status.h"
 #include "server/node/event_reporter.h"
 #include "server/node/peer_loop.h"
 #include "server/process/data_directory.h"
@@ -26,7 +26,7 @@ class ClusterBootstrap {
   // The references must outlive this object.
   ClusterBootstrap(const Config& config, PeerLoop& peer_loop, const ReplicaSlot& replica,
                    DataDirectory& directory, const PeerNetwork& peers, StatusService& status,
-                   EventReporter& events, ProcessFacts& facts);
+                   EventReporter& events, ProcessStatus& facts);
 
   // Call this before the data directory is opened. Blocks until the file in --import_rdb is read.
   // The error is one line for the operator.
@@ -57,7 +57,7 @@ class ClusterBootstrap {
   const PeerNetwork& peers_;
   StatusService& status_;
   EventReporter& events_;
-  ProcessFacts& facts_;
+  ProcessStatus& facts_;
 
   std::expected<std::string, std::string> import_digest_;
   std::vector<uint64_t> awaited_founders_;  // as last logged

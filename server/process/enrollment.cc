@@ -19,7 +19,7 @@ namespace raftkv::server {
 
 Enrollment::Enrollment(const Config& config, PeerLoop& peer_loop, TurnLoop& turns,
                        const ReplicaSlot& replica, DataDirectory& directory, PeerNetwork& peers,
-                       EventReporter& events, ProcessFacts& facts)
+                       EventReporter& events, ProcessStatus& facts)
     : config_(config),
       peer_loop_(peer_loop),
       turns_(turns),

@@ -12,7 +12,7 @@
 
 #include "server/cluster/applicant.h"
 #include "server/cluster/registrar.h"
-#include "server/health/process_facts.h"
+#include "server/health/process_status.h"
 #include "server/node/event_reporter.h"
 #include "server/node/peer_loop.h"
 #include "server/node/turn_loop.h"
@@ -28,7 +28,7 @@ class Enrollment {
   // The references must outlive this object.
   Enrollment(const Config& config, PeerLoop& peer_loop, TurnLoop& turns, const ReplicaSlot& replica,
              DataDirectory& directory, PeerNetwork& peers, EventReporter& events,
-             ProcessFacts& facts);
+             ProcessStatus& facts);
 
   // Call this before the data directory is opened. If the last process has decided to join as a new
   // node, moves the old data away. The error is one line for the operator.
@@ -57,7 +57,7 @@ class Enrollment {
   DataDirectory& directory_;
   PeerNetwork& peers_;
   EventReporter& events_;
-  ProcessFacts& facts_;
+  ProcessStatus& facts_;
 
   std::expected<std::string, std::string> import_digest_;
   bool asking_ = false;   // a round of inquiries is in flight

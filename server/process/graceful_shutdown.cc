@@ -18,7 +18,7 @@ constexpr uint64_t kLastAcksUs = 1'000'000;
 GracefulShutdown::GracefulShutdown(const Config& config, TurnLoop& turns,
                                    const ReplicaSlot& replica, ClientPorts& client_ports,
                                    const ServiceManager& service_manager, const Stats& stats,
-                                   ProcessFacts& facts, std::function<void()> close)
+                                   ProcessStatus& facts, std::function<void()> close)
     : config_(config),
       turns_(turns),
       replica_(replica),

@@ -8,7 +8,7 @@
 #include <cstdint>
 #include <functional>
 
-#include "server/health/process_facts.h"
+#include "server/health/process_status.h"
 #include "server/node/turn_loop.h"
 #include "server/process/client_ports.h"
 #include "server/process/service_manager.h"
@@ -32,9 +32,9 @@ class GracefulShutdown {
   // The references must outlive this object. `close` is called once, when kClosing begins.
   GracefulShutdown(const Config& config, TurnLoop& turns, const ReplicaSlot& replica,
                    ClientPorts& client_ports, const ServiceManager& service_manager,
-                   const Stats& stats, ProcessFacts& facts, std::function<void()> close);
+                   const Stats& stats, ProcessStatus& facts, std::function<void()> close);
 
-  // The shutdown begins in the next turn. Sets ProcessFacts::stopping.
+  // The shutdown begins in the next turn. Sets ProcessStatus::stopping.
   void request();
   bool requested() const { return facts_.stopping; }
   // Call this in each turn after request().
@@ -54,7 +54,7 @@ class GracefulShutdown {
   ClientPorts& client_ports_;
   const ServiceManager& service_manager_;
   const Stats& stats_;
-  ProcessFacts& facts_;
+  ProcessStatus& facts_;
   const std::function<void()> close_;
 
   Phase phase_ = Phase::kServing;

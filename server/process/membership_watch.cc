@@ -44,7 +44,7 @@ MembershipWatch::MembershipWatch(const Config& config, const ReplicaSlot& replic
       watch_(watch),
       events_(events) {}
 
-void MembershipWatch::on_change(const MembershipFacts& facts, const std::vector<Member>& members) {
+void MembershipWatch::on_change(const MembershipStatus& facts, const std::vector<Member>& members) {
   using Phase = GracefulShutdown::Phase;
   const Phase phase = shutdown_.phase();
   // During shutdown no member is dialled any more.

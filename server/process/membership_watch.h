@@ -24,7 +24,7 @@ class MembershipWatch {
                   EventReporter& events);
 
   // See ReplicaPorts::membership_changed().
-  void on_change(const MembershipFacts& facts, const std::vector<Member>& members);
+  void on_change(const MembershipStatus& facts, const std::vector<Member>& members);
 
  private:
   void compare_with_flags();

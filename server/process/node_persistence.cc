@@ -9,7 +9,7 @@ namespace raftkv::server {
 
 NodePersistence::NodePersistence(const Config& config, uv_loop_t* loop, TurnLoop& turns,
                                  const ReplicaSlot& replica, NodeStorage& storage,
-                                 EventReporter& events, ProcessFacts& facts)
+                                 EventReporter& events, ProcessStatus& facts)
     : config_(config),
       loop_(loop),
       turns_(turns),
@@ -40,8 +40,8 @@ void NodePersistence::tick(uint64_t now_us) {
   facts_.flush = {.index = flush.index, .keys = flush.keys, .age_s = seconds_since(flush.time_us)};
 }
 
-DiskFacts NodePersistence::disk() const {
-  DiskFacts facts;
+DiskStats NodePersistence::disk() const {
+  DiskStats facts;
   facts.full = storage_.disk_full();
   const storage::LogStoreStats log = storage_.log().stats();
   facts.log_bytes = log.bytes_on_disk;
@@ -62,12 +62,12 @@ DigestStatus NodePersistence::digest_status() const {
   return status;
 }
 
-std::expected<SnapshotFileFacts, std::string> NodePersistence::snapshot_file() {
+std::expected<SnapshotFileInfo, std::string> NodePersistence::snapshot_file() {
   const raft::SnapshotMeta& newest = replica_->dataset().snapshots().newest();
-  if (newest.index == 0) return SnapshotFileFacts{};
+  if (newest.index == 0) return SnapshotFileInfo{};
   const auto file = storage_.snapshots().store().open({.term = newest.term, .index = newest.index});
   if (!file) return std::unexpected(file.error().text);
-  return SnapshotFileFacts{
+  return SnapshotFileInfo{
       .index = newest.index,
       .term = newest.term,
       .time_us = newest.time_us - static_cast<uint64_t>(replica_->state().unix_epoch() * 1000),

@@ -10,7 +10,7 @@
 #include <string>
 
 #include "server/command/table/persistence.h"
-#include "server/health/process_facts.h"
+#include "server/health/process_status.h"
 #include "server/node/flush_keeper.h"
 #include "server/node/log_reads.h"
 #include "server/node/snapshot_reads.h"
@@ -24,7 +24,7 @@ class NodePersistence final : public Persistence {
   // The references must outlive this object.
   NodePersistence(const Config& config, uv_loop_t* loop, TurnLoop& turns,
                   const ReplicaSlot& replica, NodeStorage& storage, EventReporter& events,
-                  ProcessFacts& facts);
+                  ProcessStatus& facts);
 
   // Call this once the replica exists, before any other function.
   void start();
@@ -32,13 +32,13 @@ class NodePersistence final : public Persistence {
   void tick(uint64_t now_us);
   FlushKeeper& flushes() { return *flushes_; }
 
-  DiskFacts disk() const override;
+  DiskStats disk() const override;
   DigestStatus digest_status() const override;
   uint64_t snapshot_index() const override { return replica_->snapshot_status().index; }
   SnapshotStatus snapshot_status() const override { return replica_->snapshot_status(); }
-  std::optional<LoadFacts> load_facts() const override { return storage_.snapshots().load_facts(); }
+  std::optional<LoadStatus> load_progress() const override { return storage_.snapshots().load_progress(); }
   bool request_snapshot() override { return replica_->dataset().request_snapshot(); }
-  std::expected<SnapshotFileFacts, std::string> snapshot_file() override;
+  std::expected<SnapshotFileInfo, std::string> snapshot_file() override;
   std::expected<std::string, std::string> read_snapshot(uint64_t index, uint64_t term,
                                                         uint64_t offset, uint64_t count) override;
   LogPart read_log(const ClientState& client, uint64_t index, uint64_t bytes) override {
@@ -55,7 +55,7 @@ class NodePersistence final : public Persistence {
   const ReplicaSlot& replica_;
   NodeStorage& storage_;
   EventReporter& events_;
-  ProcessFacts& facts_;
+  ProcessStatus& facts_;
 
   std::optional<SnapshotReads> snapshot_reads_;
   std::optional<LogReads> log_reads_;

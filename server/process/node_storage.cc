@@ -69,17 +69,17 @@ std::expected<void, std::string> NodeStorage::open_log(raft::RecoveredState& res
 
 std::expected<void, std::string> NodeStorage::open_apply_record(
     const raft::RecoveredState& restored) {
-  auto record = ApplyRecord::open(config_.data_dir);
+  auto record = CrashMarker::open(config_.data_dir);
   if (!record) return std::unexpected(record.error());
-  apply_record_.emplace(std::move(*record));
-  config_.replica.progress = apply_record_->progress();
-  if (const auto& death = apply_record_->death()) {
+  crash_marker_.emplace(std::move(*record));
+  config_.replica.progress = crash_marker_->progress();
+  if (const auto& death = crash_marker_->death()) {
     events_.report(Severity::kWarning, "process", describe(*death, *store_, restored));
   }
-  const std::vector<CommandPlace> named = config_.replica.skip_commands;
-  std::erase_if(config_.replica.skip_commands, [&](const CommandPlace& wanted) {
+  const std::vector<CommandPosition> named = config_.replica.skip_commands;
+  std::erase_if(config_.replica.skip_commands, [&](const CommandPosition& wanted) {
     std::string notice;
-    const auto skipped = command_to_skip(wanted, named, *apply_record_, *store_, restored, notice);
+    const auto skipped = command_to_skip(wanted, named, *crash_marker_, *store_, restored, notice);
     events_.report(Severity::kWarning, "data", notice);
     return !skipped;
   });

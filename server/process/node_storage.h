@@ -16,7 +16,7 @@
 #include "server/node/snapshot_service.h"
 #include "server/peer/transport.h"
 #include "server/process/data_directory.h"
-#include "server/recovery/apply_record.h"
+#include "server/recovery/crash_marker.h"
 #include "server/recovery/difference_record.h"
 #include "server/replica/replica_views.h"
 #include "server/settings/config.h"
@@ -77,7 +77,7 @@ class NodeStorage {
   EventReporter& events_;
 
   DifferenceRecord differences_;
-  std::optional<ApplyRecord> apply_record_;
+  std::optional<CrashMarker> crash_marker_;
   SnapshotService snapshots_;
   std::unique_ptr<storage::RocksLogStore> store_;
   uv_async_t durable_async_{};  // the writer's thread wakes the peer loop by it

@@ -77,7 +77,7 @@ Member PeerNetwork::reached(const Member& logged) const {
   return transport_->reached(logged);
 }
 
-void PeerNetwork::set_members(const std::vector<Member>& members, const MembershipFacts& facts) {
+void PeerNetwork::set_members(const std::vector<Member>& members, const MembershipStatus& facts) {
   const std::lock_guard lock(peer_loop_.lock());
   transport_->set_members(members, facts);
 }
@@ -94,8 +94,8 @@ std::optional<PeerTraffic> PeerNetwork::peer_traffic() const {
   return traffic_;
 }
 
-std::vector<LinkFacts> PeerNetwork::links() const {
-  std::vector<LinkFacts> links;
+std::vector<LinkInfo> PeerNetwork::links() const {
+  std::vector<LinkInfo> links;
   for (const PeerLinkStatus& link : link_status()) {
     if (link.connected) links.push_back({link.id, true, link.age_ms, link.queued_bytes});
     if (link.inbound_age_ms) links.push_back({link.id, false, *link.inbound_age_ms, 0});

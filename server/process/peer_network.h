@@ -45,14 +45,14 @@ class PeerNetwork final : public ReplicaClusterState {
   // `logged` with the addresses at which it is reached now.
   Member reached(const Member& logged) const;
   // Dials new members, and disconnects removed ones.
-  void set_members(const std::vector<Member>& members, const MembershipFacts& facts);
+  void set_members(const std::vector<Member>& members, const MembershipStatus& facts);
   // Updates members().
   void follow_addresses();
 
   const std::string& cluster_id() const override { return directory_.cluster_id(); }
   const std::vector<Member>& members() const override { return reached_members_; }
   std::optional<PeerTraffic> peer_traffic() const override;
-  std::vector<LinkFacts> links() const override;
+  std::vector<LinkInfo> links() const override;
 
  private:
   void receive(raft::Message message);

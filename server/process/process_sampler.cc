@@ -33,7 +33,7 @@ uint64_t resident_bytes() {
 ProcessSampler::ProcessSampler(const Config& config, uv_loop_t* loop, const ReplicaSlot& replica,
                                NodeStorage& storage, const PeerNetwork& peers,
                                ClientPorts& client_ports, const Authentication& authentication,
-                               EventReporter& events, ProcessFacts& facts)
+                               EventReporter& events, ProcessStatus& facts)
     : config_(config),
       loop_(loop),
       replica_(replica),
@@ -63,15 +63,15 @@ void ProcessSampler::sample() {
   facts_.resident_bytes = resident_bytes();
   rlimit files{};
   if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
-    const bool relays = !config_.single_host.empty() || !config_.unix_socket.empty();
+    const bool relays = !config_.standalone_host.empty() || !config_.unix_socket.empty();
     facts_.clients_fit = clients_that_fit(files.rlim_cur, relays);
   }
   const bool in_network = !names_loopback(config_.listen_host) ||
-                          (!config_.single_host.empty() && !names_loopback(config_.single_host));
+                          (!config_.standalone_host.empty() && !names_loopback(config_.standalone_host));
   facts_.open_to_network = in_network && !client_ports_.listener().options().protected_mode &&
                            !replica_->access().password_required();
   facts_.admits_operator = authentication_.admits_operator();
-  facts_.proxy_error = client_ports_.single_port().proxy_error();
+  facts_.proxy_error = client_ports_.standalone_port().proxy_error();
   facts_.links.clear();
   for (PeerLinkStatus& link : peers_.link_status()) {
     if (!link.member) continue;

@@ -6,7 +6,7 @@
 
 #include <cstdint>
 
-#include "server/health/process_facts.h"
+#include "server/health/process_status.h"
 #include "server/node/event_reporter.h"
 #include "server/process/authentication.h"
 #include "server/process/client_ports.h"
@@ -23,11 +23,11 @@ class ProcessSampler {
   // The references must outlive this object.
   ProcessSampler(const Config& config, uv_loop_t* loop, const ReplicaSlot& replica,
                  NodeStorage& storage, const PeerNetwork& peers, ClientPorts& client_ports,
-                 const Authentication& authentication, EventReporter& events, ProcessFacts& facts);
+                 const Authentication& authentication, EventReporter& events, ProcessStatus& facts);
 
   // Call this once the data directory is open. Collects the values that do not change.
   void start();
-  // Call this twice a second. Updates the ProcessFacts, and reports a full disk.
+  // Call this twice a second. Updates the ProcessStatus, and reports a full disk.
   void sample();
   // Call this twice a second, with the monotonic clock. Updates the rates in `stats`.
   void sample_rates(Stats& stats, uint64_t now_us);
@@ -53,7 +53,7 @@ class ProcessSampler {
   ClientPorts& client_ports_;
   const Authentication& authentication_;
   EventReporter& events_;
-  ProcessFacts& facts_;
+  ProcessStatus& facts_;
 
   Counters last_;
   bool reported_disk_full_ = false;

@@ -31,7 +31,7 @@ ReplicaHost::ReplicaHost(const Config& config, uv_loop_t* loop, PeerLoop& peer_l
       watch_(watch),
       events_(events) {}
 
-bool ReplicaHost::take_note(raft::NodeId from, std::string_view note, uint64_t waited_us) {
+bool ReplicaHost::on_process_message(raft::NodeId from, std::string_view note, uint64_t waited_us) {
   if (status_.monitor().hear(from, note, waited_us)) return true;
   auto& sentinel = client_ports_.sentinel();
   return sentinel && sentinel->hear(from, note);

@@ -44,7 +44,7 @@ class ReplicaHost final : public ReplicaPorts {
   void send_snapshot(raft::NodeId to, const raft::SnapshotMeta& meta) override {
     storage_.snapshots().send(to, meta);
   }
-  bool take_note(raft::NodeId from, std::string_view note, uint64_t waited_us) override;
+  bool on_process_message(raft::NodeId from, std::string_view note, uint64_t waited_us) override;
   std::string refusal_by_members() const override { return bootstrap_.refusal_by_members(); }
   std::string refusal_of_peers() const override { return authentication_.refusal_of_peers(); }
   Member reached(const Member& logged) const override { return peers_.reached(logged); }
@@ -56,7 +56,7 @@ class ReplicaHost final : public ReplicaPorts {
   bool disk_full() const override { return storage_.disk_full(); }
 
   void leadership_changed(const raft::Status& status) override;
-  void membership_changed(const MembershipFacts& facts,
+  void membership_changed(const MembershipStatus& facts,
                           const std::vector<Member>& members) override {
     membership_.on_change(facts, members);
   }

@@ -205,7 +205,7 @@ void Server::tick() {
   const uint64_t now_us = monotonic_clock_us();
   sampler_.sample();
   const uint64_t slowest_sync_us = storage_.writer().take_longest_sync_us();
-  services_.command_timing().see_event(kSyncEvent, slowest_sync_us);
+  services_.command_timing().record_event(kSyncEvent, slowest_sync_us);
   watch_.record_slowest_sync(slowest_sync_us);
   persistence_.tick(now_us);
   certificates_.tick();
@@ -216,7 +216,7 @@ void Server::tick() {
   watch_.see(persistence_, now_us);
   status_.monitor().tick(now_us);
   if (auto& sentinel = client_ports_.sentinel()) sentinel->tick(kTickIntervalMs);
-  const ClusterFacts cluster = status_.monitor().cluster();
+  const ClusterStatus cluster = status_.monitor().cluster();
   watch_.see_members(cluster);
   yield_to_preferred_leader(cluster, now_us);
   status_.record_readiness(host_);
@@ -224,7 +224,7 @@ void Server::tick() {
   sampler_.sample_rates(stats_, now_us);
 }
 
-void Server::yield_to_preferred_leader(const ClusterFacts& cluster, uint64_t now_us) {
+void Server::yield_to_preferred_leader(const ClusterStatus& cluster, uint64_t now_us) {
   const uint64_t id =
       preferred_leader_.successor(cluster, config_.replica.raft.election_timeout_us, now_us);
   if (id == 0 || !peers_.transfer_leadership(id)) return;

@@ -13,7 +13,7 @@
 #include "server/command/table/host.h"
 #include "server/health/event_watch.h"
 #include "server/health/preferred_leader.h"
-#include "server/health/process_facts.h"
+#include "server/health/process_status.h"
 #include "server/node/event_reporter.h"
 #include "server/node/peer_loop.h"
 #include "server/node/turn_loop.h"
@@ -85,7 +85,7 @@ class Server final : private NodeControl {
   std::expected<void, std::string> start_replica();
   void log_start();
   void tick();
-  void yield_to_preferred_leader(const ClusterFacts& cluster, uint64_t now_us);
+  void yield_to_preferred_leader(const ClusterStatus& cluster, uint64_t now_us);
   void reload();
   void close_peer_ports();
   void close_handles();
@@ -96,7 +96,7 @@ class Server final : private NodeControl {
   const std::string run_id_;
   const uint64_t started_us_;
   Stats stats_;
-  ProcessFacts facts_;
+  ProcessStatus facts_;
   EventReporter events_{facts_.events};
   EventWatch watch_;
   PreferredLeader preferred_leader_;

@@ -22,7 +22,7 @@ HttpResponse answer_during_import(const HttpRequest& request) {
 
 StatusService::StatusService(const Config& config, PeerLoop& peer_loop, const ReplicaSlot& replica,
                              const ClusterState& cluster, const Authentication& authentication,
-                             const ProcessFacts& facts)
+                             const ProcessStatus& facts)
     : config_(config),
       peer_loop_(peer_loop),
       replica_(replica),
@@ -45,7 +45,7 @@ std::expected<void, std::string> StatusService::start(Host& host, const std::str
     if (bound) where = format_host_port(config_.http_host, config_.http_port);
   }
   monitor_ = std::make_unique<Monitor>(host, facts_, where, [this](uint64_t to, std::string note) {
-    replica_->consensus().send_note(to, std::move(note));
+    replica_->consensus().send_side_message(to, std::move(note));
   });
   routes_ = std::make_unique<Routes>(host, facts_, *monitor_);
   return {};
@@ -86,7 +86,7 @@ bool StatusService::answer(std::unique_lock<std::mutex>& lock) {
 
 void StatusService::answer_as_standby() {
   SharedCore& core = replica_->consensus().shared();
-  const BusyFacts busy{.away_us = core.away_us(),
+  const BusyStatus busy{.away_us = core.away_us(),
                        .hangs = core.main_thread_hangs(),
                        .was_ready = was_ready_,
                        .access = {.accounts = authentication_.standby_accounts(),

@@ -27,7 +27,7 @@ class StatusService {
   // The references must outlive this object.
   StatusService(const Config& config, PeerLoop& peer_loop, const ReplicaSlot& replica,
                 const ClusterState& cluster, const Authentication& authentication,
-                const ProcessFacts& facts);
+                const ProcessStatus& facts);
 
   // --- main thread, without the consensus lock -----------------------------------------------
 
@@ -58,7 +58,7 @@ class StatusService {
   const ReplicaSlot& replica_;
   const ClusterState& cluster_;
   const Authentication& authentication_;
-  const ProcessFacts& facts_;
+  const ProcessStatus& facts_;
 
   std::unique_ptr<Monitor> monitor_;
   std::unique_ptr<Routes> routes_;

@@ -30,7 +30,7 @@ TurnRunner::TurnRunner(const Config& config, PeerLoop& peer_loop, const ReplicaS
                        const NodeStorage& storage, NodePersistence& persistence, PeerNetwork& peers,
                        ClientPorts& client_ports, Authentication& authentication,
                        StatusService& status, GracefulShutdown& shutdown, EventWatch& watch,
-                       ProcessFacts& facts)
+                       ProcessStatus& facts)
     : config_(config),
       peer_loop_(peer_loop),
       replica_(replica),
@@ -104,7 +104,7 @@ void TurnRunner::record_turn(uint64_t began_us) {
   const uint64_t now_us = monotonic_clock_us();
   facts_.turns.add(now_us - began_us);
   watch_.see_turn(now_us - began_us, now_us);
-  replica_->state().timing().see_event(kLoopEvent, now_us - began_us);
+  replica_->state().timing().record_event(kLoopEvent, now_us - began_us);
   const CoreHandle& node = replica_->node();
   if (watch_.led_otherwise(node.term(), node.leader())) {
     watch_.see_leadership(node.status(), now_us);

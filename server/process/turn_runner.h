@@ -7,7 +7,7 @@
 #include <optional>
 
 #include "server/health/event_watch.h"
-#include "server/health/process_facts.h"
+#include "server/health/process_status.h"
 #include "server/node/peer_loop.h"
 #include "server/node/standby.h"
 #include "server/node/turn_loop.h"
@@ -27,7 +27,7 @@ class TurnRunner {
   TurnRunner(const Config& config, PeerLoop& peer_loop, const ReplicaSlot& replica,
              const NodeStorage& storage, NodePersistence& persistence, PeerNetwork& peers,
              ClientPorts& client_ports, Authentication& authentication, StatusService& status,
-             GracefulShutdown& shutdown, EventWatch& watch, ProcessFacts& facts);
+             GracefulShutdown& shutdown, EventWatch& watch, ProcessStatus& facts);
 
   // Makes a turn of the main thread.
   TurnLoop::Rest run();
@@ -58,7 +58,7 @@ class TurnRunner {
   StatusService& status_;
   GracefulShutdown& shutdown_;
   EventWatch& watch_;
-  ProcessFacts& facts_;
+  ProcessStatus& facts_;
 
   bool always_standby_ = false;
   std::optional<Standby> standby_;

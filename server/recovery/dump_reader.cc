@@ -13,7 +13,7 @@
 #include "storage/snapshot/rdb_file.h"
 #include "storage/snapshot/rdb_payload.h"
 #include "storage/snapshot/rdb_reader.h"
-#include "storage/snapshot/snapshot_facts.h"
+#include "storage/snapshot/snapshot_header.h"
 
 namespace raftkv::server {
 namespace {
@@ -141,7 +141,7 @@ class DumpReader {
   const ImportRdbOptions& options_;
   const bool keeps_keys_;
   Dump& dump_;
-  storage::SnapshotFactsReader fields_;
+  storage::SnapshotHeaderReader fields_;
 };
 
 }  // namespace

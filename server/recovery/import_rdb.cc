@@ -12,7 +12,7 @@
 #include "server/recovery/dump_reader.h"
 #include "server/replica/state/library_table.h"
 #include "storage/log/rocksdb/directory_log.h"
-#include "storage/snapshot/snapshot_cut_job.h"
+#include "storage/snapshot/snapshot_job.h"
 #include "storage/snapshot/snapshot_directory.h"
 
 namespace raftkv::server {
@@ -25,23 +25,23 @@ constexpr raft::Index kFirstIndex = 1;
 constexpr raft::Term kFirstTerm = 1;
 
 std::expected<void, std::string> write_snapshot(const ImportRdbOptions& options,
-                                                const storage::SnapshotFacts& facts, Dump& dump) {
+                                                const storage::SnapshotHeader& facts, Dump& dump) {
   auto directory = storage::SnapshotDirectory::open(options.data_dir + "/snapshots");
   if (!directory) return Failure(directory.error().text);
   std::mutex mutex;
   std::condition_variable progress;
   uint64_t steps = 0;
-  storage::SnapshotCutOptions cut;
+  storage::SnapshotJobOptions cut;
   cut.writer.on_progress = [&] {
     const std::lock_guard lock(mutex);
     ++steps;
     progress.notify_one();
   };
   LibraryTable libraries(dump.libraries.all());
-  storage::SnapshotCutJob job(dump.databases, **directory, facts, cut,
+  storage::SnapshotJob job(dump.databases, **directory, facts, cut,
                               {&libraries, &dump.users, &dump.settings});
   ProgressTimer timer;
-  using State = storage::SnapshotCutJob::State;
+  using State = storage::SnapshotJob::State;
   for (uint64_t seen = 0; job.state() == State::kCutting || job.state() == State::kWriting;) {
     constexpr size_t kStep = 4096;
     if (timer.is_due()) {
@@ -62,7 +62,7 @@ std::expected<void, std::string> record(storage::LogStore& log, const raft::Snap
   raft::DiskWrite persist;
   persist.token = {.sequence = 1, .last_term = 0, .last_index = 0};
   persist.hard_state = raft::HardState{.term = meta.term, .vote = 0, .commit = meta.index};
-  persist.cut = raft::LogCut{.snapshot = meta, .first_index = meta.index + 1, .replaces_log = true};
+  persist.cut = raft::LogCompaction{.snapshot = meta, .first_index = meta.index + 1, .replaces_log = true};
   const raft::DiskWrite* const batch[] = {&persist};
   if (auto written = log.write(batch); !written) return Failure(written.error().text);
   return {};
@@ -75,7 +75,7 @@ std::expected<void, std::string> store(const ImportRdbOptions& options,
   const raft::SnapshotMeta meta{.index = kFirstIndex,
                                 .term = kFirstTerm,
                                 .membership = bootstrap_membership(first_members(identity, {}))};
-  const storage::SnapshotFacts facts{.meta = meta,
+  const storage::SnapshotHeader facts{.meta = meta,
                                      .cluster_id = identity.cluster_id,
                                      .hash_seed = dump.databases.hash_seed(),
                                      .databases = options.databases,

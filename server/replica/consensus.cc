@@ -69,7 +69,7 @@ void Consensus::start_clock_at(uint64_t time_us) {
   change_clock([time_us](LogClock& clock) { clock.start_at(time_us); });
 }
 
-void Consensus::send_note(raft::NodeId to, std::string bytes) {
+void Consensus::send_side_message(raft::NodeId to, std::string bytes) {
   const std::lock_guard lock(ports_.consensus_lock());
   ports_.send({.from = id(),
                .to = to,

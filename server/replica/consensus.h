@@ -62,7 +62,7 @@ class Consensus {
   data::TimeMs log_now_ms() const { return static_cast<data::TimeMs>(log_now_us() / 1000); }
 
   // Sends bytes that the core does not see (raft::SideMessage). They may be lost.
-  void send_note(raft::NodeId to, std::string bytes);
+  void send_side_message(raft::NodeId to, std::string bytes);
   // Returns the index of the entry, or 0 if the log has no room now.
   raft::Index propose(const InternalEntry& entry);
   // How many followers have the log up to `index` durably.

@@ -28,7 +28,7 @@ Replica::Replica(ReplicaOptions options, const raft::RecoveredState& recovered,
       executor_(consensus_, state_, memory_, dataset_, leadership_, gates_, read_barrier_, batches_,
                 observers_, pub_sub_, monitors_, feed_),
       digests_(consensus_, state_, memory_, dataset_, members_, leadership_, executor_),
-      skipping_(consensus_, state_, dataset_, members_, leadership_, skip_, reader),
+      poison_recovery_(consensus_, state_, dataset_, members_, leadership_, skip_, reader),
       applier_(consensus_, state_, dataset_, batches_, observers_, digests_, skip_,
                recovered.last_index) {
   state_.databases().set_count(options_.databases);
@@ -77,7 +77,7 @@ void Replica::on_side_message(const SharedCore::Note& arrived) {
     case SideMessageType::kSkipWaits:
     case SideMessageType::kSkipApplied:
     case SideMessageType::kSkipTakeMine:
-      if (const auto skipping = SkipCommand::decode(note)) skipping_.on_note(from, *skipping);
+      if (const auto skipping = PoisonVote::decode(note)) poison_recovery_.on_note(from, *skipping);
       return;
     case SideMessageType::kBusFragment:
       return pub_sub_.on_fragment(from, note);
@@ -90,7 +90,7 @@ void Replica::on_side_message(const SharedCore::Note& arrived) {
       return clock_sync_.on_side_message(from, note, arrived_us);
     case SideMessageType::kNodeFacts:
     case SideMessageType::kSentinel:
-      consensus_.ports().take_note(from, note, monotonic_us() - arrived_us);
+      consensus_.ports().on_process_message(from, note, monotonic_us() - arrived_us);
       return;
   }
 }

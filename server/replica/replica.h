@@ -17,7 +17,7 @@
 #include "server/command/connection/client_pause.h"
 #include "server/command/inspection/monitors.h"
 #include "server/replica/apply/applier.h"
-#include "server/replica/apply/skipping.h"
+#include "server/replica/apply/poison_recovery.h"
 #include "server/replica/clock/clock_sync.h"
 #include "server/replica/group/member_versions.h"
 #include "server/replica/observers/replication_waits.h"
@@ -84,8 +84,8 @@ class Replica {
   const ClockSync& clock_sync() const { return clock_sync_; }
   MemoryBudget& memory() { return memory_; }
   const MemoryBudget& memory() const { return memory_; }
-  Dataset& dataset() { return dataset_; }
-  const Dataset& dataset() const { return dataset_; }
+  DatasetLifecycle& dataset() { return dataset_; }
+  const DatasetLifecycle& dataset() const { return dataset_; }
   const Members& members() const { return members_; }
   const MemberVersions& versions() const { return versions_; }
   Leadership& leadership() { return leadership_; }
@@ -134,13 +134,13 @@ class Replica {
   ReplicaOptions options_;
   ClientPause pause_;
   Monitors monitors_;
-  SkipCommand skip_;
+  PoisonVote skip_;
   Consensus consensus_;
   StateMachine state_;
   acl::Access access_{state_.users()};
   ClockSync clock_sync_;
   MemoryBudget memory_;
-  Dataset dataset_;
+  DatasetLifecycle dataset_;
   Members members_;
   MemberVersions versions_;
   Leadership leadership_;
@@ -152,7 +152,7 @@ class Replica {
   ChangeFeed feed_;
   Executor executor_;
   DigestChecks digests_;
-  Skipping skipping_;
+  PoisonRecovery poison_recovery_;
   Applier applier_;
   TurnWaits turn_waits_;
   ReplicationWaits replication_waits_;

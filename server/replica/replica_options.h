@@ -8,8 +8,8 @@
 #include "raft/node.h"
 #include "server/command/inspection/command_timing.h"
 #include "server/command/table/host.h"
-#include "server/replica/apply/command_place.h"
-#include "server/replica/dataset/snapshot_keeper.h"
+#include "server/replica/apply/command_position.h"
+#include "server/replica/dataset/snapshot_manager.h"
 #include "server/replica/state/once_table.h"
 #include "storage/data/cluster_version.h"
 #include "storage/data/databases.h"
@@ -57,7 +57,7 @@ struct ReplicaOptions {
   // The newest cluster version that this node supports. A cluster begins with the version of its
   // first leader.
   uint32_t cluster_version_max = data::kNewestClusterVersion;
-  SnapshotKeeperOptions snapshots;
+  SnapshotManagerOptions snapshots;
   // Time between two checks that the replicas have equal data. The leader's value counts. 0: no
   // checks.
   uint64_t digest_interval_us = 0;
@@ -89,8 +89,8 @@ struct ReplicaOptions {
   uint64_t backlog_bytes_max = 256 << 20;
   size_t script_memory_bytes = size_t{64} << 20;  // see lua::Limits
   uint64_t (*precise_clock_ns)() = nullptr;
-  // Commands in the log of this node that must not be applied (skip_command.h).
-  std::vector<CommandPlace> skip_commands;
+  // Commands in the log of this node that must not be applied (poison_vote.h).
+  std::vector<CommandPosition> skip_commands;
   // Memory that outlives the process. The replica writes there which command it is applying, while
   // it applies entries that may have ended the process before. May be null.
   ApplyProgress* progress = nullptr;

@@ -30,7 +30,7 @@ class ReplicaPorts {
   // Hands this to the log writer. When it is durable, the host calls SharedCore::persisted().
   virtual void persist(raft::DiskWrite persist) = 0;
   // A side message for the host has arrived, `waited_us` ago. True if it was understood.
-  virtual bool take_note(raft::NodeId from, std::string_view note, uint64_t waited_us) {
+  virtual bool on_process_message(raft::NodeId from, std::string_view note, uint64_t waited_us) {
     (void)from, (void)note, (void)waited_us;
     return false;
   }
@@ -53,14 +53,14 @@ class ReplicaPorts {
   virtual void leadership_changed(const raft::Status& status) = 0;
   // Called in the first turn, when the membership changes (before anything is sent to the new
   // members), and when it is committed.
-  virtual void membership_changed(const MembershipFacts& facts,
+  virtual void membership_changed(const MembershipStatus& facts,
                                   const std::vector<Member>& members) = 0;
-  // Sends the snapshot's file to `to`. The host reports the result to Dataset::snapshot_sent().
+  // Sends the snapshot's file to `to`. The host reports the result to DatasetLifecycle::snapshot_sent().
   virtual void send_snapshot(raft::NodeId to, const raft::SnapshotMeta& meta) = 0;
   // This replica's dataset differs from that of a majority, so it answers and applies nothing from
   // now on. Before this returns, the host must note durably that the next start discards the log
   // (LogStore::discard_log()) before it reads anything from it. The host ends the replica as soon
-  // as Dataset::may_be_discarded().
+  // as DatasetLifecycle::may_be_discarded().
   virtual void dataset_differs(const DigestDifference& difference) = 0;
   // The cluster has a version that this node does not support, so the replica applies nothing more.
   // The host ends it, and keeps its data for a newer release.

@@ -2,7 +2,7 @@
 
 namespace raftkv::server {
 
-MemoryFacts ReplicaDatasetView::memory() const {
+MemoryStats ReplicaDatasetView::memory() const {
   const MemoryBudget& memory = replica_->memory();
   return {.counted = memory.used(),
           .smallest_limit = memory.limits().smallest(),
@@ -11,7 +11,7 @@ MemoryFacts ReplicaDatasetView::memory() const {
           .replies_take_too_much = memory.replies_take_too_much()};
 }
 
-SessionFacts ReplicaDatasetView::sessions() const {
+SessionStats ReplicaDatasetView::sessions() const {
   return {replica_->state().once().count(), replica_->state().once().bytes()};
 }
 

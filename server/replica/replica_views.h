@@ -26,8 +26,8 @@ class ReplicaClusterState : public ClusterState {
 
   uint64_t self_id() const override { return replica_->options().raft.id; }
   raft::Status raft_status() const override { return replica_->node().status(); }
-  MembershipFacts membership() const override { return replica_->members().facts(); }
-  VersionFacts versions() const override { return replica_->versions().facts(); }
+  MembershipStatus membership() const override { return replica_->members().facts(); }
+  VersionStatus versions() const override { return replica_->versions().facts(); }
   int64_t clock_skew_us() const override { return replica_->clock_sync().skew_us(); }
   bool transfer_leadership(uint64_t target) override {
     return replica_->leadership().transfer(target);
@@ -47,9 +47,9 @@ class ReplicaDatasetView final : public DatasetView {
   uint64_t applied_index() const override { return replica_->state().applied_index(); }
   uint64_t log_time_us() const override { return replica_->state().log_time_us(); }
   bool loading() const override { return replica_->dataset().loading(); }
-  MemoryFacts memory() const override;
-  SessionFacts sessions() const override;
-  ScriptFacts script_facts() const override { return replica_->state().script_facts(); }
+  MemoryStats memory() const override;
+  SessionStats sessions() const override;
+  ScriptStats script_stats() const override { return replica_->state().script_stats(); }
   std::string import_source() const override { return replica_->state().import().source(); }
   EventClasses notified_events() const override { return replica_->state().settings().events; }
 
@@ -69,7 +69,7 @@ class ReplicaCommandServices final : public CommandServices {
   CommandTiming& command_timing() override { return replica_->state().timing(); }
   size_t blocked_client_count() const override { return replica_->blocked_count(); }
   ObservedKeys observed_keys() const override;
-  std::vector<ExternalReplicaFacts> external_replicas() const override {
+  std::vector<ExternalReplicaStatus> external_replicas() const override {
     return replica_->feed().replicas();
   }
   const RunningScript* running_script() const override {

@@ -10,10 +10,10 @@ namespace raftkv::server {
 enum class SideMessageType : uint8_t {
   kDigestReport = 1,  // digest/digest_codec.h
   kMemoryLimit = 2,   // memory/memory_limits.h
-  kSkipWaits = 3,     // these three: apply/skip_command.h
+  kSkipWaits = 3,     // these three: apply/poison_vote.h
   kSkipApplied = 4,
   kSkipTakeMine = 5,
-  kNodeFacts = 7,    // server/health/node_facts.h
+  kNodeFacts = 7,    // server/health/node_report.h
   kBusFragment = 8,  // these two: observers/bus_notes.h
   kBusAck = 9,
   kVersion = 10,    // group/member_versions.h

@@ -22,7 +22,7 @@ bool Replica::end_turn() {
   members_.tell_memory_limit();
   if (consensus_.leading()) lead();
   observers_.key_waits().time_out_due(monotonic_us());
-  skipping_.advance();
+  poison_recovery_.advance();
   // A commit makes room for the next batch.
   do {
     applier_.apply_slice();

@@ -18,7 +18,7 @@
 #include "server/restore/time_text.h"
 #include "storage/disk/rename_new.h"
 #include "storage/disk/sync_directory.h"
-#include "storage/snapshot/snapshot_cut_job.h"
+#include "storage/snapshot/snapshot_job.h"
 #include "storage/snapshot/snapshot_directory.h"
 
 namespace raftkv::server {
@@ -92,7 +92,7 @@ class Output {
  private:
   std::expected<void, std::string> write(OfflineState& state, const std::string& cluster_id) {
     StateMachine& machine = state.machine;
-    const storage::SnapshotFacts facts{.meta = {.index = machine.applied_index(),
+    const storage::SnapshotHeader facts{.meta = {.index = machine.applied_index(),
                                                 .term = state.term,
                                                 .time_us = machine.log_time_us(),
                                                 .membership = {}},
@@ -101,10 +101,10 @@ class Output {
                                        .databases = machine.database_count(),
                                        .unix_epoch = machine.unix_epoch(),
                                        .cluster_version = machine.cluster_version()};
-    storage::SnapshotCutOptions options;
+    storage::SnapshotJobOptions options;
     options.writer.queue_bytes = size_t{16} << 20;
-    storage::SnapshotCutJob job(machine.databases(), *directory_, facts, options, machine.parts());
-    using State = storage::SnapshotCutJob::State;
+    storage::SnapshotJob job(machine.databases(), *directory_, facts, options, machine.parts());
+    using State = storage::SnapshotJob::State;
     while (job.state() == State::kCutting || job.state() == State::kWriting) {
       constexpr size_t kStep = 4096;
       // The job waits for its writer thread, and offline there is no event loop to be woken.

@@ -24,7 +24,7 @@ constexpr raft::Index kLookAheadEntries = 100'000;
 
 // What later entries say about those that are replayed.
 struct Decisions {
-  std::set<CommandPlace> skipped;
+  std::set<CommandPosition> skipped;
   // Only the last one is compared, because each digest walks the whole dataset.
   DigestVerdict verdict;
 };
@@ -41,7 +41,7 @@ std::expected<Decisions, std::string> find_decisions(const History& history, raf
     tell_progress("entries checked", read - base, last - base);
     if (entry.kind != raft::EntryKind::kInternal || !entry.payload) return true;
     const InternalEntry what = decode_internal_entry(*entry.payload);
-    if (const auto* skip = std::get_if<SkipDecision>(&what))
+    if (const auto* skip = std::get_if<PoisonDecision>(&what))
       decisions.skipped.insert(skip->command);
     const auto* verdict = std::get_if<DigestVerdict>(&what);
     if (verdict != nullptr && verdict->digest && verdict->index <= target)
@@ -80,7 +80,7 @@ class Replay {
   bool apply_commands(const raft::Entry& entry) {
     reader_.reset(*entry.payload);
     machine_.set_stamp({.time_us = entry.time_us, .seed = entry.index});
-    for (CommandPlace place{.index = entry.index}; !reader_.done();) {
+    for (CommandPosition place{.index = entry.index}; !reader_.done();) {
       const PayloadReader::Record record = reader_.next();
       if (record == PayloadReader::Record::kStamp) machine_.set_stamp(reader_.stamp());
       if (record == PayloadReader::Record::kExpiry) machine_.expire(reader_.expiry_limit());
@@ -91,7 +91,7 @@ class Replay {
     return true;
   }
 
-  bool apply_command(CommandPlace place) {
+  bool apply_command(CommandPosition place) {
     if (decisions_.skipped.contains(place)) {
       machine_.skip_write();
       return true;

@@ -14,7 +14,7 @@
 namespace raftkv::server {
 namespace {
 
-using storage::SnapshotFacts;
+using storage::SnapshotHeader;
 
 Moment moment_of(raft::Index index, uint64_t log_time_us, int64_t epoch_us) {
   return {.index = index, .unix_us = static_cast<int64_t>(log_time_us) - epoch_us};
@@ -33,7 +33,7 @@ class Surveyor {
 
   Survey run() && {
     survey_.problems = history_.problems();
-    const std::vector<SnapshotFacts> bases = usable_bases();
+    const std::vector<SnapshotHeader> bases = usable_bases();
     for (size_t i = 0; i < bases.size(); ++i) {
       follow(bases[i], i + 1 < bases.size() ? &bases[i + 1] : nullptr);
     }
@@ -42,13 +42,13 @@ class Surveyor {
   }
 
  private:
-  std::vector<SnapshotFacts> usable_bases() {
-    std::vector<SnapshotFacts> bases;
+  std::vector<SnapshotHeader> usable_bases() {
+    std::vector<SnapshotHeader> bases;
     for (const storage::ArchivedSnapshot& base : history_.bases()) {
       tell_progress("snapshots checked", bases.size(), history_.bases().size());
-      auto facts = base.id.index == 0 ? SnapshotFacts()
+      auto facts = base.id.index == 0 ? SnapshotHeader()
                    : depth_ == Depth::kTimes
-                       ? storage::read_snapshot_facts(base.path)
+                       ? storage::read_snapshot_header(base.path)
                        : storage::verify_archived(base, history_.snapshots_cluster_id());
       if (facts) {
         bases.push_back(*std::move(facts));
@@ -60,7 +60,7 @@ class Surveyor {
   }
 
   // Goes from `base` to the next base, or as far as there are entries.
-  void follow(const SnapshotFacts& base, const SnapshotFacts* next) {
+  void follow(const SnapshotHeader& base, const SnapshotHeader* next) {
     const raft::Index index = base.meta.index;
     if (survey_.periods.empty() || period().last.index != index) {
       begin_period(index, base.meta.time_us, base.unix_epoch * 1000);
@@ -129,7 +129,7 @@ std::expected<raft::Index, std::string> index_in(const History& history, const P
   raft::Index index = period.first.index;
   for (const storage::ArchivedSnapshot& base : history.bases()) {
     if (base.id.index <= index || base.id.index > period.last.index) continue;
-    const auto facts = storage::read_snapshot_facts(base.path);
+    const auto facts = storage::read_snapshot_header(base.path);
     if (facts && facts->meta.time_us <= time_us) index = base.id.index;
   }
   const auto walked = history.walk(index, period.last.index, [&](const raft::Entry& entry) {

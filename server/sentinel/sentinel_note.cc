@@ -10,8 +10,8 @@ constexpr auto kSentinelNote = static_cast<char>(SideMessageType::kSentinel);
 constexpr size_t kNoteTextMax = 255;
 
 enum SentinelTag : uint8_t {
-  kSingleHost = 1,
-  kSinglePort,
+  kStandaloneHost = 1,
+  kStandalonePort,
   kSentinelHost,
   kSentinelPort,
   kRunId,
@@ -25,8 +25,8 @@ enum SentinelTag : uint8_t {
 
 std::string SentinelNote::encode() const {
   std::string note(1, kSentinelNote);
-  put_field(note, kSingleHost, single.host);
-  put_field(note, kSinglePort, single.port);
+  put_field(note, kStandaloneHost, single.host);
+  put_field(note, kStandalonePort, single.port);
   put_field(note, kSentinelHost, sentinel.host);
   put_field(note, kSentinelPort, sentinel.port);
   put_field(note, kRunId, run_id);
@@ -42,8 +42,8 @@ std::optional<SentinelNote> SentinelNote::decode(std::string_view bytes) {
   const auto fields = TaggedFields::parse(bytes.substr(1));
   SentinelNote note;
   uint8_t on_loopback = 0;
-  const bool whole = fields && fields->get(kSingleHost, kNoteTextMax, note.single.host) &&
-                     fields->get(kSinglePort, note.single.port) &&
+  const bool whole = fields && fields->get(kStandaloneHost, kNoteTextMax, note.single.host) &&
+                     fields->get(kStandalonePort, note.single.port) &&
                      fields->get(kSentinelHost, kNoteTextMax, note.sentinel.host) &&
                      fields->get(kSentinelPort, note.sentinel.port) &&
                      fields->get(kRunId, kNoteTextMax, note.run_id) &&

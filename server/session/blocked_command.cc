@@ -31,8 +31,8 @@ uint64_t timeout_us(const CommandSpec& spec, Args args) {
 }
 
 // Not the destination of BLMOVE.
-std::vector<PlacedKey> awaited_keys(const CommandSpec& spec, Args args, uint32_t database) {
-  std::vector<PlacedKey> keys;
+std::vector<DatabaseKey> awaited_keys(const CommandSpec& spec, Args args, uint32_t database) {
+  std::vector<DatabaseKey> keys;
   for_each_key_place(spec, args, [&](size_t place, uint32_t access) {
     if (reads_streams(spec) || (access & kKeyDelete) != 0) keys.emplace_back(database, args[place]);
   });
@@ -89,7 +89,7 @@ void BlockedCommand::finish() {
   on_answered_();
 }
 
-bool BlockedCommand::may_find(const PlacedKeyView& key, data::TimeMs now) const {
+bool BlockedCommand::may_find(const DatabaseKeyView& key, data::TimeMs now) const {
   const data::Keyspace& keyspace = replica_.state().keyspace(key.database);
   if (reads_streams(spec_)) return stream::finds(keyspace, now, args_);
   data::Clock clock = data::Clock::at(now);
@@ -98,7 +98,7 @@ bool BlockedCommand::may_find(const PlacedKeyView& key, data::TimeMs now) const 
 }
 
 // A follower needs no further ReadIndex: the first run had one, and it applies only committed data.
-bool BlockedCommand::serve(const PlacedKeyView& key) {
+bool BlockedCommand::serve(const DatabaseKeyView& key) {
   // An element would be lost with the connection.
   if (requester_.client.close_after_reply) {
     finish();

@@ -36,11 +36,11 @@ class BlockedCommand final : private KeyWaiter {
   void unblock(bool with_error);
 
  private:
-  bool serve(const PlacedKeyView& key) override;
+  bool serve(const DatabaseKeyView& key) override;
   void time_out() override;
   void redirect() override;
 
-  bool may_find(const PlacedKeyView& key, data::TimeMs now) const;
+  bool may_find(const DatabaseKeyView& key, data::TimeMs now) const;
   uint64_t next_deadline_us() const;
   void run(Item& item);
   void finish();

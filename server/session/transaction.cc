@@ -143,7 +143,7 @@ Execution Transaction::exec(const CommandSpec& spec, Args args) {
 void Transaction::run_queued(Item& item) {
   MultiState& queued = context_.multi;
   resp::ReplyWriter reply(item.reply(), context_.client.protocol);
-  const bool aborts = watches_.broken() || watches_.any_gone([&item](const PlacedKeyView& key) {
+  const bool aborts = watches_.broken() || watches_.any_gone([&item](const DatabaseKeyView& key) {
     return item.exists(key);
   });
   if (!watches_.empty()) item.depend_on(0);

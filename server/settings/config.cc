@@ -91,12 +91,12 @@ std::optional<std::string> join_error(const Config& config) {
   return std::nullopt;
 }
 
-std::expected<std::vector<CommandPlace>, std::string> parse_skip_command(std::string_view text) {
-  std::vector<CommandPlace> commands;
+std::expected<std::vector<CommandPosition>, std::string> parse_skip_command(std::string_view text) {
+  std::vector<CommandPosition> commands;
   if (text.empty()) return commands;
   for (const std::string_view one : split(text, ',')) {
     const std::vector<std::string_view> parts = split(one, ':');
-    CommandPlace& command = commands.emplace_back();
+    CommandPosition& command = commands.emplace_back();
     if (parts.size() != 2 || !parse_number(parts[0], command.index) ||
         !parse_number(parts[1], command.place) || command.index == 0 || command.place == 0) {
       return wrong(fmt::format(
@@ -136,7 +136,7 @@ std::expected<void, std::string> set_sentinel(Config& config) {
   const UnparsedSettings& texts = config.unparsed;
   SentinelOptions& options = config.sentinel;
   if (texts.sentinel_listen.empty()) return {};
-  if (config.single_host.empty()) {
+  if (config.standalone_host.empty()) {
     return wrong("--sentinel_listen needs --single_listen: that is where it sends clients");
   }
   const auto is_plain = [](char c) { return c > ' ' && c <= '~' && c != ','; };
@@ -148,7 +148,7 @@ std::expected<void, std::string> set_sentinel(Config& config) {
   const auto sentinel = endpoint_or("--sentinel_announce", texts.sentinel_announce, *listen);
   if (!sentinel) return wrong(sentinel.error());
   const auto single = endpoint_or("--single_announce", texts.single_announce,
-                                  {config.single_host, config.single_port});
+                                  {config.standalone_host, config.standalone_port});
   if (!single) return wrong(single.error());
   config.sentinel_host = listen->host;
   config.sentinel_port = listen->port;
@@ -174,8 +174,8 @@ std::expected<void, std::string> set_addresses(Config& config) {
   if (config.unparsed.single_listen.empty()) return {};
   const auto single = parse_endpoint(config.unparsed.single_listen);
   if (!single) return wrong("--single_listen: " + single.error());
-  config.single_host = single->host;
-  config.single_port = single->port;
+  config.standalone_host = single->host;
+  config.standalone_port = single->port;
   return {};
 }
 

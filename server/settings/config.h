@@ -57,8 +57,8 @@ struct Config {
   uint16_t listen_port = 0;
   std::string peer_host;
   uint16_t peer_port = 0;
-  std::string single_host;  // empty: there is no single port
-  uint16_t single_port = 0;
+  std::string standalone_host;  // empty: there is no single port
+  uint16_t standalone_port = 0;
   std::string unix_socket;        // its path; empty: there is none
   uint32_t unix_socket_mode = 0;  // 0: as the umask says
   std::string sentinel_host;      // empty: there is no Sentinel port

@@ -126,11 +126,11 @@ std::expected<void, Error> read_archived(const Archive& archive, const Segment& 
   return read_segment(path, archive.cluster_id, segment.first, segment.last, visit);
 }
 
-std::expected<SnapshotFacts, Error> read_snapshot_facts(const std::string& path) {
+std::expected<SnapshotHeader, Error> read_snapshot_header(const std::string& path) {
   auto file = RdbFile::open(path);
   if (!file) return unusable(path, file.error());
   RdbReader reader(*file, {.own = true});
-  SnapshotFactsReader fields;
+  SnapshotHeaderReader fields;
   // The facts come before the parts and the keys.
   while (fields.take_parts().empty()) {
     const auto item = reader.next();
@@ -144,7 +144,7 @@ std::expected<SnapshotFacts, Error> read_snapshot_facts(const std::string& path)
   return facts;
 }
 
-std::expected<SnapshotFacts, Error> verify_archived(const ArchivedSnapshot& snapshot,
+std::expected<SnapshotHeader, Error> verify_archived(const ArchivedSnapshot& snapshot,
                                                     std::string_view cluster_id) {
   const auto file = open_snapshot_file(snapshot.path);
   if (!file) return std::unexpected(file.error());

@@ -9,7 +9,7 @@
 
 #include "base/error.h"
 #include "storage/archive/segment.h"
-#include "storage/snapshot/snapshot_facts.h"
+#include "storage/snapshot/snapshot_header.h"
 #include "storage/snapshot/snapshot_store.h"
 
 namespace raftkv::storage {
@@ -53,9 +53,9 @@ bool is_archive(const std::string& path);
                                                        const VisitEntry& visit);
 
 // Reads only the beginning of the file, so it does not notice all damage.
-[[nodiscard]] std::expected<SnapshotFacts, Error> read_snapshot_facts(const std::string& path);
+[[nodiscard]] std::expected<SnapshotHeader, Error> read_snapshot_header(const std::string& path);
 // Reads the whole file. It must be that snapshot of that cluster (empty: of any).
-[[nodiscard]] std::expected<SnapshotFacts, Error> verify_archived(const ArchivedSnapshot& snapshot,
+[[nodiscard]] std::expected<SnapshotHeader, Error> verify_archived(const ArchivedSnapshot& snapshot,
                                                                   std::string_view cluster_id);
 
 }  // namespace raftkv::storage

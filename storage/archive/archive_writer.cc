@@ -164,9 +164,9 @@ ArchiveWriter::Done ArchiveWriter::name_closed(Segment& segment) const {
   return sync_directory(archive_.path);
 }
 
-std::expected<SnapshotFacts, Error> ArchiveWriter::add_snapshot() {
+std::expected<SnapshotHeader, Error> ArchiveWriter::add_snapshot() {
   const std::string incoming = incoming_path();
-  auto facts = read_snapshot_facts(incoming);
+  auto facts = read_snapshot_header(incoming);
   if (!facts) return facts;
   const SnapshotId id{.term = facts->meta.term, .index = facts->meta.index};
   const std::string path = archive_.path + "/" + snapshot_name(id);
@@ -186,7 +186,7 @@ std::expected<size_t, Error> ArchiveWriter::remove_before(uint64_t time_us) {
   auto& snapshots = archive_.snapshots;
   auto& segments = archive_.segments;
   const auto base = std::find_if(snapshots.rbegin(), snapshots.rend(), [&](const auto& snapshot) {
-    const auto facts = read_snapshot_facts(snapshot.path);
+    const auto facts = read_snapshot_header(snapshot.path);
     return facts && facts->meta.time_us <= time_us &&
            verify_archived(snapshot, archive_.cluster_id).has_value();
   });

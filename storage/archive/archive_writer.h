@@ -42,7 +42,7 @@ class ArchiveWriter {
   // begin like this.
   std::string incoming_path() const { return archive_.path + "/.incoming"; }
   // Takes the complete, durable file at incoming_path(), unless the archive has that snapshot.
-  [[nodiscard]] std::expected<SnapshotFacts, Error> add_snapshot();
+  [[nodiscard]] std::expected<SnapshotHeader, Error> add_snapshot();
   // Removes what is not needed to restore the state at `time_us` of the log's clock, or any later
   // one. The snapshot that is needed for this is verified first. Returns the number of files.
   [[nodiscard]] std::expected<size_t, Error> remove_before(uint64_t time_us);

@@ -9,7 +9,7 @@
 //   };
 //
 // A tree of pages has no form until the editor gives it one:
-// `if (!tree.exists()) tree = Pages(...)`.
+// `if (!tree.exists()) tree = BTree(...)`.
 #pragma once
 
 #include "base/check.h"
@@ -25,7 +25,7 @@ T view_of(const Entry* entry) {
 }
 // The same for a value that is held.
 template <typename T>
-T view_of(const Version& version) {
+T view_of(const ValueRef& version) {
   RAFTKV_CHECK(version.type() == T::kType, "the caller has looked at the type before");
   return T(version.trees());
 }
@@ -37,7 +37,7 @@ template <typename T>
 class Edit {
  public:
   Edit(Keyspace& keyspace, std::string_view key)
-      : edited_(keyspace, key, T::kType), editor_(edited_.trees(), edited_.trash()) {}
+      : edited_(keyspace, key, T::kType), editor_(edited_.trees(), edited_.lazy_free()) {}
   Edit(const Edit&) = delete;
   Edit& operator=(const Edit&) = delete;
 

@@ -125,16 +125,16 @@ void Databases::expire_due_fields(TimeMs now, size_t limit, const OnExpiredField
   }
 }
 
-void Databases::begin_cut(CutKind kind, const OnEntry& on_entry) {
+void Databases::begin_scan(ScanKind kind, const OnEntry& on_entry) {
   const auto shared = std::make_shared<const OnEntry>(on_entry);
   for (uint32_t number = 0; number < all_.size(); ++number) {
     if (all_[number] == nullptr || all_[number]->size() == 0) continue;
-    all_[number]->begin_cut(kind,
+    all_[number]->begin_scan(kind,
                             [shared, number](const Entry& entry) { (*shared)(number, entry); });
   }
 }
 
-bool Databases::advance_cut(CutKind kind, size_t entries) {
+bool Databases::advance_scan(ScanKind kind, size_t entries) {
   const auto next = [&] {
     return std::ranges::find_if(all_, [kind](const auto& keyspace) {
       return keyspace != nullptr && keyspace->cut_runs(kind);
@@ -142,18 +142,18 @@ bool Databases::advance_cut(CutKind kind, size_t entries) {
   };
   const auto running = next();
   if (running == all_.end()) return false;
-  return (*running)->advance_cut(kind, entries) || next() != all_.end();
+  return (*running)->advance_scan(kind, entries) || next() != all_.end();
 }
 
-void Databases::abandon_cut(CutKind kind) {
+void Databases::abandon_scan(ScanKind kind) {
   for (const auto& keyspace : all_) {
-    if (keyspace != nullptr) keyspace->abandon_cut(kind);
+    if (keyspace != nullptr) keyspace->abandon_scan(kind);
   }
 }
 
-bool Databases::cut_may_begin(CutKind kind) const {
+bool Databases::can_begin_scan(ScanKind kind) const {
   return std::ranges::all_of(all_, [kind](const auto& keyspace) {
-    return keyspace == nullptr || keyspace->cut_may_begin(kind);
+    return keyspace == nullptr || keyspace->can_begin_scan(kind);
   });
 }
 

@@ -81,10 +81,10 @@ class Databases {
   // --- cuts and background work, as Keyspace has them -------------------------------------------
   // `on_entry` gets the number that the entry's database had when the cut began.
   using OnEntry = std::function<void(uint32_t database, const Entry&)>;
-  void begin_cut(CutKind kind, const OnEntry& on_entry);
-  bool advance_cut(CutKind kind, size_t entries);  // false also if none runs
-  void abandon_cut(CutKind kind);
-  bool cut_may_begin(CutKind kind) const;
+  void begin_scan(ScanKind kind, const OnEntry& on_entry);
+  bool advance_scan(ScanKind kind, size_t entries);  // false also if none runs
+  void abandon_scan(ScanKind kind);
+  bool can_begin_scan(ScanKind kind) const;
   bool work_slice(size_t steps);
   // Runs write(), and then frees as many bytes of garbage as that has allocated, in any database.
   // So deleted values never make the process grow, even if there is no time for work_slice(), as in

@@ -8,7 +8,7 @@
 
 #include "base/check.h"
 #include "storage/data/entry.h"
-#include "storage/data/pages/packed_number.h"
+#include "storage/data/btree/packed_number.h"
 
 namespace raftkv::data {
 namespace {
@@ -27,7 +27,7 @@ void set_hash(uint64_t (&to)[2], const XXH128_hash_t& hash) {
 // container follows from its content. In a small one, the order is a part of the content.
 class DigestSum::Value {
  public:
-  explicit Value(Version value) : value_(std::move(value)) { XXH3_128bits_reset(&state_); }
+  explicit Value(ValueRef value) : value_(std::move(value)) { XXH3_128bits_reset(&state_); }
 
   bool done() const {
     return value_.type() == Type::kString ? rank_ == value_.string().size() : tree_ == tree_count();
@@ -54,7 +54,7 @@ class DigestSum::Value {
   }
   uint64_t take_elements(uint64_t elements) {
     while (elements != 0 && !done()) {
-      const Pages& tree = value_.trees()[tree_];
+      const BTree& tree = value_.trees()[tree_];
       if (rank_ == 0) begin(tree);
       for (Cursor at = tree.at(rank_); at && elements != 0; at.next(), --elements, ++rank_) {
         add(at.key());
@@ -66,7 +66,7 @@ class DigestSum::Value {
     }
     return elements;
   }
-  void begin(const Pages& tree) {
+  void begin(const BTree& tree) {
     const bool small = tree.exists() && tree.form().order == Order::kInserted;
     add(tree.size());
     const bool integers = small && tree.form().value == ValueForm::kNoneWithIntegerKey;
@@ -86,7 +86,7 @@ class DigestSum::Value {
   }
 
   XXH3_state_t state_;
-  Version value_;
+  ValueRef value_;
   size_t tree_ = 0;
   uint64_t rank_ = 0;  // of the next element, or byte
 };

@@ -20,7 +20,7 @@ void copy_bytes(char* to, std::string_view from) {
 }
 
 // Lists have only one form here. So the encoding that they report follows from their content.
-bool fits_one_listpack(const Pages& list) {
+bool fits_one_listpack(const BTree& list) {
   constexpr size_t kListpackBytesMax = 8192;
   constexpr size_t kElementOverhead = 2;
   size_t bytes = 7;
@@ -159,10 +159,10 @@ size_t Entry::room_for_string(size_t key_length, size_t length) {
   return padding_behind(key_length) + sizeof(StringBuffer*);
 }
 
-size_t Entry::room_for_container(size_t key_length, Type type, std::span<const Pages> trees) {
+size_t Entry::room_for_container(size_t key_length, Type type, std::span<const BTree> trees) {
   size_t places = facts_of(type).small_trees;
   for (size_t i = places; i < trees.size(); ++i) places = trees[i].exists() ? i + 1 : places;
-  return padding_behind(key_length) + places * sizeof(Pages);
+  return padding_behind(key_length) + places * sizeof(BTree);
 }
 
 size_t Entry::room_needed_under(size_t key_length) const {
@@ -181,13 +181,13 @@ void EntryHeader::set_expiry(TimeMs expiry) {
 size_t Entry::memory() const {
   size_t bytes = own_memory();
   if (store() == Store::kBuffer) bytes += buffer()->memory();
-  for (const Pages& tree : trees()) bytes += tree.memory();
+  for (const BTree& tree : trees()) bytes += tree.memory();
   return bytes;
 }
 
 const char* Entry::encoding() const {
   if (store() == Store::kPages) {
-    const Pages& tree = trees().front();
+    const BTree& tree = trees().front();
     if (!tree.exists()) return facts_of(type()).encoding;
     if (tree.form().value == ValueForm::kNoneWithIntegerKey) return "intset";
     const bool small =
@@ -198,15 +198,15 @@ const char* Entry::encoding() const {
   return grown_ || string_length() > kEmbstrMax ? "raw" : "embstr";
 }
 
-Version Entry::hold() const {
-  if (store() == Store::kBuffer) return Version(buffer()->hold());
+ValueRef Entry::hold() const {
+  if (store() == Store::kBuffer) return ValueRef(buffer()->hold());
   if (store() == Store::kPages) {
     Trees held;
-    std::ranges::transform(trees(), held.begin(), &Pages::hold);
+    std::ranges::transform(trees(), held.begin(), &BTree::hold);
     return {type(), std::move(held)};
   }
   IntBuffer text;
-  return Version(string(text));
+  return ValueRef(string(text));
 }
 
 // --- containers --------------------------------------------------------------------------------
@@ -218,12 +218,12 @@ void Entry::set_container(Type type, Trees trees) {
   type_ = static_cast<uint64_t>(type) & 15;
   set_store(Store::kPages);
   grown_ = 0;
-  const std::span<Pages> own = this->trees();
+  const std::span<BTree> own = this->trees();
   std::uninitialized_move_n(trees.begin(), own.size(), own.begin());
 }
 
-void Entry::throw_away_value(Trash& trash) {
-  for (Pages& tree : trees()) tree.throw_away(trash);
+void Entry::throw_away_value(LazyFreeQueue& lazy_free) {
+  for (BTree& tree : trees()) tree.throw_away(lazy_free);
   release_value();
 }
 

@@ -38,7 +38,7 @@ class EntryHeader {
     return expiry;
   }
   void set_expiry(TimeMs expiry);  // kNoExpiry, or there must be a place for it
-  // One bit for each kind of cut (cut.h).
+  // One bit for each kind of cut (snapshot_scan.h).
   static constexpr unsigned kMarkBits = 2;
   unsigned marks() const { return marks_; }
   void set_marks(unsigned marks) { marks_ = marks & ((1 << kMarkBits) - 1); }
@@ -120,7 +120,7 @@ class Entry : public EntryHeader {
   // --- room: how many bytes a value needs in the entry itself ----------------------------------
   static constexpr size_t kIntegerRoom = sizeof(int64_t);
   static size_t room_for_string(size_t key_length, size_t length);
-  static size_t room_for_container(size_t key_length, Type type, std::span<const Pages> trees);
+  static size_t room_for_container(size_t key_length, Type type, std::span<const BTree> trees);
   size_t room_needed() const { return room_needed_under(key_length()); }  // by the present value
   size_t room_needed_under(size_t key_length) const;                      // with another key
 
@@ -128,25 +128,25 @@ class Entry : public EntryHeader {
   Type type() const { return static_cast<Type>(type_); }
   size_t memory() const;  // bytes requested from the allocator, for all parts
   const char* encoding() const;
-  Version hold() const;
+  ValueRef hold() const;
 
   // --- the value as a container. For the trees of its type that do not exist there may be no room,
   // and no place in trees(). A string has none.
-  std::span<Pages> trees() {
-    return {reinterpret_cast<Pages*>(at(pointer_offset())), tree_count()};
+  std::span<BTree> trees() {
+    return {reinterpret_cast<BTree*>(at(pointer_offset())), tree_count()};
   }
-  std::span<const Pages> trees() const {
-    return {reinterpret_cast<const Pages*>(at(pointer_offset())), tree_count()};
+  std::span<const BTree> trees() const {
+    return {reinterpret_cast<const BTree*>(at(pointer_offset())), tree_count()};
   }
   // Replaces the value; the room must be enough.
   void set_container(Type type, Trees trees);
   // Exchanges the content of a container with `trees`. The room must be enough.
   void swap_trees(Trees& trees) {
-    const std::span<Pages> own = this->trees();
+    const std::span<BTree> own = this->trees();
     std::swap_ranges(own.begin(), own.end(), trees.begin());
   }
   // Sets the value to an empty string. Pages of a container go to the trash, to be freed in steps.
-  void throw_away_value(Trash& trash);
+  void throw_away_value(LazyFreeQueue& lazy_free);
 
   // --- the value as a string -------------------------------------------------------------------
   std::string_view string(IntBuffer& buffer) const;
@@ -183,9 +183,9 @@ class Entry : public EntryHeader {
   static size_t padding_behind(size_t key_length) { return -key_length & 7; }
   size_t tree_count() const {
     if (store() != Store::kPages) return 0;
-    const TypeFacts& facts = facts_of(type());
+    const TypeTraits& facts = facts_of(type());
     if (facts.trees == facts.small_trees) return facts.trees;
-    const size_t places = (value_offset() + room_ - pointer_offset()) / sizeof(Pages);
+    const size_t places = (value_offset() + room_ - pointer_offset()) / sizeof(BTree);
     return std::min<size_t>(places, facts.trees);
   }
 

@@ -85,7 +85,7 @@ std::string_view string_of(const Entry& entry, IntBuffer& buffer) {
 size_t string_length(const Entry& entry) {
   return entry.string_length();
 }
-Version hold(const Entry& entry) {
+ValueRef hold(const Entry& entry) {
   return entry.hold();
 }
 std::optional<int64_t> integer_of(const Entry& entry) {
@@ -156,7 +156,7 @@ size_t Keyspace::write_range(std::string_view key, size_t offset, std::string_vi
 
 // --- containers --------------------------------------------------------------------------------
 
-std::span<const Pages> trees_of(const Entry* entry, Type type) {
+std::span<const BTree> trees_of(const Entry* entry, Type type) {
   static const Trees kNone;
   if (entry == nullptr) return {kNone.data(), facts_of(type).trees};
   RAFTKV_CHECK(entry->type() == type, "the caller has looked at the type before");
@@ -205,13 +205,13 @@ Keyspace::Edited::~Edited() {
   }
 }
 
-Trash& Keyspace::Edited::trash() {
-  return impl_.trash;
+LazyFreeQueue& Keyspace::Edited::lazy_free() {
+  return impl_.lazy_free;
 }
 
 // --- keys --------------------------------------------------------------------------------------
 
-void Keyspace::set_value(std::string_view key, Version value, TimeMs expiry) {
+void Keyspace::set_value(std::string_view key, ValueRef value, TimeMs expiry) {
   const Type type = value.type();
   if (type == Type::kString) return set_string(key, value.string(), expiry);
   const MemoryCeiling::NoStop whole(key.size());
@@ -280,7 +280,7 @@ void Keyspace::clear() {
 
 void Keyspace::replace_contents(Keyspace&& loaded) {
   Impl& from = *loaded.impl_;
-  RAFTKV_CHECK(loaded.cut_may_begin(CutKind::kSnapshot) && loaded.cut_may_begin(CutKind::kDigest),
+  RAFTKV_CHECK(loaded.can_begin_scan(ScanKind::kSnapshot) && loaded.can_begin_scan(ScanKind::kDigest),
                "no cut stands on contents that move");
   RAFTKV_CHECK(impl_->undo == nullptr || impl_->undo->empty(), "no record needs the old contents");
   impl_->seed = from.seed;
@@ -384,41 +384,41 @@ void Keyspace::reserve(size_t keys) {
 
 // --- cuts and background work ------------------------------------------------------------------
 
-void Keyspace::begin_cut(CutKind kind, std::function<void(const Entry&)> on_entry) {
+void Keyspace::begin_scan(ScanKind kind, std::function<void(const Entry&)> on_entry) {
   RAFTKV_CHECK(impl_->undo == nullptr || impl_->undo->empty(), "a cut shows only committed state");
   impl_->cut(kind).begin(impl_->live->table, std::move(on_entry));
   impl_->cuts_moved();
 }
 
-bool Keyspace::advance_cut(CutKind kind, size_t entries) {
+bool Keyspace::advance_scan(ScanKind kind, size_t entries) {
   RAFTKV_CHECK(cut_runs(kind), "only a cut that runs goes on");
   const bool more = impl_->cut(kind).advance(entries);
   if (!more) impl_->cuts_moved();
   return more;
 }
 
-void Keyspace::abandon_cut(CutKind kind) {
+void Keyspace::abandon_scan(ScanKind kind) {
   if (!cut_runs(kind)) return;
   impl_->cut(kind).abandon();
   impl_->cuts_moved();
 }
 
-bool Keyspace::cut_runs(CutKind kind) const {
+bool Keyspace::cut_runs(ScanKind kind) const {
   return impl_->cut(kind).runs();
 }
-bool Keyspace::cut_may_begin(CutKind kind) const {
+bool Keyspace::can_begin_scan(ScanKind kind) const {
   return impl_->cut(kind).idle();
 }
 
 bool Keyspace::work_slice(size_t steps) {
-  for (Cut& cut : impl_->cuts) {
+  for (SnapshotScan& cut : impl_->cuts) {
     while (cut.cleans() && steps != 0) {
       --steps;
       cut.advance(Impl::kEntriesPerStep);
     }
   }
   const bool more = impl_->free_cleared(steps);
-  return more || std::ranges::any_of(impl_->cuts, [](const Cut& cut) { return cut.cleans(); });
+  return more || std::ranges::any_of(impl_->cuts, [](const SnapshotScan& cut) { return cut.cleans(); });
 }
 
 size_t Keyspace::free_garbage(size_t bytes) {
@@ -426,8 +426,8 @@ size_t Keyspace::free_garbage(size_t bytes) {
   constexpr size_t kStepBytes = 128;
   size_t freed = 0;
   while (freed < bytes) {
-    if (!impl_->trash.empty()) {
-      freed += impl_->trash.free_some(1);
+    if (!impl_->lazy_free.empty()) {
+      freed += impl_->lazy_free.free_some(1);
     } else if (!impl_->free_cleared(1)) {
       break;
     }

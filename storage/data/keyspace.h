@@ -15,9 +15,9 @@
 #include <string>
 #include <string_view>
 
-#include "storage/data/pages/journal.h"
+#include "storage/data/btree/journal.h"
 #include "storage/data/type.h"
-#include "storage/data/version.h"
+#include "storage/data/value_ref.h"
 
 namespace raftkv::data {
 
@@ -55,7 +55,7 @@ struct Clock {
 using IntBuffer = char[24];
 
 // Two cuts may run at the same time, one of each kind.
-enum class CutKind : uint8_t { kSnapshot = 0, kDigest = 1 };
+enum class ScanKind : uint8_t { kSnapshot = 0, kDigest = 1 };
 
 // One key with its value. The keyspace owns it. A pointer to it is valid until the keyspace
 // changes, unless a method says otherwise.
@@ -74,7 +74,7 @@ TimeMs expiry_of(const Entry& entry);  // kNoExpiry if none
 const char* encoding_of(const Entry& entry);
 size_t memory_of(const Entry& entry);  // bytes held, with overheads, for MEMORY USAGE
 // The present value. It never changes while the caller keeps it. A short string is copied.
-Version hold(const Entry& entry);
+ValueRef hold(const Entry& entry);
 // From this size on, holding a string takes less time than copying it.
 inline constexpr size_t kLargeStringBytes = 2048;
 
@@ -86,7 +86,7 @@ std::optional<int64_t> integer_of(const Entry& entry);
 
 // The trees of pages of a container; empty ones if `entry` is null. Trees at the end that do not
 // exist may be missing. Ends the process if the entry has another type.
-std::span<const Pages> trees_of(const Entry* entry, Type type);
+std::span<const BTree> trees_of(const Entry* entry, Type type);
 
 // --- the keyspace -------------------------------------------------------------------------------
 
@@ -143,7 +143,7 @@ class Keyspace {
   // --- keys ------------------------------------------------------------------------------------
 
   // Sets `key` to a value of any type, whatever its type was, with the deadline `expiry`.
-  void set_value(std::string_view key, Version value, TimeMs expiry = kNoExpiry);
+  void set_value(std::string_view key, ValueRef value, TimeMs expiry = kNoExpiry);
 
   // True if there was a live or due entry.
   bool erase(std::string_view key);
@@ -222,16 +222,16 @@ class Keyspace {
   // After clear(), the walk continues over the old contents, which are freed later. Due keys that
   // are not yet deleted belong to the cut. A cut needs no memory except for a bit in each key.
   //
-  // `on_entry` must not call the keyspace. Call this only if cut_may_begin(kind).
-  void begin_cut(CutKind kind, std::function<void(const Entry&)> on_entry);
+  // `on_entry` must not call the keyspace. Call this only if can_begin_scan(kind).
+  void begin_scan(ScanKind kind, std::function<void(const Entry&)> on_entry);
   // Continues the walk of a cut that runs, past about `entries` keys or as many empty buckets. True
   // while there is more to do. False at the end: then the cut is over, and `on_entry` is destroyed.
-  bool advance_cut(CutKind kind, size_t entries);
+  bool advance_scan(ScanKind kind, size_t entries);
   // Ends the cut, if one runs. `on_entry` is not called again. work_slice() removes the marks that
   // the cut left in keys. Until then no other cut of this kind may begin.
-  void abandon_cut(CutKind kind);
-  bool cut_runs(CutKind kind) const;
-  bool cut_may_begin(CutKind kind) const;
+  void abandon_scan(ScanKind kind);
+  bool cut_runs(ScanKind kind) const;
+  bool can_begin_scan(ScanKind kind) const;
 
   // Does a bounded piece of background work, about `steps` buckets of entries. It frees deleted
   // large containers and what clear() left, unless a cut needs that, and it cleans up after
@@ -266,7 +266,7 @@ class Keyspace {
     Edited& operator=(const Edited&) = delete;
 
     Trees& trees() { return trees_; }
-    Trash& trash();
+    LazyFreeQueue& lazy_free();
 
    private:
     Impl& impl_;

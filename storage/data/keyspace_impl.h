@@ -10,7 +10,7 @@
 #include "base/check.h"
 #include "base/memory_ceiling.h"
 #include "storage/data/access_meter.h"
-#include "storage/data/cut.h"
+#include "storage/data/snapshot_scan.h"
 #include "storage/data/entry.h"
 #include "storage/data/expiry_index.h"
 #include "storage/data/keyspace.h"
@@ -135,7 +135,7 @@ class Keyspace::Impl {
   }
   // A large container is freed later.
   void discard(Entry* entry) {
-    entry->throw_away_value(trash);
+    entry->throw_away_value(lazy_free);
     Entry::destroy(entry);
   }
   template <typename Change>
@@ -181,7 +181,7 @@ class Keyspace::Impl {
     if (slot != nullptr && (*slot)->suits(room) &&
         ((*slot)->has_deadline_place() || !with_deadline)) {
       change(*slot, [&](Entry& entry) {
-        if (entry.type() != Type::kString) entry.throw_away_value(trash);
+        if (entry.type() != Type::kString) entry.throw_away_value(lazy_free);
         set_value(entry);
       });
       change_expiry(*slot, hash, expiry);
@@ -213,14 +213,14 @@ class Keyspace::Impl {
   // Frees a part of what clear() left and no cut needs any more, about `steps` buckets. True while
   // there is more.
   bool free_cleared(size_t steps) {
-    for (; !trash.empty() && steps != 0; --steps) trash.free_some(1);
+    for (; !lazy_free.empty() && steps != 0; --steps) lazy_free.free_some(1);
     const auto next = [this] {
       return std::ranges::find_if(cleared, [this](const auto& c) { return !needed(*c); });
     };
     auto free = next();
     for (; free != cleared.end() && steps != 0; --steps) {
       Contents& contents = **free;
-      contents.entry_bytes -= contents.table.drain(1, trash);
+      contents.entry_bytes -= contents.table.drain(1, lazy_free);
       contents.expiry.drain(kEntriesPerStep);
       contents.field_expiry.drain(kEntriesPerStep);
       if (!contents.table.drained() || contents.expiry.size() + contents.field_expiry.size() != 0)
@@ -228,37 +228,37 @@ class Keyspace::Impl {
       cleared.erase(free);
       free = next();
     }
-    return free != cleared.end() || !trash.empty();
+    return free != cleared.end() || !lazy_free.empty();
   }
 
   // --- cuts
-  Cut& cut(CutKind kind) { return cuts[static_cast<size_t>(kind)]; }
+  SnapshotScan& cut(ScanKind kind) { return cuts[static_cast<size_t>(kind)]; }
   void tell_change(Entry& entry, uint64_t hash) {
     if (!watched) [[likely]]
       return;
-    for (Cut& c : cuts) {
+    for (SnapshotScan& c : cuts) {
       if (c.watches(live->table)) c.before_change(entry, hash);
     }
   }
   bool cut_awaits(const Entry& entry, uint64_t hash) const {
-    return watched && std::ranges::any_of(cuts, [&](const Cut& c) {
+    return watched && std::ranges::any_of(cuts, [&](const SnapshotScan& c) {
              return c.watches(live->table) && c.awaits(entry, hash);
            });
   }
   void tell_created(Entry& entry, uint64_t hash) {
-    for (Cut& c : cuts) {
+    for (SnapshotScan& c : cuts) {
       if (c.watches(live->table)) c.created(entry, hash);
     }
   }
   bool needed(const Contents& contents) const {
-    return std::ranges::any_of(cuts, [&](const Cut& c) { return c.needs(contents.table); });
+    return std::ranges::any_of(cuts, [&](const SnapshotScan& c) { return c.needs(contents.table); });
   }
   // Call this after each step of a cut, and when `live` points to other contents.
   void cuts_moved() {
-    watched = std::ranges::any_of(cuts, [&](const Cut& c) { return c.watches(live->table); });
+    watched = std::ranges::any_of(cuts, [&](const SnapshotScan& c) { return c.watches(live->table); });
     // Contents that were cleared are freed with their marks, so there is nothing to clean. But
     // those in the undo log may return.
-    for (Cut& c : cuts) {
+    for (SnapshotScan& c : cuts) {
       const auto walked = [&](const auto& contents) { return c.needs(contents->table); };
       if (c.cleans() && std::ranges::any_of(cleared, walked)) c.forget_table();
     }
@@ -291,8 +291,8 @@ class Keyspace::Impl {
   uint64_t seed;
   std::unique_ptr<Contents> live;
   std::deque<std::unique_ptr<Contents>> cleared;  // what clear() left, freed in slices
-  Trash trash;  // the pages of deleted containers, freed in slices
-  std::array<Cut, 2> cuts{Cut(CutKind::kSnapshot), Cut(CutKind::kDigest)};
+  LazyFreeQueue lazy_free;  // the pages of deleted containers, freed in slices
+  std::array<SnapshotScan, 2> cuts{SnapshotScan(ScanKind::kSnapshot), SnapshotScan(ScanKind::kDigest)};
   UndoLog* const undo;
   // True if a cut of `live` runs. A single flag, because every write checks it.
   bool watched = false;

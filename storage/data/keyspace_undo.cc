@@ -52,7 +52,7 @@ class Keyspace::Impl::EntryRecord final : public WholeRecord {
     const uint64_t hash = remove_present();
     impl_.link(std::exchange(old_, nullptr), hash);
   }
-  void commit() override { old_->throw_away_value(impl_.trash); }
+  void commit() override { old_->throw_away_value(impl_.lazy_free); }
 
  private:
   std::string_view key() const override { return old_->key(); }
@@ -118,7 +118,7 @@ class Keyspace::Impl::EditRecord final : public PartRecord {
  public:
   EditRecord(Impl& impl, const Entry& entry, OldRecords old)
       : PartRecord(impl, entry), old_(std::move(old)) {}
-  void commit() override { old_.throw_away(impl_.trash); }
+  void commit() override { old_.throw_away(impl_.lazy_free); }
 
  private:
   void restore(Entry& entry, uint64_t) override {
@@ -184,7 +184,7 @@ void Keyspace::Impl::record_edit(const Entry& entry, uint64_t hash, Journal& jou
   const size_t bytes = entry.key().size() + journal.bytes();
   OldRecords old = journal.take();
   if (old.empty()) return;
-  if (count_if_saved(entry.key(), hash)) return old.throw_away(trash);
+  if (count_if_saved(entry.key(), hash)) return old.throw_away(lazy_free);
   undo->append(std::make_unique<EditRecord>(*this, entry, std::move(old)), bytes);
   undo->key_changed(hash);
 }

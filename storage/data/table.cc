@@ -84,8 +84,8 @@ Table::Table(uint64_t seed) : seed_(seed) {
 }
 
 Table::~Table() {
-  Trash trash;
-  while (!drained()) drain(kSegmentBuckets, trash);
+  LazyFreeQueue lazy_free;
+  while (!drained()) drain(kSegmentBuckets, lazy_free);
 }
 
 void Table::insert(Entry* entry, uint64_t hash) {
@@ -228,13 +228,13 @@ void Table::resize_directory(size_t capacity) {
   directory_.swap(resized);
 }
 
-size_t Table::drain(size_t buckets, Trash& trash) {
+size_t Table::drain(size_t buckets, LazyFreeQueue& lazy_free) {
   size_t freed = 0;
   while (buckets-- != 0 && !drained()) {
     const size_t last = bucket_count() - 1;
     Bucket::visit_chain(bucket(last), [&](Entry* entry, uint8_t) {
       freed += entry->memory();
-      entry->throw_away_value(trash);
+      entry->throw_away_value(lazy_free);
       Entry::destroy(entry);
       --size_;
     });

@@ -89,7 +89,7 @@ class Table {
 
   // Destroys the entries of at most `buckets` buckets and returns how many bytes they used. Large
   // containers go to the trash. After the first call, the table must not be used for anything else.
-  size_t drain(size_t buckets, Trash& trash);
+  size_t drain(size_t buckets, LazyFreeQueue& lazy_free);
   bool drained() const { return directory_.empty(); }
 
  private:

@@ -9,7 +9,7 @@ namespace raftkv::data {
 // The numbers are in digests, so they must not change.
 enum class Type : uint8_t { kString = 1, kList = 2, kSet = 3, kZset = 4, kHash = 5, kStream = 6 };
 
-struct TypeFacts {
+struct TypeTraits {
   const char* name = nullptr;  // the reply of TYPE
   // The reply of OBJECT ENCODING for a container: while it is small, and after that.
   const char* small_encoding = nullptr;
@@ -24,7 +24,7 @@ struct TypeFacts {
 
 inline constexpr size_t kTreesMax = 2;
 
-inline constexpr TypeFacts kTypeFacts[] = {
+inline constexpr TypeTraits kTypeFacts[] = {
     {},
     {.name = "string"},
     {.name = "list", .small_encoding = "listpack", .encoding = "quicklist", .trees = 1},
@@ -45,7 +45,7 @@ inline constexpr TypeFacts kTypeFacts[] = {
     {.name = "stream", .encoding = "stream", .trees = 2, .may_be_empty = true},
 };
 
-constexpr const TypeFacts& facts_of(Type type) {
+constexpr const TypeTraits& facts_of(Type type) {
   return kTypeFacts[static_cast<size_t>(type)];
 }
 inline const char* type_name(Type type) {

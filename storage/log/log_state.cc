@@ -73,7 +73,7 @@ raft::Term LogState::term_at(raft::Index index) const {
   return std::prev(behind)->term;
 }
 
-void LogState::cut(const raft::LogCut& cut) {
+void LogState::cut(const raft::LogCompaction& cut) {
   const raft::SnapshotMeta& snapshot = cut.snapshot;
   if (snapshot.index == 0) die("the log was to be cut behind no snapshot");
   if (snapshot.index < snapshot_index()) {

@@ -37,7 +37,7 @@ class LogState {
   raft::Term term_at(raft::Index index) const;
 
  private:
-  void cut(const raft::LogCut& cut);
+  void cut(const raft::LogCompaction& cut);
   void drop_before(raft::Index first_index);
   void record(const raft::SnapshotMeta& snapshot);
   void append(const std::vector<raft::Entry>& entries);

@@ -149,7 +149,7 @@ void RdbEncoder::container_entry(const data::Entry& entry) {
   // Up to this size, encoding a container takes about as long as holding it and copying it for a
   // write.
   constexpr size_t kEncodedMax = 4096;
-  data::Version value = data::hold(entry);
+  data::ValueRef value = data::hold(entry);
   const TypeCodec& codec = codec_of(value.type());
   begin_entry(data::key_of(entry), codec.code(value), data::expiry_of(entry));
   const size_t memory = data::memory_of(entry);
@@ -157,7 +157,7 @@ void RdbEncoder::container_entry(const data::Entry& entry) {
   hold(std::move(value), memory);
 }
 
-void RdbEncoder::hold(data::Version value, size_t bytes) {
+void RdbEncoder::hold(data::ValueRef value, size_t bytes) {
   block_.held_values.push_back({block_.bytes.size(), std::move(value)});
   block_.held_bytes += bytes;
 }
@@ -168,7 +168,7 @@ void RdbEncoder::string_entry(std::string_view key, std::string_view value,
   string(value);
 }
 
-void RdbEncoder::type_and_value(const data::Version& value) {
+void RdbEncoder::type_and_value(const data::ValueRef& value) {
   if (value.type() == data::Type::kString) {
     byte(rdb::kTypeString);
     return string(value.string());

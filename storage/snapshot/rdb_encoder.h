@@ -31,7 +31,7 @@ struct RdbBlock {
   // A value that must still be encoded. Its place is before bytes[offset].
   struct HeldValue {
     size_t offset = 0;
-    data::Version value;
+    data::ValueRef value;
   };
 
   std::string bytes;
@@ -68,7 +68,7 @@ class RdbEncoder {
   // --- parts of a record
   // What comes before the value of a key. `code` tells the form of the value.
   void begin_entry(std::string_view key, uint8_t code, data::TimeMs expiry_ms);
-  void type_and_value(const data::Version& value);
+  void type_and_value(const data::ValueRef& value);
   void string(std::string_view text);
   void length(uint64_t value);
   void little_endian(uint64_t value, size_t bytes);
@@ -83,7 +83,7 @@ class RdbEncoder {
 
  private:
   void container_entry(const data::Entry& entry);
-  void hold(data::Version value, size_t bytes);
+  void hold(data::ValueRef value, size_t bytes);
   void byte(uint8_t value) { block_.bytes.push_back(static_cast<char>(value)); }
   void integer(int64_t value, std::string_view text);
   void raw(std::string_view text);

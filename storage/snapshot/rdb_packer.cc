@@ -67,7 +67,7 @@ void RdbPacker::pack_up_to(size_t end, Rest& rest, std::string& out) {
   copy_up_to(end);
 }
 
-void RdbPacker::pack_value(const data::Version& value, data::TimeMs unix_epoch, std::string& out,
+void RdbPacker::pack_value(const data::ValueRef& value, data::TimeMs unix_epoch, std::string& out,
                            Pieces& pieces) {
   if (value.type() == data::Type::kString) return pack_string(value.string(), out, pieces);
   RdbBlock piece;

@@ -41,7 +41,7 @@ class RdbPacker {
   void pack_up_to(size_t end, Rest& rest, std::string& out);
   // Counts the packed bytes of large values, and calls OnPiece when there are enough.
   class Pieces;
-  void pack_value(const data::Version& value, data::TimeMs unix_epoch, std::string& out,
+  void pack_value(const data::ValueRef& value, data::TimeMs unix_epoch, std::string& out,
                   Pieces& pieces);
   void pack_string(std::string_view text, std::string& out, Pieces& pieces);
   bool pack_compressed(std::string_view text, std::string& out);

@@ -20,7 +20,7 @@ constexpr size_t kChecksumBytes = 8;
 static_assert(kFooterBytes == kVersionBytes + kChecksumBytes);
 
 // False if the input has failed. `unsupported`: see ValueInput.
-bool read_value(RdbInput& input, unsigned version, data::TimeMs unix_epoch, data::Version& value,
+bool read_value(RdbInput& input, unsigned version, data::TimeMs unix_epoch, data::ValueRef& value,
                 std::string& unsupported) {
   uint8_t type = 0;
   if (!input.byte(type, "the type")) return false;
@@ -36,7 +36,7 @@ bool read_value(RdbInput& input, unsigned version, data::TimeMs unix_epoch, data
     std::string memory;
     std::string_view text;
     if (!input.string(text, memory, "the value")) return false;
-    value = data::Version(text);
+    value = data::ValueRef(text);
     return true;
   }
   ValueInput bytes{.code = type, .bytes = input, .exact = false, .unix_epoch = unix_epoch};
@@ -61,7 +61,7 @@ void append_footer(std::string& payload) {
   put_little_endian(payload, crc64(0, payload), kChecksumBytes);
 }
 
-ValueDump dump_value(const data::Version& value, int64_t unix_epoch) {
+ValueDump dump_value(const data::ValueRef& value, int64_t unix_epoch) {
   RdbBlock block;
   block.unix_epoch = unix_epoch;
   RdbEncoder encoder(block);
@@ -84,11 +84,11 @@ ValueDump dump_value(const data::Version& value, int64_t unix_epoch) {
   return dump;
 }
 
-uint32_t cluster_version_for(const data::Version& value) {
+uint32_t cluster_version_for(const data::ValueRef& value) {
   return has_field_ttls(value) || has_newer_stream_state(value) ? 2 : 1;
 }
 
-std::expected<data::Version, PayloadError> restore_value(std::string_view payload,
+std::expected<data::ValueRef, PayloadError> restore_value(std::string_view payload,
                                                          int64_t unix_epoch) {
   if (std::string problem = footer_problem(payload); !problem.empty()) {
     return std::unexpected(PayloadError{PayloadError::Kind::kFooter, std::move(problem)});
@@ -97,7 +97,7 @@ std::expected<data::Version, PayloadError> restore_value(std::string_view payloa
   RdbInput input(source);
   const auto version = static_cast<unsigned>(
       load_little_endian(payload.substr(payload.size() - kFooterBytes, kVersionBytes)));
-  data::Version value;
+  data::ValueRef value;
   std::string unsupported;
   if (read_value(input, version, unix_epoch, value, unsupported) && unsupported.empty() &&
       !input.at_end()) {

@@ -8,14 +8,14 @@
 #include <string>
 #include <string_view>
 
-#include "storage/data/version.h"
+#include "storage/data/value_ref.h"
 
 namespace raftkv::storage {
 
 // A payload in three parts. A long string is held, not copied. Other values are in `head`.
 struct ValueDump {
   std::string head;
-  data::Version held;
+  data::ValueRef held;
   std::string tail;
 
   std::string str() const { return head + std::string(held.string()) + tail; }
@@ -23,10 +23,10 @@ struct ValueDump {
 
 // Depends on the value alone, so the result is the same on every replica.
 // `unix_epoch`, here and below: see data::Databases. A payload has Unix times.
-ValueDump dump_value(const data::Version& value, int64_t unix_epoch = 0);
+ValueDump dump_value(const data::ValueRef& value, int64_t unix_epoch = 0);
 
 // The first cluster version that can hold the value (data/cluster_version.h).
-uint32_t cluster_version_for(const data::Version& value);
+uint32_t cluster_version_for(const data::ValueRef& value);
 
 // The footer of such a payload: version and checksum. footer_problem() says what is wrong with it,
 // and returns an empty text if nothing is.
@@ -45,7 +45,7 @@ struct PayloadError {
 };
 
 // The value in the payload.
-[[nodiscard]] std::expected<data::Version, PayloadError> restore_value(std::string_view payload,
+[[nodiscard]] std::expected<data::ValueRef, PayloadError> restore_value(std::string_view payload,
                                                                        int64_t unix_epoch = 0);
 
 }  // namespace raftkv::storage

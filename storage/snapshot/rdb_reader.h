@@ -60,7 +60,7 @@ class RdbReader {
   std::string_view key() const { return key_; }
   std::string_view value() const { return value_; }  // a string; integers come as text
   data::Type type() const { return container_.type(); }
-  const data::Version& container() const { return container_; }
+  const data::ValueRef& container() const { return container_; }
   int64_t expiry_ms() const { return expiry_ms_; }  // milliseconds since 1970, or kNoExpiry
   uint64_t keys_announced() const { return keys_announced_; }
   uint64_t keys_with_expiry_announced() const { return keys_with_expiry_announced_; }
@@ -94,7 +94,7 @@ class RdbReader {
   std::string key_;
   std::string value_memory_;
   std::string_view value_;
-  data::Version container_;
+  data::ValueRef container_;
   int64_t expiry_ms_ = kNoExpiry;
   data::TimeMs unix_epoch_ = 0;
   uint64_t keys_announced_ = 0;

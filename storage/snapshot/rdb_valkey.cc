@@ -12,7 +12,7 @@ namespace raftkv::storage {
 namespace {
 
 void encode_key_for_valkey(const RdbReader& reader, RdbEncoder& out) {
-  const data::Version& value = reader.container();
+  const data::ValueRef& value = reader.container();
   if (reader.type() == data::Type::kString) {
     out.string_entry(reader.key(), reader.value(), reader.expiry_ms());
   } else if (reader.type() == data::Type::kStream) {

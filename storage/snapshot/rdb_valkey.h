@@ -7,15 +7,15 @@
 #include <string>
 #include <string_view>
 
-#include "storage/data/version.h"
+#include "storage/data/value_ref.h"
 #include "storage/snapshot/rdb_source.h"
 
 namespace raftkv::storage {
 
 // True if XNACK has released pending entries of the stream. Valkey has no form for these.
-bool has_released_entries(const data::Version& stream);
+bool has_released_entries(const data::ValueRef& stream);
 // True if the stream has a text that is written in a form which Redis 8 and Valkey 9 misread.
-bool has_unportable_text(const data::Version& stream);
+bool has_unportable_text(const data::ValueRef& stream);
 
 // Reads a snapshot, and passes the same content to `write` as a file of Valkey 9, piece by piece.
 // The IDs that XADD IDMP remembers are left out, and no stream may have released entries.

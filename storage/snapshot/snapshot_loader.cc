@@ -15,7 +15,7 @@
 namespace raftkv::storage {
 namespace {
 
-std::string what_is_wrong(const SnapshotFacts& facts, SnapshotId id, std::string_view cluster_id) {
+std::string what_is_wrong(const SnapshotHeader& facts, SnapshotId id, std::string_view cluster_id) {
   if (facts.meta.index != id.index || facts.meta.term != id.term) {
     return fmt::format("it says that it is the snapshot of index {} and term {}", facts.meta.index,
                        facts.meta.term);
@@ -35,13 +35,13 @@ struct Beside {
 // Reads the file to its end. Calls on_resize(reader, facts so far) and on_key(reader, keys so far)
 // for what belongs to the dataset.
 template <typename OnResize, typename OnKey>
-std::expected<SnapshotFacts, Error> read_snapshot(const SnapshotFile& file, SnapshotId id,
+std::expected<SnapshotHeader, Error> read_snapshot(const SnapshotFile& file, SnapshotId id,
                                                   std::string_view cluster_id, Beside& beside,
                                                   OnResize on_resize, OnKey on_key) {
   using Item = RdbReader::Item;
   SnapshotFileSource source(file);
   RdbReader reader(source, {.own = true});
-  SnapshotFactsReader facts_reader;
+  SnapshotHeaderReader facts_reader;
   uint64_t keys = 0;
   uint64_t announced = 0;
   while (true) {
@@ -93,7 +93,7 @@ std::expected<LoadedSnapshot, Error> load_snapshot(const SnapshotFile& file, Sna
   shown.bytes_total = file.size();
   data::Databases databases(0);
   uint64_t room = file.size() / kKeyBytesMin;
-  const auto make_room = [&](const RdbReader& reader, const SnapshotFactsReader& known) {
+  const auto make_room = [&](const RdbReader& reader, const SnapshotHeaderReader& known) {
     shown.keys_total += reader.keys_announced();
     if (databases.hash_seed() != known.hash_seed() && databases.size() == 0) {
       databases.set_hash_seed(known.hash_seed());
@@ -131,11 +131,11 @@ std::expected<LoadedSnapshot, Error> load_snapshot(const SnapshotFile& file, Sna
                         std::move(beside.libraries)};
 }
 
-std::expected<SnapshotFacts, Error> verify_snapshot(const SnapshotFile& file, SnapshotId id,
+std::expected<SnapshotHeader, Error> verify_snapshot(const SnapshotFile& file, SnapshotId id,
                                                     std::string_view cluster_id) {
   Beside unused;
   auto facts = read_snapshot(
-      file, id, cluster_id, unused, [](const RdbReader&, const SnapshotFactsReader&) {},
+      file, id, cluster_id, unused, [](const RdbReader&, const SnapshotHeaderReader&) {},
       [](const RdbReader&, uint64_t) { return std::expected<void, Error>(); });
   if (!facts) return named(id, facts.error());
   return facts;

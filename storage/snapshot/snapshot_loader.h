@@ -12,14 +12,14 @@
 
 #include "base/error.h"
 #include "storage/data/databases.h"
-#include "storage/snapshot/snapshot_facts.h"
+#include "storage/snapshot/snapshot_header.h"
 #include "storage/snapshot/snapshot_store.h"
 
 namespace raftkv::storage {
 
 struct LoadedSnapshot {
   data::Databases databases;
-  SnapshotFacts facts;
+  SnapshotHeader facts;
   SnapshotParts parts;
   std::vector<std::string> libraries{};  // the code of each (SnapshotPart::library_codes)
 };
@@ -45,7 +45,7 @@ struct LoadProgress {
                                                                  LoadProgress* progress = nullptr);
 
 // The same checks, without making a dataset. Returns what the file says about itself.
-[[nodiscard]] std::expected<SnapshotFacts, Error> verify_snapshot(const SnapshotFile& file,
+[[nodiscard]] std::expected<SnapshotHeader, Error> verify_snapshot(const SnapshotFile& file,
                                                                   SnapshotId id,
                                                                   std::string_view cluster_id);
 

@@ -21,12 +21,12 @@ class SnapshotPart {
 
   virtual std::string_view name() const = 0;  // no other part of the snapshot has it
   // Begins to write the present state. `take` is called with the next bytes of it, in pieces of any
-  // size: by advance_cut(), and just before a change to something that is not written yet.
-  virtual void begin_cut(Take take) = 0;
+  // size: by advance_scan(), and just before a change to something that is not written yet.
+  virtual void begin_scan(Take take) = 0;
   // Writes about `steps` more small records. False when everything is written.
-  virtual bool advance_cut(size_t steps) = 0;
+  virtual bool advance_scan(size_t steps) = 0;
   // Stops writing. Does nothing if no cut was begun.
-  virtual void abandon_cut() = 0;
+  virtual void abandon_scan() = 0;
   // The code of function libraries. It is not among the bytes of the part, because the file has it
   // where a stock Redis expects it.
   using Code = std::shared_ptr<const std::string>;

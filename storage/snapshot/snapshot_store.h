@@ -1,5 +1,5 @@
 // Where snapshot files are kept: in a directory, or in memory for tests and the simulator. The
-// store knows only ids and bytes. The content is written by snapshot_cut_job.h, and read by
+// store knows only ids and bytes. The content is written by snapshot_job.h, and read by
 // snapshot_loader.h.
 //
 // A file is complete or not there at all: it becomes visible only after it is durable.

@@ -27,7 +27,7 @@
 namespace {
 
 using raftkv::data::Clock;
-using raftkv::data::CutKind;
+using raftkv::data::ScanKind;
 using raftkv::data::Entry;
 using raftkv::data::IntBuffer;
 using raftkv::data::Keyspace;
@@ -147,14 +147,14 @@ void measure_lookups(const Workload& load, const Keyspace& keyspace) {
 // Walks over the keyspace in slices, as a snapshot does, and copies what it finds.
 void measure_cut(size_t keys, Keyspace& keyspace) {
   std::string block;
-  keyspace.begin_cut(CutKind::kSnapshot, [&](const Entry& entry) {
+  keyspace.begin_scan(ScanKind::kSnapshot, [&](const Entry& entry) {
     IntBuffer buffer;
     if (block.size() >= kBlockBytes) block.clear();
     block += key_of(entry);
     block += string_of(entry, buffer);
   });
   measure("cut, per key", 1, keys, [&](size_t) {
-    while (keyspace.advance_cut(CutKind::kSnapshot, kCutSlice)) {
+    while (keyspace.advance_scan(ScanKind::kSnapshot, kCutSlice)) {
     }
   });
   sink = sink + block.size();

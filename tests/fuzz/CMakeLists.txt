@@ -43,7 +43,7 @@ set_target_properties(fuzz_http PROPERTIES UNITY_BUILD OFF) # names of two modul
 target_link_libraries(fuzz_http PRIVATE http_parser PkgConfig::crypto PkgConfig::libuv)
 
 add_library(fuzzed_peer STATIC)
-raftkv_fuzz_sources(fuzzed_peer server/peer/frame.cc server/peer/greeting.cc server/peer/hello.cc
+raftkv_fuzz_sources(fuzzed_peer server/peer/frame.cc server/peer/handshake.cc server/peer/hello.cc
   server/peer/tagged_fields.cc server/peer/snapshot/snapshot_frames.cc)
 target_link_libraries(fuzzed_peer PUBLIC PkgConfig::crypto PkgConfig::glog PkgConfig::xxhash)
 foreach(name fuzz_frames fuzz_hello)

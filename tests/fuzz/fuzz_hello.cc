@@ -8,7 +8,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/peer/greeting.h"
+#include "server/peer/handshake.h"
 #include "server/peer/hello.h"
 #include "tests/fuzz/seeds.h"
 
@@ -48,7 +48,7 @@ void check_hello(std::string_view bytes) {
 
 // A dialler without the secret sends `bytes` as its hello and as its proof.
 void check_acceptor(std::string_view bytes) {
-  IncomingGreeting acceptor(kSecrets);
+  IncomingHandshake acceptor(kSecrets);
   acceptor.challenge(bytes);
   require(!acceptor.check(bytes), "a dialler without the secret is refused");
 }
@@ -56,7 +56,7 @@ void check_acceptor(std::string_view bytes) {
 // An acceptor without the secret sends `frame`, before and after a challenge.
 void check_dialler(const Frame& frame) {
   for (const bool challenged : {false, true}) {
-    OutgoingGreeting dialler(member(), kSecrets);
+    OutgoingHandshake dialler(member(), kSecrets);
     if (challenged) {
       require(dialler.on_frame({FrameType::kChallenge, "nonce"}).has_value(),
               "a challenge is answered");
@@ -69,8 +69,8 @@ void check_dialler(const Frame& frame) {
 
 // An acceptor with the secret refuses the dialler, for the reason `bytes`.
 void check_refusal(std::string_view bytes) {
-  OutgoingGreeting dialler(member(), kSecrets);
-  IncomingGreeting acceptor(kSecrets);
+  OutgoingHandshake dialler(member(), kSecrets);
+  IncomingHandshake acceptor(kSecrets);
   const auto step = dialler.on_frame({FrameType::kChallenge, acceptor.challenge(dialler.hello())});
   require(step && acceptor.check(step->proof), "a dialler with the secret is accepted");
   const auto end = dialler.on_frame({FrameType::kRefusal, acceptor.refusal(bytes)});

@@ -83,7 +83,7 @@ Outcome read_all(std::string_view file, size_t piece, bool tells_size) {
         outcome.items.push_back("key " + std::string(reader.key()) + "=" +
                                 std::string(reader.value()) + " " +
                                 std::to_string(reader.expiry_ms()));
-        for (const raftkv::data::Pages& tree : reader.container().trees()) {
+        for (const raftkv::data::BTree& tree : reader.container().trees()) {
           require(!tree.exists() || tree.problem().empty(), "a container is in order");
         }
         break;

@@ -111,7 +111,7 @@ const CommandSpec* find_in(std::span<const CommandSpec> commands, std::string_vi
 // A dataset with the one key "k".
 class Dataset {
  public:
-  void set(data::Version value) { databases_.at(0).set_value("k", std::move(value)); }
+  void set(data::ValueRef value) { databases_.at(0).set_value("k", std::move(value)); }
 
   void run(std::string_view line) {
     const std::vector<std::string> words = test::split_words(line);
@@ -133,8 +133,8 @@ class Dataset {
     data::Clock clock = data::Clock::at(kNow);
     const data::Entry* entry = databases_.at(0).find("k", clock);
     if (entry == nullptr) return "";
-    const data::Version value = data::hold(*entry);
-    for (const data::Pages& tree : value.trees()) {
+    const data::ValueRef value = data::hold(*entry);
+    for (const data::BTree& tree : value.trees()) {
       require(!tree.exists() || tree.problem().empty(), "a container is in order");
     }
     return storage::dump_value(value).str();

@@ -22,7 +22,7 @@ constexpr uint64_t kFirstWithApplications = 400;
 constexpr uint64_t kFirstWithConnections = 460;
 
 void draw_snapshots(Random& random, NodeProfile& node) {
-  server::SnapshotKeeperOptions& snapshots = node.options.snapshots;
+  server::SnapshotManagerOptions& snapshots = node.options.snapshots;
   node.disk.snapshot_us_max = random.between(200, 50'000);
   if (random.chance(0.1)) node.disk.snapshot_us_max = 1'000'000;
   snapshots.limits.retry_us = random.between(50'000, 1'000'000);

@@ -263,7 +263,7 @@ void SimCluster::route(raft::Message message) {
 
 // A connection is between two nodes, not between two ids: it ends when one of the nodes does. A
 // node may hear from a leader or candidate that its log does not name yet. Any other message counts
-// only if it comes from the very node that the log names (server/peer/peer_book.h).
+// only if it comes from the very node that the log names (server/peer/peer_registry.h).
 bool SimCluster::may_hear(const SimNode& to, const SimNode& from,
                           std::pair<uint64_t, uint64_t> incarnations,
                           const raft::Message& message) const {

@@ -367,7 +367,7 @@ void SimNode::leadership_changed(const raft::Status& status) {
   }
 }
 
-void SimNode::membership_changed(const server::MembershipFacts& facts,
+void SimNode::membership_changed(const server::MembershipStatus& facts,
                                  const std::vector<server::Member>& members) {
   if (after_membership) after_membership(facts, members);
   if (!trace_.on()) return;

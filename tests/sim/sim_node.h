@@ -223,14 +223,14 @@ class SimNode final : public server::ReplicaPorts {
   // These need a process that is up.
   raft::Status raft_status() const { return replica_->node().status(); }
   const std::vector<server::Member>& members() const { return replica_->members().all(); }
-  server::MembershipFacts membership() const { return replica_->members().facts(); }
+  server::MembershipStatus membership() const { return replica_->members().facts(); }
   uint64_t applied_index() const { return replica_->state().applied_index(); }
   bool loading() const { return replica_->dataset().loading(); }
   // How often the process was started. Code that keeps a pointer into the process checks this
   // first.
   uint64_t life() const { return life_; }
   std::function<void(SimNode&)> after_start;
-  std::function<void(const server::MembershipFacts&, const std::vector<server::Member>&)>
+  std::function<void(const server::MembershipStatus&, const std::vector<server::Member>&)>
       after_membership;
   // Called after each turn, for the checks.
   std::function<void(SimNode&)> after_turn;
@@ -251,7 +251,7 @@ class SimNode final : public server::ReplicaPorts {
   raft::MonotonicUs now_monotonic_us() override;
   uint64_t now_wall_us() override;
   void leadership_changed(const raft::Status& status) override;
-  void membership_changed(const server::MembershipFacts& facts,
+  void membership_changed(const server::MembershipStatus& facts,
                           const std::vector<server::Member>& members) override;
   void send_snapshot(raft::NodeId to, const raft::SnapshotMeta& meta) override;
   void dataset_differs(const server::DigestDifference& difference) override;

@@ -21,7 +21,7 @@ void SimPeers::started(SimNode& node) {
     file.erase(id);
     if (peer) file.emplace(id, *peer);
   };
-  server::PeerBook book({.cluster_id = node.cluster_id(),
+  server::PeerRegistry book({.cluster_id = node.cluster_id(),
                          .self = node.as_member(),
                          .members = {},
                          .known = file,
@@ -52,8 +52,8 @@ void SimPeers::close(Ends ends) {
 
 // An id may belong to another node now, so the book judges the open connections again.
 void SimPeers::set_members(uint64_t id, const std::vector<server::Member>& members,
-                           const server::MembershipFacts& facts) {
-  server::PeerBook& book = processes_.at(id).book;
+                           const server::MembershipStatus& facts) {
+  server::PeerRegistry& book = processes_.at(id).book;
   if (book.set_members(members, facts)) {
     for (const auto& [other, process] : processes_) close({id, other});
   }
@@ -79,7 +79,7 @@ void SimPeers::end_founding(uint64_t id) {
 void SimPeers::see_off(uint64_t id, Process& process) {
   std::map<uint64_t, uint64_t> leaving;
   for (const auto& [other, peer] : process.book.peers()) {
-    if (peer.standing != server::PeerBook::PeerState::kLeaving) continue;
+    if (peer.standing != server::PeerRegistry::PeerState::kLeaving) continue;
     leaving.insert(*process.leaving_since_us.try_emplace(other, world_.now_us()).first);
   }
   for (const auto& [other, since_us] : leaving) {
@@ -112,8 +112,8 @@ void SimPeers::dial_all(const std::set<Ends>& cut) {
 }
 
 void SimPeers::dial(uint64_t from, uint64_t to) {
-  server::PeerBook& dialler = processes_.at(from).book;
-  server::PeerBook& listener = processes_.at(to).book;
+  server::PeerRegistry& dialler = processes_.at(from).book;
+  server::PeerRegistry& listener = processes_.at(to).book;
   const server::Hello hello = dialler.hello(to, server::Purpose::kMessages);
   if (const auto verdict = listener.judge(hello); !verdict) return refused_(hello, verdict.error());
   const server::Hello welcome = listener.hello(from, hello.purpose);
@@ -125,7 +125,7 @@ void SimPeers::dial(uint64_t from, uint64_t to) {
   dialler.answered(welcome, dialler.peers().at(to).where);
   connections_[{from, to}] = {hello, welcome};
   const bool knows_more = hello.seat && welcome.seat && hello.seat->index > welcome.seat->index;
-  const server::PeerBook::Peer& peer = listener.peers().at(from);
+  const server::PeerRegistry::Peer& peer = listener.peers().at(from);
   if (knows_more && !peer.trying && peer.where.peer_port != hello.peer_port) {
     throw std::runtime_error(fmt::format("node {} answers node {} at an old address", to, from));
   }

@@ -1,4 +1,4 @@
-// The connections between simulated nodes. Each process has the production PeerBook, which says
+// The connections between simulated nodes. Each process has the production PeerRegistry, which says
 // whom the node dials, at which address, and whom it lets in. This class stands for the sockets
 // (server/peer/transport_members.cc).
 #pragma once
@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "server/peer/peer_book.h"
+#include "server/peer/peer_registry.h"
 #include "tests/sim/sim_node.h"
 
 namespace raftkv::sim {
@@ -27,7 +27,7 @@ class SimPeers {
   void started(SimNode& node);
   void ends(uint64_t id);
   void set_members(uint64_t id, const std::vector<server::Member>& members,
-                   const server::MembershipFacts& facts);
+                   const server::MembershipStatus& facts);
   // Each node dials the peers to which it has no connection, except across `cut`.
   void dial_all(const std::set<Ends>& cut);
   // Whether messages get from one node to the other.
@@ -38,7 +38,7 @@ class SimPeers {
 
  private:
   struct Process {
-    server::PeerBook book;
+    server::PeerRegistry book;
     uint16_t port = 0;
     std::map<uint64_t, uint64_t> leaving_since_us{};  // by peer
   };

@@ -238,7 +238,7 @@ class DiskNode final : public server::ReplicaPorts {
   raft::MonotonicUs now_monotonic_us() override { return 1'000'000; }
   uint64_t now_wall_us() override { return 1'767'225'600'000'000; }
   void leadership_changed(const raft::Status&) override {}
-  void membership_changed(const server::MembershipFacts&,
+  void membership_changed(const server::MembershipStatus&,
                           const std::vector<server::Member>&) override {}
   void send_snapshot(raft::NodeId, const raft::SnapshotMeta&) override {}
   void dataset_differs(const server::DigestDifference&) override { ADD_FAILURE(); }

@@ -25,7 +25,7 @@ inline std::string state_of(const data::Entry& entry) {
   data::IntBuffer buffer;
   if (entry.type() == data::Type::kString) add(entry.string(buffer));
   std::string problems;
-  for (const data::Pages& tree : entry.trees()) {
+  for (const data::BTree& tree : entry.trees()) {
     problems += tree.problem();
     for (data::Cursor at = tree.first(); at; at.next()) {
       const data::Record record = at.record();

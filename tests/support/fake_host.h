@@ -63,7 +63,7 @@ class FakeHost : public server::ClusterState,
   raft::Status raft_status() const override { return status_field; }
   uint64_t self_id() const override { return status_field.id; }
   const std::vector<server::Member>& members() const override { return members_field; }
-  server::MembershipFacts membership() const override { return membership_field; }
+  server::MembershipStatus membership() const override { return membership_field; }
   const std::string& cluster_id() const override { return cluster_id_field; }
   const std::string& run_id() const override { return run_id_field; }
 
@@ -79,7 +79,7 @@ class FakeHost : public server::ClusterState,
   server::Stats& stats() override { return stats_field; }
   const server::EventLog& events() const override { return events_field; }
   std::vector<server::Finding> cluster_findings() const override { return findings_field; }
-  server::DiskFacts disk() const override { return disk_field; }
+  server::DiskStats disk() const override { return disk_field; }
   std::optional<server::PeerTraffic> peer_traffic() const override { return traffic_field; }
 
   uint64_t wall_us() const override { return wall_us_field; }
@@ -131,13 +131,13 @@ class FakeHost : public server::ClusterState,
 
   server::SnapshotStatus snapshot_status() const override { return snapshots_field; }
   server::DigestStatus digest_status() const override { return digests_field; }
-  std::optional<server::LoadFacts> load_facts() const override { return load_field; }
+  std::optional<server::LoadStatus> load_progress() const override { return load_field; }
   bool request_snapshot() override {
     ++snapshot_requests_field;
     return something_to_save_field;
   }
 
-  std::expected<server::SnapshotFileFacts, std::string> snapshot_file() override {
+  std::expected<server::SnapshotFileInfo, std::string> snapshot_file() override {
     return snapshot_file_field;
   }
   std::expected<std::string, std::string> read_snapshot(uint64_t index, uint64_t term,
@@ -154,7 +154,7 @@ class FakeHost : public server::ClusterState,
 
   raft::Status status_field;
   std::vector<server::Member> members_field;
-  server::MembershipFacts membership_field;
+  server::MembershipStatus membership_field;
   std::string cluster_id_field = std::string(40, 'c');
   std::string run_id_field = std::string(40, 'd');
   data::Databases databases_field{1};
@@ -167,16 +167,16 @@ class FakeHost : public server::ClusterState,
   server::Tracking tracking_field;
   server::SnapshotStatus snapshots_field;
   server::DigestStatus digests_field;
-  std::optional<server::LoadFacts> load_field;
+  std::optional<server::LoadStatus> load_field;
   int snapshot_requests_field = 0;
   bool something_to_save_field = true;
-  std::expected<server::SnapshotFileFacts, std::string> snapshot_file_field;
+  std::expected<server::SnapshotFileInfo, std::string> snapshot_file_field;
   std::expected<std::string, std::string> snapshot_bytes_field;
   std::vector<std::vector<uint64_t>> snapshot_reads_field;
   server::Stats stats_field;
   server::EventLog events_field;
   std::vector<server::Finding> findings_field;
-  server::DiskFacts disk_field;
+  server::DiskStats disk_field;
   std::optional<server::PeerTraffic> traffic_field;
   uint64_t wall_us_field = 1'700'000'000'123'456;
   uint64_t monotonic_us_field = 500'000'000;

@@ -254,7 +254,7 @@ class OneNode final : public server::ReplicaPorts {
   void cluster_is_newer(uint32_t version) override { too_new = version; }
   void tell_skipping(const std::string& what) override { skipping.push_back(what); }
   void digests_undecided(raft::Index index) override { undecided.push_back(index); }
-  void membership_changed(const server::MembershipFacts&,
+  void membership_changed(const server::MembershipStatus&,
                           const std::vector<server::Member>& members) override {
     told_members = members;
   }

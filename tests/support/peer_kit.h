@@ -13,7 +13,7 @@
 
 #include "raft/codec.h"
 #include "server/peer/frame.h"
-#include "server/peer/greeting.h"
+#include "server/peer/handshake.h"
 #include "server/peer/transport.h"
 #include "tests/support/net_kit.h"
 
@@ -160,7 +160,7 @@ class PeerTransportTest : public testing::Test {
   // Connects to a node, sends `hello` and proves it. The node's answer has not been read yet.
   Socket dial(uint64_t id, const Hello& hello, const std::vector<std::string>& secrets = kSecrets) {
     Socket socket = Socket::connect(port(id));
-    OutgoingGreeting greeting(hello, secrets);
+    OutgoingHandshake greeting(hello, secrets);
     socket.send(frame_bytes(FrameType::kHello, greeting.hello()));
     EXPECT_TRUE(until(socket, [&] { return !frames_in(socket.incoming).empty(); }));
     const auto [type, payload] = frames_in(std::exchange(socket.incoming, {})).at(0);

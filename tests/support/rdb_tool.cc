@@ -17,7 +17,7 @@
 #include <thread>
 
 #include "storage/snapshot/rdb_reader.h"
-#include "storage/snapshot/snapshot_cut_job.h"
+#include "storage/snapshot/snapshot_job.h"
 #include "storage/snapshot/snapshot_directory.h"
 #include "storage/snapshot/snapshot_loader.h"
 
@@ -79,12 +79,12 @@ void fill_many(Keyspace& keyspace, size_t keys, size_t bytes) {
 class Beside final : public SnapshotPart {
  public:
   std::string_view name() const override { return "sessions"; }
-  void begin_cut(Take take) override { take_ = std::move(take); }
-  bool advance_cut(size_t) override {
+  void begin_scan(Take take) override { take_ = std::move(take); }
+  bool advance_scan(size_t) override {
     take_(std::string(3 * kPartPieceBytes / 2, '\0'));
     return false;
   }
-  void abandon_cut() override {}
+  void abandon_scan() override {}
 
  private:
   Take take_;
@@ -93,7 +93,7 @@ class Beside final : public SnapshotPart {
 void write(Databases& databases, const std::string& path) {
   auto store = SnapshotDirectory::open(path);
   if (!store) fail(store.error().text);
-  SnapshotFacts facts;
+  SnapshotHeader facts;
   facts.meta.index = 7;
   facts.meta.term = 3;
   facts.meta.time_us = 1'700'000'000'000'000;
@@ -102,17 +102,17 @@ void write(Databases& databases, const std::string& path) {
   facts.cluster_id = std::string(40, 'c');
   const auto begun = Clock::now();
   Beside beside;
-  SnapshotCutJob job(databases, **store, facts, {}, {&beside});
+  SnapshotJob job(databases, **store, facts, {}, {&beside});
   double longest = 0;
-  while (job.state() == SnapshotCutJob::State::kCutting ||
-         job.state() == SnapshotCutJob::State::kWriting) {
+  while (job.state() == SnapshotJob::State::kCutting ||
+         job.state() == SnapshotJob::State::kWriting) {
     const auto slice = Clock::now();
     // If there is nothing to do in this thread, only the writer's thread works.
     if (!job.advance(1000)) std::this_thread::sleep_for(std::chrono::milliseconds(1));
-    if (job.state() == SnapshotCutJob::State::kCutting)
+    if (job.state() == SnapshotJob::State::kCutting)
       longest = std::max(longest, seconds_since(slice));
   }
-  if (job.state() == SnapshotCutJob::State::kFailed) fail(job.error());
+  if (job.state() == SnapshotJob::State::kFailed) fail(job.error());
   fmt::print(stderr, "{} keys, {} bytes in {:.3f} s, longest slice of 1000 keys {:.2f} ms\n",
              job.keys_done(), job.bytes_written(), seconds_since(begun), 1000 * longest);
 }

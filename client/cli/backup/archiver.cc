@@ -143,7 +143,7 @@ class Archiver {
     writer_.emplace(*std::move(writer));
     const storage::Archive& archive = writer_->archive();
     if (!archive.snapshots.empty()) {
-      const auto facts = storage::read_snapshot_facts(archive.snapshots.back().path);
+      const auto facts = storage::read_snapshot_header(archive.snapshots.back().path);
       if (facts) snapshot_ = facts->meta;
     }
     if (archive.segments.empty()) return {};

@@ -15,7 +15,7 @@ struct ImportedKey {
   std::string_view name;
   std::optional<int64_t> expiry_ms;
   std::string_view string;
-  const data::Version* container = nullptr;  // null: the value is `string`
+  const data::ValueRef* container = nullptr;  // null: the value is `string`
 };
 
 // The key that the reader has just read. Valid until it reads on.

@@ -91,7 +91,7 @@ class Taking {
       : plan_(plan), node_(node), progress_(progress) {}
 
   // Nothing if the node was asked as the leader, but does not lead any more.
-  std::expected<std::optional<SnapshotFacts>, std::string> run() {
+  std::expected<std::optional<SnapshotHeader>, std::string> run() {
     auto connected =
         Connection::connect(node_, std::min(plan_.deadline, Clock::now() + 3 * kPatience));
     if (!connected) return failed("can't be reached", connected.error());
@@ -133,11 +133,11 @@ class Taking {
     return {};
   }
 
-  std::expected<std::optional<SnapshotFacts>, std::string> newest() {
+  std::expected<std::optional<SnapshotHeader>, std::string> newest() {
     const auto reply = call({"RAFT.SNAPSHOT", "INFO"});
     if (!reply) return Failure(reply.error());
     if (reply->is_error()) return failed("RAFT.SNAPSHOT INFO", reply->text);
-    SnapshotFacts facts;
+    SnapshotHeader facts;
     for (size_t i = 0; i + 1 < reply->elements.size(); i += 2) {
       const std::string& name = reply->elements[i].text;
       const auto value = static_cast<uint64_t>(reply->elements[i + 1].integer);

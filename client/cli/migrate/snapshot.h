@@ -13,7 +13,7 @@
 
 namespace raftkv::client {
 
-struct SnapshotFacts {
+struct SnapshotHeader {
   uint64_t node = 0;
   uint64_t index = 0;  // 0: the node has none
   uint64_t term = 0;
@@ -34,7 +34,7 @@ struct SnapshotPlan {
 
 struct TakenSnapshot {
   Address node;
-  SnapshotFacts facts;
+  SnapshotHeader facts;
 };
 
 // Has a node take a snapshot and waits until it is durable there. If the node has written nothing

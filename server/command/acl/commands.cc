@@ -47,7 +47,7 @@ void list_lines(LocalContext& context) {
 }
 
 void save(LocalContext& context) {
-  if (refuse_at_single_port(context, "ACL SAVE")) return;
+  if (refuse_at_standalone_port(context, "ACL SAVE")) return;
   std::string text;
   for (const auto& [name, user] : accounts_of(context).users().all()) {
     text += line_of(*user, user->flags()) + "\n";

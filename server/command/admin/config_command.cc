@@ -101,7 +101,7 @@ void config_set(LocalContext& context) {
   if (pairs.size() % 2 != 0) return context.reply.error(kSyntaxError);
   // Each node has its own value. To change the leader's instead would have the opposite effect.
   const auto is_priority = [](std::string_view word) { return same_word(word, "leader_priority"); };
-  if (std::ranges::any_of(pairs, is_priority) && refuse_at_single_port(context, "leader_priority"))
+  if (std::ranges::any_of(pairs, is_priority) && refuse_at_standalone_port(context, "leader_priority"))
     return;
   const std::string error = change_node_settings(context.host, pairs);
   if (!error.empty()) return context.reply.error(error);
@@ -114,7 +114,7 @@ void config_resetstat(LocalContext& context) {
 }
 
 void config_rewrite(LocalContext& context) {
-  if (refuse_at_single_port(context, "CONFIG REWRITE")) return;
+  if (refuse_at_standalone_port(context, "CONFIG REWRITE")) return;
   const auto written = context.host.settings.rewrite();
   if (!written) return context.reply.error("ERR " + written.error());
   context.reply.ok();

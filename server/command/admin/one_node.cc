@@ -8,7 +8,7 @@
 
 namespace raftkv::server {
 
-bool refuse_at_single_port(LocalContext& context, std::string_view command) {
+bool refuse_at_standalone_port(LocalContext& context, std::string_view command) {
   if (!context.client.standalone) return false;
   const Host& host = context.host;
   const auto self = std::ranges::find(host.cluster.members(), host.cluster.self_id(), &Member::id);

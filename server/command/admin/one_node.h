@@ -9,6 +9,6 @@ namespace raftkv::server {
 struct LocalContext;
 
 // If the client uses that port, replies with the error and returns true.
-bool refuse_at_single_port(LocalContext& context, std::string_view command);
+bool refuse_at_standalone_port(LocalContext& context, std::string_view command);
 
 }  // namespace raftkv::server

@@ -86,7 +86,7 @@ void shutdown(LocalContext& context) {
   }
   if ((save && nosave) || (abort && options.size() > 1)) return context.reply.error(kSyntaxError);
   if (abort) return context.reply.error("ERR No shutdown in progress.");
-  if (refuse_at_single_port(context, "SHUTDOWN")) return;
+  if (refuse_at_standalone_port(context, "SHUTDOWN")) return;
   context.client.close_after_reply = true;
   context.host.node.request_shutdown();
 }

@@ -14,7 +14,7 @@ void tell_removal(DataContext& context, EventClass event_class, std::string_view
 }
 
 void store_result(DataContext& context, EventClass event_class, std::string_view event,
-                  std::string_view key, data::Version result, uint64_t size) {
+                  std::string_view key, data::ValueRef result, uint64_t size) {
   if (size == 0) {
     erase_live(context, key);
   } else {

@@ -41,7 +41,7 @@ void tell_removal(DataContext& context, EventClass event_class, std::string_view
 // Replaces the value of the key by a container that a command has made, and replies with its size.
 // If the container is empty, deletes the key.
 void store_result(DataContext& context, EventClass event_class, std::string_view event,
-                  std::string_view key, data::Version result, uint64_t size);
+                  std::string_view key, data::ValueRef result, uint64_t size);
 
 // A number below `limit`, which is not 0.
 uint64_t draw_below(DataContext& context, uint64_t limit);

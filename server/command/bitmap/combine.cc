@@ -41,8 +41,8 @@ std::optional<Operation> operation_named(std::string_view word) {
 
 struct Sources {
   // The longest first. They are held, since the result may replace one of them.
-  std::vector<data::Version> strings;
-  data::Version first{""};  // if sets_first_apart(); then it is not among `strings`
+  std::vector<data::ValueRef> strings;
+  data::ValueRef first{""};  // if sets_first_apart(); then it is not among `strings`
   size_t longest = 0;
 };
 
@@ -57,7 +57,7 @@ std::optional<Sources> sources_or_reply(DataContext& context, Operation operatio
   Sources sources;
   const auto hold = [&](std::string_view key) {
     const data::Entry* entry = context.keyspace.find(key, context.clock);
-    data::Version held = entry != nullptr ? data::hold(*entry) : data::Version("");
+    data::ValueRef held = entry != nullptr ? data::hold(*entry) : data::ValueRef("");
     sources.longest = std::max(sources.longest, held.string().size());
     return held;
   };
@@ -67,14 +67,14 @@ std::optional<Sources> sources_or_reply(DataContext& context, Operation operatio
   std::ranges::sort(names);
   for (auto name = names.begin(); name != names.end();) {
     const auto next = std::find_if(name, names.end(), [&](const auto& n) { return n != *name; });
-    data::Version held = hold(*name);
+    data::ValueRef held = hold(*name);
     if (operation == Operation::kOne && next - name > 1) sources.strings.push_back(held);
     const bool cancelled = operation == Operation::kXor && (next - name) % 2 == 0;
     if (!cancelled) sources.strings.push_back(std::move(held));
     name = next;
   }
   std::ranges::sort(sources.strings, std::ranges::greater(),
-                    [](const data::Version& held) { return held.string().size(); });
+                    [](const data::ValueRef& held) { return held.string().size(); });
   return sources;
 }
 
@@ -127,7 +127,7 @@ void compute(Operation operation, const Sources& sources, size_t at, Part part) 
   // For ONE: the bits that are set in several sources.
   std::vector<uint64_t> several(operation == Operation::kOne ? part.size() : 0);
   std::vector<uint64_t> again;
-  for (const data::Version& source : sources.strings) {
+  for (const data::ValueRef& source : sources.strings) {
     // A string that has ended counts as zeros. All later strings have ended, too, since they are
     // shorter. To process zeros for each of them could take hours.
     if (at >= source.string().size()) {

@@ -43,9 +43,9 @@ void cluster_info(LocalContext& context) {
 void cluster_links(LocalContext& context) {
   const Host& host = context.host;
   resp::ReplyWriter& reply = context.reply;
-  const std::vector<LinkFacts> links = host.cluster.links();
+  const std::vector<LinkInfo> links = host.cluster.links();
   reply.array(links.size());
-  for (const LinkFacts& link : links) {
+  for (const LinkInfo& link : links) {
     reply.map(6);
     reply.bulk("direction");
     reply.bulk(link.outbound ? "to" : "from");

@@ -189,7 +189,7 @@ std::string address_conflict(const std::vector<Member>& others, const Member& me
   return "";
 }
 
-const char* membership_phase_text(const MembershipFacts& facts) {
+const char* membership_phase_text(const MembershipStatus& facts) {
   if (facts.joint) return "joint";
   return facts.committed ? "stable" : "changing";
 }

@@ -63,7 +63,7 @@ raft::Membership bootstrap_membership(const std::vector<Member>& members);
 std::string address_conflict(const std::vector<Member>& others, const Member& member);
 
 // "stable", "joint" (from one set of voters to another), "changing" (not committed yet)
-const char* membership_phase_text(const MembershipFacts& facts);
+const char* membership_phase_text(const MembershipStatus& facts);
 // "voter", "learner", "leaving"
 const char* member_role_text(MemberRole role);
 

@@ -57,7 +57,7 @@ void write_member(const ClusterState& cluster, const raft::Status& status, const
 void members_list(LocalContext& context) {
   const Host& host = context.host;
   const raft::Status status = host.cluster.raft_status();
-  const MembershipFacts facts = host.cluster.membership();
+  const MembershipStatus facts = host.cluster.membership();
   resp::ReplyWriter& reply = context.reply;
   reply.map(7);
   text_field(reply, "cluster_id", host.cluster.cluster_id());
@@ -73,7 +73,7 @@ void members_list(LocalContext& context) {
 }
 
 void upgrade_status(LocalContext& context) {
-  const VersionFacts versions = context.host.cluster.versions();
+  const VersionStatus versions = context.host.cluster.versions();
   resp::ReplyWriter& reply = context.reply;
   reply.map(2);
   number_field(reply, "cluster_version", versions.cluster);

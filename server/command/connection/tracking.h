@@ -26,7 +26,7 @@
 namespace raftkv::server {
 
 // Client-side caching (CLIENT TRACKING) on this node.
-struct TrackingFacts {
+struct TrackingStats {
   size_t clients = 0;
   size_t keys = 0;
   size_t items = 0;  // pairs of a key and a client that keeps it
@@ -79,7 +79,7 @@ class Tracking {
   uint64_t keys_max() const { return keys_max_; }
 
   bool active() const { return !trackers_.empty(); }
-  TrackingFacts facts() const { return {trackers_.size(), keys_.size(), items_, prefixes_.size()}; }
+  TrackingStats facts() const { return {trackers_.size(), keys_.size(), items_, prefixes_.size()}; }
 
  private:
   // A key and the clients that keep it, sorted by id. Some may have disconnected.

@@ -87,7 +87,7 @@ void dump(DataContext& context) {
   if (!entry) return context.reply.null();
   storage::ValueDump dump = storage::dump_value(data::hold(*entry), context.databases.unix_epoch());
   if (!dump.held) return context.reply.bulk(dump.head + dump.tail);
-  const auto value = std::make_shared<const data::Version>(std::move(dump.held));
+  const auto value = std::make_shared<const data::ValueRef>(std::move(dump.held));
   context.reply.bulk(dump.head, value, value->string(), dump.tail);
 }
 

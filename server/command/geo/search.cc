@@ -62,13 +62,13 @@ void reply_found(resp::ReplyWriter& reply, const std::vector<Found>& all, const 
 void store(DataContext& context, const std::vector<Found>& all, const Search& search,
            std::string_view event) {
   data::Trees trees;
-  data::Trash trash;
-  SortedSet::Editor result(trees, trash);
+  data::LazyFreeQueue lazy_free;
+  SortedSet::Editor result(trees, lazy_free);
   for (const Found& found : all) {
     result.set(found.member, search.store_distance ? found.distance / search.unit : found.score);
   }
   store_result(context, EventClass::kSortedSet, event, *search.destination,
-               data::Version(SortedSet::kType, std::move(trees)), all.size());
+               data::ValueRef(SortedSet::kType, std::move(trees)), all.size());
 }
 
 void run(DataContext& context, Form form, bool may_store) {

@@ -5,7 +5,7 @@
 
 #include "server/command/admin/config_command.h"
 #include "server/command/admin/eviction.h"
-#include "server/command/info/dataset_facts.h"
+#include "server/command/info/dataset_stats.h"
 #include "server/command/info/info.h"
 #include "server/command/inspection/latency_text.h"
 #include "server/command/pubsub/subscriptions.h"
@@ -44,7 +44,7 @@ namespace {
 void write_loading(const Host& host, InfoText& text) {
   text.field("loading", host.dataset.loading() ? 1 : 0);
   text.field("async_loading", 0);
-  const std::optional<LoadFacts> load = host.persistence.load_facts();
+  const std::optional<LoadStatus> load = host.persistence.load_progress();
   if (!load) return;
   const uint64_t left = load->bytes_total - std::min(load->bytes_total, load->bytes);
   // The estimate assumes that the speed stays the same, as in Redis.
@@ -99,7 +99,7 @@ void write_info_persistence(const InfoSource& source, InfoText& text) {
   write_loading(host, text);
   write_saves(host, text);
   // The replicated log corresponds to Redis's append only file, synced at each write.
-  const DiskFacts disk = host.persistence.disk();
+  const DiskStats disk = host.persistence.disk();
   text.field("aof_enabled", 1);
   text.field("aof_rewrite_in_progress", 0);
   text.field("aof_rewrite_scheduled", 0);
@@ -149,7 +149,7 @@ void write_info_stats(const InfoSource& source, InfoText& text) {
   text.field("latest_fork_usec", 0);
   text.field("total_forks", 0);
   text.field("migrate_cached_sockets", 0);
-  const TrackingFacts tracking = source.host.services.tracking().facts();
+  const TrackingStats tracking = source.host.services.tracking().facts();
   text.field("tracking_total_keys", tracking.keys);
   text.field("tracking_total_items", tracking.items);
   text.field("tracking_total_prefixes", tracking.prefixes);
@@ -208,7 +208,7 @@ void write_info_errorstats(const InfoSource& source, InfoText& text) {
 }
 
 void write_info_keyspace(const InfoSource& source, InfoText& text) {
-  for (const DatabaseFacts& database : facts_of(source.host).databases) {
+  for (const DatabaseStats& database : facts_of(source.host).databases) {
     const std::string name = fmt::format("db{}", database.number);
     text.record(name, {"db", name},
                 {{"keys", database.keys},

@@ -44,10 +44,10 @@ void write_replicas(const ClusterView& view, const raft::Status& status, InfoTex
 
 // They are not among the slaves: clients would read from them, and a Sentinel might promote one.
 void write_external_replicas(const CommandServices& services, InfoText& text) {
-  const std::vector<ExternalReplicaFacts> replicas = services.external_replicas();
+  const std::vector<ExternalReplicaStatus> replicas = services.external_replicas();
   text.field("external_replicas", replicas.size());
   int number = 0;
-  for (const ExternalReplicaFacts& replica : replicas) {
+  for (const ExternalReplicaStatus& replica : replicas) {
     text.field(fmt::format("external_replica{}", number++),
                fmt::format("ip={},port={},state={},offset={},lag_bytes={}", replica.host,
                            replica.port, replica.state, replica.offset, replica.lag_bytes));
@@ -104,7 +104,7 @@ const char* belonging_text(MembershipState self) {
 }
 
 void write_raft_members(const ClusterState& cluster, InfoText& text) {
-  const MembershipFacts facts = cluster.membership();
+  const MembershipStatus facts = cluster.membership();
   const std::vector<Member>& members = cluster.members();
   text.field("raft_members", members.size());
   text.field("raft_voters", std::ranges::count(members, MemberRole::kVoter, &Member::role));
@@ -191,7 +191,7 @@ void write_info_replication(const InfoSource& source, InfoText& text) {
     write_master(view, host, text);
   }
   write_external_replicas(host.services, text);
-  const DiskFacts disk = host.persistence.disk();
+  const DiskStats disk = host.persistence.disk();
   text.field("master_failover_state",
              status.transfer_target != 0 ? "failover-in-progress" : "no-failover");
   text.field("master_replid", host.cluster.cluster_id());
@@ -214,11 +214,11 @@ void write_info_raft(const InfoSource& source, InfoText& text) {
   Host& host = source.host;
   const raft::Status status = host.cluster.raft_status();
   const ClusterView view = view_cluster(host, source.client);
-  const DiskFacts disk = host.persistence.disk();
+  const DiskStats disk = host.persistence.disk();
   const Stats& stats = host.node.stats();
   text.field("raft_node_id", host.cluster.self_id());
   text.field("raft_cluster_id", host.cluster.cluster_id());
-  const VersionFacts versions = host.cluster.versions();
+  const VersionStatus versions = host.cluster.versions();
   text.field("raft_cluster_version", versions.cluster);
   text.field("raft_cluster_version_supported", versions.own);
   text.field("raft_import_source", host.dataset.import_source());
@@ -244,7 +244,7 @@ void write_info_raft(const InfoSource& source, InfoText& text) {
   text.field("raft_sync_histogram", histogram_text(disk.sync_histogram));
   text.field("raft_entries_applied", stats.entries_applied);
   text.field("raft_commands_applied", stats.commands_applied);
-  const SessionFacts sessions = host.dataset.sessions();
+  const SessionStats sessions = host.dataset.sessions();
   text.field("raft_sessions", sessions.count);
   text.field("raft_session_bytes", sessions.bytes);
   text.field("raft_once_duplicates", stats.once_duplicates);

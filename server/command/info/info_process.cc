@@ -9,7 +9,7 @@
 
 #include "server/command/admin/config_command.h"
 #include "server/command/admin/version.h"
-#include "server/command/info/dataset_facts.h"
+#include "server/command/info/dataset_stats.h"
 #include "server/command/info/info.h"
 #include "server/command/info/process_memory.h"
 
@@ -89,7 +89,7 @@ void write_info_memory(const InfoSource& source, InfoText& text) {
   text.field("used_memory_dataset_perc", fmt::format("{:.2f}%", percent(dataset, used)));
   text.bytes("total_system_memory", static_cast<uint64_t>(sysconf(_SC_PHYS_PAGES)) *
                                         static_cast<uint64_t>(sysconf(_SC_PAGESIZE)));
-  const ScriptFacts scripts = host.dataset.script_facts();
+  const ScriptStats scripts = host.dataset.script_stats();
   text.bytes("used_memory_lua", 0);
   text.bytes("used_memory_scripts", scripts.bytes);
   text.field("number_of_cached_scripts", scripts.scripts);
@@ -97,7 +97,7 @@ void write_info_memory(const InfoSource& source, InfoText& text) {
   text.field("number_of_libraries", scripts.libraries);
   text.bytes("maxmemory", number_setting(host, "maxmemory"));
   text.field("maxmemory_policy", setting_value(host, "maxmemory-policy"));
-  const MemoryFacts facts = host.dataset.memory();
+  const MemoryStats facts = host.dataset.memory();
   text.bytes("maxmemory_of_members", facts.smallest_limit);
   text.ratio("mem_fragmentation_ratio",
              used == 0 ? 0 : static_cast<double>(resident) / static_cast<double>(used));

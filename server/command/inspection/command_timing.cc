@@ -40,7 +40,7 @@ void CommandTiming::note(const CommandSpec& spec, Args args, uint64_t took_us,
   if (slow && !(spec.flags & kSkipSlowlog)) slow_log_.add(spec, args, took_us, client, now_s);
 }
 
-void CommandTiming::see_event(std::string_view kind, uint64_t us) {
+void CommandTiming::record_event(std::string_view kind, uint64_t us) {
   latency_.add(kind, us, wall_s());
 }
 

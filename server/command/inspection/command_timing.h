@@ -40,7 +40,7 @@ class CommandTiming {
       note(spec, args, took_ns / 1000, client);
   }
   // A delay whose cause is not a command: `kind` is kSyncEvent or kLoopEvent.
-  void see_event(std::string_view kind, uint64_t us);
+  void record_event(std::string_view kind, uint64_t us);
 
   SlowLog& slow_log() { return slow_log_; }
   LatencyMonitor& latency() { return latency_; }

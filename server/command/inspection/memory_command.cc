@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "server/command/args/args.h"
-#include "server/command/info/dataset_facts.h"
+#include "server/command/info/dataset_stats.h"
 #include "server/command/info/info.h"
 #include "server/command/info/process_memory.h"
 #include "server/command/inspection/introspection_command.h"
@@ -67,10 +67,10 @@ class StatsReply {
 void stats(LocalContext& context) {
   const Host& host = context.host;
   const ProcessMemory memory = process_memory();
-  const DatasetFacts facts = facts_of(host);
+  const DatasetStats facts = facts_of(host);
   const uint64_t dataset = facts.memory_used;
   uint64_t keys = 0;
-  for (const DatabaseFacts& database : facts.databases) keys += database.keys;
+  for (const DatabaseStats& database : facts.databases) keys += database.keys;
   const uint64_t beyond_start = memory.allocated - std::min(memory.allocated, memory.at_start);
 
   context.reply.map(21);
@@ -105,7 +105,7 @@ void memory_doctor(LocalContext& context) {
   const Host& host = context.host;
   const ProcessMemory memory = process_memory();
   const uint64_t clients = client_bytes(host.clients);
-  const MemoryFacts facts = host.dataset.memory();
+  const MemoryStats facts = host.dataset.memory();
   std::string report;
   if (facts.smallest_limit != 0 && facts.counted > facts.smallest_limit / 10 * 9) {
     report += fmt::format(

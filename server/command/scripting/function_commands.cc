@@ -42,7 +42,7 @@ void tell_running(const RunningScript& running, uint64_t now_us, resp::ReplyWrit
 
 // FUNCTION STATS while a script has the dataset, so that the state machine can't answer.
 void tell_numbers_beside(LocalContext& context) {
-  tell_numbers(context.host.dataset.script_facts(), context.host.services.running_script(),
+  tell_numbers(context.host.dataset.script_stats(), context.host.services.running_script(),
                context.host.node.monotonic_us(), context.reply);
 }
 
@@ -154,7 +154,7 @@ constexpr CommandSpec kFunctionSubcommands[] = {
 
 }  // namespace
 
-void tell_numbers(const ScriptFacts& facts, const RunningScript* running, uint64_t now_us,
+void tell_numbers(const ScriptStats& facts, const RunningScript* running, uint64_t now_us,
                   resp::ReplyWriter& reply) {
   reply.map(2);
   reply.bulk("running_script");

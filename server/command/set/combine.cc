@@ -21,15 +21,15 @@ constexpr uint64_t kAll = std::numeric_limits<uint64_t>::max();
 // A new set that does not belong to a key yet.
 class NewSet {
  public:
-  NewSet() : set_(trees_, trash_) {}
+  NewSet() : set_(trees_, lazy_free_) {}
 
   void add(std::string_view member) { set_.add(member); }
   const Set& view() const { return set_; }
-  data::Version value() { return {Set::kType, std::move(trees_)}; }
+  data::ValueRef value() { return {Set::kType, std::move(trees_)}; }
 
  private:
   data::Trees trees_;
-  data::Trash trash_;
+  data::LazyFreeQueue lazy_free_;
   Set::Editor set_;
 };
 

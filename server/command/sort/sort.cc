@@ -246,13 +246,13 @@ void store(DataContext& context, Sorter& sorter, const Options& options, const E
     return context.reply.error(kTooLong);
   }
   data::Trees trees;
-  data::Trash trash;
-  data::List::Editor result(trees, trash);
+  data::LazyFreeQueue lazy_free;
+  data::List::Editor result(trees, lazy_free);
   sorter.for_each_value(elements,
                         [&](const Value& value) { result.push(data::ListEnd::kTail, value.text); });
   const uint64_t size = result.size();
   store_result(context, EventClass::kList, "sortstore", *options.destination,
-               data::Version(Type::kList, std::move(trees)), size);
+               data::ValueRef(Type::kList, std::move(trees)), size);
 }
 
 bool can_be_sorted(const data::Entry* entry) {

@@ -226,8 +226,8 @@ void reply_result(DataContext& context, Operation operation) {
   const auto call = call_or_reply(context, context.args.subspan(1), operation, Purpose::kReply);
   if (!call) return;
   data::Trees trees;
-  data::Trash trash;
-  SortedSet::Editor result(trees, trash);
+  data::LazyFreeQueue lazy_free;
+  SortedSet::Editor result(trees, lazy_free);
   combine(*call, result);
   context.reply.array(scored_size(context.reply, result.size(), call->with_scores));
   for (SortedSet::Place at = result.at(0); at; at.next()) {
@@ -239,12 +239,12 @@ void store(DataContext& context, Operation operation, std::string_view event) {
   const auto call = call_or_reply(context, context.args.subspan(2), operation, Purpose::kStore);
   if (!call) return;
   data::Trees trees;
-  data::Trash trash;
-  SortedSet::Editor result(trees, trash);
+  data::LazyFreeQueue lazy_free;
+  SortedSet::Editor result(trees, lazy_free);
   combine(*call, result);
   const uint64_t size = result.size();
   store_result(context, EventClass::kSortedSet, event, context.args[1],
-               data::Version(SortedSet::kType, std::move(trees)), size);
+               data::ValueRef(SortedSet::kType, std::move(trees)), size);
 }
 
 }  // namespace

@@ -191,12 +191,12 @@ void zrangestore(DataContext& context) {
   const auto source = data::view_of<SortedSet>(entry);
   const PlaceRange range = places_of(*query, source);
   data::Trees trees;
-  data::Trash trash;
-  SortedSet::Editor result(trees, trash);
+  data::LazyFreeQueue lazy_free;
+  SortedSet::Editor result(trees, lazy_free);
   for_each(source, range, false,
            [&](const SortedSet::Place& at) { result.set(at.member(), at.score()); });
   store_result(context, EventClass::kSortedSet, "zrangestore", destination,
-               data::Version(SortedSet::kType, std::move(trees)), range.count);
+               data::ValueRef(SortedSet::kType, std::move(trees)), range.count);
 }
 
 void zcount(DataContext& context) {

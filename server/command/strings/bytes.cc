@@ -45,7 +45,7 @@ void reply_part(DataContext& context, const data::Entry& entry, size_t first, si
   // A small part is copied, or a client that does not read it would keep the whole value alive.
   if (part.size() < data::kLargeStringBytes || part.size() < whole.size() / 4 * 3) [[likely]]
     return context.reply.bulk(part);
-  const auto value = std::make_shared<const data::Version>(data::hold(entry));
+  const auto value = std::make_shared<const data::ValueRef>(data::hold(entry));
   context.reply.bulk(value, value->string().substr(first, count));
 }
 

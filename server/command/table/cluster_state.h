@@ -13,7 +13,7 @@
 namespace raftkv::server {
 
 // See docs/operating/upgrades.md.
-struct VersionFacts {
+struct VersionStatus {
   uint32_t cluster = 0;  // 0: this node has applied nothing yet
   uint32_t own = 0;      // the newest version that this node supports
   // The same for each member, by id; 0 if it has not told this node lately.
@@ -27,7 +27,7 @@ struct PeerTraffic {
 };
 
 // A connection between this node and another member. There is one for each direction.
-struct LinkFacts {
+struct LinkInfo {
   uint64_t member = 0;
   bool outbound = false;  // this node has dialled, and sends on it
   uint64_t age_ms = 0;
@@ -44,14 +44,14 @@ class ClusterState {
   virtual raft::Status raft_status() const = 0;
   // Sorted by id. The standby thread may call this, too, under the consensus lock.
   virtual const std::vector<Member>& members() const = 0;
-  virtual MembershipFacts membership() const = 0;
-  virtual VersionFacts versions() const { return {}; }
+  virtual MembershipStatus membership() const = 0;
+  virtual VersionStatus versions() const { return {}; }
   // How far the cluster's Unix time is ahead of this node's wall clock; 0 while it is unknown.
   virtual int64_t clock_skew_us() const { return 0; }
 
   // Nothing if the node does not count messages.
   virtual std::optional<PeerTraffic> peer_traffic() const { return std::nullopt; }
-  virtual std::vector<LinkFacts> links() const { return {}; }
+  virtual std::vector<LinkInfo> links() const { return {}; }
 
   // Begins a leadership transfer. `target` 0: to the most caught-up follower. False if none begins.
   virtual bool transfer_leadership(uint64_t target) = 0;

@@ -25,7 +25,7 @@ struct ObservedKeys {
 };
 
 // A client that has sent SYNC or PSYNC.
-struct ExternalReplicaFacts {
+struct ExternalReplicaStatus {
   std::string host;
   uint16_t port = 0;  // at which it listens; 0 for a tool
   const char* state = "";
@@ -47,7 +47,7 @@ class CommandServices {
 
   virtual size_t blocked_client_count() const = 0;
   virtual ObservedKeys observed_keys() const { return {}; }
-  virtual std::vector<ExternalReplicaFacts> external_replicas() const { return {}; }
+  virtual std::vector<ExternalReplicaStatus> external_replicas() const { return {}; }
 
   // The script that has been running for longer than a turn, or null.
   virtual const RunningScript* running_script() const { return nullptr; }

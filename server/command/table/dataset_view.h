@@ -11,12 +11,12 @@
 namespace raftkv::server {
 
 // The sessions of RAFT.ONCE that this replica holds.
-struct SessionFacts {
+struct SessionStats {
   size_t count = 0;
   size_t bytes = 0;
 };
 
-struct MemoryFacts {
+struct MemoryStats {
   uint64_t counted = 0;         // bytes of dataset and sessions, which the limit applies to
   uint64_t smallest_limit = 0;  // the smallest `maxmemory` of all members, 0: no member has one
   uint64_t retained = 0;  // bytes of old values that snapshots, digests and unsent replies hold
@@ -25,7 +25,7 @@ struct MemoryFacts {
 };
 
 // The scripts and functions that the node keeps.
-struct ScriptFacts {
+struct ScriptStats {
   size_t scripts = 0;
   size_t libraries = 0;
   size_t functions = 0;
@@ -44,9 +44,9 @@ class DatasetView {
   virtual uint64_t log_time_us() const = 0;     // of the last applied entry
   virtual bool loading() const = 0;
 
-  virtual MemoryFacts memory() const { return {}; }
-  virtual SessionFacts sessions() const { return {}; }
-  virtual ScriptFacts script_facts() const { return {}; }
+  virtual MemoryStats memory() const { return {}; }
+  virtual SessionStats sessions() const { return {}; }
+  virtual ScriptStats script_stats() const { return {}; }
 
   // The server that the cluster imports from (RAFT.IMPORT); empty unless it is in import mode.
   virtual std::string import_source() const { return {}; }

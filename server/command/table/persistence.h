@@ -12,7 +12,7 @@
 
 namespace raftkv::server {
 
-struct DiskFacts {
+struct DiskStats {
   bool full = false;  // or nearly so: writes are refused
   uint64_t log_bytes = 0;
   uint64_t first_index = 0;
@@ -43,7 +43,7 @@ struct SnapshotStatus {
 };
 
 // The file of a snapshot.
-struct SnapshotFileFacts {
+struct SnapshotFileInfo {
   uint64_t index = 0;  // 0: there is none
   uint64_t term = 0;
   uint64_t time_us = 0;  // by the log's clock: of its last entry
@@ -51,7 +51,7 @@ struct SnapshotFileFacts {
 };
 
 // A snapshot that is being loaded at the start.
-struct LoadFacts {
+struct LoadStatus {
   uint64_t bytes = 0;
   uint64_t bytes_total = 0;
   uint64_t keys = 0;
@@ -85,18 +85,18 @@ class Persistence {
  public:
   virtual ~Persistence() = default;
 
-  virtual DiskFacts disk() const { return {}; }
+  virtual DiskStats disk() const { return {}; }
   virtual DigestStatus digest_status() const { return {}; }
 
   virtual uint64_t snapshot_index() const { return 0; }  // 0: none yet
   virtual SnapshotStatus snapshot_status() const { return {}; }
   // Nothing unless a snapshot is being loaded.
-  virtual std::optional<LoadFacts> load_facts() const { return std::nullopt; }
+  virtual std::optional<LoadStatus> load_progress() const { return std::nullopt; }
   // False if the node has no dataset to save.
   virtual bool request_snapshot() { return false; }
 
   // The file of the newest snapshot, or why it can't be read: a text without an error code.
-  virtual std::expected<SnapshotFileFacts, std::string> snapshot_file() { return {}; }
+  virtual std::expected<SnapshotFileInfo, std::string> snapshot_file() { return {}; }
   // Up to `count` bytes of a snapshot's file from `offset` on; fewer only at its end. The error
   // begins with a code ("ERR").
   virtual std::expected<std::string, std::string> read_snapshot(uint64_t index, uint64_t term,

@@ -16,11 +16,11 @@ constexpr size_t kReceiversMax = 16;
 
 }  // namespace
 
-SnapshotChannel::SnapshotChannel(uv_loop_t* loop, const PeerOptions& options, PeerBook& book,
+SnapshotChannel::SnapshotChannel(uv_loop_t* loop, const PeerOptions& options, PeerRegistry& book,
                                  Dialer& dialer)
     : loop_(loop),
       options_(options),
-      book_(book),
+      registry_(book),
       shared_{.loop = loop,
               .options = options,
               .dialer = dialer,
@@ -35,7 +35,7 @@ SnapshotChannel::~SnapshotChannel() {
 
 void SnapshotChannel::send(uint64_t to, std::shared_ptr<SnapshotSource> source, Done done) {
   RAFTKV_CHECK(source != nullptr && done, "a transfer needs a source and a callback");
-  RAFTKV_CHECK(to != book_.self_id(), "a snapshot to oneself");
+  RAFTKV_CHECK(to != registry_.self_id(), "a snapshot to oneself");
   outgoing_.push_back({.to = to, .source = std::move(source), .done = std::move(done)});
   schedule();
 }
@@ -56,7 +56,7 @@ void SnapshotChannel::schedule() {
   for (Outgoing& each : outgoing_) {
     if (active >= options_.snapshots.transfers_max) return;
     if (!may_start(each)) continue;
-    const Member* const member = book_.reachable_member(each.to);
+    const Member* const member = registry_.reachable_member(each.to);
     if (member == nullptr) continue;  // check() ends this transfer with an error
     ++active;
     each.sender = std::make_unique<SnapshotSender>(
@@ -81,7 +81,7 @@ void SnapshotChannel::finished(SnapshotSender& sender) {
 void SnapshotChannel::members_changed() {
   for (Outgoing& each : outgoing_) {
     if (each.sender == nullptr) continue;
-    const Member* const member = book_.reachable_member(each.to);
+    const Member* const member = registry_.reachable_member(each.to);
     if (member == nullptr) {
       each.sender->stop(fmt::format("node {} is not a member any more", each.to));
     } else if (member->peer_host != each.sender->peer().peer_host ||
@@ -97,7 +97,7 @@ void SnapshotChannel::check() {
   std::erase_if(not_before_ms_, [&](const auto& each) { return each.second <= now_ms; });
   std::vector<std::pair<uint64_t, Done>> hopeless;
   std::erase_if(outgoing_, [&](Outgoing& each) {
-    if (each.sender != nullptr || book_.reachable_member(each.to) != nullptr) return false;
+    if (each.sender != nullptr || registry_.reachable_member(each.to) != nullptr) return false;
     hopeless.emplace_back(each.to, std::move(each.done));
     return true;
   });

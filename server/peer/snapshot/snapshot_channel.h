@@ -14,7 +14,7 @@
 #include <string>
 #include <vector>
 
-#include "server/peer/peer_book.h"
+#include "server/peer/peer_registry.h"
 #include "server/peer/peer_options.h"
 #include "server/peer/snapshot/snapshot_io.h"
 #include "server/peer/snapshot/snapshot_receiver.h"
@@ -27,7 +27,7 @@ class SnapshotChannel final : public SnapshotReceiverOwner {
   using Done = std::function<void(SnapshotResult)>;
 
   // The arguments must outlive this object.
-  SnapshotChannel(uv_loop_t* loop, const PeerOptions& options, PeerBook& book, Dialer& dialer);
+  SnapshotChannel(uv_loop_t* loop, const PeerOptions& options, PeerRegistry& book, Dialer& dialer);
   ~SnapshotChannel() override;
   SnapshotChannel(const SnapshotChannel&) = delete;
   SnapshotChannel& operator=(const SnapshotChannel&) = delete;
@@ -73,7 +73,7 @@ class SnapshotChannel final : public SnapshotReceiverOwner {
 
   uv_loop_t* loop_;
   const PeerOptions& options_;
-  PeerBook& book_;
+  PeerRegistry& registry_;
   SnapshotSender::Shared shared_;
 
   std::list<Outgoing> outgoing_;                // in the order in which they were asked for

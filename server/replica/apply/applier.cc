@@ -29,8 +29,8 @@ const CommandSpec& spec_of(Args args) {
 
 }  // namespace
 
-Applier::Applier(Consensus& consensus, StateMachine& state, Dataset& dataset, WriteBatches& batches,
-                 KeyObservers& observers, DigestChecks& digests, const SkipCommand& skip,
+Applier::Applier(Consensus& consensus, StateMachine& state, DatasetLifecycle& dataset, WriteBatches& batches,
+                 KeyObservers& observers, DigestChecks& digests, const PoisonVote& skip,
                  raft::Index last_index)
     : consensus_(consensus),
       state_(state),
@@ -73,7 +73,7 @@ void Applier::apply_next() {
     flush_->time_us = entry.time_us;
     consensus_.ports().flush_applied(*std::exchange(flush_, {}));
   }
-  SnapshotKeeper& snapshots = dataset_.snapshots();
+  SnapshotManager& snapshots = dataset_.snapshots();
   snapshots.entry_applied(entry, state_.apply_ns() / 1000);
   if (entry.kind == raft::EntryKind::kInternal) {
     apply_internal(entry);
@@ -93,7 +93,7 @@ void Applier::replay(const raft::Entry& entry) {
   state_.set_stamp({.time_us = entry.time_us, .seed = entry.index});  // unless it has stamps
   // The key events of entries that were committed before the start have been sent already.
   const bool notifies = entry.index > dataset_.load_until();
-  for (CommandPlace place{.index = entry.index}; !reader_.done();) {
+  for (CommandPosition place{.index = entry.index}; !reader_.done();) {
     KeyListener* listener = notifies ? observers_.listener() : nullptr;
     switch (reader_.next()) {
       case PayloadReader::Record::kStamp:
@@ -112,7 +112,7 @@ void Applier::replay(const raft::Entry& entry) {
   observers_.key_waits().serve_ready();
 }
 
-void Applier::replay_command(CommandPlace place, KeyListener* listener) {
+void Applier::replay_command(CommandPosition place, KeyListener* listener) {
   ahead_.next();
   if (skip_.skips(place)) [[unlikely]]
     return state_.skip_write();
@@ -150,7 +150,7 @@ void Applier::apply_internal(const raft::Entry& entry) {
   } else {
     // A command was skipped. From now on a follower that lacks it gets a snapshot instead. The next
     // digest check finds a member that has applied the command.
-    dataset_.snapshots().cut_log_through(std::get<SkipDecision>(what).command.index);
+    dataset_.snapshots().cut_log_through(std::get<PoisonDecision>(what).command.index);
     dataset_.request_snapshot();
     digests_.hurry();
   }

@@ -8,9 +8,9 @@
 #include <vector>
 
 #include "server/replica/apply/keys_ahead.h"
-#include "server/replica/apply/skip_command.h"
+#include "server/replica/apply/poison_vote.h"
 #include "server/replica/consensus.h"
-#include "server/replica/dataset/dataset.h"
+#include "server/replica/dataset/dataset_lifecycle.h"
 #include "server/replica/digest/digest_checks.h"
 #include "server/replica/observers/key_observers.h"
 #include "server/replica/payload.h"
@@ -23,8 +23,8 @@ namespace raftkv::server {
 class Applier {
  public:
   // `last_index`: the end of the log when the process started.
-  Applier(Consensus& consensus, StateMachine& state, Dataset& dataset, WriteBatches& batches,
-          KeyObservers& observers, DigestChecks& digests, const SkipCommand& skip,
+  Applier(Consensus& consensus, StateMachine& state, DatasetLifecycle& dataset, WriteBatches& batches,
+          KeyObservers& observers, DigestChecks& digests, const PoisonVote& skip,
           raft::Index last_index);
 
   void begin_turn() { share_.begin_turn(); }
@@ -49,17 +49,17 @@ class Applier {
   }
   void apply_next();
   void replay(const raft::Entry& entry);
-  void replay_command(CommandPlace place, KeyListener* listener);
+  void replay_command(CommandPosition place, KeyListener* listener);
   void replay_write(const CommandSpec& spec, KeyListener* listener);
   void apply_internal(const raft::Entry& entry);
 
   Consensus& consensus_;
   StateMachine& state_;
-  Dataset& dataset_;
+  DatasetLifecycle& dataset_;
   WriteBatches& batches_;
   KeyObservers& observers_;
   DigestChecks& digests_;
-  const SkipCommand& skip_;
+  const PoisonVote& skip_;
   const raft::Index record_until_;  // see ReplicaOptions::progress
 
   TurnShare share_;

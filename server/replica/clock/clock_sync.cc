@@ -39,7 +39,7 @@ void ClockSync::report() {
   std::string note;
   put_byte(note, kWallClockNote);
   put_varint(note, consensus_.ports().now_wall_us());
-  consensus_.send_note(consensus_.node().leader(), std::move(note));
+  consensus_.send_side_message(consensus_.node().leader(), std::move(note));
 }
 
 void ClockSync::on_side_message(raft::NodeId from, std::string_view note,

@@ -16,7 +16,7 @@ constexpr uint64_t kReportAgainUsMax = 32'000'000;
 }  // namespace
 
 DigestChecks::DigestChecks(Consensus& consensus, StateMachine& state, const MemoryBudget& memory,
-                           Dataset& dataset, const Members& members, const Leadership& leadership,
+                           DatasetLifecycle& dataset, const Members& members, const Leadership& leadership,
                            Executor& executor)
     : consensus_(consensus),
       state_(state),
@@ -99,7 +99,7 @@ void DigestChecks::report_digest() {
              .index = report->index,
              .wait_us = wait,
              .again_us = consensus_.monotonic_us() + wait};
-  consensus_.send_note(leader, encode_digest_report(*report));
+  consensus_.send_side_message(leader, encode_digest_report(*report));
 }
 
 void DigestChecks::on_side_message(raft::NodeId from, std::string_view note) {

@@ -8,7 +8,7 @@
 #include <string_view>
 
 #include "server/replica/consensus.h"
-#include "server/replica/dataset/dataset.h"
+#include "server/replica/dataset/dataset_lifecycle.h"
 #include "server/replica/digest/digest_codec.h"
 #include "server/replica/digest/digest_poll.h"
 #include "server/replica/digest/digest_taker.h"
@@ -21,7 +21,7 @@ namespace raftkv::server {
 class DigestChecks {
  public:
   DigestChecks(Consensus& consensus, StateMachine& state, const MemoryBudget& memory,
-               Dataset& dataset, const Members& members, const Leadership& leadership,
+               DatasetLifecycle& dataset, const Members& members, const Leadership& leadership,
                Executor& executor);
 
   // Call one of these for each entry that is applied.
@@ -58,7 +58,7 @@ class DigestChecks {
   Consensus& consensus_;
   StateMachine& state_;
   const MemoryBudget& memory_;
-  Dataset& dataset_;
+  DatasetLifecycle& dataset_;
   const Members& members_;
   const Leadership& leadership_;
   Executor& executor_;

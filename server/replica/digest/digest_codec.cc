@@ -33,7 +33,7 @@ InternalEntry take_entry(WireReader& in) {
       return verdict;
     }
     case EntryType::kSkip: {
-      SkipDecision skip;
+      PoisonDecision skip;
       skip.command.index = in.varint("a skipped command's index");
       skip.command.place = in.varint("its place");
       return skip;
@@ -56,7 +56,7 @@ std::string encode_internal_entry(const InternalEntry& entry) {
     put_flags(out, check->with_sessions, false);
     return out;
   }
-  if (const auto* skip = std::get_if<SkipDecision>(&entry)) {
+  if (const auto* skip = std::get_if<PoisonDecision>(&entry)) {
     put_byte(out, static_cast<uint8_t>(EntryType::kSkip));
     put_varint(out, skip->command.index);
     put_varint(out, skip->command.place);

@@ -4,7 +4,7 @@
 //
 //   entry   1 check     flags (1 with sessions)
 //           2 verdict   index, flags (1 has a digest), digest if it has one
-//           3 skip      index, place: skip_command.h
+//           3 skip      index, place: poison_vote.h
 //           4 clock     the Unix epoch, 8 bytes
 //           5 upgrade   the cluster version
 //   note    1 report    index, digest
@@ -21,7 +21,7 @@
 #include <variant>
 
 #include "raft/types.h"
-#include "server/replica/apply/command_place.h"
+#include "server/replica/apply/command_position.h"
 #include "storage/data/keyspace.h"
 
 namespace raftkv::server {
@@ -46,11 +46,11 @@ struct DigestVerdict {
   friend bool operator==(const DigestVerdict&, const DigestVerdict&) = default;
 };
 
-// Tells every replica to skip this command (skip_command.h).
-struct SkipDecision {
-  CommandPlace command;
+// Tells every replica to skip this command (poison_vote.h).
+struct PoisonDecision {
+  CommandPosition command;
 
-  friend bool operator==(const SkipDecision&, const SkipDecision&) = default;
+  friend bool operator==(const PoisonDecision&, const PoisonDecision&) = default;
 };
 
 // Begins a new epoch of the clock: see data::Databases::unix_epoch().
@@ -68,7 +68,7 @@ struct Upgrade {
   friend bool operator==(const Upgrade&, const Upgrade&) = default;
 };
 
-using InternalEntry = std::variant<DigestCheck, DigestVerdict, SkipDecision, ClockReset, Upgrade>;
+using InternalEntry = std::variant<DigestCheck, DigestVerdict, PoisonDecision, ClockReset, Upgrade>;
 
 // The digest that a replica has computed for the check at `index`.
 struct DigestReport {

@@ -13,7 +13,7 @@ constexpr uint64_t kElementStep = 512;  // the same within a container
 }  // namespace
 
 void DigestTaker::begin(raft::Index index, const DigestCheck& check, StateMachine& state) {
-  if (!state.databases().cut_may_begin(data::CutKind::kDigest)) {
+  if (!state.databases().can_begin_scan(data::ScanKind::kDigest)) {
     ++status_.skipped;
     return;
   }
@@ -22,8 +22,8 @@ void DigestTaker::begin(raft::Index index, const DigestCheck& check, StateMachin
   verdict_.reset();
   sessions_ = check.with_sessions ? state.digest_of_parts() : Digest{};
   sum_.emplace(state.log_time_ms());
-  state.databases().begin_cut(
-      data::CutKind::kDigest,
+  state.databases().begin_scan(
+      data::ScanKind::kDigest,
       [this](uint32_t database, const data::Entry& entry) { sum_->add(entry, database); });
   status_.in_progress = true;
 }
@@ -35,7 +35,7 @@ bool DigestTaker::advance(StateMachine& state, uint64_t wall_us) {
   do {
     // Old values that writes have replaced take memory until they are added, so they come first.
     if (sum_->work(kElementStep)) continue;
-    if (state.databases().advance_cut(data::CutKind::kDigest, kEntryStep)) continue;
+    if (state.databases().advance_scan(data::ScanKind::kDigest, kEntryStep)) continue;
     if (sum_->work(kElementStep)) continue;
     own_ = sum_->sum();
     own_->low += sessions_.low;
@@ -71,7 +71,7 @@ void DigestTaker::judge(uint64_t wall_us) {
 }
 
 void DigestTaker::forget(StateMachine& state) {
-  if (sum_) state.databases().abandon_cut(data::CutKind::kDigest);
+  if (sum_) state.databases().abandon_scan(data::ScanKind::kDigest);
   sum_.reset();
   own_.reset();
   verdict_.reset();

@@ -22,12 +22,12 @@ const CommandSpec& evict_command() {
 }
 
 // A write that is acknowledged should not have evicted its own keys.
-std::vector<PlacedKey> keys_of(std::string_view records) {
-  std::vector<PlacedKey> keys;
+std::vector<DatabaseKey> keys_of(std::string_view records) {
+  std::vector<DatabaseKey> keys;
   for_each_command(records, [&](const CommandSpec& spec, Args args, uint32_t database) {
     for_each_key(spec, args, [&](std::string_view key) { keys.emplace_back(database, key); });
   });
-  std::sort(keys.begin(), keys.end(), PlacedKeyLess());
+  std::sort(keys.begin(), keys.end(), DatabaseKeyLess());
   return keys;
 }
 
@@ -51,7 +51,7 @@ void Evictions::evict_excess(Item& item) {
 }
 
 size_t Evictions::evict(Item& item, size_t target, size_t keys_max,
-                        std::span<const PlacedKey> spared) {
+                        std::span<const DatabaseKey> spared) {
   const std::string_view scope = eviction_scope(state_.settings().eviction.policy);
   size_t keys = 0;
   for (; keys < keys_max && memory_.used() > target; ++keys) {

@@ -29,7 +29,7 @@ class Evictions {
 
  private:
   // Returns the number of keys.
-  size_t evict(Item& item, size_t target, size_t keys_max, std::span<const PlacedKey> spared);
+  size_t evict(Item& item, size_t target, size_t keys_max, std::span<const DatabaseKey> spared);
 
   const ReplicaOptions& options_;
   StateMachine& state_;

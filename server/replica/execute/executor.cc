@@ -27,7 +27,7 @@ size_t ttls_in(const data::Databases& databases) {
 }  // namespace
 
 Executor::Executor(Consensus& consensus, StateMachine& state, MemoryBudget& memory,
-                   const Dataset& dataset, Leadership& leadership, Gates& gates,
+                   const DatasetLifecycle& dataset, Leadership& leadership, Gates& gates,
                    ReadBarrier& barrier, WriteBatches& batches, KeyObservers& observers,
                    PubSub& pub_sub, Monitors& monitors, ChangeFeed& feed)
     : consensus_(consensus),

@@ -10,7 +10,7 @@
 #include <cstdint>
 #include <functional>
 
-#include "server/replica/dataset/dataset.h"
+#include "server/replica/dataset/dataset_lifecycle.h"
 #include "server/replica/digest/digest_codec.h"
 #include "server/replica/execute/evictions.h"
 #include "server/replica/execute/item.h"
@@ -30,7 +30,7 @@ struct Outcome {
 
 class Executor {
  public:
-  Executor(Consensus& consensus, StateMachine& state, MemoryBudget& memory, const Dataset& dataset,
+  Executor(Consensus& consensus, StateMachine& state, MemoryBudget& memory, const DatasetLifecycle& dataset,
            Leadership& leadership, Gates& gates, ReadBarrier& barrier, WriteBatches& batches,
            KeyObservers& observers, PubSub& pub_sub, Monitors& monitors, ChangeFeed& feed);
 
@@ -112,7 +112,7 @@ class Executor {
   Consensus& consensus_;
   StateMachine& state_;
   MemoryBudget& memory_;
-  const Dataset& dataset_;
+  const DatasetLifecycle& dataset_;
   Leadership& leadership_;
   Gates& gates_;
   ReadBarrier& barrier_;

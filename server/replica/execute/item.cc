@@ -228,7 +228,7 @@ void Item::expire(size_t limit) {
   if (state_.databases().undo().position() != savepoint_) append_expiry(records_, limit);
 }
 
-bool Item::exists(const PlacedKeyView& key) {
+bool Item::exists(const DatabaseKeyView& key) {
   used_data_ = true;
   data::Clock clock = clock_;
   const bool found = state_.keyspace(key.database).find(key.key, clock) != nullptr;

@@ -76,7 +76,7 @@ class Item {
   // Its kept replies may show keys of that user.
   bool refuses_session(const CommandSpec& spec, Args args, resp::ReplyWriter& reply);
   // True if the key is live. The item's reply depends on that.
-  bool exists(const PlacedKeyView& key);
+  bool exists(const DatabaseKeyView& key);
   // The item's reply depends on all writes so far.
   void depend_on_all();
   // It depends on the change before this position of the undo log.

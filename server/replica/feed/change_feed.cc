@@ -38,7 +38,7 @@ bool is_open_link(const ReplicaLink& link) {
 }  // namespace
 
 ChangeFeed::ChangeFeed(Consensus& consensus, StateMachine& state, const MemoryBudget& memory,
-                       Dataset& dataset, const storage::SnapshotStore& store, const Gates& gates,
+                       DatasetLifecycle& dataset, const storage::SnapshotStore& store, const Gates& gates,
                        const WriteBatches& batches)
     : consensus_(consensus),
       state_(state),
@@ -139,8 +139,8 @@ void ChangeFeed::refuse_for_a_while(const ReplicaLink& link, std::string reason)
   refusal.reason = std::move(reason);
 }
 
-std::vector<ExternalReplicaFacts> ChangeFeed::replicas() const {
-  std::vector<ExternalReplicaFacts> all;
+std::vector<ExternalReplicaStatus> ChangeFeed::replicas() const {
+  std::vector<ExternalReplicaStatus> all;
   for (const ReplicaLink& link : links_) {
     if (is_open_link(link)) all.push_back(link.facts(backlog_));
   }
@@ -232,7 +232,7 @@ std::expected<void, Obstacle> ChangeFeed::advance_link(ReplicaLink& link) {
 // A snapshot begins only while no write is in flight. So in that turn it has exactly the writes up
 // to the end of the backlog. An older one is as good if nothing was written since.
 std::expected<void, Obstacle> ChangeFeed::find_snapshot(ReplicaLink& link) {
-  const SnapshotKeeper& snapshots = dataset_.snapshots();
+  const SnapshotManager& snapshots = dataset_.snapshots();
   if (snapshots.status().failures != snapshot_failures_) {
     return std::unexpected(Obstacle::for_all("the snapshot failed: " + snapshots.status().error));
   }

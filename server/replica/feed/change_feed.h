@@ -17,7 +17,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/replica/dataset/dataset.h"
+#include "server/replica/dataset/dataset_lifecycle.h"
 #include "server/replica/feed/backlog.h"
 #include "server/replica/feed/replica_link.h"
 #include "server/replica/feed/write_recorder.h"
@@ -28,7 +28,7 @@ namespace raftkv::server {
 class ChangeFeed {
  public:
   ChangeFeed(Consensus& consensus, StateMachine& state, const MemoryBudget& memory,
-             Dataset& dataset, const storage::SnapshotStore& store, const Gates& gates,
+             DatasetLifecycle& dataset, const storage::SnapshotStore& store, const Gates& gates,
              const WriteBatches& batches);
 
   // --- for sessions
@@ -37,7 +37,7 @@ class ChangeFeed {
   // The error has neither '-' nor CRLF.
   std::expected<ReplicaLink*, std::string> attach(ReplicaLink::Connection connection, Args args);
   void detach(const ReplicaLink& link);
-  std::vector<ExternalReplicaFacts> replicas() const;
+  std::vector<ExternalReplicaStatus> replicas() const;
 
   // --- for the executor
 
@@ -89,7 +89,7 @@ class ChangeFeed {
   Consensus& consensus_;
   StateMachine& state_;
   const MemoryBudget& memory_;
-  Dataset& dataset_;
+  DatasetLifecycle& dataset_;
   const storage::SnapshotStore& store_;
   const Gates& gates_;
   const WriteBatches& batches_;

@@ -17,7 +17,7 @@ namespace raftkv::server {
 namespace {
 
 // A payload for RESTORE in the format of Redis 7.0: without the IDs that XADD IDMP remembers.
-std::string plain_payload(const data::Version& value, data::TimeMs unix_epoch) {
+std::string plain_payload(const data::ValueRef& value, data::TimeMs unix_epoch) {
   if (!storage::has_newer_stream_state(value)) return storage::dump_value(value, unix_epoch).str();
   storage::RdbBlock block;
   block.unix_epoch = unix_epoch;
@@ -70,7 +70,7 @@ void KeyForms::send_string() {
 }
 
 void KeyForms::send_container() {
-  const data::Version value = data::hold(*entry_);
+  const data::ValueRef value = data::hold(*entry_);
   // Redis and Valkey have different payloads for these, but the same commands.
   if (storage::has_field_ttls(value)) {
     Words fields;

@@ -119,7 +119,7 @@ class RdbTransfer::Pass final : private storage::ByteSource {
   }
 
   Replacement converted_key() const {
-    const data::Version& value = reader_.container();
+    const data::ValueRef& value = reader_.container();
     const std::string_view key = reader_.key();
     storage::RdbBlock block;
     storage::RdbEncoder out(block);

@@ -30,7 +30,7 @@ std::string ReplicaLink::name() const {
   return fmt::format("{}:{}", split_address(connection_.client.address).host, handshake().port);
 }
 
-ExternalReplicaFacts ReplicaLink::facts(const Backlog& backlog) const {
+ExternalReplicaStatus ReplicaLink::facts(const Backlog& backlog) const {
   const char* state = phase_ == Phase::kSending ? "send_bulk" : "wait_bgsave";
   return {.host = std::string(split_address(connection_.client.address).host),
           .port = handshake().port,

@@ -42,7 +42,7 @@ class ReplicaLink {
   const ReplicaHandshake& handshake() const { return connection_.client.replica; }
   // "10.0.0.5:6379", with the port at which the replica listens.
   std::string name() const;
-  ExternalReplicaFacts facts(const Backlog& backlog) const;
+  ExternalReplicaStatus facts(const Backlog& backlog) const;
   // Whether it will need the backlog from offset() on.
   bool follows() const {
     return phase_ != Phase::kWaiting && phase_ != Phase::kEnded && !handshake().rdb_only;

@@ -65,14 +65,14 @@ uint32_t MemberVersions::supported_by(raft::NodeId id) const {
   return lately ? heard->second.supported : 0;
 }
 
-VersionFacts MemberVersions::facts() const {
-  VersionFacts facts{.cluster = applied(), .own = own()};
+VersionStatus MemberVersions::facts() const {
+  VersionStatus facts{.cluster = applied(), .own = own()};
   for (const Member& member : members_.all()) facts.supported[member.id] = supported_by(member.id);
   return facts;
 }
 
 std::expected<uint32_t, std::string> MemberVersions::common() const {
-  const VersionFacts all = facts();
+  const VersionStatus all = facts();
   const auto [oldest, newest] =
       std::ranges::minmax_element(all.supported, {}, [](const auto& one) { return one.second; });
   if (oldest->second == 0) {

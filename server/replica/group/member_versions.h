@@ -38,7 +38,7 @@ class MemberVersions {
   // version is too new for this node.
   void advance();
 
-  VersionFacts facts() const;
+  VersionStatus facts() const;
   // Whether the member has said lately that it supports the cluster's version.
   bool is_up_to_date(raft::NodeId id) const { return supported_by(id) >= state_.cluster_version(); }
   // The newest version that all members support. The error, for a client, names a member that is

@@ -61,7 +61,7 @@ MembershipState Members::self() const {
   return belonged_ ? MembershipState::kRemoved : MembershipState::kWaiting;
 }
 
-MembershipFacts Members::facts() const {
+MembershipStatus Members::facts() const {
   return {.index = in_force_.index,
           .joint = in_force_.membership.joint(),
           .committed = in_force_.index <= consensus_.node().commit_index(),
@@ -80,12 +80,12 @@ void Members::follow_log() {
 
 void Members::tell_all(const std::string& note) {
   for (const Member& member : all()) {
-    if (member.id != consensus_.id()) consensus_.send_note(member.id, note);
+    if (member.id != consensus_.id()) consensus_.send_side_message(member.id, note);
   }
 }
 
 void Members::tell_memory_limit() {
-  const auto note = limits_.take_note(consensus_.monotonic_us(), consensus_.node().leader());
+  const auto note = limits_.on_process_message(consensus_.monotonic_us(), consensus_.node().leader());
   if (note) tell_all(*note);
 }
 

@@ -25,7 +25,7 @@ class Members {
   MembershipState self() const;
   // Whether this node is one of the members.
   bool belongs() const { return find(consensus_.id()) != nullptr; }
-  MembershipFacts facts() const;
+  MembershipStatus facts() const;
 
   // Reads the membership from the core. Call this before anything is sent, because a message may be
   // for a new member.

@@ -115,21 +115,21 @@ void Evictor::consider_earliest(uint32_t database, data::TimeMs now) {
 void Evictor::consider(uint32_t database, const data::Entry& entry, data::TimeMs now) {
   const Score score = score_of(entry, now);
   if (pool_.size() == kPoolMax && score <= pool_.front().score) return;
-  const PlacedKeyView key{database, data::key_of(entry)};
-  const auto same = [&](const Candidate& one) { return PlacedKeyView(one.key) == key; };
+  const DatabaseKeyView key{database, data::key_of(entry)};
+  const auto same = [&](const Candidate& one) { return DatabaseKeyView(one.key) == key; };
   if (std::ranges::any_of(pool_, same)) return;
   if (pool_.size() == kPoolMax) pool_.erase(pool_.begin());
   pool_.insert(std::ranges::lower_bound(pool_, score, {}, &Candidate::score),
-               {PlacedKey(key), score});
+               {DatabaseKey(key), score});
 }
 
 // A key that was used since it was drawn has a lower score now. It is dropped, and may be drawn
 // again.
-std::optional<PlacedKey> Evictor::take_best(data::TimeMs now, std::span<const PlacedKey> spared) {
+std::optional<DatabaseKey> Evictor::take_best(data::TimeMs now, std::span<const DatabaseKey> spared) {
   while (!pool_.empty()) {
     Candidate best = std::move(pool_.back());
     pool_.pop_back();
-    if (std::binary_search(spared.begin(), spared.end(), best.key, PlacedKeyLess())) continue;
+    if (std::binary_search(spared.begin(), spared.end(), best.key, DatabaseKeyLess())) continue;
     data::Clock clock = data::Clock::at(now);
     const data::Entry* entry = state_.databases().at(best.key.database).find(best.key.key, clock);
     if (entry != nullptr && may_go(*entry) && score_of(*entry, now) >= best.score) {
@@ -139,7 +139,7 @@ std::optional<PlacedKey> Evictor::take_best(data::TimeMs now, std::span<const Pl
   return std::nullopt;
 }
 
-std::optional<PlacedKey> Evictor::choose(data::TimeMs now, std::span<const PlacedKey> spared) {
+std::optional<DatabaseKey> Evictor::choose(data::TimeMs now, std::span<const DatabaseKey> spared) {
   if (const EvictionPolicy& policy = state_.settings().eviction.policy; policy != pool_policy_) {
     pool_.clear();
     pool_policy_ = policy;

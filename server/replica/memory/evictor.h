@@ -12,7 +12,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/replica/placed_key.h"
+#include "server/replica/database_key.h"
 #include "server/replica/state/state_machine.h"
 
 namespace raftkv::server {
@@ -26,13 +26,13 @@ class Evictor {
   bool has_candidates() const;
   // Chooses the next key to evict, which is live at `now` and none of `spared` (sorted). Nothing if
   // none was found.
-  std::optional<PlacedKey> choose(data::TimeMs now, std::span<const PlacedKey> spared = {});
+  std::optional<DatabaseKey> choose(data::TimeMs now, std::span<const DatabaseKey> spared = {});
 
  private:
   // A key with a higher score is evicted earlier.
   using Score = int64_t;
   struct Candidate {
-    PlacedKey key;
+    DatabaseKey key;
     Score score = 0;
   };
 
@@ -42,7 +42,7 @@ class Evictor {
   bool draw(data::TimeMs now);
   void consider(uint32_t database, const data::Entry& entry, data::TimeMs now);
   void consider_earliest(uint32_t database, data::TimeMs now);
-  std::optional<PlacedKey> take_best(data::TimeMs now, std::span<const PlacedKey> spared);
+  std::optional<DatabaseKey> take_best(data::TimeMs now, std::span<const DatabaseKey> spared);
   uint64_t random();
 
   const StateMachine& state_;

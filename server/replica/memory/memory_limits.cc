@@ -40,7 +40,7 @@ void MemoryLimits::find_smallest() {
   }
 }
 
-std::optional<std::string> MemoryLimits::take_note(raft::MonotonicUs now, raft::NodeId leader) {
+std::optional<std::string> MemoryLimits::on_process_message(raft::MonotonicUs now, raft::NodeId leader) {
   const bool new_leader = std::exchange(leader_, leader) != leader && leader != 0;
   if (!news_ && !new_leader && now < again_us_) return std::nullopt;
   news_ = false;

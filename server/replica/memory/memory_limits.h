@@ -29,7 +29,7 @@ class MemoryLimits {
   // The note to send to all other members now, if any. It is repeated, because a message may be
   // lost, and also sent when no limit is set: the others may remember one from before. A new leader
   // gets it at once, because that node may have just started. `leader`: 0 if none is known.
-  std::optional<std::string> take_note(raft::MonotonicUs now, raft::NodeId leader);
+  std::optional<std::string> on_process_message(raft::MonotonicUs now, raft::NodeId leader);
   // Nothing if it is a note of another kind.
   static std::optional<uint64_t> decode(std::string_view note);
 

@@ -90,7 +90,7 @@ void BusSender::send_to(raft::NodeId id, Peer& peer) {
     fragment.first = next->first;
     fragment.last = next->last;
     fragment.bytes = next->bytes;
-    consensus_.send_note(id, encode_bus_note(fragment));
+    consensus_.send_side_message(id, encode_bus_note(fragment));
     peer.sent = fragment.next_offset();
     peer.told_of_more = peer.sent != end_;
   }
@@ -103,7 +103,7 @@ void BusSender::send_to(raft::NodeId id, Peer& peer) {
   if (now_us < peer.probe_us && !must_tell) return;
   peer.probe_us = now_us + kProbeIntervalUs;
   note.offset = peer.sent;
-  consensus_.send_note(id, encode_bus_note(note));
+  consensus_.send_side_message(id, encode_bus_note(note));
 }
 
 void BusSender::drop_sent() {

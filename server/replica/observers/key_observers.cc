@@ -18,20 +18,20 @@ bool changes_value(std::string_view event) {
 
 void KeyObservers::happened(uint32_t database, EventClass event_class, std::string_view event,
                             std::string_view name) {
-  const PlacedKeyView key{database, name};
+  const DatabaseKeyView key{database, name};
   const bool change = event_class != EventClass::kMiss &&
                       (tracking_.active() || watches_.contains(key) || key_waits_.contains(key));
   // A later command of the same transaction may change the setting.
   const EventClasses wanted = state_.settings().events;
   const bool notifies = wanted.has(event_class) && !subscriptions_.empty();
   if (!change && !notifies) return;
-  defer([=, this, kept = PlacedKey(key), what = std::string(event)] {
+  defer([=, this, kept = DatabaseKey(key), what = std::string(event)] {
     if (change) notify_change(kept, event_class, what);
     if (notifies) notify_subscribers(wanted, kept, what);
   });
 }
 
-void KeyObservers::notify_change(const PlacedKeyView& key, EventClass event_class,
+void KeyObservers::notify_change(const DatabaseKeyView& key, EventClass event_class,
                                  std::string_view event) {
   // Another event follows, but that of XGROUP CREATE ... MKSTREAM breaks no WATCH.
   if (event_class == EventClass::kNew) return watches_.changed(key);
@@ -44,7 +44,7 @@ void KeyObservers::notify_change(const PlacedKeyView& key, EventClass event_clas
   }
 }
 
-void KeyObservers::notify_subscribers(EventClasses wanted, const PlacedKeyView& key,
+void KeyObservers::notify_subscribers(EventClasses wanted, const DatabaseKeyView& key,
                                       std::string_view event) {
   const auto send = [&](const char* kind, std::string_view about, std::string_view message) {
     subscriptions_.deliver({.to_shard = false,
@@ -59,7 +59,7 @@ void KeyObservers::all_changed(const Reach& databases) {
   defer([this, databases] {
     tracking_.all_changed();
     key_waits_.mark_ready(databases);
-    watches_.replaced(databases, [this](const PlacedKeyView& key) {
+    watches_.replaced(databases, [this](const DatabaseKeyView& key) {
       data::Clock clock = data::Clock::at(state_.stamp().time_ms());
       return state_.keyspace(key.database).find(key.key, clock) != nullptr;
     });

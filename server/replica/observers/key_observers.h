@@ -61,8 +61,8 @@ class KeyObservers final : private KeyListener {
   void all_changed(const Reach& databases) override;
 
   void deliver_deferred(Gate gate, uint64_t author);
-  void notify_change(const PlacedKeyView& key, EventClass event_class, std::string_view event);
-  void notify_subscribers(EventClasses wanted, const PlacedKeyView& key, std::string_view event);
+  void notify_change(const DatabaseKeyView& key, EventClass event_class, std::string_view event);
+  void notify_subscribers(EventClasses wanted, const DatabaseKeyView& key, std::string_view event);
 
   const Consensus& consensus_;
   const StateMachine& state_;

@@ -3,9 +3,9 @@
 namespace raftkv::server {
 
 KeyWaits::Ticket KeyWaits::add(KeyWaiter& waiter, uint64_t deadline_us, Line line,
-                               std::vector<PlacedKey> keys) {
+                               std::vector<DatabaseKey> keys) {
   const Ticket ticket = ++last_ticket_;
-  for (const PlacedKey& key : keys) keys_[key].lines[line].insert(ticket);
+  for (const DatabaseKey& key : keys) keys_[key].lines[line].insert(ticket);
   deadlines_.emplace(deadline_us, ticket);
   waits_.emplace(ticket, Wait{&waiter, deadline_us, std::move(line), std::move(keys)});
   return ticket;
@@ -14,7 +14,7 @@ KeyWaits::Ticket KeyWaits::add(KeyWaiter& waiter, uint64_t deadline_us, Line lin
 void KeyWaits::remove(Ticket ticket) {
   const Wait wait = std::move(waits_.extract(ticket).mapped());
   deadlines_.erase({wait.deadline_us, ticket});
-  for (const PlacedKey& key : wait.keys) {
+  for (const DatabaseKey& key : wait.keys) {
     const auto at = keys_.find(key);
     if (at == keys_.end()) continue;  // the client has named the key twice
     auto& lines = at->second.lines;
@@ -29,7 +29,7 @@ void KeyWaits::set_deadline(Ticket ticket, uint64_t deadline_us) {
   deadlines_.emplace(deadline_us, ticket);
 }
 
-void KeyWaits::mark_ready(const PlacedKeyView& key) {
+void KeyWaits::mark_ready(const DatabaseKeyView& key) {
   const auto at = keys_.find(key);
   if (at != keys_.end() && !std::exchange(at->second.ready, true)) ready_.push_back(at->first);
 }
@@ -43,7 +43,7 @@ void KeyWaits::mark_ready(const Reach& databases) {
 void KeyWaits::serve_all_ready() {
   serving_ = true;
   for (; !ready_.empty(); ready_.pop_front()) {
-    const PlacedKey& key = ready_.front();
+    const DatabaseKey& key = ready_.front();
     const auto at = keys_.find(key);
     if (at == keys_.end()) continue;
     at->second.ready = false;
@@ -55,7 +55,7 @@ void KeyWaits::serve_all_ready() {
 }
 
 // A client that is served removes itself, so the line is looked up anew for each.
-void KeyWaits::serve_line(const PlacedKey& key, const Line& line) {
+void KeyWaits::serve_line(const DatabaseKey& key, const Line& line) {
   for (Ticket ticket = 0;;) {
     const auto at = keys_.find(key);
     if (at == keys_.end()) return;

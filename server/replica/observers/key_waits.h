@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "server/command/table/key_events.h"
-#include "server/replica/placed_key.h"
+#include "server/replica/database_key.h"
 #include "storage/data/type.h"
 
 namespace raftkv::server {
@@ -22,7 +22,7 @@ namespace raftkv::server {
 class KeyWaiter {
  public:
   // `key` has changed. Runs the command again if it may find something now. True if it has ended.
-  virtual bool serve(const PlacedKeyView& key) = 0;
+  virtual bool serve(const DatabaseKeyView& key) = 0;
   // Its deadline has come. Ends the command, or sets a later deadline.
   virtual void time_out() = 0;
   // Ends the command.
@@ -47,19 +47,19 @@ class KeyWaits {
   using Ticket = uint64_t;
 
   // `deadline_us` is on the monotonic clock; UINT64_MAX: none.
-  Ticket add(KeyWaiter& waiter, uint64_t deadline_us, Line line, std::vector<PlacedKey> keys);
+  Ticket add(KeyWaiter& waiter, uint64_t deadline_us, Line line, std::vector<DatabaseKey> keys);
   void remove(Ticket ticket);
   void set_deadline(Ticket ticket, uint64_t deadline_us);
 
   bool empty() const { return waits_.empty(); }
   size_t size() const { return waits_.size(); }
   size_t key_count() const { return keys_.size(); }
-  bool contains(const PlacedKeyView& key) const { return !empty() && keys_.contains(key); }
+  bool contains(const DatabaseKeyView& key) const { return !empty() && keys_.contains(key); }
   uint64_t next_deadline() const {
     return deadlines_.empty() ? UINT64_MAX : deadlines_.begin()->first;
   }
 
-  void mark_ready(const PlacedKeyView& key);
+  void mark_ready(const DatabaseKeyView& key);
   void mark_ready(const Reach& databases);
   // Serves the clients of the ready keys, also of those that become ready by that (BLMOVE).
   void serve_ready() {
@@ -73,7 +73,7 @@ class KeyWaits {
     KeyWaiter* waiter;
     uint64_t deadline_us;
     Line line;
-    std::vector<PlacedKey> keys;
+    std::vector<DatabaseKey> keys;
   };
   struct Key {
     std::map<Line, std::set<Ticket>> lines;
@@ -81,13 +81,13 @@ class KeyWaits {
   };
 
   void serve_all_ready();
-  void serve_line(const PlacedKey& key, const Line& line);
+  void serve_line(const DatabaseKey& key, const Line& line);
 
   Ticket last_ticket_ = 0;
   std::map<Ticket, Wait> waits_;
-  std::map<PlacedKey, Key, PlacedKeyLess> keys_;
+  std::map<DatabaseKey, Key, DatabaseKeyLess> keys_;
   std::set<std::pair<uint64_t, Ticket>> deadlines_;
-  std::deque<PlacedKey> ready_;
+  std::deque<DatabaseKey> ready_;
   bool serving_ = false;
 };
 

@@ -6,13 +6,13 @@
 
 namespace raftkv::server {
 
-void WatchTable::changed(const PlacedKeyView& key) {
+void WatchTable::changed(const DatabaseKeyView& key) {
   const auto at = keys_.find(key);
   if (at == keys_.end()) return;
   for (const Watcher& watcher : at->second) watcher.watches->set_broken();
 }
 
-void WatchTable::expired(const PlacedKeyView& key) {
+void WatchTable::expired(const DatabaseKeyView& key) {
   const auto at = keys_.find(key);
   if (at == keys_.end()) return;
   for (const Watcher& watcher : at->second) {
@@ -39,9 +39,9 @@ void WatchTable::break_all() {
   }
 }
 
-void Watches::add(const PlacedKeyView& key, bool exists) {
+void Watches::add(const DatabaseKeyView& key, bool exists) {
   auto at = table_.keys_.find(key);
-  if (at == table_.keys_.end()) at = table_.keys_.try_emplace(PlacedKey(key)).first;
+  if (at == table_.keys_.end()) at = table_.keys_.try_emplace(DatabaseKey(key)).first;
   auto& watchers = at->second;
   if (std::ranges::find(watchers, this, &WatchTable::Watcher::watches) != watchers.end()) return;
   watchers.push_back({this, exists});

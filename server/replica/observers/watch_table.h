@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "server/command/table/key_events.h"
-#include "server/replica/placed_key.h"
+#include "server/replica/database_key.h"
 
 namespace raftkv::server {
 
@@ -16,15 +16,15 @@ class Watches;
 
 class WatchTable {
  public:
-  using Exists = std::function<bool(const PlacedKeyView&)>;
+  using Exists = std::function<bool(const DatabaseKeyView&)>;
 
   bool empty() const { return keys_.empty(); }
   size_t key_count() const { return keys_.size(); }
-  bool contains(const PlacedKeyView& key) const { return !empty() && keys_.contains(key); }
+  bool contains(const DatabaseKeyView& key) const { return !empty() && keys_.contains(key); }
 
-  void changed(const PlacedKeyView& key);
+  void changed(const DatabaseKeyView& key);
   // As in Redis, this is no change for a client that found the key due when it began to watch.
-  void expired(const PlacedKeyView& key);
+  void expired(const DatabaseKeyView& key);
   // Databases were emptied or exchanged. That does not change a key that was absent and still is.
   void replaced(const Reach& databases, const Exists& exists);
   void break_all();
@@ -36,7 +36,7 @@ class WatchTable {
     Watches* watches = nullptr;
     bool existed = false;  // the key was live at WATCH
   };
-  using Keys = std::unordered_map<PlacedKey, std::vector<Watcher>, PlacedKeyHash, PlacedKeyEqual>;
+  using Keys = std::unordered_map<DatabaseKey, std::vector<Watcher>, DatabaseKeyHash, DatabaseKeyEqual>;
 
   Keys keys_;
 };
@@ -48,7 +48,7 @@ class Watches {
   Watches(const Watches&) = delete;
   Watches& operator=(const Watches&) = delete;
 
-  void add(const PlacedKeyView& key, bool exists);
+  void add(const DatabaseKeyView& key, bool exists);
   // Call this before the object is destroyed.
   void clear();
   size_t size() const { return keys_.size(); }

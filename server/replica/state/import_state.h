@@ -18,9 +18,9 @@ class ImportState final : public storage::SnapshotPart {
  public:
   static constexpr std::string_view kName = "import";
   std::string_view name() const override { return kName; }
-  void begin_cut(Take take) override { take(encode()); }
-  bool advance_cut(size_t) override { return false; }
-  void abandon_cut() override {}
+  void begin_scan(Take take) override { take(encode()); }
+  bool advance_scan(size_t) override { return false; }
+  void abandon_scan() override {}
 
   bool active() const { return !values_.token.empty(); }
   const std::string& source() const { return values_.source; }  // empty unless active()

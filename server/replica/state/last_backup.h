@@ -17,9 +17,9 @@ class LastBackup final : public storage::SnapshotPart {
  public:
   static constexpr std::string_view kName = "backup";
   std::string_view name() const override { return kName; }
-  void begin_cut(Take take) override { take(time_us_ == 0 ? "" : std::to_string(time_us_)); }
-  bool advance_cut(size_t) override { return false; }
-  void abandon_cut() override {}
+  void begin_scan(Take take) override { take(time_us_ == 0 ? "" : std::to_string(time_us_)); }
+  bool advance_scan(size_t) override { return false; }
+  void abandon_scan() override {}
   // False if the bytes are not those of this part.
   [[nodiscard]] bool decode(std::string_view bytes) { return parse_number(bytes, time_us_); }
 

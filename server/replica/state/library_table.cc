@@ -37,14 +37,14 @@ void LibraryTable::clear() {
   while (!libraries_.all().empty()) remove(libraries_.all().begin()->first);
 }
 
-void LibraryTable::begin_cut(Take take) {
+void LibraryTable::begin_scan(Take take) {
   RAFTKV_CHECK(take_ == nullptr, "a cut of the libraries begins when the one before it is over");
   take_ = std::move(take);
   take_(std::string_view(&kLibrariesVersion, 1));
   for (const auto& [name, library] : libraries_.all()) cut_.push_back(library);
 }
 
-bool LibraryTable::advance_cut(size_t steps) {
+bool LibraryTable::advance_scan(size_t steps) {
   RAFTKV_CHECK(take_ != nullptr, "only a cut that runs goes on");
   for (; steps > 0 && !cut_.empty(); --steps) {
     take_(cut_.back()->sha);
@@ -52,11 +52,11 @@ bool LibraryTable::advance_cut(size_t steps) {
     cut_.pop_back();
   }
   if (!cut_.empty()) return true;
-  abandon_cut();
+  abandon_scan();
   return false;
 }
 
-void LibraryTable::abandon_cut() {
+void LibraryTable::abandon_scan() {
   take_ = nullptr;
   cut_.clear();
 }

@@ -33,9 +33,9 @@ class LibraryTable final : public storage::SnapshotPart {
 
   static constexpr std::string_view kName = "functions";
   std::string_view name() const override { return kName; }
-  void begin_cut(Take take) override;
-  bool advance_cut(size_t steps) override;
-  void abandon_cut() override;
+  void begin_scan(Take take) override;
+  bool advance_scan(size_t steps) override;
+  void abandon_scan() override;
   std::vector<Code> library_codes() const override;
 
   // `codes`: in any order. The error says what is wrong with the bytes.

@@ -109,7 +109,7 @@ std::string OnceTable::encode() const {
 
 // --- in slices ------------------------------------------------------------------------------
 
-void OnceTable::begin_cut(Take take) {
+void OnceTable::begin_scan(Take take) {
   RAFTKV_CHECK(take_ == nullptr, "a cut of the sessions begins when the one before it is over");
   take_ = std::move(take);
   ++cuts_;
@@ -128,7 +128,7 @@ void OnceTable::before_change(Numbered& session) {
   take_(bytes);
 }
 
-bool OnceTable::advance_cut(size_t steps) {
+bool OnceTable::advance_scan(size_t steps) {
   RAFTKV_CHECK(take_ != nullptr, "only a cut that runs goes on");
   size_t done = 0;
   for (auto at = sessions_.upper_bound(cut_passed_);
@@ -138,7 +138,7 @@ bool OnceTable::advance_cut(size_t steps) {
     before_change(*at);
     cut_passed_ = at->first;
   }
-  abandon_cut();
+  abandon_scan();
   return false;
 }
 

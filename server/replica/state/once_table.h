@@ -119,9 +119,9 @@ class OnceTable final : public storage::SnapshotPart {
   static constexpr std::string_view kName = "sessions";
   std::string_view name() const override { return kName; }
   // The bytes are those of encode(), with the sessions in another order.
-  void begin_cut(Take take) override;
-  bool advance_cut(size_t steps) override;
-  void abandon_cut() override { take_ = nullptr; }
+  void begin_scan(Take take) override;
+  bool advance_scan(size_t steps) override;
+  void abandon_scan() override { take_ = nullptr; }
 
   // The whole table at once. Equal tables give equal bytes.
   std::string encode() const;

@@ -7,7 +7,7 @@
 
 namespace raftkv::server {
 
-ScriptFacts StateMachine::script_facts() const {
+ScriptStats StateMachine::script_stats() const {
   const LibrarySet& libraries = libraries_.libraries();
   return {.scripts = scripts_.count(),
           .libraries = libraries.all().size(),

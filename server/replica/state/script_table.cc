@@ -76,7 +76,7 @@ void ScriptTable::clear() {
 // --- snapshots and digests ----------------------------------------------------------------------
 
 // A cut shares the sources, because they never change.
-void ScriptTable::begin_cut(Take take) {
+void ScriptTable::begin_scan(Take take) {
   RAFTKV_CHECK(take_ == nullptr, "a cut of the scripts begins when the one before it is over");
   take_ = std::move(take);
   std::string head(1, kScriptsVersion);
@@ -86,7 +86,7 @@ void ScriptTable::begin_cut(Take take) {
   for (const auto& [sha, script] : scripts_) cut_.push_back(script);
 }
 
-bool ScriptTable::advance_cut(size_t steps) {
+bool ScriptTable::advance_scan(size_t steps) {
   RAFTKV_CHECK(take_ != nullptr, "only a cut that runs goes on");
   for (; steps > 0 && !cut_.empty(); --steps) {
     std::string head;
@@ -97,11 +97,11 @@ bool ScriptTable::advance_cut(size_t steps) {
     cut_.pop_back();
   }
   if (!cut_.empty()) return true;
-  abandon_cut();
+  abandon_scan();
   return false;
 }
 
-void ScriptTable::abandon_cut() {
+void ScriptTable::abandon_scan() {
   take_ = nullptr;
   cut_.clear();
 }

@@ -47,9 +47,9 @@ class ScriptTable final : public storage::SnapshotPart {
 
   static constexpr std::string_view kName = "scripts";
   std::string_view name() const override { return kName; }
-  void begin_cut(Take take) override;
-  bool advance_cut(size_t steps) override;
-  void abandon_cut() override;
+  void begin_scan(Take take) override;
+  bool advance_scan(size_t steps) override;
+  void abandon_scan() override;
 
   // The error says what is wrong with the bytes.
   static std::expected<ScriptTable, std::string> decode(std::string_view bytes);

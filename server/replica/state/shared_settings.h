@@ -19,9 +19,9 @@ class SharedSettings final : public storage::SnapshotPart, public SharedValues {
  public:
   static constexpr std::string_view kName = "settings";
   std::string_view name() const override { return kName; }
-  void begin_cut(Take take) override { take(encode()); }
-  bool advance_cut(size_t) override { return false; }
-  void abandon_cut() override {}
+  void begin_scan(Take take) override { take(encode()); }
+  bool advance_scan(size_t) override { return false; }
+  void abandon_scan() override {}
 
   // Call this before a change. A rollback restores the values, and lets `meter` follow them.
   void record_change(data::UndoLog& undo, data::AccessMeter& meter);

@@ -136,7 +136,7 @@ class StateMachine {
   const LibrarySet& libraries() const { return libraries_.libraries(); }
   // The position in the undo log after the last change of scripts or libraries.
   data::UndoLog::Position scripts_changed_at() const { return scripts_changed_at_; }
-  ScriptFacts script_facts() const;  // of scripts and of libraries
+  ScriptStats script_stats() const;  // of scripts and of libraries
   // The replicated state beside the keys, for a snapshot.
   std::vector<storage::SnapshotPart*> parts() {
     return {&once_, &scripts_, &libraries_, &settings_, &users_, &last_backup_, &import_};

@@ -14,9 +14,9 @@ class UserTable final : public storage::SnapshotPart, public acl::Users {
  public:
   static constexpr std::string_view kName = "users";
   std::string_view name() const override { return kName; }
-  void begin_cut(Take take) override { take(executed().encode()); }
-  bool advance_cut(size_t) override { return false; }
-  void abandon_cut() override {}
+  void begin_scan(Take take) override { take(executed().encode()); }
+  bool advance_scan(size_t) override { return false; }
+  void abandon_scan() override {}
 
   // Equal on two replicas if their users are equal. Zero if the cluster has never had any.
   data::Keyspace::Digest digest() const;

@@ -45,7 +45,7 @@ TimeMs deadline_in(std::string_view bytes) {
 
 }  // namespace
 
-constinit const Pages Hash::kNoTtls;
+constinit const BTree Hash::kNoTtls;
 
 TimeMs Hash::find_expiry(std::string_view field) const {
   const Cursor at = ttls_.find(key_by_field(field));
@@ -78,7 +78,7 @@ uint64_t LiveHash::count_hidden() const {
 
 bool Hash::Editor::set(std::string_view field, std::string_view value) {
   tell_watcher<&EditWatcher::element_changes>(field);
-  if (!fields_.exists()) fields_ = Pages(kSmallHash, {field, value});
+  if (!fields_.exists()) fields_ = BTree(kSmallHash, {field, value});
   if (field.size() > kSmallBytesMax || value.size() > kSmallBytesMax) make_large();
   const bool added = fields_.put({field, value});
   if (size() > kSmallFieldsMax) make_large();
@@ -86,7 +86,7 @@ bool Hash::Editor::set(std::string_view field, std::string_view value) {
 }
 
 void Hash::Editor::make_large() {
-  if (!fields_.exists()) fields_ = Pages(kSmallHash);
+  if (!fields_.exists()) fields_ = BTree(kSmallHash);
   if (is_small()) fields_.order_by_hash();
 }
 
@@ -106,7 +106,7 @@ void Hash::Editor::set_expiry(std::string_view field, TimeMs expiry) {
   tell_watcher<&EditWatcher::element_changes>(field);
   make_large();
   const std::string key = key_by_deadline(expiry, field);
-  if (!ttls_.exists()) ttls_ = Pages(kFieldTtls, {key});
+  if (!ttls_.exists()) ttls_ = BTree(kFieldTtls, {key});
   if (old != kNoExpiry) ttls_.erase(ttls_.find(key_by_deadline(old, field)));
   ttls_.put({key});
   ttls_.put({key_by_field(field), std::string_view(key).substr(1, kDeadlineBytes)});
@@ -117,7 +117,7 @@ bool Hash::Editor::erase_expiry(std::string_view field) {
   if (!at) return false;
   tell_watcher<&EditWatcher::element_changes>(field);
   if (size_with_expiry() == 1) {
-    ttls_ = Pages();
+    ttls_ = BTree();
     return true;
   }
   const TimeMs old = deadline_in(at.value());

@@ -26,7 +26,7 @@ class Hash {
   static constexpr int64_t kExpiryUnixMsMax = (int64_t{1} << 46) - 1;
   class Editor;
 
-  explicit Hash(std::span<const Pages> trees)
+  explicit Hash(std::span<const BTree> trees)
       : fields_(trees.front()), ttls_(trees.size() > 1 ? trees[1] : kNoTtls) {}
 
   uint64_t size() const { return fields_.size(); }
@@ -34,7 +34,7 @@ class Hash {
   Cursor find(std::string_view field) const { return fields_.find(field); }
   Cursor first() const { return fields_.first(); }
   Cursor at(uint64_t rank) const { return fields_.at(rank); }
-  // As Pages::scan().
+  // As BTree::scan().
   template <typename Visit>
   uint64_t scan(uint64_t cursor, uint64_t count, Visit visit) const {
     return fields_.scan(cursor, count, visit);
@@ -54,10 +54,10 @@ class Hash {
   TimeMs find_expiry(std::string_view field) const;
   TimeMs first_expiry() const;
 
-  static const Pages kNoTtls;
+  static const BTree kNoTtls;
 
-  const Pages& fields_;
-  const Pages& ttls_;
+  const BTree& fields_;
+  const BTree& ttls_;
 };
 
 // The fields of a hash that are not due. As Keyspace::find() does for keys, it sets
@@ -92,7 +92,7 @@ class LiveHash {
 
 class Hash::Editor : public Hash {
  public:
-  Editor(std::span<Pages> trees, Trash&) : Hash(trees), fields_(trees.front()), ttls_(trees[1]) {}
+  Editor(std::span<BTree> trees, LazyFreeQueue&) : Hash(trees), fields_(trees.front()), ttls_(trees[1]) {}
 
   // True if the field is new. An old one keeps its TTL.
   bool set(std::string_view field, std::string_view value);
@@ -110,8 +110,8 @@ class Hash::Editor : public Hash {
  private:
   bool erase_expiry(std::string_view field);
 
-  Pages& fields_;
-  Pages& ttls_;
+  BTree& fields_;
+  BTree& ttls_;
 };
 
 }  // namespace raftkv::data

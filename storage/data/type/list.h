@@ -16,7 +16,7 @@ class List {
   static constexpr Type kType = Type::kList;
   class Editor;
 
-  explicit List(std::span<const Pages> trees) : elements_(trees.front()) {}
+  explicit List(std::span<const BTree> trees) : elements_(trees.front()) {}
 
   uint64_t size() const { return elements_.size(); }
   // The keys of the records are elements. False beyond the tail.
@@ -24,13 +24,13 @@ class List {
   uint64_t place_of(ListEnd end) const { return end == ListEnd::kHead ? 0 : size() - 1; }
 
  private:
-  const Pages& elements_;
+  const BTree& elements_;
 };
 
 class List::Editor : public List {
  public:
-  Editor(std::span<Pages> trees, Trash& trash)
-      : List(trees), elements_(trees.front()), trash_(trash) {}
+  Editor(std::span<BTree> trees, LazyFreeQueue& lazy_free)
+      : List(trees), elements_(trees.front()), lazy_free_(lazy_free) {}
 
   void push(ListEnd end, std::string_view element) {
     insert(end == ListEnd::kHead ? 0 : size(), element);
@@ -39,11 +39,11 @@ class List::Editor : public List {
   void insert(uint64_t place, std::string_view element);
   void replace(const Cursor& at, std::string_view element) { elements_.replace(at, {element}); }
   void erase(const Cursor& at) { elements_.erase(at); }
-  void erase(uint64_t place, uint64_t number) { elements_.erase(place, number, trash_); }
+  void erase(uint64_t place, uint64_t number) { elements_.erase(place, number, lazy_free_); }
 
  private:
-  Pages& elements_;
-  Trash& trash_;
+  BTree& elements_;
+  LazyFreeQueue& lazy_free_;
 };
 
 }  // namespace raftkv::data

@@ -37,7 +37,7 @@ bool Set::Editor::add(std::string_view member) {
   tell_watcher<&EditWatcher::element_changes>(member);
   if (encoding() == Encoding::kHashtable) return members_.put({member});
   const auto number = encoding() == Encoding::kIntset ? canonical_integer(member) : std::nullopt;
-  if (!members_.exists()) members_ = Pages(number ? kIntsetForm : kListpackForm, {member});
+  if (!members_.exists()) members_ = BTree(number ? kIntsetForm : kListpackForm, {member});
   if (has(member)) return false;
   if (number && size() < kIntsetMembersMax) {
     members_.insert(rank_of(*number), {member});
@@ -50,7 +50,7 @@ bool Set::Editor::add(std::string_view member) {
 
 void Set::Editor::convert_to(Encoding wanted) {
   if (wanted <= encoding()) return;
-  Pages converted(wanted == Encoding::kListpack ? kListpackForm : kHashtableForm);
+  BTree converted(wanted == Encoding::kListpack ? kListpackForm : kHashtableForm);
   for (Cursor at = first(); at; at.next()) converted.put({at.key()});
   members_ = std::move(converted);
 }

@@ -24,14 +24,14 @@ class Set {
   enum class Encoding : uint8_t { kIntset, kListpack, kHashtable };
   class Editor;
 
-  explicit Set(std::span<const Pages> trees) : members_(trees.front()) {}
+  explicit Set(std::span<const BTree> trees) : members_(trees.front()) {}
 
   uint64_t size() const { return members_.size(); }
   bool has(std::string_view member) const { return static_cast<bool>(members_.find(member)); }
   // The keys of the records are members.
   Cursor first() const { return members_.first(); }
   Cursor at(uint64_t rank) const { return members_.at(rank); }
-  // As Pages::scan().
+  // As BTree::scan().
   template <typename Visit>
   uint64_t scan(uint64_t cursor, uint64_t count, Visit visit) const {
     return members_.scan(cursor, count, visit);
@@ -39,12 +39,12 @@ class Set {
   Encoding encoding() const;
 
  private:
-  const Pages& members_;
+  const BTree& members_;
 };
 
 class Set::Editor : public Set {
  public:
-  Editor(std::span<Pages> trees, Trash&) : Set(trees), members_(trees.front()) {}
+  Editor(std::span<BTree> trees, LazyFreeQueue&) : Set(trees), members_(trees.front()) {}
 
   // True if the member is new.
   bool add(std::string_view member);
@@ -57,7 +57,7 @@ class Set::Editor : public Set {
  private:
   uint64_t rank_of(int64_t number) const;
 
-  Pages& members_;
+  BTree& members_;
 };
 
 }  // namespace raftkv::data

@@ -23,7 +23,7 @@ std::string order_key(uint64_t rank_key, std::string_view member) {
 
 }  // namespace
 
-constinit const Pages SortedSet::kNoTree;
+constinit const BTree SortedSet::kNoTree;
 
 std::string_view SortedSet::Place::member() const {
   return small_ ? at_.key() : at_.key().substr(kScoreBytes);
@@ -86,7 +86,7 @@ void SortedSet::Editor::set(std::string_view member, double score) {
   RAFTKV_CHECK(!std::isnan(score), "a score is a number");
   tell_watcher<&EditWatcher::element_changes>(member);
   score += 0.0;  // turns -0 into 0
-  if (!members_.exists()) members_ = Pages(kSmallSortedSet, {member, PackedNumber(score).view()});
+  if (!members_.exists()) members_ = BTree(kSmallSortedSet, {member, PackedNumber(score).view()});
   if (const auto old = this->score(member)) {
     if (*old == score) return;
     leave_place(member, *old);
@@ -97,10 +97,10 @@ void SortedSet::Editor::set(std::string_view member, double score) {
 }
 
 void SortedSet::Editor::make_large() {
-  if (!members_.exists()) members_ = Pages(kSmallSortedSet);
+  if (!members_.exists()) members_ = BTree(kSmallSortedSet);
   if (!is_small()) return;
-  Pages by_member(kByMember);
-  Pages by_score(kByScore);
+  BTree by_member(kByMember);
+  BTree by_score(kByScore);
   for (Place place = at(0); place; place.next()) {
     by_member.put({place.member(), PackedNumber(place.score()).view()});
     by_score.put({order_key(rank_key(place.score()), place.member())});
@@ -111,7 +111,7 @@ void SortedSet::Editor::make_large() {
 
 // Removes the member from the tree by score. In a small set this deletes the member.
 void SortedSet::Editor::leave_place(std::string_view member, double score) {
-  Pages& order = is_small() ? members_ : order_;
+  BTree& order = is_small() ? members_ : order_;
   const Cursor place =
       is_small() ? order.find(member) : order.find(order_key(rank_key(score), member));
   RAFTKV_CHECK(static_cast<bool>(place), "each member has its place in the order");
@@ -134,17 +134,17 @@ void SortedSet::Editor::erase(uint64_t rank, uint64_t number) {
       EditWatcher::present->element_changes(place.member());
     }
   }
-  if (is_small()) return members_.erase(rank, number, trash_);
+  if (is_small()) return members_.erase(rank, number, lazy_free_);
   if (number == size()) {
     // Both trees at once, instead of millions of members one by one.
-    members_.erase(0, number, trash_);
-    return order_.erase(0, number, trash_);
+    members_.erase(0, number, lazy_free_);
+    return order_.erase(0, number, lazy_free_);
   }
   Place place = at(rank);
   for (uint64_t i = 0; i < number; ++i, place.next()) {
     members_.erase(members_.find(place.member()));
   }
-  order_.erase(rank, number, trash_);
+  order_.erase(rank, number, lazy_free_);
 }
 
 }  // namespace raftkv::data

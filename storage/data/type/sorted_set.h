@@ -11,7 +11,7 @@
 #include <string_view>
 
 #include "storage/data/container.h"
-#include "storage/data/pages/packed_number.h"
+#include "storage/data/btree/packed_number.h"
 #include "storage/data/type/score.h"
 
 namespace raftkv::data {
@@ -41,7 +41,7 @@ class SortedSet {
     bool small_;
   };
 
-  explicit SortedSet(std::span<const Pages> trees)
+  explicit SortedSet(std::span<const BTree> trees)
       : members_(trees[0]), order_(trees.size() > 1 ? trees[1] : kNoTree) {}
 
   uint64_t size() const { return members_.size(); }
@@ -51,7 +51,7 @@ class SortedSet {
   Place at(uint64_t rank) const;
   // How many members have a lower rank_key(), or the same one and a lower name than `member`.
   uint64_t count_before(uint64_t rank_key, std::string_view member) const;
-  // As Pages::scan(), with visit(member, score).
+  // As BTree::scan(), with visit(member, score).
   template <typename Visit>
   uint64_t scan(uint64_t cursor, uint64_t count, Visit visit) const {
     return members_.scan(cursor, count, [&](const Record& record) {
@@ -61,16 +61,16 @@ class SortedSet {
   bool is_small() const { return !members_.exists() || members_.form().order == Order::kInserted; }
 
  private:
-  static const Pages kNoTree;
+  static const BTree kNoTree;
 
-  const Pages& members_;
-  const Pages& order_;
+  const BTree& members_;
+  const BTree& order_;
 };
 
 class SortedSet::Editor : public SortedSet {
  public:
-  Editor(std::span<Pages> trees, Trash& trash)
-      : SortedSet(trees), members_(trees[0]), order_(trees[1]), trash_(trash) {}
+  Editor(std::span<BTree> trees, LazyFreeQueue& lazy_free)
+      : SortedSet(trees), members_(trees[0]), order_(trees[1]), lazy_free_(lazy_free) {}
 
   // Adds the member, or changes its score. `score` must not be NaN.
   void set(std::string_view member, double score);
@@ -84,9 +84,9 @@ class SortedSet::Editor : public SortedSet {
   void put(std::string_view member, double score);
   void leave_place(std::string_view member, double score);
 
-  Pages& members_;
-  Pages& order_;
-  Trash& trash_;
+  BTree& members_;
+  BTree& order_;
+  LazyFreeQueue& lazy_free_;
 };
 
 }  // namespace raftkv::data

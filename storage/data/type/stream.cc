@@ -116,11 +116,11 @@ std::string NewEntry::packed() const {
   return packed.append(body_);
 }
 
-Stream::Editor::Editor(std::span<Pages> trees, Trash& trash)
-    : Stream(trees), entries_(trees[0]), rest_(trees[1]), trash_(trash) {
+Stream::Editor::Editor(std::span<BTree> trees, LazyFreeQueue& lazy_free)
+    : Stream(trees), entries_(trees[0]), rest_(trees[1]), lazy_free_(lazy_free) {
   if (entries_.exists()) return;
-  entries_ = Pages(kStreamForm);
-  rest_ = Pages(kStreamForm);
+  entries_ = BTree(kStreamForm);
+  rest_ = BTree(kStreamForm);
   set_head({});
 }
 
@@ -148,7 +148,7 @@ bool Stream::Editor::erase(StreamId id) {
 }
 
 void Stream::Editor::erase(uint64_t number) {
-  entries_.erase(0, number, trash_);
+  entries_.erase(0, number, lazy_free_);
   forget_names_if_empty();
 }
 

@@ -87,7 +87,7 @@ class Stream {
     std::string_view names_;
   };
 
-  explicit Stream(std::span<const Pages> trees) : entries_(trees[0]), rest_(trees[1]) {}
+  explicit Stream(std::span<const BTree> trees) : entries_(trees[0]), rest_(trees[1]) {}
 
   uint64_t size() const { return entries_.size(); }
   Head head() const;
@@ -105,8 +105,8 @@ class Stream {
   StreamProducers producers() const { return StreamProducers(rest_); }
 
  private:
-  const Pages& entries_;
-  const Pages& rest_;
+  const BTree& entries_;
+  const BTree& rest_;
 };
 
 // The fields of a new entry, given one after the other. The stream must not change before the entry
@@ -138,7 +138,7 @@ class NewEntry {
 
 class Stream::Editor : public Stream {
  public:
-  Editor(std::span<Pages> trees, Trash& trash);
+  Editor(std::span<BTree> trees, LazyFreeQueue& lazy_free);
 
   // The ID must be higher than that of each entry. The head stays as it is.
   void add(StreamId id, const NewEntry& entry);
@@ -147,15 +147,15 @@ class Stream::Editor : public Stream {
   // Erases the first `number` entries.
   void erase(uint64_t number);
   void set_head(const Head& head);
-  StreamGroups::Editor groups() { return {rest_, trash_}; }
-  StreamProducers::Editor producers() { return {rest_, trash_}; }
+  StreamGroups::Editor groups() { return {rest_, lazy_free_}; }
+  StreamProducers::Editor producers() { return {rest_, lazy_free_}; }
 
  private:
   void forget_names_if_empty();
 
-  Pages& entries_;
-  Pages& rest_;
-  Trash& trash_;
+  BTree& entries_;
+  BTree& rest_;
+  LazyFreeQueue& lazy_free_;
 };
 
 }  // namespace raftkv::data

@@ -31,7 +31,7 @@ struct ConsumerState {
 
 // Calls visit(key, value) for the records whose keys begin with `prefix`.
 template <typename Visit>
-void for_each(const Pages& pages, std::string_view prefix, Visit visit) {
+void for_each(const BTree& pages, std::string_view prefix, Visit visit) {
   for (Cursor at = pages.find_from(prefix); at && at.key().starts_with(prefix); at.next()) {
     visit(at.key(), at.value());
   }
@@ -58,7 +58,7 @@ StreamGroups::Consumer consumer_in(uint64_t number, std::string_view& value) {
   return {number, state.seen_ms, state.active_ms};
 }
 
-void put_consumer(Pages& rest, uint64_t group, const StreamGroups::Consumer& consumer,
+void put_consumer(BTree& rest, uint64_t group, const StreamGroups::Consumer& consumer,
                   std::string_view name) {
   std::string value;
   append_plain(value, ConsumerState{consumer.seen_ms, consumer.active_ms});
@@ -81,7 +81,7 @@ std::string key_by_time(uint64_t group, StreamId id, const StreamGroups::Deliver
 }
 
 // Erases the records that lead to a pending entry.
-void unlink(Pages& rest, uint64_t group, StreamId id, const StreamGroups::Delivery& delivery) {
+void unlink(BTree& rest, uint64_t group, StreamId id, const StreamGroups::Delivery& delivery) {
   rest.erase(rest.find(key_by_time(group, id, delivery)));
   rest.erase(rest.find(id_key(id, record_key(Kind::kOwned, group, delivery.consumer))));
 }
@@ -90,7 +90,7 @@ void unlink(Pages& rest, uint64_t group, StreamId id, const StreamGroups::Delive
 
 // --- pending entries, one after the other ------------------------------------------------------
 
-StreamGroups::Pending::Pending(const Pages& rest, uint64_t group, std::string prefix, StreamId from)
+StreamGroups::Pending::Pending(const BTree& rest, uint64_t group, std::string prefix, StreamId from)
     : rest_(&rest),
       group_(group),
       prefix_(std::move(prefix)),
@@ -249,7 +249,7 @@ void StreamGroups::Editor::set(const Group& group) {
 
 void StreamGroups::Editor::erase_all(std::string_view prefix) {
   const RecordSpan records = records_of(rest_, prefix);
-  rest_.erase(records.first, records.size, trash_);
+  rest_.erase(records.first, records.size, lazy_free_);
 }
 
 void StreamGroups::Editor::destroy(uint64_t group) {

@@ -14,7 +14,7 @@
 #include <string_view>
 #include <vector>
 
-#include "storage/data/pages/pages.h"
+#include "storage/data/btree/btree.h"
 #include "storage/data/type/stream_id.h"
 
 namespace raftkv::data {
@@ -61,16 +61,16 @@ class StreamGroups {
 
    private:
     friend class StreamGroups;
-    Pending(const Pages& rest, uint64_t group, std::string prefix, StreamId from);
+    Pending(const BTree& rest, uint64_t group, std::string prefix, StreamId from);
     void stop_behind_prefix();
 
-    const Pages* rest_;
+    const BTree* rest_;
     uint64_t group_;
     std::string prefix_;  // that the keys of all these records have
     Cursor at_;
   };
 
-  explicit StreamGroups(const Pages& rest) : rest_(rest) {}
+  explicit StreamGroups(const BTree& rest) : rest_(rest) {}
 
   // Nothing is found if another name has the same number.
   std::optional<Group> find(std::string_view name) const;
@@ -98,12 +98,12 @@ class StreamGroups {
   std::optional<StreamId> last_pending(uint64_t group) const;
 
  private:
-  const Pages& rest_;
+  const BTree& rest_;
 };
 
 class StreamGroups::Editor : public StreamGroups {
  public:
-  Editor(Pages& rest, Trash& trash) : StreamGroups(rest), rest_(rest), trash_(trash) {}
+  Editor(BTree& rest, LazyFreeQueue& lazy_free) : StreamGroups(rest), rest_(rest), lazy_free_(lazy_free) {}
 
   // Returns the group's number, which all other methods take. The name must be new, and
   // can_be_told_apart().
@@ -125,8 +125,8 @@ class StreamGroups::Editor : public StreamGroups {
  private:
   void erase_all(std::string_view prefix);
 
-  Pages& rest_;
-  Trash& trash_;
+  BTree& rest_;
+  LazyFreeQueue& lazy_free_;
 };
 
 }  // namespace raftkv::data

@@ -104,7 +104,7 @@ void StreamProducers::Editor::erase(const Message& message) {
 void StreamProducers::Editor::clear() {
   for (const StreamRecord kind : {StreamRecord::kMessage, StreamRecord::kProduced}) {
     const RecordSpan records = records_of(rest_, record_key(kind));
-    rest_.erase(records.first, records.size, trash_);
+    rest_.erase(records.first, records.size, lazy_free_);
   }
 }
 

@@ -8,7 +8,7 @@
 #include <string>
 #include <string_view>
 
-#include "storage/data/pages/pages.h"
+#include "storage/data/btree/btree.h"
 #include "storage/data/type/stream_id.h"
 
 namespace raftkv::data {
@@ -37,7 +37,7 @@ class StreamProducers {
   // A name for a message that follows from its fields and values, in whatever order the pairs are.
   static std::string name_by_content(std::span<const std::string_view> fields);
 
-  explicit StreamProducers(const Pages& rest) : rest_(rest) {}
+  explicit StreamProducers(const BTree& rest) : rest_(rest) {}
 
   State state() const;
   bool used() const { return state() != State{} || size() != 0; }
@@ -49,12 +49,12 @@ class StreamProducers {
   Message at(uint64_t rank) const;
 
  private:
-  const Pages& rest_;
+  const BTree& rest_;
 };
 
 class StreamProducers::Editor : public StreamProducers {
  public:
-  Editor(Pages& rest, Trash& trash) : StreamProducers(rest), rest_(rest), trash_(trash) {}
+  Editor(BTree& rest, LazyFreeQueue& lazy_free) : StreamProducers(rest), rest_(rest), lazy_free_(lazy_free) {}
 
   void set_state(const State& state);
   // Replaces a message of the same name, or else the producer's oldest one if it has the most.
@@ -64,8 +64,8 @@ class StreamProducers::Editor : public StreamProducers {
   void clear();
 
  private:
-  Pages& rest_;
-  Trash& trash_;
+  BTree& rest_;
+  LazyFreeQueue& lazy_free_;
 };
 
 }  // namespace raftkv::data

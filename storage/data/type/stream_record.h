@@ -4,7 +4,7 @@
 #include <string>
 #include <string_view>
 
-#include "storage/data/pages/pages.h"
+#include "storage/data/btree/btree.h"
 #include "storage/data/type/packing.h"
 #include "storage/data/type/stream_id.h"
 
@@ -46,7 +46,7 @@ struct RecordSpan {
 };
 
 // The place of the records whose keys begin with `prefix`.
-inline RecordSpan records_of(const Pages& pages, std::string_view prefix) {
+inline RecordSpan records_of(const BTree& pages, std::string_view prefix) {
   const auto rank = [&](std::string_view key) {
     const Cursor at = pages.find_from(key);
     return at ? at.rank() : pages.size();

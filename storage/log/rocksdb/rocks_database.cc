@@ -70,8 +70,8 @@ std::expected<std::optional<std::string>, Error> RocksDatabase::read_fact(const 
   return value;
 }
 
-std::expected<LogFacts, Error> RocksDatabase::read_facts() const {
-  LogFacts facts;
+std::expected<LogMetadata, Error> RocksDatabase::read_facts() const {
+  LogMetadata facts;
   const auto position = read_fact(kPositionKey);
   if (!position) return std::unexpected(position.error());
   if (*position) {
@@ -115,7 +115,7 @@ std::expected<LogFacts, Error> RocksDatabase::read_facts() const {
   return facts;
 }
 
-rocksdb::Status RocksDatabase::write_facts(const LogFacts& facts) {
+rocksdb::Status RocksDatabase::write_facts(const LogMetadata& facts) {
   rocksdb::WriteBatch updates;
   rocksdb::Status status = updates.Put(meta_, kHardStateKey, encode_hard_state(facts.hard_state));
   if (status.ok()) status = updates.Put(meta_, kSnapshotsKey, encode_snapshots(facts.snapshots));

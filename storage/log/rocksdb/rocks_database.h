@@ -24,7 +24,7 @@ ErrorCode code_of_status(const rocksdb::Status& status);
 std::unexpected<Error> status_error(const rocksdb::Status& status);
 
 // The content of the column family `meta`.
-struct LogFacts {
+struct LogMetadata {
   std::optional<Position> position;  // none before the first write
   raft::HardState hard_state;
   std::vector<raft::SnapshotMeta> snapshots;  // newest first
@@ -58,9 +58,9 @@ class RocksDatabase {
   const std::vector<rocksdb::ColumnFamilyHandle*>& families() const { return handles_; }
 
   // The error is one line: which fact is damaged, and how.
-  std::expected<LogFacts, Error> read_facts() const;
+  std::expected<LogMetadata, Error> read_facts() const;
   // Durable when this returns.
-  rocksdb::Status write_facts(const LogFacts& facts);
+  rocksdb::Status write_facts(const LogMetadata& facts);
 
  private:
   RocksDatabase() = default;

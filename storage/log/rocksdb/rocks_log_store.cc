@@ -31,7 +31,7 @@
 #include "storage/log/rocksdb/slow_unlink.h"
 #include "storage/log/rocksdb/wal_audit.h"
 #include "storage/log/rocksdb/wal_preallocator.h"
-#include "storage/log/rocksdb/wreck.h"
+#include "storage/log/rocksdb/damaged_database.h"
 
 namespace raftkv::storage {
 namespace {
@@ -105,7 +105,7 @@ class RocksLogStore::Impl {
   std::expected<void, Error> reopen();
 
   // Recovery.
-  std::expected<LogFacts, Error> recover_facts() const;
+  std::expected<LogMetadata, Error> recover_facts() const;
 
   // Writing.
   Draft begin_draft() const;
@@ -137,7 +137,7 @@ class RocksLogStore::Impl {
   WalAudit audit_;
   std::string unreadable_;  // why there is no database, although its facts can be read
   std::optional<LogDamage> damage_;
-  std::optional<LogFacts> found_;  // the result of recover(), until something is written
+  std::optional<LogMetadata> found_;  // the result of recover(), until something is written
   bool recovered_ = false;
 
   // For the writing thread only.
@@ -342,7 +342,7 @@ std::expected<raft::RecoveredState, Error> RocksLogStore::Impl::recover() {
   return std::move(log).finish(hard_state_, state_);
 }
 
-std::expected<LogFacts, Error> RocksLogStore::Impl::recover_facts() const {
+std::expected<LogMetadata, Error> RocksLogStore::Impl::recover_facts() const {
   std::unique_ptr<RocksDatabase> facts_only;
   if (!database_) {
     auto opened = RocksDatabase::open(
@@ -366,7 +366,7 @@ std::expected<LogFacts, Error> RocksLogStore::Impl::recover_facts() const {
 
 std::expected<void, Error> RocksLogStore::Impl::discard_log(Discard what) {
   if (!found_) die("discard_log() belongs between recover() and the first write");
-  LogFacts facts = *std::exchange(found_, std::nullopt);
+  LogMetadata facts = *std::exchange(found_, std::nullopt);
   if (what == Discard::kAll) facts.snapshots.clear();
   const LogExtent lost = facts.position ? facts.position->extent : LogExtent{};
   const raft::SnapshotMeta base =

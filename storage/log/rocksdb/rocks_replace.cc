@@ -54,7 +54,7 @@ rocksdb::Status move_into_place(const std::string& path, rocksdb::Env* env) {
   return status;
 }
 
-rocksdb::Status make_fresh(const std::string& path, const LogFacts& facts, size_t memtable_bytes,
+rocksdb::Status make_fresh(const std::string& path, const LogMetadata& facts, size_t memtable_bytes,
                            rocksdb::Env* env) {
   const auto database = RocksDatabase::open(fresh_path(path), RocksDatabase::Mode::kReadWrite,
                                             {.memtable_bytes = memtable_bytes, .env = env});
@@ -82,7 +82,7 @@ rocksdb::Status remove_kept(const std::string& path, rocksdb::Env* env) {
   return exists(env, kept_path(path)) ? remove_directory(kept_path(path), env) : rocksdb::Status();
 }
 
-std::expected<void, Error> replace_database(const std::string& path, const LogFacts& facts,
+std::expected<void, Error> replace_database(const std::string& path, const LogMetadata& facts,
                                             size_t memtable_bytes, rocksdb::Env* env) {
   const rocksdb::Status status = make_fresh(path, facts, memtable_bytes, env);
   return status.ok() ? put_in_place(path, env) : told(path, status);

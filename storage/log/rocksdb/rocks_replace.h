@@ -22,7 +22,7 @@ namespace raftkv::storage {
 // open. The old one is kept as kept_path(). If one is kept there already, the old one is deleted:
 // it was damaged during a repair, and has only entries that other nodes have sent again. After a
 // crash in between, finish_replacement() finishes or reverts this.
-std::expected<void, Error> replace_database(const std::string& path, const LogFacts& facts,
+std::expected<void, Error> replace_database(const std::string& path, const LogMetadata& facts,
                                             size_t memtable_bytes, rocksdb::Env* env);
 
 // The second half: moves a database from fresh_path() to `path`, in the same way.

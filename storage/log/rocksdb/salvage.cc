@@ -16,7 +16,7 @@
 #include "storage/log/record.h"
 #include "storage/log/rocksdb/rocks_database.h"
 #include "storage/log/rocksdb/rocks_replace.h"
-#include "storage/log/rocksdb/wreck.h"
+#include "storage/log/rocksdb/damaged_database.h"
 
 namespace raftkv::storage {
 namespace {
@@ -59,7 +59,7 @@ class NewLog {
     if (status_.ok()) {
       status_ = database_.db().Flush(rocksdb::FlushOptions(), database_.families());
     }
-    LogFacts facts;
+    LogMetadata facts;
     facts.position = Position{.write_number = 1,
                               .extent = {.first_index = base_.index + 1,
                                          .base_term = base_.term,
@@ -123,9 +123,9 @@ class PartReader {
       : part_(part), log_(log), source_(directory), all_files_(directory + ".all") {}
 
   std::expected<void, Error> read() {
-    if (auto opened = source_.open(part_.path, Wreck::By::kManifest); !opened) {
+    if (auto opened = source_.open(part_.path, DamagedDatabase::By::kManifest); !opened) {
       looked_at_all_ = true;
-      if (opened = source_.open(part_.path, Wreck::By::kAllFiles); !opened) return opened;
+      if (opened = source_.open(part_.path, DamagedDatabase::By::kAllFiles); !opened) return opened;
     }
     LogExtent extent = {.first_index = std::max(part_.first, log_.last_index() + 1),
                         .base_term = log_.last_term(),
@@ -153,7 +153,7 @@ class PartReader {
   raft::Term term() const { return term_; }
 
  private:
-  void survey(const Wreck& wreck, const LogExtent& extent,
+  void survey(const DamagedDatabase& wreck, const LogExtent& extent,
               const std::function<void(const raft::Entry&)>& visit) {
     const Survey found = survey_log(wreck.database(), extent, visit);
     if (found.of_another_release == 0) return;
@@ -165,7 +165,7 @@ class PartReader {
   // `term`: that of the entry after them.
   void fill_gap(raft::Index last, raft::Term term) {
     if (!std::exchange(looked_at_all_, true)) {
-      has_all_ = all_files_.open(part_.path, Wreck::By::kAllFiles).has_value();
+      has_all_ = all_files_.open(part_.path, DamagedDatabase::By::kAllFiles).has_value();
     }
     if (!has_all_) return;
     const LogExtent extent = {.first_index = std::max(part_.first, log_.last_index() + 1),
@@ -178,8 +178,8 @@ class PartReader {
 
   const LogPart& part_;
   NewLog& log_;
-  Wreck source_;
-  Wreck all_files_;             // opened when something is missing
+  DamagedDatabase source_;
+  DamagedDatabase all_files_;             // opened when something is missing
   bool looked_at_all_ = false;  // opening all_files_ was tried, or source_ has all files
   bool has_all_ = false;
   raft::Index known_end_ = 0;

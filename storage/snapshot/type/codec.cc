@@ -35,7 +35,7 @@ bool is_known_type(uint8_t code, unsigned version) {
          codec_for(code) != nullptr;
 }
 
-bool decode_value(ValueInput& input, data::Version& value) {
+bool decode_value(ValueInput& input, data::ValueRef& value) {
   if (input.code == kTypeModule) {
     std::string name;
     if (!skip_module_data(input.bytes, name)) return false;

@@ -10,7 +10,7 @@
 #include <span>
 #include <string>
 
-#include "storage/data/version.h"
+#include "storage/data/value_ref.h"
 #include "storage/snapshot/rdb_encoder.h"
 #include "storage/snapshot/rdb_input.h"
 
@@ -44,12 +44,12 @@ struct TypeCodec {
   data::Type type;
   std::span<const uint8_t> codes;  // all that decode() takes
   // The code of the form that encode() writes.
-  uint8_t (*code)(const data::Version& value);
+  uint8_t (*code)(const data::ValueRef& value);
   // Calls RdbEncoder::pause() now and then.
-  void (*encode)(const data::Version& value, RdbEncoder& out);
+  void (*encode)(const data::ValueRef& value, RdbEncoder& out);
   // Reads the value. False if the input has failed. An accepted empty container does not set
   // `value`.
-  bool (*decode)(ValueInput& input, data::Version& value);
+  bool (*decode)(ValueInput& input, data::ValueRef& value);
 };
 
 // The codec of a container's type.
@@ -61,18 +61,18 @@ const TypeCodec* codec_for(uint8_t code);
 bool is_known_type(uint8_t code, unsigned version);
 // Reads a value of a known type other than a string, as TypeCodec::decode() does. `value` must not
 // be used if that sets `input.unsupported`.
-[[nodiscard]] bool decode_value(ValueInput& input, data::Version& value);
+[[nodiscard]] bool decode_value(ValueInput& input, data::ValueRef& value);
 
 // A hash with TTLs of fields, as Valkey writes it.
 inline constexpr uint8_t kTypeHashOfValkey = 22;
-void encode_hash_for_valkey(const data::Version& value, RdbEncoder& out);
-bool has_field_ttls(const data::Version& value);
+void encode_hash_for_valkey(const data::ValueRef& value, RdbEncoder& out);
+bool has_field_ttls(const data::ValueRef& value);
 
 // True for a stream that has used XADD IDMP or has released entries. Only Redis 8 can load it.
-bool has_newer_stream_state(const data::Version& value);
+bool has_newer_stream_state(const data::ValueRef& value);
 
 // The whole entry, in the form of Redis 7.0. The stream must have no released entries.
-void write_stream_for_valkey(std::string_view key, const data::Version& value,
+void write_stream_for_valkey(std::string_view key, const data::ValueRef& value,
                              data::TimeMs expiry_ms, RdbEncoder& out);
 
 extern const TypeCodec kHashCodec;

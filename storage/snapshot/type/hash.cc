@@ -27,12 +27,12 @@ constexpr uint8_t kHashCodes[] = {kFields,          kZipmap,           kHashZipl
                                   kHashListpack,    kTypeHashOfValkey, kFieldsWithTtls,
                                   kListpackWithTtls};
 
-uint8_t hash_code(const data::Version& value) {
+uint8_t hash_code(const data::ValueRef& value) {
   if (has_field_ttls(value)) return kFieldsWithTtls;
   return data::view_of<Hash>(value).is_small() ? kHashListpack : kFields;
 }
 
-void encode_hash(const data::Version& value, RdbEncoder& out) {
+void encode_hash(const data::ValueRef& value, RdbEncoder& out) {
   const auto hash = data::view_of<Hash>(value);
   if (hash.is_small()) {
     ListpackWriter packed;
@@ -137,7 +137,7 @@ bool decode_packed(ValueInput& input, Hash::Editor& hash) {
   return (whole && elements % elements_of_field == 0) || input.refuse("a packed hash is damaged");
 }
 
-bool decode_hash(ValueInput& input, data::Version& value) {
+bool decode_hash(ValueInput& input, data::ValueRef& value) {
   const uint8_t code = input.code;
   uint64_t earliest_ms = 0;
   if ((code == kFieldsWithTtls || code == kListpackWithTtls) &&
@@ -145,23 +145,23 @@ bool decode_hash(ValueInput& input, data::Version& value) {
     return false;
   }
   data::Trees trees;
-  data::Trash trash;
-  Hash::Editor hash(trees, trash);
+  data::LazyFreeQueue lazy_free;
+  Hash::Editor hash(trees, lazy_free);
   const bool packed = code != kFields && code != kFieldsWithTtls && code != kTypeHashOfValkey;
   if (!(packed ? decode_packed(input, hash) : decode_fields(input, earliest_ms, hash)))
     return false;
   if (hash.size() == 0) return input.accept_empty("a hash has no fields");
-  value = data::Version(data::Type::kHash, std::move(trees));
+  value = data::ValueRef(data::Type::kHash, std::move(trees));
   return true;
 }
 
 }  // namespace
 
-bool has_field_ttls(const data::Version& value) {
+bool has_field_ttls(const data::ValueRef& value) {
   return value.type() == Hash::kType && data::view_of<Hash>(value).size_with_expiry() != 0;
 }
 
-void encode_hash_for_valkey(const data::Version& value, RdbEncoder& out) {
+void encode_hash_for_valkey(const data::ValueRef& value, RdbEncoder& out) {
   const auto hash = data::view_of<Hash>(value);
   out.length(hash.size());
   for (data::Cursor at = hash.first(); at; at.next()) {

@@ -22,7 +22,7 @@ constexpr uint8_t kListCodes[] = {kElements, kListZiplist, kZiplists, kListpacks
 constexpr uint64_t kPlain = 1;
 constexpr uint64_t kPacked = 2;
 
-uint8_t list_code(const data::Version&) {
+uint8_t list_code(const data::ValueRef&) {
   return kListpacks;
 }
 
@@ -50,7 +50,7 @@ void for_each_part(const List& list, Visit visit) {
   end_part();
 }
 
-void encode_list(const data::Version& value, RdbEncoder& out) {
+void encode_list(const data::ValueRef& value, RdbEncoder& out) {
   const auto list = data::view_of<List>(value);
   uint64_t parts = 0;
   for_each_part(list, [&](uint64_t, std::string_view) { ++parts; });
@@ -79,10 +79,10 @@ bool decode_part(ValueInput& input, List::Editor& list) {
   return whole || input.refuse("a part of a list is damaged");
 }
 
-bool decode_list(ValueInput& input, data::Version& value) {
+bool decode_list(ValueInput& input, data::ValueRef& value) {
   data::Trees trees;
-  data::Trash trash;
-  List::Editor list(trees, trash);
+  data::LazyFreeQueue lazy_free;
+  List::Editor list(trees, lazy_free);
   uint64_t parts = 1;
   if (input.code != kListZiplist && !input.bytes.length(parts, "the length of a list"))
     return false;
@@ -90,7 +90,7 @@ bool decode_list(ValueInput& input, data::Version& value) {
     if (!decode_part(input, list)) return false;
   }
   if (list.size() == 0) return input.accept_empty("a list has no elements");
-  value = data::Version(data::Type::kList, std::move(trees));
+  value = data::ValueRef(data::Type::kList, std::move(trees));
   return true;
 }
 

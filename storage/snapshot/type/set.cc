@@ -28,7 +28,7 @@ constexpr uint8_t kSetCodes[] = {kMembers, kIntegers, kSetListpack};
 
 constexpr uint64_t kLongLengthBytes = 5;
 
-uint8_t set_code(const data::Version& value) {
+uint8_t set_code(const data::ValueRef& value) {
   return data::view_of<Set>(value).encoding() == Set::Encoding::kIntset ? kIntegers : kMembers;
 }
 
@@ -51,7 +51,7 @@ std::string integers_of(const Set& set) {
   return out;
 }
 
-void encode_set(const data::Version& value, RdbEncoder& out) {
+void encode_set(const data::ValueRef& value, RdbEncoder& out) {
   const auto set = data::view_of<Set>(value);
   if (set.encoding() == Set::Encoding::kIntset) return out.string(integers_of(set));
   if (set.encoding() == Set::Encoding::kHashtable && set.size() <= Set::kListpackMembersMax) {
@@ -109,15 +109,15 @@ bool decode_packed(ValueInput& input, Set::Editor& set) {
   return whole || input.refuse("a packed set is damaged");
 }
 
-bool decode_set(ValueInput& input, data::Version& value) {
+bool decode_set(ValueInput& input, data::ValueRef& value) {
   data::Trees trees;
-  data::Trash trash;
-  Set::Editor set(trees, trash);
+  data::LazyFreeQueue lazy_free;
+  Set::Editor set(trees, lazy_free);
   if (!(input.code == kMembers ? decode_members(input, set) : decode_packed(input, set))) {
     return false;
   }
   if (set.size() == 0) return input.accept_empty("a set has no members");
-  value = data::Version(data::Type::kSet, std::move(trees));
+  value = data::ValueRef(data::Type::kSet, std::move(trees));
   return true;
 }
 

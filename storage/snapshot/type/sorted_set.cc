@@ -22,7 +22,7 @@ constexpr uint8_t kSortedSetListpack = 17;
 constexpr uint8_t kSortedSetCodes[] = {kTextScores, kBinaryScores, kSortedSetZiplist,
                                        kSortedSetListpack};
 
-uint8_t sorted_set_code(const data::Version& value) {
+uint8_t sorted_set_code(const data::ValueRef& value) {
   return data::view_of<SortedSet>(value).is_small() ? kSortedSetListpack : kBinaryScores;
 }
 
@@ -37,7 +37,7 @@ void append_score(double score, ListpackWriter& packed) {
   packed.append(data::score_text(score, text));
 }
 
-void encode_sorted_set(const data::Version& value, RdbEncoder& out) {
+void encode_sorted_set(const data::ValueRef& value, RdbEncoder& out) {
   const auto set = data::view_of<SortedSet>(value);
   if (set.is_small()) {
     ListpackWriter packed;
@@ -129,14 +129,14 @@ bool decode_packed(ValueInput& input, SortedSet::Editor& set) {
   return (whole && !has_member) || input.refuse("a packed sorted set is damaged");
 }
 
-bool decode_sorted_set(ValueInput& input, data::Version& value) {
+bool decode_sorted_set(ValueInput& input, data::ValueRef& value) {
   data::Trees trees;
-  data::Trash trash;
-  SortedSet::Editor set(trees, trash);
+  data::LazyFreeQueue lazy_free;
+  SortedSet::Editor set(trees, lazy_free);
   const bool packed = input.code == kSortedSetZiplist || input.code == kSortedSetListpack;
   if (!(packed ? decode_packed(input, set) : decode_members(input, set))) return false;
   if (set.size() == 0) return input.accept_empty("a sorted set has no members");
-  value = data::Version(SortedSet::kType, std::move(trees));
+  value = data::ValueRef(SortedSet::kType, std::move(trees));
   return true;
 }
 

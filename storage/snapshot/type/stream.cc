@@ -43,7 +43,7 @@ constexpr size_t kTimesOfFieldMax = 1024;
 constexpr size_t kTimeBytes = 8;
 constexpr uint64_t kNeverInFile = ~uint64_t{0};
 
-uint8_t stream_code(const data::Version& value) {
+uint8_t stream_code(const data::ValueRef& value) {
   if (has_released_entries(value)) return kWithReleased;
   return data::view_of<Stream>(value).producers().used() ? kWithProducers : kWithCounts;
 }
@@ -172,7 +172,7 @@ void write_producers(const StreamProducers& producers, RdbEncoder& out) {
   out.length(state.duplicates);
 }
 
-void encode_stream_as(uint8_t code, const data::Version& value, RdbEncoder& out) {
+void encode_stream_as(uint8_t code, const data::ValueRef& value, RdbEncoder& out) {
   const auto stream = data::view_of<Stream>(value);
   uint64_t nodes = 0;
   for_each_node(stream, [&](StreamId, const std::string&) { ++nodes; });
@@ -194,7 +194,7 @@ void encode_stream_as(uint8_t code, const data::Version& value, RdbEncoder& out)
   write_producers(stream.producers(), out);
 }
 
-void encode_stream(const data::Version& value, RdbEncoder& out) {
+void encode_stream(const data::ValueRef& value, RdbEncoder& out) {
   encode_stream_as(stream_code(value), value, out);
 }
 
@@ -433,30 +433,30 @@ bool read_producers(ValueInput& input, StreamProducers::Editor producers) {
   return true;
 }
 
-bool decode_stream(ValueInput& input, data::Version& value) {
+bool decode_stream(ValueInput& input, data::ValueRef& value) {
   data::Trees trees;
-  data::Trash trash;
-  Stream::Editor stream(trees, trash);
+  data::LazyFreeQueue lazy_free;
+  Stream::Editor stream(trees, lazy_free);
   if (!read_nodes(input.bytes, stream) || !read_head(input, stream) ||
       !read_groups(input, stream)) {
     return false;
   }
   if (input.code >= kWithProducers && !read_producers(input, stream.producers())) return false;
   if (!read_active_times(input, stream.groups())) return false;
-  value = data::Version(Stream::kType, std::move(trees));
+  value = data::ValueRef(Stream::kType, std::move(trees));
   return true;
 }
 
 }  // namespace
 
-bool has_released_entries(const data::Version& value) {
+bool has_released_entries(const data::ValueRef& value) {
   const StreamGroups groups = data::view_of<Stream>(value).groups();
   return std::ranges::any_of(groups.all(), [&groups](const auto& group) {
     return static_cast<bool>(groups.pending(group.facts.number, StreamGroups::kReleased, {}));
   });
 }
 
-bool has_unportable_text(const data::Version& value) {
+bool has_unportable_text(const data::ValueRef& value) {
   for (Stream::Place entry = data::view_of<Stream>(value).at(0); entry; entry.next()) {
     for (Stream::Fields fields = entry.fields(); fields.left() != 0;) {
       const auto field = fields.next();
@@ -466,13 +466,13 @@ bool has_unportable_text(const data::Version& value) {
   return false;
 }
 
-void write_stream_for_valkey(std::string_view key, const data::Version& value,
+void write_stream_for_valkey(std::string_view key, const data::ValueRef& value,
                              data::TimeMs expiry_ms, RdbEncoder& out) {
   out.begin_entry(key, kWithCounts, expiry_ms);
   encode_stream_as(kWithCounts, value, out);
 }
 
-bool has_newer_stream_state(const data::Version& value) {
+bool has_newer_stream_state(const data::ValueRef& value) {
   return value.type() == Stream::kType && stream_code(value) != kWithCounts;
 }
 

@@ -97,7 +97,7 @@ std::optional<DiskWrite> FakeDisk::sync_one() {
   pending_.pop_front();
   if (persist.hard_state) state_ = *persist.hard_state;
   if (persist.cut) {
-    const LogCut& cut = *persist.cut;
+    const LogCompaction& cut = *persist.cut;
     EXPECT_LE(cut.first_index, cut.snapshot.index + 1);
     EXPECT_GT(cut.snapshot.index, 0U);
     if (cut.replaces_log) {

@@ -76,7 +76,7 @@ bool same_stream(const data::Stream& a, const data::Stream& b) {
 }
 
 // Both have the same type.
-bool same_value(const data::Version& a, const data::Version& b, int64_t now_ms) {
+bool same_value(const data::ValueRef& a, const data::ValueRef& b, int64_t now_ms) {
   using data::view_of;
   switch (a.type()) {
     case data::Type::kString:
@@ -99,13 +99,13 @@ bool same_value(const data::Version& a, const data::Version& b, int64_t now_ms) 
 }
 
 // An empty version if the key is absent or has expired.
-std::expected<data::Version, storage::PayloadError> live_value(const RedisSource::Dump& dump,
+std::expected<data::ValueRef, storage::PayloadError> live_value(const RedisSource::Dump& dump,
                                                                int64_t now_ms) {
-  if (dump.payload.empty() || (dump.expiry_ms && *dump.expiry_ms <= now_ms)) return data::Version();
+  if (dump.payload.empty() || (dump.expiry_ms && *dump.expiry_ms <= now_ms)) return data::ValueRef();
   auto value = storage::restore_value(dump.payload);
   if (!value || value->type() != data::Type::kHash) return value;
   const auto hash = data::view_of<data::Hash>(*value);
-  return hash.count_due(now_ms) == hash.size() ? data::Version() : *value;
+  return hash.count_due(now_ms) == hash.size() ? data::ValueRef() : *value;
 }
 
 }  // namespace

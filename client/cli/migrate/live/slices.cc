@@ -88,7 +88,7 @@ std::string stream_id_text(data::StreamId id) {
 }
 
 // No command makes a deleted entry pending. So the groups go first, in a stream without entries.
-void emit_stream(const data::Version& value, std::string_view key, const Emit& emit) {
+void emit_stream(const data::ValueRef& value, std::string_view key, const Emit& emit) {
   const auto stream = data::view_of<data::Stream>(value);
   data::Keyspace scratch(0);
   scratch.set_value(key, value);
@@ -98,7 +98,7 @@ void emit_stream(const data::Version& value, std::string_view key, const Emit& e
     groups_only->set_head({});
   }
   data::Clock clock;
-  const data::Version groups = data::hold(*scratch.find(key, clock));
+  const data::ValueRef groups = data::hold(*scratch.find(key, clock));
   emit({{"RESTORE", key, "0", storage::dump_value(groups).str()}});
   for (auto at = stream.at(0); at; at.next()) {
     const std::string id = stream_id_text(at.id());
@@ -114,7 +114,7 @@ void emit_stream(const data::Version& value, std::string_view key, const Emit& e
          std::to_string(head.entries_added), "MAXDELETEDID", stream_id_text(head.max_deleted_id)}});
 }
 
-void emit_container_slices(const data::Version& value, std::string_view key, const Emit& emit) {
+void emit_container_slices(const data::ValueRef& value, std::string_view key, const Emit& emit) {
   using data::view_of;
   emit({{"DEL", key}});
   switch (value.type()) {

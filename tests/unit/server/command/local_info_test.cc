@@ -207,7 +207,7 @@ TEST(InfoPersistence, TellsOfTheSnapshotInProgressAndTheLastOne) {
 TEST(InfoPersistence, TellsHowFarLoadingIs) {
   LocalWorld world;
   EXPECT_THAT(info_of(world, {"persistence"}).fields, Not(Contains(Key("loading_total_bytes"))));
-  world.host.load_field = LoadFacts{.bytes = 250, .bytes_total = 1000, .elapsed_us = 4'000'000};
+  world.host.load_field = LoadStatus{.bytes = 250, .bytes_total = 1000, .elapsed_us = 4'000'000};
   const auto fields = info_of(world, {"persistence"}).fields;
   EXPECT_EQ(fields.at("loading_start_time"), "1699999996");
   EXPECT_EQ(fields.at("loading_total_bytes"), "1000");

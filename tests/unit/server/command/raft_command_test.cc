@@ -59,7 +59,7 @@ TEST(RaftSnapshot, TellsTheNewestFile) {
                                                       field("term", 0) + field("time_ms", 0) +
                                                       field("bytes", 0));
   world.host.snapshot_file_field =
-      SnapshotFileFacts{.index = 30, .term = 2, .time_us = 1'700'000'000'123'456, .bytes = 4096};
+      SnapshotFileInfo{.index = 30, .term = 2, .time_us = 1'700'000'000'123'456, .bytes = 4096};
   EXPECT_EQ(world.run({"raft.snapshot", "info"}),
             "*10\r\n" + field("node", 1) + field("index", 30) + field("term", 2) +
                 field("time_ms", 1'700'000'000'123) + field("bytes", 4096));

@@ -14,20 +14,20 @@ using testing::SizeIs;
 using testing::StartsWith;
 
 // The facts about a cluster of so many voters, as its leader, node 1, sees them.
-ClusterFacts cluster_of(uint64_t nodes) {
-  ClusterFacts facts{.self = 1, .leader = 1};
-  for (uint64_t id = 1; id <= nodes; ++id) facts.members.push_back({.id = id, .told = NodeFacts{}});
+ClusterStatus cluster_of(uint64_t nodes) {
+  ClusterStatus facts{.self = 1, .leader = 1};
+  for (uint64_t id = 1; id <= nodes; ++id) facts.members.push_back({.id = id, .told = NodeReport{}});
   return facts;
 }
 
-void silence(ClusterFacts& facts, std::initializer_list<uint64_t> ids, uint64_t seconds = 12) {
+void silence(ClusterStatus& facts, std::initializer_list<uint64_t> ids, uint64_t seconds = 12) {
   for (uint64_t id : ids) {
     facts.members[id - 1].answers = false;
     facts.members[id - 1].silent_us = seconds * 1'000'000;
   }
 }
 
-Finding first(const ClusterFacts& facts) {
+Finding first(const ClusterStatus& facts) {
   return findings(facts).front();
 }
 
@@ -42,14 +42,14 @@ TEST(Findings, AQuietClusterIsToldInOneSentence) {
 }
 
 TEST(Findings, ANamedNodeReplacesItself) {
-  ClusterFacts facts = cluster_of(3);
+  ClusterStatus facts = cluster_of(3);
   silence(facts, {3});
   facts.members[2].name = "kv-2";
   EXPECT_THAT(first(facts).advice, HasSubstr("Its name is kv-2. If its disk is lost, start it"));
 }
 
 TEST(Findings, ASilentNodeIsNamedAndWhatMayStillFail) {
-  ClusterFacts facts = cluster_of(3);
+  ClusterStatus facts = cluster_of(3);
   silence(facts, {3});
   EXPECT_EQ(first(facts).severity, Severity::kWarning);
   EXPECT_EQ(first(facts).what,
@@ -63,7 +63,7 @@ TEST(Findings, ASilentNodeIsNamedAndWhatMayStillFail) {
 }
 
 TEST(Findings, WithoutAMajorityItSaysWhomToStart) {
-  ClusterFacts facts = cluster_of(3);
+  ClusterStatus facts = cluster_of(3);
   facts.leader = 0;
   silence(facts, {2, 3});
   EXPECT_EQ(first(facts).severity, Severity::kError);
@@ -81,7 +81,7 @@ TEST(Findings, WithoutAMajorityItSaysWhomToStart) {
 }
 
 TEST(Findings, AnElectionIsNoReasonToActUnlessItLasts) {
-  ClusterFacts facts = cluster_of(3);
+  ClusterStatus facts = cluster_of(3);
   facts.leader = 0;
   facts.leaderless_us = 500'000;
   EXPECT_EQ(first(facts).severity, Severity::kWarning);
@@ -92,7 +92,7 @@ TEST(Findings, AnElectionIsNoReasonToActUnlessItLasts) {
 }
 
 TEST(Findings, ANodeThatAloneHearsNoLeaderDoesNotSpeakForTheOthers) {
-  ClusterFacts facts = cluster_of(3);
+  ClusterStatus facts = cluster_of(3);
   facts.leader = 0;
   facts.leaderless_us = 7'000'000;
   silence(facts, {2}, 7);
@@ -105,7 +105,7 @@ TEST(Findings, ANodeThatAloneHearsNoLeaderDoesNotSpeakForTheOthers) {
 }
 
 TEST(Findings, ANodeThatOnlyTheLeaderMissesIsMissing) {
-  ClusterFacts facts = cluster_of(3);
+  ClusterStatus facts = cluster_of(3);
   facts.leader = 2;
   silence(facts, {3}, 0);
   EXPECT_EQ(first(facts).what,
@@ -115,8 +115,8 @@ TEST(Findings, ANodeThatOnlyTheLeaderMissesIsMissing) {
 }
 
 TEST(Findings, AllIsNotWellWhileWritesWait) {
-  ClusterFacts facts = cluster_of(3);
-  NodeFacts& leader = *facts.members[0].told;
+  ClusterStatus facts = cluster_of(3);
+  NodeReport& leader = *facts.members[0].told;
   leader.leader = 1;
   leader.write_wait_us = 2'900'000;
   EXPECT_EQ(first(facts).severity, Severity::kGood);
@@ -136,7 +136,7 @@ TEST(Findings, AllIsNotWellWhileWritesWait) {
 }
 
 TEST(Findings, AllIsNotWellIfVotersDoNotHearEachOther) {
-  ClusterFacts facts = cluster_of(3);
+  ClusterStatus facts = cluster_of(3);
   facts.members[1].told->unheard = {3};
   facts.members[2].told->unheard = {2};
   EXPECT_EQ(first(facts).severity, Severity::kWarning);
@@ -149,7 +149,7 @@ TEST(Findings, AllIsNotWellIfVotersDoNotHearEachOther) {
 }
 
 TEST(Findings, ANodeWithAFullDiskDoesNotMakeUpForAnother) {
-  ClusterFacts facts = cluster_of(5);
+  ClusterStatus facts = cluster_of(5);
   facts.members[2].told->disk_full = true;
   EXPECT_THAT(first(facts).what, HasSubstr("One may be taken down."));
   silence(facts, {2});
@@ -157,7 +157,7 @@ TEST(Findings, ANodeWithAFullDiskDoesNotMakeUpForAnother) {
 }
 
 TEST(Findings, AWarningAlsoSaysWhoLeadsAndWhetherANodeMayBeTakenDown) {
-  ClusterFacts facts = cluster_of(3);
+  ClusterStatus facts = cluster_of(3);
   facts.members[1].told->open_to_network = true;
   EXPECT_THAT(first(facts).what,
               HasSubstr("mode is off. n1 leads, 3 of 3 nodes answer. One may be taken down."));
@@ -171,7 +171,7 @@ TEST(Findings, AWarningAlsoSaysWhoLeadsAndWhetherANodeMayBeTakenDown) {
 }
 
 TEST(Findings, LearnersDoNotCount) {
-  ClusterFacts facts = cluster_of(4);
+  ClusterStatus facts = cluster_of(4);
   facts.members[3].role = MemberRole::kLearner;
   EXPECT_THAT(first(facts).what, HasSubstr("One may be taken down."));
   silence(facts, {4});
@@ -181,7 +181,7 @@ TEST(Findings, LearnersDoNotCount) {
 }
 
 TEST(Findings, AReplacementWaitsForTheLearnerAndNotForTheOldVoter) {
-  ClusterFacts facts = cluster_of(4);
+  ClusterStatus facts = cluster_of(4);
   facts.members[3].role = MemberRole::kLearner;
   silence(facts, {3, 4});
   facts.members[2].last_error = "connection refused";
@@ -193,7 +193,7 @@ TEST(Findings, AReplacementWaitsForTheLearnerAndNotForTheOldVoter) {
 }
 
 TEST(Findings, OnlyANodeThatIsKnownToBeDownIsSimplyStarted) {
-  ClusterFacts facts = cluster_of(3);
+  ClusterStatus facts = cluster_of(3);
   silence(facts, {3});
   facts.members[2].last_error = "connection refused";
   EXPECT_THAT(first(facts).advice, StartsWith("Start n3 again."));
@@ -202,7 +202,7 @@ TEST(Findings, OnlyANodeThatIsKnownToBeDownIsSimplyStarted) {
 }
 
 TEST(Findings, ADiskThatHangsIsTheCauseWhateverFollowsFromIt) {
-  ClusterFacts facts = cluster_of(3);
+  ClusterStatus facts = cluster_of(3);
   facts.members[2].told->disk_wait_us = 6'000'000;
   const auto only_the_disk = ElementsAre(
       Field(&Finding::what, HasSubstr("The disk of n3 hangs: it has finished no write for 6 s.")));
@@ -220,7 +220,7 @@ TEST(Findings, ADiskThatHangsIsTheCauseWhateverFollowsFromIt) {
 }
 
 TEST(Findings, AFailedHandshakeHasItsOwnAdvice) {
-  ClusterFacts facts = cluster_of(3);
+  ClusterStatus facts = cluster_of(3);
   silence(facts, {3});
   facts.members[2].last_error = "we refuse it: its data directory was replaced. Replace the node";
   EXPECT_THAT(first(facts).what, StartsWith("n3 runs, but the handshake with it fails (we refuse "
@@ -235,7 +235,7 @@ TEST(Findings, AFailedHandshakeHasItsOwnAdvice) {
 }
 
 TEST(Findings, WithoutAMajorityALostDirectoryCannotBeReplaced) {
-  ClusterFacts facts = cluster_of(3);
+  ClusterStatus facts = cluster_of(3);
   facts.leader = 0;
   silence(facts, {2, 3});
   facts.members[1].last_error = "it refuses us: node 2 is not the one that it was. Replace it";
@@ -251,7 +251,7 @@ TEST(Findings, WithoutAMajorityALostDirectoryCannotBeReplaced) {
 }
 
 TEST(Findings, ANewNodeAtTheAddressOfAMemberIsToReplaceIt) {
-  ClusterFacts facts = cluster_of(3);
+  ClusterStatus facts = cluster_of(3);
   silence(facts, {3});
   facts.members[2].address = "c:7001";
   facts.members[2].peer_address = "c:17001";
@@ -267,14 +267,14 @@ TEST(Findings, ANewNodeAtTheAddressOfAMemberIsToReplaceIt) {
 }
 
 TEST(Findings, ASilenceOfLessThanASecondHasNoDuration) {
-  ClusterFacts facts = cluster_of(3);
+  ClusterStatus facts = cluster_of(3);
   silence(facts, {3}, 0);
   facts.members[2].last_error = "connection refused";
   EXPECT_THAT(first(facts).what, StartsWith("n3 has not answered (connection refused)."));
 }
 
 TEST(Findings, OnlyWithALeaderTheMembersAreBeingChanged) {
-  ClusterFacts facts = cluster_of(3);
+  ClusterStatus facts = cluster_of(3);
   facts.changing = true;
   EXPECT_EQ(findings(facts).back().rule, "changing");
   facts.leader = 0;
@@ -282,7 +282,7 @@ TEST(Findings, OnlyWithALeaderTheMembersAreBeingChanged) {
 }
 
 TEST(Findings, AFounderSaysWhichNodeToStart) {
-  ClusterFacts facts = cluster_of(3);
+  ClusterStatus facts = cluster_of(3);
   facts.awaited_founders = "n3";
   EXPECT_THAT(first(facts).advice, Not(HasSubstr("Start n")));
   facts.members[2].last_error = "connection refused";
@@ -290,7 +290,7 @@ TEST(Findings, AFounderSaysWhichNodeToStart) {
 }
 
 TEST(Findings, ANodeThatLoadsIsNotElecting) {
-  ClusterFacts facts = cluster_of(1);
+  ClusterStatus facts = cluster_of(1);
   facts.leader = 0;
   facts.members[0].told->loading = true;
   for (const uint64_t seconds : {0, 40}) {
@@ -307,7 +307,7 @@ TEST(Findings, ANodeThatLoadsIsNotElecting) {
 }
 
 TEST(Findings, WhoeverIsNoMemberHearsOnlyThat) {
-  ClusterFacts facts = cluster_of(0);
+  ClusterStatus facts = cluster_of(0);
   facts.belonging = MembershipState::kWaiting;
   EXPECT_THAT(findings(facts), ElementsAre(Field(&Finding::what, HasSubstr("waits to be added"))));
   facts.belonging = MembershipState::kRemoved;
@@ -315,7 +315,7 @@ TEST(Findings, WhoeverIsNoMemberHearsOnlyThat) {
 }
 
 TEST(Findings, TheGravestComesFirst) {
-  ClusterFacts facts = cluster_of(3);
+  ClusterStatus facts = cluster_of(3);
   silence(facts, {2});
   facts.members[2].told->loading = true;
   facts.members[0].told->disk_full = true;
@@ -327,7 +327,7 @@ TEST(Findings, TheGravestComesFirst) {
 }
 
 TEST(Findings, NotesDoNotDisturbThePeace) {
-  ClusterFacts facts = cluster_of(4);
+  ClusterStatus facts = cluster_of(4);
   facts.members[0].told->release = "0.1.0";
   facts.members[1].told->release = "0.2.0";
   const auto all = findings(facts);
@@ -340,7 +340,7 @@ TEST(Findings, NotesDoNotDisturbThePeace) {
 // The findings about a cluster of three, without those that say that all is well.
 struct FindingsOfThree : testing::Test {
   FindingsOfThree() { facts.now_s = 1'700'000'000; }
-  NodeFacts& told(uint64_t id) { return *facts.members[id - 1].told; }
+  NodeReport& told(uint64_t id) { return *facts.members[id - 1].told; }
   // The only finding, without the words on who leads.
   Finding only() {
     std::vector<Finding> all = findings(facts);
@@ -351,7 +351,7 @@ struct FindingsOfThree : testing::Test {
     return all[0];
   }
 
-  ClusterFacts facts = cluster_of(3);
+  ClusterStatus facts = cluster_of(3);
 };
 
 TEST_F(FindingsOfThree, ANodeThatStaysBehindIsNamedHoweverFewTheEntriesAre) {
@@ -362,7 +362,7 @@ TEST_F(FindingsOfThree, ANodeThatStaysBehindIsNamedHoweverFewTheEntriesAre) {
   EXPECT_EQ(only().what, "n2 is 3 log entries and 42 s behind.");
   EXPECT_EQ(only().rule, "behind");
   EXPECT_EQ(only().node, 2);
-  facts.members[1] = {.id = 2, .behind = 200'000, .told = NodeFacts{}};
+  facts.members[1] = {.id = 2, .behind = 200'000, .told = NodeReport{}};
   EXPECT_EQ(only().what, "n2 is 200000 log entries behind.");
 }
 
@@ -475,7 +475,7 @@ TEST_F(FindingsOfThree, NodesWithTheSameLimitOnOpenFilesShareANote) {
 
 TEST_F(FindingsOfThree, EachTroubleOfANodeHasARule) {
   const auto rule_of = [this](auto set) {
-    facts.members[1].told = NodeFacts{};
+    facts.members[1].told = NodeReport{};
     set(told(2));
     const Finding finding = only();
     EXPECT_EQ(finding.node, 2);
@@ -483,39 +483,39 @@ TEST_F(FindingsOfThree, EachTroubleOfANodeHasARule) {
     EXPECT_NE(finding.advice, "");
     return std::string(finding.rule);
   };
-  EXPECT_EQ(rule_of([](NodeFacts& n2) { n2.disk_full = true; }), "disk-full");
-  EXPECT_EQ(rule_of([](NodeFacts& n2) { n2.free_bytes = 500 << 20; }), "disk-space");
-  EXPECT_EQ(rule_of([](NodeFacts& n2) { n2.sync_minute_p99_us = 30'000; }), "disk-slow");
-  EXPECT_EQ(rule_of([](NodeFacts& n2) { n2.snapshot_error = "no room"; }), "snapshot");
-  EXPECT_EQ(rule_of([](NodeFacts& n2) {
+  EXPECT_EQ(rule_of([](NodeReport& n2) { n2.disk_full = true; }), "disk-full");
+  EXPECT_EQ(rule_of([](NodeReport& n2) { n2.free_bytes = 500 << 20; }), "disk-space");
+  EXPECT_EQ(rule_of([](NodeReport& n2) { n2.sync_minute_p99_us = 30'000; }), "disk-slow");
+  EXPECT_EQ(rule_of([](NodeReport& n2) { n2.snapshot_error = "no room"; }), "snapshot");
+  EXPECT_EQ(rule_of([](NodeReport& n2) {
               n2.log_bytes = uint64_t{5} << 30;
               n2.snapshot_log_bytes = uint64_t{1} << 30;
             }),
             "snapshot");
-  EXPECT_EQ(rule_of([](NodeFacts& n2) {
+  EXPECT_EQ(rule_of([](NodeReport& n2) {
               n2.resident_bytes = 950;
               n2.usable_bytes = 1000;
             }),
             "process-memory");
-  EXPECT_EQ(rule_of([](NodeFacts& n2) {
+  EXPECT_EQ(rule_of([](NodeReport& n2) {
               n2.clients = 95;
               n2.settings["maxclients"] = "100";
             }),
             "clients");
-  EXPECT_EQ(rule_of([](NodeFacts& n2) { n2.open_to_network = true; }), "open");
-  EXPECT_EQ(rule_of([](NodeFacts& n2) {
+  EXPECT_EQ(rule_of([](NodeReport& n2) { n2.open_to_network = true; }), "open");
+  EXPECT_EQ(rule_of([](NodeReport& n2) {
               n2.clients_fit = 768;
               n2.settings["maxclients"] = "10000";
             }),
             "open-files");
-  EXPECT_EQ(rule_of([](NodeFacts& n2) { n2.repairing = true; }), "repairing");
-  EXPECT_EQ(rule_of([](NodeFacts& n2) { n2.differed_s = 1'699'990'000; }), "differed");
+  EXPECT_EQ(rule_of([](NodeReport& n2) { n2.repairing = true; }), "repairing");
+  EXPECT_EQ(rule_of([](NodeReport& n2) { n2.differed_s = 1'699'990'000; }), "differed");
   told(2) = {.differed_s = 1'600'000'000};
   EXPECT_THAT(findings(facts), SizeIs(1)) << "that is long ago";
 }
 
 TEST(Findings, WhyANodeIsSilentIsToldIfItIsKnown) {
-  ClusterFacts facts = cluster_of(3);
+  ClusterStatus facts = cluster_of(3);
   silence(facts, {3});
   facts.members[2].last_error = "connection refused";
   EXPECT_THAT(first(facts).what,
@@ -523,8 +523,8 @@ TEST(Findings, WhyANodeIsSilentIsToldIfItIsKnown) {
   EXPECT_EQ(first(facts).node, 3);
 }
 
-TEST(NodeFacts, SurviveTheirJourney) {
-  const NodeFacts facts{.release = "0.1.0",
+TEST(NodeReport, SurviveTheirJourney) {
+  const NodeReport facts{.release = "0.1.0",
                         .http = "127.0.0.1:8001",
                         .uptime_s = 1,
                         .applied = 2,
@@ -563,19 +563,19 @@ TEST(NodeFacts, SurviveTheirJourney) {
                         .disk_wait_us = 26,
                         .keys = 27,
                         .errors = 0};
-  const std::string note = encode_node_facts(facts);
-  EXPECT_EQ(decode_node_facts(note), facts);
+  const std::string note = encode_node_report(facts);
+  EXPECT_EQ(decode_node_report(note), facts);
   // Another kind of message, and one that is cut off.
-  EXPECT_EQ(decode_node_facts("\x01" + note.substr(1)), std::nullopt);
-  EXPECT_EQ(decode_node_facts(std::string_view(note).substr(0, note.size() - 1)), std::nullopt);
-  EXPECT_EQ(decode_node_facts(""), std::nullopt);
+  EXPECT_EQ(decode_node_report("\x01" + note.substr(1)), std::nullopt);
+  EXPECT_EQ(decode_node_report(std::string_view(note).substr(0, note.size() - 1)), std::nullopt);
+  EXPECT_EQ(decode_node_report(""), std::nullopt);
 }
 
-TEST(NodeFacts, KeysAndErrorsOnlyExtendTheMessageOfAnOlderRelease) {
-  const std::string older = encode_node_facts({.leader_priority = 1});
-  EXPECT_EQ(decode_node_facts(older)->keys, std::nullopt);
-  EXPECT_EQ(decode_node_facts(older)->errors, std::nullopt);
-  EXPECT_TRUE(encode_node_facts({.leader_priority = 1, .keys = 2, .errors = 3}).starts_with(older));
+TEST(NodeReport, KeysAndErrorsOnlyExtendTheMessageOfAnOlderRelease) {
+  const std::string older = encode_node_report({.leader_priority = 1});
+  EXPECT_EQ(decode_node_report(older)->keys, std::nullopt);
+  EXPECT_EQ(decode_node_report(older)->errors, std::nullopt);
+  EXPECT_TRUE(encode_node_report({.leader_priority = 1, .keys = 2, .errors = 3}).starts_with(older));
 }
 
 }  // namespace

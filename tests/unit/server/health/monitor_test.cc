@@ -23,10 +23,10 @@ struct MonitorTest : testing::Test {
     monitor.tick(host.monotonic_us_field);
   }
   // Gives the monitor the facts that node `from` sends.
-  void hear(uint64_t from, const NodeFacts& facts) { monitor.hear(from, encode_node_facts(facts)); }
+  void hear(uint64_t from, const NodeReport& facts) { monitor.hear(from, encode_node_report(facts)); }
 
   test::FakeHost host;
-  ProcessFacts process;
+  ProcessStatus process;
   std::vector<std::pair<uint64_t, std::string>> sent;
   Monitor monitor{host, process, "127.0.0.1:8001", [this](uint64_t to, std::string note) {
                     sent.emplace_back(to, std::move(note));
@@ -40,7 +40,7 @@ TEST_F(MonitorTest, TellsEachOtherMemberTwiceASecond) {
   EXPECT_THAT(sent, SizeIs(8));
   EXPECT_EQ(sent[0].first, 2);
   EXPECT_EQ(sent[1].first, 3);
-  EXPECT_EQ(decode_node_facts(sent[0].second)->http, "127.0.0.1:8001");
+  EXPECT_EQ(decode_node_report(sent[0].second)->http, "127.0.0.1:8001");
 }
 
 TEST_F(MonitorTest, CountsWhatTheLastSecondBrought) {
@@ -163,7 +163,7 @@ TEST_F(MonitorTest, TellsOfTheLastMinutesSyncs) {
 TEST_F(MonitorTest, TellsTheSettingsThatOthersShouldHaveToo) {
   host.settings_field = {{"maxclients", "77"}, {"dir", "/data"}, {"maxmemory", "5000"}};
   pass(kSecond);
-  EXPECT_EQ(monitor.own().settings, (NodeFacts::Settings{{"maxclients", "77"}}));
+  EXPECT_EQ(monitor.own().settings, (NodeReport::Settings{{"maxclients", "77"}}));
   EXPECT_EQ(monitor.own().memory_max_bytes, 5000);
 }
 
@@ -207,7 +207,7 @@ TEST_F(MonitorTest, AMemberThatOnlyThisNodeMissesAnswersAndIsNamedToTheOthers) {
       hear(2, {.followers = {{1, 0}, {3, 0}}, .leader = 2});
       pass(kSecond);
     }
-    return decode_node_facts(sent.back().second)->unheard;
+    return decode_node_report(sent.back().second)->unheard;
   };
   // n3 was down for long, and has reached the leader first.
   pass(60 * kSecond);
@@ -357,7 +357,7 @@ TEST_F(EventWatchTest, ComplainsOfSlownessNowAndThen) {
 }
 
 TEST_F(EventWatchTest, TellsOnceWhoseDataDiffered) {
-  ClusterFacts cluster{.self = 1};
+  ClusterStatus cluster{.self = 1};
   for (uint64_t id = 1; id <= 3; ++id) cluster.members.push_back({.id = id});
   watch.see_members(cluster);
   cluster.members[0].told = {.differed_s = 0};

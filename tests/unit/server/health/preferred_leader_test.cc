@@ -14,7 +14,7 @@ class LeaderPriority : public testing::Test {
   LeaderPriority() {
     for (const uint64_t priority : {50, 60, 70}) {
       facts_.members.push_back(
-          {.id = facts_.members.size() + 1, .told = NodeFacts{.leader_priority = priority}});
+          {.id = facts_.members.size() + 1, .told = NodeReport{.leader_priority = priority}});
     }
   }
 
@@ -29,7 +29,7 @@ class LeaderPriority : public testing::Test {
     return {};
   }
 
-  ClusterFacts facts_{.self = 1, .leader = 1};
+  ClusterStatus facts_{.self = 1, .leader = 1};
   PreferredLeader preferred_;
   uint64_t now_us_ = 0;
 };
@@ -44,18 +44,18 @@ TEST_F(LeaderPriority, ALeaderStaysAmongEquals) {
 }
 
 TEST_F(LeaderPriority, AnUnhealthyVoterIsPassedOver) {
-  const MemberFacts healthy = facts_.members[2];
-  const std::function<void(MemberFacts&)> troubles[] = {
-      [](MemberFacts& n3) { n3.role = MemberRole::kLearner; },
-      [](MemberFacts& n3) { n3.answers = false; },
-      [](MemberFacts& n3) { n3.silent_us = 2'000'000; },
-      [](MemberFacts& n3) { n3.behind_s = 2; },
-      [](MemberFacts& n3) { n3.told.reset(); },
-      [](MemberFacts& n3) { n3.told->loading = true; },
-      [](MemberFacts& n3) { n3.told->repairing = true; },
-      [](MemberFacts& n3) { n3.told->disk_full = true; },
-      [](MemberFacts& n3) { n3.told->disk_wait_us = 400'000; },
-      [](MemberFacts& n3) { n3.told->unheard = {2}; }};
+  const MemberStatus healthy = facts_.members[2];
+  const std::function<void(MemberStatus&)> troubles[] = {
+      [](MemberStatus& n3) { n3.role = MemberRole::kLearner; },
+      [](MemberStatus& n3) { n3.answers = false; },
+      [](MemberStatus& n3) { n3.silent_us = 2'000'000; },
+      [](MemberStatus& n3) { n3.behind_s = 2; },
+      [](MemberStatus& n3) { n3.told.reset(); },
+      [](MemberStatus& n3) { n3.told->loading = true; },
+      [](MemberStatus& n3) { n3.told->repairing = true; },
+      [](MemberStatus& n3) { n3.told->disk_full = true; },
+      [](MemberStatus& n3) { n3.told->disk_wait_us = 400'000; },
+      [](MemberStatus& n3) { n3.told->unheard = {2}; }};
   for (const auto& trouble : troubles) {
     trouble(facts_.members[2] = healthy);
     EXPECT_EQ(next_choice().first, 2u) << &trouble - troubles;

@@ -22,7 +22,7 @@ struct BusyHost : test::FakeHost {
   BusyHost() {
     stats_field.commands["get"] = {.calls = 3, .us = 5};
     stats_field.errors["ERR"] = 1;
-    load_field = LoadFacts{.bytes = 1, .bytes_total = 2};
+    load_field = LoadStatus{.bytes = 1, .bytes_total = 2};
     disk_field.syncs = 3;
     disk_field.sync_histogram = {1, 1, 0, 1};
     process.replies.add(100);
@@ -30,7 +30,7 @@ struct BusyHost : test::FakeHost {
     process.links = {{.id = 2, .connected = true, .round_trip_us = 250}};
     keyspace_field.set_string("key", "value");
   }
-  ProcessFacts process;
+  ProcessStatus process;
 };
 
 std::set<std::string> known_facts() {

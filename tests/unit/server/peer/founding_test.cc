@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "server/cluster/cluster_identity.h"
-#include "server/peer/peer_book.h"
+#include "server/peer/peer_registry.h"
 
 namespace raftkv::server {
 namespace {
@@ -42,7 +42,7 @@ class Machine {
   void restart(ClusterFlags flags) {
     static uint64_t runs = 0;
     stored = identity_at_start(stored, flags).value();
-    book.emplace(PeerBook::Options{
+    book.emplace(PeerRegistry::Options{
         .cluster_id = flags.cluster_id,
         .self = {.id = id(), .client_port = listen_port},
         .members = {},
@@ -84,7 +84,7 @@ class Machine {
   uint16_t listen_port = 0;
   uint64_t claimed_by = 0;
   storage::Identity stored;
-  std::optional<PeerBook> book;
+  std::optional<PeerRegistry> book;
 };
 
 void connect(Machine& one, Machine& other) {

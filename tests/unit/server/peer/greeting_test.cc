@@ -1,5 +1,5 @@
 // The greeting between two nodes, without a network.
-#include "server/peer/greeting.h"
+#include "server/peer/handshake.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -33,8 +33,8 @@ struct Meeting {
     return step->proof;
   }
 
-  OutgoingGreeting dialler;
-  IncomingGreeting acceptor;
+  OutgoingHandshake dialler;
+  IncomingHandshake acceptor;
 };
 
 TEST(Greeting, WhoSharesASecretBelievesTheOther) {
@@ -75,19 +75,19 @@ TEST(Greeting, WhoHasNoSecretOrAnotherOneIsNotBelieved) {
     EXPECT_THAT(step.error().text, HasSubstr("give both the same --cluster_secret_file"));
     EXPECT_EQ(step.error().code, ErrorCode::kRefused);
   }
-  EXPECT_FALSE(IncomingGreeting({kNew}).check(""));
+  EXPECT_FALSE(IncomingHandshake({kNew}).check(""));
 }
 
 TEST(Greeting, AProofIsGoodForOneMeeting) {
   Meeting first({kNew}, {kNew});
   const std::string proof = first.proof();
   ASSERT_TRUE(first.acceptor.check(proof));
-  IncomingGreeting later({kNew});
+  IncomingHandshake later({kNew});
   later.challenge(first.dialler.hello());
   EXPECT_FALSE(later.check(proof));
   // The proof is not valid for another hello either.
-  IncomingGreeting other({kNew});
-  other.challenge(OutgoingGreeting(hello_of(3, 2), {kNew}).hello());
+  IncomingHandshake other({kNew});
+  other.challenge(OutgoingHandshake(hello_of(3, 2), {kNew}).hello());
   EXPECT_FALSE(other.check(proof));
 }
 
@@ -117,7 +117,7 @@ TEST(Greeting, WhoOnlyRepeatsOrRenamesAProofIsNoMember) {
 }
 
 TEST(Greeting, NobodyIsWelcomedBeforeAChallenge) {
-  OutgoingGreeting dialler(hello_of(1, 2), {});
+  OutgoingHandshake dialler(hello_of(1, 2), {});
   EXPECT_FALSE(dialler.on_frame({FrameType::kWelcome, std::string(200, 'w')}));
   EXPECT_THAT(dialler.on_frame({FrameType::kPong, "12345678"}).error().text,
               HasSubstr("out of place"));

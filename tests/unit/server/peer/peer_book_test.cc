@@ -1,6 +1,6 @@
 // Which nodes are accepted, which are known, and at which address each is reached. These tests need
 // no sockets.
-#include "server/peer/peer_book.h"
+#include "server/peer/peer_registry.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -16,7 +16,7 @@ namespace {
 
 using testing::AllOf;
 using testing::HasSubstr;
-using PeerState = PeerBook::PeerState;
+using PeerState = PeerRegistry::PeerState;
 
 // In these tests a node has the port 17000 + id, or another one after it has moved.
 Member member(uint64_t id, const std::string& mark = "", uint16_t peer_port = 0) {
@@ -29,7 +29,7 @@ Member member(uint64_t id, const std::string& mark = "", uint16_t peer_port = 0)
           .mark = mark};
 }
 
-MembershipFacts at(uint64_t index, bool committed = true) {
+MembershipStatus at(uint64_t index, bool committed = true) {
   return {.index = index, .committed = committed};
 }
 
@@ -69,7 +69,7 @@ class BookKeeper {
   bool talks_to(uint64_t id) const { return book.peers().contains(id); }
 
   std::map<uint64_t, KnownPeer> peer_file;
-  PeerBook book;
+  PeerRegistry book;
 };
 
 Hello hello_of_two() {
@@ -78,7 +78,7 @@ Hello hello_of_two() {
 
 // --- what each node says of itself ------------------------------------------------------------
 
-TEST(PeerBook, AHelloTellsWhereItsSenderIsAndWhatItKnows) {
+TEST(PeerRegistry, AHelloTellsWhereItsSenderIsAndWhatItKnows) {
   BookKeeper one(1);
   one.book.set_members({member(1, "4.2", 99), member(2)}, at(10, false));
   const Hello hello = one.book.hello(9, Purpose::kSnapshot);
@@ -98,7 +98,7 @@ TEST(PeerBook, AHelloTellsWhereItsSenderIsAndWhatItKnows) {
 
 // --- what does not fit together ---------------------------------------------------------------
 
-TEST(PeerBook, EachThingThatIsWrongIsNamed) {
+TEST(PeerRegistry, EachThingThatIsWrongIsNamed) {
   BookKeeper one(1);
   const auto with = [&](auto change) {
     Hello hello = hello_of_two();
@@ -120,7 +120,7 @@ TEST(PeerBook, EachThingThatIsWrongIsNamed) {
 
 // The datasets of such nodes would differ, and the check of digests would discard one after the
 // other.
-TEST(PeerBook, NodesThatCalculateDifferentlyAreKeptApart) {
+TEST(PeerRegistry, NodesThatCalculateDifferentlyAreKeptApart) {
   BookKeeper one(1);
   Hello hello = hello_of_two();
   hello.float_digits = kFloatDigits == 64 ? 113 : 64;
@@ -128,7 +128,7 @@ TEST(PeerBook, NodesThatCalculateDifferentlyAreKeptApart) {
   EXPECT_FALSE(one.book.judge_answer(hello, 2));
 }
 
-TEST(PeerBook, WhoAnswersMustBeWhoWasDialled) {
+TEST(PeerRegistry, WhoAnswersMustBeWhoWasDialled) {
   BookKeeper one(1);
   EXPECT_TRUE(one.book.judge_answer(hello_of_two(), 2));
   const auto verdict = one.book.judge_answer(hello_of_two(), 3);
@@ -138,7 +138,7 @@ TEST(PeerBook, WhoAnswersMustBeWhoWasDialled) {
 
 // --- which nodes are known --------------------------------------------------------------------
 
-TEST(PeerBook, AWipedMemberIsRefusedAlsoByALaterRun) {
+TEST(PeerRegistry, AWipedMemberIsRefusedAlsoByALaterRun) {
   BookKeeper one(1);
   EXPECT_EQ(one.refuses(BookKeeper(2)), "");
   const BookKeeper wiped(2, {member(1), member(2), member(3)}, 4711);
@@ -153,7 +153,7 @@ TEST(PeerBook, AWipedMemberIsRefusedAlsoByALaterRun) {
       << "nobody learns the right one";
 }
 
-TEST(PeerBook, ARefusedHelloTeachesNothing) {
+TEST(PeerRegistry, ARefusedHelloTeachesNothing) {
   BookKeeper one(1);
   Hello hello = hello_of_two();
   hello.cluster_id = "beta";
@@ -164,7 +164,7 @@ TEST(PeerBook, ARefusedHelloTeachesNothing) {
 
 // Node 3 lost its disk, was removed, and was added again with the same id. Node 1 learned of both
 // changes at once, so it never saw a membership without node 3.
-TEST(PeerBook, AnIdThatIsUsedAgainBelongsToTheNewNodeWhoeverWatched) {
+TEST(PeerRegistry, AnIdThatIsUsedAgainBelongsToTheNewNodeWhoeverWatched) {
   BookKeeper one(1);
   EXPECT_EQ(one.refuses(BookKeeper(3)), "");
   BookKeeper anew(3, {}, 4711);
@@ -179,7 +179,7 @@ TEST(PeerBook, AnIdThatIsUsedAgainBelongsToTheNewNodeWhoeverWatched) {
 }
 
 // The old node 3 was down while it was removed. It returns before the new node 3 has been met.
-TEST(PeerBook, WhoWasRemovedDoesNotPassForItsSuccessor) {
+TEST(PeerRegistry, WhoWasRemovedDoesNotPassForItsSuccessor) {
   BookKeeper one(1);
   one.book.set_members({member(1), member(2), member(3, "2.50")}, at(52));
   EXPECT_THAT(one.refuses(BookKeeper(3)),
@@ -188,7 +188,7 @@ TEST(PeerBook, WhoWasRemovedDoesNotPassForItsSuccessor) {
 }
 
 // The change that added node 4 was not committed, and was made again.
-TEST(PeerBook, ANodeThatWasAddedTwiceIsStillTheSame) {
+TEST(PeerRegistry, ANodeThatWasAddedTwiceIsStillTheSame) {
   BookKeeper one(1);
   BookKeeper four(4, {});
   one.book.set_members({member(1), member(2), member(4, "2.50")}, at(51, false));
@@ -200,7 +200,7 @@ TEST(PeerBook, ANodeThatWasAddedTwiceIsStillTheSame) {
 }
 
 // Node 5 was replaced while node 4 was down. The new node 5 leads now.
-TEST(PeerBook, WhoMissedAReplacementListensToTheNewNode) {
+TEST(PeerRegistry, WhoMissedAReplacementListensToTheNewNode) {
   BookKeeper four(4, {member(3), member(4), member(5)});
   EXPECT_EQ(four.refuses(BookKeeper(5, {member(3), member(4), member(5)})), "");
   BookKeeper anew(5, {}, 4711);
@@ -214,7 +214,7 @@ TEST(PeerBook, WhoMissedAReplacementListensToTheNewNode) {
   EXPECT_EQ(four.peer_file.at(5).incarnation, 4711u);
 }
 
-TEST(PeerBook, WhoIsNoMemberAnyMoreIsForgottenOnceThatIsCommitted) {
+TEST(PeerRegistry, WhoIsNoMemberAnyMoreIsForgottenOnceThatIsCommitted) {
   BookKeeper one(1);
   EXPECT_EQ(one.refuses(BookKeeper(3)), "");
   one.book.set_members({member(1), member(2)}, at(5, false));
@@ -225,7 +225,7 @@ TEST(PeerBook, WhoIsNoMemberAnyMoreIsForgottenOnceThatIsCommitted) {
 
 // --- nodes with a newer membership ------------------------------------------------------------
 
-TEST(PeerBook, AStrangerIsLetInOnlyIfItsMembershipIsNewer) {
+TEST(PeerRegistry, AStrangerIsLetInOnlyIfItsMembershipIsNewer) {
   BookKeeper one(1);
   one.book.set_members({member(1), member(2)}, at(10));
   BookKeeper nine(9);
@@ -246,7 +246,7 @@ TEST(PeerBook, AStrangerIsLetInOnlyIfItsMembershipIsNewer) {
 
 // The log of an old leader has a membership change that no other node got. Its index is higher than
 // that of the change that added the present leader.
-TEST(PeerBook, AChangeThatWasLostShutsNobodyOut) {
+TEST(PeerRegistry, AChangeThatWasLostShutsNobodyOut) {
   BookKeeper old_leader(1);
   old_leader.book.set_members({member(1), member(2), member(3), member(9, "1.6")}, at(7, false));
   BookKeeper leader(4, {});
@@ -255,14 +255,14 @@ TEST(PeerBook, AChangeThatWasLostShutsNobodyOut) {
   EXPECT_EQ(old_leader.standing(4), PeerState::kGuest);
 }
 
-TEST(PeerBook, ARemovedNodeIsToldSo) {
+TEST(PeerRegistry, ARemovedNodeIsToldSo) {
   BookKeeper one(1);
   one.book.set_members({member(1), member(2)}, at(5));
   EXPECT_THAT(one.refuses(BookKeeper(3)),
               HasSubstr("node 3 is not a member of this cluster any more;"));
 }
 
-TEST(PeerBook, WhoJoinsListensToEverybodyOfItsClusterUntilItIsTold) {
+TEST(PeerRegistry, WhoJoinsListensToEverybodyOfItsClusterUntilItIsTold) {
   BookKeeper four(4, {});
   four.hears(BookKeeper(1));
   EXPECT_EQ(four.standing(1), PeerState::kGuest);
@@ -276,7 +276,7 @@ TEST(PeerBook, WhoJoinsListensToEverybodyOfItsClusterUntilItIsTold) {
   EXPECT_THAT(four.refuses(BookKeeper(2)), HasSubstr("node 2 is not a member"));
 }
 
-TEST(PeerBook, GuestsAreBounded) {
+TEST(PeerRegistry, GuestsAreBounded) {
   BookKeeper one(1);
   size_t refused = 0;
   for (uint64_t id = 100; id < 130; ++id) {
@@ -295,7 +295,7 @@ TEST(PeerBook, GuestsAreBounded) {
 
 // Node 2 has moved while this node was down. If node 2 leads, it must be answered at its new
 // address.
-TEST(PeerBook, AMemberThatHasMovedIsAnsweredAtItsNewAddress) {
+TEST(PeerRegistry, AMemberThatHasMovedIsAnsweredAtItsNewAddress) {
   BookKeeper three(3);
   BookKeeper two(2);
   two.book.set_members({member(1), member(2, "", 99), member(3)}, at(8));
@@ -310,7 +310,7 @@ TEST(PeerBook, AMemberThatHasMovedIsAnsweredAtItsNewAddress) {
   EXPECT_EQ(three.port_of(2), 77);
 }
 
-TEST(PeerBook, ANodeDialsAgainWhenItLearnsOfItsOwnMove) {
+TEST(PeerRegistry, ANodeDialsAgainWhenItLearnsOfItsOwnMove) {
   BookKeeper two(2);
   EXPECT_FALSE(two.book.set_members({member(1, "", 55), member(2)}, at(7)));
   EXPECT_TRUE(two.book.set_members({member(1), member(2, "", 99)}, at(8, false)));
@@ -319,7 +319,7 @@ TEST(PeerBook, ANodeDialsAgainWhenItLearnsOfItsOwnMove) {
 
 // Only node 3 has the entry that moves node 2. If node 2 leads, it must get an answer before it can
 // replace the entry.
-TEST(PeerBook, TheAddressesOfTheLogAndOfTheHelloTakeTurns) {
+TEST(PeerRegistry, TheAddressesOfTheLogAndOfTheHelloTakeTurns) {
   BookKeeper three(3);
   three.book.set_members({member(1), member(2, "", 99), member(3)}, at(8, false));
   three.hears(BookKeeper(2));
@@ -333,7 +333,7 @@ TEST(PeerBook, TheAddressesOfTheLogAndOfTheHelloTakeTurns) {
   EXPECT_EQ(three.port_of(2), 99);
 }
 
-TEST(PeerBook, AMemberWithoutAUsableAddressIsReachedWhereTheLogHasIt) {
+TEST(PeerRegistry, AMemberWithoutAUsableAddressIsReachedWhereTheLogHasIt) {
   BookKeeper three(3);
   BookKeeper two(2);
   two.book.set_members({member(1), member(2, "", 99), member(3)}, at(8));
@@ -346,7 +346,7 @@ TEST(PeerBook, AMemberWithoutAUsableAddressIsReachedWhereTheLogHasIt) {
 
 // --- which nodes this one talks to ------------------------------------------------------------
 
-TEST(PeerBook, WhoLeavesIsTalkedToUntilEnoughIsSaid) {
+TEST(PeerRegistry, WhoLeavesIsTalkedToUntilEnoughIsSaid) {
   BookKeeper one(1);
   one.hears(BookKeeper(3));
   one.book.set_members({member(1), member(2)}, at(5));
@@ -358,7 +358,7 @@ TEST(PeerBook, WhoLeavesIsTalkedToUntilEnoughIsSaid) {
   EXPECT_FALSE(one.talks_to(3));
 }
 
-TEST(PeerBook, ARemovedNodeSpeaksOnlyToWhoSpeaksToIt) {
+TEST(PeerRegistry, ARemovedNodeSpeaksOnlyToWhoSpeaksToIt) {
   BookKeeper three(3);
   three.hears(BookKeeper(1));
   three.book.set_members({member(1), member(2)}, at(5));
@@ -370,7 +370,7 @@ TEST(PeerBook, ARemovedNodeSpeaksOnlyToWhoSpeaksToIt) {
   EXPECT_TRUE(three.talks_to(2));
 }
 
-TEST(PeerBook, AGuestIsTalkedToWhileItTalks) {
+TEST(PeerRegistry, AGuestIsTalkedToWhileItTalks) {
   BookKeeper one(1);
   BookKeeper five(5, {});
   five.book.set_members({member(1), member(5, "1.6")}, at(7));

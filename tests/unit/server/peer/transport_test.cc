@@ -238,7 +238,7 @@ TEST_F(PeerTransportTest, StrangersAndGarbageCostOnlyTheirConnection) {
   Hello unknown = hello_from(2, 1);
   unknown.node_id = 9;
   const std::string hello =
-      frame_bytes(FrameType::kHello, OutgoingGreeting(hello_from(3, 1), {}).hello());
+      frame_bytes(FrameType::kHello, OutgoingHandshake(hello_from(3, 1), {}).hello());
   std::string flipped = hello;
   flipped.back() = static_cast<char>(flipped.back() ^ 1);
   std::string oversize = hello;
@@ -437,7 +437,7 @@ TEST_F(PeerSecretTest, ARefusedStrangerThatGoesOnSendingIsCutOff) {
 
 TEST_F(PeerSecretTest, WhatAMemberOnceSaidCanNotBeSaidAgain) {
   const auto one = start(knowing(1, {secret_}));
-  OutgoingGreeting greeting(hello_from(2, 1), {secret_});
+  OutgoingHandshake greeting(hello_from(2, 1), {secret_});
   const std::string hello = frame_bytes(FrameType::kHello, greeting.hello());
   Socket member = Socket::connect(port(1));
   member.send(hello);
@@ -470,7 +470,7 @@ TEST_F(PeerSecretTest, ASecretIsChangedWhileTheNodesRun) {
 // The test plays node 2, up to its welcome.
 class FakePeerTest : public PeerTransportTest {
  protected:
-  using Answer = std::function<std::string(const IncomingGreeting& greeting)>;
+  using Answer = std::function<std::string(const IncomingHandshake& greeting)>;
 
   // Accepts the connection of node 1, checks its proof, and sends `answer`.
   Socket accept_and_answer(const Answer& answer) {
@@ -479,7 +479,7 @@ class FakePeerTest : public PeerTransportTest {
       socket = acceptor_.accept();
       return socket.open();
     }));
-    IncomingGreeting greeting(kSecrets);
+    IncomingHandshake greeting(kSecrets);
     socket.send(frame_bytes(FrameType::kChallenge, greeting.challenge(next_frame(socket))));
     EXPECT_TRUE(greeting.check(next_frame(socket)));
     socket.send(answer(greeting));
@@ -490,7 +490,7 @@ class FakePeerTest : public PeerTransportTest {
     return frames_in(std::exchange(socket.incoming, {})).at(0).second;
   }
   static Answer welcome_of(uint64_t id, const std::string& and_then = "") {
-    return [=](const IncomingGreeting& greeting) {
+    return [=](const IncomingHandshake& greeting) {
       return frame_bytes(FrameType::kWelcome, greeting.welcome(hello_from(id, 1))) + and_then;
     };
   }
@@ -536,7 +536,7 @@ TEST_F(FakePeerTest, APeerThatAnswersNoPingIsGivenUpAndDialledAgain) {
 
 TEST_F(FakePeerTest, APeerThatNeverAnswersTheHelloIsGivenUp) {
   const auto one = start(1);
-  Socket mute = accept_and_answer([](const IncomingGreeting&) { return std::string(); });
+  Socket mute = accept_and_answer([](const IncomingHandshake&) { return std::string(); });
   ASSERT_TRUE(until(mute, [&] { return mute.ended && !one->status(2).last_error.empty(); }));
   EXPECT_THAT(one->status(2).last_error, HasSubstr("no answer to the handshake in time"));
 }
@@ -544,11 +544,11 @@ TEST_F(FakePeerTest, APeerThatNeverAnswersTheHelloIsGivenUp) {
 TEST_F(FakePeerTest, WrongAnswersToTheHelloAreRefused) {
   const auto one = start(1);
   const std::string pong = frame_bytes(FrameType::kPong, std::string(8, '\0'));
-  const auto refusal = [](const IncomingGreeting& greeting) {
+  const auto refusal = [](const IncomingHandshake& greeting) {
     return frame_bytes(FrameType::kRefusal, greeting.refusal("not today\n\x1b[2J"));
   };
   const auto bytes = [](const std::string& text) {
-    return [=](const IncomingGreeting&) { return text; };
+    return [=](const IncomingHandshake&) { return text; };
   };
   const std::vector<std::pair<Answer, std::string>> cases = {
       {welcome_of(3), "node 3 answered, not node 2"},

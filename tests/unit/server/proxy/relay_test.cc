@@ -1,5 +1,5 @@
 // The single port. Each node has scripted sessions, and the tests say which node leads.
-#include "server/proxy/single_port.h"
+#include "server/proxy/standalone_port.h"
 
 #include <fmt/format.h>
 #include <gtest/gtest.h>
@@ -22,7 +22,7 @@ struct Place {
   std::vector<std::string> secrets = kSecrets;
   std::unique_ptr<ClientListener> clients;
   std::unique_ptr<Node> node;
-  std::unique_ptr<SinglePort> single;
+  std::unique_ptr<StandalonePort> single;
 };
 
 class RelayTest : public PeerTransportTest {
@@ -70,7 +70,7 @@ class RelayTest : public PeerTransportTest {
       place.single->serve(std::move(socket), source);
     };
     place.node = start(std::move(peers));
-    place.single = std::make_unique<SinglePort>(loop_.get(), *place.clients, place.node->transport,
+    place.single = std::make_unique<StandalonePort>(loop_.get(), *place.clients, place.node->transport,
                                                 /*election_timeout_ms=*/400);
     EXPECT_TRUE(place.single->start("127.0.0.1", 0));
   }
@@ -231,7 +231,7 @@ TEST_F(RelayTest, ANodeThatStopsPassesOnTheReplyThatAClientWaitsFor) {
   places_[1].world.sinks.at(0)->release();
   EXPECT_TRUE(until([&] { return client.ended && stopped; }));
   EXPECT_EQ(client.incoming, bulk("late"));
-  place.single = std::make_unique<SinglePort>(loop_.get(), *place.clients, place.node->transport,
+  place.single = std::make_unique<StandalonePort>(loop_.get(), *place.clients, place.node->transport,
                                               /*election_timeout_ms=*/400);
   EXPECT_TRUE(place.single->start("127.0.0.1", 0));
 }

@@ -1,5 +1,5 @@
 // At its start, a node learns from this record how the process before ended.
-#include "server/recovery/apply_record.h"
+#include "server/recovery/crash_marker.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -39,13 +39,13 @@ class ApplyRecords : public testing::Test {
  protected:
   ApplyRecords() { restored.last_index = 20; }
 
-  std::optional<ApplyRecord::Death> start() { return ApplyRecord::open(dir.path())->death(); }
+  std::optional<CrashMarker::Death> start() { return CrashMarker::open(dir.path())->death(); }
   // Runs a process that is killed while it applies this command.
-  void die_within(CommandPlace command) {
+  void die_within(CommandPosition command) {
     const pid_t child = fork();
     ASSERT_GE(child, 0);
     if (child == 0) {
-      auto record = ApplyRecord::open(dir.path());
+      auto record = CrashMarker::open(dir.path());
       record->progress()->tell(command);
       ::kill(::getpid(), SIGKILL);
     }
@@ -65,7 +65,7 @@ TEST_F(ApplyRecords, NameTheCommandWithinWhichAProcessEndedWhateverEndedIt) {
   die_within({.index = 12, .place = 3});
   const auto death = start();
   ASSERT_TRUE(death);
-  EXPECT_EQ(death->command, (CommandPlace{12, 3}));
+  EXPECT_EQ(death->command, (CommandPosition{12, 3}));
   EXPECT_EQ(death->times, 1u);
   EXPECT_THAT(describe(*death, log, restored),
               HasSubstr("ended while it applied command 3 of entry 12 (append)"));
@@ -85,12 +85,12 @@ TEST_F(ApplyRecords, CountHowManyEndedThereInARow) {
 
 TEST_F(ApplyRecords, OnlyACommandThatEndedTheNodeIsSkipped) {
   die_within({.index = 12, .place = 3});
-  auto record = ApplyRecord::open(dir.path());
+  auto record = CrashMarker::open(dir.path());
   std::string notice;
-  const auto skipped = [&](CommandPlace wanted) {
+  const auto skipped = [&](CommandPosition wanted) {
     return command_to_skip(wanted, {wanted}, *record, log, restored, notice);
   };
-  EXPECT_EQ(skipped({12, 3}), (CommandPlace{12, 3}));
+  EXPECT_EQ(skipped({12, 3}), (CommandPosition{12, 3}));
   EXPECT_THAT(notice, HasSubstr("waits in front of that command (append)"));
   EXPECT_EQ(skipped({12, 4}), std::nullopt);
   EXPECT_THAT(notice, HasSubstr("has no such command"));
@@ -100,8 +100,8 @@ TEST_F(ApplyRecords, OnlyACommandThatEndedTheNodeIsSkipped) {
   EXPECT_THAT(notice, HasSubstr("keep the flag"));
   // Once the flag was accepted, each start skips the command, until a snapshot holds the result.
   die_within({.index = 13, .place = 1});
-  record = ApplyRecord::open(dir.path());
-  EXPECT_EQ(skipped({12, 3}), (CommandPlace{12, 3}));
+  record = CrashMarker::open(dir.path());
+  EXPECT_EQ(skipped({12, 3}), (CommandPosition{12, 3}));
   restored.snapshot.index = 12;
   EXPECT_EQ(skipped({12, 3}), std::nullopt);
   EXPECT_THAT(notice, HasSubstr("leave the flag out"));
@@ -109,18 +109,18 @@ TEST_F(ApplyRecords, OnlyACommandThatEndedTheNodeIsSkipped) {
 
 TEST_F(ApplyRecords, TheOtherNamedCommandsOfTheEntryAreSkippedWithTheOneThatEndedTheNode) {
   die_within({.index = 12, .place = 2});
-  auto record = ApplyRecord::open(dir.path());
+  auto record = CrashMarker::open(dir.path());
   std::string notice;
-  const auto accepted = [&](const std::vector<CommandPlace>& named) {
-    std::vector<CommandPlace> result;
-    for (const CommandPlace& wanted : named) {
+  const auto accepted = [&](const std::vector<CommandPosition>& named) {
+    std::vector<CommandPosition> result;
+    for (const CommandPosition& wanted : named) {
       if (command_to_skip(wanted, named, *record, log, restored, notice)) result.push_back(wanted);
     }
     return result;
   };
   EXPECT_THAT(accepted({{12, 1}, {12, 3}}), testing::IsEmpty());
   EXPECT_EQ(accepted({{11, 1}, {12, 1}, {12, 2}, {12, 3}, {13, 1}}),
-            (std::vector<CommandPlace>{{12, 1}, {12, 2}, {12, 3}}));
+            (std::vector<CommandPosition>{{12, 1}, {12, 2}, {12, 3}}));
 }
 
 }  // namespace

@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-#include "server/replica/dataset/snapshot_keeper.h"
+#include "server/replica/dataset/snapshot_manager.h"
 
 namespace raftkv::server {
 namespace {
@@ -38,17 +38,17 @@ TEST(BackgroundBudget, AClockThatGoesBackIsNoTime) {
 }
 
 TEST(SnapshotRate, ASmallDatasetIsWrittenGently) {
-  EXPECT_EQ(SnapshotKeeper::write_rate(100 * kMiB, 64 * kMiB), 16 * kMiB);
+  EXPECT_EQ(SnapshotManager::write_rate(100 * kMiB, 64 * kMiB), 16 * kMiB);
 }
 
 TEST(SnapshotRate, ALargerOneInAMinuteIfThatIsAllowed) {
-  EXPECT_EQ(SnapshotKeeper::write_rate(60 * 40 * kMiB, 64 * kMiB), 40 * kMiB);
-  EXPECT_EQ(SnapshotKeeper::write_rate(60 * 400 * kMiB, 64 * kMiB), 64 * kMiB);
+  EXPECT_EQ(SnapshotManager::write_rate(60 * 40 * kMiB, 64 * kMiB), 40 * kMiB);
+  EXPECT_EQ(SnapshotManager::write_rate(60 * 400 * kMiB, 64 * kMiB), 64 * kMiB);
 }
 
 TEST(SnapshotRate, WhatIsAllowedIsNeverExceededAndNoLimitIsNone) {
-  EXPECT_EQ(SnapshotKeeper::write_rate(100 * kMiB, kMiB), kMiB);
-  EXPECT_EQ(SnapshotKeeper::write_rate(60 * 400 * kMiB, 0), 0U);
+  EXPECT_EQ(SnapshotManager::write_rate(100 * kMiB, kMiB), kMiB);
+  EXPECT_EQ(SnapshotManager::write_rate(60 * 400 * kMiB, 0), 0U);
 }
 
 }  // namespace

@@ -371,7 +371,7 @@ TEST_F(Eviction, SettingsAreSharedAndChecked) {
   EXPECT_EQ(settings.text("maxmemory-policy"), "allkeys-lru");
   server::SharedSettings kept = settings;
   std::string bytes;
-  kept.begin_cut([&](std::string_view part) { bytes += part; });
+  kept.begin_scan([&](std::string_view part) { bytes += part; });
   const auto read = server::SharedSettings::decode(bytes);
   ASSERT_TRUE(read);
   EXPECT_EQ(read->digest(), settings.digest());

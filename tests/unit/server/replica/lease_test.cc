@@ -106,7 +106,7 @@ class Member final : public server::ReplicaPorts, public server::SessionOwner {
   void send_snapshot(raft::NodeId, const raft::SnapshotMeta&) override {}
   void dataset_differs(const server::DigestDifference&) override {}
   void digests_undecided(raft::Index) override {}
-  void membership_changed(const server::MembershipFacts&,
+  void membership_changed(const server::MembershipStatus&,
                           const std::vector<server::Member>&) override {}
   void output_ready() override {}
   void may_resume() override {}

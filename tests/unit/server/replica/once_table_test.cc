@@ -408,10 +408,10 @@ TEST_F(Once, ACutIsTheTableOfTheMomentAtWhichItBegan) {
     for (int cut = 0; cut < 3; ++cut) {
       const std::string before = table.encode();
       std::string bytes;
-      table.begin_cut([&bytes](std::string_view piece) { bytes += piece; });
+      table.begin_scan([&bytes](std::string_view piece) { bytes += piece; });
       do {
         for (uint64_t i = below(30); i > 0; --i) change();
-      } while (table.advance_cut(1 + below(20)));
+      } while (table.advance_scan(1 + below(20)));
       const auto read = OnceTable::decode(bytes);
       ASSERT_TRUE(read.has_value()) << read.error();
       ASSERT_EQ(read->encode(), before) << seed;
@@ -424,15 +424,15 @@ TEST_F(Once, ACutGoesOnInStepsAndMayBeEndedEarly) {
   for (int i = 0; i < 100; ++i) execute(open(), 1);
   size_t pieces = 0;
   const auto count = [&pieces](std::string_view) { ++pieces; };
-  table.begin_cut(count);
-  EXPECT_TRUE(table.advance_cut(10));
+  table.begin_scan(count);
+  EXPECT_TRUE(table.advance_scan(10));
   EXPECT_LE(pieces, 11u);
-  table.abandon_cut();
+  table.abandon_scan();
   table.close(table.list(0, 100, now).back().id, now);
   EXPECT_LE(pieces, 11u);
   pieces = 0;
-  table.begin_cut(count);
-  while (table.advance_cut(10)) {
+  table.begin_scan(count);
+  while (table.advance_scan(10)) {
   }
   EXPECT_EQ(pieces, 100u) << "the head, and 99 sessions";
 }

@@ -1,5 +1,5 @@
 // All replicas skip a command that ends each node, or none does.
-#include "server/replica/apply/skip_command.h"
+#include "server/replica/apply/poison_vote.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -9,31 +9,31 @@
 namespace raftkv {
 namespace {
 
-using server::CommandPlace;
-using server::SkipCommand;
+using server::CommandPosition;
+using server::PoisonVote;
 using test::Client;
 using test::OneNode;
 using testing::HasSubstr;
 using testing::IsEmpty;
 using testing::StartsWith;
-using Kind = SkipCommand::Note::Kind;
+using Kind = PoisonVote::Note::Kind;
 
 TEST(SkipNotes, SurviveTheirEncodingAndOthersAreNone) {
   for (const Kind kind : {Kind::kWaits, Kind::kApplied, Kind::kTakeMine}) {
-    const SkipCommand::Note note{.kind = kind, .command = {.index = 1207, .place = 3}};
-    const std::string bytes = SkipCommand::encode(note);
-    EXPECT_EQ(SkipCommand::decode(bytes), note);
-    EXPECT_EQ(SkipCommand::decode(bytes + "x"), std::nullopt);
-    EXPECT_EQ(SkipCommand::decode(bytes.substr(0, bytes.size() - 1)), std::nullopt);
+    const PoisonVote::Note note{.kind = kind, .command = {.index = 1207, .place = 3}};
+    const std::string bytes = PoisonVote::encode(note);
+    EXPECT_EQ(PoisonVote::decode(bytes), note);
+    EXPECT_EQ(PoisonVote::decode(bytes + "x"), std::nullopt);
+    EXPECT_EQ(PoisonVote::decode(bytes.substr(0, bytes.size() - 1)), std::nullopt);
   }
-  EXPECT_EQ(SkipCommand::decode(""), std::nullopt);
-  EXPECT_EQ(SkipCommand::decode("\x02\x05"), std::nullopt);
+  EXPECT_EQ(PoisonVote::decode(""), std::nullopt);
+  EXPECT_EQ(PoisonVote::decode("\x02\x05"), std::nullopt);
 }
 
-class Skipping : public testing::Test {
+class PoisonRecovery : public testing::Test {
  protected:
   // An entry with three commands, of which the second is to be skipped, and another entry after it.
-  explicit Skipping(size_t voters = 1) : node({}, voters) {
+  explicit PoisonRecovery(size_t voters = 1) : node({}, voters) {
     Client client(node);
     client.call("SET a 1");
     client.send("SET b 1");
@@ -60,7 +60,7 @@ class Skipping : public testing::Test {
                          .to = 1,
                          .term = node.replica().node().term(),
                          .body = raft::SideMessage{
-                             .bytes = SkipCommand::encode({.kind = kind, .command = command})}});
+                             .bytes = PoisonVote::encode({.kind = kind, .command = command})}});
   }
   std::string get(const std::string& key) {
     Client client(node);
@@ -69,17 +69,17 @@ class Skipping : public testing::Test {
   std::vector<Kind> notes_to(uint64_t member) {
     std::vector<Kind> kinds;
     for (const raft::Message& message : node.notes) {
-      const auto note = SkipCommand::decode(std::get<raft::SideMessage>(message.body).bytes);
+      const auto note = PoisonVote::decode(std::get<raft::SideMessage>(message.body).bytes);
       if (note && message.to == member) kinds.push_back(note->kind);
     }
     return kinds;
   }
 
   OneNode node;
-  CommandPlace command;
+  CommandPosition command;
 };
 
-TEST_F(Skipping, ANodeAloneGoesOnWithoutTheCommandAndWithAllOthers) {
+TEST_F(PoisonRecovery, ANodeAloneGoesOnWithoutTheCommandAndWithAllOthers) {
   restart();
   EXPECT_EQ(node.replica().state().applied_index(), command.index - 1);
   EXPECT_THAT(get("a"), StartsWith("-LOADING"));
@@ -98,7 +98,7 @@ TEST_F(Skipping, ANodeAloneGoesOnWithoutTheCommandAndWithAllOthers) {
   EXPECT_EQ(get("a"), "$1\r\n1\r\n");
 }
 
-TEST_F(Skipping, SeveralCommandsAreDecidedOneAfterTheOther) {
+TEST_F(PoisonRecovery, SeveralCommandsAreDecidedOneAfterTheOther) {
   node.options().skip_commands = {{command.index + 1, 1}, command, {command.index, 1}};
   node.restart();
   node.become_leader();
@@ -107,7 +107,7 @@ TEST_F(Skipping, SeveralCommandsAreDecidedOneAfterTheOther) {
   for (const char* key : {"b", "d"}) EXPECT_EQ(get(key), "$-1\r\n") << key;
 }
 
-TEST_F(Skipping, WhatTheLogSaysHoldsInALaterLifeToo) {
+TEST_F(PoisonRecovery, WhatTheLogSaysHoldsInALaterLifeToo) {
   restart();
   node.stop_disk();  // so that no snapshot is recorded
   pass_s(3);
@@ -124,9 +124,9 @@ TEST_F(Skipping, WhatTheLogSaysHoldsInALaterLifeToo) {
   EXPECT_EQ(get("a"), "$1\r\n1\r\n");
 }
 
-class SkippingOfThree : public Skipping {
+class SkippingOfThree : public PoisonRecovery {
  protected:
-  SkippingOfThree() : Skipping(3) {}
+  SkippingOfThree() : PoisonRecovery(3) {}
 };
 
 TEST_F(SkippingOfThree, EverybodyWhoIsHeardFromMustWaitForIt) {
@@ -161,12 +161,12 @@ TEST_F(SkippingOfThree, AFollowerGoesOnWhenTheEntryThatSaysSoIsCommitted) {
   EXPECT_EQ(node.replica().state().applied_index(), command.index - 1);
   node.follow_entry(
       node.now_ms() * 1000,
-      server::encode_internal_entry(server::SkipDecision{.command = {command.index, 1}}),
+      server::encode_internal_entry(server::PoisonDecision{.command = {command.index, 1}}),
       raft::EntryKind::kInternal);
   node.settle();
   EXPECT_EQ(node.replica().state().applied_index(), command.index - 1) << "that is another one";
   node.follow_entry(node.now_ms() * 1000,
-                    server::encode_internal_entry(server::SkipDecision{.command = command}),
+                    server::encode_internal_entry(server::PoisonDecision{.command = command}),
                     raft::EntryKind::kInternal);
   node.settle();
   EXPECT_EQ(node.replica().state().applied_index(), node.replica().node().last_index());

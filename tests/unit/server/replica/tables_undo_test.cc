@@ -88,8 +88,8 @@ TEST_F(TablesUndo, SessionsAlsoWhileACutRuns) {
   compare_with_twin(table, change_sessions, describe, [&] {
     if (at_cut.empty()) {
       at_cut = table.encode();
-      table.begin_cut([&](std::string_view bytes) { written += bytes; });
-    } else if (!table.advance_cut(1)) {
+      table.begin_scan([&](std::string_view bytes) { written += bytes; });
+    } else if (!table.advance_scan(1)) {
       EXPECT_EQ(OnceTable::decode(std::exchange(written, {})).value().encode(),
                 std::exchange(at_cut, {}));
       ++cuts;

@@ -85,7 +85,7 @@ TEST(Container, ASortedSetMayBecomeLargeUnderAnyKey) {
     const size_t empty = keyspace.live_memory();
     add(0, 100);
     if (length % 2 == 0) keyspace.set_expiry(key, 1'000);
-    const Version before = data::hold(*find_entry(keyspace, key));
+    const ValueRef before = data::hold(*find_entry(keyspace, key));
     undo.set_recording(true);
     const UndoLog::Position savepoint = undo.savepoint();
     add(100, 200);
@@ -103,7 +103,7 @@ TEST(Container, ASortedSetMayBecomeLargeUnderAnyKey) {
       expect_members(view_of<SortedSet>(entry), 200);
     }
     expect_members(view_of<SortedSet>(before), 100);
-    const Version large = data::hold(*find_entry(keyspace, key));
+    const ValueRef large = data::hold(*find_entry(keyspace, key));
     keyspace.set_value(key, before);
     keyspace.set_value(key, large);
     expect_members(view_of<SortedSet>(find_entry(keyspace, key)), 200);
@@ -133,15 +133,15 @@ TEST(Container, ACutSeesAnEditedOneAsItWas) {
   Keyspace keyspace(1);
   fill(keyspace, "h", 5'000, "old");
   fill(keyspace, "small", 3, "old");
-  std::vector<Version> seen;
-  keyspace.begin_cut(CutKind::kSnapshot,
+  std::vector<ValueRef> seen;
+  keyspace.begin_scan(ScanKind::kSnapshot,
                      [&](const Entry& entry) { seen.push_back(data::hold(entry)); });
   fill(keyspace, "h", 6'000, "new");
   fill(keyspace, "small", 4, "new");
   fill(keyspace, "fresh", 1);
-  while (keyspace.advance_cut(CutKind::kSnapshot, 10)) continue;
+  while (keyspace.advance_scan(ScanKind::kSnapshot, 10)) continue;
   ASSERT_EQ(seen.size(), 2u);
-  for (const Version& version : seen) {
+  for (const ValueRef& version : seen) {
     const Hash hash = view_of<Hash>(version);
     EXPECT_TRUE(hash.size() == 5'000 || hash.size() == 3);
     for (Cursor at = hash.first(); at; at.next()) ASSERT_EQ(at.value(), "old");

@@ -33,9 +33,9 @@ Contents contents_of(const Keyspace& keyspace) {
 // Collects what a cut hands over. A key that comes twice fails the test.
 class Collector {
  public:
-  void begin(Keyspace& keyspace, CutKind kind) {
+  void begin(Keyspace& keyspace, ScanKind kind) {
     seen_.clear();
-    keyspace.begin_cut(kind, [this](const Entry& entry) {
+    keyspace.begin_scan(kind, [this](const Entry& entry) {
       const std::string key(data::key_of(entry));
       EXPECT_TRUE(seen_.emplace(key, value_of(entry)).second) << key << " came twice";
     });
@@ -46,8 +46,8 @@ class Collector {
   Contents seen_;
 };
 
-Contents finish(Keyspace& keyspace, CutKind kind, const Collector& collector) {
-  while (keyspace.advance_cut(kind, 16)) {
+Contents finish(Keyspace& keyspace, ScanKind kind, const Collector& collector) {
+  while (keyspace.advance_scan(kind, 16)) {
   }
   return collector.seen();
 }
@@ -60,10 +60,10 @@ void fill(Keyspace& keyspace, size_t count) {
   for (size_t i = 0; i < count; ++i) keyspace.set_string(key(i), "old" + std::to_string(i));
 }
 
-constexpr CutKind kKinds[] = {CutKind::kSnapshot, CutKind::kDigest};
+constexpr ScanKind kKinds[] = {ScanKind::kSnapshot, ScanKind::kDigest};
 
-TEST(Cut, WithoutChangesItIsTheContents) {
-  for (const CutKind kind : kKinds) {
+TEST(SnapshotScan, WithoutChangesItIsTheContents) {
+  for (const ScanKind kind : kKinds) {
     for (const size_t count : {0, 1, 5, 18, 1000}) {
       Keyspace keyspace(count);
       fill(keyspace, count);
@@ -71,20 +71,20 @@ TEST(Cut, WithoutChangesItIsTheContents) {
       collector.begin(keyspace, kind);
       EXPECT_EQ(finish(keyspace, kind, collector), contents_of(keyspace));
       EXPECT_FALSE(keyspace.cut_runs(kind));
-      EXPECT_TRUE(keyspace.cut_may_begin(kind));
+      EXPECT_TRUE(keyspace.can_begin_scan(kind));
     }
   }
 }
 
-TEST(Cut, IsWalkedInSlicesOfTheGivenSize) {
+TEST(SnapshotScan, IsWalkedInSlicesOfTheGivenSize) {
   Keyspace keyspace(1);
   fill(keyspace, 10'000);
   Collector collector;
-  collector.begin(keyspace, CutKind::kSnapshot);
+  collector.begin(keyspace, ScanKind::kSnapshot);
   EXPECT_EQ(collector.seen().size(), 0u);
   size_t before = 0;
   size_t slices = 0;
-  while (keyspace.advance_cut(CutKind::kSnapshot, 100)) {
+  while (keyspace.advance_scan(ScanKind::kSnapshot, 100)) {
     EXPECT_LE(collector.seen().size() - before, 150u);
     before = collector.seen().size();
     ++slices;
@@ -93,7 +93,7 @@ TEST(Cut, IsWalkedInSlicesOfTheGivenSize) {
   EXPECT_EQ(collector.seen().size(), 10'000u);
 }
 
-TEST(Cut, EachWayOfChangingAKeyHandsOverTheOldState) {
+TEST(SnapshotScan, EachWayOfChangingAKeyHandsOverTheOldState) {
   struct Change {
     const char* name;
     void (*make)(Keyspace&);
@@ -130,7 +130,7 @@ TEST(Cut, EachWayOfChangingAKeyHandsOverTheOldState) {
       {"clear twice", [](Keyspace& k) { k.clear(), k.set_string("a", "new"), k.clear(); }},
   };
   for (const Change& change : changes) {
-    for (const CutKind kind : kKinds) {
+    for (const ScanKind kind : kKinds) {
       SCOPED_TRACE(change.name);
       Keyspace keyspace(5);
       keyspace.set_string("a", "value");
@@ -151,14 +151,14 @@ TEST(Cut, EachWayOfChangingAKeyHandsOverTheOldState) {
   }
 }
 
-TEST(Cut, WhatWasClearedIsKeptUntilTheCutHasWalkedIt) {
+TEST(SnapshotScan, WhatWasClearedIsKeptUntilTheCutHasWalkedIt) {
   Keyspace keyspace(1);
   fill(keyspace, 2000);
   const size_t full = keyspace.memory_used();
   const Contents before = contents_of(keyspace);
   Collector collector;
-  collector.begin(keyspace, CutKind::kSnapshot);
-  keyspace.advance_cut(CutKind::kSnapshot, 500);
+  collector.begin(keyspace, ScanKind::kSnapshot);
+  keyspace.advance_scan(ScanKind::kSnapshot, 500);
   keyspace.clear();
   EXPECT_FALSE(keyspace.work_slice(1'000'000));  // the cut still needs all of it
   EXPECT_GE(keyspace.memory_used(), full);
@@ -167,25 +167,25 @@ TEST(Cut, WhatWasClearedIsKeptUntilTheCutHasWalkedIt) {
   fill(keyspace, 100);
   keyspace.clear();
   EXPECT_FALSE(keyspace.work_slice(1'000'000));
-  EXPECT_EQ(finish(keyspace, CutKind::kSnapshot, collector), before);
+  EXPECT_EQ(finish(keyspace, ScanKind::kSnapshot, collector), before);
   EXPECT_TRUE(keyspace.work_slice(1));
   EXPECT_FALSE(keyspace.work_slice(1'000'000));
   EXPECT_EQ(keyspace.memory_used(), Keyspace(1).memory_used());
 }
 
-TEST(Cut, AfterAnAbandonedOneTheNextSeesEverything) {
+TEST(SnapshotScan, AfterAnAbandonedOneTheNextSeesEverything) {
   Keyspace keyspace(1);
   fill(keyspace, 1000);
   Collector collector;
-  collector.begin(keyspace, CutKind::kSnapshot);
-  keyspace.advance_cut(CutKind::kSnapshot, 300);
+  collector.begin(keyspace, ScanKind::kSnapshot);
+  keyspace.advance_scan(ScanKind::kSnapshot, 300);
   for (size_t i = 0; i < 1100; i += 3) keyspace.set_string(key(i), "changed");
-  keyspace.abandon_cut(CutKind::kSnapshot);
+  keyspace.abandon_scan(ScanKind::kSnapshot);
   const size_t handed_over = collector.seen().size();
 
-  EXPECT_FALSE(keyspace.cut_runs(CutKind::kSnapshot));
-  EXPECT_FALSE(keyspace.cut_may_begin(CutKind::kSnapshot));
-  EXPECT_TRUE(keyspace.cut_may_begin(CutKind::kDigest));
+  EXPECT_FALSE(keyspace.cut_runs(ScanKind::kSnapshot));
+  EXPECT_FALSE(keyspace.can_begin_scan(ScanKind::kSnapshot));
+  EXPECT_TRUE(keyspace.can_begin_scan(ScanKind::kDigest));
   // Marks move with their entries while they are being removed, and new keys get no marks.
   while (keyspace.work_slice(10)) {
     const size_t i = keyspace.size();
@@ -196,33 +196,33 @@ TEST(Cut, AfterAnAbandonedOneTheNextSeesEverything) {
   while (keyspace.work_slice(1000)) {
   }
   EXPECT_EQ(collector.seen().size(), handed_over);
-  EXPECT_TRUE(keyspace.cut_may_begin(CutKind::kSnapshot));
+  EXPECT_TRUE(keyspace.can_begin_scan(ScanKind::kSnapshot));
   Collector next;
-  next.begin(keyspace, CutKind::kSnapshot);
-  EXPECT_EQ(finish(keyspace, CutKind::kSnapshot, next), contents_of(keyspace));
+  next.begin(keyspace, ScanKind::kSnapshot);
+  EXPECT_EQ(finish(keyspace, ScanKind::kSnapshot, next), contents_of(keyspace));
 }
 
-TEST(Cut, ClearingEndsTheCleaningUp) {
+TEST(SnapshotScan, ClearingEndsTheCleaningUp) {
   Keyspace keyspace(1);
   fill(keyspace, 1000);
   Collector collector;
-  collector.begin(keyspace, CutKind::kSnapshot);
+  collector.begin(keyspace, ScanKind::kSnapshot);
   for (size_t i = 0; i < 1000; i += 3) keyspace.set_string(key(i), "changed");
-  keyspace.abandon_cut(CutKind::kSnapshot);
+  keyspace.abandon_scan(ScanKind::kSnapshot);
   keyspace.clear();
-  EXPECT_TRUE(keyspace.cut_may_begin(CutKind::kSnapshot));
+  EXPECT_TRUE(keyspace.can_begin_scan(ScanKind::kSnapshot));
 
-  collector.begin(keyspace, CutKind::kSnapshot);  // now cleared before it is abandoned
+  collector.begin(keyspace, ScanKind::kSnapshot);  // now cleared before it is abandoned
   fill(keyspace, 100);
   keyspace.clear();
-  keyspace.abandon_cut(CutKind::kSnapshot);
-  EXPECT_TRUE(keyspace.cut_may_begin(CutKind::kSnapshot));
+  keyspace.abandon_scan(ScanKind::kSnapshot);
+  EXPECT_TRUE(keyspace.can_begin_scan(ScanKind::kSnapshot));
   while (keyspace.work_slice(1000)) {
   }
   EXPECT_EQ(keyspace.memory_used(), Keyspace(1).memory_used());
 }
 
-TEST(Cut, TheDigestOfACutIsThatOfItsMoment) {
+TEST(SnapshotScan, TheDigestOfACutIsThatOfItsMoment) {
   Keyspace keyspace(1);
   fill(keyspace, 1000);
   for (size_t i = 0; i < 1000; i += 10) keyspace.set_expiry(key(i), static_cast<TimeMs>(i));
@@ -231,8 +231,8 @@ TEST(Cut, TheDigestOfACutIsThatOfItsMoment) {
   constexpr TimeMs kNow = 500;
   const Keyspace::Digest before = keyspace.digest(kNow);
   DigestSum sum(kNow);
-  keyspace.begin_cut(CutKind::kDigest, [&](const Entry& entry) { sum.add(entry, 0); });
-  for (size_t i = 0; keyspace.advance_cut(CutKind::kDigest, 50); ++i) {
+  keyspace.begin_scan(ScanKind::kDigest, [&](const Entry& entry) { sum.add(entry, 0); });
+  for (size_t i = 0; keyspace.advance_scan(ScanKind::kDigest, 50); ++i) {
     keyspace.set_string(key(i * 31 % 1500), "changed");
     keyspace.write_range(key(i * 50 % 1000), 17, "changed");
     keyspace.expire_due(kNow, 3);
@@ -244,15 +244,15 @@ TEST(Cut, TheDigestOfACutIsThatOfItsMoment) {
   EXPECT_NE(keyspace.digest(kNow), before);
 }
 
-TEST(Cut, AnActiveCutMovesWithTheKeyspace) {
+TEST(SnapshotScan, AnActiveCutMovesWithTheKeyspace) {
   Keyspace keyspace(1);
   fill(keyspace, 1000);
   const Contents before = contents_of(keyspace);
   Collector collector;
-  collector.begin(keyspace, CutKind::kSnapshot);
+  collector.begin(keyspace, ScanKind::kSnapshot);
   Keyspace moved(std::move(keyspace));
   for (size_t i = 0; i < 1000; i += 7) moved.erase(key(i));
-  EXPECT_EQ(finish(moved, CutKind::kSnapshot, collector), before);
+  EXPECT_EQ(finish(moved, ScanKind::kSnapshot, collector), before);
 }
 
 // --- comparison with a copy ------------------------------------------------------------------
@@ -269,7 +269,7 @@ class RandomCuts {
       if (draw(400) == 0) growing_ = !growing_;
       change();
       if (draw(4) == 0) keyspace_.work_slice(draw(20));
-      for (const CutKind kind : kKinds) step(kind);
+      for (const ScanKind kind : kKinds) step(kind);
     }
   }
   size_t finished() const { return finished_; }
@@ -323,17 +323,17 @@ class RandomCuts {
     }
   }
 
-  void step(CutKind kind) {
+  void step(ScanKind kind) {
     State& state = states_[static_cast<size_t>(kind)];
     if (keyspace_.cut_runs(kind)) {
       if (draw(60) == 0) {
-        keyspace_.abandon_cut(kind);
+        keyspace_.abandon_scan(kind);
         ++abandoned_;
-      } else if (draw(3) != 0 && !keyspace_.advance_cut(kind, draw(120))) {
+      } else if (draw(3) != 0 && !keyspace_.advance_scan(kind, draw(120))) {
         ASSERT_EQ(state.collector.seen(), state.expected);
         ++finished_;
       }
-    } else if (keyspace_.cut_may_begin(kind) && draw(5) == 0) {
+    } else if (keyspace_.can_begin_scan(kind) && draw(5) == 0) {
       state.expected = contents_of(keyspace_);
       state.collector.begin(keyspace_, kind);
     }

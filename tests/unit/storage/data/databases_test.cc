@@ -59,12 +59,12 @@ TEST(Databases, ACutIsOfItsMomentWhateverIsSwappedClearedAndMovedMeanwhile) {
     const ContentsOfAll before = contents_of(databases);
     const Keyspace::Digest digest = databases.digest(0);
     ContentsOfAll seen;
-    ASSERT_TRUE(databases.cut_may_begin(CutKind::kSnapshot));
-    databases.begin_cut(CutKind::kSnapshot, [&](uint32_t database, const Entry& entry) {
+    ASSERT_TRUE(databases.can_begin_scan(ScanKind::kSnapshot));
+    databases.begin_scan(ScanKind::kSnapshot, [&](uint32_t database, const Entry& entry) {
       note(seen, database, entry);
     });
-    EXPECT_FALSE(databases.cut_may_begin(CutKind::kSnapshot));
-    while (databases.advance_cut(CutKind::kSnapshot, 20)) {
+    EXPECT_FALSE(databases.can_begin_scan(ScanKind::kSnapshot));
+    while (databases.advance_scan(ScanKind::kSnapshot, 20)) {
       const auto one = static_cast<uint32_t>(random() % 4);
       const auto other = static_cast<uint32_t>(random() % 4);
       const std::string key = "key:" + std::to_string(random() % 2000);
@@ -86,7 +86,7 @@ TEST(Databases, ACutIsOfItsMomentWhateverIsSwappedClearedAndMovedMeanwhile) {
       databases.work_slice(2);
     }
     EXPECT_TRUE(seen == before);
-    EXPECT_TRUE(databases.cut_may_begin(CutKind::kSnapshot));
+    EXPECT_TRUE(databases.can_begin_scan(ScanKind::kSnapshot));
     EXPECT_NE(databases.digest(0), digest);
   }
 }
@@ -98,15 +98,15 @@ TEST(Databases, ACutThatIsAbandonedMayBeginAgainWhenItIsCleanedUp) {
   }
   size_t seen = 0;
   const auto count = [&](uint32_t, const Entry&) { ++seen; };
-  databases.begin_cut(CutKind::kDigest, count);
-  databases.advance_cut(CutKind::kDigest, 10);
+  databases.begin_scan(ScanKind::kDigest, count);
+  databases.advance_scan(ScanKind::kDigest, 10);
   databases.swap(0, 7);
-  databases.abandon_cut(CutKind::kDigest);
+  databases.abandon_scan(ScanKind::kDigest);
   while (databases.work_slice(10)) {
   }
   seen = 0;
-  databases.begin_cut(CutKind::kDigest, count);
-  while (databases.advance_cut(CutKind::kDigest, 10)) {
+  databases.begin_scan(ScanKind::kDigest, count);
+  while (databases.advance_scan(ScanKind::kDigest, 10)) {
   }
   EXPECT_EQ(seen, 2000u);
 }

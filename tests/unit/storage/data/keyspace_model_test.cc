@@ -263,7 +263,7 @@ class Comparison {
   Keyspace keyspace_;
   std::map<std::string, ModelValue> model_;
   struct Held {
-    Version version;
+    ValueRef version;
     std::string value;
   };
   std::array<Held, 30> held_;

@@ -1,6 +1,6 @@
 // Compares pages with simple containers, under random changes, while older versions are held.
 
-#include "storage/data/pages/pages.h"
+#include "storage/data/btree/btree.h"
 
 #include <gtest/gtest.h>
 
@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "storage/data/allocate.h"
-#include "storage/data/pages/packed_number.h"
+#include "storage/data/btree/packed_number.h"
 
 namespace raftkv::data {
 namespace {
@@ -21,13 +21,13 @@ namespace {
 using Pair = std::pair<std::string, std::string>;
 using Pairs = std::vector<Pair>;
 
-Pairs contents(const Pages& pages) {
+Pairs contents(const BTree& pages) {
   Pairs found;
   for (Cursor at = pages.first(); at; at.next()) found.emplace_back(at.key(), at.value());
   return found;
 }
 
-size_t pages_bytes(const Pages& pages) {
+size_t pages_bytes(const BTree& pages) {
   size_t bytes = 0;
   for (Cursor at = pages.first(); at; at.next()) bytes += at.key().size() + at.value().size();
   return bytes;
@@ -64,7 +64,7 @@ class Random {
 // Held versions, each with the contents that it must keep.
 class Held {
  public:
-  void hold(const Pages& pages, Pairs expected) {
+  void hold(const BTree& pages, Pairs expected) {
     versions_.emplace_back(pages.hold(), std::move(expected));
   }
   void look_at(Random& random) {
@@ -76,7 +76,7 @@ class Held {
   }
 
  private:
-  std::vector<std::pair<Pages, Pairs>> versions_;
+  std::vector<std::pair<BTree, Pairs>> versions_;
 };
 
 // --- by key ------------------------------------------------------------------------------------
@@ -128,8 +128,8 @@ class OrderedPages : public testing::TestWithParam<Form> {
   void erase_range(Random& random) {
     const uint64_t first = random.below(model_.size() + 1);
     const uint64_t number = random.below(model_.size() + 1 - first);
-    Trash trash;
-    pages_.erase(first, number, trash);
+    LazyFreeQueue lazy_free;
+    pages_.erase(first, number, lazy_free);
     const auto begin = std::next(model_.begin(), static_cast<ptrdiff_t>(first));
     model_.erase(begin, std::next(begin, static_cast<ptrdiff_t>(number)));
   }
@@ -150,7 +150,7 @@ class OrderedPages : public testing::TestWithParam<Form> {
     ASSERT_EQ(pages_.at(from.rank()).key(), next->first);
   }
 
-  Pages pages_{GetParam()};
+  BTree pages_{GetParam()};
   Model model_{ByOrder{GetParam().order}};
 };
 
@@ -194,11 +194,11 @@ INSTANTIATE_TEST_SUITE_P(Forms, OrderedPages,
 
 // --- by place ----------------------------------------------------------------------------------
 
-TEST(Pages, DoAsAVectorDoesAndVersionsStayAsTheyWere) {
+TEST(BTree, DoAsAVectorDoesAndVersionsStayAsTheyWere) {
   for (const uint64_t size : {3, 100, 2'000, 10'000}) {
     SCOPED_TRACE(size);
     Random random(size);
-    Pages pages(Form{Order::kPlace, ValueForm::kNone});
+    BTree pages(Form{Order::kPlace, ValueForm::kNone});
     Pairs model;
     Held held;
     for (uint64_t step = 0; step < 3 * size + 1'000; ++step) {
@@ -217,8 +217,8 @@ TEST(Pages, DoAsAVectorDoesAndVersionsStayAsTheyWere) {
       } else {
         const uint64_t most = random.one_in(100) ? model.size() : 3;
         const uint64_t number = std::min(model.size() - rank, random.below(most + 1));
-        Trash trash;
-        pages.erase(rank, number, trash);
+        LazyFreeQueue lazy_free;
+        pages.erase(rank, number, lazy_free);
         model.erase(at, at + static_cast<ptrdiff_t>(number));
       }
       ASSERT_EQ(pages.size(), model.size());
@@ -232,16 +232,16 @@ TEST(Pages, DoAsAVectorDoesAndVersionsStayAsTheyWere) {
 }
 
 // Most containers are one such page.
-TEST(Pages, AFewRecordsTakeTwoBytesEachAndAHeader) {
+TEST(BTree, AFewRecordsTakeTwoBytesEachAndAHeader) {
   for (const size_t records : {1, 5, 10, 50}) {
-    Pages pages(Form{Order::kInserted, ValueForm::kNone}, {"0123456789"});
+    BTree pages(Form{Order::kInserted, ValueForm::kNone}, {"0123456789"});
     for (size_t i = 0; i < records; ++i) pages.put({"012345678" + std::to_string(i)});
     EXPECT_EQ(pages.memory(), good_size(8 + 2 * records + pages_bytes(pages))) << records;
   }
 }
 
-TEST(Pages, SmallOnesKeepTheOrderOfInsertionAndFindKeys) {
-  Pages pages(Form{Order::kInserted, ValueForm::kAny});
+TEST(BTree, SmallOnesKeepTheOrderOfInsertionAndFindKeys) {
+  BTree pages(Form{Order::kInserted, ValueForm::kAny});
   Pairs model;
   Random random(7);
   for (int i = 0; i < 512; ++i) {
@@ -260,20 +260,20 @@ TEST(Pages, SmallOnesKeepTheOrderOfInsertionAndFindKeys) {
   EXPECT_EQ(pages.problem(), "");
 }
 
-TEST(Pages, WhatIsAppendedFillsItsPages) {
-  Pages list(Form{Order::kPlace, ValueForm::kNone});
+TEST(BTree, WhatIsAppendedFillsItsPages) {
+  BTree list(Form{Order::kPlace, ValueForm::kNone});
   constexpr size_t kElements = 100'000;
   for (size_t i = 0; i < kElements; ++i) list.insert(i, {"0123456789"});
   EXPECT_EQ(list.problem(), "");
   EXPECT_LT(list.memory(), 13 * kElements);
-  Pages pushed(Form{Order::kPlace, ValueForm::kNone});
+  BTree pushed(Form{Order::kPlace, ValueForm::kNone});
   for (size_t i = 0; i < kElements; ++i) pushed.insert(0, {"0123456789"});
   EXPECT_EQ(pushed.problem(), "");
   EXPECT_LT(pushed.memory(), 13 * kElements);
 }
 
-TEST(Pages, ErasedRecordsGiveTheirMemoryBack) {
-  Pages pages(Form{Order::kHash, ValueForm::kAny});
+TEST(BTree, ErasedRecordsGiveTheirMemoryBack) {
+  BTree pages(Form{Order::kHash, ValueForm::kAny});
   for (int i = 0; i < 50'000; ++i) pages.put({std::to_string(i), "value"});
   const size_t full = pages.memory();
   for (int i = 0; i < 50'000; ++i) {
@@ -284,8 +284,8 @@ TEST(Pages, ErasedRecordsGiveTheirMemoryBack) {
 }
 
 // The writer of a snapshot does this while the dataset changes. ThreadSanitizer checks this test.
-TEST(Pages, OtherThreadsReadVersionsAndGiveThemBack) {
-  Pages pages(Form{Order::kHash, ValueForm::kAny});
+TEST(BTree, OtherThreadsReadVersionsAndGiveThemBack) {
+  BTree pages(Form{Order::kHash, ValueForm::kAny});
   const auto write = [&](int round) {
     for (int i = 0; i < 5'000; ++i) pages.put({std::to_string(i), std::to_string(round)});
     pages.put({"long", std::string(2'000, static_cast<char>('a' + round))});
@@ -306,20 +306,20 @@ TEST(Pages, OtherThreadsReadVersionsAndGiveThemBack) {
   EXPECT_EQ(pages.problem(), "");
 }
 
-TEST(Pages, TrashIsFreedLittleByLittle) {
-  Pages pages(Form{Order::kHash, ValueForm::kNone});
+TEST(BTree, TrashIsFreedLittleByLittle) {
+  BTree pages(Form{Order::kHash, ValueForm::kNone});
   for (int i = 0; i < 100'000; ++i) pages.put({std::to_string(i)});
-  const Pages held = pages.hold();
-  Trash trash;
-  pages.throw_away(trash);
-  EXPECT_TRUE(trash.empty()) << "what is held stays";
+  const BTree held = pages.hold();
+  LazyFreeQueue lazy_free;
+  pages.throw_away(lazy_free);
+  EXPECT_TRUE(lazy_free.empty()) << "what is held stays";
   EXPECT_EQ(pages.size(), 0u);
   EXPECT_EQ(held.size(), 100'000u);
-  Pages again = held.hold();
+  BTree again = held.hold();
   again.put({"another"});
-  again.throw_away(trash);
+  again.throw_away(lazy_free);
   size_t slices = 0;
-  for (; !trash.empty(); ++slices) trash.free_some(1);
+  for (; !lazy_free.empty(); ++slices) lazy_free.free_some(1);
   EXPECT_GE(slices, 2u);
   EXPECT_EQ(held.size(), 100'000u);
   EXPECT_EQ(held.problem(), "");

@@ -18,7 +18,7 @@ using FieldList = std::vector<std::pair<std::string, std::string>>;
 
 class StreamWorld {
  public:
-  explicit StreamWorld(uint64_t seed) : random_(seed), editor(trees, trash) {}
+  explicit StreamWorld(uint64_t seed) : random_(seed), editor(trees, lazy_free) {}
 
   uint64_t below(uint64_t limit) { return random_() % limit; }
 
@@ -41,13 +41,13 @@ class StreamWorld {
   }
 
   void expect_in_order() const {
-    for (const Pages& tree : trees) ASSERT_EQ(tree.problem(), "");
+    for (const BTree& tree : trees) ASSERT_EQ(tree.problem(), "");
   }
 
  private:
   std::mt19937_64 random_;
   Trees trees;
-  Trash trash;
+  LazyFreeQueue lazy_free;
 
  public:
   Stream::Editor editor;
@@ -140,8 +140,8 @@ TEST(StreamType, KeepsTheNamesOfTheFirstEntryUntilNoneIsLeft) {
 TEST(StreamType, TakesLittleMemory) {
   constexpr size_t kEntries = 100'000;
   Trees trees;
-  Trash trash;
-  Stream::Editor stream(trees, trash);
+  LazyFreeQueue lazy_free;
+  Stream::Editor stream(trees, lazy_free);
   for (uint64_t i = 0; i < kEntries; ++i) {
     NewEntry entry(stream);
     entry.add({"temperature", std::to_string(10'000 + i % 1000)});

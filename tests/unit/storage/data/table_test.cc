@@ -109,7 +109,7 @@ TEST(Table, AReplacedEntryIsFoundInstead) {
 
 TEST(Table, DrainFreesEverythingInSlices) {
   Table table(6);
-  Trash trash;
+  LazyFreeQueue lazy_free;
   size_t bytes = 0;
   for (size_t i = 0; i < 20'000; ++i) put(table, key_of(i));
   table.for_each([&](const Entry& entry) { bytes += entry.memory(); });
@@ -117,7 +117,7 @@ TEST(Table, DrainFreesEverythingInSlices) {
   size_t slices = 0;
   while (!table.drained()) {
     const size_t before = table.size();
-    freed += table.drain(10, trash);
+    freed += table.drain(10, lazy_free);
     ++slices;
     ASSERT_LE(before - table.size(), 10U * 40);
   }

@@ -25,7 +25,7 @@ namespace {
 template <typename T>
 class World {
  public:
-  explicit World(uint64_t seed) : random_(seed), editor(trees, trash) {}
+  explicit World(uint64_t seed) : random_(seed), editor(trees, lazy_free) {}
 
   uint64_t below(uint64_t limit) { return random_() % limit; }
   std::string word() {
@@ -40,7 +40,7 @@ class World {
  private:
   std::mt19937_64 random_;
   Trees trees;
-  Trash trash;
+  LazyFreeQueue lazy_free;
 
  public:
   typename T::Editor editor;

@@ -127,7 +127,7 @@ class UndoModel {
     if (choice < 11) return roll_back(random_() % (items_.size() + 1));
     if (choice < 13) return commit(random_() % (items_.size() + 1));
     if (choice < 15)
-      return continue_cut(random_() % 2 == 0 ? CutKind::kSnapshot : CutKind::kDigest);
+      return continue_cut(random_() % 2 == 0 ? ScanKind::kSnapshot : ScanKind::kDigest);
     leader_.work_slice(1);
   }
 
@@ -206,21 +206,21 @@ class UndoModel {
     }
   }
 
-  void continue_cut(CutKind kind) {
+  void continue_cut(ScanKind kind) {
     std::optional<DatasetState>& expected = expected_[static_cast<size_t>(kind)];
     DatasetState& seen = seen_[static_cast<size_t>(kind)];
     if (!expected) {
-      if (!leader_.cut_may_begin(kind)) return (void)leader_.work_slice(4);
+      if (!leader_.can_begin_scan(kind)) return (void)leader_.work_slice(4);
       commit(items_.size());
       expected = state_;
       seen.clear();
-      leader_.begin_cut(kind, [&seen](uint32_t database, const Entry& entry) {
+      leader_.begin_scan(kind, [&seen](uint32_t database, const Entry& entry) {
         EXPECT_TRUE(seen.emplace(std::pair(database, entry.key()), state_of(entry)).second);
       });
     } else if (random_() % 6 == 0) {
-      leader_.abandon_cut(kind);
+      leader_.abandon_scan(kind);
       expected.reset();
-    } else if (!leader_.advance_cut(kind, 6)) {
+    } else if (!leader_.advance_scan(kind, 6)) {
       ASSERT_EQ(seen, *expected);
       expected.reset();
       ++cuts_finished;
@@ -301,7 +301,7 @@ TEST_F(Undoing, LeavesAStringAloneThatAReaderHolds) {
   keyspace.set_string("k", std::string(1000, 'v'));
   const UndoLog::Position savepoint = begin();
   keyspace.write_range("k", 0, "new");
-  const Version held = data::hold(*find("k"));
+  const ValueRef held = data::hold(*find("k"));
   undo.roll_back(savepoint);
   EXPECT_EQ(held.string(), "new" + std::string(997, 'v'));
   EXPECT_EQ(data::hold(*find("k")).string(), std::string(1000, 'v'));
@@ -364,16 +364,16 @@ TEST_F(Undoing, KeepsAKeyOnlyOnceAfterASavepoint) {
 
 TEST_F(Undoing, OfAFlushBringsBackNoMarksOfAnAbandonedCut) {
   keyspace.set_string("k", "old");
-  keyspace.begin_cut(CutKind::kSnapshot, [](const Entry&) {});
+  keyspace.begin_scan(ScanKind::kSnapshot, [](const Entry&) {});
   keyspace.set_string("k", "marked");
   const UndoLog::Position savepoint = begin();
   keyspace.clear();
-  keyspace.abandon_cut(CutKind::kSnapshot);
+  keyspace.abandon_scan(ScanKind::kSnapshot);
   undo.roll_back(savepoint);
   while (keyspace.work_slice(10)) continue;
   int seen = 0;
-  keyspace.begin_cut(CutKind::kSnapshot, [&](const Entry&) { ++seen; });
-  while (keyspace.advance_cut(CutKind::kSnapshot, 10)) continue;
+  keyspace.begin_scan(ScanKind::kSnapshot, [&](const Entry&) { ++seen; });
+  while (keyspace.advance_scan(ScanKind::kSnapshot, 10)) continue;
   EXPECT_EQ(seen, 1);
 }
 
@@ -417,7 +417,7 @@ TEST_F(Undoing, AChangeWithoutARecordEndsTheProcessWhileOthersAreNotCommitted) {
   keyspace.set_string("k", "v");
   undo.set_recording(false);
   EXPECT_DEATH(keyspace.erase("k"), "a change without a record");
-  EXPECT_DEATH(keyspace.begin_cut(CutKind::kDigest, {}), "only committed state");
+  EXPECT_DEATH(keyspace.begin_scan(ScanKind::kDigest, {}), "only committed state");
 }
 
 }  // namespace

@@ -22,33 +22,33 @@ std::string_view value_of(const Keyspace& keyspace, std::string_view key) {
   return data::string_of(entry_of(keyspace, key), buffer);
 }
 
-Version hold(const Keyspace& keyspace, std::string_view key) {
+ValueRef hold(const Keyspace& keyspace, std::string_view key) {
   return data::hold(entry_of(keyspace, key));
 }
 
-TEST(Version, ALongValueIsHeldWhereItLies) {
+TEST(ValueRef, ALongValueIsHeldWhereItLies) {
   Keyspace keyspace(1);
   keyspace.set_string("k", std::string(kLong, 'a'));
-  const Version version = hold(keyspace, "k");
+  const ValueRef version = hold(keyspace, "k");
   EXPECT_EQ(version.string().data(), value_of(keyspace, "k").data());
-  const Version second = version;
+  const ValueRef second = version;
   EXPECT_EQ(second.string().data(), version.string().data());
 }
 
-TEST(Version, OfAShortValueIsTheSameText) {
+TEST(ValueRef, OfAShortValueIsTheSameText) {
   Keyspace keyspace(1);
   for (const std::string value : {"", "text", "-17", "18446744073709551616"}) {
     keyspace.set_string("k", value);
-    const Version version = hold(keyspace, "k");
+    const ValueRef version = hold(keyspace, "k");
     keyspace.set_string("k", "else");
     EXPECT_TRUE(version);
     EXPECT_EQ(version.string(), value);
   }
-  EXPECT_FALSE(Version());
-  EXPECT_EQ(Version().string(), "");
+  EXPECT_FALSE(ValueRef());
+  EXPECT_EQ(ValueRef().string(), "");
 }
 
-TEST(Version, StaysAsItIsWhateverIsWrittenToTheKey) {
+TEST(ValueRef, StaysAsItIsWhateverIsWrittenToTheKey) {
   struct Change {
     const char* name;
     void (*make)(Keyspace&);
@@ -84,16 +84,16 @@ TEST(Version, StaysAsItIsWhateverIsWrittenToTheKey) {
     Keyspace keyspace(1);
     const std::string value(kLong, 'a');
     keyspace.set_string("k", value);
-    const Version version = hold(keyspace, "k");
+    const ValueRef version = hold(keyspace, "k");
     change.make(keyspace);
     EXPECT_TRUE(version.string() == value);
   }
 }
 
-TEST(Version, AWriteBesideOneHasItsEffect) {
+TEST(ValueRef, AWriteBesideOneHasItsEffect) {
   Keyspace keyspace(1);
   keyspace.set_string("k", std::string(kLong, 'a'));
-  const Version version = hold(keyspace, "k");
+  const ValueRef version = hold(keyspace, "k");
   keyspace.write_range("k", 1, "b");
   keyspace.write_range("k", kLong + 1, "c");
   EXPECT_TRUE(value_of(keyspace, "k") ==
@@ -101,19 +101,19 @@ TEST(Version, AWriteBesideOneHasItsEffect) {
 }
 
 // Otherwise each later write to a large value would copy it.
-TEST(Version, OnceItIsGivenBackTheValueIsWrittenToInPlace) {
+TEST(ValueRef, OnceItIsGivenBackTheValueIsWrittenToInPlace) {
   Keyspace keyspace(1);
   keyspace.set_string("k", std::string(kLong, 'a'));
   const char* const place = value_of(keyspace, "k").data();
   {
-    const Version version = hold(keyspace, "k");
-    Version moved = version;
-    moved = Version();
+    const ValueRef version = hold(keyspace, "k");
+    ValueRef moved = version;
+    moved = ValueRef();
   }
   keyspace.write_range("k", 1, "b");
   EXPECT_EQ(value_of(keyspace, "k").data(), place);
 
-  const Version version = hold(keyspace, "k");
+  const ValueRef version = hold(keyspace, "k");
   keyspace.write_range("k", 1, "c");
   const char* const copy = value_of(keyspace, "k").data();
   EXPECT_NE(copy, place);
@@ -121,7 +121,7 @@ TEST(Version, OnceItIsGivenBackTheValueIsWrittenToInPlace) {
   EXPECT_EQ(value_of(keyspace, "k").data(), copy);
 }
 
-TEST(Version, ACopiedKeySharesItsValueAndCountsItsOwnBytes) {
+TEST(ValueRef, ACopiedKeySharesItsValueAndCountsItsOwnBytes) {
   Keyspace keyspace(1);
   const std::string value(kLong, 'a');
   keyspace.set_string("k", value);
@@ -141,13 +141,13 @@ TEST(Version, ACopiedKeySharesItsValueAndCountsItsOwnBytes) {
   EXPECT_EQ(keyspace.memory_used(), before);
 }
 
-TEST(Version, IsReadAndGivenBackByAnotherThreadWhileTheKeyIsWrittenTo) {
+TEST(ValueRef, IsReadAndGivenBackByAnotherThreadWhileTheKeyIsWrittenTo) {
   Keyspace keyspace(1);
   keyspace.set_string("k", std::string(kLong, 'a'));
   for (int i = 0; i < 100; ++i) {
     const std::string expected(value_of(keyspace, "k"));
     std::thread reader([&expected, version = hold(keyspace, "k")] {
-      const Version copy = version;
+      const ValueRef copy = version;
       EXPECT_TRUE(copy.string() == expected);
     });
     const size_t place = static_cast<size_t>(i) * 997 % kLong;

@@ -14,17 +14,17 @@ using data::Hash;
 
 using Fields = std::vector<std::pair<std::string, std::string>>;
 
-Fields fields_of(const data::Version& value) {
+Fields fields_of(const data::ValueRef& value) {
   Fields fields;
   const auto hash = data::view_of<Hash>(value);
   for (data::Cursor at = hash.first(); at; at.next()) fields.emplace_back(at.key(), at.value());
   return fields;
 }
 
-data::Version restored(const std::string& body) {
+data::ValueRef restored(const std::string& body) {
   const auto value = storage::restore_value(with_checksum(body + "\x0a\0"s));
   EXPECT_TRUE(value.has_value()) << value.error().text;
-  return value ? *value : data::Version();
+  return value ? *value : data::ValueRef();
 }
 
 std::string hash_error(const std::string& body) {

@@ -17,11 +17,11 @@ using data::ListEnd;
 TEST(ListCodec, AVeryLongElementStandsAlone) {
   const std::string elements[] = {"a", std::string((size_t{64} << 20) + 1, 'x'), "b", "c"};
   data::Trees trees;
-  data::Trash trash;
-  List::Editor list(trees, trash);
+  data::LazyFreeQueue lazy_free;
+  List::Editor list(trees, lazy_free);
   for (const std::string& element : elements) list.push(ListEnd::kTail, element);
   const std::string payload =
-      storage::dump_value(data::Version(data::Type::kList, std::move(trees))).str();
+      storage::dump_value(data::ValueRef(data::Type::kList, std::move(trees))).str();
   constexpr char kPlain = 1;
   EXPECT_EQ(payload[1], 3) << "parts";
   EXPECT_EQ(payload[payload.find("a") + 3], kPlain);

@@ -14,7 +14,7 @@
 #include <utility>
 #include <vector>
 
-#include "storage/snapshot/snapshot_cut_job.h"
+#include "storage/snapshot/snapshot_job.h"
 #include "storage/snapshot/snapshot_loader.h"
 
 namespace raftkv::test {
@@ -42,8 +42,8 @@ class TempDir {
 
 inline const std::string kCluster(40, 'c');
 
-inline storage::SnapshotFacts facts(raft::Index index, raft::Term term) {
-  storage::SnapshotFacts facts;
+inline storage::SnapshotHeader facts(raft::Index index, raft::Term term) {
+  storage::SnapshotHeader facts;
   facts.meta.index = index;
   facts.meta.term = term;
   facts.meta.time_us = 1'700'000'000'000'000 + index;
@@ -61,22 +61,22 @@ class Rows final : public storage::SnapshotPart {
       : name_(std::move(name)), rows_(std::move(rows)) {}
 
   std::string_view name() const override { return name_; }
-  void begin_cut(Take take) override {
+  void begin_scan(Take take) override {
     take_ = std::move(take);
     passed_ = 0;
   }
-  bool advance_cut(size_t steps) override {
+  bool advance_scan(size_t steps) override {
     for (; steps > 0 && passed_ < rows_.size(); --steps) take_(rows_[passed_++]);
     if (passed_ < rows_.size()) return true;
-    abandon_cut();
+    abandon_scan();
     return false;
   }
-  void abandon_cut() override { take_ = nullptr; }
+  void abandon_scan() override { take_ = nullptr; }
   bool cut_runs() const { return take_ != nullptr; }
   // A row must be handed over before it changes. For simplicity, this hands over all rows that are
   // left.
   void replace(std::vector<std::string> rows) {
-    while (cut_runs()) advance_cut(rows_.size() + 1);
+    while (cut_runs()) advance_scan(rows_.size() + 1);
     rows_ = std::move(rows);
   }
   std::string joined() const {
@@ -130,8 +130,8 @@ inline void wait_until(const std::function<bool()>& condition) {
 }
 
 // Lets the job write until it ends.
-inline void finish(storage::SnapshotCutJob& job) {
-  using State = storage::SnapshotCutJob::State;
+inline void finish(storage::SnapshotJob& job) {
+  using State = storage::SnapshotJob::State;
   wait_until([&] {
     while (job.advance(100)) {
     }

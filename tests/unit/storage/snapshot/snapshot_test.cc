@@ -6,7 +6,7 @@
 #include <random>
 
 #include "storage/snapshot/rdb_reader.h"
-#include "storage/snapshot/snapshot_cut_job.h"
+#include "storage/snapshot/snapshot_job.h"
 #include "storage/snapshot/snapshot_directory.h"
 #include "storage/snapshot/snapshot_loader.h"
 #include "storage/snapshot/snapshot_memory.h"
@@ -20,8 +20,8 @@ namespace {
 using data::Databases;
 using data::Keyspace;
 using storage::load_snapshot;
-using storage::SnapshotCutJob;
-using storage::SnapshotCutOptions;
+using storage::SnapshotJob;
+using storage::SnapshotJobOptions;
 using storage::SnapshotDirectory;
 using storage::SnapshotLoader;
 using storage::SnapshotMemory;
@@ -29,10 +29,10 @@ using storage::SnapshotStore;
 using storage::verify_snapshot;
 using testing::HasSubstr;
 using testing::IsEmpty;
-using State = SnapshotCutJob::State;
+using State = SnapshotJob::State;
 
-void take_snapshot(Databases& databases, SnapshotStore& store, const storage::SnapshotFacts& of) {
-  SnapshotCutJob job(databases, store, of);
+void take_snapshot(Databases& databases, SnapshotStore& store, const storage::SnapshotHeader& of) {
+  SnapshotJob job(databases, store, of);
   finish(job);
   ASSERT_EQ(job.state(), State::kDone) << job.error();
 }
@@ -52,7 +52,7 @@ TEST(Snapshot, WhatWasSavedIsLoadedWithItsFacts) {
     Databases databases(count);
     Keyspace& keyspace = databases.at(0);
     fill(keyspace, count);
-    const storage::SnapshotFacts of = facts(100 + count, 7);
+    const storage::SnapshotHeader of = facts(100 + count, 7);
     take_snapshot(databases, *store, of);
     const auto file = *store->open(id_of(100 + count, 7));
     auto loaded = load_snapshot(*file, id_of(100 + count, 7), kCluster);
@@ -70,7 +70,7 @@ TEST(Snapshot, WhatWasSavedIsLoadedWithItsFacts) {
 TEST(Snapshot, ANodeThatDoesNotKnowItsGroupHasNone) {
   SnapshotMemory store;
   Databases databases(1);
-  storage::SnapshotFacts of = facts(1, 1);
+  storage::SnapshotHeader of = facts(1, 1);
   of.meta.membership = {};
   take_snapshot(databases, store, of);
   EXPECT_EQ(verify_snapshot(**store.open(id_of(1, 1)), id_of(1, 1), kCluster), of);
@@ -86,9 +86,9 @@ TEST(Snapshot, HoldsEachKeyInItsDatabaseAlsoOnesThatAreWrittenToMeanwhile) {
   }
   databases.at(5);
   const Keyspace::Digest before = databases.digest(0);
-  storage::SnapshotFacts of = facts(10, 1);
+  storage::SnapshotHeader of = facts(10, 1);
   of.databases = 1001;
-  SnapshotCutJob job(databases, store, of);
+  SnapshotJob job(databases, store, of);
   for (int i = 0; i < 1000; i += 7) {
     databases.at(i % 2 == 0 ? 2 : 1000).set_string("key:" + std::to_string(i), "changed");
     if (i % 70 == 0) {
@@ -113,7 +113,7 @@ TEST(Snapshot, WritesDuringItAreNotInIt) {
   Keyspace& keyspace = databases.at(0);
   fill(keyspace, 30'000);
   const Dataset before = dataset_of(keyspace);
-  SnapshotCutJob job(databases, *store, facts(10, 1), {.block_bytes = 4096});
+  SnapshotJob job(databases, *store, facts(10, 1), {.block_bytes = 4096});
   std::mt19937_64 random(1);
   wait_until([&] {
     job.advance(100);
@@ -155,7 +155,7 @@ TEST(Snapshot, APartThatIsNoKeyIsWrittenInPiecesWhateverItsSize) {
   Rows small("small", {std::string("\0\x01", 2), "", "12345678"});
   Rows large("large", std::vector<std::string>(50, std::string(100'000, 'x')));
   Rows one_row("one-row", {std::string(3'000'001, 'y')});
-  SnapshotCutJob job(databases, store, facts(10, 1), {}, {&empty, &small, &large, &one_row});
+  SnapshotJob job(databases, store, facts(10, 1), {}, {&empty, &small, &large, &one_row});
   finish(job);
   ASSERT_EQ(job.state(), State::kDone) << job.error();
   const auto file = *store.open(id_of(10, 1));
@@ -179,7 +179,7 @@ TEST(Snapshot, APartIsWrittenInSlicesAndIsWhatItWasWhenItBegan) {
   Rows part("part", std::vector<std::string>(1000, "as it was;"));
   const std::string before = part.joined();
   const Dataset keys_before = dataset_of(keyspace);
-  SnapshotCutJob job(databases, store, facts(10, 1), {}, {&part});
+  SnapshotJob job(databases, store, facts(10, 1), {}, {&part});
   EXPECT_TRUE(job.advance(100));
   EXPECT_TRUE(part.cut_runs());
   EXPECT_EQ(job.keys_done(), 0u);
@@ -199,14 +199,14 @@ TEST(Snapshot, OneThatFailsEndsTheCutsOfItsParts) {
   Databases databases(1);
   Rows part("part", std::vector<std::string>(1000, "row"));
   {
-    SnapshotCutJob job(databases, store, facts(10, 1), {}, {&part});
+    SnapshotJob job(databases, store, facts(10, 1), {}, {&part});
     job.advance(1);
     job.abandon();
     EXPECT_FALSE(part.cut_runs());
   }
   while (databases.work_slice(100)) {
   }
-  { const SnapshotCutJob ended_with_its_owner(databases, store, facts(11, 1), {}, {&part}); }
+  { const SnapshotJob ended_with_its_owner(databases, store, facts(11, 1), {}, {&part}); }
   EXPECT_FALSE(part.cut_runs());
 }
 
@@ -216,9 +216,9 @@ TEST(Snapshot, WaitsForTheDiskAndStallsWhenOldValuesPileUp) {
   Keyspace& keyspace = databases.at(0);
   fill(keyspace, 5000);
   const Dataset before = dataset_of(keyspace);
-  SnapshotCutOptions options = {.block_bytes = 1000, .backlog_bytes_max = 60'000};
+  SnapshotJobOptions options = {.block_bytes = 1000, .backlog_bytes_max = 60'000};
   options.writer.queue_bytes = 10'000;
-  SnapshotCutJob job(databases, store, facts(10, 1), options);
+  SnapshotJob job(databases, store, facts(10, 1), options);
   while (job.advance(100)) {
   }
   // The walk stops by itself when the writer has no room.
@@ -253,9 +253,9 @@ TEST(Snapshot, LargeValuesAreHeldAndNotCopiedWhenTheyAreWrittenTo) {
     keyspace.set_string("key:" + std::to_string(i), std::string(100'000 + i, 'a'));
   }
   const Dataset before = dataset_of(keyspace);
-  SnapshotCutOptions options = {.block_bytes = 1000, .backlog_bytes_max = 60'000};
+  SnapshotJobOptions options = {.block_bytes = 1000, .backlog_bytes_max = 60'000};
   options.writer.queue_bytes = 10'000;
-  SnapshotCutJob job(databases, store, facts(10, 1), options);
+  SnapshotJob job(databases, store, facts(10, 1), options);
   for (size_t i = 0; i < 20; ++i) keyspace.write_range("key:" + std::to_string(i), 7, "x");
   EXPECT_EQ(job.keys_done(), 20u);
   EXPECT_LT(job.backlog_bytes(), 3000u);
@@ -279,7 +279,7 @@ TEST(Snapshot, LargeValuesAreReadByTheWriterWhileTheyAreWrittenTo) {
     keyspace.set_string("key:" + std::to_string(i), value);
   }
   const Dataset before = dataset_of(keyspace);
-  SnapshotCutJob job(databases, *store, facts(10, 1));
+  SnapshotJob job(databases, *store, facts(10, 1));
   wait_until([&] {
     job.advance(1);
     for (size_t i = 0; i < 50; i += 7) {
@@ -296,9 +296,9 @@ TEST(Snapshot, ASliceEndsAtItsLimitOfBytes) {
   Databases databases(1);
   Keyspace& keyspace = databases.at(0);
   for (int i = 0; i < 1000; ++i) keyspace.set_string(std::to_string(i), std::string(10'000, 'x'));
-  SnapshotCutOptions options;
+  SnapshotJobOptions options;
   options.slice_bytes = 100'000;
-  SnapshotCutJob job(databases, store, facts(10, 1), options);
+  SnapshotJob job(databases, store, facts(10, 1), options);
   EXPECT_TRUE(job.advance(1'000'000));
   EXPECT_LT(job.keys_done(), 70u);
 }
@@ -309,7 +309,7 @@ TEST(Snapshot, ADiskThatFailsEndsItAndTheNextOneIsWhole) {
   Keyspace& keyspace = databases.at(0);
   fill(keyspace, 5000);
   {
-    SnapshotCutJob job(databases, store, facts(10, 1), {.block_bytes = 1000});
+    SnapshotJob job(databases, store, facts(10, 1), {.block_bytes = 1000});
     job.advance(100);
     for (int i = 0; i < 100; ++i) keyspace.set_string("key:" + std::to_string(i), "changed");
     store.fail_next_write("disk full");
@@ -317,7 +317,7 @@ TEST(Snapshot, ADiskThatFailsEndsItAndTheNextOneIsWhole) {
     EXPECT_EQ(job.state(), State::kFailed);
     EXPECT_EQ(job.error(), "disk full");
   }
-  EXPECT_FALSE(keyspace.cut_runs(data::CutKind::kSnapshot));
+  EXPECT_FALSE(keyspace.cut_runs(data::ScanKind::kSnapshot));
   while (databases.work_slice(100)) {
   }
   take_snapshot(databases, store, facts(11, 1));
@@ -332,7 +332,7 @@ TEST(Snapshot, AnAbandonedOneLeavesNothing) {
   Keyspace& keyspace = databases.at(0);
   fill(keyspace, 5000);
   {
-    SnapshotCutJob job(databases, *store, facts(10, 1));
+    SnapshotJob job(databases, *store, facts(10, 1));
     job.advance(100);
     job.abandon();
     EXPECT_EQ(job.state(), State::kFailed);
@@ -343,9 +343,9 @@ TEST(Snapshot, AnAbandonedOneLeavesNothing) {
   {
     while (databases.work_slice(100)) {
     }
-    const SnapshotCutJob ended_with_its_owner(databases, *store, facts(11, 1));
+    const SnapshotJob ended_with_its_owner(databases, *store, facts(11, 1));
   }
-  EXPECT_FALSE(keyspace.cut_runs(data::CutKind::kSnapshot));
+  EXPECT_FALSE(keyspace.cut_runs(data::ScanKind::kSnapshot));
   EXPECT_TRUE(std::filesystem::is_empty(dir / "snapshots"));
 }
 

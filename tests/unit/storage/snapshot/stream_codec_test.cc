@@ -42,7 +42,7 @@ std::string stream_of(Form form) {
   return body + "\x02"s + kId + kId2;
 }
 
-std::expected<data::Version, storage::PayloadError> restore(const std::string& body) {
+std::expected<data::ValueRef, storage::PayloadError> restore(const std::string& body) {
   // This string on the heap has exactly the right size, so a sanitizer notices each byte that is
   // read after its end.
   return storage::restore_value(with_checksum(body + "\x0b\0"s));
@@ -140,7 +140,7 @@ TEST(StreamCodec, SurvivesEveryChangedByte) {
       const auto value = restore(changed);
       if (!value) continue;
       ++accepted;
-      for (const data::Pages& tree : value->trees()) ASSERT_EQ(tree.problem(), "");
+      for (const data::BTree& tree : value->trees()) ASSERT_EQ(tree.problem(), "");
       const auto again = storage::restore_value(storage::dump_value(*value).str());
       ASSERT_TRUE(again.has_value()) << at << ": " << again.error().text;
       ASSERT_EQ(text_of(data::view_of<Stream>(*again)), text_of(data::view_of<Stream>(*value)));

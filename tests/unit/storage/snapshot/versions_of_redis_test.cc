@@ -18,7 +18,7 @@ namespace {
 class VersionsOfRedis : public testing::Test {
  protected:
   // Also checks that each beginning of `body` is refused.
-  static data::Version read(const std::string& body, char version) {
+  static data::ValueRef read(const std::string& body, char version) {
     const auto restore = [&](size_t size) {
       return storage::restore_value(with_checksum(body.substr(0, size) + version + '\0'));
     };
@@ -26,14 +26,14 @@ class VersionsOfRedis : public testing::Test {
     return restore(body.size()).value();
   }
 
-  static std::string list_text(const data::Version& value) {
+  static std::string list_text(const data::ValueRef& value) {
     std::string text;
     const auto list = data::view_of<data::List>(value);
     for (data::Cursor at = list.at(0); at; at.next()) text += std::string(at.key()) + " ";
     return text;
   }
 
-  static std::string sorted_set_text(const data::Version& value) {
+  static std::string sorted_set_text(const data::ValueRef& value) {
     std::string text;
     const auto set = data::view_of<data::SortedSet>(value);
     for (auto at = set.at(0); at; at.next()) {
@@ -63,7 +63,7 @@ TEST_F(VersionsOfRedis, SortedSetsWithScoresAsTextAreRead) {
 }
 
 TEST_F(VersionsOfRedis, SetsInListpacksAreRead) {
-  const data::Version value = read("\x14\x0c\x0c\0\0\0\x02\0\x81x\x02\x07\x01\xff"s, 11);
+  const data::ValueRef value = read("\x14\x0c\x0c\0\0\0\x02\0\x81x\x02\x07\x01\xff"s, 11);
   const auto set = data::view_of<data::Set>(value);
   EXPECT_EQ(set.size(), 2u);
   EXPECT_TRUE(set.has("x"));
@@ -80,7 +80,7 @@ TEST_F(VersionsOfRedis, HashesInTheFormsForTtlsAreReadIfNoFieldHasOne) {
       {"\x18" + earliest + "\x02\0\x01y\x01v\0"s + field, 12, 2},
       {"\x19" + earliest + listpack, 12, 1}};
   for (const auto& [body, version, fields] : kForms) {
-    const data::Version value = read(body, version);
+    const data::ValueRef value = read(body, version);
     EXPECT_EQ(data::view_of<data::Hash>(value).size(), fields);
   }
 }

@@ -1,0 +1,27 @@
+// The sizes of the databases, for INFO and its relatives.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <vector>
+
+#include "server/command/table/host.h"
+
+namespace raftkv::server {
+
+struct DatabaseStats {
+  uint32_t number = 0;
+  size_t keys = 0;
+  size_t keys_with_expiry = 0;
+  uint64_t average_ttl_ms = 0;    // of the keys with expiry
+  size_t hashes_with_expiry = 0;  // of fields
+};
+
+struct DatasetStats {
+  size_t memory_used = 0;
+  std::vector<DatabaseStats> databases;  // those that hold keys, in order
+};
+
+DatasetStats facts_of(const Host& host);
+
+}  // namespace raftkv::server

@@ -1,0 +1,70 @@
+// Facts that only the process knows, in addition to those that commands get from a Host.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/histogram.h"
+#include "server/stats/event_log.h"
+
+namespace raftkv::server {
+
+// This node's connection to another member.
+struct PeerLink {
+  uint64_t id = 0;
+  bool connected = false;
+  uint64_t round_trip_us = 0;  // 0: not measured
+  std::string last_error{};    // why it is not connected
+};
+
+// Of the ports for clients.
+struct TlsStatus {
+  uint64_t expiry_s = 0;       // Unix time at which the certificate in force ends; 0: TLS is off
+  std::string reload_error{};  // why the present files are not in force; empty: they are
+  uint64_t failures = 0;       // TlsPolicy::failures
+  uint64_t plain_clients = 0;  // connections without TLS
+};
+
+// See NodeReport::flush_index.
+struct FlushStatus {
+  uint64_t index = 0;
+  uint64_t keys = 0;
+  uint64_t age_s = 0;
+};
+
+// Why a node with a name has no id yet, as in Applicant::Decision. Both are empty if it has one.
+struct ApplicationStats {
+  std::string what{};
+  std::string advice{};
+};
+
+struct ProcessStatus {
+  bool stopping = false;
+  // From a client's request until its reply leaves; of each connection one request at a time.
+  DurationHistogram replies;
+  DurationHistogram turns;       // of the loop: while one lasts, everybody waits
+  uint64_t disk_free_bytes = 0;  // where the data directory is, for all who write there
+  uint64_t sync_us = 0;          // of all syncs of the log together
+  uint64_t resident_bytes = 0;   // of the process
+  uint64_t usable_bytes = 0;     // memory that it may take
+  uint64_t differed_s = 0;       // Unix time at which its data were found to differ, 0: never
+  uint64_t clients_fit = 0;      // connections for which it may open enough files
+  std::string machine{};         // the same for all nodes on one machine
+  bool open_to_network = false;  // no password keeps other machines out
+  bool admits_operator = false;  // it has a password for the user `operator`
+  std::string proxy_error{};     // StandalonePort::proxy_error()
+  std::string reload_error{};    // why the last SIGHUP was refused; empty: it was not
+  TlsStatus tls{};
+  std::vector<PeerLink> links{};
+  std::string data_dir{};  // an absolute path
+  FlushStatus flush{};
+  std::optional<uint64_t> backup_age_s{};  // nothing: there was no backup
+  // Until the cluster is founded: for which nodes this one waits, and why. Empty afterwards.
+  std::string awaited_founders{};
+  ApplicationStats application{};
+  EventLog events;
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,142 @@
+#include "server/peer/handshake.h"
+
+#include <fmt/format.h>
+#include <openssl/crypto.h>
+#include <openssl/evp.h>
+#include <openssl/hmac.h>
+#include <openssl/rand.h>
+
+#include <algorithm>
+#include <initializer_list>
+#include <utility>
+
+#include "base/check.h"
+#include "base/wire.h"
+#include "server/peer/fault.h"
+
+namespace raftkv::server {
+namespace {
+
+constexpr size_t kProofBytes = 32;
+// These labels keep the proofs apart: a side's proof can't be sent back as that of the other side,
+// and a refusal can't pass for a welcome.
+constexpr std::string_view kDialler = "dialler";
+constexpr std::string_view kWelcomes = "welcome";
+constexpr std::string_view kRefuses = "refusal";
+
+constexpr std::string_view kNoWords =
+    "it refuses us and does not say why, as two nodes do that have no secret in common; give both "
+    "the same --cluster_secret_file";
+
+std::string new_nonce() {
+  std::string nonce(kNonceBytes, '\0');
+  RAFTKV_CHECK(RAND_bytes(reinterpret_cast<unsigned char*>(nonce.data()), kNonceBytes) == 1,
+               "the system gives no random bytes");
+  return nonce;
+}
+
+// Each part goes in with its length, so that no other parts make the same bytes.
+std::string prove(std::string_view secret, std::initializer_list<std::string_view> parts) {
+  std::string said;
+  for (const std::string_view part : parts) {
+    put_fixed<uint64_t>(said, part.size());
+    said.append(part);
+  }
+  std::string proof(kProofBytes, '\0');
+  unsigned length = 0;
+  const unsigned char* const made =
+      HMAC(EVP_sha256(), secret.data(), static_cast<int>(secret.size()),
+           reinterpret_cast<const unsigned char*>(said.data()), said.size(),
+           reinterpret_cast<unsigned char*>(proof.data()), &length);
+  RAFTKV_CHECK(made != nullptr && length == kProofBytes, "OpenSSL makes no HMAC-SHA256");
+  return proof;
+}
+
+// Takes the same time wherever the two texts differ.
+bool equal(std::string_view one, std::string_view other) {
+  return one.size() == other.size() && CRYPTO_memcmp(one.data(), other.data(), one.size()) == 0;
+}
+
+}  // namespace
+
+// --- the dialler ------------------------------------------------------------------------------
+
+OutgoingHandshake::OutgoingHandshake(Hello hello, const std::vector<std::string>& secrets,
+                                   std::string channel)
+    : secret_(secrets.empty() ? new_nonce() : secrets.front()), channel_(std::move(channel)) {
+  hello.nonce = new_nonce();
+  encode_hello(hello, hello_);
+}
+
+std::expected<OutgoingHandshake::Step, Error> OutgoingHandshake::on_frame(const Frame& frame) {
+  if (frame.type == FrameType::kChallenge && challenge_.empty() && !frame.payload.empty()) {
+    challenge_ = frame.payload;
+    return Step{.proof = prove(secret_, {kDialler, channel_, hello_, challenge_})};
+  }
+  if (frame.type == FrameType::kRefusal) {
+    if (frame.payload.empty()) return make_error(ErrorCode::kRefused, std::string(kNoWords));
+    const auto words = proved(kRefuses, frame.payload);
+    if (!words) return make_error(ErrorCode::kRefused, words.error());
+    return make_error(ErrorCode::kRefused, std::string(kRefusedByPeer) + printable(*words));
+  }
+  if (frame.type == FrameType::kWelcome) {
+    const auto bytes = proved(kWelcomes, frame.payload);
+    if (!bytes) return make_error(ErrorCode::kCorruption, bytes.error());
+    auto hello = decode_hello(*bytes);
+    if (!hello) return make_error(ErrorCode::kCorruption, hello.error());
+    return Step{.welcome = std::move(*hello)};
+  }
+  return make_error(ErrorCode::kCorruption, fmt::format("it sent a frame of type {} out of place",
+                                                        static_cast<unsigned>(frame.type)));
+}
+
+// The bytes after the proof, if the proof is right.
+std::expected<std::string_view, std::string> OutgoingHandshake::proved(
+    std::string_view role, std::string_view payload) const {
+  const std::string_view proof = payload.substr(0, kProofBytes);
+  const std::string_view said = payload.substr(proof.size());
+  if (!challenge_.empty() &&
+      equal(proof, prove(secret_, {role, channel_, hello_, challenge_, said}))) {
+    return said;
+  }
+  return fault("it does not know the cluster's secret: somebody else answers at this address");
+}
+
+// --- the acceptor -----------------------------------------------------------------------------
+
+IncomingHandshake::IncomingHandshake(std::vector<std::string> secrets, std::string channel)
+    : secrets_(std::move(secrets)), channel_(std::move(channel)) {
+  if (secrets_.empty()) secrets_.push_back(new_nonce());
+}
+
+const std::string& IncomingHandshake::challenge(std::string_view hello) {
+  hello_ = hello;
+  challenge_ = new_nonce();
+  return challenge_;
+}
+
+std::expected<Hello, std::string> IncomingHandshake::check(std::string_view proof) {
+  const auto known = std::ranges::find_if(secrets_, [&](const std::string& secret) {
+    return equal(proof, prove(secret, {kDialler, channel_, hello_, challenge_}));
+  });
+  if (known == secrets_.end()) {
+    return fault(
+        "it does not know the cluster's secret: it is not a node of this cluster, or has another "
+        "--cluster_secret_file than this one");
+  }
+  secret_ = *known;
+  return decode_hello(hello_);
+}
+
+std::string IncomingHandshake::welcome(const Hello& own) const {
+  std::string said;
+  encode_hello(own, said);
+  return prove(secret_, {kWelcomes, channel_, hello_, challenge_, said}) + said;
+}
+
+std::string IncomingHandshake::refusal(std::string_view reason) const {
+  const std::string said = printable(reason);
+  return prove(secret_, {kRefuses, channel_, hello_, challenge_, said}) + said;
+}
+
+}  // namespace raftkv::server

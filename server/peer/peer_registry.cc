@@ -1,0 +1,552 @@
+#include "server/peer/peer_registry.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "base/check.h"
+#include "server/command/cluster/member_context.h"
+#include "server/peer/founding.h"
+
+namespace raftkv::server {
+namespace {
+
+constexpr size_t kGuestsMax = 16;
+// The first pong after a rival's hello may have been in flight when its sender crashed. The ping of
+// the second one was sent after that hello.
+constexpr int kPongsAsProof = 2;
+
+std::unexpected<std::string> refusal(std::string text) {
+  return std::unexpected(std::move(text));
+}
+
+// The address comes from the network, so only a host name or an IP address is allowed.
+bool can_be_dialled(const Hello& hello) {
+  return hello.node_id != 0 && hello.peer_port != 0 && !hello.peer_host.empty() &&
+         std::ranges::all_of(hello.peer_host, [](char c) { return c > ' ' && c <= '~'; });
+}
+
+bool same_address(const Member& one, const Member& other) {
+  return one.peer_host == other.peer_host && one.peer_port == other.peer_port;
+}
+
+// Only the addresses, as a hello has them.
+std::string address_text(const Member& member) {
+  return fmt::format("{}@{}", client_endpoint(member).to_string(),
+                     peer_endpoint(member).to_string());
+}
+
+std::optional<Member> parse_address(uint64_t id, const std::string& text) {
+  auto member = decode_member_context(id, text);
+  return member ? std::optional(*std::move(member)) : std::nullopt;
+}
+
+std::string second_process(uint64_t id) {
+  return fmt::format(
+      "node {} {}. After a crash of its machine this ends in a few seconds. Otherwise two copies "
+      "of its data directory are in use",
+      id, kSecondProcessRefusal);
+}
+
+// Whether `hello` is from another process with the same data directory.
+bool is_other_run(const Hello& hello, uint64_t incarnation, uint64_t run) {
+  return hello.incarnation == incarnation && hello.run != run && run != 0 && hello.run != 0;
+}
+
+// The flags of a node that was started alone may name 0.0.0.0.
+bool is_usable_hint(const Member& hint) {
+  return address_conflict({}, hint).empty();
+}
+
+// `known`: the sender as the log has it, or null.
+bool names_other_address(const Hello& hello, const Member* known) {
+  const auto hint = parse_address(hello.node_id, hello.listed_address);
+  return known != nullptr && hint && is_usable_hint(*hint) && !same_address(*known, *hint);
+}
+
+const Member* member_with_id(const std::vector<Member>& members, uint64_t id) {
+  const auto found = std::ranges::find(members, id, &Member::id);
+  return found == members.end() ? nullptr : &*found;
+}
+
+}  // namespace
+
+PeerRegistry::PeerRegistry(Options options) : options_(std::move(options)) {
+  follow(std::exchange(options_.members, {}), {});
+}
+
+void PeerRegistry::restore(const storage::Identity& identity) {
+  const std::vector<Member> first = first_members(identity, options_.listed);
+  founding_ = !identity.has_cluster();
+  if (!founding_) options_.cluster_id = identity.cluster_id;
+  options_.incarnation = identity.incarnation;
+  options_.joining = first.empty();
+  founders_ = founders_of(identity);
+  import_digest_ = identity.import_digest;
+  for (const Member& founder : first) {
+    founders_.try_emplace(founder.id, 0);
+    if (founder.id == self_id()) first_self_ = founder;
+  }
+  follow(first, {});
+  follow_own_address(false);
+}
+
+// Nobody dials a client port to check it. So if the peer address is the one in the log, another
+// client port counts only if this node listens on it.
+std::optional<Member> PeerRegistry::listed_self() const {
+  const Member* const flagged = member_with_id(options_.listed, self_id());
+  if (flagged == nullptr) return std::nullopt;
+  const Member* const own = member(self_id());
+  const bool outdated = own != nullptr && same_address(*own, *flagged) &&
+                        flagged->client_port != options_.self.client_port;
+  return outdated ? *own : *flagged;
+}
+
+const Member* PeerRegistry::member(uint64_t id) const {
+  const auto found = members_.find(id);
+  return found == members_.end() ? nullptr : &found->second;
+}
+
+bool PeerRegistry::waits_to_be_told() const {
+  return options_.joining &&
+         std::ranges::all_of(members_, [&](const auto& each) { return each.first == self_id(); });
+}
+
+bool PeerRegistry::set_members(const std::vector<Member>& members, const MembershipStatus& facts) {
+  const Member* const before = member(self_id());
+  const auto now = std::ranges::find(members, self_id(), &Member::id);
+  const bool moved =
+      before != nullptr && now != members.end() && address_text(*before) != address_text(*now);
+  follow(members, facts);
+  follow_own_address(moved);
+  if (facts.committed && !members.empty()) forget_former_members();
+  return moved;
+}
+
+// No peer tells the only member where it is reached. So its flags count, unless it listens at the
+// address in the log, or that address has been set by a change of members.
+void PeerRegistry::follow_own_address(bool moved) {
+  const Member* const own = member(self_id());
+  if (own == nullptr) return;
+  const bool alone = members_.size() == 1;
+  if (moved && own_address_ && (alone || same_address(*own_address_, *own))) own_address_.reset();
+  const Member* const flagged = member_with_id(options_.listed, self_id());
+  if (!alone || !first_self_ || flagged == nullptr) return;
+  const std::string logged = address_text(*own);
+  if (logged == address_text(*first_self_) && logged != address_text(options_.self)) {
+    own_address_ = *flagged;
+  }
+}
+
+void PeerRegistry::forget_former_members() {
+  std::erase_if(options_.known, [&](const auto& known) {
+    if (members_.contains(known.first)) return false;
+    if (options_.on_known) options_.on_known(known.first, std::nullopt);
+    return true;
+  });
+}
+
+void PeerRegistry::follow(const std::vector<Member>& members, const MembershipStatus& facts) {
+  for (const auto& [id, member] : std::exchange(members_, {})) removed_.insert(id);
+  for (const Member& member : members) {
+    RAFTKV_CHECK(members_.emplace(member.id, member).second,
+                 "two members have the id " + std::to_string(member.id));
+    removed_.erase(member.id);
+  }
+  index_ = facts.index;
+  committed_ = facts.committed;
+  if (committed_) committed_index_ = index_;
+  // A node that is not a member dials nobody. It only replies to nodes that are connected to it.
+  if (belongs()) {
+    for (const auto& [id, member] : members_) {
+      if (id != self_id()) peers_.try_emplace(id);
+    }
+  } else {
+    std::erase_if(peers_, [](const auto& peer) { return !peer.second.connected; });
+  }
+  for (auto& [id, peer] : peers_) settle(id, peer);
+}
+
+Hello PeerRegistry::hello(uint64_t target_id, Purpose purpose) const {
+  const Member* const own = member(self_id());
+  const Member& where = own == nullptr ? options_.self : *own;
+  Hello hello{.node_id = self_id(),
+              .incarnation = options_.incarnation,
+              .target_id = target_id,
+              .cluster_id = options_.cluster_id,
+              .purpose = purpose,
+              .client_host = where.client_host,
+              .client_port = where.client_port,
+              .peer_host = where.peer_host,
+              .peer_port = where.peer_port,
+              .run = options_.run,
+              .founders = founders_,
+              .list_digest = founding_ ? list_digest(options_.listed) : 0,
+              .import_digest = import_digest_};
+  if (const auto flagged = listed_self()) hello.listed_address = address_text(*flagged);
+  if (const Member* target = reachable_member(target_id)) {
+    hello.target_address = address_text(*target);
+  }
+  if (own != nullptr) {
+    hello.seat = Seat{.index = index_, .committed = committed_, .mark = own->mark};
+  }
+  return hello;
+}
+
+// --- founding ---------------------------------------------------------------------------------
+
+bool PeerRegistry::awaits(uint64_t id) const {
+  if (!founding_) return false;
+  const auto found = peers_.find(id);
+  if (found == peers_.end()) return false;
+  return !found->second.connected || found->second.answered_by != found->second.incarnation;
+}
+
+void PeerRegistry::found_if_complete() {
+  if (!founding_) return;
+  Founders founders = {{self_id(), options_.incarnation}};
+  for (const auto& [id, peer] : peers_) {
+    if (awaits(id)) return;
+    founders[id] = peer.incarnation;
+  }
+  found(founders, options_.cluster_id.empty() ? cluster_id_of(founders, import_digest_)
+                                              : options_.cluster_id);
+}
+
+void PeerRegistry::found(Founders founders, std::string cluster_id) {
+  options_.on_founded(founders, cluster_id);
+  founding_ = false;
+  founders_ = std::move(founders);
+  options_.cluster_id = std::move(cluster_id);
+}
+
+// --- judging ----------------------------------------------------------------------------------
+
+// Why two nodes can't work together, regardless of the membership.
+std::string PeerRegistry::misfit(const Hello& hello) const {
+  const Hello own = this->hello(hello.node_id, hello.purpose);
+  if (!common_version(hello, own)) {
+    return fmt::format(
+        "node {} speaks versions {} to {} of the peer protocol, node {} speaks {} to {}: run "
+        "programs "
+        "that have one in common, as raftkv-server --version tells",
+        hello.node_id, hello.lowest_version, hello.highest_version, self_id(), own.lowest_version,
+        own.highest_version);
+  }
+  if (std::string mismatch = cluster_mismatch(hello, own); !mismatch.empty()) return mismatch;
+  if (hello.node_id == self_id()) {
+    return fmt::format("two nodes claim the id {}", self_id());
+  }
+  if (hello.target_id != self_id()) {
+    return fmt::format("this is node {}, not node {}: the addresses of the members are mixed up",
+                       self_id(), hello.target_id);
+  }
+  if (hello.float_digits != own.float_digits) {
+    return fmt::format(
+        "node {} calculates with {} binary digits and node {} with {}, so INCRBYFLOAT would leave "
+        "them "
+        "with different data: all nodes of a cluster need the same kind of processor",
+        hello.node_id, hello.float_digits, self_id(), own.float_digits);
+  }
+  return "";
+}
+
+// A hello that fits and has a cluster names this node as a founder, if this node has none yet.
+std::expected<void, std::string> PeerRegistry::meet(const Hello& hello) {
+  if (std::string wrong = misfit(hello); !wrong.empty()) return refusal(std::move(wrong));
+  if (founding_ && !hello.founding()) found(hello.founders, hello.cluster_id);
+  return {};
+}
+
+bool PeerRegistry::is_second_process(const Hello& hello) const {
+  const auto found = peers_.find(hello.node_id);
+  if (found == peers_.end()) return false;
+  const Peer& peer = found->second;
+  return peer.connected && is_other_run(hello, peer.incarnation, peer.run);
+}
+
+// A member that has lost its data directory, and is started without other nodes in its flags,
+// founds a cluster at once. It learns of its mistake only when the other members dial it.
+bool PeerRegistry::is_claimed_by(const Hello& hello) const {
+  const bool alone =
+      founders_.size() == 1 && founders_.contains(self_id()) && belongs() && members_.size() == 1;
+  return alone && hello.seat && hello.target_id == self_id() && !hello.founding() &&
+         hello.cluster_id == options_.cluster_id && !hello.founders.empty() &&
+         hello.founders != founders_;
+}
+
+// Two processes with copies of one data directory could each vote in a term, and neither has all
+// entries that the member has acknowledged. But a restart looks the same while the old connection
+// has not timed out. So the second process is told to exit only after the first one has answered.
+// If both are new to this node, the one at the stored address is preferred.
+std::expected<void, std::string> PeerRegistry::judge_process(const Hello& hello, const Probe& probe) {
+  const auto found = peers_.find(hello.node_id);
+  if (found == peers_.end()) return {};
+  std::optional<Peer::Rival>& rival = found->second.rival;
+  const bool proved = rival && rival->pongs >= kPongsAsProof;
+  if (proved && rival->run == hello.run) {
+    return refusal(fmt::format("{} node {} runs twice, with two copies of its data directory",
+                               kDuplicateRefusal, hello.node_id));
+  }
+  const Hello* const stored = probe.welcome;
+  if (is_second_process(hello) ||
+      (stored != nullptr && is_other_run(hello, stored->incarnation, stored->run))) {
+    if (!rival || proved) rival = Peer::Rival{.run = hello.run};
+    return refusal(second_process(hello.node_id));
+  }
+  if (probe.pending && found->second.run != hello.run &&
+      names_other_address(hello, member(hello.node_id))) {
+    return refusal(fmt::format("node {} has a new address, and {}", hello.node_id, kProbeRefusal));
+  }
+  return {};
+}
+
+void PeerRegistry::heard_pong(const Hello& welcome) {
+  const auto found = peers_.find(welcome.node_id);
+  if (found == peers_.end()) return;
+  std::optional<Peer::Rival>& rival = found->second.rival;
+  if (rival && rival->run != welcome.run && rival->pongs < kPongsAsProof) ++rival->pongs;
+}
+
+std::expected<void, std::string> PeerRegistry::judge(const Hello& hello, const Probe& probe) {
+  if (is_claimed_by(hello) && options_.on_claimed) options_.on_claimed(hello.node_id);
+  if (auto met = meet(hello); !met) return met;
+  if (auto single = judge_process(hello, probe); !single) return single;
+  if (hello.purpose != Purpose::kMessages && hello.purpose != Purpose::kSnapshot &&
+      (hello.purpose != Purpose::kClient || !hello.client)) {
+    return refusal(
+        fmt::format("node {} wants something that node {} does not know: run the same "
+                    "program on both",
+                    hello.node_id, self_id()));
+  }
+  if (const Member* known = member(hello.node_id)) return judge_member(hello, *known);
+  const bool knows_better =
+      waits_to_be_told() || (hello.seat && hello.seat->index > committed_index_);
+  if (knows_better) return judge_guest(hello);
+  if (removed_.contains(hello.node_id)) {
+    return refusal(fmt::format(
+        "node {} is not a member of this cluster any more; stop it, or give it an empty "
+        "data directory and a new id, and let it in again: raftkv-cli members add",
+        hello.node_id));
+  }
+  return refusal(fmt::format(
+      "node {} is not a member of this cluster; check its --cluster and --node_id, or let it "
+      "in: raftkv-cli members add",
+      hello.node_id));
+}
+
+std::expected<void, std::string> PeerRegistry::judge_answer(const Hello& welcome, uint64_t dialled) {
+  if (welcome.node_id != dialled) {
+    return refusal(
+        fmt::format("node {} answered, not node {}: the addresses of the members are mixed up",
+                    welcome.node_id, dialled));
+  }
+  if (auto met = meet(welcome); !met) return met;
+  if (is_second_process(welcome)) return refusal(second_process(dialled));
+  // Guests and removed members are dialled because they need replies.
+  const Member* const known = member(dialled);
+  return known == nullptr ? std::expected<void, std::string>() : judge_member(welcome, *known);
+}
+
+// An id is added again if its first addition was not committed, or if no entry records its removal
+// (server/replica/group/used_ids.h). Then the marks tell the two nodes apart: the mark in this
+// node's membership is compared with the mark in the other node's seat.
+std::expected<void, std::string> PeerRegistry::judge_member(const Hello& hello, const Member& member) {
+  // Nobody has voted yet, so a listed node may still come back with another data directory.
+  if (founding_) return {};
+  if (hello.seat && hello.seat->mark != member.mark) {
+    if (hello.seat->index > committed_index_) return judge_guest(hello);
+    // An uncommitted membership may have been replaced, and the node may have been added again.
+    if (hello.seat->committed) {
+      return refusal(fmt::format(
+          "node {0} was removed, and its id has been given to another node. Stop it; if it is that "
+          "other node, give it an empty data directory and start it with --join",
+          member.id));
+    }
+  }
+  const auto founder = founders_.find(member.id);
+  if (member.mark.empty() && founder != founders_.end() && founder->second != hello.incarnation) {
+    return refusal(replaced_directory(member.id));
+  }
+  const auto known = options_.known.find(member.id);
+  if (known != options_.known.end() && known->second.mark == member.mark) {
+    if (known->second.incarnation == hello.incarnation) return {};
+    return refusal(replaced_directory(member.id));
+  }
+  const KnownPeer peer{.incarnation = hello.incarnation, .mark = member.mark};
+  options_.known[member.id] = peer;
+  if (options_.on_known) options_.on_known(member.id, peer);
+  return {};
+}
+
+// The node is not remembered, because it is not known yet whether it is a member.
+std::expected<void, std::string> PeerRegistry::judge_guest(const Hello& hello) const {
+  const uint64_t id = hello.node_id;
+  if (!can_be_dialled(hello)) {
+    return refusal(fmt::format("the hello of node {} names no address to answer it", id));
+  }
+  const auto known = options_.known.find(id);
+  if (known != options_.known.end() && known->second.incarnation != hello.incarnation &&
+      (!hello.seat || hello.seat->mark == known->second.mark)) {
+    return refusal(replaced_directory(id));
+  }
+  const auto guests = std::ranges::count_if(
+      peers_, [](const auto& peer) { return peer.second.standing == PeerState::kGuest; });
+  if (!peers_.contains(id) && static_cast<size_t>(guests) >= kGuestsMax) {
+    return refusal(
+        fmt::format("node {} is not a member of this cluster, and too many such nodes came", id));
+  }
+  return {};
+}
+
+// --- whom to talk to --------------------------------------------------------------------------
+
+void PeerRegistry::arrived(const Hello& hello) {
+  if (founders_.empty() && !hello.founders.empty()) {
+    if (options_.on_joined) options_.on_joined(hello.founders);
+    founders_ = hello.founders;
+  }
+  Peer& peer = peers_[hello.node_id];
+  peer.connected = true;
+  peer.incarnation = hello.incarnation;
+  const bool restarted = std::exchange(peer.run, hello.run) != hello.run;
+  if (peer.rival && peer.rival->run == hello.run) peer.rival.reset();
+  peer.listed = parse_address(hello.node_id, hello.listed_address);
+  // A peer that is back is most likely where the log has it, or where its own flags have it.
+  if (peer.trying && peer.listed && same_address(*peer.trying, *peer.listed)) {
+    peer.trying = peer.listed;
+  } else if (restarted || !peer.answered_by) {
+    peer.trying.reset();
+  }
+  peer.told.reset();
+  if ((hello.seat || waits_to_be_told()) && can_be_dialled(hello)) {
+    peer.told = {.index = hello.seat ? hello.seat->index : 0,
+                 .where = {.id = hello.node_id,
+                           .client_host = hello.client_host,
+                           .client_port = hello.client_port,
+                           .peer_host = hello.peer_host,
+                           .peer_port = hello.peer_port,
+                           .mark = hello.seat ? hello.seat->mark : ""}};
+  }
+  settle(hello.node_id, peer);
+  const auto dialled = parse_address(self_id(), hello.target_address);
+  if (const Member* own = member(self_id()); own != nullptr && dialled) {
+    own_address_ = same_address(*own, *dialled) ? std::nullopt : dialled;
+  }
+  found_if_complete();
+  tell_reached();
+}
+
+void PeerRegistry::answered(const Hello& welcome, const Member& where) {
+  const auto peer = peers_.find(welcome.node_id);
+  if (peer == peers_.end() || !same_address(peer->second.where, where)) return;
+  peer->second.answered_by = welcome.incarnation;
+  found_if_complete();
+  tell_reached();
+}
+
+void PeerRegistry::tell_reached() const {
+  if (options_.on_reached) options_.on_reached();
+}
+
+Member PeerRegistry::reached(Member logged) const {
+  const Member* where = logged.id == self_id() && own_address_ ? &*own_address_ : nullptr;
+  const auto peer = peers_.find(logged.id);
+  if (peer != peers_.end() && peer->second.answered_by &&
+      !same_address(peer->second.where, logged)) {
+    where = &peer->second.where;
+  }
+  if (where == nullptr) {
+    // For the only member, see follow_own_address().
+    std::optional<Member> flagged = peer != peers_.end() ? peer->second.listed : std::nullopt;
+    if (logged.id == self_id() && members_.size() > 1) flagged = listed_self();
+    if (flagged && same_address(*flagged, logged) && flagged->client_host == logged.client_host) {
+      logged.client_port = flagged->client_port;
+    }
+    return logged;
+  }
+  logged.client_host = where->client_host;
+  logged.client_port = where->client_port;
+  logged.peer_host = where->peer_host;
+  logged.peer_port = where->peer_port;
+  return logged;
+}
+
+void PeerRegistry::left(uint64_t id) {
+  const auto peer = peers_.find(id);
+  if (peer == peers_.end()) return;
+  peer->second.connected = false;
+  const bool stays = peer->second.standing == PeerState::kLeaving ||
+                     (peer->second.standing == PeerState::kMember && belongs());
+  if (!stays) {
+    peers_.erase(peer);
+  } else if (!peer->second.answered_by) {
+    peer->second.trying.reset();
+    settle(id, peer->second);
+  }
+}
+
+// Each peer address once.
+std::vector<Member> PeerRegistry::addresses_of(uint64_t id, const Peer& peer) const {
+  std::vector<Member> all;
+  const auto add = [&all](const Member& one) {
+    if (std::ranges::none_of(all, std::bind_front(same_address, one))) all.push_back(one);
+  };
+  const auto add_hint = [&add](const Member& one) {
+    if (is_usable_hint(one)) add(one);
+  };
+  if (const Member* known = member(id)) add(*known);
+  if (peer.connected && peer.told) add(peer.told->where);
+  if (peer.connected && peer.listed) add_hint(*peer.listed);
+  if (const Member* flagged = member_with_id(options_.listed, id)) add_hint(*flagged);
+  return all;
+}
+
+void PeerRegistry::try_other_address(uint64_t id) {
+  Peer& peer = peers_.at(id);
+  const std::vector<Member> all = addresses_of(id, peer);
+  if (peer.standing == PeerState::kLeaving || all.empty()) return;
+  auto next = std::ranges::find_if(all, std::bind_front(same_address, peer.where));
+  if (next == all.end() || ++next == all.end()) next = all.begin();
+  if (same_address(*next, peer.where)) return;
+  peer.trying = *next;
+  settle(id, peer);
+  tell_reached();
+}
+
+const Member* PeerRegistry::reachable_member(uint64_t id) const {
+  const auto peer = peers_.find(id);
+  const bool is_one = peer != peers_.end() && peer->second.standing == PeerState::kMember;
+  return is_one ? &peer->second.where : nullptr;
+}
+
+// The newest address of a node counts, whether it comes from this node's log or from that node's
+// hello. If both nodes know the member, the membership in force is used, even before it is
+// committed.
+bool PeerRegistry::counts(const Peer::Told& told, const Member* member) const {
+  const bool same = member != nullptr && member->mark == told.where.mark;
+  return waits_to_be_told() || told.index > (same ? index_ : committed_index_);
+}
+
+void PeerRegistry::settle(uint64_t id, Peer& peer) const {
+  const Member* const known = member(id);
+  const bool told = peer.told && counts(*peer.told, known);
+  const Member before = peer.where;
+  // Once the log has the address, its next change is followed again.
+  if (known != nullptr && !told && peer.trying && same_address(*peer.trying, *known)) {
+    peer.trying.reset();
+  }
+  if (known != nullptr) {
+    peer.standing = PeerState::kMember;
+    peer.where = peer.trying.value_or(told ? peer.told->where : *known);
+  } else if (told) {
+    peer.standing = PeerState::kGuest;
+    peer.where = peer.trying.value_or(peer.told->where);
+  } else {
+    peer.standing = PeerState::kLeaving;
+  }
+  if (!same_address(before, peer.where)) peer.answered_by.reset();
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,197 @@
+// Decides which nodes are accepted as members, and at which addresses they are reached. The book
+// uses the log, the hellos of other nodes, and --cluster as a hint for addresses. It has neither
+// sockets nor clocks: the transport asks the book, and talks to the nodes that the book names.
+//
+// A hello counts only after its sender has proved that it belongs to the cluster
+// (server/peer/handshake.h).
+#pragma once
+
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/cluster/cluster_identity.h"
+#include "server/membership/member.h"
+#include "server/peer/hello.h"
+#include "server/peer/known_peers.h"
+
+namespace raftkv::server {
+
+// Begins the refusal of a process that is proved to run beside another one with a copy of the same
+// data directory. The process that is told so must exit.
+inline constexpr std::string_view kDuplicateRefusal = "DUPLICATE";
+// Parts of the two refusals that end by themselves. Only the right node of the same cluster sends
+// them, so they confirm the address that was dialled.
+inline constexpr std::string_view kSecondProcessRefusal =
+    "is connected already, as another process";
+inline constexpr std::string_view kProbeRefusal =
+    "must wait until its stored address has been tried";
+
+class PeerRegistry {
+ public:
+  struct Options {
+    std::string cluster_id;
+    uint64_t incarnation = 0;
+    // This node and where it listens; the log may know it by another address.
+    Member self;
+    // The node is joining a group that knows it. While it knows no other member, it accepts any
+    // node of its cluster.
+    bool joining = false;
+    // The members that the group began with.
+    std::vector<Member> members;
+    // The peers that earlier runs of this node have met, and a function that stores changes. The
+    // function gets an empty value when a node is not a member any more.
+    std::map<uint64_t, KnownPeer> known;
+    std::function<void(uint64_t id, const std::optional<KnownPeer>& peer)> on_known;
+    uint64_t run = 0;  // Hello::run
+    // ClusterFlags::listed: the nodes to found a cluster with, and later only hints for addresses.
+    std::vector<Member> listed{};
+    // Must make the cluster's identity durable before it returns. Called at most once.
+    std::function<void(const Founders& founders, const std::string& cluster_id)> on_founded{};
+    // The result of reached() may have changed. May be empty.
+    std::function<void()> on_reached{};
+    // A node that joins has learned the founders, and must make them durable before this returns.
+    // Called at most once. May be empty.
+    std::function<void(const Founders& founders)> on_joined{};
+    // This node has founded a cluster alone, but `by` dials it as a member of another cluster with
+    // the same id. This node must stop serving. May be empty.
+    std::function<void(uint64_t by)> on_claimed{};
+  };
+  explicit PeerRegistry(Options options);
+
+  // Known only after the data directory was opened. The identity replaces the options
+  // `incarnation`, `joining` and `members`, and also `cluster_id` if it has one.
+  void restore(const storage::Identity& identity);
+  void remember(std::map<uint64_t, KnownPeer> known) { options_.known.merge(known); }
+
+  // Another membership is in force, or it is known now to be committed. Returns whether this
+  // node's own address has changed. Then the node must dial its peers again: a peer whose log is
+  // behind learns the address only from a hello.
+  bool set_members(const std::vector<Member>& members, const MembershipStatus& facts);
+
+  // This node has no cluster yet (server/peer/founding.h). It must send no Raft message. When this
+  // ends, the node must dial its peers again, so that each side judges the other as a founder.
+  bool founding() const { return founding_; }
+  // While founding: whether the listed node `id` has yet to answer, or to connect.
+  bool awaits(uint64_t id) const;
+
+  uint64_t self_id() const { return options_.self.id; }
+  Hello hello(uint64_t target_id, Purpose purpose) const;
+
+  // What this node finds at the address that the log has for a member.
+  struct Probe {
+    bool pending = false;            // it is not known yet whether a process answers there
+    const Hello* welcome = nullptr;  // of the process to which this node is connected there
+  };
+  // Whether this node accepts the sender of `hello`; the error is the refusal. Remembers the
+  // incarnation of a member. May be called again for an established connection.
+  std::expected<void, std::string> judge(const Hello& hello, const Probe& probe);
+  std::expected<void, std::string> judge(const Hello& hello) { return judge(hello, Probe{}); }
+  // The same for the node that answered when this node dialled the member `dialled`.
+  std::expected<void, std::string> judge_answer(const Hello& welcome, uint64_t dialled);
+
+  // --- whom to talk to ------------------------------------------------------------------------
+
+  enum class PeerState : uint8_t {
+    kMember,
+    // Not a member according to this node's log, which may be out of date. A node must listen to a
+    // leader that was added meanwhile (thesis 4.1), or it would never learn of the addition. A
+    // guest gets replies while it is connected.
+    kGuest,
+    // A former member. The connection stays for a moment, because the message that commits the
+    // removal needs a reply.
+    kLeaving,
+  };
+  struct Peer {
+    PeerState standing = PeerState::kMember;
+    Member where{};
+    bool connected = false;  // has a connection to us
+    // Of the process that has connected last.
+    uint64_t incarnation = 0;
+    uint64_t run = 0;
+    // Of the node that has answered at `where`; nothing if none has yet.
+    std::optional<uint64_t> answered_by{};
+
+    // The address that the peer has named in its hello.
+    struct Told {
+      uint64_t index = 0;  // of the membership in force there
+      Member where{};      // with the mark that it has there
+    };
+    std::optional<Told> told{};
+    std::optional<Member> listed{};  // Hello::listed_address
+    std::optional<Member> trying{};  // set by try_other_address()
+
+    // A process that was refused because `run` was connected.
+    struct Rival {
+      uint64_t run = 0;
+      int pongs = 0;  // of another process since then
+    };
+    std::optional<Rival> rival{};
+  };
+  const std::map<uint64_t, Peer>& peers() const { return peers_; }
+  // As the log has it; null if the node is not a member.
+  const Member* member(uint64_t id) const;
+  // The address of a member; null if the node is not a member.
+  const Member* reachable_member(uint64_t id) const;
+  // `logged` with the addresses at which it has answered, if these are not those in the log. For
+  // this node itself: the addresses at which its peers reach it.
+  Member reached(Member logged) const;
+
+  // An accepted node has connected, or its last connection has ended.
+  void arrived(const Hello& hello);
+  void left(uint64_t id);
+  // An accepted node has answered at `where`.
+  void answered(const Hello& welcome, const Member& where);
+  // The process that sent `welcome` has answered a ping. Only one ping may be in flight.
+  void heard_pong(const Hello& welcome);
+  // Nobody answers at the peer's address. The log, the peer's hello and --cluster may name
+  // different addresses, and each may be wrong: the peer may not know its move yet, the move in the
+  // log may never be committed, or it was moved without a quorum. So the addresses take turns.
+  void try_other_address(uint64_t id);
+  // The time for replies to a removed member is over.
+  void part(uint64_t id) { peers_.erase(id); }
+
+ private:
+  void follow(const std::vector<Member>& members, const MembershipStatus& facts);
+  void follow_own_address(bool moved);
+  void forget_former_members();
+  bool belongs() const { return member(self_id()) != nullptr; }
+  bool waits_to_be_told() const;
+  bool counts(const Peer::Told& told, const Member* member) const;
+  std::string misfit(const Hello& hello) const;
+  std::expected<void, std::string> meet(const Hello& hello);
+  void found_if_complete();
+  void found(Founders founders, std::string cluster_id);
+  bool is_second_process(const Hello& hello) const;
+  std::expected<void, std::string> judge_process(const Hello& hello, const Probe& probe);
+  bool is_claimed_by(const Hello& hello) const;
+  std::optional<Member> listed_self() const;
+  std::vector<Member> addresses_of(uint64_t id, const Peer& peer) const;
+  void tell_reached() const;
+  std::expected<void, std::string> judge_member(const Hello& hello, const Member& member);
+  std::expected<void, std::string> judge_guest(const Hello& hello) const;
+  void settle(uint64_t id, Peer& peer) const;
+
+  Options options_;
+  bool founding_ = false;
+  Founders founders_;                   // as in Hello
+  std::string import_digest_;           // as in Hello
+  std::optional<Member> first_self_;    // this node in the first membership
+  std::optional<Member> own_address_;   // where this node is reached, if the log has it elsewhere
+  std::map<uint64_t, Member> members_;  // in force
+  uint64_t index_ = 0;                  // of that membership's entry in the log
+  bool committed_ = true;
+  // The index of the newest membership that is known to be committed. An uncommitted membership may
+  // be replaced by one at a lower index, so it does not prove that a node is not a member.
+  uint64_t committed_index_ = 0;
+  std::set<uint64_t> removed_;  // were members since this process started
+  std::map<uint64_t, Peer> peers_;
+};
+
+}  // namespace raftkv::server

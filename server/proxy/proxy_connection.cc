@@ -1,0 +1,199 @@
+#include "server/proxy/proxy_connection.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/check.h"
+#include "server/peer/fault.h"
+
+namespace raftkv::server {
+namespace {
+
+constexpr uint64_t kRelayLingerMs = 1000;
+// A client loses its last replies if it reads nothing for this time.
+constexpr uint64_t kPatienceMs = 10'000;
+
+ClientChannel channel_of(const tls::Session* session) {
+  if (session == nullptr) return ClientChannel::kPlain;
+  return session->has_verified_certificate() ? ClientChannel::kTrusted
+                                             : ClientChannel::kAnonymousTls;
+}
+
+}  // namespace
+
+ProxyConnection::ProxyConnection(uv_loop_t* loop, std::span<char> buffer, Dialer& dialer, Port& port)
+    : loop_(loop),
+      dialer_(dialer),
+      port_(port),
+      accepted_ms_(uv_now(loop)),
+      client_(loop, *this, up_, down_),
+      leader_(loop, *this, down_, up_),
+      up_(client_.stream, leader_.stream, buffer, *this),
+      down_(leader_.stream, client_.stream, buffer, *this) {}
+
+ProxyConnection::~ProxyConnection() {
+  RAFTKV_CHECK(sides_ == 0, "a relay ends by gone()");
+}
+
+int ProxyConnection::accept(ListeningSocket& listener, unsigned keepalive_s) {
+  const int error = client_.stream.accept(listener);
+  if (error != 0) return error;
+  client_.stream.socket().set_tcp_options(keepalive_s);
+  const sockaddr_storage remote = client_.stream.socket().remote_end();
+  const sockaddr_storage local = client_.stream.socket().local_end();
+  // The client of a unix socket has no address of its own.
+  source_ = {.address = format_address(local.ss_family == AF_UNIX ? local : remote),
+             .local_address = format_address(local),
+             .from_loopback = is_loopback(remote),
+             .certificate_name = client_.stream.certificate_name(),
+             .channel = local.ss_family == AF_UNIX ? ClientChannel::kTrusted
+                                                   : channel_of(client_.stream.tls())};
+  return 0;
+}
+
+OpenSocket ProxyConnection::take_client() {
+  RAFTKV_CHECK(waits(), "bytes of this client may be elsewhere");
+  OpenSocket socket = client_.stream.detach();
+  close();
+  return socket;
+}
+
+void ProxyConnection::refuse(std::string_view words) {
+  const ByteStream::Piece piece = ByteStream::piece(words);
+  client_.stream.try_write({&piece, 1});
+  close();
+}
+
+// --- the call ---------------------------------------------------------------------------------
+
+void ProxyConnection::call(Dialer::Request leader, uint64_t term) {
+  RAFTKV_CHECK(waits(), "only a client that waits is passed on");
+  state_ = State::kCalling;
+  leader_id_ = leader.peer_id;
+  term_ = term;
+  dial_ =
+      dialer_.dial(std::move(leader), [this](const Dialer::Result& result) { dialled(result); });
+}
+
+void ProxyConnection::dialled(const Dialer::Result& result) {
+  if (!result) return wait_again(result.error().text);
+  FrameStream::Rest rest = result->stream->hand_over("it is a client's connection now");
+  if (leader_.stream.attach(rest.socket) != 0) {
+    return wait_again("this process has no descriptor left");
+  }
+  state_ = State::kCarrying;
+  down_.start(rest.received);
+  if (state_ == State::kCarrying) up_.start();
+  port_.called(*this, {});
+}
+
+void ProxyConnection::wait_again(const std::string& reason) {
+  state_ = State::kWaiting;
+  leader_id_ = 0;
+  port_.called(*this, fault(reason));
+}
+
+// --- the conversation -------------------------------------------------------------------------
+
+void ProxyConnection::source_over(Pump& pump, int status) {
+  if (state_ == State::kClosed) return;
+  if (&pump == &down_) return part();
+  if (status != UV_EOF) return close();
+  client_over_ = true;
+  if (state_ == State::kCarrying) return leader_.stream.end_output();
+  // The client may still be reading its last replies: see check().
+  if (!down_.busy()) close();
+}
+
+void ProxyConnection::target_failed(Pump& pump) {
+  if (state_ == State::kClosed) return;
+  if (&pump == &down_) return close();
+  // Replies that the leader has sent before it ended are still to be read.
+  up_.drop_rest();
+}
+
+void ProxyConnection::end(uint64_t quiet_ms) {
+  if (state_ == State::kCalling) {
+    dialer_.cancel(dial_);
+    return wait_again("");
+  }
+  if (state_ != State::kCarrying) return;
+  state_ = State::kEnding;
+  since_ms_ = uv_now(loop_);
+  quiet_ms_ = quiet_ms;
+  up_.pause();
+  end_requests();
+}
+
+// The leader gives a client that sends no more only a second for its replies, because a client that
+// crashed looks the same. So the relay passes the end of the input on only after the leader has
+// replied.
+void ProxyConnection::end_requests() {
+  if (!client_over_ && !awaits_reply_) leader_.stream.end_output();
+}
+
+void ProxyConnection::part() {
+  if (state_ == State::kLingering || state_ == State::kClosed) return;
+  state_ = State::kLingering;
+  since_ms_ = uv_now(loop_);
+  if (client_over_ && !down_.busy()) return close();
+  // The client may never close.
+  port_.watch();
+  client_.stream.end_output();
+  if (!client_over_) up_.drop_rest();
+}
+
+bool ProxyConnection::check() {
+  const uint64_t now = uv_now(loop_);
+  const uint64_t lasted_ms = now - since_ms_;
+  switch (state_) {
+    case State::kEnding:
+      // While the client reads slowly, the leader may have more replies.
+      if (!down_.busy() && now - std::max(since_ms_, down_.moved_ms()) >= quiet_ms_) {
+        part();
+      } else if (now - std::max(since_ms_, down_.moved_ms()) >= kPatienceMs) {
+        close();
+      }
+      return true;
+    case State::kLingering:
+      if (lasted_ms >= kRelayLingerMs || client_over_) {
+        if (!down_.busy() || now - std::max(since_ms_, down_.moved_ms()) >= kPatienceMs) close();
+      }
+      return true;
+    case State::kWaiting:
+    case State::kCalling:
+      return true;
+    case State::kCarrying:
+      // The leader is not read while the client takes nothing, so its end is not reported.
+      if (down_.busy() && now - down_.moved_ms() >= kPatienceMs &&
+          leader_.stream.socket().has_hung_up()) {
+        close();
+      }
+      return false;
+    case State::kClosed:
+      return false;
+  }
+  return false;
+}
+
+// --- the end ----------------------------------------------------------------------------------
+
+void ProxyConnection::close() {
+  if (state_ == State::kClosed) return;
+  state_ = State::kClosed;
+  dialer_.cancel(dial_);
+  client_.stream.close();
+  leader_.stream.close();
+}
+
+void ProxyConnection::Side::on_received(size_t bytes) {
+  relay_.awaits_reply_ = this == &relay_.client_;
+  if (relay_.state_ == State::kEnding) relay_.end_requests();
+  input_.received(bytes);
+}
+
+void ProxyConnection::Side::on_closed() {
+  if (--relay_.sides_ == 0) relay_.port_.gone(relay_);
+}
+
+}  // namespace raftkv::server

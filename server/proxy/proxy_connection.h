@@ -1,0 +1,135 @@
+// One client of the single port, on a node that does not lead. The relay passes the client's bytes
+// to the leader and back, without parsing them. It uses a connection to the leader's peer port,
+// where nodes authenticate each other (server/peer/handshake.h).
+//
+// Nothing is ever sent to a second leader. When the leader changes or its connection ends, the
+// client's connection ends too, and the client library connects again. Loop thread only.
+#pragma once
+
+#include <uv.h>
+
+#include <cstdint>
+#include <expected>
+#include <span>
+#include <string>
+#include <string_view>
+
+#include "server/net/byte_stream.h"
+#include "server/net/client_source.h"
+#include "server/peer/dialer.h"
+#include "server/proxy/pump.h"
+
+namespace raftkv::server {
+
+class ProxyConnection final : public Pump::Owner {
+ public:
+  class Port {
+   public:
+    virtual ~Port() = default;
+    // A call of the leader is over. Without success the client waits again. An empty error: end()
+    // was called.
+    virtual void called(ProxyConnection& relay, const std::expected<void, std::string>& result) = 0;
+    // From now on check() is to be called.
+    virtual void watch() = 0;
+    // The last call: the relay may be deleted.
+    virtual void gone(ProxyConnection& relay) = 0;
+  };
+
+  // `buffer`: Pump::kBufferBytes, shared by all relays.
+  ProxyConnection(uv_loop_t* loop, std::span<char> buffer, Dialer& dialer, Port& port);
+  ~ProxyConnection() override;
+  ProxyConnection(const ProxyConnection&) = delete;
+  ProxyConnection& operator=(const ProxyConnection&) = delete;
+
+  // Takes the next connection of `listener`. It waits then, and is not read. Returns 0 or a libuv
+  // error; close() is still to be called.
+  int accept(ListeningSocket& listener, unsigned keepalive_s);
+  const ClientSource& source() const { return source_; }
+  uint64_t accepted_ms() const { return accepted_ms_; }
+
+  // --- while it waits
+  bool waits() const { return state_ == State::kWaiting; }
+  // Whether the client has closed its connection, or at least its sending direction.
+  bool client_has_hung_up() const { return client_.stream.socket().has_hung_up(); }
+  // Calls the leader of `term`.
+  void call(Dialer::Request leader, uint64_t term);
+  // This node leads now, and serves the client itself. Closes the relay.
+  OpenSocket take_client();
+  // Tries once to send the text, and closes the relay. It does not wait, because many clients may
+  // be refused at a time.
+  void refuse(std::string_view words);
+
+  // The leader that serves this client, if there is one: the node and its term.
+  bool belongs_to(uint64_t leader, uint64_t term) const {
+    return leader_id_ == leader && term_ == term;
+  }
+  // Lets the leader answer the requests that it has, and close the connection. The relay stops
+  // waiting when nothing has come for `quiet_ms`. A call in progress is given up.
+  void end(uint64_t quiet_ms);
+  // There are no more replies for the client. Shuts its connection down without a reset.
+  void part();
+  void close();
+
+  // Checks the timeouts. False if no further call is needed before the next event.
+  bool check();
+
+ private:
+  enum class State : uint8_t {
+    kWaiting,    // for a leader
+    kCalling,    // connecting, and the handshake
+    kCarrying,   // bytes in both directions
+    kEnding,     // end(): only those of the leader
+    kLingering,  // part(): until the client closes, too
+    kClosed,
+  };
+
+  // One of the two connections. Its input belongs to one pump, and its output to the other.
+  class Side final : public ByteStream::Owner {
+   public:
+    Side(uv_loop_t* loop, ProxyConnection& relay, Pump& input, Pump& output)
+        : stream(loop, *this), relay_(relay), input_(input), output_(output) {}
+
+    ByteStream stream;
+
+   private:
+    std::span<char> space() override { return input_.space(); }
+    void on_received(size_t bytes) override;
+    void on_input_end(int status) override { input_.ended(status); }
+    void on_written(int status) override { output_.written(status); }
+    void on_closed() override;
+
+    ProxyConnection& relay_;
+    Pump& input_;
+    Pump& output_;
+  };
+
+  void source_over(Pump& pump, int status) override;
+  void target_failed(Pump& pump) override;
+
+  void dialled(const Dialer::Result& result);
+  void wait_again(const std::string& reason);
+  void end_requests();
+
+  uv_loop_t* loop_;
+  Dialer& dialer_;
+  Port& port_;
+  State state_ = State::kWaiting;
+  ClientSource source_;
+  uint64_t accepted_ms_ = 0;
+  uint64_t since_ms_ = 0;      // loop time at which the state began
+  uint64_t quiet_ms_ = 0;      // end()
+  bool client_over_ = false;   // it sends no more
+  bool awaits_reply_ = false;  // it has sent something, and the leader nothing since then
+
+  uint64_t leader_id_ = 0;
+  uint64_t term_ = 0;
+  Dialer::Id dial_ = 0;  // in kCalling
+
+  Side client_;
+  Side leader_;
+  int sides_ = 2;  // of these two, open or closing
+  Pump up_;        // client to leader
+  Pump down_;      // leader to client
+};
+
+}  // namespace raftkv::server

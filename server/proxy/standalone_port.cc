@@ -1,0 +1,312 @@
+#include "server/proxy/standalone_port.h"
+
+#include <glog/logging.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "base/check.h"
+
+namespace raftkv::server {
+namespace {
+
+constexpr uint64_t kTickMs = 20;
+// The interval while all relays only carry bytes.
+constexpr uint64_t kSlowTickMs = 1000;
+// How long a new connection waits while no leader takes it: so many election timeouts, because an
+// election must take less, but at least so long.
+constexpr uint64_t kWaitElectionTimeouts = 5;
+constexpr uint64_t kWaitMsMin = 2000;
+// A leader that was replaced ends the conversations itself. One that is silent is dead.
+constexpr uint64_t kFarewellMs = 250;
+// After this time without a leader, the connections to the last leader are closed.
+constexpr uint64_t kLeaderlessMs = 1000;
+// Each call counts as an unauthenticated connection at the leader's peer port until its handshake
+// is over. After a change of leaders, all other nodes call at the same time.
+constexpr size_t kCallsMax = 16;
+// Calls fail for a moment at each change of leaders. Failures that last this long are reported.
+constexpr uint64_t kFailingMs = 1000;
+
+}  // namespace
+
+StandalonePort::StandalonePort(uv_loop_t* loop, ClientListener& clients, PeerTransport& peers,
+                       uint64_t election_timeout_ms)
+    : loop_(loop),
+      wait_ms_(std::max(kWaitMsMin, kWaitElectionTimeouts * election_timeout_ms)),
+      clients_(clients),
+      peers_(peers),
+      dialer_(peers.make_dialer(loop)),
+      buffer_(std::make_unique_for_overwrite<char[]>(Pump::kBufferBytes)) {}
+
+StandalonePort::~StandalonePort() {
+  RAFTKV_CHECK(handles_ == 0 && relays_.empty(),
+               "the port that is one Redis was destroyed before stop() was done");
+}
+
+std::expected<void, std::string> StandalonePort::start(const std::string& host, uint16_t port) {
+  if (!host.empty()) {
+    const ListenRequest request{.host = host,
+                                .port = port,
+                                .purpose = "clients of one address",
+                                .flag = "--single_listen",
+                                .backlog = kClientBacklog,
+                                .tls = &clients_.tls()};
+    auto opened = listener_.open(loop_, request, [this](int status) { accept(listener_, status); });
+    if (!opened) return opened;
+  }
+  RAFTKV_CHECK(uv_timer_init(loop_, &timer_) == 0, "libuv can't make a handle");
+  timer_.data = this;
+  ++handles_;
+  if (listener_.is_open()) begin_listening();
+  return {};
+}
+
+std::expected<void, std::string> StandalonePort::listen_unix(const std::string& path, uint32_t mode) {
+  if (path.empty()) return {};
+  auto opened = unix_listener_.open_unix(loop_, path, mode, kClientBacklog,
+                                         [this](int status) { accept(unix_listener_, status); });
+  if (opened) begin_listening();
+  return opened;
+}
+
+void StandalonePort::begin_listening() {
+  ++handles_;
+  clients_.prepare_to_lend();
+  watch();
+}
+
+void StandalonePort::accept(ListeningSocket& listener, int status) {
+  if (status != 0) {
+    LOG_EVERY_N(WARNING, 1000) << "can't accept a client: " << uv_strerror(status);
+    return;
+  }
+  auto made =
+      std::make_unique<ProxyConnection>(loop_, std::span(buffer_.get(), Pump::kBufferBytes), *dialer_, *this);
+  ProxyConnection& relay = *made;
+  Held& held = relays_[&relay];
+  held.relay = std::move(made);
+  if (relay.accept(listener, clients_.options().keepalive_s) != 0) return relay.close();
+  watch();
+  // Here it needs one descriptor, and not the two of a client that is passed on.
+  if (leader_.here)
+    return clients_.serve_standalone(relay.take_client(), relay.source(), ClientRoute::kDirect);
+  const std::string_view why = clients_.lend(relay.source().from_loopback);
+  if (!why.empty()) return relay.refuse(why);
+  held.has_place = true;
+  waiting_.push_back(&relay);
+  tend_waiting();
+}
+
+// --- the leader -------------------------------------------------------------------------------
+
+void StandalonePort::follow(const Leader& leader) {
+  if (leader == leader_) return;
+  const Leader before = std::exchange(leader_, leader);
+  dialer_->cancel(std::exchange(probe_, 0));
+  clear_failures();
+  if (before.here) clients_.send_off_standalone();
+  if (leader.id == 0) {
+    if (before.id != 0) leaderless_since_ms_ = uv_now(loop_);
+    if (!relays_.empty()) watch();
+    return;
+  }
+  for (auto& [relay, held] : relays_) {
+    if (!relay->belongs_to(leader.id, leader.term)) relay->end(kFarewellMs);
+  }
+  call_again_ms_ = 0;
+  if (!relays_.empty()) watch();
+  tend_waiting();
+}
+
+void StandalonePort::tend_waiting() {
+  if (stopping_ || leader_.id == 0) return;
+  if (leader_.here) {
+    serve_here();
+  } else {
+    call_leader();
+  }
+}
+
+void StandalonePort::serve_here() {
+  while (!waiting_.empty()) {
+    ProxyConnection& relay = *waiting_.front();
+    waiting_.pop_front();
+    give_back_place(relays_.at(&relay));
+    clients_.serve_standalone(relay.take_client(), relay.source(), ClientRoute::kDirect);
+  }
+}
+
+void StandalonePort::call_leader() {
+  while (!waiting_.empty() && calls_ < kCallsMax && uv_now(loop_) >= call_again_ms_) {
+    ProxyConnection& relay = *waiting_.front();
+    ClientSource source = relay.source();
+    source.password_required = clients_.password_required();
+    auto leader = peers_.proxy_request(leader_.id, std::move(source));
+    if (!leader) return call_failed(leader.error());
+    waiting_.pop_front();
+    ++calls_;
+    relay.call(std::move(*leader), leader_.term);
+  }
+}
+
+void StandalonePort::called(ProxyConnection& relay, const std::expected<void, std::string>& result) {
+  --calls_;
+  if (result) {
+    reached_ms_ = uv_now(loop_);
+    clear_failures();
+  } else if (stopping_) {
+    relay.part();
+  } else {
+    waiting_.push_front(&relay);
+    if (!result.error().empty()) call_failed(result.error());
+  }
+  tend_waiting();
+}
+
+void StandalonePort::probe_leader() {
+  if (!listens() || leader_.id == 0 || leader_.here || probe_ != 0) return;
+  auto leader = peers_.proxy_request(leader_.id, ClientSource{});
+  if (!leader) return call_failed(leader.error());
+  probe_ = dialer_->dial(std::move(*leader), [this](const Dialer::Result& result) {
+    probe_ = 0;
+    return result ? clear_failures() : call_failed(result.error().text);
+  });
+}
+
+void StandalonePort::call_failed(const std::string& reason) {
+  const uint64_t now = uv_now(loop_);
+  call_again_ms_ = now + kTickMs;
+  // Without a leader the call was to the previous one, and its failure says nothing new.
+  if (leader_.id == 0) return;
+  if (!failing_since_ms_) failing_since_ms_ = now;
+  if (now - *failing_since_ms_ < kFailingMs) return;
+  proxy_error_ = reason;
+  if (!failures_.passes(reason, now)) return;
+  LOG(WARNING) << "clients can't be passed on to the leader, node " << leader_.id << ": " << reason
+               << failures_.suffix();
+}
+
+void StandalonePort::clear_failures() {
+  failing_since_ms_.reset();
+  proxy_error_.clear();
+  failures_.reset();
+}
+
+void StandalonePort::serve(OpenSocket socket, const ClientSource& source) {
+  if (source.is_probe()) return;
+  clients_.serve_standalone(std::move(socket), source, ClientRoute::kRelayed);
+}
+
+// --- time -------------------------------------------------------------------------------------
+
+void StandalonePort::watch() {
+  auto* timer = reinterpret_cast<uv_handle_t*>(&timer_);
+  if (uv_is_closing(timer) != 0) return;
+  if (uv_is_active(timer) != 0 && uv_timer_get_repeat(&timer_) == kTickMs) return;
+  uv_timer_start(
+      &timer_, [](uv_timer_t* t) { static_cast<StandalonePort*>(t->data)->check(); }, kTickMs, kTickMs);
+}
+
+void StandalonePort::check() {
+  dialer_->check();
+  const uint64_t now = uv_now(loop_);
+  bool more = leader_.id == 0 && !relays_.empty();
+  const bool abandoned = leader_.id == 0 && now - leaderless_since_ms_ >= kLeaderlessMs;
+  // Closing only begins here, so nothing leaves the map while it is walked.
+  for (auto& [relay, held] : relays_) {
+    if (abandoned) relay->end(kFarewellMs);
+    if (stopping_ && now >= stop_deadline_ms_) relay->close();
+    more |= relay->check();
+  }
+  give_up_waiting();
+  if (now - slow_tick_ms_ >= kSlowTickMs) {
+    slow_tick_ms_ = now;
+    drop_hung_up();
+    probe_leader();
+  }
+  tend_waiting();
+  if (more || !waiting_.empty()) return;
+  if (relays_.empty() && !listens()) {
+    uv_timer_stop(&timer_);
+  } else {
+    uv_timer_set_repeat(&timer_, kSlowTickMs);
+  }
+}
+
+// Closes without an error reply. Then a library connects again and keeps its commands. It would
+// take an error for the reply to its first command.
+void StandalonePort::give_up_waiting() {
+  const uint64_t now = uv_now(loop_);
+  while (!waiting_.empty()) {
+    ProxyConnection& relay = *waiting_.front();
+    if (now - std::max(relay.accepted_ms(), reached_ms_) < wait_ms_) return;
+    waiting_.pop_front();
+    relay.part();
+    LOG_EVERY_T(WARNING, 10) << "clients of one address are disconnected: for " << wait_ms_ / 1000
+                             << " s there was no leader that took them";
+  }
+}
+
+// A waiting client is not read, so its end is not reported, and it would keep its place among
+// maxclients. A client that has only ended its input looks the same, and gets the shortest wait.
+void StandalonePort::drop_hung_up() {
+  const uint64_t now = uv_now(loop_);
+  for (ProxyConnection* relay : std::exchange(waiting_, {})) {
+    if (now - relay->accepted_ms() >= kWaitMsMin && relay->client_has_hung_up()) {
+      relay->part();
+    } else {
+      waiting_.push_back(relay);
+    }
+  }
+}
+
+// --- the end ----------------------------------------------------------------------------------
+
+void StandalonePort::give_back_place(Held& held) {
+  if (std::exchange(held.has_place, false)) clients_.take_back();
+}
+
+void StandalonePort::gone(ProxyConnection& relay) {
+  const auto held = relays_.find(&relay);
+  give_back_place(held->second);
+  relays_.erase(held);
+  finish_if_stopped();
+}
+
+void StandalonePort::stop(uint64_t grace_ms, std::function<void()> done) {
+  RAFTKV_CHECK(handles_ != 0 && !stopping_, "stop() without start(), or twice");
+  stopping_ = true;
+  done_ = std::move(done);
+  stop_deadline_ms_ = uv_now(loop_) + grace_ms;
+  dialer_->cancel(std::exchange(probe_, 0));
+  for (ListeningSocket* listener : {&listener_, &unix_listener_}) {
+    if (!listener->is_open()) continue;
+    listener->close([this] {
+      --handles_;
+      finish_if_stopped();
+    });
+  }
+  for (ProxyConnection* relay : std::exchange(waiting_, {})) relay->part();
+  for (auto& [relay, held] : relays_) relay->end(grace_ms);
+  watch();
+  ++handles_;
+  dialer_->stop([this] {
+    --handles_;
+    finish_if_stopped();
+  });
+}
+
+// The timer goes last: until then it checks the grace period.
+void StandalonePort::finish_if_stopped() {
+  auto* timer = reinterpret_cast<uv_handle_t*>(&timer_);
+  if (!stopping_ || !relays_.empty() || handles_ != 1 || uv_is_closing(timer) != 0) return;
+  uv_close(timer, [](uv_handle_t* handle) {
+    auto* port = static_cast<StandalonePort*>(handle->data);
+    --port->handles_;
+    // `done` may destroy the port.
+    const auto done = std::move(port->done_);
+    done();
+  });
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,137 @@
+// The single port (--single_listen), for clients that know only one address. There the cluster
+// looks like one Redis, whichever node leads.
+//
+// The unix socket (--unixsocket) is a second way to the same port.
+//
+// On the leader, a connection to this port is an ordinary session that says
+// `redis_mode:standalone`. Any other node passes the bytes on to the leader (proxy_connection.h), which serves
+// the client as its own. When the leader changes, all these connections end after their pending
+// replies. To a client library this looks like a restart of Redis, so it connects again. The new
+// connection waits here for the new leader.
+//
+// Protected mode is checked twice: by the node that accepts the connection and by the leader, each
+// with its own settings. Only the leader checks passwords, because only it parses the commands. A
+// leader without a password refuses the clients of a node with one.
+//
+// Once a second, a node with this port checks that the leader would take a client. So a fault shows
+// before a client meets it, and its end shows although a load balancer sends no clients any more.
+//
+// Each node serves relayed clients, even if it has no single port itself. Loop thread only.
+#pragma once
+
+#include <uv.h>
+
+#include <cstdint>
+#include <deque>
+#include <expected>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <unordered_map>
+
+#include "base/log_throttle.h"
+#include "server/net/byte_stream.h"
+#include "server/net/listener.h"
+#include "server/peer/transport.h"
+#include "server/proxy/proxy_connection.h"
+
+namespace raftkv::server {
+
+class StandalonePort final : public ProxyConnection::Port {
+ public:
+  // The leader, as this node knows it.
+  struct Leader {
+    uint64_t id = 0;  // 0: no leader is known
+    uint64_t term = 0;
+    bool here = false;  // this node, and it takes commands
+
+    friend bool operator==(const Leader&, const Leader&) = default;
+  };
+
+  // The references must outlive it.
+  StandalonePort(uv_loop_t* loop, ClientListener& clients, PeerTransport& peers,
+             uint64_t election_timeout_ms);
+  // Before start(), after a failed start(), or after stop() is done.
+  ~StandalonePort() override;
+
+  // Without a host there is no port, and only other nodes' clients are served. The error is one
+  // line for the operator.
+  std::expected<void, std::string> start(const std::string& host, uint16_t port);
+  // After start(): also accepts clients at a unix socket (bind_unix_socket()), unless `path` is
+  // empty.
+  std::expected<void, std::string> listen_unix(const std::string& path, uint32_t mode);
+  // Accepts no more, and closes each connection once its replies have passed or `grace_ms` is over;
+  // then `done`.
+  void stop(uint64_t grace_ms, std::function<void()> done);
+
+  // Called in each turn, before the replies of the turn are written.
+  void follow(const Leader& leader);
+
+  // A client whose bytes another member passes on: whether it is served here, and its connection.
+  bool serves_clients() const { return leader_.here && !stopping_; }
+  void serve(OpenSocket socket, const ClientSource& source);
+
+  // The clients whose bytes this node passes on, or is about to pass on.
+  size_t relayed() const { return relays_.size(); }
+  // Why this node has been unable to pass clients on to the present leader for a second or more.
+  // Empty if it can, if it leads, if it knows no leader, or if it has no single port.
+  const std::string& proxy_error() const { return proxy_error_; }
+  uint16_t port() const { return listener_.port(); }
+
+ private:
+  struct Held {
+    std::unique_ptr<ProxyConnection> relay;
+    bool has_place = false;  // of ClientListener::lend()
+  };
+
+  void called(ProxyConnection& relay, const std::expected<void, std::string>& result) override;
+  void watch() override;
+  void gone(ProxyConnection& relay) override;
+
+  bool listens() const { return listener_.is_open() || unix_listener_.is_open(); }
+  void begin_listening();
+  void accept(ListeningSocket& listener, int status);
+  void tend_waiting();
+  void call_leader();
+  void probe_leader();
+  void call_failed(const std::string& reason);
+  void clear_failures();
+  void serve_here();
+  void give_up_waiting();
+  void drop_hung_up();
+  void give_back_place(Held& held);
+  void check();
+  void finish_if_stopped();
+
+  uv_loop_t* loop_;
+  const uint64_t wait_ms_;  // how long a new connection waits for a leader
+  ClientListener& clients_;
+  PeerTransport& peers_;
+  std::unique_ptr<Dialer> dialer_;
+  std::unique_ptr<char[]> buffer_;
+
+  ListeningSocket listener_;
+  ListeningSocket unix_listener_;
+  uv_timer_t timer_{};  // runs while the port is open or a timeout is possible
+  int handles_ = 0;     // of these three, open or closing; and the dialer while it stops
+
+  Leader leader_;
+  uint64_t leaderless_since_ms_ = 0;
+  std::unordered_map<ProxyConnection*, Held> relays_;
+  std::deque<ProxyConnection*> waiting_;  // for a leader, or to be passed on to it; the oldest first
+  size_t calls_ = 0;            // on their way to the leader
+  uint64_t call_again_ms_ = 0;  // after one that failed
+  uint64_t reached_ms_ = 0;     // when the leader took the last client
+  uint64_t slow_tick_ms_ = 0;   // when the work of once a second was done last
+  Dialer::Id probe_ = 0;        // 0: none is in flight
+  std::optional<uint64_t> failing_since_ms_;  // the first failed call since the last good one
+  std::string proxy_error_;
+  LogThrottle failures_;
+
+  bool stopping_ = false;
+  uint64_t stop_deadline_ms_ = 0;
+  std::function<void()> done_;
+};
+
+}  // namespace raftkv::server

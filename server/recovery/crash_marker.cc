@@ -1,0 +1,173 @@
+#include "server/recovery/crash_marker.h"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <cstring>
+#include <new>
+#include <utility>
+#include <vector>
+
+#include "server/replica/payload.h"
+
+namespace raftkv::server {
+
+// The content of the file. After a power failure it may be anything. Then it names a command that
+// is not in the log, or a warning names the wrong command.
+struct CrashMarker::Page {
+  ApplyProgress progress;
+  CommandPosition death;
+  uint64_t deaths;
+  std::array<CommandPosition, kSkippedCommandsMax> accepted;  // newest first; index 0: none
+};
+
+std::expected<CrashMarker, std::string> CrashMarker::open(const std::string& data_dir) {
+  const std::string path = data_dir + "/" + kFile;
+  const auto failure = [&path](const char* what) {
+    return std::unexpected(fmt::format("{} can't be {}: {}", path, what, std::strerror(errno)));
+  };
+  const int fd = ::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644);
+  if (fd < 0) return failure("opened");
+  void* memory = MAP_FAILED;
+  // Allocates the file's block now. Otherwise a full disk could end the process when it writes to
+  // the page.
+  const int error = ::posix_fallocate(fd, 0, sizeof(Page));
+  if (error == 0) {
+    memory = ::mmap(nullptr, sizeof(Page), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+  } else {
+    errno = error;
+  }
+  const int saved = errno;
+  ::close(fd);
+  errno = saved;
+  if (memory == MAP_FAILED) return failure("mapped");
+
+  auto* page = static_cast<Page*>(memory);
+  const CommandPosition last{page->progress.index, page->progress.place};
+  page->progress.tell({});
+  if (last.index == 0) return CrashMarker(page, std::nullopt);
+  page->deaths = last == page->death ? page->deaths + 1 : 1;
+  page->death = last;
+  Death death{.command = last,
+              .times = page->deaths,
+              .skipped = {page->accepted.rbegin(), page->accepted.rend()}};
+  std::erase(death.skipped, CommandPosition{});
+  std::erase(death.skipped, last);
+  return CrashMarker(page, std::move(death));
+}
+
+CrashMarker::~CrashMarker() {
+  if (page_ != nullptr) ::munmap(page_, sizeof(Page));
+}
+
+CrashMarker::CrashMarker(CrashMarker&& other) noexcept
+    : page_(std::exchange(other.page_, nullptr)), death_(std::move(other.death_)) {}
+
+CrashMarker& CrashMarker::operator=(CrashMarker&& other) noexcept {
+  std::swap(page_, other.page_);
+  death_ = std::move(other.death_);
+  return *this;
+}
+
+ApplyProgress* CrashMarker::progress() const {
+  return &page_->progress;
+}
+
+bool CrashMarker::may_skip_in(raft::Index entry, const std::vector<CommandPosition>& named) const {
+  return std::ranges::any_of(named, [&](const CommandPosition& command) {
+    return command.index == entry &&
+           (command == page_->death || std::ranges::count(page_->accepted, command) != 0);
+  });
+}
+
+void CrashMarker::accept_skipping(const CommandPosition& command) {
+  auto& accepted = page_->accepted;
+  if (std::ranges::count(accepted, command) != 0) return;
+  std::shift_right(accepted.begin(), accepted.end(), 1);
+  accepted.front() = command;
+}
+
+namespace {
+
+bool in_log(const CommandPosition& command, const raft::RecoveredState& restored) {
+  return command.index > restored.snapshot.index && command.index >= restored.first_index &&
+         command.index <= restored.last_index;
+}
+
+// The command's name; empty if the entry has no such command.
+std::string command_name(const raft::LogReader& log, const CommandPosition& command) {
+  std::vector<raft::Entry> entry;
+  log.read(command.index, command.index, 1, entry);
+  if (entry.front().kind != raft::EntryKind::kCommands || !entry.front().payload) return {};
+  PayloadReader reader(*entry.front().payload);
+  for (uint64_t place = 0; !reader.done();) {
+    if (reader.next() != PayloadReader::Record::kCommand) continue;
+    if (++place == command.place) return std::string(reader.args()[0]);
+  }
+  return {};
+}
+
+}  // namespace
+
+std::string describe(const CrashMarker::Death& death, const raft::LogReader& log,
+                     const raft::RecoveredState& restored) {
+  const CommandPosition& command = death.command;
+  const std::string name = in_log(command, restored) ? command_name(log, command) : "";
+  const std::string which = fmt::format("command {} of entry {}{}", command.place, command.index,
+                                        name.empty() ? "" : fmt::format(" ({})", name));
+  if (death.times < 2) return fmt::format("the process before ended while it applied {}", which);
+  // Until a snapshot has their result, the commands that were skipped before must be named again.
+  std::string earlier;
+  for (const CommandPosition& skipped : death.skipped) {
+    if (in_log(skipped, restored)) earlier += fmt::format("{}:{},", skipped.index, skipped.place);
+  }
+  return fmt::format(
+      "THIS NODE HAS ENDED {} TIMES WHILE IT APPLIED {}. If it ends there again, and the other "
+      "nodes "
+      "do, too, start all of them with --skip_command={}{}:{}; docs/operating/recovery.md, \"When "
+      "a "
+      "command "
+      "ends every node\", says more",
+      death.times, which, earlier, command.index, command.place);
+}
+
+std::optional<CommandPosition> command_to_skip(const CommandPosition& wanted,
+                                            const std::vector<CommandPosition>& named,
+                                            CrashMarker& record, const raft::LogReader& log,
+                                            const raft::RecoveredState& restored,
+                                            std::string& notice) {
+  const std::string flag = fmt::format("--skip_command={}:{}", wanted.index, wanted.place);
+  if (wanted.index <= restored.snapshot.index) {
+    notice = fmt::format(
+        "{}: this node's snapshot includes that entry; leave the flag out from now on", flag);
+    return std::nullopt;
+  }
+  if (!in_log(wanted, restored)) {
+    notice = fmt::format(
+        "{}: this node does not have that entry yet, its log ends at {}; keep the flag: the node "
+        "may end when it gets the entry, and then needs the flag to start",
+        flag, restored.last_index);
+    return std::nullopt;
+  }
+  const std::string name = command_name(log, wanted);
+  if (name.empty()) {
+    notice = fmt::format("{}: that entry has no such command; nothing is skipped", flag);
+    return std::nullopt;
+  }
+  if (!record.may_skip_in(wanted.index, named)) {
+    notice = fmt::format("{}: this node has never ended within that command ({}); it is applied",
+                         flag, name);
+    return std::nullopt;
+  }
+  record.accept_skipping(wanted);
+  notice = fmt::format("{}: this node waits in front of that command ({}), until all members do",
+                       flag, name);
+  return wanted;
+}
+
+}  // namespace raftkv::server

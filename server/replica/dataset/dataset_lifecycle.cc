@@ -1,0 +1,92 @@
+#include "server/replica/dataset/dataset_lifecycle.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/check.h"
+
+namespace raftkv::server {
+
+DatasetLifecycle::DatasetLifecycle(Consensus& consensus, StateMachine& state, const MemoryBudget& memory,
+                 const PoisonVote& skip, storage::SnapshotStore& store,
+                 const raft::RecoveredState& recovered)
+    : consensus_(consensus),
+      state_(state),
+      memory_(memory),
+      skip_(skip),
+      snapshots_(consensus.options().snapshots, store, recovered.snapshot, recovered.lost_snapshot,
+                 [&consensus] { return consensus.ports().now_monotonic_us(); }),
+      load_until_(std::min(recovered.hard_state.commit, recovered.last_index)),
+      awaited_index_(recovered.snapshot.index) {}
+
+void DatasetLifecycle::mark_diverged(const DigestDifference& difference) {
+  diverged_ = true;
+  CoreHandle& node = consensus_.node();
+  node.set_electable(false);
+  snapshots_.abandon();
+  if (node.is_leader()) node.transfer(0);
+  consensus_.ports().dataset_differs(difference);
+}
+
+bool DatasetLifecycle::may_be_discarded() const {
+  return diverged_ &&
+         (!consensus_.node().is_leader() || consensus_.node().status().transfer_target == 0);
+}
+
+void DatasetLifecycle::load(LoadedState state) {
+  RAFTKV_CHECK(state.meta.index == awaited_index_, "another snapshot was loaded than was due");
+  state_.restore(std::move(state));
+  awaited_index_ = 0;
+  consensus_.node().set_electable(true);
+}
+
+bool DatasetLifecycle::wants_snapshot(const raft::SnapshotMeta& meta) const {
+  return !diverged_ && !consensus_.node().is_leader() && consensus_.node().wants_snapshot(meta);
+}
+
+void DatasetLifecycle::install(LoadedState state) {
+  const raft::SnapshotMeta meta = state.meta;
+  state_.restore(std::move(state));
+  snapshots_.restored(consensus_.node(), meta, consensus_.ports().now_wall_us());
+  // A snapshot that is still being loaded is older than this one.
+  if (std::exchange(awaited_index_, 0) != 0) consensus_.node().set_electable(true);
+}
+
+bool DatasetLifecycle::request_snapshot() {
+  consensus_.begin_turn();
+  return !awaits_snapshot() && !diverged_ &&
+         snapshots_.request(state_, consensus_.ports().now_wall_us());
+}
+
+bool DatasetLifecycle::advance_snapshot() {
+  if (awaits_snapshot() || diverged_) return false;
+  snapshots_.set_urgent(hurry_ || waits_for_snapshot());
+  return snapshots_.advance(consensus_.node(), state_, consensus_.ports().now_wall_us());
+}
+
+// An idle group of one node makes no turns, so the next attempt needs a deadline.
+raft::MonotonicUs DatasetLifecycle::next_deadline() const {
+  const SnapshotStatus& status = snapshots_.status();
+  if (status.error.empty() || status.in_progress) return UINT64_MAX;
+  return consensus_.monotonic_us() + consensus_.options().snapshots.limits.retry_us;
+}
+
+// The newest snapshot may not be in the log's metadata yet, but its file is complete.
+void DatasetLifecycle::send_snapshots(const std::vector<raft::SnapshotRequest>& requests) {
+  if (diverged_) return;  // its data are wrong, and the next leader has a snapshot, too
+  for (const raft::SnapshotRequest& request : requests) {
+    const raft::SnapshotMeta& newest = snapshots_.newest();
+    RAFTKV_CHECK(newest.index + 1 >= consensus_.node().first_index(),
+                 "the log was cut without a snapshot");
+    snapshots_.transfer_began(request.to, newest.index);
+    consensus_.ports().send_snapshot(request.to, newest);
+  }
+}
+
+void DatasetLifecycle::snapshot_sent(raft::NodeId to, raft::Index index) {
+  consensus_.begin_turn();
+  snapshots_.transfer_ended(to, index);
+  consensus_.node().snapshot_sent(to, index);
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,93 @@
+// Whether a replica may use its dataset, and how the dataset comes from snapshots and goes into
+// them.
+//
+// A dataset is not usable while its snapshot is being loaded, while the node waits before a command
+// that must be skipped, and after it was found to differ from the majority's.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <vector>
+
+#include "server/replica/apply/poison_vote.h"
+#include "server/replica/consensus.h"
+#include "server/replica/dataset/snapshot_manager.h"
+#include "server/replica/memory/memory_budget.h"
+#include "server/replica/state/state_machine.h"
+
+namespace raftkv::server {
+
+class DatasetLifecycle {
+ public:
+  DatasetLifecycle(Consensus& consensus, StateMachine& state, const MemoryBudget& memory,
+          const PoisonVote& skip, storage::SnapshotStore& store,
+          const raft::RecoveredState& recovered);
+
+  // True until the snapshot from which this process starts is loaded.
+  bool awaits_snapshot() const { return awaited_index_ != 0; }
+  // The entries up to this index were committed before this process started.
+  raft::Index load_until() const { return load_until_; }
+  // Whether clients get LOADING instead of data.
+  bool loading() const {
+    return awaits_snapshot() || diverged_ || state_.applied_index() < load_until_ ||
+           waits_to_skip();
+  }
+  bool waits_to_skip() const {
+    return !awaits_snapshot() && skip_.holds(state_.applied_index() + 1);
+  }
+  // Whether the next entry of the log may be applied now.
+  bool may_apply() const {
+    return !awaits_snapshot() && !diverged_ && !waits_to_skip() &&
+           state_.cluster_version() <= consensus_.options().cluster_version_max;
+  }
+  // True if the data must not change for now, because the snapshot that is being taken keeps too
+  // many old values in memory.
+  bool waits_for_snapshot() const {
+    return snapshots_.stalled() ||
+           (snapshots_.held_bytes() != 0 &&
+            std::min(snapshots_.held_bytes(), memory_.retained()) > memory_.retained_max());
+  }
+
+  // This node's data are wrong. From here on it answers, applies and proposes nothing. The next
+  // start discards its log as well. The others may count on this node for entries in that log, so
+  // it will vote as if it still had them (RecoveredState::repair_until).
+  void mark_diverged(const DigestDifference& difference);
+  bool diverged() const { return diverged_; }
+  // True if the data are wrong, and this node either does not lead any more or could not hand over.
+  bool may_be_discarded() const;
+
+  // Takes the state of the snapshot from which this process starts.
+  void load(LoadedState state);
+  // Whether to accept a snapshot that another member offers. A leader never does: it has all
+  // committed entries, and clients wait for their replies to them.
+  bool wants_snapshot(const raft::SnapshotMeta& meta) const;
+  // Takes the state of another member's snapshot, which the core has accepted.
+  void install(LoadedState state);
+
+  SnapshotManager& snapshots() { return snapshots_; }
+  const SnapshotManager& snapshots() const { return snapshots_; }
+  // Takes a snapshot in one of the next turns. False if nothing was applied since the last one.
+  bool request_snapshot();
+  // While this is set, snapshots are written as fast as the disk allows.
+  void hurry_snapshot(bool hurry) { hurry_ = hurry; }
+  // Does a slice of the snapshot that is being taken. True if there is more to do at once.
+  bool advance_snapshot();
+  // When a failed snapshot is tried again; UINT64_MAX if none has failed.
+  raft::MonotonicUs next_deadline() const;
+  void send_snapshots(const std::vector<raft::SnapshotRequest>& requests);
+  // The result of ReplicaPorts::send_snapshot(): the index that was installed, or 0 if it failed.
+  void snapshot_sent(raft::NodeId to, raft::Index index);
+
+ private:
+  Consensus& consensus_;
+  StateMachine& state_;
+  const MemoryBudget& memory_;
+  const PoisonVote& skip_;
+  SnapshotManager snapshots_;
+  const raft::Index load_until_;
+  raft::Index awaited_index_;  // of the snapshot that is being loaded; 0: none
+  bool diverged_ = false;
+  bool hurry_ = false;
+};
+
+}  // namespace raftkv::server

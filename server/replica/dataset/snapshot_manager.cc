@@ -1,0 +1,255 @@
+#include "server/replica/dataset/snapshot_manager.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "server/replica/core_handle.h"
+
+namespace raftkv::server {
+
+namespace {
+
+// How many entries are walked between two looks at the clock.
+constexpr size_t kStep = 16;
+// The log is kept for a follower that is behind, but only up to a limit. That is so many times the
+// bytes that make a snapshot due, or so many times the size of the snapshot that the follower would
+// get instead. Beyond that, the snapshot is the quicker way. With a lower limit, a follower might
+// never catch up with a large dataset: while a snapshot is sent and loaded, the log goes on, and
+// the entries that the follower needs next would be cut off already.
+constexpr uint64_t kLogFactor = 4;
+constexpr uint64_t kSnapshotFactor = 2;
+// Writing a snapshot should take about this time, but not be slower than the rate below or faster
+// than the rate that is allowed. Nobody waits for a snapshot, so it should hardly delay clients.
+// But a large one must be finished before the log has grown too much.
+constexpr uint64_t kSecondsWanted = 60;
+constexpr uint64_t kGentleBytesPerSecond = uint64_t{16} << 20;
+
+storage::SnapshotId id_of(const raft::SnapshotMeta& meta) {
+  return {.term = meta.term, .index = meta.index};
+}
+
+}  // namespace
+
+SnapshotManager::SnapshotManager(SnapshotManagerOptions options, storage::SnapshotStore& store,
+                               const raft::SnapshotMeta& newest, raft::Index lost, Clock clock)
+    : options_(std::move(options)),
+      store_(store),
+      clock_(std::move(clock)),
+      pace_(options_.limits, newest.index),
+      slices_(options_.slice_us),
+      newest_(newest),
+      lost_(lost),
+      newest_bytes_(bytes_of(newest)) {
+  status_.index = status_.recorded_index = newest.index;
+}
+
+bool SnapshotManager::is_wanted(const StateMachine& state) const {
+  if (job_ != nullptr || !recorded_ || !(status_.requested || pace_.due())) return false;
+  if (!status_.requested && clock_() < retry_at_us_) return false;
+  return state.applied_index() > newest_.index && state.applied_index() >= lost_ &&
+         state.databases().can_begin_scan(data::ScanKind::kSnapshot);
+}
+
+bool SnapshotManager::begin(const CoreHandle& node, StateMachine& state, uint64_t wall_us) {
+  raft::SnapshotMeta meta = node.snapshot_meta(state.applied_index());
+  // A new node may apply entries from before it was added, when it does not know any members yet.
+  // No node could install a snapshot of that state.
+  if (meta.membership.voters.empty()) return false;
+  meta_ = std::move(meta);
+  const storage::SnapshotHeader facts{.meta = meta_,
+                                     .cluster_id = options_.cluster_id,
+                                     .hash_seed = state.databases().hash_seed(),
+                                     .databases = state.databases().count(),
+                                     .unix_epoch = state.unix_epoch(),
+                                     .cluster_version = state.cluster_version()};
+  storage::SnapshotJobOptions cut = options_.cut;
+  cut.writer.bytes_per_second_max =
+      write_rate(state.databases().memory_used(), options_.cut.writer.bytes_per_second_max);
+  job_ = std::make_unique<storage::SnapshotJob>(state.databases(), store_, facts, cut,
+                                                   state.parts());
+  status_.requested = false;
+  pace_.begun();
+  began_us_ = clock_();
+  status_.in_progress = true;
+  status_.keys_done = 0;
+  status_.keys_total = job_->keys_total();
+  status_.began_wall_us = wall_us;
+  return true;
+}
+
+uint64_t SnapshotManager::write_rate(uint64_t dataset_bytes, uint64_t most) {
+  if (most == 0) return 0;
+  return std::min(most, std::max(dataset_bytes / kSecondsWanted, kGentleBytesPerSecond));
+}
+
+bool SnapshotManager::advance(CoreHandle& node, StateMachine& state, uint64_t wall_us) {
+  if (job_ == nullptr) {
+    if (!wants_to_begin(state) || !begin(node, state, wall_us)) return false;
+  }
+  if (abandoned_) {
+    delete_abandoned_job();
+    return false;
+  }
+  uint64_t now = clock_();
+  const uint64_t end = now + slices_.slice_us(now);
+  bool more = true;
+  while ((more = job_->advance(kStep)) && (now = clock_()) < end) {
+  }
+  slices_.ended(now);
+  status_.keys_done = job_->keys_done();
+  if (job_->state() == storage::SnapshotJob::State::kDone) {
+    finished(node, wall_us);
+    return false;
+  }
+  if (job_->state() == storage::SnapshotJob::State::kFailed) {
+    failed(job_->error());
+    return false;
+  }
+  return more;
+}
+
+// Deletes the job that was given up, once its writer has ended. Before that, the deletion would
+// block.
+void SnapshotManager::delete_abandoned_job() {
+  if (!job_->may_end()) return;
+  job_.reset();
+  abandoned_ = false;
+}
+
+bool SnapshotManager::stalled() const {
+  return job_ != nullptr && !abandoned_ && job_->must_stall();
+}
+
+bool SnapshotManager::request(const StateMachine& state, uint64_t wall_us) {
+  if (state.applied_index() == 0) return false;
+  if (status_.in_progress || state.applied_index() > newest_.index) {
+    status_.requested = true;
+  } else {
+    status_.saved_wall_us = wall_us;  // backup scripts wait until LASTSAVE changes
+  }
+  return true;
+}
+
+void SnapshotManager::finished(CoreHandle& node, uint64_t wall_us) {
+  replace_newest(meta_, wall_us);
+  status_.bytes = job_->bytes_written();
+  status_.took_us = clock_() - began_us_;
+  ++status_.saves;
+  job_.reset();
+  cut_log(node);
+}
+
+void SnapshotManager::replace_newest(const raft::SnapshotMeta& meta, uint64_t wall_us) {
+  previous_ = id_of(std::exchange(newest_, meta));
+  newest_bytes_ = bytes_of(meta);
+  recorded_ = false;
+  status_.in_progress = false;
+  status_.index = meta.index;
+  status_.saved_wall_us = wall_us;
+  status_.error.clear();
+}
+
+void SnapshotManager::recorded(CoreHandle& node, raft::Index index) {
+  if (recorded_ || index < newest_.index) return;
+  recorded_ = true;
+  status_.recorded_index = newest_.index;
+  cut_log(node);
+  remove_old_files();
+}
+
+void SnapshotManager::failed(const std::string& why) {
+  status_.in_progress = false;
+  status_.took_us = clock_() - began_us_;
+  status_.error = why;
+  status_.failed_index = meta_.index;
+  ++status_.failures;
+  abandoned_ = true;
+  delete_abandoned_job();
+  pace_.failed();
+  retry_at_us_ = clock_() + options_.limits.retry_us;
+}
+
+uint64_t SnapshotManager::bytes_of(const raft::SnapshotMeta& meta) const {
+  if (meta.index == 0) return 0;
+  const auto file = store_.open(id_of(meta));
+  return file ? (*file)->size() : 0;
+}
+
+void SnapshotManager::cut_log(CoreHandle& node, bool for_followers) {
+  const raft::Index first = pace_.first_kept(newest_.index);
+  const raft::Index needed = for_followers ? first_needed(node) : first;
+  held_back_ = needed < first;
+  const raft::Index never_kept = std::min(newest_.index, cut_through_);
+  node.compact(newest_.index, std::max(std::min(needed, first), never_kept + 1));
+  pace_.log_begins_at(node.first_index());
+}
+
+void SnapshotManager::tend_log(CoreHandle& node, bool disk_full) {
+  if (!held_back_ || newest_.index == 0) return;
+  // A cut records its snapshot, and the log must not record an older one than the lost one.
+  if (newest_.index < lost_) return;
+  if (disk_full || first_needed(node) >= pace_.first_kept(newest_.index)) {
+    cut_log(node, /*for_followers=*/false);
+  }
+}
+
+// The first entry that is kept for followers: for those that answer, and are behind the newest
+// snapshot.
+raft::Index SnapshotManager::first_needed(const CoreHandle& node) const {
+  const SnapshotLimits& limits = options_.limits;
+  const uint64_t most =
+      std::max({kLogFactor * limits.log_bytes, kSnapshotFactor * newest_bytes_, limits.tail_bytes});
+  const auto worth_keeping = [&](raft::Index has) {
+    return has + 1 >= node.first_index() && pace_.bytes_behind(has) <= most;
+  };
+  raft::Index first = newest_.index + 1;
+  for (const raft::Index needed : readers_) {
+    if (worth_keeping(needed - 1)) first = std::min(first, needed);
+  }
+  for (const raft::PeerStatus& peer : node.status().peers) {
+    if (peer.silent_us >= limits.patience_us) continue;
+    const auto found = transfers_.find(peer.id);
+    const Transfer transfer = found == transfers_.end() ? Transfer() : found->second;
+    // A follower that has acknowledged nothing yet is assumed to have all entries before `next`.
+    raft::Index has = std::max(peer.match != 0 ? peer.match : peer.next - 1, transfer.installed);
+    // A follower that can go on from the log may not need the snapshot that is on its way to it.
+    if (!worth_keeping(has) && peer.snapshotting) has = std::max(has, transfer.on_its_way);
+    if (worth_keeping(has)) first = std::min(first, has + 1);
+  }
+  return first;
+}
+
+void SnapshotManager::transfer_ended(raft::NodeId to, raft::Index index) {
+  // `on_its_way` stays: this may be the end of an earlier term's transfer, while a newer one runs.
+  if (index != 0) transfers_[to].installed = index;
+}
+
+// A file that can't be removed now is tried again after the next snapshot. Newer files than newest_
+// have come from other nodes and are about to be installed. If one never is, it is removed when
+// there is a later snapshot.
+void SnapshotManager::remove_old_files() {
+  const auto files = store_.list();
+  if (!files) return;
+  for (const storage::SnapshotInfo& file : *files) {
+    if (file.id >= id_of(newest_) || file.id == previous_) continue;
+    if (auto removed = store_.remove(file.id); !removed) status_.error = removed.error().text;
+  }
+}
+
+void SnapshotManager::abandon() {
+  if (job_ == nullptr || abandoned_) return;
+  job_->abandon();
+  abandoned_ = true;
+  status_.in_progress = false;
+}
+
+void SnapshotManager::restored(CoreHandle& node, const raft::SnapshotMeta& meta, uint64_t wall_us) {
+  status_.requested = false;
+  pace_.restored(meta.index);
+  transfers_.clear();
+  replace_newest(meta, wall_us);
+  ++status_.installs;
+  cut_log(node);
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,98 @@
+// The content of a container: a B+ tree of packed pages. Hashes, lists, sets, sorted sets and
+// streams are views over it (storage/data/type/).
+//
+//   - Finding a record by its key or its place, and the place of a key, takes O(log n).
+//   - hold() gives a version of the content that never changes, in O(1). A write to held pages
+//     copies only the few pages that it changes.
+//   - What can be seen depends only on the records and their order. How the records are spread over
+//     pages depends on history, and may differ between replicas.
+#pragma once
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "storage/data/btree/cursor.h"
+#include "storage/data/btree/record.h"
+#include "storage/data/type.h"
+
+namespace raftkv::data {
+
+// Keys and values in arguments must not point into these pages. What a method finds is valid until
+// the next change. Each change begins with a check point of the memory ceiling, and is made as a
+// whole or not at all.
+class BTree {
+ public:
+  // No content, and no form yet: must not be changed before another Pages is assigned.
+  BTree() = default;
+  // Empty, with room for this record.
+  explicit BTree(Form form, const Record& first = {});
+  // Frees all pages, which takes long if there are many: see throw_away().
+  ~BTree();
+  BTree(BTree&& other) noexcept : root_(std::exchange(other.root_, nullptr)) {}
+  BTree& operator=(BTree&& other) noexcept;
+  // A journal does not see this.
+  friend void swap(BTree& a, BTree& b) noexcept { std::swap(a.root_, b.root_); }
+
+  // The same content, in O(1). Changes of this object do not affect it. Any thread may read and
+  // free it.
+  BTree hold() const;
+  // Gives up the content without freeing it now: the trash frees it in steps.
+  void throw_away(LazyFreeQueue& lazy_free);
+
+  bool exists() const { return root_ != nullptr; }
+  Form form() const { return root_->form(); }
+  uint64_t size() const { return root_ == nullptr ? 0 : records_of(*root_); }
+  // Bytes requested from the allocator, as if no page was shared.
+  size_t memory() const { return root_ == nullptr ? 0 : memory_of(*root_); }
+
+  // --- looking. A cursor is false if there is no such record.
+  Cursor at(uint64_t rank) const;
+  Cursor first() const { return at(0); }
+  Cursor last() const { return at(size() - 1); }
+  // Not with Order::kPlace.
+  Cursor find(std::string_view key) const;
+  // The first record with this key or a later one. Only with kHash and kBytes.
+  Cursor find_from(std::string_view key) const;
+  // Visits about `count` records and returns the next cursor, 0 at the end. As with Redis's SCAN, a
+  // whole iteration visits each record at least once that exists all the time. With kInserted, one
+  // call visits all records, since there are few. Else the order must be kHash, and a cursor is the
+  // upper part of the hash to continue from. It is below 2^31.
+  uint64_t scan(uint64_t cursor, uint64_t count,
+                const std::function<void(const Record&)>& visit) const;
+
+  // --- changes
+  // Stores the record under its key, and replaces the one with this key, if any. With kInserted, a
+  // new record comes last. True if the key is new. Not with kPlace.
+  bool put(const Record& record);
+  // Inserts the record at `rank`, which may be size(). Only with kPlace, or with kInserted and a
+  // new key.
+  void insert(uint64_t rank, const Record& record);
+  // Replaces the record at the cursor. The key must be the same, unless the order is kPlace.
+  void replace(const Cursor& at, const Record& record);
+  void erase(const Cursor& at);
+  void erase(uint64_t rank, uint64_t number, LazyFreeQueue& lazy_free);
+  // Changes the order from kInserted to kHash: a small container has become a large one.
+  void order_by_hash();
+
+  // Describes what is wrong with the structure of the pages, for tests. Empty if nothing is.
+  std::string problem() const;
+
+ private:
+  explicit BTree(Page* root) : root_(root) {}
+  void apply(const Cursor& at, const Record& record, const Probe& probe, bool replaces);
+  void erase(const Cursor& first, uint64_t number, LazyFreeQueue& lazy_free);
+  void lower_root();
+
+  Page* root_ = nullptr;
+};
+static_assert(sizeof(BTree) == sizeof(void*));
+
+// The trees of pages that a container consists of; facts_of(type).trees of them are used.
+using Trees = std::array<BTree, kTreesMax>;
+
+}  // namespace raftkv::data

@@ -1,0 +1,122 @@
+#include "storage/log/rocksdb/damaged_database.h"
+
+#include <fmt/format.h>
+#include <rocksdb/db.h>
+#include <rocksdb/env.h>
+#include <rocksdb/write_batch.h>
+
+#include <algorithm>
+#include <system_error>
+#include <utility>
+
+#include "storage/log/rocksdb/log_survey.h"
+#include "storage/log/rocksdb/rocks_options.h"
+#include "storage/log/rocksdb/table_guard.h"
+#include "storage/log/rocksdb/wal_audit.h"
+#include "storage/log/rocksdb/wal_reader.h"
+
+namespace raftkv::storage {
+namespace {
+
+namespace fs = std::filesystem;
+
+constexpr size_t kRepairMemtableBytes = size_t{32} << 20;
+
+}  // namespace
+
+DamagedDatabase::~DamagedDatabase() {
+  database_.reset();
+  std::error_code ignored;
+  fs::remove_all(directory_, ignored);
+}
+
+std::expected<void, Error> DamagedDatabase::open(const std::string& path, By by) {
+  database_.reset();
+  auto done = link_files(path);
+  if (done) done = open_links(by);
+  for (const fs::path& log : logs_) {
+    if (done) done = replay(log);
+  }
+  if (done) {
+    const rocksdb::Status flushed =
+        database_->db().Flush(rocksdb::FlushOptions(), database_->families());
+    if (!flushed.ok()) done = status_error(flushed);
+  }
+  if (done && by == By::kManifest) {
+    done = check_no_table_file_is_later(path, last_write(), rocksdb::Env::Default());
+  }
+  if (done) return {};
+  return make_error(done.error().code, fmt::format("{}: {}", path, done.error().text));
+}
+
+std::expected<void, Error> DamagedDatabase::link_files(const std::string& path) {
+  logs_.clear();
+  std::error_code error;
+  fs::remove_all(directory_, error);
+  fs::create_directory(directory_, error);
+  for (fs::directory_iterator it(path, error), end; !error && it != end; it.increment(error)) {
+    const fs::path& file = it->path();
+    if (file.extension() == ".log") {
+      logs_.push_back(file);
+    } else if (file.filename() != "LOCK") {
+      fs::create_hard_link(file, directory_ / file.filename(), error);
+      if (error) break;
+    }
+  }
+  if (error) return make_error(code_of_errno(error.value()), error.message());
+  std::ranges::sort(logs_);  // numbers have six digits or more, and longer ones are later
+  std::ranges::stable_sort(logs_, {}, [](const fs::path& log) { return log.native().size(); });
+  return {};
+}
+
+std::expected<void, Error> DamagedDatabase::open_links(By by) {
+  if (by == By::kAllFiles) {
+    const rocksdb::Status repaired = rocksdb::RepairDB(
+        directory_, log_db_options(guard_tables(*rocksdb::Env::Default()).get()),
+        {{rocksdb::kDefaultColumnFamilyName, meta_family_options(kRepairMemtableBytes)},
+         {kLogFamily, log_family_options(kRepairMemtableBytes)},
+         {kMetaFamily, meta_family_options(kRepairMemtableBytes)}});
+    if (!repaired.ok()) return status_error(repaired);
+  }
+  auto opened = RocksDatabase::open(directory_, RocksDatabase::Mode::kWreck, {});
+  if (!opened) return status_error(opened.error());
+  database_ = *std::move(opened);
+  const auto facts = database_->read_facts();
+  last_ = facts ? facts->position : std::nullopt;
+  return {};
+}
+
+// Applies every intact write that is not in table files. RocksDB itself would leave out the rest of
+// a block after damage.
+std::expected<void, Error> DamagedDatabase::replay(const fs::path& log) {
+  auto reader = WalReader::open(rocksdb::Env::Default(), log);
+  if (!reader) return std::unexpected(reader.error());
+  rocksdb::WriteOptions options;
+  options.disableWAL = true;
+  std::string record;
+  while (true) {
+    const auto more = reader->next(record);
+    if (!more) return std::unexpected(more.error());
+    if (!*more) return {};
+    const auto position = position_in(record, database_->meta()->GetID());
+    if (!position || position->write_number <= last_write()) continue;
+    if (reader->searched() && !may_follow(*position, last_)) continue;
+    last_ = *position;
+    rocksdb::WriteBatch batch(record);
+    const rocksdb::Status written = database_->db().Write(options, &batch);
+    if (!written.ok()) return status_error(written);
+  }
+}
+
+std::expected<LogDamage, Error> assess_wreck(const std::string& path, const LogExtent& extent,
+                                             const std::string& what) {
+  DamagedDatabase wreck(path + ".wreck");
+  auto opened = wreck.open(path, DamagedDatabase::By::kManifest);
+  if (!opened) opened = wreck.open(path, DamagedDatabase::By::kAllFiles);
+  if (opened) return assess_damage(wreck.database(), extent, what);
+  return make_error(
+      opened.error().code,
+      fmt::format("{}; who votes can't be read from them either: {}", what, opened.error().text));
+}
+
+}  // namespace raftkv::storage

@@ -1,0 +1,201 @@
+#include "storage/snapshot/snapshot_header.h"
+
+#include <fmt/format.h>
+
+#include <array>
+
+#include "base/parse_number.h"
+#include "raft/codec.h"
+#include "storage/data/cluster_version.h"
+
+namespace raftkv::storage {
+namespace {
+
+// The format of the fields below. A file with a higher number is refused. In format 1 a part was
+// one field; now it is any number of them.
+constexpr uint64_t kFormat = 2;
+// For other readers: the release of Redis whose format the file has.
+constexpr std::string_view kRedisVersion = "7.0.15";
+
+constexpr std::string_view kOurs = "raftkv-";
+constexpr std::string_view kFormatField = "raftkv-format";
+constexpr std::string_view kVersionField = "raftkv-cluster-version";
+constexpr std::string_view kClusterField = "raftkv-cluster-id";
+constexpr std::string_view kIndexField = "raftkv-index";
+constexpr std::string_view kTermField = "raftkv-term";
+constexpr std::string_view kTimeField = "raftkv-time-us";
+constexpr std::string_view kHashSeedField = "raftkv-hash-seed";
+constexpr std::string_view kDatabasesField = "raftkv-databases";
+constexpr std::string_view kUnixEpochField = "raftkv-unix-epoch-ms";
+constexpr std::string_view kMembershipField = "raftkv-membership";
+constexpr std::string_view kPartPrefix = "raftkv-part-";
+
+// The values are text, because Redis's tools print AUX fields.
+std::string hex(std::string_view bytes) {
+  constexpr std::string_view kDigits = "0123456789abcdef";
+  std::string text(2 * bytes.size(), '\0');
+  for (size_t i = 0; i < bytes.size(); ++i) {
+    text[2 * i] = kDigits[static_cast<uint8_t>(bytes[i]) >> 4];
+    text[2 * i + 1] = kDigits[static_cast<uint8_t>(bytes[i]) & 15];
+  }
+  return text;
+}
+
+// Above 15 if `c` is not a digit as hex() writes them.
+unsigned digit(char c) {
+  if (c >= '0' && c <= '9') return static_cast<unsigned>(c - '0');
+  return c >= 'a' && c <= 'f' ? static_cast<unsigned>(c - 'a') + 10 : 16;
+}
+
+// Appends the bytes that `text` stands for. False if it is not hexadecimal.
+bool append_unhexed(std::string_view text, std::string& out) {
+  if (text.size() % 2 != 0) return false;
+  for (size_t i = 0; i < text.size(); i += 2) {
+    const unsigned high = digit(text[i]);
+    const unsigned low = digit(text[i + 1]);
+    if (high > 15 || low > 15) return false;
+    out += static_cast<char>(high << 4 | low);
+  }
+  return true;
+}
+
+std::expected<uint64_t, Error> number(std::string_view name, std::string_view text) {
+  uint64_t value = 0;
+  if (parse_number(text, value)) return value;
+  return make_error(ErrorCode::kCorruption,
+                    fmt::format("the field {} is no number: '{}'", name, text.substr(0, 40)));
+}
+
+std::expected<void, Error> take_cluster_version(std::string_view text, SnapshotHeader& facts) {
+  const auto version = number(kVersionField, text);
+  if (!version) return std::unexpected(version.error());
+  if (*version == 0 || *version > data::kNewestClusterVersion) {
+    return make_error(
+        ErrorCode::kUnsupportedFormat,
+        fmt::format("it has cluster version {}, but this release supports only 1 to {}", *version,
+                    data::kNewestClusterVersion));
+  }
+  facts.cluster_version = static_cast<uint32_t>(*version);
+  return {};
+}
+
+std::unexpected<Error> not_hexadecimal(std::string_view field) {
+  return make_error(ErrorCode::kCorruption, fmt::format("the field {} is not hexadecimal", field));
+}
+
+}  // namespace
+
+void encode_facts(const SnapshotHeader& facts, size_t memory, RdbEncoder& out) {
+  const auto put = [&](std::string_view name, uint64_t value) {
+    out.aux(name, fmt::to_string(value));
+  };
+  out.aux("redis-ver", kRedisVersion);
+  put("redis-bits", 64);
+  put("ctime", (facts.meta.time_us / 1000 - static_cast<uint64_t>(facts.unix_epoch)) / 1000);
+  put("used-mem", memory);
+  put("aof-base", 0);
+
+  put(kFormatField, kFormat);
+  // Before all that a newer version may add, so that an older release gives the right reason.
+  put(kVersionField, facts.cluster_version);
+  out.aux(kClusterField, facts.cluster_id);
+  put(kIndexField, facts.meta.index);
+  put(kTermField, facts.meta.term);
+  put(kTimeField, facts.meta.time_us);
+  put(kHashSeedField, facts.hash_seed);
+  put(kDatabasesField, facts.databases);
+  if (facts.unix_epoch != 0) out.aux(kUnixEpochField, fmt::to_string(facts.unix_epoch));
+  if (!facts.meta.membership.voters.empty()) {
+    std::string membership;
+    raft::encode_membership(facts.meta.membership, membership);
+    out.aux(kMembershipField, hex(membership));
+  }
+}
+
+void encode_part_piece(std::string_view part, std::string_view piece, RdbEncoder& out) {
+  out.aux(fmt::format("{}{}", kPartPrefix, part), hex(piece));
+}
+
+std::expected<void, Error> SnapshotHeaderReader::take(std::string_view name,
+                                                     std::string_view value) {
+  if (!name.starts_with(kOurs)) return {};
+  const auto set = [&](uint64_t& fact, bool& has) -> std::expected<void, Error> {
+    const auto parsed = number(name, value);
+    if (!parsed) return std::unexpected(parsed.error());
+    fact = *parsed;
+    has = true;
+    return {};
+  };
+  if (name == kFormatField) {
+    bool has = false;
+    return set(format_.emplace(), has);
+  }
+  if (name == kVersionField) return take_cluster_version(value, facts_);
+  if (name == kIndexField) return set(facts_.meta.index, has_index_);
+  if (name == kTermField) return set(facts_.meta.term, has_term_);
+  if (name == kTimeField) return set(facts_.meta.time_us, has_time_);
+  if (name == kHashSeedField) return set(facts_.hash_seed, has_hash_seed_);
+  if (name == kClusterField) {
+    facts_.cluster_id = value;
+    has_cluster_ = true;
+    return {};
+  }
+
+  if (name == kDatabasesField) {
+    const auto count = number(name, value);
+    if (!count) return std::unexpected(count.error());
+    if (*count == 0 || *count > data::Databases::kMax) {
+      return make_error(ErrorCode::kCorruption, fmt::format("the field {} is {}, not from 1 to {}",
+                                                            name, *count, data::Databases::kMax));
+    }
+    facts_.databases = static_cast<uint32_t>(*count);
+    return {};
+  }
+  if (name == kUnixEpochField) {
+    if (parse_number(value, facts_.unix_epoch)) return {};
+    return make_error(ErrorCode::kCorruption, fmt::format("the field {} is not a number", name));
+  }
+  if (name == kMembershipField) {
+    std::string bytes;
+    if (!append_unhexed(value, bytes)) return not_hexadecimal(name);
+    auto membership = raft::decode_membership(bytes);
+    if (!membership) {
+      return make_error(ErrorCode::kCorruption,
+                        fmt::format("the field {}: {}", name, membership.error()));
+    }
+    facts_.meta.membership = std::move(*membership);
+    return {};
+  }
+  if (name.starts_with(kPartPrefix)) {
+    std::string& part = parts_[std::string(name.substr(kPartPrefix.size()))];
+    if (!append_unhexed(value, part)) return not_hexadecimal(name);
+    return {};
+  }
+  return make_error(ErrorCode::kUnsupportedFormat, fmt::format("the field {} is not known", name));
+}
+
+std::expected<SnapshotHeader, Error> SnapshotHeaderReader::finish() {
+  if (!format_) {
+    return make_error(ErrorCode::kRefused,
+                      "the file is not a snapshot of a cluster: it has no raftkv-format");
+  }
+  if (*format_ == 0 || *format_ > kFormat) {
+    return make_error(
+        ErrorCode::kUnsupportedFormat,
+        fmt::format("the snapshot has format {}, and only 1 to {} are known", *format_, kFormat));
+  }
+  const std::array<std::pair<bool, std::string_view>, 5> needed = {
+      {{has_cluster_, kClusterField},
+       {has_index_, kIndexField},
+       {has_term_, kTermField},
+       {has_time_, kTimeField},
+       {has_hash_seed_, kHashSeedField}}};
+  for (const auto& [has, name] : needed) {
+    if (!has) {
+      return make_error(ErrorCode::kCorruption, fmt::format("the field {} is missing", name));
+    }
+  }
+  return std::move(facts_);
+}
+
+}  // namespace raftkv::storage
