@@ -1,5 +1,5 @@
-// Checks that are always on. If the code has a mistake, or the disk or the log contradicts itself,
-// the process ends and says what is wrong. Going on would spread the damage to the other replicas.
+// Assertions that are always on. After a bug, or if the disk or the log contradicts itself, the
+// process prints what is wrong and aborts. Going on would spread the damage to the other replicas.
 #pragma once
 
 #include <cstdio>
@@ -8,21 +8,21 @@
 
 namespace raftkv {
 
-// Writes the facts to stderr and aborts. Any thread may call this.
-[[noreturn, gnu::cold, gnu::noinline]] inline void die(std::string_view facts,
+// Writes `message` to stderr and aborts. Any thread may call this.
+[[noreturn, gnu::cold, gnu::noinline]] inline void die(std::string_view message,
                                                        const char* expected = "",
                                                        const char* file = __builtin_FILE(),
                                                        int line = __builtin_LINE()) {
-  (void)std::fprintf(stderr, "raftkv: fatal: %.*s (%s:%d%s)\n", static_cast<int>(facts.size()),
-                     facts.data(), file, line, expected);
+  (void)std::fprintf(stderr, "raftkv: fatal: %.*s (%s:%d%s)\n", static_cast<int>(message.size()),
+                     message.data(), file, line, expected);
   std::abort();
 }
 
 }  // namespace raftkv
 
-// `facts` is a text. It is evaluated only if the check fails.
-#define RAFTKV_CHECK(condition, facts)               \
+// `message` is evaluated only if the check fails.
+#define RAFTKV_CHECK(condition, message)               \
   do {                                               \
     if (!(condition)) [[unlikely]]                   \
-      ::raftkv::die(facts, " expected " #condition); \
+      ::raftkv::die(message, " expected " #condition); \
   } while (false)

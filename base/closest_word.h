@@ -12,7 +12,8 @@
 
 namespace raftkv {
 
-// How many letters must be added, removed or replaced to turn `a` into `b`.
+// The Levenshtein distance: how many letters must be added, removed or replaced to turn `a` into
+// `b`.
 inline size_t edit_distance(std::string_view a, std::string_view b) {
   std::vector<size_t> row(b.size() + 1);
   std::iota(row.begin(), row.end(), size_t{0});

@@ -1,5 +1,5 @@
-// Address space that is given back when malloc fails, as under `ulimit -v`. It lasts until the next
-// check point of a memory ceiling and for the undo, or until clients are evicted. It is never
+// Reserved address space that is released when malloc fails, as under `ulimit -v`. It lasts until a
+// memory ceiling's next check point and the rollback, or until clients are evicted. It is never
 // touched, so it takes no physical memory. Any thread may call these functions.
 #pragma once
 
@@ -14,7 +14,7 @@ constexpr size_t kBytes = size_t{48} << 20;
 void fill();
 void release();
 
-// An allocation has failed that no memory ceiling can answer for, so memory must be freed.
+// Reports that an allocation has failed outside of any memory ceiling, so memory must be freed.
 void report_shortage();
 // True once after report_shortage().
 bool take_shortage();

@@ -50,7 +50,7 @@ class Histogram {
     return added;
   }
 
-  // An upper bound for more than this share of the values (0.99: 99 of a hundred): the end of a
+  // An upper bound for more than `share` of the values (0.99: p99): the end of a
   // bucket. `share` is less than 1. Returns 0 if there are no values.
   uint64_t quantile(double share) const {
     if (count_ == 0) return 0;

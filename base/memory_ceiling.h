@@ -3,7 +3,7 @@
 // Check points are each `operator new`, and the calls of check_point() before the dataset changes.
 // So code inside of guard() must be exception safe. Code that must not be interrupted, such as a
 // destructor that allocates, says so with a NoStop. Outside of guard() nothing is stopped, and an
-// allocation that fails even with the reserve (heap_reserve.h) ends the process.
+// allocation that fails even with the reserve (heap_reserve.h) aborts the process.
 //
 // All of this concerns only the calling thread.
 #pragma once
@@ -21,8 +21,8 @@ namespace raftkv {
 // without a size, as of an array or within a shared library, is not subtracted then.
 int64_t thread_heap_bytes();
 
-// malloc, realloc, aligned_alloc and free that are counted. They are no check points. Null if
-// memory is out.
+// malloc, realloc, aligned_alloc and free that are counted. They are not check points. Return null
+// when out of memory.
 void* heap_allocate(size_t bytes);
 void* heap_reallocate(void* old, size_t old_bytes, size_t bytes);
 void* heap_allocate_aligned(size_t alignment, size_t bytes);
@@ -48,7 +48,7 @@ class MemoryCeiling {
     }
     return !std::exchange(stopping_, false);
   }
-  // Whether the heap has grown by more than the allowance, or a guard() was stopped.
+  // True if the heap has grown by more than the allowance, or a guard() was stopped.
   bool exceeded() const { return stopped_ || !allows(0); }
 
   // What the thread allocates or frees in between does not count. Not inside of guard().
@@ -77,8 +77,8 @@ class MemoryCeiling {
   };
 
   // For tests and the simulator: the n-th check point from now on throws, whatever the allowance
-  // is. Only those count that could throw. 0: none. Returns what was left of the previous number,
-  // which is 0 if its check point was reached.
+  // is. Only check points that could throw are counted. 0: none. Returns what was left of the
+  // previous number, which is 0 if its check point was reached.
   static uint64_t stop_at_check_point(uint64_t n) { return std::exchange(countdown_, n); }
 
  private:

@@ -13,7 +13,7 @@ inline void prefetch(const void* address) {
   asm volatile("" : : "r"(address));
 }
 
-// Fetches all cache lines of `object` side by side. Code that uses the object would otherwise wait
+// Fetches all cache lines of `object` in parallel. Code that uses the object would otherwise wait
 // for them one after the other.
 template <typename Object>
 void prefetch_object(const Object& object) {

@@ -1,4 +1,4 @@
-// Spreads bytes over time: a rate that several transfers share.
+// A token bucket that limits the bytes per second of several transfers together. Not thread-safe.
 #pragma once
 
 #include <algorithm>
@@ -18,11 +18,11 @@ class RateLimiter {
   // 0: no limit.
   explicit RateLimiter(uint64_t bytes_per_s) : rate_(bytes_per_s) {}
 
-  // How long to wait before the next piece, 0 if it may leave.
+  // How long to wait before the next piece, 0 if it may be sent now.
   uint64_t delay_ns(uint64_t now_ns) const {
     return rate_ == 0 || next_ns_ <= now_ns ? 0 : next_ns_ - now_ns;
   }
-  // A piece leaves.
+  // Accounts for a piece that is sent.
   void take(size_t bytes, uint64_t now_ns) {
     if (rate_ == 0) return;
     const uint64_t earliest = now_ns > kBurstNs ? now_ns - kBurstNs : 0;

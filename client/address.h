@@ -27,8 +27,8 @@ struct Address {
 [[nodiscard]] std::expected<std::vector<Address>, std::string> parse_addresses(
     std::string_view text);
 
-// What a list of addresses says in which some are URLs: "rediss://user:password@host:port,...".
-// It holds for all of them.
+// A parsed list of addresses, some of which may be URLs: "rediss://user:password@host:port,...".
+// The TLS flag and the login apply to all of them.
 struct Urls {
   std::string addresses{};  // for parse_addresses()
   bool tls = false;

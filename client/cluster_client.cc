@@ -7,21 +7,21 @@
 #include <cstdlib>
 #include <utility>
 
-#include "client/answer.h"
+#include "client/error_class.h"
 #include "client/exchange.h"
 
 namespace raftkv::client {
 namespace {
 
-// The client remembers so many nodes that only redirects name. Without a limit, a faulty node could
-// fill the memory.
+// The limit for node addresses learned from redirects. Without it, a faulty node could fill the
+// memory.
 constexpr size_t kLearnedNodesMax = 32;
 
-// How many numbered commands are sent at once. It is not more than the replies that a server keeps:
+// The limit for RAFT.ONCE commands in flight. It is not more than the replies that a server keeps:
 // otherwise a retry might learn that its command was executed, but not get the reply.
 constexpr size_t kNumberedMax = 512;
 
-constexpr std::chrono::milliseconds kClosePatience{50};
+constexpr std::chrono::milliseconds kCloseTimeout{50};
 constexpr std::chrono::microseconds kPauseMin{10'000};
 constexpr std::chrono::microseconds kPauseMax{250'000};
 
@@ -42,9 +42,9 @@ ClusterClient::~ClusterClient() {
   if (!session_.is_open() || !leader_) return;
   const auto known = connections_.find(leader_->to_string());
   if (known == connections_.end() || !known->second.usable()) return;
-  // If this does not arrive, the session ends after its time to live.
+  // If this does not arrive, the session expires after its TTL.
   known->second.append(OnceSession::closing(session_.id()));
-  static_cast<void>(known->second.flush(Clock::now() + kClosePatience));
+  static_cast<void>(known->second.flush(Clock::now() + kCloseTimeout));
 }
 
 Result ClusterClient::command(std::vector<std::string> args, Retry retry) {
@@ -66,7 +66,7 @@ Task<std::vector<Result>> ClusterClient::pipeline(IoLoop& loop, std::span<const 
     require(!command.args.empty(), "a command has a name");
   }
   Exchange exchange(commands, Clock::now() + options_.command_timeout);
-  setbacks_ = 0;
+  failed_attempts_ = 0;
   pause_ = kPauseMin;
   while (!exchange.done()) {
     if (Clock::now() >= exchange.deadline()) {
@@ -76,7 +76,7 @@ Task<std::vector<Result>> ClusterClient::pipeline(IoLoop& loop, std::span<const 
     const Address target = next_target();
     Connection* const connection = co_await connection_to(loop, target, exchange);
     if (connection != nullptr) co_await attempt(loop, target, *connection, exchange);
-    if (!exchange.done()) co_await pause_if_going_in_circles(loop, exchange.deadline());
+    if (!exchange.done()) co_await back_off(loop, exchange.deadline());
   }
   co_return exchange.take_results();
 }
@@ -95,7 +95,7 @@ Task<Connection*> ClusterClient::connection_to(IoLoop& loop, Address address, Ex
   auto made = co_await Connection::connect(
       loop, address, std::min(exchange.deadline(), Clock::now() + options_.connect_timeout));
   if (!made) {
-    exchange.trouble(address, made.error());
+    exchange.record_error(address, made.error());
     drop(address);
     co_return nullptr;
   }
@@ -104,7 +104,7 @@ Task<Connection*> ClusterClient::connection_to(IoLoop& loop, Address address, Ex
     made->append(std::vector<std::string>{"SELECT", std::to_string(options_.database)});
     const auto reply = co_await made->receive(loop, exchange.deadline(), options_.attempt_timeout);
     if (!reply || reply->is_error()) {
-      exchange.trouble(address, reply ? reply->text : reply.error());
+      exchange.record_error(address, reply ? reply->text : reply.error());
       drop(address);
       co_return nullptr;
     }
@@ -121,7 +121,7 @@ Task<bool> ClusterClient::open_session(IoLoop& loop, Address target, Connection&
   const auto reply =
       co_await connection.receive(loop, exchange.deadline(), options_.attempt_timeout);
   if (!reply) {
-    exchange.trouble(target, reply.error());
+    exchange.record_error(target, reply.error());
     drop(target);
     co_return false;
   }
@@ -129,47 +129,47 @@ Task<bool> ClusterClient::open_session(IoLoop& loop, Address target, Connection&
     session_.opened(reply->integer);
     co_return true;
   }
-  // The client may open a session again: one that nobody uses ends by itself.
-  if (reply->is_error() && judge(reply->text) != Verdict::kFinal) {
-    exchange.trouble(target, reply->text);
+  // Retrying is harmless: an unused session expires.
+  if (reply->is_error() && classify_error(reply->text) != ErrorClass::kFinal) {
+    exchange.record_error(target, reply->text);
     follow(reply->text, target);
     co_return false;
   }
   session_.refused(reply->text);
-  if (!session_.unsupported()) exchange.refuse_once(reply->text);
+  if (!session_.unsupported()) exchange.fail_once_commands(reply->text);
   co_return true;
 }
 
-// Sends the open commands to one node and takes its replies. Ends early if the connection fails.
+// Sends the pending commands to one node and handles its replies. Stops if the connection fails.
 Task<void> ClusterClient::attempt(IoLoop& loop, Address target, Connection& connection,
                                   Exchange& exchange) {
   exchange.reached_a_node();
   if (exchange.wants_session(session_)) {
-    const bool go_on = co_await open_session(loop, target, connection, exchange);
-    if (!go_on) co_return;
+    const bool proceed = co_await open_session(loop, target, connection, exchange);
+    if (!proceed) co_return;
   }
   const std::vector<size_t> open = exchange.number(session_, kNumberedMax);
   std::vector<uint64_t> ends;
   ends.reserve(open.size());
-  bool patient = false;
+  bool waits_to_deadline = false;
   for (const size_t i : open) {
     exchange.append_to(connection, i);
     ends.push_back(connection.appended_bytes());
-    patient = patient || !exchange.may_repeat(i);
+    waits_to_deadline = waits_to_deadline || !exchange.may_repeat(i);
   }
   std::string refusal;
   for (size_t n = 0; n < open.size(); ++n) {
     auto reply = connection.received();
     if (!reply) {
       reply = co_await connection.receive(
-          loop, exchange.deadline(), patient ? Connection::kAnySilence : options_.attempt_timeout);
+          loop, exchange.deadline(), waits_to_deadline ? Connection::kAnySilence : options_.attempt_timeout);
     }
     if (!reply->has_value()) {
       const std::string& error = reply->error();
-      exchange.trouble(target, error);
+      exchange.record_error(target, error);
       // A command that was not sent to its last byte can't have been executed.
       for (; n < open.size() && ends[n] <= connection.sent_bytes(); ++n) {
-        exchange.maybe_done(open[n], fmt::format("{} did not answer after the command was sent: {}",
+        exchange.mark_outcome_unknown(open[n], fmt::format("{} did not answer after the command was sent: {}",
                                                  target.to_string(), error));
       }
       drop(target);
@@ -181,18 +181,18 @@ Task<void> ClusterClient::attempt(IoLoop& loop, Address target, Connection& conn
   if (refusal.empty()) {
     leader_ = target;
   } else {
-    exchange.trouble(target, refusal);
+    exchange.record_error(target, refusal);
     follow(refusal, target);
   }
 }
 
-// Looks in `refusal` for the leader. It is the last refusal of a batch, so it has the latest news.
+// Updates leader_ from `refusal`, the last and therefore most recent error reply of a batch.
 void ClusterClient::follow(const std::string& refusal, const Address& from) {
-  ++setbacks_;
+  ++failed_attempts_;
   leader_.reset();
-  const Verdict verdict = judge(refusal);
-  if (verdict == Verdict::kNoSession) leader_ = from;
-  if (verdict != Verdict::kMoved) return;
+  const ErrorClass error_class = classify_error(refusal);
+  if (error_class == ErrorClass::kNoSession) leader_ = from;
+  if (error_class != ErrorClass::kMoved) return;
   leader_ = moved_to(refusal, from);
   if (!leader_ || std::find(nodes_.begin(), nodes_.end(), *leader_) != nodes_.end()) return;
   if (nodes_.size() == given_nodes_ + kLearnedNodesMax) {
@@ -204,18 +204,17 @@ void ClusterClient::follow(const std::string& refusal, const Address& from) {
 }
 
 void ClusterClient::drop(const Address& address) {
-  ++setbacks_;
+  ++failed_attempts_;
   connections_.erase(address.to_string());
   if (leader_ == address) leader_.reset();
 }
 
-// While the cluster elects a leader, nodes may redirect to each other or to the dead leader. After
-// a whole round without success the client waits, a quarter longer each time: to double the pause
-// could double the time of a failover. The wait has a random part, so that clients do not all come
-// back at the same moment.
-Task<void> ClusterClient::pause_if_going_in_circles(IoLoop& loop, Deadline deadline) {
-  if (setbacks_ <= nodes_.size() + 1) co_return;
-  setbacks_ = 0;
+// Exponential backoff with jitter, after a whole round without success: during an election, nodes
+// may redirect to each other or to the crashed leader. The pause grows by only a quarter, because
+// doubling it could double the time of a failover.
+Task<void> ClusterClient::back_off(IoLoop& loop, Deadline deadline) {
+  if (failed_attempts_ <= nodes_.size() + 1) co_return;
+  failed_attempts_ = 0;
   std::uniform_int_distribution<int64_t> part(pause_.count() / 2, pause_.count());
   pause_ = std::min(kPauseMax, pause_ + pause_ / 4);
   co_await loop.sleep_until(

@@ -1,5 +1,5 @@
-// A client of the whole cluster. It finds the leader, and finds the new one after a change. If it
-// can't know whether a command was executed, the result says so.
+// A cluster-aware client: it discovers the leader, follows MOVED redirects and retries across
+// failovers. If it can't know whether a command was executed, the result says so.
 #pragma once
 
 #include <chrono>
@@ -21,7 +21,7 @@
 
 namespace raftkv::client {
 
-// May a command be sent again when it is not known whether it took effect? Only the caller knows.
+// Whether a command may be retried when its outcome is unknown. Only the caller can tell.
 enum class Retry : uint8_t {
   kRead,    // yes: it changes nothing
   kSafe,    // yes: executed twice, it has the same effect as once (SET without conditions). But the
@@ -32,24 +32,24 @@ enum class Retry : uint8_t {
 struct Command {
   std::vector<std::string> args;  // at least the command's name
   Retry retry = Retry::kUnsafe;
-  // The write is executed only once, however often it is sent. The client gives it a number in a
-  // session and sends it until it has a reply, also to a new leader. Not for reads, MULTI and EXEC.
-  // If the servers can't open another session, the result is their error (MAXSESSIONS), and the
-  // write is not executed. Only if they do not know sessions at all, like Redis, `retry` applies.
+  // Exactly-once execution: the write gets a sequence number in a client session (Raft thesis, 6.3)
+  // and is retried until it has a reply, also across failovers. Not for reads, MULTI and EXEC. If
+  // no session can be opened, the result is the servers' error (MAXSESSIONS), and the write is not
+  // executed. `retry` applies only with servers that have no sessions, like Redis.
   bool once = false;
 };
 
 struct ClientError {
   enum class Kind : uint8_t {
     kServer,          // the node's final error (WRONGTYPE ...), which is the text
-    kDeadline,        // time is up; the command did not take effect
+    kDeadline,        // timed out; the command did not take effect
     kNoNodes,         // as kDeadline, and no node could be reached
     kOutcomeUnknown,  // the command may have taken effect; or it did, and its reply is lost. The
                       // text says which.
   };
 
   Kind kind;
-  std::string text;  // a sentence for people
+  std::string text;  // a human-readable sentence
 };
 
 using Result = std::expected<Reply, ClientError>;
@@ -60,8 +60,8 @@ struct ClientOptions {
   // If a node sends no byte for this long, the client asks another one. A command that may not be
   // sent twice waits until command_timeout instead.
   std::chrono::milliseconds attempt_timeout{1500};
-  // The servers forget an unused session (see Command::once) after this time. At least
-  // command_timeout: otherwise a session could be forgotten while its command is still retried.
+  // The servers expire an idle session (see Command::once) after this time. At least
+  // command_timeout: otherwise a session could expire while its command is still retried.
   std::chrono::seconds session_ttl{3600};
   uint32_t database = 0;  // all commands run in this one
 };
@@ -76,18 +76,17 @@ class ClusterClient {
   ClusterClient(const ClusterClient&) = delete;
   ClusterClient& operator=(const ClusterClient&) = delete;
 
-  // Returns within command_timeout. An error reply that means "not here" or "not now" makes the
-  // client try again. Any other one is returned, as kServer or kOutcomeUnknown.
+  // Returns within command_timeout. Retries after redirects and transient errors (MOVED, LOADING,
+  // CLUSTERDOWN ...). Any other error reply is returned, as kServer or kOutcomeUnknown.
   Result command(std::vector<std::string> args, Retry retry);
   Result command(Command command);
 
   // Sends all commands without waiting in between. Returns one result for each, in order. A command
-  // that a node refused with "not here" or "not now" is sent again, after later commands of the
-  // same pipeline that were accepted. So put commands that depend on each other into MULTI, or into
-  // separate pipelines.
+  // that got a redirect or a transient error is retried after later commands of the same pipeline
+  // that were accepted. So put commands that depend on each other into MULTI, or into separate
+  // pipelines.
   std::vector<Result> pipeline(std::span<const Command> commands);
-  // The same, while other tasks of `loop` go on. Only one call at a time. `commands` must outlive
-  // the task.
+  // The same, as a coroutine on `loop`. Only one call at a time. `commands` must outlive the task.
   Task<std::vector<Result>> pipeline(IoLoop& loop, std::span<const Command> commands);
 
   // The leader, as far as this client knows: the node that answered last, or that a redirect named.
@@ -102,7 +101,7 @@ class ClusterClient {
   Task<void> attempt(IoLoop& loop, Address target, Connection& connection, Exchange& exchange);
   void follow(const std::string& refusal, const Address& from);
   void drop(const Address& address);
-  Task<void> pause_if_going_in_circles(IoLoop& loop, Deadline deadline);
+  Task<void> back_off(IoLoop& loop, Deadline deadline);
 
   ClientOptions options_;
   std::vector<Address> nodes_;  // the given ones, then those learned from redirects
@@ -111,8 +110,8 @@ class ClusterClient {
   std::optional<Address> leader_;
   std::map<std::string, Connection> connections_;  // by address
   OnceSession session_;
-  // Refusals and failures since the last pause, and the upper bound of the next pause.
-  size_t setbacks_ = 0;
+  // Failed attempts since the last backoff, and the upper bound of the next backoff.
+  size_t failed_attempts_ = 0;
   std::chrono::microseconds pause_{0};
   std::minstd_rand jitter_{std::random_device{}()};
 };

@@ -61,7 +61,7 @@ Reply to_reply(const redisReply& from) {
   return reply;
 }
 
-// Whether `reply` answers AUTH. If not, the node refuses this connection as a whole, for example
+// True if `reply` answers AUTH. If not, the node refuses this connection as a whole, for example
 // because of too many clients. A node without a password answers AUTH with an error, too.
 bool answers_login(const Reply& reply) {
   return !reply.is_error() || reply.text.starts_with("WRONGPASS ") ||
@@ -121,7 +121,7 @@ Task<std::expected<Connection, std::string>> Connection::open(IoLoop& loop, Addr
     connection.tls_ =
         tls::Session::connect(tls.context, tls.server_name.empty() ? address.host : tls.server_name,
                               tls.insecure ? tls::Verify::kNo : tls::Verify::kYes);
-    const auto done = co_await connection.shake_hands(loop, deadline);
+    const auto done = co_await connection.handshake(loop, deadline);
     if (!done) co_return std::unexpected("TLS: " + done.error());
   }
   if (!login.empty()) {
@@ -132,9 +132,9 @@ Task<std::expected<Connection, std::string>> Connection::open(IoLoop& loop, Addr
   co_return connection;
 }
 
-Task<std::expected<void, std::string>> Connection::shake_hands(IoLoop& loop, Deadline deadline) {
+Task<std::expected<void, std::string>> Connection::handshake(IoLoop& loop, Deadline deadline) {
   for (;;) {
-    const auto done = tls_->shake_hands(context_->fd);
+    const auto done = tls_->step_handshake(context_->fd);
     const bool sent = send_records();
     if (!done) co_return std::unexpected(done.error());
     if (*done) co_return std::expected<void, std::string>();
@@ -265,7 +265,7 @@ void Connection::send_some() {
   }
 }
 
-// False if some are left.
+// Sends the pending TLS records. False if some are left.
 bool Connection::send_records() {
   if (tls_ == nullptr || tls_->output().empty()) return true;
   return tls_->output().erase(0, send_bytes(tls_->output())).empty();
@@ -296,19 +296,19 @@ void Connection::read_raw() {
   }
 }
 
-// Leaves nothing in the session, because poll() would not tell of it.
+// Drains the TLS session, because poll() does not report input that is buffered there.
 void Connection::decrypt_some() {
   std::array<char, tls::Session::kBatchBytes> buffer;
   do {
     const size_t bytes = tls_->read(context_->fd, buffer);
-    heard_ |= bytes != 0;
+    received_data_ |= bytes != 0;
     if (raw_) {
       raw_->append(buffer.data(), bytes);
     } else {
       redisReaderFeed(context_->reader, buffer.data(), bytes);
     }
   } while (tls_->has_input());
-  if (tls_->certificate_refused() && !heard_) sent_bytes_ = 0;
+  if (tls_->certificate_refused() && !received_data_) sent_bytes_ = 0;
   if (tls_->input_over()) closed_ = tls_->failed() ? "TLS: " + tls_->error() : kClosedByNode;
 }
 

@@ -22,7 +22,7 @@ struct redisContext;
 
 namespace raftkv::client {
 
-inline constexpr std::chrono::milliseconds kPatience{1000};  // how long one node may take to answer
+inline constexpr std::chrono::milliseconds kNodeTimeout{1000};  // the timeout for one node's reply
 
 struct TlsOptions {
   tls::Context context{};     // see Context::for_client(). None: plain text
@@ -30,11 +30,10 @@ struct TlsOptions {
   bool insecure = false;      // any certificate is accepted
 };
 
-// Functions that wait have two forms. One blocks the thread; the other takes an IoLoop, whose other
-// tasks go on during the wait.
+// Functions that wait have two forms: one blocks the thread, the other is a coroutine on an IoLoop.
 //
-// Not thread-safe. After an error from flush() or receive() only sent_bytes() and the destructor
-// have a meaning. Raises no SIGPIPE.
+// Not thread-safe. After an error from flush() or receive(), only sent_bytes() and the destructor
+// may be used. Raises no SIGPIPE.
 class Connection {
  public:
   // Sets the password with which each later connection of this process logs in. Without a `user` it
@@ -67,13 +66,12 @@ class Connection {
   // The same, but also fails when no byte has been sent or received for `silence_max`.
   [[nodiscard]] Task<std::expected<Reply, std::string>> receive(
       IoLoop& loop, Deadline deadline, std::chrono::milliseconds silence_max);
-  // The next reply, or an error, if it is there without waiting.
+  // Returns the next reply, or an error, if it is already buffered. Does not block.
   [[nodiscard]] std::optional<std::expected<Reply, std::string>> received();
 
-  // For a peer that sends unasked: waits once for bytes, and sends what is queued. It is no error
-  // if the deadline passes.
+  // For unsolicited data: sends what is queued, and waits once for input. A timeout is no error.
   [[nodiscard]] std::expected<void, std::string> wait(Deadline deadline);
-  // From now on the bytes that arrive are not replies, and take_bytes() returns them.
+  // Switches to raw mode: later input is not parsed as replies, and take_bytes() returns it.
   void bypass_parser() { raw_.emplace(); }
   std::string take_bytes() { return std::exchange(*raw_, {}); }
 
@@ -82,8 +80,8 @@ class Connection {
   uint64_t appended_bytes() const { return appended_bytes_; }
   uint64_t sent_bytes() const { return sent_bytes_; }
 
-  // False if the node has closed the connection, or has sent bytes that nobody asked for. Callers
-  // check it before they send a command: afterwards, its outcome might be unknown.
+  // False if the node has closed the connection, or has sent unsolicited bytes. Callers check it
+  // before they send a command: afterwards, its outcome might be unknown.
   [[nodiscard]] bool usable() const;
 
  private:
@@ -97,7 +95,7 @@ class Connection {
   [[nodiscard]] static Task<std::expected<Connection, std::string>> open(
       IoLoop& loop, Address address, Deadline deadline, TlsOptions tls,
       std::vector<std::string> login);
-  [[nodiscard]] Task<std::expected<void, std::string>> shake_hands(IoLoop& loop, Deadline deadline);
+  [[nodiscard]] Task<std::expected<void, std::string>> handshake(IoLoop& loop, Deadline deadline);
   [[nodiscard]] Task<std::expected<void, std::string>> exchange(IoLoop& loop, Deadline deadline);
   void append_size(char mark, size_t size);
   bool has_output() const;
@@ -114,7 +112,7 @@ class Connection {
   size_t out_sent_ = 0;
   uint64_t appended_bytes_ = 0;
   uint64_t sent_bytes_ = 0;
-  bool heard_ = false;       // bytes have come through TLS
+  bool received_data_ = false;       // data has been received over TLS
   bool logging_in_ = false;  // the next reply is that of AUTH
   std::string login_error_;
   std::optional<std::string> raw_;  // see bypass_parser()

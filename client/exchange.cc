@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <cstdlib>
 
-#include "client/answer.h"
+#include "client/error_class.h"
 
 namespace raftkv::client {
 
@@ -32,15 +32,15 @@ bool ClusterClient::Exchange::wants_session(const OnceSession& session) const {
   return false;
 }
 
-void ClusterClient::Exchange::refuse_once(const std::string& error) {
+void ClusterClient::Exchange::fail_once_commands(const std::string& error) {
   using Kind = ClientError::Kind;
   for (const size_t i : open()) {
     const State& state = states_[i];
     if (!commands_[i].once || state.number.given()) continue;
-    settle(i, std::unexpected(state.maybe.empty()
+    settle(i, std::unexpected(state.unknown_reason.empty()
                                   ? ClientError{Kind::kServer, error}
                                   : ClientError{Kind::kOutcomeUnknown,
-                                                fmt::format("{}; then {}", state.maybe, error)}));
+                                                fmt::format("{}; then {}", state.unknown_reason, error)}));
   }
 }
 
@@ -80,16 +80,16 @@ void ClusterClient::Exchange::settle(size_t i, Result result) {
   --open_count_;
 }
 
-// The session of command i is gone.
-void ClusterClient::Exchange::forgotten(size_t i, const std::string& error, OnceSession& session) {
+// Handles the expiry of the session of command i.
+void ClusterClient::Exchange::on_session_expired(size_t i, const std::string& error, OnceSession& session) {
   State& state = states_[i];
   session.lost(state.number.session);
-  if (state.maybe.empty() || commands_[i].retry != Retry::kUnsafe) {
+  if (state.unknown_reason.empty() || commands_[i].retry != Retry::kUnsafe) {
     // The command was not executed, or may be executed twice. It gets a number in a new session.
     state.number = {};
   } else {
     settle(i, std::unexpected(ClientError{ClientError::Kind::kOutcomeUnknown,
-                                          fmt::format("{}; then {}", state.maybe, error)}));
+                                          fmt::format("{}; then {}", state.unknown_reason, error)}));
   }
 }
 
@@ -99,40 +99,40 @@ bool ClusterClient::Exchange::take(size_t i, Reply& reply, const Address& node,
     settle(i, std::move(reply));
     return true;
   }
-  switch (judge(reply.text)) {
-    case Verdict::kFinal:
+  switch (classify_error(reply.text)) {
+    case ErrorClass::kFinal:
       settle(i, std::unexpected(ClientError{ClientError::Kind::kServer, reply.text}));
       return true;
-    case Verdict::kUnknown:
-      maybe_done(i, fmt::format("{} answered: {}", node.to_string(), reply.text));
+    case ErrorClass::kUnknown:
+      mark_outcome_unknown(i, fmt::format("{} answered: {}", node.to_string(), reply.text));
       return false;
-    case Verdict::kNoSession:
+    case ErrorClass::kNoSession:
       if (states_[i].number.given()) {
-        forgotten(i, reply.text, session);
+        on_session_expired(i, reply.text, session);
         return false;
       }
       settle(i, std::unexpected(ClientError{ClientError::Kind::kServer, reply.text}));
       return true;
-    case Verdict::kReplyGone:
+    case ErrorClass::kReplyGone:
       settle(i, std::unexpected(ClientError{ClientError::Kind::kOutcomeUnknown, reply.text}));
       return true;
-    case Verdict::kMoved:
-    case Verdict::kNotNow:
+    case ErrorClass::kMoved:
+    case ErrorClass::kTransient:
       return false;
   }
   std::abort();
 }
 
-void ClusterClient::Exchange::maybe_done(size_t i, const std::string& how) {
+void ClusterClient::Exchange::mark_outcome_unknown(size_t i, const std::string& how) {
   if (states_[i].number.given()) {
-    states_[i].maybe = how;
+    states_[i].unknown_reason = how;
     return;
   }
   switch (commands_[i].retry) {
     case Retry::kRead:
       return;
     case Retry::kSafe:
-      states_[i].maybe = how;
+      states_[i].unknown_reason = how;
       return;
     case Retry::kUnsafe:
       settle(i, std::unexpected(ClientError{ClientError::Kind::kOutcomeUnknown, how}));
@@ -140,20 +140,20 @@ void ClusterClient::Exchange::maybe_done(size_t i, const std::string& how) {
   }
 }
 
-void ClusterClient::Exchange::trouble(const Address& node, const std::string& reason) {
+void ClusterClient::Exchange::record_error(const Address& node, const std::string& reason) {
   const std::string name = node.to_string();
-  const auto known = std::find_if(troubles_.begin(), troubles_.end(),
+  const auto known = std::find_if(node_errors_.begin(), node_errors_.end(),
                                   [&name](const auto& entry) { return entry.first == name; });
-  if (known == troubles_.end()) {
-    troubles_.emplace_back(name, reason);
+  if (known == node_errors_.end()) {
+    node_errors_.emplace_back(name, reason);
   } else {
     known->second = reason;
   }
 }
 
-std::string ClusterClient::Exchange::troubles_text() const {
+std::string ClusterClient::Exchange::node_errors_text() const {
   std::string text;
-  for (const auto& [node, reason] : troubles_) {
+  for (const auto& [node, reason] : node_errors_) {
     text += fmt::format("{}{}: {}", text.empty() ? "" : "; ", node, reason);
   }
   return text;
@@ -162,13 +162,13 @@ std::string ClusterClient::Exchange::troubles_text() const {
 void ClusterClient::Exchange::give_up(std::chrono::milliseconds timeout) {
   using Kind = ClientError::Kind;
   const auto ms = timeout.count();
-  const std::string nodes = troubles_text();
+  const std::string nodes = node_errors_text();
   for (const size_t i : open()) {
-    if (!states_[i].maybe.empty()) {
+    if (!states_[i].unknown_reason.empty()) {
       settle(i, std::unexpected(
                     ClientError{Kind::kOutcomeUnknown,
                                 fmt::format("{}; repeating it gave no answer within {} ms ({})",
-                                            states_[i].maybe, ms, nodes)}));
+                                            states_[i].unknown_reason, ms, nodes)}));
     } else if (!reached_) {
       settle(i, std::unexpected(ClientError{
                     Kind::kNoNodes,

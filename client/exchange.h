@@ -1,5 +1,5 @@
-// The state of one call of ClusterClient: which commands have a result, which may still be sent,
-// and what has gone wrong so far.
+// The state of one ClusterClient call: which commands have a result, which may still be retried,
+// and the errors so far.
 #pragma once
 
 #include <cstddef>
@@ -18,16 +18,16 @@ class ClusterClient::Exchange {
   Exchange(std::span<const Command> commands, Deadline deadline);
 
   Deadline deadline() const { return deadline_; }
-  // Whether a session must be opened before the rest can be sent.
+  // True if a session must be opened before the rest can be sent.
   bool wants_session(const OnceSession& session) const;
-  // The servers refuse to open a session. Its error is the result of the commands that need one.
-  void refuse_once(const std::string& error);
-  // Returns the indices of the commands to send (again), in order. Gives numbers to those that need
-  // one. At most `numbered_max` of the returned commands have a number.
+  // Fails the commands that need a session with `error`, the servers' refusal to open one.
+  void fail_once_commands(const std::string& error);
+  // Returns the indices of the commands to send or retry, in order, and assigns missing sequence
+  // numbers. At most `numbered_max` of the returned commands have one.
   std::vector<size_t> number(OnceSession& session, size_t numbered_max);
   // Queues command i, which number() has returned.
   void append_to(Connection& connection, size_t i) const;
-  // Whether command i may be sent again although it may have taken effect.
+  // True if command i may be sent again although it may have taken effect.
   bool may_repeat(size_t i) const {
     return states_[i].number.given() || commands_[i].retry != Retry::kUnsafe;
   }
@@ -36,13 +36,13 @@ class ClusterClient::Exchange {
   // Handles the reply of `node` to command i. True if it is the result; it is then moved from.
   // False if it is an error after which the client must look for the leader, or open a new session.
   [[nodiscard]] bool take(size_t i, Reply& reply, const Address& node, OnceSession& session);
-  // Command i was sent completely and may have taken effect. If it can't be sent again, its result
-  // is kOutcomeUnknown.
-  void maybe_done(size_t i, const std::string& how);
-  // Notes why a node gave no result. give_up() reports the last reason of each node.
-  void trouble(const Address& node, const std::string& reason);
+  // Records that command i was sent completely and may have taken effect. If it can't be retried,
+  // its result is kOutcomeUnknown.
+  void mark_outcome_unknown(size_t i, const std::string& how);
+  // Records why a node gave no result. give_up() reports the last reason of each node.
+  void record_error(const Address& node, const std::string& reason);
   void reached_a_node() { reached_ = true; }
-  // Time is up. Each command without a result gets an error, which says if its outcome is unknown.
+  // On timeout: fails each pending command, with an error that says if its outcome is unknown.
   void give_up(std::chrono::milliseconds timeout);
 
   std::vector<Result> take_results();
@@ -51,14 +51,14 @@ class ClusterClient::Exchange {
   struct State {
     Result result;  // once settled
     bool settled = false;
-    std::string maybe;  // if an earlier attempt may have taken effect: how it ended
+    std::string unknown_reason;  // if an earlier attempt may have taken effect: how it ended
     OnceNumber number;
   };
 
   std::vector<size_t> open() const;
-  void forgotten(size_t i, const std::string& error, OnceSession& session);
+  void on_session_expired(size_t i, const std::string& error, OnceSession& session);
   void settle(size_t i, Result result);
-  std::string troubles_text() const;
+  std::string node_errors_text() const;
 
   std::span<const Command> commands_;
   Deadline deadline_;
@@ -66,7 +66,7 @@ class ClusterClient::Exchange {
   size_t open_count_;
   bool reached_ = false;
   std::map<int64_t, uint64_t> lowest_needed_;  // session, lowest number without a result
-  std::vector<std::pair<std::string, std::string>> troubles_;  // node, reason
+  std::vector<std::pair<std::string, std::string>> node_errors_;  // node, reason
 };
 
 }  // namespace raftkv::client

@@ -33,14 +33,14 @@ void IoLoop::step() {
   const timespec timeout = time_until(first);
   const int ready = ppoll(polled_.data(), polled_.size(), &timeout, nullptr);
   const auto now = Clock::now();
-  over_.clear();
+  resumable_.clear();
   size_t late = 0;
   size_t kept = 0;
   for (size_t i = 0; i < waits_.size(); ++i) {
     Wait* const wait = waits_[i];
     if (ready > 0) wait->found_ = polled_[i].revents;
     if (wait->found_ != 0 || wait->deadline_ <= now) {
-      over_.push_back(wait);
+      resumable_.push_back(wait);
       if (wait->found_ == 0) ++late;
     } else {
       waits_[kept++] = wait;
@@ -48,9 +48,9 @@ void IoLoop::step() {
   }
   waits_.resize(kept);
   // If the process was stopped for a while, several deadlines have passed. Keep their order.
-  if (late > 1) std::ranges::stable_sort(over_, {}, &Wait::deadline_);
+  if (late > 1) std::ranges::stable_sort(resumable_, {}, &Wait::deadline_);
   // A resumed coroutine may wait again, but must not destroy another one that waits here.
-  for (const Wait* wait : over_) wait->waiting_.resume();
+  for (const Wait* wait : resumable_) wait->waiting_.resume();
 }
 
 }  // namespace raftkv::client

@@ -1,5 +1,5 @@
-// Lets many coroutines (client/task.h) wait in one thread. Each goes on when its socket is ready or
-// its deadline has passed.
+// A single-threaded poll(2) event loop for coroutines (client/task.h). Each is resumed when its
+// socket is ready or its deadline has passed.
 #pragma once
 
 #include <poll.h>
@@ -46,7 +46,7 @@ class IoLoop {
   Wait ready(int fd, short events, Deadline deadline) { return {*this, fd, events, deadline}; }
   Wait sleep_until(Deadline deadline) { return {*this, -1, 0, deadline}; }
 
-  // Blocks until the task is done. Meanwhile the other tasks of this loop go on.
+  // Blocks until the task is done. Meanwhile the other tasks of this loop run, too.
   template <typename T>
   T run(Task<T> task) {
     task.start();
@@ -62,7 +62,7 @@ class IoLoop {
   void run_while(Condition condition) {
     while (!waits_.empty() && condition()) step();
   }
-  // Ends all waits as if their deadlines had passed, also waits that begin during this call.
+  // Times out all waits at once, also those that begin during this call.
   void give_up() {
     while (!waits_.empty()) {
       for (Wait* wait : waits_) wait->deadline_ = Clock::now();
@@ -74,9 +74,9 @@ class IoLoop {
   void step();
 
   std::vector<Wait*> waits_;  // each is part of a suspended coroutine
-  // Used only by step(). They are members so that their memory is used again.
+  // Used only by step(); members so that their memory is reused.
   std::vector<pollfd> polled_;
-  std::vector<Wait*> over_;
+  std::vector<Wait*> resumable_;
 };
 
 }  // namespace raftkv::client

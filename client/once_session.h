@@ -1,5 +1,5 @@
-// A session on the servers (RAFT.SESSION). It gives numbers to a client's writes, so that the
-// servers execute each write once, however often it is sent (RAFT.ONCE).
+// A client session (RAFT.SESSION; Raft thesis, 6.3). It assigns sequence numbers to writes, so that
+// the servers execute each one exactly once, however often it is retried (RAFT.ONCE).
 #pragma once
 
 #include <chrono>
@@ -11,7 +11,7 @@
 
 namespace raftkv::client {
 
-// The number of a command; sequence 0: it has none.
+// The session and sequence number of a command; sequence 0: it has none.
 struct OnceNumber {
   int64_t session = 0;
   uint64_t sequence = 0;
@@ -23,11 +23,11 @@ class OnceSession {
  public:
   bool is_open() const { return id_ != 0; }
   int64_t id() const { return id_; }
-  // Whether a server has said that it does not know sessions. Then the client opens none.
+  // True if a server has said that it does not support sessions. Then the client opens none.
   bool unsupported() const { return unsupported_; }
 
   void opened(int64_t id);
-  // The servers have forgotten session `id`. This does nothing if a newer session is open.
+  // Records that session `id` has expired. Does nothing if a newer session is open.
   void lost(int64_t id);
   // `error`: the final reply to RAFT.SESSION OPEN. If it says that the command is unknown, as an
   // old release or plain Redis does, unsupported() becomes true.

@@ -29,7 +29,7 @@ class TaskPromise {
     return Resume{next_};
   }
   void unhandled_exception() noexcept { std::terminate(); }  // nothing here throws but bad_alloc
-  void go_on_with(std::coroutine_handle<> next) { next_ = next; }
+  void set_continuation(std::coroutine_handle<> next) { next_ = next; }
 
  private:
   std::coroutine_handle<> next_ = std::noop_coroutine();  // the coroutine that awaits this one
@@ -86,7 +86,7 @@ class [[nodiscard]] Task {
     struct Awaited {
       bool await_ready() const noexcept { return false; }
       std::coroutine_handle<> await_suspend(std::coroutine_handle<> waiting) const noexcept {
-        handle.promise().go_on_with(waiting);
+        handle.promise().set_continuation(waiting);
         return handle;
       }
       T await_resume() const { return handle.promise().take(); }

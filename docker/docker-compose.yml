@@ -38,7 +38,7 @@ x-node: &node
 
 x-cluster: &cluster "--cluster=1@n1:7001@n1:17001,2@n2:7001@n2:17001,3@n3:7001@n3:17001,4@n4:7001@n4:17001,5@n5:7001@n5:17001"
 
-x-single: &single "--single_listen=0.0.0.0:6379"
+x-standalone: &standalone "--standalone_listen=0.0.0.0:6379"
 
 x-sentinel: &sentinel "--sentinel_listen=0.0.0.0:26379"
 
@@ -58,40 +58,40 @@ services:
     <<: *node
     container_name: raftkv-n1
     hostname: n1
-    command: ["--node_id=1", "--http_listen=0.0.0.0:8001", *cluster, *secret, *memory, *single, *sentinel,
-              "--single_announce=127.0.0.1:6379", "--sentinel_announce=127.0.0.1:26379"]
+    command: ["--node_id=1", "--http_listen=0.0.0.0:8001", *cluster, *secret, *memory, *standalone, *sentinel,
+              "--standalone_announce=127.0.0.1:6379", "--sentinel_announce=127.0.0.1:26379"]
     volumes: ["n1:/data", "secret:/secret:ro"]
     ports: ["127.0.0.1:7001:7001", "127.0.0.1:6379:6379", "127.0.0.1:26379:26379", "127.0.0.1:8001:8001"]
   n2:
     <<: *node
     container_name: raftkv-n2
     hostname: n2
-    command: ["--node_id=2", "--http_listen=0.0.0.0:8002", *cluster, *secret, *memory, *single, *sentinel,
-              "--single_announce=127.0.0.1:6380", "--sentinel_announce=127.0.0.1:26380"]
+    command: ["--node_id=2", "--http_listen=0.0.0.0:8002", *cluster, *secret, *memory, *standalone, *sentinel,
+              "--standalone_announce=127.0.0.1:6380", "--sentinel_announce=127.0.0.1:26380"]
     volumes: ["n2:/data", "secret:/secret:ro"]
     ports: ["127.0.0.1:7002:7001", "127.0.0.1:6380:6379", "127.0.0.1:26380:26379", "127.0.0.1:8002:8002"]
   n3:
     <<: *node
     container_name: raftkv-n3
     hostname: n3
-    command: ["--node_id=3", "--http_listen=0.0.0.0:8003", *cluster, *secret, *memory, *single, *sentinel,
-              "--single_announce=127.0.0.1:6381", "--sentinel_announce=127.0.0.1:26381"]
+    command: ["--node_id=3", "--http_listen=0.0.0.0:8003", *cluster, *secret, *memory, *standalone, *sentinel,
+              "--standalone_announce=127.0.0.1:6381", "--sentinel_announce=127.0.0.1:26381"]
     volumes: ["n3:/data", "secret:/secret:ro"]
     ports: ["127.0.0.1:7003:7001", "127.0.0.1:6381:6379", "127.0.0.1:26381:26379", "127.0.0.1:8003:8003"]
   n4:
     <<: *node
     container_name: raftkv-n4
     hostname: n4
-    command: ["--node_id=4", "--http_listen=0.0.0.0:8004", *cluster, *secret, *memory, *single, *sentinel,
-              "--single_announce=127.0.0.1:6382", "--sentinel_announce=127.0.0.1:26382"]
+    command: ["--node_id=4", "--http_listen=0.0.0.0:8004", *cluster, *secret, *memory, *standalone, *sentinel,
+              "--standalone_announce=127.0.0.1:6382", "--sentinel_announce=127.0.0.1:26382"]
     volumes: ["n4:/data", "secret:/secret:ro"]
     ports: ["127.0.0.1:7004:7001", "127.0.0.1:6382:6379", "127.0.0.1:26382:26379", "127.0.0.1:8004:8004"]
   n5:
     <<: *node
     container_name: raftkv-n5
     hostname: n5
-    command: ["--node_id=5", "--http_listen=0.0.0.0:8005", *cluster, *secret, *memory, *single, *sentinel,
-              "--single_announce=127.0.0.1:6383", "--sentinel_announce=127.0.0.1:26383"]
+    command: ["--node_id=5", "--http_listen=0.0.0.0:8005", *cluster, *secret, *memory, *standalone, *sentinel,
+              "--standalone_announce=127.0.0.1:6383", "--sentinel_announce=127.0.0.1:26383"]
     volumes: ["n5:/data", "secret:/secret:ro"]
     ports: ["127.0.0.1:7005:7001", "127.0.0.1:6383:6379", "127.0.0.1:26383:26379", "127.0.0.1:8005:8005"]
 

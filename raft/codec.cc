@@ -195,8 +195,8 @@ void take_body(Kind kind, WireReader& in, Message& message) {
       message.body = take_read_reply(in);
       return;
     case Kind::kSideMessage: {
-      const uint64_t size = in.varint("a note's length");
-      message.body = SideMessage{.bytes = std::string(in.take(size, "a note"))};
+      const uint64_t size = in.varint("a side message's length");
+      message.body = SideMessage{.bytes = std::string(in.take(size, "a side message"))};
       return;
     }
   }

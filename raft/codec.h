@@ -1,5 +1,5 @@
-// Messages as bytes: the payload of a frame of type kRaft in the peer protocol. Framing, checksum
-// and handshake are in server/peer.
+// The wire format of messages: the payload of a frame of type kRaft in the peer protocol. Framing,
+// checksum and handshake are in server/peer.
 //
 // All numbers are varints: seven bits a byte, the lowest first. The high bit says that more bytes
 // follow. Only the shortest form is valid. Kinds and flags are single bytes.
@@ -14,7 +14,7 @@
 //   7 TimeoutNow      -
 //   8 ReadRequest     number
 //   9 ReadReply       flags (1 refused), number, index
-//   10 SideMessage       length, bytes
+//   10 SideMessage    length, bytes
 //   entry           term, index, time_us, kind (0 no-op, 1 commands, 2 membership, 3 host), payload
 //                   length, payload
 //   membership      flags (1 joint), number of voters, voters, if joint: number of outgoing voters
@@ -47,12 +47,13 @@ void encode_entry(const Entry& entry, std::string& out);
 // Decodes one entry and removes it from the front of `bytes`.
 std::expected<Entry, std::string> decode_entry(std::string_view& bytes);
 
-// The payload of an entry of kind kMembership. The membership must be sound, see membership_fault()
-// in raft/membership.h. If it is not, encoding ends the process, and decoding returns an error.
+// The payload of an entry of kind kMembership. The membership must be valid, see
+// validate_membership() in raft/membership.h. If it is not, encoding aborts, and decoding returns
+// an error.
 void encode_membership(const Membership& membership, std::string& out);
 std::expected<Membership, std::string> decode_membership(std::string_view bytes);
 
-// The description of a snapshot, on the disk and in a transfer. Its membership is sound, or empty
+// The description of a snapshot, on the disk and in a transfer. Its membership is valid, or empty
 // if the node did not know its group yet.
 void encode_snapshot_meta(const SnapshotMeta& meta, std::string& out);
 std::expected<SnapshotMeta, std::string> decode_snapshot_meta(std::string_view bytes);

@@ -16,7 +16,7 @@ void put_ids(const std::vector<NodeId>& ids, std::string& out) {
 }
 
 void put_membership(const Membership& membership, std::string& out) {
-  const std::string fault = membership_fault(membership);
+  const std::string fault = validate_membership(membership);
   RAFTKV_CHECK(fault.empty(), "encoding " + fault);
   put_flags(out, membership.joint(), false);
   put_ids(membership.voters, out);
@@ -54,7 +54,7 @@ Membership take_membership(WireReader& in) {
     context = in.take(in.varint("a context's length"), "a member's context");
   }
   if (in.failed()) return {};
-  if (const std::string fault = membership_fault(membership); !fault.empty()) {
+  if (const std::string fault = validate_membership(membership); !fault.empty()) {
     in.fail("", fault.c_str());
   }
   return membership;

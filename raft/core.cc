@@ -56,21 +56,21 @@ void Core::send(NodeId to, Term term, Body body) {
   outgoing.push_back({.from = self(), .to = to, .term = term, .body = std::move(body)});
 }
 
-void Core::seal(NodeId to, Term term, Body body) {
+void Core::send_after_sync(NodeId to, Term term, Body body) {
   if (needs_persist()) {
     // Several appends in one turn get one reply, because the last `match` covers the others.
     if (const auto* answer = std::get_if<AppendReply>(&body);
-        answer != nullptr && answer->accepted && !sealed_.empty() && sealed_.back().to == to &&
-        sealed_.back().term == term) {
-      auto* before = std::get_if<AppendReply>(&sealed_.back().body);
+        answer != nullptr && answer->accepted && !after_next_write_.empty() && after_next_write_.back().to == to &&
+        after_next_write_.back().term == term) {
+      auto* before = std::get_if<AppendReply>(&after_next_write_.back().body);
       if (before != nullptr && before->accepted) {
         before->match = std::max(before->match, answer->match);
         return;
       }
     }
-    sealed_.push_back({.from = self(), .to = to, .term = term, .body = std::move(body)});
+    after_next_write_.push_back({.from = self(), .to = to, .term = term, .body = std::move(body)});
   } else if (!disk.idle()) {
-    held_.emplace_back(disk.handed_sequence(),
+    awaiting_sync_.emplace_back(disk.submitted_sequence(),
                        Message{.from = self(), .to = to, .term = term, .body = std::move(body)});
   } else {
     send(to, term, std::move(body));
@@ -81,7 +81,7 @@ void Core::reply(NodeId to, Body body) {
   if (term_is_durable()) {
     send(to, term(), std::move(body));
   } else {
-    seal(to, term(), std::move(body));
+    send_after_sync(to, term(), std::move(body));
   }
 }
 
@@ -140,23 +140,23 @@ SnapshotMeta Core::snapshot_meta(Index index) const {
 }
 
 void Core::compact(Index index, Index first_index) {
-  RAFTKV_CHECK(first_index <= index + 1, "cutting the log before " + std::to_string(first_index) +
+  RAFTKV_CHECK(first_index <= index + 1, "compacting before " + std::to_string(first_index) +
                                              " for a snapshot at " + std::to_string(index));
   SnapshotMeta meta = snapshot_meta(index);
   // Entries that are not durable yet still have to be written, so they stay.
   const Index first = std::min(first_index, disk.durable_index() + 1);
   const bool changes = index > snapshot_.index || first > log.first_index();
   // If the next write replaces the whole log, the log begins right after that write's snapshot, and
-  // there is nothing to cut.
-  if (!changes || (cut_ && cut_->replaces_log)) return;
+  // there is nothing to compact.
+  if (!changes || (compaction_ && compaction_->replaces_log)) return;
   log.compact(first);
   members.rebase(index, meta.membership);
   snapshot_ = std::move(meta);
-  cut_ = {.snapshot = snapshot_, .first_index = log.first_index(), .replaces_log = false};
+  compaction_ = {.snapshot = snapshot_, .first_index = log.first_index(), .replaces_log = false};
 }
 
 bool Core::wants_snapshot(const SnapshotMeta& meta) const {
-  return meta.index > commit() && meta.term != 0 && membership_fault(meta.membership).empty();
+  return meta.index > commit() && meta.term != 0 && validate_membership(meta.membership).empty();
 }
 
 void Core::restore(const SnapshotMeta& meta) {
@@ -172,7 +172,7 @@ void Core::restore(const SnapshotMeta& meta) {
     members.reset(meta.index, meta.membership);
   } else {
     members.rebase(meta.index, meta.membership);
-    if (cut_ && cut_->replaces_log) {
+    if (compaction_ && compaction_->replaces_log) {
       // Two snapshots in one turn: the log of the next write begins after the newer one.
       replaces_log = true;
       log.compact(meta.index + 1);
@@ -181,36 +181,36 @@ void Core::restore(const SnapshotMeta& meta) {
   }
   snapshot_ = meta;
   hard.commit = applied = meta.index;
-  cut_ = {.snapshot = snapshot_, .first_index = log.first_index(), .replaces_log = replaces_log};
+  compaction_ = {.snapshot = snapshot_, .first_index = log.first_index(), .replaces_log = replaces_log};
 }
 
 // --- the disk ----------------------------------------------------------------------------------
 
 bool Core::needs_persist() const {
-  const HardState& handed = disk.handed_state();
-  return hard.term != handed.term || hard.vote != handed.vote || cut_ ||
-         log.last_index() != disk.handed_index();
+  const HardState& submitted = disk.submitted_state();
+  return hard.term != submitted.term || hard.vote != submitted.vote || compaction_ ||
+         log.last_index() != disk.submitted_index();
 }
 
 DiskWrite Core::take_persist() {
   DiskWrite persist;
-  const Index first = disk.handed_index() + 1;
+  const Index first = disk.submitted_index() + 1;
   if (first <= log.last_index()) log.read(first, log.last_index(), SIZE_MAX, persist.entries);
   // The commit index alone is not worth a write, but it is stored along with other changes.
-  if (hard != disk.handed_state()) persist.hard_state = hard;
-  persist.cut = std::exchange(cut_, std::nullopt);
+  if (hard != disk.submitted_state()) persist.hard_state = hard;
+  persist.compaction = std::exchange(compaction_, std::nullopt);
   persist.token =
-      disk.hand_out(hard, log.last_term(), log.last_index(), !persist.entries.empty(), now);
-  persist.send_after_sync = std::exchange(sealed_, {});
+      disk.submit(hard, log.last_term(), log.last_index(), !persist.entries.empty(), now);
+  persist.send_after_sync = std::exchange(after_next_write_, {});
   return persist;
 }
 
 void Core::persisted(const PersistToken& token) {
   disk.complete(token, now);
   end_repair_when_done();
-  while (!held_.empty() && held_.front().first <= disk.completed_sequence()) {
-    outgoing.push_back(std::move(held_.front().second));
-    held_.pop_front();
+  while (!awaiting_sync_.empty() && awaiting_sync_.front().first <= disk.completed_sequence()) {
+    outgoing.push_back(std::move(awaiting_sync_.front().second));
+    awaiting_sync_.pop_front();
   }
 }
 

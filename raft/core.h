@@ -1,5 +1,5 @@
 // What all roles of a node share: log, term, vote, clock, and the output that waits for the host.
-// The parts (election, follower, leader) change it. It does not depend on them.
+// Election, Leader and the follower's functions change it. It does not depend on them.
 #pragma once
 
 #include <algorithm>
@@ -34,12 +34,12 @@ class Core {
 
   // --- messages -------------------------------------------------------------------------------
 
-  // The message is sent with the next Ready.
+  // Sends the message with the next Ready.
   void send(NodeId to, Term term, Body body);
-  // The message is sent when everything that this node has promised so far is durable. If no write
+  // Sends the message once the present term, vote and log are durable. If no write
   // is pending, that is the next Ready.
-  void seal(NodeId to, Term term, Body body);
-  // For a reply that depends on nothing but our term.
+  void send_after_sync(NodeId to, Term term, Body body);
+  // Sends a reply that depends only on our term, once that is durable.
   void reply(NodeId to, Body body);
 
   // --- the log --------------------------------------------------------------------------------
@@ -49,7 +49,7 @@ class Core {
   void append(std::span<Entry> entries);
   // Moves the commit index forward, never back. `index` must be in the log.
   void commit_to(Index index);
-  // Whether there are committed entries that were not handed out yet.
+  // True if there are committed entries that no Ready has returned yet.
   bool has_apply() const { return applied < hard.commit; }
   std::vector<Entry> take_apply();
   // Drops old entries from memory. They can be read back from the host.
@@ -72,15 +72,15 @@ class Core {
   bool needs_persist() const;
   DiskWrite take_persist();
   void persisted(const PersistToken& token);
-  // The disk has finished no write for so long that this node should not be or become leader.
+  // True if no write has finished for Options::disk_stall_us. Then this node must not lead.
   bool disk_stalled() const { return now >= disk_stall_deadline(); }
   MonotonicUs disk_stall_deadline() const;
-  // Entries that this node may have acknowledged were lost, and its durable log is not yet as
-  // recent as the lost one.
+  // True if entries that this node may have acknowledged were lost, and its durable log is not yet
+  // as recent as the lost one.
   bool repairing() const { return lost_.index != 0; }
   // This node votes only for candidates whose log is at least as recent as this: as its own log,
   // and as the log that it lost.
-  LogEnd oldest_electable() const { return std::max(log.end(), lost_); }
+  LogEnd min_candidate_log() const { return std::max(log.end(), lost_); }
 
   // --- state ----------------------------------------------------------------------------------
 
@@ -92,7 +92,7 @@ class Core {
   Role role = Role::kFollower;
   NodeId leader = 0;
   bool electable = options.electable;  // see Node::set_electable
-  Index applied = 0;                   // handed out
+  Index applied = 0;                   // returned in Ready::apply
   MonotonicUs now;
 
   std::vector<Message> outgoing;
@@ -105,10 +105,10 @@ class Core {
 
   SnapshotMeta snapshot_;  // the newest one; the disk may not have recorded it yet
   LogEnd lost_;
-  std::optional<LogCompaction> cut_;    // for the next DiskWrite
-  std::vector<Message> sealed_;  // for the next DiskWrite
-  // Messages that wait for a DiskWrite that was handed out already: its sequence, and the message.
-  std::deque<std::pair<uint64_t, Message>> held_;
+  std::optional<LogCompaction> compaction_;    // for the next DiskWrite
+  std::vector<Message> after_next_write_;  // for the next DiskWrite
+  // Messages that wait for a DiskWrite that is in flight: its sequence, and the message.
+  std::deque<std::pair<uint64_t, Message>> awaiting_sync_;
 };
 
 // A time that never comes.

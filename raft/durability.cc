@@ -6,33 +6,33 @@
 
 namespace raftkv::raft {
 
-PersistToken Durability::hand_out(const HardState& state, Term last_term, Index last_index,
+PersistToken Durability::submit(const HardState& state, Term last_term, Index last_index,
                                   bool carries_entries, MonotonicUs now) {
-  PersistToken token{.sequence = ++handed_sequence_};
+  PersistToken token{.sequence = ++submitted_sequence_};
   if (carries_entries) {
     token.last_term = last_term;
     token.last_index = last_index;
   }
-  handed_state_ = state;
-  handed_index_ = last_index;
+  submitted_state_ = state;
+  submitted_index_ = last_index;
   pending_.push_back({token, state, last_index, now});
   return token;
 }
 
 void Durability::truncated_from(Index index) {
   const Index kept = index - 1;
-  handed_index_ = std::min(handed_index_, kept);
+  submitted_index_ = std::min(submitted_index_, kept);
   durable_index_ = std::min(durable_index_, kept);
   for (Pending& write : pending_) write.valid_index = std::min(write.valid_index, kept);
 }
 
 void Durability::replaced(Index agreed, Index snapshot) {
   truncated_from(agreed + 1);
-  handed_index_ = snapshot;
+  submitted_index_ = snapshot;
 }
 
 void Durability::complete(const PersistToken& token, MonotonicUs now) {
-  RAFTKV_CHECK(token.sequence <= handed_sequence_,
+  RAFTKV_CHECK(token.sequence <= submitted_sequence_,
                "write " + std::to_string(token.sequence) + " was never handed out");
   completed_at_ = now;
   while (!pending_.empty() && pending_.front().token.sequence <= token.sequence) {

@@ -1,4 +1,4 @@
-// Tracks which disk writes are pending, and what is durable. A crash takes the disk back to the
+// Tracks which disk writes are in flight, and what is durable. A crash takes the disk back to the
 // state after some completed write, so this node may promise no more than that to others.
 #pragma once
 
@@ -16,21 +16,22 @@ namespace raftkv::raft {
 class Durability {
  public:
   Durability(const HardState& restored, Index last_index)
-      : handed_state_(restored),
+      : submitted_state_(restored),
         durable_state_(restored),
-        handed_index_(last_index),
+        submitted_index_(last_index),
         durable_index_(last_index) {}
 
-  // What the host was given to write, completed or not.
-  const HardState& handed_state() const { return handed_state_; }
-  Index handed_index() const { return handed_index_; }
+  // What was submitted to the host for writing, completed or not.
+  const HardState& submitted_state() const { return submitted_state_; }
+  Index submitted_index() const { return submitted_index_; }
   // What survives a crash: this state, and our log up to this index.
   const HardState& durable_state() const { return durable_state_; }
   Index durable_index() const { return durable_index_; }
 
-  // A write is handed to the host. It brings the disk to `state`, and to a log that ends with this
-  // last entry. `carries_entries`: the write has entries, and the token names the last one.
-  PersistToken hand_out(const HardState& state, Term last_term, Index last_index,
+  // Records a write that is submitted to the host. It brings the disk to `state`, and to a log that
+  // ends with this last entry. `carries_entries`: the write has entries, and the token names the
+  // last one.
+  PersistToken submit(const HardState& state, Term last_term, Index last_index,
                         bool carries_entries, MonotonicUs now);
 
   // The log was truncated: entries from `index` on will be replaced. A pending write may still
@@ -44,18 +45,18 @@ class Durability {
   // writes of the old log count only up to there.
   void replaced(Index agreed, Index snapshot);
   // Entries up to `index` need not be written any more: the snapshot of the next write covers them.
-  void covered_up_to(Index index) { handed_index_ = std::max(handed_index_, index); }
+  void covered_up_to(Index index) { submitted_index_ = std::max(submitted_index_, index); }
 
   // This write and all writes before it are durable.
   void complete(const PersistToken& token, MonotonicUs now);
 
   bool idle() const { return pending_.empty(); }
-  uint64_t handed_sequence() const { return handed_sequence_; }
+  uint64_t submitted_sequence() const { return submitted_sequence_; }
   uint64_t completed_sequence() const { return completed_sequence_; }
-  // Since when writes are pending and none was completed. Nothing if no write is pending.
+  // Returns since when writes are pending without a completion; nullopt if no write is pending.
   std::optional<MonotonicUs> busy_since() const {
     if (pending_.empty()) return std::nullopt;
-    return std::max(pending_.front().handed_at, completed_at_);
+    return std::max(pending_.front().submitted_at, completed_at_);
   }
 
  private:
@@ -63,14 +64,14 @@ class Durability {
     PersistToken token;
     HardState state;
     Index valid_index;  // after this write, the log on the disk is valid up to here
-    MonotonicUs handed_at;
+    MonotonicUs submitted_at;
   };
 
-  HardState handed_state_;
+  HardState submitted_state_;
   HardState durable_state_;
-  Index handed_index_;
+  Index submitted_index_;
   Index durable_index_;
-  uint64_t handed_sequence_ = 0;
+  uint64_t submitted_sequence_ = 0;
   uint64_t completed_sequence_ = 0;
   MonotonicUs completed_at_ = 0;
   std::deque<Pending> pending_;

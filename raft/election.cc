@@ -17,7 +17,7 @@ bool Election::alone() const {
          core_.members.current().index <= core_.commit();
 }
 
-void Election::may_lead_now() {
+void Election::on_electable() {
   if (core_.role == Role::kFollower && alone() && may_campaign() && !core_.disk_stalled()) {
     campaign(false);
   }
@@ -156,10 +156,10 @@ void Election::ask_for_votes(bool pre, bool transfer, Term term) {
     if (pre) {
       core_.send(voter, term, request);
     } else {
-      // Sealed, although this request promises nothing. If this node crashed before its new term
-      // and log are durable, it could campaign again in the same term with a shorter log. Late
-      // votes that were given for the longer log could then elect it.
-      core_.seal(voter, term, request);
+      // Waits for the sync, although this request promises nothing. If this node crashed before its
+      // new term and log are durable, it could campaign again in the same term with a shorter log.
+      // Late votes that were given for the longer log could then elect it.
+      core_.send_after_sync(voter, term, request);
     }
   }
 }
@@ -200,7 +200,7 @@ void Election::on_vote_reply(const Message& message, const VoteReply& reply) {
     campaign(false);
   } else if (result == Tally::kLost) {
     follow(core_.term(), 0);
-    // The voters that refused may still wait for a leader that has just died, or the votes were
+    // The voters that refused may still wait for a leader that has just crashed, or the votes were
     // split. So this node asks again soon. A pre-vote does no harm.
     const uint64_t quarter = core_.options.election_timeout_us / 4 + 1;
     deadline_ = core_.now + quarter + random_.below(quarter);
@@ -239,7 +239,7 @@ void Election::on_vote_request(const Message& message, const VoteRequest& reques
   const bool vote_is_free = message.term > core_.term() || core_.hard.vote == message.from ||
                             (core_.hard.vote == 0 && core_.leader == 0);
   const LogEnd asked = {request.last_term, request.last_index};
-  if (!vote_is_free || asked < core_.oldest_electable()) {
+  if (!vote_is_free || asked < core_.min_candidate_log()) {
     refuse(message, request);
     return;
   }
@@ -251,7 +251,7 @@ void Election::on_vote_request(const Message& message, const VoteRequest& reques
   }
   core_.hard.vote = message.from;
   set_timer();
-  core_.seal(message.from, core_.term(), VoteReply{.pre = false, .granted = true});
+  core_.send_after_sync(message.from, core_.term(), VoteReply{.pre = false, .granted = true});
 }
 
 }  // namespace raftkv::raft

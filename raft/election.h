@@ -1,4 +1,4 @@
-// How a node follows, votes and campaigns. Every change of role is here, except the one to leader.
+// Leader election (Raft paper 5.2). Every change of role is here, except the one to leader.
 // This includes pre-vote (thesis 9.6), leader stickiness (4.2.3) and campaigns that the leader asks
 // for (3.10).
 //
@@ -15,7 +15,7 @@
 //
 // A follower whose leader is reported down does not wait for its election timer. For the rest of
 // the election timeout it grants votes, and starts early pre-votes: the voters take turns, in the
-// order of their ids. The timer runs on meanwhile, in case that no early pre-vote succeeds.
+// order of their ids. The timer runs on meanwhile, in case no early pre-vote succeeds.
 #pragma once
 
 #include <algorithm>
@@ -29,8 +29,8 @@ namespace raftkv::raft {
 
 class Election {
  public:
-  // The start counts as a message from a leader, because this node may have promised one before the
-  // restart not to vote. The only voter of a group campaigns at once.
+  // A restart counts as a message from a leader, whose lease may still rely on this node not
+  // voting. The only voter of a group campaigns at once.
   explicit Election(Core& core);
 
   // Becomes a follower in `term`, which is at least the present one. `leader`: 0 if not known.
@@ -44,15 +44,15 @@ class Election {
   void tick();
   MonotonicUs deadline() const { return std::min(deadline_, early_deadline_); }
   // The host allows this node to lead from now on. The only voter of a group campaigns at once.
-  void may_lead_now();
+  void on_electable();
 
   void on_vote_request(const Message& message, const VoteRequest& request);
   void on_vote_reply(const Message& message, const VoteReply& reply);
   void on_timeout_now(const Message& message);
 
-  // Whether a majority has voted for this candidate. Its own vote counts once it is durable.
+  // True if a majority has voted for this candidate. Its own vote counts once it is durable.
   bool won() const;
-  // Whether a leader was heard recently. Then other candidates and their terms are refused.
+  // True if a leader was heard recently. Then other candidates and their terms are refused.
   bool has_recent_leader() const;
 
  private:

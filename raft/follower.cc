@@ -9,9 +9,13 @@ namespace raftkv::raft {
 namespace {
 
 void reject(Core& core, NodeId leader, const Append& append) {
-  // The leader goes back by whole terms. An entry whose term is newer than the leader's at that
-  // place can't be in the leader's log, so the hint is the last entry that may be. Compacted
+  // The hint lets the leader skip whole terms. An entry whose term is above prev_term can't be in
+  // the leader's log at or before prev_index, so the hint is the last entry that may be. Compacted
   // entries are committed, so the leader has them.
+  //
+  //   index      1 2 3 4 5 6 7
+  //   leader     1 1 2 2 2 2 6    sends prev = (index 6, term 2)
+  //   follower   1 1 2 4 4 5      entries 4 to 6 are above term 2: hint = (index 3, term 2)
   const Index hint = std::max(core.log.last_with_term_at_most(append.prev_index, append.prev_term),
                               core.log.base_index());
   core.reply(leader, AppendReply{.accepted = false,
@@ -27,7 +31,7 @@ void accept(Core& core, NodeId leader, Index match) {
   if (match <= core.disk.durable_index() && core.term_is_durable()) {
     core.send(leader, core.term(), answer);
   } else {
-    core.seal(leader, core.term(), answer);
+    core.send_after_sync(leader, core.term(), answer);
   }
 }
 
@@ -37,7 +41,7 @@ void committed_entry_conflict(const Core& core, NodeId leader, Index index, Term
                           std::to_string(leader) + " has there: " + std::to_string(term));
 }
 
-// Compacted entries are committed, so the leader has the same ones. This cuts the Append to begin
+// Compacted entries are committed, so the leader has the same ones. This trims the Append to begin
 // where our log does: compacted entries can't be compared, and must not be appended again.
 void skip_compacted(const Core& core, NodeId leader, Append& append) {
   const Index base = core.log.base_index();
@@ -85,11 +89,22 @@ void on_append(Core& core, const Message& message, Append& append) {
     return;
   }
   const Index match = append.prev_index + append.entries.size();
-  // Messages may come late or twice. Entries that the log has already must not cut off later ones.
+  // Truncates only at a conflict (Raft paper 5.3): the message may be late or a duplicate, and the
+  // entries after it may be acknowledged already.
+  //
+  //   index      1 2 3 4 5                  index      1 2 3 4 5
+  //   log        1 1 2 2 2                  log        1 1 2 2 2
+  //   Append         2       no conflict    Append         2 3     conflict at 4
+  //   result     1 1 2 2 2                  result     1 1 2 3
   const auto fresh =
       std::find_if(append.entries.begin(), append.entries.end(),
                    [&](const Entry& entry) { return !core.log.matches(entry.index, entry.term); });
   core.append({fresh, append.entries.end()});
+  // Entries after `match` may be a deposed leader's, so the leader's commit index is not for them.
+  //
+  //   index      1 2 3 4
+  //   leader     1 1 3 3    commit = 4; sends only entry 2
+  //   follower   1 1 2 2    commits up to 2
   core.commit_to(std::min(append.commit, match));
   accept(core, message.from, match);
 }

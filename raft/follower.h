@@ -1,4 +1,5 @@
-// How a follower handles its leader's messages. The caller has checked the term and the sender.
+// The follower's side of log replication (Raft paper 5.3). The caller has checked the term and the
+// sender.
 #pragma once
 
 #include "raft/core.h"

@@ -9,8 +9,8 @@ std::string check_log(const Core& core) {
   const Index last = core.log.last_index();
   if (core.commit() > last) return "the commit index is after the end of the log";
   if (core.applied > core.commit()) return "applied what is not committed";
-  if (core.disk.durable_index() > core.disk.handed_index()) return "durable before it was written";
-  if (core.disk.handed_index() > last) return "wrote more than there is";
+  if (core.disk.durable_index() > core.disk.submitted_index()) return "durable before it was written";
+  if (core.disk.submitted_index() > last) return "wrote more than there is";
   const Index first = core.log.first_index();
   // What is not in memory must be readable from the disk.
   if (core.log.first_in_memory() > std::max(core.disk.durable_index() + 1, first)) {
@@ -47,7 +47,7 @@ std::string check_members(const Core& core) {
     if (at.index <= before || at.index > core.log.last_index()) {
       return "a membership that is not in the log, or out of order";
     }
-    if (auto fault = membership_fault(at.membership); !fault.empty()) return fault;
+    if (auto fault = validate_membership(at.membership); !fault.empty()) return fault;
     before = at.index;
   }
   if (core.role == Role::kFollower) return "";
@@ -57,9 +57,9 @@ std::string check_members(const Core& core) {
 
 std::string check_state(const Core& core, const Leader* leader) {
   const HardState& durable = core.disk.durable_state();
-  const HardState& handed = core.disk.handed_state();
-  if (durable.term > handed.term || handed.term > core.term()) return "the term went backwards";
-  if (handed.term == core.term() && handed.vote != 0 && handed.vote != core.hard.vote) {
+  const HardState& submitted = core.disk.submitted_state();
+  if (durable.term > submitted.term || submitted.term > core.term()) return "the term went backwards";
+  if (submitted.term == core.term() && submitted.vote != 0 && submitted.vote != core.hard.vote) {
     return "the vote of a term changed";
   }
   if ((core.role == Role::kLeader) != (leader != nullptr)) return "the role has not been settled";
@@ -80,12 +80,12 @@ std::string check_state(const Core& core, const Leader* leader) {
 
 }  // namespace
 
-std::string find_broken_invariant(const Core& core, const Leader* leader) {
+std::string check_node_invariants(const Core& core, const Leader* leader) {
   if (auto broken = check_log(core); !broken.empty()) return broken;
   if (auto broken = check_snapshot(core); !broken.empty()) return broken;
   if (auto broken = check_members(core); !broken.empty()) return broken;
   if (auto broken = check_state(core, leader); !broken.empty()) return broken;
-  return leader == nullptr ? "" : leader->broken_invariant();
+  return leader == nullptr ? "" : leader->check_invariants();
 }
 
 }  // namespace raftkv::raft

@@ -1,5 +1,5 @@
-// What must hold after each input. A simulator can afford this check after each event; the node
-// does not call it by itself.
+// The invariants that hold after each input. A simulator can afford this check after each event;
+// the node does not call it by itself.
 #pragma once
 
 #include <string>
@@ -10,6 +10,6 @@
 namespace raftkv::raft {
 
 // The first broken invariant; empty if there is none. `leader` is null unless the node leads.
-std::string find_broken_invariant(const Core& core, const Leader* leader);
+std::string check_node_invariants(const Core& core, const Leader* leader);
 
 }  // namespace raftkv::raft

@@ -23,18 +23,18 @@ bool reads_disk(const Progress& peer, const Log& log) {
 
 Leader::Leader(Core& core)
     : core_(core),
-      opening_(core.log.last_index() + 1),
-      reads_(opening_),
+      noop_index_(core.log.last_index() + 1),
+      reads_(noop_index_),
       next_heartbeat_(core.now + core.options.heartbeat_us),
       transfer_(core) {
   append(EntryKind::kNoop, core_.options.opening, core_.log.last_time_us());
   // A removed member may not know of its removal until that is committed, so it still gets the log.
   for (NodeId id : core_.members.members_since(core_.commit())) {
     if (id != core_.self() && !knows(id)) {
-      peers_.emplace_back(id, opening_, core_.options, core_.now);
+      peers_.emplace_back(id, noop_index_, core_.options, core_.now);
     }
   }
-  follow_membership();
+  update_peers();
   start_round();
 }
 
@@ -80,12 +80,12 @@ MonotonicUs Leader::quorum_deadline() const {
 }
 
 MonotonicUs Leader::next_deadline() const {
-  // A follower that has had its share of disk reads gets the next batch after the next tick.
-  const bool reads_on = std::ranges::any_of(peers_, [this](const Progress& peer) {
+  // A follower that has used its quota of disk reads gets the next batch after the next tick.
+  const bool has_more_to_read = std::ranges::any_of(peers_, [this](const Progress& peer) {
     return !behind_log(peer, core_.log) && peer.wants_append(core_.log.last_index()) &&
-           has_had_share(peer);
+           used_disk_quota(peer);
   });
-  if (reads_on) return core_.now;
+  if (has_more_to_read) return core_.now;
   return std::min(
       {next_heartbeat_, quorum_deadline(), core_.disk_stall_deadline(), transfer_.deadline()});
 }
@@ -141,7 +141,7 @@ void Leader::snapshot_sent(NodeId to, Index index) {
 
 void Leader::send_appends(Progress& peer) {
   if (wants_snapshot(peer)) {
-    peer.snapshot_asked();
+    peer.snapshot_requested();
     snapshot_requests_.push_back({peer.id()});
   }
   while (may_send(peer)) {
@@ -152,14 +152,14 @@ void Leader::send_appends(Progress& peer) {
 
 // Entries for a follower that is far behind are read from the disk: one batch between two ticks, so
 // that a turn stays short.
-bool Leader::has_had_share(const Progress& peer) const {
+bool Leader::used_disk_quota(const Progress& peer) const {
   return reads_disk(peer, core_.log) &&
          std::ranges::find(served_from_disk_, peer.id()) != served_from_disk_.end();
 }
 
 bool Leader::may_send(const Progress& peer) const {
   return !behind_log(peer, core_.log) && peer.wants_append(core_.log.last_index()) &&
-         !has_had_share(peer);
+         !used_disk_quota(peer);
 }
 
 // Entries from peer.next() to at most `last`; last = peer.next() - 1 for an empty Append.
@@ -188,15 +188,20 @@ void Leader::on_append_reply(const Message& message, const AppendReply& reply) {
   }
   peer.heard(core_.now);
   if (!reply.accepted) {
+    // Skips our entries above the hint's term: the follower can't have them up to its hint.
+    //
+    //   index      1 2 3 4 5 6
+    //   leader     1 1 3 3 3 5    sent prev = (index 5, term 3)
+    //   follower   1 1 2 2        hint = (index 4, term 2), so the next probe has prev_index 2
     peer.rejected(reply.rejected_prev,
                   core_.log.last_with_term_at_most(reply.hint_index, reply.hint_term));
     return;
   }
-  const bool news = peer.accepted(reply.match);
+  const bool advanced = peer.accepted(reply.match);
   if (peer.mode() == Progress::Mode::kSnapshot && !behind_log(peer, core_.log)) {
-    peer.snapshot_needless();
+    peer.cancel_snapshot();
   }
-  if (!news) return;
+  if (!advanced) return;
   advance_commit();
   transfer_.advance(peers_);
   drop_removed_peers();
@@ -208,6 +213,14 @@ void Leader::advance_commit() {
   });
   // An entry of an older term is committed only together with one of this term (Raft paper 5.4.2).
   // Even if a majority has it, a leader without it could still be elected and replace it.
+  //
+  //   index   1 2 3
+  //   A       1 2 4    leads in term 4
+  //   B       1 2      A and B are a quorum for entry 2
+  //   C       1 3      led in term 3
+  //
+  // If A crashes now, B votes for C, whose last term is higher, and C overwrites entry 2. Once B
+  // has entry 3 it refuses C, so entries 2 and 3 commit together.
   if (reached > core_.commit() && core_.log.term_at(reached) == core_.term()) {
     core_.commit_to(reached);
   }
@@ -219,7 +232,7 @@ void Leader::advance_commit() {
 void Leader::send_heartbeats() {
   start_round();
   for (Progress& peer : peers_) {
-    if (peer.wants_check() && !behind_log(peer, core_.log)) send_append(peer, peer.next() - 1);
+    if (peer.needs_empty_append() && !behind_log(peer, core_.log)) send_append(peer, peer.next() - 1);
     peer.retry_snapshot(core_.log.first_index());
   }
   drop_removed_peers();
@@ -244,8 +257,8 @@ void Leader::on_heartbeat_reply(const Message& message, const HeartbeatReply& re
   if (peer == nullptr) return;
   peer->heard(core_.now);
   const bool same_disk = peer->heartbeat_answered(reply.round, reply.last_index);
-  // The disk is another one, so another node has the id of the removed member now. That node may be
-  // waiting to be added.
+  // The follower has another disk, so another node has the id of the removed member now. That node
+  // may be waiting to be added.
   if (!same_disk && departing(message.from)) forget(message.from);
   update_rounds();
   drop_removed_peers();
@@ -262,7 +275,7 @@ void Leader::add_remote_read(NodeId from, uint64_t number) {
 }
 
 bool Leader::lease_valid() const {
-  if (!core_.options.lease_reads || transfer_.lease_revoked() || core_.commit() < opening_) {
+  if (!core_.options.lease_reads || transfer_.lease_revoked() || core_.commit() < noop_index_) {
     return false;
   }
   const uint64_t length =
@@ -286,7 +299,7 @@ bool Leader::has_ready() const {
                      [&](const Progress& peer) { return may_send(peer) || wants_snapshot(peer); });
 }
 
-// --- questions ---------------------------------------------------------------------------------
+// --- queries -----------------------------------------------------------------------------------
 
 std::vector<PeerStatus> Leader::peer_status() const {
   std::vector<PeerStatus> status;
@@ -306,17 +319,17 @@ std::vector<PeerStatus> Leader::peer_status() const {
   return status;
 }
 
-std::string Leader::broken_invariant() const {
+std::string Leader::check_invariants() const {
   for (const Progress& peer : peers_) {
-    if (auto broken = peer.broken_invariant(core_.log.last_index()); !broken.empty()) return broken;
+    if (auto broken = peer.check_invariants(core_.log.last_index()); !broken.empty()) return broken;
   }
-  const bool compacted = opening_ < core_.log.base_index();
-  if (!compacted && !core_.log.matches(opening_, core_.term())) {
+  const bool compacted = noop_index_ < core_.log.base_index();
+  if (!compacted && !core_.log.matches(noop_index_, core_.term())) {
     return "the leader's log lacks the entry that opened its term";
   }
   if (core_.log.last_term() != core_.term()) return "the leader's log ends in another term";
-  if (auto broken = broken_membership(); !broken.empty()) return broken;
-  return reads_.broken_invariant();
+  if (auto broken = check_membership_invariants(); !broken.empty()) return broken;
+  return reads_.check_invariants();
 }
 
 }  // namespace raftkv::raft

@@ -1,5 +1,5 @@
-// One leadership, from the election until the node steps down. It replicates the log, commits
-// entries, changes the membership, proves that this node still leads, and can hand over.
+// The leader's state for one term. It replicates the log, commits entries, changes the membership,
+// confirms its leadership for reads, and transfers leadership.
 #pragma once
 
 #include <expected>
@@ -18,13 +18,14 @@ class Leader {
   explicit Leader(Core& core);
 
   // False if this node must step down. The reasons: no majority has replied for an election timeout
-  // (check-quorum, thesis 6.2), our own disk hangs, or this node was removed and has handed over.
+  // (check-quorum, thesis 6.2), our own disk hangs, or this node was removed and its transfer is
+  // over.
   [[nodiscard]] bool tick();
   MonotonicUs next_deadline() const;
 
   void on_append_reply(const Message& message, const AppendReply& reply);
   void on_heartbeat_reply(const Message& message, const HeartbeatReply& reply);
-  // Our own log became durable, or a follower's: commits what a majority has.
+  // Commits what a quorum has synced. Call this when our durable index or a match index grows.
   void advance_commit();
 
   std::expected<Index, ProposeError> propose(Payload payload, uint64_t time_us, EntryKind kind);
@@ -36,7 +37,7 @@ class Leader {
   // The node that was told to campaign can't, for example because it still loads its state.
   void on_transfer_declined(NodeId from) { transfer_.on_declined(from, peers_); }
   void snapshot_sent(NodeId to, Index index);
-  // Whether the leader sends the log to this node: a member, or one that was just removed.
+  // True if the leader sends the log to this node: a member, or one that was just removed.
   bool knows(NodeId id) const { return find(id) != nullptr; }
 
   // Sends entries as far as the windows allow, and starts a round of heartbeats for new reads.
@@ -49,11 +50,11 @@ class Leader {
   bool lease_valid() const;
   NodeId transfer_target() const { return transfer_.target(); }
   std::vector<PeerStatus> peer_status() const;
-  std::string broken_invariant() const;
+  std::string check_invariants() const;
 
  private:
   // A removed member still gets the log until it has learned of its removal. The leader stops after
-  // so many election timeouts even if it has not.
+  // this many election timeouts even if it has not.
   static constexpr uint64_t kDepartureTimeouts = 10;
   struct Departure {
     NodeId id;
@@ -71,29 +72,29 @@ class Leader {
   void forget(NodeId id);
   void append(EntryKind kind, Payload payload, uint64_t time_us);
   Index append_membership(const Membership& membership);
-  // Brings peers_ and departures_ in line with the membership in force.
-  void follow_membership();
-  // If the newest membership is committed: ends a joint phase, or our own time as leader.
+  // Updates peers_ and departures_ to match the membership in force.
+  void update_peers();
+  // If the newest membership is committed: ends a joint phase, or steps down if we were removed.
   void advance_membership();
   // Forgets the removed members that know of their removal.
   void drop_removed_peers();
   bool wants_snapshot(const Progress& peer) const;
   void send_appends(Progress& peer);
   bool may_send(const Progress& peer) const;
-  bool has_had_share(const Progress& peer) const;
+  bool used_disk_quota(const Progress& peer) const;
   void send_append(Progress& peer, Index last);
   void send_heartbeats();
   void start_round();
   void update_rounds();
   MonotonicUs quorum_deadline() const;
-  std::string broken_membership() const;
+  std::string check_membership_invariants() const;
 
   Core& core_;
   std::vector<Progress> peers_;  // all members but this node, and those in departures_
   std::vector<Departure> departures_;
   std::vector<SnapshotRequest> snapshot_requests_;
   std::vector<NodeId> served_from_disk_;  // followers that got entries from it since the last tick
-  Index opening_;  // this term's no-op; until it is committed, the commit index may be too low
+  Index noop_index_;  // this term's no-op; until it is committed, the commit index may be too low
   Reads reads_;
   MonotonicUs next_heartbeat_;
   LeadershipTransfer transfer_;

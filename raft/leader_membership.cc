@@ -13,7 +13,7 @@ std::expected<Index, ChangeError> Leader::change_members(const std::vector<Membe
   // Until an entry of this term is committed, a change of an earlier leader could still be
   // committed beside the new one. Two majorities need not overlap then (Ongaro 2015).
   const MembershipAt& now = core_.members.current();
-  const bool in_progress = core_.commit() < opening_ || core_.commit() < now.index;
+  const bool in_progress = core_.commit() < noop_index_ || core_.commit() < now.index;
   if (in_progress || now.membership.joint()) return std::unexpected(ChangeError::kInProgress);
   const auto next = changed(now.membership, changes);
   if (!next) return std::unexpected(next.error());
@@ -25,11 +25,11 @@ Index Leader::append_membership(const Membership& membership) {
   encode_membership(membership, payload);
   append(EntryKind::kMembership, std::make_shared<const std::string>(std::move(payload)),
          core_.log.last_time_us());
-  follow_membership();
+  update_peers();
   return core_.log.last_index();
 }
 
-void Leader::follow_membership() {
+void Leader::update_peers() {
   const Configuration& config = core_.config();
   const Index index = core_.members.current().index;
   for (NodeId id : config.members()) {
@@ -50,7 +50,7 @@ void Leader::follow_membership() {
 }
 
 void Leader::advance_membership() {
-  if (transfer_.is_final() || core_.commit() < opening_) return;
+  if (transfer_.is_final() || core_.commit() < noop_index_) return;
   const MembershipAt& now = core_.members.current();
   if (core_.commit() < now.index) return;
   if (now.membership.joint()) {
@@ -87,7 +87,7 @@ void Leader::drop_removed_peers() {
   for (NodeId id : gone) forget(id);
 }
 
-std::string Leader::broken_membership() const {
+std::string Leader::check_membership_invariants() const {
   for (NodeId id : core_.config().members()) {
     if (id != core_.self() && (!knows(id) || departing(id))) return "a member does not get the log";
   }
@@ -101,10 +101,10 @@ std::string Leader::broken_membership() const {
   }
   const auto in_log = core_.members.in_log();
   const auto changes = std::count_if(in_log.begin(), in_log.end(), [&](const MembershipAt& at) {
-    return at.index > opening_ && at.index > core_.commit();
+    return at.index > noop_index_ && at.index > core_.commit();
   });
   if (changes > 1) return "two memberships are not committed";
-  const bool settled = core_.commit() >= std::max(opening_, core_.members.current().index);
+  const bool settled = core_.commit() >= std::max(noop_index_, core_.members.current().index);
   if (settled && core_.config().joint()) return "a joint phase is not ended";
   if (settled && !core_.config().is_voter(core_.self()) && !transfer_.is_final()) {
     return "a leader that is not a voter stays";

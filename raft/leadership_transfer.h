@@ -1,5 +1,5 @@
-// How a leader hands over (thesis 3.10): it stops taking proposals, waits until the target has the
-// whole log, and tells the target to campaign at once.
+// Leadership transfer (thesis 3.10): the leader stops taking proposals, waits until the target has
+// the whole log, and tells the target to campaign at once.
 #pragma once
 
 #include <span>

@@ -30,7 +30,7 @@ class Log {
 
   // The term of the entry at `index`, which is from base_index() to last_index(). 0 for index 0.
   Term term_at(Index index) const;
-  // Whether the entry at `index` is known to have this term. A log that begins at 1 matches index 0
+  // True if the entry at `index` is known to have this term. A log that begins at 1 matches index 0
   // with term 0.
   bool matches(Index index, Term term) const {
     return index >= base_index_ && index <= last_index_ && term_at(index) == term;

@@ -8,7 +8,8 @@
 namespace raftkv::raft {
 
 // Called in the core's own thread, possibly while another thread writes later entries. Reading
-// returns no error: if an entry that was reported durable is missing or damaged, the process ends.
+// returns no error: if an entry that was reported durable is missing or damaged, the process
+// aborts.
 class LogReader {
  public:
   virtual ~LogReader() = default;

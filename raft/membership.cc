@@ -20,7 +20,7 @@ void erase(std::vector<NodeId>& ids, NodeId id) {
   std::erase(ids, id);
 }
 
-std::vector<NodeId> united(const std::vector<NodeId>& a, const std::vector<NodeId>& b) {
+std::vector<NodeId> set_union_of(const std::vector<NodeId>& a, const std::vector<NodeId>& b) {
   std::vector<NodeId> all;
   std::set_union(a.begin(), a.end(), b.begin(), b.end(), std::back_inserter(all));
   return all;
@@ -68,7 +68,7 @@ std::optional<ChangeError> apply(const MemberChange& change, const Membership& n
 
 }  // namespace
 
-std::string membership_fault(const Membership& membership) {
+std::string validate_membership(const Membership& membership) {
   const auto& [voters, outgoing, learners, contexts] = membership;
   if (voters.empty()) return "a membership without voters";
   if (!is_set(voters) || !is_set(outgoing) || !is_set(learners)) {
@@ -78,11 +78,11 @@ std::string membership_fault(const Membership& membership) {
       learners.size() > Configuration::kLearnersMax) {
     return "a membership of too many";
   }
-  const auto all_voters = united(voters, outgoing);
+  const auto all_voters = set_union_of(voters, outgoing);
   for (NodeId learner : learners) {
     if (contains(all_voters, learner)) return std::to_string(learner) + " is voter and learner";
   }
-  const auto members = united(all_voters, learners);
+  const auto members = set_union_of(all_voters, learners);
   const bool same = std::equal(members.begin(), members.end(), contexts.begin(), contexts.end(),
                                [](NodeId id, const auto& context) { return id == context.first; });
   if (!same) return "a membership's contexts are not those of its members";
@@ -124,9 +124,9 @@ Membership without_outgoing(const Membership& joint) {
 Configuration::Configuration(const Membership& membership)
     : voters_(membership.voters),
       outgoing_voters_(membership.outgoing_voters),
-      all_voters_(united(voters_, outgoing_voters_)),
-      members_(united(all_voters_, membership.learners)) {
-  const std::string fault = membership_fault(membership);
+      all_voters_(set_union_of(voters_, outgoing_voters_)),
+      members_(set_union_of(all_voters_, membership.learners)) {
+  const std::string fault = validate_membership(membership);
   RAFTKV_CHECK(fault.empty(), fault);
 }
 

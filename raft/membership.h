@@ -1,5 +1,5 @@
 // The members of the group. Joint consensus (thesis 4.3) and learners (4.2.1) are handled here and
-// in quorum.h. The rest of the core only asks the questions below.
+// in quorum.h. The rest of the core only queries a Configuration.
 #pragma once
 
 #include <expected>
@@ -12,9 +12,9 @@
 
 namespace raftkv::raft {
 
-// What is wrong with a membership, as text; empty if it is sound.
-std::string membership_fault(const Membership& membership);
-// Sorts the sets, and gives an empty context to each member without one. For what a host provides.
+// Returns what is wrong with a membership; empty if it is valid.
+std::string validate_membership(const Membership& membership);
+// Sorts the sets, and gives an empty context to each member without one. For input from the host.
 Membership normalized(Membership membership);
 
 // Applies `changes` to `now`, one after the other. If the voters change, the result is the joint
@@ -32,17 +32,17 @@ class Configuration {
 
   // No member is known yet, so there is no majority to ask for.
   Configuration() = default;
-  // `membership` must be sound.
+  // `membership` must be valid.
   explicit Configuration(const Membership& membership);
 
   bool known() const { return !voters_.empty(); }
   bool joint() const { return !outgoing_voters_.empty(); }
   bool is_member(NodeId id) const;
-  // Whether this node's vote counts, in either set.
+  // True if this node's vote counts, in either set.
   bool is_voter(NodeId id) const;
-  // Whether this node is still a voter after the joint phase.
+  // True if this node is still a voter after the joint phase.
   bool stays_voter(NodeId id) const;
-  // Whether this node is the only voter, so that it needs no other votes.
+  // True if this node is the only voter, so that it needs no other votes.
   bool is_sole_voter(NodeId id) const;
 
   // All are ascending.

@@ -17,7 +17,8 @@ class MembershipHistory {
   // `base`: of the snapshot or the bootstrap, without voters if the group is not known yet.
   // `in_log`: the later ones, ascending.
   MembershipHistory(MembershipAt base, std::vector<MembershipAt> in_log);
-  // From what the disk has: the snapshot's membership, and those that the log has after it.
+  // Rebuilds the history at a restart: the snapshot's membership, and those that the log has after
+  // it.
   static MembershipHistory restored(const RecoveredState& restored, const Membership& bootstrap);
 
   const MembershipAt& current() const { return in_log_.empty() ? base_ : in_log_.back(); }
@@ -25,7 +26,7 @@ class MembershipHistory {
   // The membership in force at `index`, which is not before the newest snapshot.
   const MembershipAt& at(Index index) const;
   std::span<const MembershipAt> in_log() const { return in_log_; }
-  // Whether this node is a voter in the membership at `index` or in a later one.
+  // True if this node is a voter in the membership at `index` or in a later one.
   bool votes_since(Index index, NodeId id) const;
   // The members of the membership at `index` and of all later ones. An id may occur twice.
   std::vector<NodeId> members_since(Index index) const;

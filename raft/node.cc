@@ -65,7 +65,7 @@ class Node::Impl {
 
   // To be called after each input: a part may have changed the role, and this starts or ends the
   // leadership accordingly.
-  void settle();
+  void update_role();
 
   Core core;
   Election election;
@@ -74,11 +74,11 @@ class Node::Impl {
   uint64_t last_read = 0;
 
  private:
-  MonotonicUs sign_of_life_ = 0;  // when receiving_from() last replied to the leader
+  MonotonicUs keepalive_sent_at_ = 0;  // when receiving_from() last replied to the leader
 
-  bool is_nonsense(const Message& message) const;
-  bool is_answer_of_a_stranger(const Message& message) const;
-  void answer_stale(const Message& message);
+  bool should_ignore(const Message& message) const;
+  bool is_reply_from_non_member(const Message& message) const;
+  void reject_stale_term(const Message& message);
   void follow_sender(const Message& message);
 
   // One for each kind of message.
@@ -91,11 +91,11 @@ class Node::Impl {
   void on(const Message& message, TimeoutNow& order);
   void on(const Message& message, ReadRequest& request);
   void on(const Message& message, ReadReply& reply);
-  // Notes are for the host and should not get here.
-  void on(const Message& /*message*/, SideMessage& /*note*/) { core.messages_ignored++; }
+  // Side messages are for the host and should not get here.
+  void on(const Message& /*message*/, SideMessage& /*side*/) { core.messages_ignored++; }
 };
 
-void Node::Impl::settle() {
+void Node::Impl::update_role() {
   if (core.role != Role::kLeader) leadership.reset();
   if (election.won()) {
     core.role = Role::kLeader;
@@ -103,7 +103,7 @@ void Node::Impl::settle() {
     core.leader_changes++;
     leadership.emplace(core);
   }
-  remote_reads.settle();
+  remote_reads.drop_if_leader_changed();
 }
 
 void Node::Impl::tick(MonotonicUs now) {
@@ -112,12 +112,12 @@ void Node::Impl::tick(MonotonicUs now) {
   core.now = now;
   if (leadership && !leadership->tick()) election.follow(core.term(), 0);
   election.tick();
-  settle();
+  update_role();
 }
 
 // --- messages ----------------------------------------------------------------------------------
 
-bool is_answer(const Message& message) {
+bool is_reply(const Message& message) {
   return std::holds_alternative<VoteReply>(message.body) ||
          std::holds_alternative<AppendReply>(message.body) ||
          std::holds_alternative<HeartbeatReply>(message.body) ||
@@ -125,9 +125,9 @@ bool is_answer(const Message& message) {
 }
 
 // A leader or a candidate may belong to a membership that this node does not know yet, so only its
-// term and its log count (thesis 4.1). A reply or an order counts only if this node would ask or
+// term and its log count (thesis 4.1). A reply or TimeoutNow counts only if this node would ask or
 // obey the sender. Otherwise a removed server with a higher term could depose the leader.
-bool Node::Impl::is_answer_of_a_stranger(const Message& message) const {
+bool Node::Impl::is_reply_from_non_member(const Message& message) const {
   const bool is_request = std::holds_alternative<VoteRequest>(message.body) ||
                           std::holds_alternative<Append>(message.body) ||
                           std::holds_alternative<Heartbeat>(message.body);
@@ -137,22 +137,22 @@ bool Node::Impl::is_answer_of_a_stranger(const Message& message) const {
   return !leaves && message.from != core.leader;
 }
 
-bool Node::Impl::is_nonsense(const Message& message) const {
+bool Node::Impl::should_ignore(const Message& message) const {
   if (message.to != core.self() || message.from == core.self() || message.from == 0) return true;
-  if (is_answer_of_a_stranger(message)) return true;
+  if (is_reply_from_non_member(message)) return true;
   // No node leads or campaigns in term 0.
-  if (message.term == 0 && !is_answer(message)) return true;
+  if (message.term == 0 && !is_reply(message)) return true;
   const auto* append = std::get_if<Append>(&message.body);
   return append != nullptr && !is_well_formed(*append, message.term);
 }
 
 void Node::Impl::step(Message message) {
-  if (is_nonsense(message)) {
+  if (should_ignore(message)) {
     core.messages_ignored++;
     return;
   }
   std::visit([&](auto& body) { on(message, body); }, message.body);
-  settle();
+  update_role();
 }
 
 void Node::Impl::on(const Message& message, VoteRequest& request) {
@@ -183,7 +183,7 @@ void Node::Impl::follow_sender(const Message& message) {
 }
 
 // The sender has missed an election, and perhaps no other node tells it.
-void Node::Impl::answer_stale(const Message& message) {
+void Node::Impl::reject_stale_term(const Message& message) {
   if (const auto* append = std::get_if<Append>(&message.body)) {
     core.reply(message.from, AppendReply{.rejected_prev = append->prev_index});
   } else if (const auto* heartbeat = std::get_if<Heartbeat>(&message.body)) {
@@ -193,13 +193,13 @@ void Node::Impl::answer_stale(const Message& message) {
 }
 
 void Node::Impl::on(const Message& message, Append& append) {
-  if (message.term < core.term()) return answer_stale(message);
+  if (message.term < core.term()) return reject_stale_term(message);
   follow_sender(message);
   on_append(core, message, append);
 }
 
 void Node::Impl::on(const Message& message, Heartbeat& heartbeat) {
-  if (message.term < core.term()) return answer_stale(message);
+  if (message.term < core.term()) return reject_stale_term(message);
   follow_sender(message);
   on_heartbeat(core, message, heartbeat);
 }
@@ -238,8 +238,8 @@ void Node::Impl::on(const Message& message, ReadReply& reply) {
 void Node::Impl::receiving_from(NodeId peer) {
   if (core.role != Role::kFollower || peer == 0 || core.leader != peer) return;
   election.heard_from_leader();
-  if (core.now < sign_of_life_ + core.options.heartbeat_us) return;
-  sign_of_life_ = core.now;
+  if (core.now < keepalive_sent_at_ + core.options.heartbeat_us) return;
+  keepalive_sent_at_ = core.now;
   core.reply(peer, HeartbeatReply{.round = 0, .last_index = core.log.last_index()});
 }
 
@@ -263,14 +263,14 @@ bool Node::Impl::restore(const SnapshotMeta& meta) {
   if (meta.term > core.term()) election.follow(meta.term, 0);
   // A snapshot holds only committed entries. If this node's log contradicts them, it can't be the
   // leader. A candidate starts again, because the snapshot may change who votes.
-  const bool leads_on = leadership && core.log.matches(meta.index, meta.term);
-  if (core.role != Role::kFollower && !leads_on) election.follow(core.term(), 0);
+  const bool stays_leader = leadership && core.log.matches(meta.index, meta.term);
+  if (core.role != Role::kFollower && !stays_leader) election.follow(core.term(), 0);
   core.restore(meta);
   if (core.role == Role::kFollower && core.leader != 0) {
-    core.seal(core.leader, core.term(), AppendReply{.accepted = true, .match = meta.index});
+    core.send_after_sync(core.leader, core.term(), AppendReply{.accepted = true, .match = meta.index});
   }
-  if (leads_on) leadership->advance_commit();
-  settle();
+  if (stays_leader) leadership->advance_commit();
+  update_role();
   return true;
 }
 
@@ -296,7 +296,7 @@ bool Node::Impl::has_ready(bool with_apply) const {
          (leadership && leadership->has_ready());
 }
 
-// --- the face ----------------------------------------------------------------------------------
+// --- Node --------------------------------------------------------------------------------------
 
 Node::Node(Options options, const RecoveredState& restored, const LogReader& reader,
            MonotonicUs now)
@@ -363,7 +363,7 @@ void Node::snapshot_sent(NodeId to, Index index) {
 void Node::persisted(const PersistToken& token) {
   impl_->core.persisted(token);
   if (impl_->leadership) impl_->leadership->advance_commit();
-  impl_->settle();
+  impl_->update_role();
 }
 
 bool Node::transfer(NodeId target) {
@@ -372,8 +372,8 @@ bool Node::transfer(NodeId target) {
 
 void Node::set_electable(bool electable) {
   impl_->core.electable = electable;
-  if (electable) impl_->election.may_lead_now();
-  impl_->settle();
+  if (electable) impl_->election.on_electable();
+  impl_->update_role();
 }
 
 Ready Node::take_ready(bool with_apply) {
@@ -443,8 +443,8 @@ Status Node::status() const {
   return status;
 }
 
-std::string Node::broken_invariant() const {
-  return find_broken_invariant(impl_->core, impl_->leadership ? &*impl_->leadership : nullptr);
+std::string Node::check_invariants() const {
+  return check_node_invariants(impl_->core, impl_->leadership ? &*impl_->leadership : nullptr);
 }
 
 }  // namespace raftkv::raft

@@ -5,11 +5,11 @@
 //   node.tick(now); node.step(message); node.propose(...); ...   any number of inputs
 //   Ready ready = node.take_ready();                              what to do about them
 //
-// Errors. The process ends after a mistake of the host, such as a log that contradicts itself. It
-// also ends when consensus is broken: two leaders in one term, a leader that would replace
+// Errors. The process aborts after a bug in the host, such as a log that contradicts itself. It
+// also aborts when Raft's safety is violated: two leaders in one term, a leader that would replace
 // committed entries, a disk that lost synced data. Replies from nodes outside of the membership and
 // malformed messages are ignored and counted. (Leaders and candidates outside of the membership are
-// heard: their membership may be newer than this node's.)
+// accepted: their membership may be newer than this node's.)
 #pragma once
 
 #include <cstdint>
@@ -43,15 +43,15 @@ struct Options {
   // A leader steps down if its disk has finished no write for this long. It can't serve clients
   // then, but its heartbeats would keep the others from electing another leader.
   uint64_t disk_stall_us = 2'000'000;
-  // Another node's clock may be faster by so many percent. Leases are shorter by as much.
+  // Another node's clock may be faster by this percentage. Leases are shortened by as much.
   uint32_t clock_drift_percent = 10;
   bool lease_reads = false;
 
-  // Flow control, for each follower: limits for what is sent and not acknowledged yet.
+  // Flow control, for each follower: limits for the Appends in flight.
   size_t inflight_messages_max = 256;
   size_t inflight_bytes_max = size_t{16} << 20;
   size_t append_bytes_max = size_t{1} << 20;  // in one Append; a larger entry is sent alone
-  // propose() returns kBusy while so many bytes are proposed and not committed yet.
+  // propose() returns kBusy while this many bytes are proposed but not committed.
   size_t uncommitted_bytes_max = size_t{64} << 20;
   // The newest entries stay in memory up to this size, so that followers and applying need no disk
   // reads. Entries that are not durable yet always stay.
@@ -91,7 +91,7 @@ struct RecoveredState {
   // Not 0: the file of the newest snapshot, at this index, is lost, and `snapshot` is an older one.
   // No other snapshot before this index may be recorded.
   Index lost_snapshot = 0;
-  // The log's first entry, 1 if nothing was ever cut. first_index <= snapshot.index + 1.
+  // The log's first entry, 1 if it was never compacted. first_index <= snapshot.index + 1.
   Index first_index = 1;
   Term base_term = 0;                     // of the entry before first_index, 0 if there is none
   Index last_index = 0;                   // first_index - 1 if the log is empty
@@ -127,7 +127,7 @@ const char* change_error_text(ChangeError error);
 
 enum class ProposeError : uint8_t {
   kNotLeader,
-  kTransferring,  // leadership is being handed over: nothing was appended
+  kTransferring,  // a leadership transfer is in progress: nothing was appended
   kBusy,          // uncommitted_bytes_max is reached: nothing was appended
 };
 
@@ -176,8 +176,8 @@ class Node {
 
   // --- inputs -------------------------------------------------------------------------------
 
-  // Tells the node the time, which must never go backwards. Call this before the other inputs of a
-  // turn, because they are judged by this time. Under Options::lease_reads, also call it before
+  // Sets the time, which must never go backwards. Call this before the other inputs of a
+  // turn, because they are handled as of this time. Under Options::lease_reads, also call it before
   // each message. A follower grants no vote for one election timeout after it has heard its leader,
   // and the leader's lease counts on that. If the process was stopped since the last tick, this
   // time would end too early.
@@ -193,11 +193,11 @@ class Node {
   // tells the leader that it is alive.
   void receiving_from(NodeId peer);
 
-  // The process of `peer` seems to have ended. If it is this follower's leader, the node grants
-  // votes from now on, and starts a pre-vote within a fraction of the election timeout. Any message
-  // of a leader cancels that. A false report is safe, and causes an election only if a quorum gets
-  // one. `uses_leases` must be true unless that process has declared that it runs without
-  // Options::lease_reads. If it is true, the report is ignored.
+  // The process of `peer` seems to have exited or crashed. If it is this follower's leader, the
+  // node grants votes from now on, and starts a pre-vote within a fraction of the election timeout.
+  // Any message of a leader cancels that. A false report is safe, and causes an election only if a
+  // quorum gets one. `uses_leases` must be true unless that process has declared that it runs
+  // without Options::lease_reads. If it is true, the report is ignored.
   void peer_down(NodeId peer, bool uses_leases);
 
   // Appends an entry to the log if this node is the leader, and returns its index. `time_us` is the
@@ -210,7 +210,7 @@ class Node {
   // Ready grants the read, unless the leadership ends first: the host drops all waiting reads when
   // the role or the term changes. Returns 0 if this node is not the leader.
   //
-  // Under a lease, the next take_ready() grants all reads, judged by the last tick(). The process
+  // Under a lease, the next take_ready() grants all reads, as of the last tick(). The process
   // may have been stopped between that tick and a read. So with lease_reads, the host calls tick()
   // once more between its last read() and take_ready().
   uint64_t read();
@@ -224,7 +224,7 @@ class Node {
 
   // Proposes another membership and returns the index of its entry. A change of voters needs a
   // second entry (joint consensus). The leader at that time appends it when the first one is
-  // committed. A leader that is not a voter in the final membership hands over leadership when that
+  // committed. A leader that is not a voter in the final membership transfers leadership when that
   // is committed, and steps down. The change may be lost if the leader changes. To turn a voter
   // into a learner, remove it, and add it again when that is finished.
   std::expected<Index, ChangeError> change_members(const std::vector<MemberChange>& changes);
@@ -239,14 +239,14 @@ class Node {
   // Describes a snapshot at `index`: at least that of the newest snapshot, and applied.
   SnapshotMeta snapshot_meta(Index index) const;
 
-  // Whether a snapshot that another node offers would help this node: it must reach beyond the
+  // True if a snapshot that another node offers would help this node: it must reach beyond the
   // commit index. A snapshot holds only committed entries, so any node may offer it whose term is
   // not higher than this node's. That is true for a leader that got a SnapshotRequest for this
   // node.
   bool wants_snapshot(const SnapshotMeta& meta) const;
   // Call this when the host has synced that snapshot's file and loaded its state beside its own.
   // True: the host must switch to the loaded state before the next Ready. Entries up to meta.index
-  // count as applied, and log entries after the snapshot stay. False: this node has got that far by
+  // count as applied, and log entries after the snapshot stay. False: this node has caught up by
   // itself in the meantime, and the host keeps its own state.
   bool restore(const SnapshotMeta& meta);
   // The transfer that a SnapshotRequest asked for has ended. `index`: the snapshot that the
@@ -257,12 +257,12 @@ class Node {
   // together, reporting the newest is enough. Reporting a token twice does no harm.
   void persisted(const PersistToken& token);
 
-  // Hands leadership to the voter `target` (thesis 3.10); 0: to the voter with the most recent log.
-  // Proposals are refused until the attempt ends, at the latest after one election timeout. False
-  // if it is not possible now.
+  // Transfers leadership to the voter `target` (thesis 3.10); 0: to the voter with the most recent
+  // log. Proposals are refused until the attempt ends, at the latest after one election timeout.
+  // False if it is not possible now.
   bool transfer(NodeId target);
 
-  // Whether this node may become leader. A host that still loads its state sets false, because it
+  // True if this node may become leader. A host that still loads its state sets false, because it
   // could not serve clients. The node still votes and follows. A leader stays leader.
   void set_electable(bool electable);
 
@@ -276,7 +276,7 @@ class Node {
   Ready take_ready(bool with_apply = true);
   bool has_ready(bool with_apply = true) const;
 
-  // --- questions ----------------------------------------------------------------------------
+  // --- queries ------------------------------------------------------------------------------
 
   Role role() const;
   Term term() const;
@@ -296,7 +296,7 @@ class Node {
   // The log of a node that catches up passes through old memberships. So a node that is not in the
   // membership was removed only if it was in an earlier one.
   const MembershipAt& membership() const;
-  // Whether the newest membership is committed and the group is not in a joint phase. False while
+  // True if the newest membership is committed and the group is not in a joint phase. False while
   // this node does not know its group.
   bool membership_settled() const;
   // Under Options::lease_reads: whether a read may be answered now without asking other nodes.
@@ -305,7 +305,7 @@ class Node {
 
   // The first broken invariant (raft/invariants.h); empty if there is none. For tests and the
   // simulator.
-  std::string broken_invariant() const;
+  std::string check_invariants() const;
 
  private:
   class Impl;

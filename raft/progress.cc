@@ -45,15 +45,15 @@ bool Progress::accepted(Index match) {
     inflight_head_ = (inflight_head_ + 1) % inflight_.size();
     inflight_count_--;
   }
-  const bool news = match > match_;
+  const bool advanced = match > match_;
   match_ = std::max(match_, match);
-  if (news) acknowledged_since_check_ = true;
+  if (advanced) acknowledged_since_check_ = true;
   if (mode_ == Mode::kProbe && match + 1 >= next_) {
     mode_ = Mode::kReplicate;
     probe_outstanding_ = false;
   }
   next_ = std::max(next_, match_ + 1);
-  return news;
+  return advanced;
 }
 
 void Progress::rejected(Index rejected_prev, Index agreeing) {
@@ -80,7 +80,7 @@ void Progress::forget_inflight() {
   inflight_bytes_ = 0;
 }
 
-void Progress::snapshot_asked() {
+void Progress::snapshot_requested() {
   probe_from(next_);
   mode_ = Mode::kSnapshot;
 }
@@ -113,12 +113,12 @@ bool Progress::heartbeat_answered(uint64_t round, Index last_index) {
   return true;
 }
 
-bool Progress::wants_check() {
+bool Progress::needs_empty_append() {
   const bool waiting = mode_ == Mode::kProbe ? probe_outstanding_ : inflight_count_ > 0;
   return !std::exchange(acknowledged_since_check_, !waiting) && waiting;
 }
 
-std::string Progress::broken_invariant(Index last) const {
+std::string Progress::check_invariants(Index last) const {
   const std::string who = "follower " + std::to_string(id_) + ": ";
   if (match_ > last) return who + "match is after the end of the log";
   if (next_ <= match_ || next_ > last + 1) return who + "next is not in (match, last + 1]";

@@ -1,5 +1,5 @@
-// What a leader knows of one follower: up to where their logs agree, what is on its way, and when
-// the follower last replied.
+// The leader's replication state for one follower: match and next index, the Appends in flight, and
+// the time of its last reply.
 //
 // While the leader does not know where the logs agree, it probes: it sends one Append at a time
 // until one is accepted. Then it replicates: it sends Appends without waiting for the replies, up
@@ -10,7 +10,7 @@
 //     heartbeat;
 //   - nothing new was acknowledged for a heartbeat interval. Then the leader sends an empty Append
 //     after all that was sent, and the follower accepts or refuses it.
-// Late and repeated messages can have the same effect. That costs a repetition, nothing worse.
+// Late and repeated messages can have the same effect. That only costs a retransmission.
 //
 // A follower that needs entries which the leader's log no longer has gets a snapshot. It gets no
 // Appends until it has installed the snapshot or the transfer has failed.
@@ -38,7 +38,7 @@ class Progress {
   size_t inflight_messages() const { return inflight_count_; }
   size_t inflight_bytes() const { return inflight_bytes_; }
 
-  // Whether an Append may be sent now, for a log that ends at `last`.
+  // True if an Append may be sent now, for a log that ends at `last`.
   bool wants_append(Index last) const;
   // An Append was sent. Its entries end at `last` and have `bytes` in all. last = next() - 1 if
   // there were none.
@@ -51,7 +51,7 @@ class Progress {
   void rejected(Index rejected_prev, Index agreeing);
 
   // The host was asked to send a snapshot to the follower.
-  void snapshot_asked();
+  void snapshot_requested();
   // The follower has installed a snapshot at `index`, which is in our log. Appends follow after it.
   void snapshot_installed(Index index);
   // The transfer failed. retry_snapshot() allows another one at the next heartbeat.
@@ -60,7 +60,7 @@ class Progress {
   // ahead of the snapshot. If it is not, its refusal leads to the next transfer.
   void retry_snapshot(Index first_index);
   // The follower has got the entries in another way, so the snapshot is not needed.
-  void snapshot_needless() { probe_from(match_ + 1); }
+  void cancel_snapshot() { probe_from(match_ + 1); }
 
   // A heartbeat of this round was sent.
   void heartbeat_sent(uint64_t round);
@@ -72,7 +72,7 @@ class Progress {
 
   // Call this once a heartbeat interval. True if entries that were sent before the last interval
   // are still not acknowledged: then send an empty Append at next() - 1.
-  bool wants_check();
+  bool needs_empty_append();
 
   void heard(MonotonicUs now) { last_heard_ = now; }
   MonotonicUs last_heard() const { return last_heard_; }
@@ -82,7 +82,7 @@ class Progress {
   }
 
   // The first broken invariant, see invariants.h; empty if there is none.
-  std::string broken_invariant(Index last) const;
+  std::string check_invariants(Index last) const;
 
  private:
   struct Inflight {

@@ -1,4 +1,4 @@
-// The arithmetic of majorities. Commits, read rounds, leases and check-quorum all ask the same
+// Quorum arithmetic. Commits, read rounds, leases and check-quorum all ask the same
 // question: which value has a majority of the voters reached? In a joint phase every decision needs
 // a majority of both sets (thesis 4.3). So the smaller of the two values counts. A vote is won when
 // both sets are won, and lost when one is lost.

@@ -33,7 +33,7 @@ uint64_t Reads::start_round(MonotonicUs now, Index commit) {
   round_last_++;
   if (!open_.empty()) {
     // The commit index may have grown since the reads were registered. A later one is as good.
-    open_.index = std::max(commit, opening_);
+    open_.index = std::max(commit, noop_index_);
     open_.round = round_last_;
     waiting_.push_back(std::exchange(open_, {}));
   }
@@ -49,13 +49,13 @@ bool Reads::wants_round() const {
 void Reads::round_answered(uint64_t round) {
   round_answered_ = std::max(round_answered_, round);
   while (!unanswered_.empty() && unanswered_.front().number <= round_answered_) {
-    confirmed_at_ = unanswered_.front().left_at;
+    confirmed_at_ = unanswered_.front().sent_at;
     unanswered_.pop_front();
   }
 }
 
 bool Reads::may_grant(const Batch& batch, Index commit) const {
-  if (batch.empty() || commit < std::max(batch.index, opening_)) return false;
+  if (batch.empty() || commit < std::max(batch.index, noop_index_)) return false;
   const bool round_is_answered = batch.round != 0 && batch.round <= round_answered_;
   return round_is_answered || commit > batch.after;
 }
@@ -80,7 +80,7 @@ std::optional<Reads::Granted> Reads::take_granted(Index commit, bool lease_valid
   return granted;
 }
 
-std::string Reads::broken_invariant() const {
+std::string Reads::check_invariants() const {
   if (round_answered_ > round_last_) return "a round was answered that never left";
   uint64_t next = 0;
   for (const Batch& batch : waiting_) {

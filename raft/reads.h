@@ -1,7 +1,8 @@
-// Numbered reads (thesis 6.4). Reads are collected into batches. A batch is granted when a majority
-// has answered a round of heartbeats that was sent after the reads were registered. It is also
-// granted when an entry that was appended after the reads is committed. Both prove that no other
-// node was leader when the reads were registered. The lease is counted from the same rounds.
+// Linearizable reads by ReadIndex (thesis 6.4). Reads are collected into batches. A batch is
+// granted when a majority has answered a round of heartbeats that was sent after the reads were
+// registered. It is also granted when an entry that was appended after the reads is committed. Both
+// prove that no other node was leader when the reads were registered. The lease is counted from the
+// same rounds.
 #pragma once
 
 #include <cstdint>
@@ -27,7 +28,7 @@ class Reads {
   static constexpr uint64_t kRoundsInFlightMax = 2;
 
   // `opening` is this term's no-op. Until it is committed, the commit index may be too low.
-  explicit Reads(Index opening) : opening_(opening) {}
+  explicit Reads(Index opening) : noop_index_(opening) {}
 
   // Registers a read. The log ends at `last`.
   void add(uint64_t number, Index last);
@@ -37,7 +38,7 @@ class Reads {
 
   // Starts a round, which covers all reads so far, and returns its number.
   uint64_t start_round(MonotonicUs now, Index commit);
-  // Whether there are reads that no round covers, and another round may start.
+  // True if there are reads that no round covers, and another round may start.
   bool wants_round() const;
   // A majority has answered this round or later ones.
   void round_answered(uint64_t round);
@@ -56,7 +57,7 @@ class Reads {
   MonotonicUs confirmed_at() const { return confirmed_at_; }
 
   // The first broken invariant, see invariants.h; empty if there is none.
-  std::string broken_invariant() const;
+  std::string check_invariants() const;
 
  private:
   struct Batch {
@@ -71,12 +72,12 @@ class Reads {
   };
   struct Round {
     uint64_t number;
-    MonotonicUs left_at;
+    MonotonicUs sent_at;
   };
 
   bool may_grant(const Batch& batch, Index commit) const;
 
-  Index opening_;
+  Index noop_index_;
   Batch open_;                 // no round covers these reads yet
   std::deque<Batch> waiting_;  // oldest first
   uint64_t round_last_ = 0;

@@ -1,5 +1,6 @@
-// What the core asks of its host, in one value. A message that must wait for a disk write is part
-// of that write (DiskWrite::send_after_sync), so that a host can't send it too early.
+// The output of the core (Ready, as in etcd/raft): what the host must send, persist and apply. A
+// message that must wait for a disk write is part of that write (DiskWrite::send_after_sync), so
+// that a host can't send it too early.
 #pragma once
 
 #include <cstdint>
@@ -10,7 +11,7 @@
 
 namespace raftkv::raft {
 
-// Names one disk write. Term and index are those of its last entry. They serve to check that a
+// Identifies one disk write. Term and index are those of its last entry. They serve to check that a
 // completion belongs to this write.
 struct PersistToken {
   uint64_t sequence = 0;  // grows by one with each DiskWrite of a node, from 1
@@ -18,9 +19,9 @@ struct PersistToken {
   Index last_index = 0;
 };
 
-// How a write changes the beginning of the log. A cut that replaces the log comes before the
-// write's entries are appended. Any other cut comes after them, because its snapshot may cover some
-// of them.
+// Compacts the log's prefix (Raft paper 7). A compaction that replaces the log comes before the
+// write's entries are appended. Any other comes after them, because its snapshot may cover some of
+// them.
 struct LogCompaction {
   // The snapshot that replaces the dropped entries. Its file is durable already. This write records
   // it as the newest one.
@@ -38,7 +39,7 @@ struct LogCompaction {
 struct DiskWrite {
   PersistToken token;
   std::optional<HardState> hard_state;
-  std::optional<LogCompaction> cut{};
+  std::optional<LogCompaction> compaction{};
   // Contiguous. They replace all stored entries from entries.front().index on.
   std::vector<Entry> entries;
   // To be sent when, and only when, this write and all writes before it are durable.

@@ -11,9 +11,9 @@ namespace raftkv::raft {
 // before. Half of the range is left for counting.
 RemoteReads::RemoteReads(Core& core)
     : core_(core),
-      last_name_(SplitMix(core.options.random_seed ^ (core.now * 0xd1342543de82ef95)).next() / 2) {}
+      last_request_id_(SplitMix(core.options.random_seed ^ (core.now * 0xd1342543de82ef95)).next() / 2) {}
 
-void RemoteReads::settle() {
+void RemoteReads::drop_if_leader_changed() {
   if (core_.role == Role::kFollower && leader_ == core_.leader && term_ == core_.term()) return;
   leader_ = core_.leader;
   term_ = core_.term();
@@ -23,21 +23,21 @@ void RemoteReads::settle() {
 }
 
 void RemoteReads::add(uint64_t number) {
-  settle();
+  drop_if_leader_changed();
   if (open_.first == 0) open_.first = number;
   open_.last = number;
 }
 
 void RemoteReads::send_request() {
   if (outstanding_.size() == kOutstandingMax) outstanding_.pop_front();
-  open_.name = ++last_name_;
+  open_.name = ++last_request_id_;
   outstanding_.push_back(open_);
   core_.reply(leader_, ReadRequest{.number = open_.name});
   open_ = {};
 }
 
 void RemoteReads::on_reply(const Message& message, const ReadReply& reply) {
-  settle();
+  drop_if_leader_changed();
   if (message.from != leader_ || message.term != term_) return;
   const auto answered =
       std::find_if(outstanding_.begin(), outstanding_.end(),

@@ -1,5 +1,6 @@
-// Reads that a follower asks its leader for (thesis 6.4). The reads of one turn share a request. A
-// reply also answers all requests before, because a later read index is valid for them, too.
+// Follower reads: a follower asks its leader for a read index (thesis 6.4). The reads of one turn
+// share a request. A reply also answers all requests before, because a later read index is valid
+// for them, too.
 #pragma once
 
 #include <cstdint>
@@ -28,7 +29,7 @@ class RemoteReads {
   bool has_grants() const { return !grants_.empty(); }
   void take_grants(std::vector<ReadGrant>& grants);
   // Drops all reads that were requested from an earlier leader or in an earlier term.
-  void settle();
+  void drop_if_leader_changed();
 
  private:
   struct Request {
@@ -38,7 +39,7 @@ class RemoteReads {
   };
 
   Core& core_;
-  uint64_t last_name_;
+  uint64_t last_request_id_;
   Request open_;
   std::deque<Request> outstanding_;  // oldest first
   std::vector<ReadGrant> grants_;

@@ -35,7 +35,7 @@ struct LogEnd {
 
 enum class EntryKind : uint8_t {
   kNoop = 0,        // opens a leader's term (thesis 6.4); the host chooses the payload
-  kCommands = 1,    // a batch of commands; an empty batch only moves the log's clock
+  kCommands = 1,    // a batch of commands; an empty batch only advances the log's clock
   kMembership = 2,  // the group's members from here on: an encoded Membership (raft/codec.h)
   kInternal = 3,    // what the host replicates beside commands; opaque to the core
 };
@@ -57,7 +57,7 @@ struct Entry {
 };
 
 // The "persistent state" of Figure 2: it must be durable before a node sends a message that depends
-// on it. The commit index is only a hint that shortens the start, and may be too low.
+// on it. The commit index is only a hint that speeds up a restart, and may be too low.
 struct HardState {
   Term term = 0;
   NodeId vote = 0;
@@ -150,7 +150,7 @@ struct HeartbeatReply {
 struct TimeoutNow {};
 
 // A follower asks its leader for the read index of all reads that it has registered so far (thesis
-// 6.4). Numbers grow while the follower runs. After a restart they begin at another place, so that
+// 6.4). Numbers grow while the follower runs. After a restart they begin at a random value, so that
 // a late reply to an old request is not taken for a new one.
 struct ReadRequest {
   uint64_t number = 0;

@@ -7,22 +7,22 @@ namespace raftkv::resp {
 namespace {
 
 constexpr size_t kKeptTextBytes = size_t{64} << 10;
-constexpr size_t kKeptHeld = 64;
+constexpr size_t kKeptShared = 64;
 
 }  // namespace
 
-void ReplyBuffer::hold(Owner owner, std::string_view bytes) {
-  held_.push_back({text_.size(), bytes, std::move(owner)});
-  held_bytes_ += bytes.size();
+void ReplyBuffer::append_shared(Owner owner, std::string_view bytes) {
+  shared_.push_back({text_.size(), bytes, std::move(owner)});
+  shared_bytes_ += bytes.size();
 }
 
 void ReplyBuffer::append(ReplyBuffer& other) {
   // A long text is not copied if this buffer can take over the memory of the other one.
-  if (text_.empty() && held_.empty() && other.text_.size() > kKeptTextBytes &&
+  if (text_.empty() && shared_.empty() && other.text_.size() > kKeptTextBytes &&
       kept_max_ == other.kept_max_) {
     std::swap(*this, other);
   }
-  if (other.held_.empty()) {
+  if (other.shared_.empty()) {
     text_.append(other.text_, other.taken_);
   } else {
     other.move_front(other.size(), *this);
@@ -52,14 +52,14 @@ std::string_view ReplyBuffer::front() const {
 void ReplyBuffer::clear() {
   text_.clear();
   if (text_.capacity() > kKeptTextBytes) std::string().swap(text_);
-  held_.clear();
-  if (held_.capacity() > kKeptHeld) std::vector<Held>().swap(held_);
-  taken_ = first_ = held_bytes_ = dropped_ = 0;
+  shared_.clear();
+  if (shared_.capacity() > kKeptShared) std::vector<Shared>().swap(shared_);
+  taken_ = first_ = shared_bytes_ = dropped_ = 0;
 }
 
-void ReplyBuffer::cut_back(Place end) {
-  for (size_t i = end.held; i < held_.size(); ++i) held_bytes_ -= held_[i].bytes.size();
-  held_.resize(end.held);
+void ReplyBuffer::truncate_to(Position end) {
+  for (size_t i = end.shared; i < shared_.size(); ++i) shared_bytes_ -= shared_[i].bytes.size();
+  shared_.resize(end.shared);
   text_.resize(end.text);
   dropped_ = end.dropped;
 }
@@ -70,13 +70,13 @@ void ReplyBuffer::drop_front(size_t bytes) {
     taken_ += of_text;
     bytes -= of_text;
     if (bytes == 0) return;
-    Held& held = held_[first_];
-    const size_t of_held = std::min(bytes, held.bytes.size());
-    held.bytes.remove_prefix(of_held);
-    held_bytes_ -= of_held;
-    bytes -= of_held;
-    if (!held.bytes.empty()) return;
-    held.owner.reset();
+    Shared& shared = shared_[first_];
+    const size_t of_shared = std::min(bytes, shared.bytes.size());
+    shared.bytes.remove_prefix(of_shared);
+    shared_bytes_ -= of_shared;
+    bytes -= of_shared;
+    if (!shared.bytes.empty()) return;
+    shared.owner.reset();
     ++first_;
   }
 }
@@ -87,7 +87,7 @@ void ReplyBuffer::move_front(size_t bytes, ReplyBuffer& to) {
     if (taken_ < text_end()) {
       to.text_.append(piece);
     } else {
-      to.hold(held_[first_].owner, piece);
+      to.append_shared(shared_[first_].owner, piece);
     }
     drop_front(piece.size());
     bytes -= piece.size();

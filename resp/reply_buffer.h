@@ -1,6 +1,6 @@
 // Replies that wait to be sent to a client. Short parts are copied into one text. Long strings are
-// not copied: the buffer refers to them and keeps their owners alive. Replies are appended at the
-// end, and the connection takes pieces from the front, as many as the socket accepts.
+// shared (zero-copy): the buffer refers to them and keeps their owners alive. Replies are appended
+// at the end, and the connection takes pieces from the front, as many as the socket accepts.
 #pragma once
 
 #include <cstddef>
@@ -22,7 +22,7 @@ class ReplyBuffer {
     return buffer;
   }
 
-  // As long as this exists, the bytes of a held string exist and do not change.
+  // As long as this exists, the bytes of a shared string exist and do not change.
   using Owner = std::shared_ptr<const void>;
 
   // For replies that nobody reads, or that are kept only if they are short: a ReplyWriter drops the
@@ -38,22 +38,22 @@ class ReplyBuffer {
     text_.resize(kept_max_);
   }
 
-  // The text, without the held strings. Append to it: the new bytes are sent after everything that
-  // the buffer has already.
+  // The text, without the shared strings. Append to it: the new bytes are sent after everything
+  // that the buffer has already.
   std::string& text() { return text_; }
   const std::string& text() const { return text_; }
   // Appends a long string without copying it. `bytes` must not be empty.
-  void hold(Owner owner, std::string_view bytes);
+  void append_shared(Owner owner, std::string_view bytes);
   // Moves the content of `other` to the end of this buffer.
   void append(ReplyBuffer& other);
 
   bool empty() const { return size() == 0; }
-  size_t size() const { return text_.size() - taken_ + held_bytes_ + dropped_; }
+  size_t size() const { return text_.size() - taken_ + shared_bytes_ + dropped_; }
   // Bytes that were taken from the front, and whose memory is kept until clear().
-  size_t spent_bytes() const { return taken_ + first_ * sizeof(Held); }
+  size_t spent_bytes() const { return taken_ + first_ * sizeof(Shared); }
   // Bytes that the buffer has allocated, with about those of the owners, but not of their strings.
-  size_t memory() const { return text_.capacity() + held_.capacity() * 2 * sizeof(Held); }
-  size_t held_count() const { return held_.size() - first_; }
+  size_t memory() const { return text_.capacity() + shared_.capacity() * 2 * sizeof(Shared); }
+  size_t shared_count() const { return shared_.size() - first_; }
   // A copy of the whole content.
   std::string str() const;
   // Empties the buffer. Its memory is kept for the next replies, unless it is large.
@@ -62,18 +62,18 @@ class ReplyBuffer {
   void reset() {
     clear();
     text_.shrink_to_fit();
-    held_.shrink_to_fit();
+    shared_.shrink_to_fit();
   }
 
-  // The present end. cut_back() to it removes what was appended later. No bytes may be taken in
-  // between.
-  struct Place {
+  // A position in the buffer. truncate_to() to an earlier end() removes what was appended later. No
+  // bytes may be taken in between.
+  struct Position {
     size_t text = 0;
-    size_t held = 0;
+    size_t shared = 0;
     size_t dropped = 0;
   };
-  Place end() const { return {text_.size(), held_.size(), dropped_}; }
-  void cut_back(Place end);
+  Position end() const { return {text_.size(), shared_.size(), dropped_}; }
+  void truncate_to(Position end);
 
   // --- taking
   // Calls visit(piece) for each piece, from the first one on, until visit() returns false. A piece
@@ -82,26 +82,26 @@ class ReplyBuffer {
   void for_each_piece(Visit visit) const;
   // The first piece; empty if the buffer is empty.
   std::string_view front() const;
-  // Removes the first `bytes`. The owner of a held string is released with its last byte.
+  // Removes the first `bytes`. The owner of a shared string is released with its last byte.
   void drop_front(size_t bytes);
   // Moves the first `bytes` to the end of `to`.
   void move_front(size_t bytes, ReplyBuffer& to);
 
  private:
-  struct Held {
-    size_t place = 0;  // offset in the text: the string is sent before the byte there
+  struct Shared {
+    size_t offset = 0;  // offset in the text: the string is sent before the byte there
     std::string_view bytes;
     Owner owner;
   };
 
-  // The end of the text that is sent before the next held string.
-  size_t text_end() const { return first_ < held_.size() ? held_[first_].place : text_.size(); }
+  // The end of the text that is sent before the next shared string.
+  size_t text_end() const { return first_ < shared_.size() ? shared_[first_].offset : text_.size(); }
 
   std::string text_;
   size_t taken_ = 0;  // of the text
-  std::vector<Held> held_;
-  size_t first_ = 0;  // the first held string that is not taken yet
-  size_t held_bytes_ = 0;
+  std::vector<Shared> shared_;
+  size_t first_ = 0;  // the first shared string that is not taken yet
+  size_t shared_bytes_ = 0;
   size_t kept_max_ = SIZE_MAX;
   size_t dropped_ = 0;
 };
@@ -110,11 +110,11 @@ template <typename Visit>
 void ReplyBuffer::for_each_piece(Visit visit) const {
   const std::string_view text = text_;
   size_t done = taken_;
-  for (size_t next = first_; next < held_.size(); ++next) {
-    const Held& held = held_[next];
-    if (held.place > done && !visit(text.substr(done, held.place - done))) return;
-    if (!visit(held.bytes)) return;
-    done = held.place;
+  for (size_t next = first_; next < shared_.size(); ++next) {
+    const Shared& shared = shared_[next];
+    if (shared.offset > done && !visit(text.substr(done, shared.offset - done))) return;
+    if (!visit(shared.bytes)) return;
+    done = shared.offset;
   }
   if (text.size() > done) visit(text.substr(done));
 }

@@ -76,11 +76,11 @@ void ReplyWriter::bulk(std::string_view bytes) {
   text().append(kCrlf);
 }
 
-void ReplyWriter::bulk(std::string_view head, ReplyBuffer::Owner owner, std::string_view held,
+void ReplyWriter::bulk(std::string_view head, ReplyBuffer::Owner owner, std::string_view shared,
                        std::string_view tail) {
-  header('$', static_cast<int64_t>(head.size() + held.size() + tail.size()));
+  header('$', static_cast<int64_t>(head.size() + shared.size() + tail.size()));
   text().append(head);
-  out_->hold(std::move(owner), held);
+  out_->append_shared(std::move(owner), shared);
   text().append(tail).append(kCrlf);
 }
 

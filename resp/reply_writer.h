@@ -35,8 +35,8 @@ class ReplyWriter {
   void bulk(ReplyBuffer::Owner owner, std::string_view bytes) {
     bulk("", std::move(owner), bytes, "");
   }
-  // One string of three parts. Only `held` is not copied.
-  void bulk(std::string_view head, ReplyBuffer::Owner owner, std::string_view held,
+  // One string of three parts. Only `shared` is not copied.
+  void bulk(std::string_view head, ReplyBuffer::Owner owner, std::string_view shared,
             std::string_view tail);
   void bulk_integer(int64_t value);  // a number as a bulk string
   void null();                       // "$-1" or "_"

@@ -133,7 +133,7 @@ ParseStatus RequestParser::parse_multibulk(std::string_view request) {
     --args_left_;
     stage_ = Stage::kBulkMark;
   }
-  lend_args(request);
+  collect_args(request);
   return ParseStatus::kRequest;
 }
 
@@ -220,7 +220,7 @@ ParseStatus RequestParser::fail_request_too_large() {
 }
 
 // Reads the headers a second time. They are known to be valid, so each length consists of digits.
-void RequestParser::lend_args(std::string_view request) {
+void RequestParser::collect_args(std::string_view request) {
   args_.reserve(args_count_);
   for (size_t at = first_arg_; args_.size() < args_count_;) {
     size_t size = 0;

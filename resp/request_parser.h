@@ -46,7 +46,7 @@ class RequestParser {
   // How many bytes the caller must remove from the front of `buffer` before the next call: those of
   // the request. 0 after kNeedMore.
   size_t consumed() const { return consumed_; }
-  // After kNeedMore: at least so many more bytes are needed (1 or more), so that the caller can
+  // After kNeedMore: a lower bound for the missing bytes (1 or more), so that the caller can
   // make room for a large argument at once. The client has only announced these bytes, up to
   // bulk_bytes_max. So the caller must limit how much memory it allocates before they arrive.
   size_t bytes_needed() const { return bytes_needed_; }
@@ -81,7 +81,7 @@ class RequestParser {
   ParseStatus read_number(std::string_view request, std::string_view too_long);
   ParseStatus fail(std::string_view what);
   ParseStatus fail_request_too_large();
-  void lend_args(std::string_view request);
+  void collect_args(std::string_view request);
 
   ParserLimits limits_;
   bool unauthenticated_ = false;

@@ -32,12 +32,12 @@ class Tokens {
   }
 
   // Moves the bytes of a string, whose length the line before announced, and the CR and LF after
-  // them. The string may be a held one.
+  // them. The string may be a shared one.
   void move_bytes(size_t size, ReplyBuffer& to) {
     if (reply_.size() < size + kCrlf.size()) refuse("a string that is cut off");
     reply_.move_front(size + kCrlf.size(), to);
   }
-  // The same for a string that is never held, so its bytes are one piece.
+  // The same for a string that is never shared, so its bytes are one piece.
   std::string_view bytes(size_t size) {
     const std::string_view text = reply_.front();
     if (text.size() < size + kCrlf.size()) refuse("a string that is cut off");

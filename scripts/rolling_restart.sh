@@ -5,10 +5,10 @@
 #   scripts/rolling_restart.sh [--dir run] [--timeout 60] [-- server flags]
 #
 #   --dir DIR      the folder of the cluster, as for scripts/start_cluster.sh
-#   --timeout S    how many seconds a node may take to end, and then to start and catch up
+#   --timeout S    how many seconds a node may take to exit, and then to start and catch up
 #   -- ...         more flags for every server, after those that it runs with (the last one counts)
 #
-# Each node gets SIGTERM (a leader hands over first) and is started again with its flags. The script waits until
+# Each node gets SIGTERM (a leader transfers leadership first) and is started again with its flags. The script waits until
 # the node has applied the entries that the leader had committed. If a node does not come back, the script stops
 # there, and the other nodes go on as before. To continue, run it again.
 set -euo pipefail

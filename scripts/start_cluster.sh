@@ -7,13 +7,13 @@
 #   --nodes N   how many nodes a new cluster has, 1 to 9
 #   --port P    client port of its first node; node i listens on P+i-1 for clients and, 10000 above
 #               that, for its peers (below, where Linux takes the ports above for outgoing connections)
-#   --single P  node i also listens on P+i-1, where the cluster looks like one Redis, for clients that know
-#               one address. If such a port is in use, its node starts without it. 0: no node has one
+#   --single P  node i also has the standalone port P+i-1, where the cluster looks like one
+#               Redis. If such a port is in use, its node starts without it. 0: no node has one
 #   --sentinel P  the same for the ports that answer like Redis Sentinels, for the master "mymaster". Only a
-#               node with a port of --single has one
+#               node with a standalone port has one
 #   --dir DIR   the folder for data, logs and pid files: DIR/n1 ... DIR/nN. It also has DIR/cluster.secret, by
 #               which the nodes recognize each other
-#   --tls       clients need TLS. Certificates for a trial are made in DIR/tls
+#   --tls       clients need TLS. Test certificates are made in DIR/tls
 #   -- ...      flags for every server, e.g. -- --read_mode=lease (docs/reference/settings.md lists them)
 #
 # If DIR has the data of a cluster already, that cluster is started again, with its present members. If some of
@@ -190,7 +190,7 @@ start_node() {
   mkdir -p "$home"
   if is_available --single "$single" "$id"; then
     single_of[$id]=$((single + id - 1))
-    who+=(--single_listen="127.0.0.1:${single_of[$id]}")
+    who+=(--standalone_listen="127.0.0.1:${single_of[$id]}")
     if is_available --sentinel "$sentinel" "$id"; then who+=(--sentinel_listen="127.0.0.1:$((sentinel + id - 1))"); fi
   fi
   # The server gets its own session, so that it goes on after the end of this script and after Ctrl-C.

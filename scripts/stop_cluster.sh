@@ -4,7 +4,7 @@
 #   scripts/stop_cluster.sh [--dir run] [--timeout 20]
 #
 #   --dir DIR      the folder of the cluster
-#   --timeout S    a node that has not ended after this many seconds is killed
+#   --timeout S    a node that has not exited after this many seconds is killed
 #
 # A node that was started by hand with the data in DIR/nN/data is stopped, too. Other processes are left alone.
 set -euo pipefail

@@ -29,7 +29,7 @@ DEFINE_bool(check_config, false,
             "name, and exits with 0 or 78. Opens no port and changes nothing, so the node may be "
             "running.");
 DEFINE_bool(force_new_cluster, false,
-            "Offline, when a majority is lost for ever: reports what the data of --node_id in "
+            "Offline, when a quorum is permanently lost: reports what the data of --node_id in "
             "--data_dir holds, and with --yes_i_accept_data_loss makes it a cluster of its own.");
 DEFINE_bool(yes_i_accept_data_loss, false, "Lets --force_new_cluster write.");
 DEFINE_string(list_backup, "",
@@ -106,7 +106,7 @@ int make_new_cluster(const raftkv::server::Config& config) {
   return 0;
 }
 
-// Nothing is served yet, so the end of the process may close what is open.
+// Nothing is served yet, so _exit() may close what is open.
 [[noreturn]] void end_start(const std::string& what, int code, bool into_log) {
   if (into_log) {
     LOG(ERROR) << what;
@@ -158,9 +158,9 @@ int main(int argc, char** argv) {
   prctl(PR_SET_NAME, program_invocation_short_name);
   google::InitGoogleLogging(argv[0]);
   std::signal(SIGPIPE, SIG_IGN);
-  raftkv::server::name_command_at_crash();
+  raftkv::server::install_crash_handler();
   auto config = raftkv::server::make_config(*given);
-  if (!config) return fail(given->with_place(config.error()), EX_CONFIG);
+  if (!config) return fail(given->with_location(config.error()), EX_CONFIG);
   if (FLAGS_force_new_cluster) return make_new_cluster(*config);
   const bool own_log = !FLAGS_check_config && raftkv::server::start_log_output(config->log_format);
   const auto require = [own_log](const std::expected<void, std::string>& step, int code) {

@@ -145,7 +145,7 @@ Outcome use_algorithms(SSL_CTX* context, const Algorithms& algorithms) {
 }
 
 void set_behaviour(SSL_CTX* context) {
-  // No resumption: each connection is judged by the certificates that are in force now. An end
+  // No resumption: each connection is verified with the certificates that are in force now. An end
   // without close_notify is a normal end (docs/internals/network.md, "TLS").
   SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION | SSL_OP_NO_TICKET |
                                    SSL_OP_CIPHER_SERVER_PREFERENCE | SSL_OP_PRIORITIZE_CHACHA |

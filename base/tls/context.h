@@ -26,7 +26,7 @@ struct PemFile {
 struct Credentials {
   PemFile certificate{};  // followed by those of the intermediate authorities
   PemFile key{};          // not encrypted
-  PemFile authorities{};  // their certificates vouch for the other side
+  PemFile authorities{};  // the CA certificates that verify the other side
 
   struct Source {
     std::string flag;  // the setting that names the file

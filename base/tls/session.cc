@@ -170,7 +170,7 @@ void Session::fail() {
 
 // --- the conversation -------------------------------------------------------------------------
 
-std::expected<bool, std::string> Session::shake_hands(int socket) {
+std::expected<bool, std::string> Session::step_handshake(int socket) {
   if (failed()) return std::unexpected(error_);
   begin_call(socket, 1);
   const int result = SSL_do_handshake(ssl_);
@@ -222,11 +222,11 @@ bool Session::has_verified_certificate() const {
 std::string Session::verified_name() const {
   if (!has_verified_certificate()) return {};
   const X509_NAME* subject = X509_get_subject_name(SSL_get0_peer_certificate(ssl_));
-  const int place = X509_NAME_get_index_by_NID(subject, NID_commonName, -1);
-  if (place < 0 || X509_NAME_get_index_by_NID(subject, NID_commonName, place) >= 0) return {};
+  const int index = X509_NAME_get_index_by_NID(subject, NID_commonName, -1);
+  if (index < 0 || X509_NAME_get_index_by_NID(subject, NID_commonName, index) >= 0) return {};
   unsigned char* text = nullptr;
   const int size =
-      ASN1_STRING_to_UTF8(&text, X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, place)));
+      ASN1_STRING_to_UTF8(&text, X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, index)));
   std::string name;
   if (size > 0 && static_cast<size_t>(size) <= kNameBytesMax) name.assign(text, text + size);
   OPENSSL_free(text);

@@ -28,7 +28,7 @@ bool begins_handshake(std::string_view first_bytes);
 class Session {
  public:
   static constexpr size_t kRecordBytes = size_t{16} << 10;  // the most plain text in one record
-  // Owners encrypt at most so much before they send output().
+  // Owners encrypt at most this much before they send output().
   static constexpr size_t kBatchBytes = 4 * kRecordBytes;
 
   static std::unique_ptr<Session> accept(const Context& context, Verify verify);
@@ -39,12 +39,12 @@ class Session {
   Session(const Session&) = delete;
   Session& operator=(const Session&) = delete;
 
-  // One step. False: call again when the socket is readable. After an error, output() may have an
-  // alert that tells the other side why.
-  std::expected<bool, std::string> shake_hands(int socket);
+  // Performs one step of the handshake. False: call again when the socket is readable. After an
+  // error, output() may have an alert that tells the other side why.
+  std::expected<bool, std::string> step_handshake(int socket);
 
   // --- after the handshake
-  // Fills the beginning of `space`, and returns how many bytes that are. There may be none.
+  // Fills the beginning of `space`, and returns the number of bytes, which may be 0.
   size_t read(int socket, std::span<char> space);
   // Whether read() may give more bytes although the socket is not readable.
   bool has_input() const { return has_input_; }
@@ -58,10 +58,10 @@ class Session {
 
   bool failed() const { return !error_.empty(); }
   const std::string& error() const { return error_; }
-  // Whether the other side has refused the certificate of this side, or the lack of one. With TLS
+  // True if the other side has refused the certificate of this side, or the lack of one. With TLS
   // 1.3 a client learns that only after its handshake. The server has taken none of its bytes then.
   bool certificate_refused() const { return certificate_refused_; }
-  // Whether the other side has shown a certificate, which is valid.
+  // True if the other side has shown a certificate, which is valid.
   bool has_verified_certificate() const;
   // The common name of that certificate. Empty if there is no such certificate, if it has several
   // such names, or if the name is longer than kNameBytesMax.

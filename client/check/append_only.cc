@@ -14,7 +14,7 @@ bool all_of_kinds(const Problem& problem, ActionKind write, ActionKind read) {
   });
 }
 
-// Whether there are only reads and increments by more than 0, and no transactions.
+// True if there are only reads and increments by more than 0, and no transactions.
 bool counts_up(const Problem& problem) {
   return std::all_of(problem.entries.begin(), problem.entries.end(), [&](const Entry& entry) {
     const auto actions = problem.history->actions_of(*entry.operation);
@@ -52,22 +52,22 @@ void AppendOnly::count(uint32_t number, int change) {
   const Sized sized = {counts_ ? cells_.integer(seen_[number]).value_or(0)
                                : static_cast<int64_t>(cells_.content_bytes(seen_[number])),
                        seen_[number]};
-  const auto place = open_.try_emplace(sized, 0).first;
-  place->second += change;
-  if (place->second == 0) open_.erase(place);
+  const auto it = open_.try_emplace(sized, 0).first;
+  it->second += change;
+  if (it->second == 0) open_.erase(it);
 }
 
 bool AppendOnly::may_enter(StateId state, uint32_t number) const {
   if (!enabled_ || open_.empty()) return true;
   if (counts_) {
     auto least = open_.begin();
-    // The content that the operation itself must find does not count any more.
+    // The value that the operation itself must find does not count any more.
     const bool own = number != UINT32_MAX && seen_[number] == least->first.second;
     if (own && least->second == 1) ++least;
     if (least == open_.end()) return true;
     return cells_.integer(state).value_or(0) <= least->first.first;
   }
-  // The state must not go beyond the shortest content. The longest one shows the most of the order.
+  // The state must not go beyond the shortest value. The longest one shows the most of the order.
   return cells_.begins_with(open_.begin()->first.second, state) &&
          cells_.begins_with(open_.rbegin()->first.second, state);
 }

@@ -1,11 +1,11 @@
-// Prunes the search for keys that only grow.
+// Prunes the search for append-only keys.
 //
-// A counter that only counts up has each number once. So a search need not count beyond a number
-// that an operation which is not ordered yet must find.
+// A counter that only increases has each value once. So the search need not go beyond a value that
+// an operation which is not linearized yet must find.
 //
-// The content of a list that is only pushed to, or of a string that is only appended to, is the
-// beginning of what every later read sees. So a search need not enter a state with which the result
-// of such a read does not begin. This leaves few orders, even if many writes ran at the same time.
+// The value of a list that is only pushed to, or of a string that is only appended to, is a prefix
+// of what every later read sees. So the search skips states that are no prefix of such a read's
+// result. This leaves few orders, even if many writes were concurrent.
 #pragma once
 
 #include <map>
@@ -29,7 +29,7 @@ class AppendOnly {
   void undone(uint32_t number) { count(number, 1); }
 
  private:
-  using Sized = std::pair<int64_t, CellId>;  // a content after its length, or after its number
+  using Sized = std::pair<int64_t, CellId>;  // a value with its length or its number as sort key
 
   void count(uint32_t number, int change);
 
@@ -37,7 +37,7 @@ class AppendOnly {
   bool counts_ = false;  // the key is a counter
   const CellTable& cells_;
   std::vector<CellId> seen_;   // by each known operation; kNoCell: it saw none
-  std::map<Sized, int> open_;  // content -> how many reads that are not ordered yet saw it
+  std::map<Sized, int> open_;  // value -> how many reads that are not linearized yet saw it
 };
 
 }  // namespace raftkv::client::check

@@ -9,14 +9,14 @@
 namespace raftkv::client::check {
 namespace {
 
-constexpr size_t kEntryOverhead = 64;  // about a string object and its place in the hash table
+constexpr size_t kEntryOverhead = 64;  // about a string object and its hash table slot
 
 bool is_continuation(char byte) {
   return (static_cast<unsigned char>(byte) & 0xc0) == 0x80;
 }
 
-// Cuts between characters, never inside one.
-std::string cut(std::string text, size_t limit) {
+// Truncates at a UTF-8 character boundary.
+std::string truncated(std::string text, size_t limit) {
   if (text.size() <= limit) return text;
   size_t end = limit;
   while (end > 0 && is_continuation(text[end])) --end;
@@ -111,14 +111,14 @@ std::optional<int64_t> CellTable::integer(CellId cell) const {
 }
 
 std::string CellTable::element_text(CellId cell, size_t limit) const {
-  if (is_string(cell)) return cut(std::string(bytes(cell)), limit);
+  if (is_string(cell)) return truncated(std::string(bytes(cell)), limit);
   const Scored element = scored(cell);
-  return fmt::format("{}={}", cut(std::string(element.member), limit), element.score);
+  return fmt::format("{}={}", truncated(std::string(element.member), limit), element.score);
 }
 
 std::string CellTable::display(CellId cell, size_t limit) const {
   if (cell == kAbsent) return "(nil)";
-  if (is_string(cell)) return "'" + cut(std::string(bytes(cell)), limit) + "'";
+  if (is_string(cell)) return "'" + truncated(std::string(bytes(cell)), limit) + "'";
   if (kind_of(cell) == kScored) return element_text(cell, limit);
   std::string text;
   size_t shown = 0;

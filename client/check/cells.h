@@ -1,5 +1,5 @@
-// A table of the contents that keys can have. Equal contents have the same number, so that states
-// are compared and hashed as integers.
+// Interns the values that keys can have. Equal values get the same CellId, so that states are
+// compared and hashed as integers.
 #pragma once
 
 #include <absl/container/flat_hash_map.h>
@@ -27,7 +27,7 @@ struct Scored {
   friend auto operator<=>(const Scored&, const Scored&) = default;
 };
 
-// Not thread-safe. Only forget_since() removes contents.
+// Not thread-safe. Only forget_since() removes values.
 class CellTable {
  public:
   CellTable();
@@ -55,12 +55,12 @@ class CellTable {
 
   // A measure of length, which grows when something is appended.
   [[nodiscard]] size_t content_bytes(CellId cell) const { return contents_[cell].size(); }
-  // Whether `cell` is `beginning`, or can be made from it by appending.
+  // True if `beginning` is a prefix of `cell`, or equal to it.
   [[nodiscard]] bool begins_with(CellId cell, CellId beginning) const {
     return contents_[cell].starts_with(contents_[beginning]);
   }
 
-  // A text for people: 'text', (nil), [a, b], {a, b} or {a=1}, cut to about `limit` characters.
+  // Formats a value: 'text', (nil), [a, b], {a, b} or {a=1}, truncated to about `limit` bytes.
   [[nodiscard]] std::string display(CellId cell, size_t limit = 60) const;
 
   [[nodiscard]] size_t size() const { return contents_.size(); }

@@ -12,8 +12,8 @@ namespace {
 constexpr auto kShrinkTimeMax = std::chrono::seconds(20);
 constexpr uint64_t kShrinkStepsMax = 300'000;
 
-// The first return at which the history until then is a violation. All longer prefixes are
-// violations, too, so a binary search finds it. Before that, steps that double find its range.
+// Returns the first return time at which the prefix of the history is a violation. All longer
+// prefixes are violations, too, so an exponential search and then a binary search find it.
 int64_t first_violated(const Problem& problem, int64_t not_before, const SearchLimits& limits) {
   std::vector<int64_t> returns;
   for (const Entry& entry : problem.entries) {

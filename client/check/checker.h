@@ -1,5 +1,5 @@
-// Checks a whole history, part by part. Reduces the earliest violation to the operations that
-// contradict each other.
+// The linearizability checker. Checks each partition of a history, and shrinks the earliest
+// violation to the operations that contradict each other.
 #pragma once
 
 #include <string>
@@ -10,12 +10,12 @@
 
 namespace raftkv::client::check {
 
-// Whether there is a valid order. Uses the fastest exact method for this problem.
+// Decides whether `problem` is linearizable, by the fastest exact method for it.
 SearchResult decide(const Problem& problem, const SearchLimits& limits);
 
 struct Violation {
   Problem whole;            // all operations on these keys
-  int64_t at = 0;           // the first time at which the history until then has no valid order
+  int64_t at = 0;           // the end time of the shortest prefix that is not linearizable
   std::vector<Entry> core;  // the operations that contradict each other, by call
   // True if there is a valid order without any one operation of the core. False if a limit ended
   // the reduction early, so that the core may be too large.

@@ -21,14 +21,14 @@ ConfigurationSet::ConfigurationSet() : slots_(64) {}
 bool ConfigurationSet::insert(std::span<const uint64_t> words) {
   const uint32_t hash = hash_of(words);
   const size_t mask = slots_.size() - 1;
-  size_t place = hash & mask;
-  for (; slots_[place].position != 0; place = (place + 1) & mask) {
-    const Slot& slot = slots_[place];
+  size_t index = hash & mask;
+  for (; slots_[index].position != 0; index = (index + 1) & mask) {
+    const Slot& slot = slots_[index];
     if (slot.hash != hash || slot.length != words.size()) continue;
     const auto known = words_.begin() + static_cast<ptrdiff_t>(slot.position - 1);
     if (std::equal(words.begin(), words.end(), known)) return false;
   }
-  slots_[place] = {
+  slots_[index] = {
       .position = words_.size() + 1, .hash = hash, .length = static_cast<uint32_t>(words.size())};
   words_.insert(words_.end(), words.begin(), words.end());
   if (++size_ * 2 > slots_.size()) grow();
@@ -41,9 +41,9 @@ void ConfigurationSet::grow() {
   const size_t mask = slots_.size() - 1;
   for (const Slot& slot : old) {
     if (slot.position == 0) continue;
-    size_t place = slot.hash & mask;
-    while (slots_[place].position != 0) place = (place + 1) & mask;
-    slots_[place] = slot;
+    size_t index = slot.hash & mask;
+    while (slots_[index].position != 0) index = (index + 1) & mask;
+    slots_[index] = slot;
   }
 }
 

@@ -5,7 +5,7 @@
 #include <functional>
 #include <optional>
 
-#include "client/check/words.h"
+#include "client/check/describe.h"
 
 namespace raftkv::client::check {
 namespace {

@@ -5,7 +5,7 @@
 #include <map>
 
 #include "client/check/report.h"
-#include "client/check/words.h"
+#include "client/check/describe.h"
 
 namespace raftkv::client::check {
 namespace {
@@ -40,7 +40,7 @@ std::string escaped(std::string_view text) {
   return out;
 }
 
-// Cuts text to at most `limit` bytes, between two characters.
+// Truncates `text` to at most `limit` bytes, at a UTF-8 character boundary.
 std::string shortened(std::string text, size_t limit) {
   if (text.size() <= limit) return text;
   while (limit > 0 && (static_cast<unsigned char>(text[limit]) & 0xc0) == 0x80) --limit;
@@ -82,9 +82,9 @@ class Timeline {
       ticks_[entry.operation->call];
       if (entry.operation->returned != kNever) ticks_[entry.operation->returned];
     }
-    int place = 0;
-    for (auto& [time, x] : ticks_) x = kLeft + kTickWidth / 4 + kTickWidth * place++;
-    right_ = kLeft + kTickWidth * place + kTickWidth;
+    int index = 0;
+    for (auto& [time, x] : ticks_) x = kLeft + kTickWidth / 4 + kTickWidth * index++;
+    right_ = kLeft + kTickWidth * index + kTickWidth;
     place_in_rows();
   }
 

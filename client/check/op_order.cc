@@ -30,21 +30,21 @@ OpOrder::OpOrder(const Problem& problem) {
       known_.push_back({.entry = entry, .read = check::is_read(history, entry)});
       continue;
     }
-    const auto [place, is_new] = kinds.try_emplace(kind_of(history, entry), kind_count());
+    const auto [it, is_new] = kinds.try_emplace(kind_of(history, entry), kind_count());
     if (is_new) kinds_.push_back({.example = entry, .calls = {}});
-    kinds_[place->second].calls.push_back(entry.call);
+    kinds_[it->second].calls.push_back(entry.call);
   }
   const uint32_t count = known_count();
   for (uint32_t i = 0; i < count; ++i) {
     known_[i].before = i == 0 ? count : i - 1;
-    known_[i].behind = i + 1;
+    known_[i].after = i + 1;
   }
 }
 
 void OpOrder::find_candidates(Candidates& candidates) const {
   candidates.known.clear();
   candidates.horizon = kNever;
-  for (uint32_t i = first_; i < known_count(); i = known_[i].behind) {
+  for (uint32_t i = first_; i < known_count(); i = known_[i].after) {
     const Entry& entry = known_[i].entry;
     if (entry.call > candidates.horizon) break;
     candidates.horizon = std::min(candidates.horizon, entry.returned);
@@ -70,16 +70,16 @@ void OpOrder::sort_by_return(std::vector<uint32_t>& numbers) const {
 
 void OpOrder::do_known(uint32_t number) {
   const Known& known = known_[number];
-  (known.before == known_count() ? first_ : known_[known.before].behind) = known.behind;
-  if (known.behind < known_count()) known_[known.behind].before = known.before;
+  (known.before == known_count() ? first_ : known_[known.before].after) = known.after;
+  if (known.after < known_count()) known_[known.after].before = known.before;
   ++done_count_;
   reach_.push_back(std::max(reach_.empty() ? 0 : reach_.back(), number + 1));
 }
 
 void OpOrder::undo_known(uint32_t number) {
   const Known& known = known_[number];
-  (known.before == known_count() ? first_ : known_[known.before].behind) = number;
-  if (known.behind < known_count()) known_[known.behind].before = number;
+  (known.before == known_count() ? first_ : known_[known.before].after) = number;
+  if (known.after < known_count()) known_[known.after].before = number;
   --done_count_;
   reach_.pop_back();
 }
@@ -89,7 +89,7 @@ void OpOrder::append_done(std::vector<uint64_t>& words) const {
   const size_t header = words.size();
   words.push_back(0);
   // Below `reach`, name the operations that are not done: they are few.
-  for (uint32_t i = first_; i < reach; i = known_[i].behind) words.push_back(i);
+  for (uint32_t i = first_; i < reach; i = known_[i].after) words.push_back(i);
   const uint64_t open = words.size() - header - 1;
   words[header] = reach | open << 32;
   for (uint32_t i = 0; i < kind_count(); ++i) {

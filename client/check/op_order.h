@@ -1,4 +1,4 @@
-// For one search: which operations have their place in the order ("done"), and which may be next.
+// Tracks for one search which operations are linearized ("done"), and which may be next.
 #pragma once
 
 #include <cstdint>
@@ -27,7 +27,7 @@ class OpOrder {
   void find_candidates(Candidates& candidates) const;
   // Sets `optional`. `horizon` must be set.
   void find_optional(Candidates& candidates) const;
-  // The one that returned first comes first.
+  // Sorts by return time, the earliest first.
   void sort_by_return(std::vector<uint32_t>& numbers) const;
 
   void do_known(uint32_t number);
@@ -53,11 +53,11 @@ class OpOrder {
     bool read = false;
     // The neighbours among the operations that are not done; known_.size() if there is none.
     uint32_t before = 0;
-    uint32_t behind = 0;
+    uint32_t after = 0;
   };
   struct Kind {
     Entry example;
-    std::vector<int64_t> calls;  // rising
+    std::vector<int64_t> calls;  // ascending
     size_t done = 0;
   };
 

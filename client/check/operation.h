@@ -30,8 +30,8 @@ enum class ActionKind : uint8_t {
 
 [[nodiscard]] const char* name_of(ActionKind kind);
 
-// Whether the command returns the whole content of its key, and never changes it.
-constexpr bool is_look(ActionKind kind) {
+// True if the command is read-only and returns the whole value of its key.
+constexpr bool is_read_only(ActionKind kind) {
   return kind == ActionKind::kGet || kind == ActionKind::kLrange || kind == ActionKind::kSmembers ||
          kind == ActionKind::kZrange;
 }
@@ -41,7 +41,7 @@ struct Action {
   ActionKind kind = ActionKind::kGet;
   bool has_result = false;  // a reply was recorded; false if the outcome is unknown
   uint32_t key = 0;
-  // The content that was written or appended, or that a read saw. For rpush, sadd, srem, zadd and
+  // The value that was written or appended, or that a read saw. For rpush, sadd, srem, zadd and
   // zrem: a list of the given elements, in their order.
   CellId value = kNoCell;
   CellId expect = kNoCell;  // of a cas

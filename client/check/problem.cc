@@ -33,8 +33,8 @@ void sort_by_call(std::vector<Entry>& entries) {
                    [](const Entry& a, const Entry& b) { return a.call < b.call; });
 }
 
-// Whether each reply in the problem is possible with only one content of the key. If not, a reply
-// may need a write although no operation names its content.
+// True if each reply in the problem is possible with only one value of the key. If not, a reply
+// may need a write although no operation names its value.
 bool replies_name_cells(const Problem& problem) {
   return problem.keys.size() == 1 &&
          std::all_of(problem.entries.begin(), problem.entries.end(), [&](const Entry& entry) {
@@ -65,7 +65,7 @@ bool is_idle(const History& history, const Entry& entry) {
   const auto actions = history.actions_of(*entry.operation);
   return is_read(history, entry) ||
          std::all_of(actions.begin(), actions.end(),
-                     [](const Action& action) { return is_look(action.kind); });
+                     [](const Action& action) { return is_read_only(action.kind); });
 }
 
 std::vector<Problem> split(History& history) {

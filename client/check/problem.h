@@ -1,5 +1,5 @@
-// The question for one search: is there an order of these operations that explains all replies? No
-// other operation uses their keys.
+// The input of one linearizability search: a partition of the history. No other operation uses its
+// keys.
 #pragma once
 
 #include <cstdint>
@@ -37,18 +37,18 @@ std::vector<Problem> split(History& history);
 
 Entry entry_of(const Operation& operation);
 
-// Whether the entry changes nothing at any place in the order: all its actions are reads, and their
-// replies count.
+// True if the entry changes nothing wherever it is linearized: all its actions are reads, and their
+// replies are checked.
 bool is_read(const History& history, const Entry& entry);
 
-// Whether the entry can be ignored: it is optional and changes nothing.
+// True if the entry can be ignored: it is optional and changes nothing.
 bool is_idle(const History& history, const Entry& entry);
 
 // The history until `time`, inclusive. Operations that returned by then did happen. Those that were
 // only called by then are optional and keep their later reply. The others are left out.
 Problem prefix(const Problem& problem, int64_t time);
 
-// Removes optional writes whose content no other operation needs. This does not change the verdict:
+// Removes optional writes whose value no other operation needs. This does not change the verdict:
 // a valid order stays valid without such a write.
 Problem without_unread_writes(const Problem& problem);
 

@@ -98,13 +98,13 @@ class HistoryReader {
 
   uint32_t key_of(const Json& object) {
     const std::string& name = text_of(need(object, "key"), "key");
-    const auto [place, is_new] =
+    const auto [position, is_new] =
         key_numbers_.try_emplace(name, static_cast<uint32_t>(history_.keys.size()));
     if (is_new) {
       history_.keys.push_back(name);
       history_.initial.push_back(kAbsent);
     }
-    return place->second;
+    return position->second;
   }
 
   // JSON numbers are allowed, too: 5 means "5".
@@ -231,9 +231,9 @@ class HistoryReader {
     if (ops.size() > kActionsInTransactionMax) {
       refuse(fmt::format("more than {} ops in one txn", kActionsInTransactionMax));
     }
-    size_t place = 0;
+    size_t position = 0;
     for (const Json& each : ops) {
-      ++place;
+      ++position;
       try {
         if (!each.is_object()) refuse("must be an object");
         const Json* ok = find(each, "ok");
@@ -243,7 +243,7 @@ class HistoryReader {
                                           refused ? Outcome::kFailed : outcome);
         if (!refused) history_.actions.push_back(action);
       } catch (const Malformed& fault) {
-        refuse(fmt::format("op {} of the txn: {}", place, fault.what));
+        refuse(fmt::format("op {} of the txn: {}", position, fault.what));
       }
     }
   }

@@ -31,8 +31,8 @@ std::vector<Readers::Role> Readers::roles_of(const Problem& problem, const Entry
       role = roles.end() - 1;
       if (entry.check_reply) role->needs = required_cell(action, cells);
     }
-    if (is_look(action.kind) || (entry.check_reply && is_read(action))) continue;
-    // The last write counts, unless it may leave the content of an earlier one.
+    if (is_read_only(action.kind) || (entry.check_reply && is_read(action))) continue;
+    // The last write counts, unless it may leave the value of an earlier one.
     const bool second = role->leaves != kNoCell || role->wild;
     role->leaves = produced_cell(action, entry.check_reply, cells);
     role->wild = role->leaves == kNoCell || (second && action.kind == ActionKind::kCas);

@@ -1,5 +1,5 @@
-// Counts for each content of a key the operations that still need it, and those that can still
-// write it. A search must not leave a content that is still needed and can't be written again.
+// Counts for each value of a key the pending operations that need it, and those that can write it.
+// The search must not overwrite a value that is still needed and can't be written again.
 #pragma once
 
 #include <absl/container/flat_hash_map.h>
@@ -26,9 +26,9 @@ class Readers {
   // What an operation needs and does on one key.
   struct Role {
     uint32_t key = 0;
-    CellId needs = kNoCell;   // the content that it must find; kNoCell if it is optional
-    CellId leaves = kNoCell;  // the content that it writes
-    bool wild = false;        // it may write another content
+    CellId needs = kNoCell;   // the value that it must find; kNoCell if it is optional
+    CellId leaves = kNoCell;  // the value that it writes
+    bool wild = false;        // it may write another value
   };
   struct Counts {
     int64_t readers = 0;

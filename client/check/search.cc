@@ -13,7 +13,7 @@ namespace raftkv::client::check {
 namespace {
 
 constexpr uint32_t kNone = UINT32_MAX;
-constexpr uint64_t kStepsBetweenLooks = 1024;  // at the clock and the memory
+constexpr uint64_t kStepsBetweenChecks = 1024;  // between two checks of the time and memory limits
 
 class Search {
  public:
@@ -35,12 +35,12 @@ class Search {
       // Make the next move in this configuration. If there is none, go back one move.
       if (advance()) continue;
       if (frames_.empty()) return result(Verdict::kViolation);
-      take_back();
+      backtrack();
     }
   }
 
  private:
-  // The present place of the search. order_ has the operations that are done.
+  // The current node of the search tree. order_ has the operations that are done.
   struct Point {
     StateId state = 0;
     // If the last move was an optional operation: its number, and the state before it.
@@ -119,14 +119,14 @@ class Search {
     return false;
   }
 
-  // Whether the optional operation that was just taken could be left out or come later, if `entry`
+  // True if the optional operation that was just taken could be left out or come later, if `entry`
   // is next and leads to `after_both`. `number`: the kind of `entry` if that is optional, too.
   bool pending_is_needless(const Entry& entry, StateId after_both, uint32_t number) {
     if (at_.pending == kNone) return false;
     const auto without = states_.after(entry, at_.before_pending);
     if (!without) return false;
     if (*without == after_both) return true;
-    // If two optional operations can change places, only the order of their kinds is tried.
+    // If two optional operations commute, only the order of their kinds is tried.
     if (number != kNone && number >= at_.pending) return false;
     return states_.after(order_.optional(at_.pending), *without) == after_both;
   }
@@ -146,7 +146,7 @@ class Search {
     }
   }
 
-  void take_back() {
+  void backtrack() {
     const Frame& frame = frames_.back();
     readers_.undone(frame.move, frame.optional);
     if (frame.optional) {
@@ -169,8 +169,8 @@ class Search {
 
   bool over_limit() {
     if (steps_ > limits_.steps_max) limit_ = "steps";
-    if (steps_ < next_look_) return *limit_ != '\0';
-    next_look_ = steps_ + kStepsBetweenLooks;
+    if (steps_ < next_check_) return *limit_ != '\0';
+    next_check_ = steps_ + kStepsBetweenChecks;
     if (std::chrono::steady_clock::now() >= limits_.deadline) limit_ = "time";
     if (memory_bytes() > limits_.memory_bytes_max) limit_ = "memory";
     return *limit_ != '\0';
@@ -199,7 +199,7 @@ class Search {
   std::vector<uint64_t> words_;
   int64_t violated_at_ = kAlways;
   uint64_t steps_ = 0;
-  uint64_t next_look_ = kStepsBetweenLooks;
+  uint64_t next_check_ = kStepsBetweenChecks;
   const char* limit_ = "";
 };
 

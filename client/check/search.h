@@ -9,7 +9,7 @@
 // - An operation that may not have happened is taken as late as possible: only directly before one
 //   whose effect or reply depends on it.
 // - Of several operations that do the same, the one that was called first is taken first.
-// - If all contents have known writers: a state is not left while a read still needs it and no
+// - If all values have known writers: a state is not left while a read still needs it and no
 //   operation can write it again.
 #pragma once
 

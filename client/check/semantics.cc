@@ -53,13 +53,13 @@ Next apply_sadd_or_srem(const Action& action, bool check_reply, CellId cell, Cel
   std::vector<CellId> members = cells.elements(cell);  // sorted
   int64_t changed = 0;
   for (const CellId element : cells.elements(action.value)) {
-    const auto place = std::lower_bound(members.begin(), members.end(), element);
-    const bool there = place != members.end() && *place == element;
+    const auto it = std::lower_bound(members.begin(), members.end(), element);
+    const bool there = it != members.end() && *it == element;
     if (there == (action.kind == ActionKind::kSadd)) continue;
     if (there) {
-      members.erase(place);
+      members.erase(it);
     } else {
-      members.insert(place, element);
+      members.insert(it, element);
     }
     ++changed;
   }

@@ -62,7 +62,7 @@ class KeySessions {
 
   std::optional<StaleViolation> check_growth() {
     counts_ = only(ActionKind::kIncr, ActionKind::kGet);
-    if (auto found = counts_ ? check_sum() : check_beginnings()) return found;
+    if (auto found = counts_ ? check_sum() : check_prefixes()) return found;
     std::map<int64_t, std::vector<Event>> clients;
     for (const Event& event : events_) {
       if (seen(event)) clients[event.operation->client].push_back(event);
@@ -74,7 +74,7 @@ class KeySessions {
   }
 
   int64_t version_of(const Event& event) const {
-    return is_look(event.action->kind) ? size_of(event.action->value).value_or(0)
+    return is_read_only(event.action->kind) ? size_of(event.action->value).value_or(0)
                                        : event.action->result;
   }
 
@@ -92,15 +92,15 @@ class KeySessions {
         const Event& done = by_return[returned];
         if (newest == nullptr || version_of(done) > version_of(*newest)) newest = &done;
       }
-      if (newest == nullptr || !is_look(event.action->kind) ||
+      if (newest == nullptr || !is_read_only(event.action->kind) ||
           version_of(event) >= version_of(*newest)) {
         continue;
       }
       return violation(fmt::format("client {} saw {} after it had {} what came later ({} {}): {}",
                                    event.operation->client, cells_.display(event.action->value, 40),
-                                   is_look(newest->action->kind) ? "seen" : "written",
+                                   is_read_only(newest->action->kind) ? "seen" : "written",
                                    counts_ ? "the number" : "length", version_of(*newest),
-                                   is_look(newest->action->kind) ? "its reads went back in time"
+                                   is_read_only(newest->action->kind) ? "its reads went back in time"
                                                                  : "it did not read its own write"),
                        {newest->operation, event.operation});
     }
@@ -126,7 +126,7 @@ class KeySessions {
         }
       }
       if (!seen(event)) continue;
-      const bool number = !is_look(event.action->kind) || size_of(event.action->value).has_value();
+      const bool number = !is_read_only(event.action->kind) || size_of(event.action->value).has_value();
       if (number && version_of(event) <= most) continue;
       return violation(
           fmt::format(
@@ -139,17 +139,16 @@ class KeySessions {
     return {};
   }
 
-  // Each content that was read must be the beginning of the longest one. That must have been
-  // written.
-  std::optional<StaleViolation> check_beginnings() const {
+  // Each value read must be a prefix of the longest one, and that must have been written.
+  std::optional<StaleViolation> check_prefixes() const {
     const Event* longest = nullptr;
     for (const Event& event : events_) {
-      if (!is_look(event.action->kind) || !seen(event)) continue;
+      if (!is_read_only(event.action->kind) || !seen(event)) continue;
       if (longest == nullptr || version_of(event) > version_of(*longest)) longest = &event;
     }
     if (longest == nullptr) return {};
     for (const Event& event : events_) {
-      if (!is_look(event.action->kind) || !seen(event)) continue;
+      if (!is_read_only(event.action->kind) || !seen(event)) continue;
       if (cells_.begins_with(longest->action->value, event.action->value)) continue;
       return violation(
           fmt::format("client {} saw {}, client {} saw {}: neither goes on from the "
@@ -166,7 +165,7 @@ class KeySessions {
     absl::flat_hash_map<CellId, int64_t> pushed;
     for (const CellId element : cells_.elements(history_.initial[key_])) ++pushed[element];
     for (const Event& event : events_) {
-      if (is_look(event.action->kind) || event.operation->call > read.operation->returned) continue;
+      if (is_read_only(event.action->kind) || event.operation->call > read.operation->returned) continue;
       for (const CellId element : cells_.elements(event.action->value)) ++pushed[element];
     }
     for (const CellId element : cells_.elements(read.action->value)) {
@@ -195,12 +194,12 @@ class KeySessions {
         first_call.try_emplace(kAbsent, event.operation->call);
       } else if (writes(*event.action)) {
         first_call.try_emplace(event.action->value, event.operation->call);  // events are by call
-      } else if (!is_look(kind) && kind != ActionKind::kCas) {
-        return {};  // other commands write a content that depends on the one before
+      } else if (!is_read_only(kind) && kind != ActionKind::kCas) {
+        return {};  // other commands write a value that depends on the one before
       }
     }
     for (const Event& event : events_) {
-      if (!is_look(event.action->kind) || !seen(event)) continue;
+      if (!is_read_only(event.action->kind) || !seen(event)) continue;
       const auto written = first_call.find(event.action->value);
       if (written != first_call.end() && written->second <= event.operation->returned) continue;
       return violation(fmt::format("client {} read {}, which {}", event.operation->client,
@@ -232,8 +231,8 @@ class KeySessions {
     }
     if (deleted) versions.erase(kAbsent);
     VersionOrder order(static_cast<uint32_t>(versions.size() + (deleted ? 1 : 0)));
-    std::vector<VersionOrder::Sighting> writes_seen;
-    std::map<int64_t, std::vector<VersionOrder::Sighting>> by_client;
+    std::vector<VersionOrder::Observation> writes_seen;
+    std::map<int64_t, std::vector<VersionOrder::Observation>> by_client;
     static const Operation kBeginning = {.client = -1,
                                          .call = INT64_MIN,
                                          .returned = INT64_MIN,
@@ -248,28 +247,28 @@ class KeySessions {
       if (!write && !looks) continue;
       const auto version = versions.find(event.action->value);
       if (version == versions.end()) continue;
-      const VersionOrder::Sighting sighting = {event.operation, version->second};
-      if (write) writes_seen.push_back(sighting);
+      const VersionOrder::Observation observation = {event.operation, version->second};
+      if (write) writes_seen.push_back(observation);
       // A write counts for its client's session only if it was acknowledged.
       if (event.operation->outcome == Outcome::kOk) {
-        by_client[event.operation->client].push_back(sighting);
+        by_client[event.operation->client].push_back(observation);
       }
     }
     order.add_by_time(std::move(writes_seen));
-    for (auto& [client, sightings] : by_client) order.add_by_time(std::move(sightings));
+    for (auto& [client, observations] : by_client) order.add_by_time(std::move(observations));
     return explained(order.contradiction());
   }
 
-  std::optional<StaleViolation> explained(const std::vector<VersionOrder::Sighting>& circle) const {
-    if (circle.empty()) return {};
+  std::optional<StaleViolation> explained(const std::vector<VersionOrder::Observation>& cycle) const {
+    if (cycle.empty()) return {};
     std::vector<const Operation*> operations;
     const Operation* last = nullptr;
-    for (const auto& sighting : circle) {
-      if (sighting.operation->line == 0) continue;
-      operations.push_back(sighting.operation);
-      const bool read = history_.actions_of(*sighting.operation)[0].kind == ActionKind::kGet;
-      if (read && (last == nullptr || sighting.operation->call > last->call)) {
-        last = sighting.operation;
+    for (const auto& observation : cycle) {
+      if (observation.operation->line == 0) continue;
+      operations.push_back(observation.operation);
+      const bool read = history_.actions_of(*observation.operation)[0].kind == ActionKind::kGet;
+      if (read && (last == nullptr || observation.operation->call > last->call)) {
+        last = observation.operation;
       }
     }
     return violation(fmt::format("client {} went back in time: it read a value older than one it "

@@ -10,10 +10,10 @@ States::States(const Problem& problem) : problem_(problem) {
     initial_ = history.initial[problem.keys[0]];
     return;
   }
-  places_.resize(problem.keys.back() - problem.keys.front() + 1);
+  indexes_.resize(problem.keys.back() - problem.keys.front() + 1);
   std::vector<CellId> cells;
   for (const uint32_t key : problem.keys) {
-    places_[key - problem.keys.front()] = static_cast<uint32_t>(cells.size());
+    indexes_[key - problem.keys.front()] = static_cast<uint32_t>(cells.size());
     cells.push_back(history.initial[key]);
   }
   initial_ = intern(std::move(cells));
@@ -21,12 +21,12 @@ States::States(const Problem& problem) : problem_(problem) {
 
 StateId States::intern(std::vector<CellId> cells) {
   const auto id = static_cast<StateId>(states_.size());
-  const auto [place, is_new] = ids_.try_emplace(cells, id);
+  const auto [it, is_new] = ids_.try_emplace(cells, id);
   if (is_new) {
     memory_bytes_ += 2 * (cells.size() * sizeof(CellId) + 40);
     states_.push_back(std::move(cells));
   }
-  return place->second;
+  return it->second;
 }
 
 std::optional<StateId> States::after(const Entry& entry, StateId state) {
@@ -38,7 +38,7 @@ std::optional<StateId> States::after(const Entry& entry, StateId state) {
   const bool single = problem_.keys.size() == 1;
   std::vector<CellId> cells = single ? std::vector<CellId>{state} : states_[state];
   for (const Action& action : actions) {
-    CellId& cell = cells[single ? 0 : places_[action.key - problem_.keys.front()]];
+    CellId& cell = cells[single ? 0 : indexes_[action.key - problem_.keys.front()]];
     const auto next = apply(action, entry.check_reply, cell, history.cells);
     if (next) {
       cell = *next;

@@ -1,4 +1,4 @@
-// Numbers for the states of a search. A state is the contents of all keys of the problem.
+// Interns the states of a search. A state is the values of all keys of the problem.
 #pragma once
 
 #include <absl/container/flat_hash_map.h>
@@ -14,7 +14,7 @@ using StateId = uint32_t;
 
 class States {
  public:
-  // `problem` must outlive this. If it has only one key, a state is the number of its content.
+  // `problem` must outlive this. If it has only one key, a state is the number of its value.
   explicit States(const Problem& problem);
 
   [[nodiscard]] StateId initial() const { return initial_; }
@@ -23,9 +23,9 @@ class States {
   // Redis.
   std::optional<StateId> after(const Entry& entry, StateId state);
 
-  // The content of `key` in `state`.
+  // The value of `key` in `state`.
   [[nodiscard]] CellId cell(StateId state, uint32_t key) const {
-    return problem_.keys.size() == 1 ? state : states_[state][places_[key - problem_.keys.front()]];
+    return problem_.keys.size() == 1 ? state : states_[state][indexes_[key - problem_.keys.front()]];
   }
 
   [[nodiscard]] size_t memory_bytes() const { return memory_bytes_; }
@@ -36,7 +36,7 @@ class States {
   const Problem& problem_;
   std::vector<std::vector<CellId>> states_;
   absl::flat_hash_map<std::vector<CellId>, StateId> ids_;
-  std::vector<uint32_t> places_;  // key number minus that of the first key -> place in the state
+  std::vector<uint32_t> indexes_;  // key number minus that of the first key -> index in the state
   StateId initial_ = 0;
   size_t memory_bytes_ = 0;
 };

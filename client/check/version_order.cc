@@ -8,23 +8,23 @@ namespace raftkv::client::check {
 // The returns become points in time, which form a chain. A version has an edge to the point at
 // which its sighting returned. A point has an edge to the versions that were called after it. So
 // the number of edges stays linear.
-void VersionOrder::add_by_time(std::vector<Sighting> sightings) {
-  std::sort(sightings.begin(), sightings.end(), [](const Sighting& a, const Sighting& b) {
+void VersionOrder::add_by_time(std::vector<Observation> observations) {
+  std::sort(observations.begin(), observations.end(), [](const Observation& a, const Observation& b) {
     return a.operation->returned < b.operation->returned;
   });
   const auto base = static_cast<uint32_t>(edges_.size());
-  edges_.resize(base + sightings.size());
-  for (uint32_t i = 0; i < sightings.size(); ++i) {
-    if (sightings[i].operation->returned != kNever) {
-      edges_[sightings[i].version].push_back({.to = base + i, .seen = sightings[i]});
+  edges_.resize(base + observations.size());
+  for (uint32_t i = 0; i < observations.size(); ++i) {
+    if (observations[i].operation->returned != kNever) {
+      edges_[observations[i].version].push_back({.to = base + i, .seen = observations[i]});
     }
     if (i > 0) edges_[base + i - 1].push_back({.to = base + i, .seen = {}});
     const auto later = std::lower_bound(
-        sightings.begin(), sightings.end(), sightings[i].operation->call,
-        [](const Sighting& seen, int64_t call) { return seen.operation->returned < call; });
-    if (later == sightings.begin()) continue;
-    const auto point = base + static_cast<uint32_t>(later - sightings.begin()) - 1;
-    edges_[point].push_back({.to = sightings[i].version, .seen = sightings[i]});
+        observations.begin(), observations.end(), observations[i].operation->call,
+        [](const Observation& seen, int64_t call) { return seen.operation->returned < call; });
+    if (later == observations.begin()) continue;
+    const auto point = base + static_cast<uint32_t>(later - observations.begin()) - 1;
+    edges_[point].push_back({.to = observations[i].version, .seen = observations[i]});
   }
 }
 
@@ -73,7 +73,7 @@ std::vector<uint32_t> VersionOrder::components() const {
   return component;
 }
 
-std::vector<VersionOrder::Sighting> VersionOrder::path(uint32_t from, uint32_t to) const {
+std::vector<VersionOrder::Observation> VersionOrder::path(uint32_t from, uint32_t to) const {
   std::vector<std::pair<uint32_t, const Edge*>> came(edges_.size(), {0, nullptr});
   std::deque<uint32_t> queue = {from};
   while (!queue.empty() && came[to].second == nullptr) {
@@ -85,19 +85,19 @@ std::vector<VersionOrder::Sighting> VersionOrder::path(uint32_t from, uint32_t t
       queue.push_back(edge.to);
     }
   }
-  std::vector<Sighting> sightings;
+  std::vector<Observation> observations;
   for (uint32_t node = to; came[node].second != nullptr;) {
     if (came[node].second->seen.operation != nullptr) {
-      sightings.push_back(came[node].second->seen);
+      observations.push_back(came[node].second->seen);
     }
     node = came[node].first;
     if (node == from) break;
   }
-  std::reverse(sightings.begin(), sightings.end());
-  return sightings;
+  std::reverse(observations.begin(), observations.end());
+  return observations;
 }
 
-std::vector<VersionOrder::Sighting> VersionOrder::contradiction() const {
+std::vector<VersionOrder::Observation> VersionOrder::contradiction() const {
   const std::vector<uint32_t> component = components();
   std::vector<uint32_t> first(edges_.size(), UINT32_MAX);  // version by component
   for (uint32_t version = 0; version < versions_; ++version) {
@@ -106,10 +106,10 @@ std::vector<VersionOrder::Sighting> VersionOrder::contradiction() const {
       other = version;
       continue;
     }
-    std::vector<Sighting> circle = path(other, version);
-    const std::vector<Sighting> back = path(version, other);
-    circle.insert(circle.end(), back.begin(), back.end());
-    return circle;
+    std::vector<Observation> cycle = path(other, version);
+    const std::vector<Observation> back = path(version, other);
+    cycle.insert(cycle.end(), back.begin(), back.end());
+    return cycle;
   }
   return {};
 }

@@ -12,26 +12,26 @@ class VersionOrder {
  public:
   explicit VersionOrder(uint32_t versions) : versions_(versions), edges_(versions) {}
 
-  struct Sighting {
+  struct Observation {
     const Operation* operation = nullptr;
     uint32_t version = 0;
   };
 
   // If a sighting returned before another one was called, its version is not newer than that of the
   // other one. This holds only among the given sightings, for example those of one client.
-  void add_by_time(std::vector<Sighting> sightings);
+  void add_by_time(std::vector<Observation> observations);
 
   // Sightings that contradict each other, as a cycle. Empty if an order exists.
-  [[nodiscard]] std::vector<Sighting> contradiction() const;
+  [[nodiscard]] std::vector<Observation> contradiction() const;
 
  private:
   struct Edge {
     uint32_t to = 0;
-    Sighting seen;  // the reason for this edge; without an operation between two points in time
+    Observation seen;  // the reason for this edge; without an operation between two points in time
   };
 
   [[nodiscard]] std::vector<uint32_t> components() const;
-  [[nodiscard]] std::vector<Sighting> path(uint32_t from, uint32_t to) const;
+  [[nodiscard]] std::vector<Observation> path(uint32_t from, uint32_t to) const;
 
   uint32_t versions_;                     // the first nodes are versions, the others points in time
   std::vector<std::vector<Edge>> edges_;  // by node

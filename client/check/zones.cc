@@ -45,11 +45,11 @@ bool zones_are_apart(const Clusters& clusters) {
   for (const auto& [value, cluster] : clusters) {
     if (cluster.forward()) continue;
     // Only the last forward zone that begins before this zone can contain it.
-    auto place = std::lower_bound(
+    auto it = std::lower_bound(
         forward.begin(), forward.end(), cluster.last_call,
         [](const Cluster& zone, int64_t call) { return zone.first_return < call; });
-    if (place == forward.begin()) continue;
-    if (cluster.first_return < (--place)->last_call) return false;
+    if (it == forward.begin()) continue;
+    if (cluster.first_return < (--it)->last_call) return false;
   }
   return true;
 }

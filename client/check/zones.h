@@ -8,7 +8,7 @@
 
 namespace raftkv::client::check {
 
-// Whether there is a valid order. Nothing if the problem is of another kind. Takes n log n steps.
+// True if there is a valid order. Nothing if the problem is of another kind. Takes n log n steps.
 //
 // A write and the reads of its value form a cluster. Cluster A must come before B if the first
 // return of A is before the last call of B. There is a valid order exactly if

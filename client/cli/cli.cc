@@ -26,7 +26,7 @@ struct Entry {
 
 constexpr std::array kCommands = {
     Entry{"status", "who leads, and how far each node is",
-          "Asks every node for itself. Ends with 0 if a leader is known and a majority is up.\n"
+          "Asks every node for itself. Exits with 0 if a leader is known and a majority is up.\n"
           "--watch shows what happens as it happens.",
           make_status_command},
     Entry{"doctor", "what is wrong with the cluster, and what to do",
@@ -55,7 +55,7 @@ constexpr std::array kCommands = {
           "Waits until it has caught up and votes. Repeating the command is safe.",
           make_members_add_command},
     Entry{"members remove", "remove a node",
-          "The leader, too: it hands over first. Repeat it only if the outcome is unknown.",
+          "The leader, too: it transfers leadership first. Repeat it only if the outcome is unknown.",
           make_members_remove_command},
     Entry{"members promote", "let a learner vote", "Needed only after add --no_promote.",
           make_members_promote_command},
@@ -65,7 +65,7 @@ constexpr std::array kCommands = {
           make_members_replace_command},
     Entry{"members update", "tell the others the new addresses of a node",
           "Do so before it is started there.", make_members_update_command},
-    Entry{"transfer", "hand over leadership",
+    Entry{"transfer", "transfer leadership to another node",
           "Clients wait for some milliseconds, and no command fails.", make_transfer_command},
     Entry{"upgrade status", "the cluster version, and what each node supports",
           "An upgrade is unfinished while a node supports a newer version than the cluster has.",
@@ -80,7 +80,7 @@ constexpr std::array kCommands = {
     // Before "backup", which would match, too.
     Entry{"backup list", "what an archive or a data directory can restore",
           "Checks all files, and shows the times, the gaps and the flushes. Asks no node.\n"
-          "Ends with 1 if a file is damaged, or if nothing can be restored.",
+          "Exits with 1 if a file is damaged, or if nothing can be restored.",
           make_backup_list_command},
     Entry{"backup", "add a snapshot and the log to an archive",
           "Overwrites nothing. With --follow it goes on with every committed write, so that any\n"
@@ -99,7 +99,7 @@ constexpr std::array kCommands = {
         "Keys that the cluster has already are left alone and counted, unless --replace is given.",
         make_import_command},
     Entry{"migrate status", "how far a migration is",
-          "Ends with 1 if no migration runs, or if it has lost its source or is silent.",
+          "Exits with 1 if no migration runs, or if it has lost its source or is silent.",
           make_migrate_status_command},
     Entry{"migrate cutover", "move the writes from the source to the cluster",
           "Pauses the writes at the source, waits for the last ones, fences the source, and ends\n"
@@ -114,11 +114,11 @@ constexpr std::array kCommands = {
           make_migrate_command},
     Entry{
         "compare", "has a Redis the same keys as the cluster?",
-        "Compares the type, value and TTL of every key, also during a migration. Ends with 1 and\n"
+        "Compares the type, value and TTL of every key, also during a migration. Exits with 1 and\n"
         "names the first differences, if there are any.",
         make_compare_command},
     Entry{"check", "is a recorded history linearizable?",
-          "Asks no server. PASS ends with 0, FAIL with 1 and the smallest set of operations that\n"
+          "Asks no server. PASS exits with 0, FAIL with 1 and the smallest set of operations that\n"
           "contradict each other, UNDECIDED (a limit was reached) and malformed input with 2.",
           make_check_command},
 };
@@ -222,11 +222,11 @@ std::string command_help(const Entry& entry, const Flags& flags) {
 LocalNode default_nodes(const Console& console) {
   const char* from_environment = std::getenv("RAFTKV_NODES");
   if (from_environment != nullptr && *from_environment != '\0') return {.nodes = from_environment};
-  const LocalNode usual{.nodes = "127.0.0.1:7001"};
+  const LocalNode fallback{.nodes = "127.0.0.1:7001"};
   const auto local = find_local_node();
-  if (local) return local->value_or(usual);
-  console.err(fmt::format("raftkv-cli: {}; so --nodes is {}\n", local.error(), usual.nodes));
-  return usual;
+  if (local) return local->value_or(fallback);
+  console.err(fmt::format("raftkv-cli: {}; so --nodes is {}\n", local.error(), fallback.nodes));
+  return fallback;
 }
 
 // The password that the user has given, or else that of `node`.
@@ -298,7 +298,7 @@ void CommonFlags::declare(Flags& flags) {
   flags.text(
       "password_file", &password_file,
       "a file whose first line is the password of the nodes. Without it the environment variable\n"
-      "      RAFTKV_PASSWORD_FILE counts, or RAFTKV_PASSWORD, or REDISCLI_AUTH");
+      "      RAFTKV_PASSWORD_FILE is used, or RAFTKV_PASSWORD, or REDISCLI_AUTH");
   tls.declare(flags);
   flags.number("timeout_ms", &timeout_ms, 1, 3'600'000,
                "how long one command may take with all its retries, in milliseconds");

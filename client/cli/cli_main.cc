@@ -15,10 +15,10 @@
 
 namespace {
 
-// Ends the process because its output can't be written; the command itself may have been executed.
-// If the reader has closed the pipe, as `head` does, no message is needed. The process then ends by
+// Exits because the output can't be written; the command itself may have been executed. If the
+// reader has closed the pipe, as `head` does, no message is needed. The process is then killed by
 // SIGPIPE like other programs, even if its parent had set that signal to be ignored.
-[[noreturn]] void end_without_output(int error) {
+[[noreturn]] void exit_without_output(int error) {
   if (error == EPIPE) {
     std::signal(SIGPIPE, SIG_DFL);
     std::raise(SIGPIPE);
@@ -32,7 +32,7 @@ namespace {
 void print(std::string_view text) {
   errno = 0;
   const bool written = std::fwrite(text.data(), 1, text.size(), stdout) == text.size();
-  if (!written || std::fflush(stdout) != 0) end_without_output(errno);
+  if (!written || std::fflush(stdout) != 0) exit_without_output(errno);
 }
 
 }  // namespace

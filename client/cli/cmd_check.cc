@@ -12,7 +12,7 @@
 #include "client/check/reader.h"
 #include "client/check/report.h"
 #include "client/check/sessions.h"
-#include "client/check/words.h"
+#include "client/check/describe.h"
 #include "client/cli/commands.h"
 #include "client/cli/json_text.h"
 
@@ -35,7 +35,7 @@ std::string names_of(const check::History& history, const std::vector<uint32_t>&
 }
 
 // The verdict in all forms of output: text, JSON, and the violation for the HTML page.
-struct Told {
+struct CheckOutput {
   int exit_code = kExitOk;
   std::string headline;
   OrderedJson json;
@@ -74,14 +74,14 @@ class CheckCommand : public CliCommand {
       read.error_count = 1;
     }
     if (read.error_count > 0) return report_input(console, common.json, read);
-    Told told = stale_ ? judge_sessions(*read.history) : judge(*read.history, started);
-    told.json["elapsed_s"] =
+    CheckOutput output = stale_ ? run_session_check(*read.history) : run_linearizability_check(*read.history, started);
+    output.json["elapsed_s"] =
         std::chrono::duration<double>(std::chrono::steady_clock::now() - started).count();
-    if (!html_.empty() && !write_page(console, told)) return kExitNoVerdict;
-    std::string text = told.headline + "\n";
-    if (told.violation) text += check::violation_text(*told.violation);
-    console.out(common.json ? dump(told.json) : text);
-    return told.exit_code;
+    if (!html_.empty() && !write_page(console, output)) return kExitNoVerdict;
+    std::string text = output.headline + "\n";
+    if (output.violation) text += check::violation_text(*output.violation);
+    console.out(common.json ? dump(output.json) : text);
+    return output.exit_code;
   }
 
  private:
@@ -109,39 +109,39 @@ class CheckCommand : public CliCommand {
     return kExitNoVerdict;
   }
 
-  Told judge(check::History& history, std::chrono::steady_clock::time_point started) const {
+  CheckOutput run_linearizability_check(check::History& history, std::chrono::steady_clock::time_point started) const {
     const check::SearchLimits limits = {.deadline = started + std::chrono::seconds(limit_seconds_),
                                         .memory_bytes_max = static_cast<size_t>(limit_mib_) << 20};
     check::CheckReport report = check::check_linearizable(history, limits);
-    Told told;
+    CheckOutput output;
     const std::string checked = fmt::format("checked {} events", report.operations);
-    told.json = {{"verdict", "PASS"},
+    output.json = {{"verdict", "PASS"},
                  {"mode", "linearizable"},
                  {"events", report.operations},
                  {"keys", report.keys},
                  {"parts", report.parts}};
     if (report.verdict == check::Verdict::kLinearizable) {
-      told.headline = "PASS: " + checked + "; linearizable; no stale reads after successful writes";
+      output.headline = "PASS: " + checked + "; linearizable; no stale reads after successful writes";
     } else if (report.verdict == check::Verdict::kUndecided) {
-      told.exit_code = kExitNoVerdict;
-      told.headline = fmt::format(
+      output.exit_code = kExitNoVerdict;
+      output.headline = fmt::format(
           "UNDECIDED: {}; no violation found, but the {} limit ended the search of key {}: raise "
           "{}",
           checked, report.limit, names_of(history, report.undecided_keys),
           report.limit == "memory" ? "--limit_mib" : "--limit_seconds");
-      told.json["verdict"] = "UNDECIDED";
+      output.json["verdict"] = "UNDECIDED";
     } else {
-      told.exit_code = kExitFailed;
-      told.headline = fmt::format("FAIL: {}; not linearizable: key {}", checked,
+      output.exit_code = kExitFailed;
+      output.headline = fmt::format("FAIL: {}; not linearizable: key {}", checked,
                                   names_of(history, report.violated_keys));
-      told.json["verdict"] = "FAIL";
-      told.violation = std::move(report.violations.front());
-      told.json["violation"] = OrderedJson::parse(check::violation_json(*told.violation));
+      output.json["verdict"] = "FAIL";
+      output.violation = std::move(report.violations.front());
+      output.json["violation"] = OrderedJson::parse(check::violation_json(*output.violation));
     }
-    told.json["violated_keys"] = names(history, report.violated_keys);
-    told.json["undecided_keys"] = names(history, report.undecided_keys);
-    if (!report.limit.empty()) told.json["limit"] = report.limit;
-    return told;
+    output.json["violated_keys"] = names(history, report.violated_keys);
+    output.json["undecided_keys"] = names(history, report.undecided_keys);
+    if (!report.limit.empty()) output.json["limit"] = report.limit;
+    return output;
   }
 
   static OrderedJson names(const check::History& history, const std::vector<uint32_t>& keys) {
@@ -150,21 +150,21 @@ class CheckCommand : public CliCommand {
     return array;
   }
 
-  static Told judge_sessions(const check::History& history) {
-    Told told;
+  static CheckOutput run_session_check(const check::History& history) {
+    CheckOutput output;
     const std::string checked = fmt::format("checked {} events", history.operations.size());
-    told.json = {{"verdict", "PASS"},
+    output.json = {{"verdict", "PASS"},
                  {"mode", "stale"},
                  {"events", history.operations.size()},
                  {"keys", history.keys.size()}};
     const auto found = check::check_sessions(history);
     if (!found) {
-      told.headline = "PASS: " + checked + "; what was read was written; no client went back";
-      return told;
+      output.headline = "PASS: " + checked + "; what was read was written; no client went back";
+      return output;
     }
-    told.exit_code = kExitFailed;
-    told.json["verdict"] = "FAIL";
-    told.headline =
+    output.exit_code = kExitFailed;
+    output.json["verdict"] = "FAIL";
+    output.headline =
         fmt::format("FAIL: {}; key '{}': {}", checked, history.keys[found->key], found->reason);
     OrderedJson operations = OrderedJson::array();
     const int64_t origin = found->operations.front()->call;
@@ -173,20 +173,20 @@ class CheckCommand : public CliCommand {
                             {"client", operation->client},
                             {"operation", check::command_text(history, *operation, true)},
                             {"saw", check::reply_text(history, *operation)}});
-      told.headline += fmt::format(
+      output.headline += fmt::format(
           "\n  line {}, client {}, {} to {}: {}: {}", operation->line, operation->client,
           check::time_text(operation->call, origin), check::time_text(operation->returned, origin),
           check::command_text(history, *operation, false), check::reply_text(history, *operation));
     }
-    told.json["violation"] = {{"keys", {history.keys[found->key]}},
+    output.json["violation"] = {{"keys", {history.keys[found->key]}},
                               {"reason", found->reason},
                               {"operations", std::move(operations)}};
-    return told;
+    return output;
   }
 
-  bool write_page(const Console& console, const Told& told) const {
+  bool write_page(const Console& console, const CheckOutput& output) const {
     std::ofstream page(html_, std::ios::binary | std::ios::trunc);
-    page << check::html_page(told.headline, told.violation ? &*told.violation : nullptr);
+    page << check::html_page(output.headline, output.violation ? &*output.violation : nullptr);
     page.close();
     if (page) return true;
     console.err(

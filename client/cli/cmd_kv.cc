@@ -77,8 +77,8 @@ class GetCommand : public CliCommand {
 
 // Reports the result of a write whose reply is a number.
 int run_counting(const Console& console, const CommonFlags& common, std::string_view name,
-                 const std::string& key, const Result& result, std::string_view doubt) {
-  if (!result) return report_failure(console, common.json, name, result.error(), doubt);
+                 const std::string& key, const Result& result, std::string_view unknown_advice) {
+  if (!result) return report_failure(console, common.json, name, result.error(), unknown_advice);
   console.out(common.json ? dump({{"ok", true}, {"key", key}, {"value", result->integer}})
                           : fmt::format("{}\n", result->integer));
   return kExitOk;

@@ -4,19 +4,19 @@
 
 #include <nlohmann/json.hpp>
 
-#include "client/cli/refusal.h"
+#include "client/cli/known_error.h"
 
 namespace raftkv::client {
 namespace {
 
-struct Telling {
+struct ErrorStyle {
   std::string_view name;    // in JSON
   std::string_view prefix;  // in text
   std::string_view advice;
   int exit_code;
 };
 
-Telling telling_of(ClientError::Kind kind) {
+ErrorStyle error_style_of(ClientError::Kind kind) {
   switch (kind) {
     case ClientError::Kind::kServer:
       return {"server", "the server refused: ", "", kExitFailed};
@@ -36,21 +36,21 @@ Telling telling_of(ClientError::Kind kind) {
 }  // namespace
 
 int report_failure(const Console& console, bool json, std::string_view command,
-                   const ClientError& error, std::string_view doubt) {
-  const Telling telling = telling_of(error.kind);
+                   const ClientError& error, std::string_view unknown_advice) {
+  const ErrorStyle style = error_style_of(error.kind);
   if (json) {
-    const nlohmann::json object = {{"ok", false}, {"kind", telling.name}, {"error", error.text}};
+    const nlohmann::json object = {{"ok", false}, {"kind", style.name}, {"error", error.text}};
     console.out(object.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n");
-    return telling.exit_code;
+    return style.exit_code;
   }
   const std::string_view about_password = password_advice(error.text);
   const std::string advice =
-      about_password.empty() ? std::string(telling.advice) : fmt::format("; {}", about_password);
+      about_password.empty() ? std::string(style.advice) : fmt::format("; {}", about_password);
   std::string text =
-      fmt::format("raftkv-cli {}: {}{}{}", command, telling.prefix, error.text, advice);
-  if (telling.exit_code == kExitUnknown) text += fmt::format("; {}", doubt);
+      fmt::format("raftkv-cli {}: {}{}{}", command, style.prefix, error.text, advice);
+  if (style.exit_code == kExitUnknown) text += fmt::format("; {}", unknown_advice);
   console.err(text + "\n");
-  return telling.exit_code;
+  return style.exit_code;
 }
 
 }  // namespace raftkv::client

@@ -7,9 +7,9 @@
 
 namespace raftkv::client {
 
-// Prints the error as text or JSON and returns the exit code. `doubt` is added to the text if the
+// Prints the error as text or JSON and returns the exit code. `unknown_advice` is appended if the
 // outcome is unknown: "the increment may or may not have been done".
 int report_failure(const Console& console, bool json, std::string_view command,
-                   const ClientError& error, std::string_view doubt);
+                   const ClientError& error, std::string_view unknown_advice);
 
 }  // namespace raftkv::client

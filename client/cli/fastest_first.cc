@@ -13,7 +13,7 @@ namespace raftkv::client {
 namespace {
 
 constexpr size_t kNone = SIZE_MAX;
-constexpr std::chrono::milliseconds kPatienceMax{500};
+constexpr std::chrono::milliseconds kPingTimeoutMax{500};
 
 // Any reply counts, also the error that a password is needed.
 Task<void> ask(IoLoop& loop, Address node, Deadline deadline, size_t number, size_t& first) {
@@ -28,13 +28,13 @@ Task<void> ask(IoLoop& loop, Address node, Deadline deadline, size_t number, siz
 
 std::vector<Address> fastest_first(std::vector<Address> nodes, std::chrono::milliseconds timeout) {
   if (nodes.size() < 2) return nodes;
-  const auto patience = std::min(timeout / 4, kPatienceMax);
+  const auto ping_timeout = std::min(timeout / 4, kPingTimeoutMax);
   IoLoop loop;
   size_t first = kNone;
   std::vector<Task<void>> questions;
   questions.reserve(nodes.size());
   for (size_t i = 0; i < nodes.size() && first == kNone; ++i) {
-    questions.push_back(ask(loop, nodes[i], Clock::now() + patience, i, first));
+    questions.push_back(ask(loop, nodes[i], Clock::now() + ping_timeout, i, first));
     questions.back().start();
   }
   loop.run_while([&first] { return first == kNone; });

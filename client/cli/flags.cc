@@ -59,7 +59,7 @@ void Flags::required_text(std::string_view name, std::string* value, std::string
 void Flags::argument(std::string_view name, std::string* value, std::string_view help) {
   required_text(name, value, help);
 
-  flags_.back().nameless = true;
+  flags_.back().positional = true;
   flags_.back().help += "; the name may be left out";
 }
 
@@ -120,9 +120,9 @@ Flags::Flag* Flags::find(std::string_view name) {
   return found == flags_.end() ? nullptr : &*found;
 }
 
-Flags::Flag* Flags::next_nameless() {
+Flags::Flag* Flags::next_positional() {
   const auto found = std::find_if(flags_.begin(), flags_.end(),
-                                  [](const Flag& flag) { return flag.nameless && !flag.given; });
+                                  [](const Flag& flag) { return flag.positional && !flag.given; });
   return found == flags_.end() ? nullptr : &*found;
 }
 
@@ -143,8 +143,8 @@ std::expected<void, std::string> Flags::parse(std::span<const std::string> args)
     const std::string_view arg = args[i];
     if (arg == "-p") return std::unexpected(unknown("p"));
     if (!arg.starts_with("--")) {
-      if (Flag* nameless = next_nameless(); nameless != nullptr) {
-        nameless->given = nameless->set(args[i]);
+      if (Flag* positional = next_positional(); positional != nullptr) {
+        positional->given = positional->set(args[i]);
         continue;
       }
       return std::unexpected(fmt::format("unexpected argument '{}': flags begin with --", arg));

@@ -1,6 +1,5 @@
-// The flags of a subcommand: `--name value` or `--name=value`. Each is declared once, with its
-// type, its limits and its help. Names have underscores, as those of the server; a dash is taken
-// for one.
+// Parses the flags of a subcommand: `--name value` or `--name=value`. Each is declared once, with
+// its type, limits and help. Names have underscores, like the server's; dashes are accepted, too.
 #pragma once
 
 #include <cstdint>
@@ -45,7 +44,7 @@ class Flags {
     std::string help;
     std::string kind;  // stands for the value in the help: "N"; empty for a toggle
     bool required = false;
-    bool nameless = false;  // may be given without its name
+    bool positional = false;  // may be given without its name
     bool given = false;
     std::function<bool(const std::string&)> set;
     std::string allowed;  // "a number from 1 to 10"
@@ -56,7 +55,7 @@ class Flags {
                    std::string_view help);
 
   Flag* find(std::string_view name);
-  Flag* next_nameless();
+  Flag* next_positional();
   std::string unknown(std::string_view name) const;
 
   std::vector<Flag> flags_;

@@ -20,19 +20,19 @@ constexpr char kPackagedSettings[] = "/etc/raftkv/raftkv.conf";
 using SettingLines = std::vector<settings_text::Line>;
 
 std::string setting_in(const SettingLines& lines, std::string_view name,
-                       const std::string& usual = "") {
+                       const std::string& fallback = "") {
   const auto found = std::ranges::find(lines, name, &settings_text::Line::name);
-  return found == lines.end() || found->value.empty() ? usual : found->value;
+  return found == lines.end() || found->value.empty() ? fallback : found->value;
 }
 
-// Empty if this user can't read the file. A node then says what it misses, and commands that ask no
-// node work as usual.
+// Empty if this user can't read the file. A node then reports the missing credential, and offline
+// commands still work.
 std::string readable_file_in(const SettingLines& lines, std::string_view name) {
   const std::string path = setting_in(lines, name);
   return access(path.c_str(), R_OK) == 0 ? path : "";
 }
 
-// The address of a port that listens everywhere can't be dialed as it is written.
+// Turns a listen address, which may be a wildcard, into one that can be dialed.
 std::string address_to_dial(const std::string& listen, const std::string& announce) {
   auto address = parse_address(listen);
   if (!address) return listen;

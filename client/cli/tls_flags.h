@@ -19,7 +19,7 @@ class TlsFlags {
   void declare(Flags& flags);
   // As split_urls(). Any rediss:// turns TLS on for all.
   [[nodiscard]] std::expected<Urls, std::string> read_urls(std::string_view addresses);
-  // Takes what the flags and the environment leave open from the settings of `node`.
+  // Fills in what the flags and the environment leave unset from the settings of `node`.
   void complete_from(const LocalNode& node);
   // Reads the files. Each of the flags turns TLS on, so that a forgotten --tls sends no plain text.
   [[nodiscard]] std::expected<TlsOptions, std::string> options() const;

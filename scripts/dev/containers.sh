@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Tests the container image and docker/docker-compose.yml, with Podman instead of Docker. The cluster must serve
-# clients, also after its leader is killed. The killed node must come back by itself, and end cleanly at the end.
+# clients, also after its leader is killed. The killed node must come back by itself, and exit cleanly at the end.
 #
 #   scripts/dev/containers.sh [--base IMAGE | --debootstrap] [--built] [--keep]
 #

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Migrates a stock Redis or Valkey beside writers, while the leader, raftkv-cli and the link to the source fail.
+# Migrates a stock Redis or Valkey under concurrent writes, while the leader, raftkv-cli and the link to the source fail.
 #
 #   scripts/dev/migration.sh [--source PROGRAM] [--keys N] [--large_mb N] [--cluster] [--no_psync] [--speed]
 #

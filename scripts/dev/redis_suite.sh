@@ -11,7 +11,7 @@
 #                   sources of this machine are not changed
 #   --stock         the baseline: build the server of that tree, and use it instead of the cluster
 #   --host, --port  use a server that runs already, such as a stock Redis, instead of the cluster
-#   --jobs N        so many units at once, each with its own cluster
+#   --jobs N        run N units at once, each with its own cluster
 #   --verbose       also print the expected failures
 #   -- ...          flags for every server
 #

@@ -4,7 +4,7 @@
 
 namespace raftkv::server {
 
-std::optional<std::string> TlsSettings::lack() const {
+std::optional<std::string> TlsSettings::validate() const {
   if (mode == TlsMode::kOff) return std::nullopt;
   if (cert_file.empty() || key_file.empty()) {
     return "--tls needs --tls_cert_file and --tls_key_file";

@@ -19,8 +19,8 @@ struct TlsSettings {
   tls::Verify auth_clients = tls::Verify::kYes;
   tls::Algorithms algorithms{};
 
-  // The error if the mode needs a setting that is missing.
-  std::optional<std::string> lack() const;
+  // Returns an error if the mode needs a setting that is missing.
+  std::optional<std::string> validate() const;
 
   friend bool operator==(const TlsSettings&, const TlsSettings&) = default;
 };

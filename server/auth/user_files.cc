@@ -65,9 +65,9 @@ std::expected<std::string, std::string> read_acl_text(const std::string& acl_fil
 std::expected<std::vector<std::string>, std::string> read_operator_passwords(
     const std::string& data_dir) {
   const std::string path = data_dir + "/operator_password";
-  struct stat facts = {};
-  if (::stat(path.c_str(), &facts) != 0) return {};
-  if ((facts.st_mode & (S_IRWXG | S_IRWXO)) != 0) {
+  struct stat info = {};
+  if (::stat(path.c_str(), &info) != 0) return {};
+  if ((info.st_mode & (S_IRWXG | S_IRWXO)) != 0) {
     return std::unexpected(fmt::format("{0} is open to other users: chmod 600 {0}", path));
   }
   const auto passwords = Passwords::read(path, "");

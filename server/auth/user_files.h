@@ -25,7 +25,7 @@ std::expected<void, std::string> write_applied_users(const std::string& data_dir
 // The users of the aclfile; only `default` if its name is empty.
 std::expected<acl::UserSet, std::string> read_initial_users(const std::string& acl_file);
 
-// Gives `users` what the aclfile has (empty: there is none), and what that file has.
+// Loads `users` from the aclfile (empty: there is none) and from DATA_DIR/users.
 std::expected<void, std::string> read_users_at_start(const std::string& data_dir,
                                                      const std::string& acl_file,
                                                      acl::Users& users);

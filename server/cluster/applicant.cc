@@ -48,11 +48,11 @@ const InquiryAnswer* find(const std::vector<Applicant::Answer>& answers, Verdict
   return nullptr;
 }
 
-std::string file_text(const NodeCard& card) {
+std::string file_text(const NodeDescription& card) {
   return card.import_digest.empty() ? "none" : card.import_digest;
 }
 
-std::string other_file(const NodeCard& theirs, const NodeCard& own) {
+std::string other_file(const NodeDescription& theirs, const NodeDescription& own) {
   if (theirs.import_digest == own.import_digest) return "";
   return fmt::format("its file in --import_rdb is {}, and this node's is {}", file_text(theirs),
                      file_text(own));
@@ -72,7 +72,7 @@ Applicant::Applicant(Options options, storage::Identity identity)
   card_.member.id = identity_.has_cluster() ? identity_.node_id : 0;
 }
 
-void Applicant::hear_of(const std::string& cluster_id) {
+void Applicant::on_cluster_seen(const std::string& cluster_id) {
   if (cluster_id.empty()) return;
   known_cluster_ = cluster_id;
   card_.peers_digest = 0;
@@ -122,7 +122,7 @@ Decision Applicant::as_member(const std::vector<Answer>& answers, bool log_is_em
 
 Decision Applicant::as_empty(const std::vector<Answer>& answers) {
   for (const Answer& answer : answers) {
-    if (answer) hear_of(answer->from.cluster_id);
+    if (answer) on_cluster_seen(answer->from.cluster_id);
   }
   if (known_cluster_.empty()) return try_founding(answers);
   for (const Verdict verdict : {Verdict::kMember, Verdict::kFounder}) {
@@ -161,9 +161,9 @@ Decision Applicant::enroll(const InquiryAnswer& answer) const {
 }
 
 // Empty if the peer can be a founder.
-std::string Applicant::unfit_founder(const Endpoint& asked, const Answer& answer) const {
+std::string Applicant::validate_founder(const Endpoint& asked, const Answer& answer) const {
   if (!answer) return answer.error();
-  const NodeCard& card = answer->from;
+  const NodeDescription& card = answer->from;
   // An address that leads to different nodes at different times could give each its own cluster.
   if (peer_endpoint(card.member) != asked) {
     return fmt::format("it announces {} instead", peer_endpoint(card.member).to_string());
@@ -174,13 +174,13 @@ std::string Applicant::unfit_founder(const Endpoint& asked, const Answer& answer
 }
 
 Decision Applicant::try_founding(const std::vector<Answer>& answers) {
-  const std::vector<NodeCard> before = std::exchange(all_empty_, {});
+  const std::vector<NodeDescription> before = std::exchange(all_empty_, {});
   std::vector<std::string> unfit;
-  std::vector<NodeCard> cards;
+  std::vector<NodeDescription> cards;
   std::set<std::string> names;
   for (size_t i = 0; i < answers.size(); ++i) {
     if (!no_founding_.empty() && answers[i]) continue;
-    std::string why = unfit_founder(asked_[i], answers[i]);
+    std::string why = validate_founder(asked_[i], answers[i]);
     if (why.empty() && !names.insert(answers[i]->from.name).second) why = "its name is used twice";
     if (why.empty()) cards.push_back(answers[i]->from);
     if (!why.empty()) unfit.push_back(fmt::format("{} ({})", asked_[i].to_string(), why));
@@ -203,13 +203,13 @@ Decision Applicant::try_founding(const std::vector<Answer>& answers) {
   return ask_again("it is founding a cluster", kFoundersAdvice);
 }
 
-Decision Applicant::found(std::vector<NodeCard> founders) const {
-  std::ranges::sort(founders, {}, &NodeCard::name);
+Decision Applicant::found(std::vector<NodeDescription> founders) const {
+  std::ranges::sort(founders, {}, &NodeDescription::name);
   storage::Identity identity{.incarnation = identity_.incarnation,
                              .import_digest = card_.import_digest};
   ClusterFlags flags;
   Founders incarnations;
-  for (const NodeCard& card : founders) {
+  for (const NodeDescription& card : founders) {
     const uint64_t id = flags.listed.size() + 1;
     flags.listed.push_back(with_name(card.member, card.name, card.incarnation));
     flags.listed.back().id = id;

@@ -1,5 +1,6 @@
-// How a node with --node_name gets its id, or finds that its id is no longer valid. It asks all its
-// peers in rounds (inquiry.h), and decides after each. No I/O, so that the simulator runs it.
+// Automatic enrollment: how a node with --node_name gets its id, or finds that its id is no longer
+// valid. It asks all its peers in rounds (inquiry.h), and decides after each. No I/O, so that the
+// simulator runs it.
 //
 // An empty node can't know whether it is new, has lost its disk, or only has not mounted it. So it
 // founds a cluster only if the operator allows that, if it has heard of no cluster, and if all
@@ -33,11 +34,12 @@ class Applicant {
   // `identity` must be durable.
   Applicant(Options options, storage::Identity identity);
 
-  const NodeCard& card() const { return card_; }
+  const NodeDescription& card() const { return card_; }
   // A member of a cluster has contacted this node.
-  void hear_of(const std::string& cluster_id);
+  void on_cluster_seen(const std::string& cluster_id);
 
-  // Returns whom to ask. `no_founding`: why this node may not found a cluster now; empty if it may.
+  // Returns the peers to ask. `no_founding`: why this node may not found a cluster now; empty if it
+  // may.
   const std::vector<Endpoint>& begin_round(std::string no_founding);
 
   // The error says why a peer has not answered.
@@ -65,17 +67,17 @@ class Applicant {
   Decision as_empty(const std::vector<Answer>& answers);
   Decision enroll(const InquiryAnswer& answer) const;
   Decision try_founding(const std::vector<Answer>& answers);
-  std::string unfit_founder(const Endpoint& asked, const Answer& answer) const;
-  Decision found(std::vector<NodeCard> founders) const;
+  std::string validate_founder(const Endpoint& asked, const Answer& answer) const;
+  Decision found(std::vector<NodeDescription> founders) const;
 
   const Options options_;
   const storage::Identity identity_;
-  NodeCard card_;
+  NodeDescription card_;
   std::string no_founding_;
   std::string known_cluster_;        // the id of a cluster that exists, or has existed
   std::optional<Endpoint> leader_;   // as named in the last round
   std::vector<Endpoint> asked_;      // options_.peers, and then perhaps leader_
-  std::vector<NodeCard> all_empty_;  // the answers of the last round, if all could found
+  std::vector<NodeDescription> all_empty_;  // the answers of the last round, if all could found
 };
 
 }  // namespace raftkv::server

@@ -1,4 +1,4 @@
-// How a data directory becomes part of a cluster. The flags count only until then: afterwards the
+// How a data directory becomes part of a cluster. The flags matter only until then: afterwards the
 // cluster's id and its first membership are read from the directory (storage/log/identity.h).
 // These functions do no I/O, so that the simulator runs them.
 #pragma once

@@ -29,8 +29,8 @@ Endpoint take_endpoint(WireReader& in) {
   return endpoint.value_or(Endpoint{});
 }
 
-NodeCard take_card(WireReader& in) {
-  NodeCard card{.name = take_text(in, "the name")};
+NodeDescription take_card(WireReader& in) {
+  NodeDescription card{.name = take_text(in, "the name")};
   if (!card.name.empty() && !is_node_name(card.name)) in.fail("invalid: ", "the name");
   const uint64_t id = in.varint("the id");
   const Endpoint client = take_endpoint(in);
@@ -48,7 +48,7 @@ NodeCard take_card(WireReader& in) {
 
 }  // namespace
 
-std::string encode_inquiry(const NodeCard& card) {
+std::string encode_inquiry(const NodeDescription& card) {
   std::string out;
   put_text(out, card.name);
   put_varint(out, card.member.id);
@@ -61,9 +61,9 @@ std::string encode_inquiry(const NodeCard& card) {
   return out;
 }
 
-std::expected<NodeCard, std::string> decode_inquiry(std::string_view bytes) {
+std::expected<NodeDescription, std::string> decode_inquiry(std::string_view bytes) {
   WireReader in(bytes);
-  NodeCard card = take_card(in);
+  NodeDescription card = take_card(in);
   if (in.failed()) return std::unexpected("the inquiry can't be read: " + in.error());
   return card;
 }

@@ -1,6 +1,6 @@
-// What a node with --node_name asks its peers, and what they answer. The node that asks is in
-// applicant.h, and the one that answers in registrar.h. An inquiry needs no membership, only the
-// cluster's secret (server/peer/handshake.h).
+// The discovery protocol: what a node with --node_name asks its peers, and what they answer. The
+// node that asks is in applicant.h, and the one that answers in registrar.h. An inquiry needs no
+// membership, only the cluster's secret (server/peer/handshake.h).
 #pragma once
 
 #include <cstddef>
@@ -18,8 +18,8 @@ namespace raftkv::server {
 // The most addresses in --peers. An answer must have room for as many founders.
 inline constexpr size_t kPeersMax = 9;
 
-// What a node says about itself. An inquiry is nothing more.
-struct NodeCard {
+// A node's description of itself, which is the whole inquiry.
+struct NodeDescription {
   std::string name{};  // empty without --node_name
   Member member{};     // only the addresses, and the id if the node has a cluster
   uint64_t incarnation = 0;
@@ -28,7 +28,7 @@ struct NodeCard {
   uint64_t peers_digest = 0;
   std::string import_digest{};  // Identity::import_digest
 
-  friend bool operator==(const NodeCard&, const NodeCard&) = default;
+  friend bool operator==(const NodeDescription&, const NodeDescription&) = default;
 };
 
 struct InquiryAnswer {
@@ -44,7 +44,7 @@ struct InquiryAnswer {
     kOtherCluster,  // its data directory is not of this cluster
   };
 
-  NodeCard from{};
+  NodeDescription from{};
   Verdict verdict = Verdict::kEmpty;
   std::string text{};
   uint64_t id = 0;
@@ -52,8 +52,8 @@ struct InquiryAnswer {
 };
 
 // A release may append fields, so the decoders ignore bytes after the last one that they know.
-std::string encode_inquiry(const NodeCard& card);
-std::expected<NodeCard, std::string> decode_inquiry(std::string_view bytes);
+std::string encode_inquiry(const NodeDescription& card);
+std::expected<NodeDescription, std::string> decode_inquiry(std::string_view bytes);
 std::string encode_answer(const InquiryAnswer& answer);
 std::expected<InquiryAnswer, std::string> decode_answer(std::string_view bytes);
 

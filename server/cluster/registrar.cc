@@ -15,7 +15,7 @@ namespace {
 using Ruling = Registrar::Ruling;
 using Verdict = InquiryAnswer::Verdict;
 
-Ruling say(const Registrar& self, Verdict verdict, std::string text = "", uint64_t id = 0) {
+Ruling make_ruling(const Registrar& self, Verdict verdict, std::string text = "", uint64_t id = 0) {
   return {.answer = {.from = self.card, .verdict = verdict, .text = std::move(text), .id = id}};
 }
 
@@ -41,7 +41,7 @@ std::string obstacle_to_replacing(const Registrar& self, const Member& old,
   return "";
 }
 
-Ruling admit(const Registrar& self, const NodeCard& asker) {
+Ruling admit(const Registrar& self, const NodeDescription& asker) {
   std::vector<Member> others = members_of(self.membership);
   std::vector<raft::MemberChange> changes;
   std::string doing = "the leader is adding it";
@@ -49,65 +49,65 @@ Ruling admit(const Registrar& self, const NodeCard& asker) {
       others, [&asker](const Member& one) { return name_of(one) == asker.name; });
   if (named != others.end()) {
     if (incarnation_of(*named) == asker.incarnation) {
-      return say(self, Verdict::kMember, "", named->id);
+      return make_ruling(self, Verdict::kMember, "", named->id);
     }
     const Member old = *named;
     others.erase(named);
     std::string obstacle = obstacle_to_replacing(self, old, others);
-    if (!obstacle.empty()) return say(self, Verdict::kWait, std::move(obstacle));
+    if (!obstacle.empty()) return make_ruling(self, Verdict::kWait, std::move(obstacle));
     changes = removal_of(old.id, self.membership);
     doing += fmt::format(" in place of node {}", old.id);
   }
   if (others.size() >= raft::Configuration::kVotersMax) {
-    return say(self, Verdict::kWait, "the cluster can't have more members");
+    return make_ruling(self, Verdict::kWait, "the cluster can't have more members");
   }
   Member added = with_name(asker.member, asker.name, asker.incarnation);
   added.id = UsedIds(self.membership).first_free(self.membership);
   added.promote = true;
   added.mark = new_mark(self.status.term, self.status.last);
   if (std::string conflict = address_conflict(others, added); !conflict.empty()) {
-    return say(self, Verdict::kWait, std::move(conflict));
+    return make_ruling(self, Verdict::kWait, std::move(conflict));
   }
   changes.push_back({.kind = raft::MemberChange::Kind::kAddLearner,
                      .id = added.id,
                      .context = encode_member_context(added)});
-  Ruling ruling = say(self, Verdict::kWait, fmt::format("{} as node {}", doing, added.id));
+  Ruling ruling = make_ruling(self, Verdict::kWait, fmt::format("{} as node {}", doing, added.id));
   ruling.changes = std::move(changes);
   return ruling;
 }
 
-Ruling confirm(const Registrar& self, const NodeCard& asker) {
+Ruling confirm(const Registrar& self, const NodeDescription& asker) {
   const uint64_t id = asker.member.id;
-  if (asker.cluster_id != self.card.cluster_id) return say(self, Verdict::kOtherCluster);
-  if (self.membership.contexts.contains(id)) return say(self, Verdict::kMember, "", id);
-  if (UsedIds(self.membership).contains(id)) return say(self, Verdict::kRemoved);
+  if (asker.cluster_id != self.card.cluster_id) return make_ruling(self, Verdict::kOtherCluster);
+  if (self.membership.contexts.contains(id)) return make_ruling(self, Verdict::kMember, "", id);
+  if (UsedIds(self.membership).contains(id)) return make_ruling(self, Verdict::kRemoved);
   // A later leader may have added it.
-  return say(self, Verdict::kWait, "the leader does not know it");
+  return make_ruling(self, Verdict::kWait, "the leader does not know it");
 }
 
 }  // namespace
 
-Ruling Registrar::rule(const NodeCard& asker) const {
-  if (card.cluster_id.empty()) return say(*this, Verdict::kEmpty);
+Ruling Registrar::rule(const NodeDescription& asker) const {
+  if (card.cluster_id.empty()) return make_ruling(*this, Verdict::kEmpty);
   const bool empty = asker.cluster_id.empty();
   const auto founder =
       std::ranges::find(founders, asker.incarnation, &storage::Founder::incarnation);
   // A node that has joined does not know the founders' addresses.
   if (empty && founder != founders.end() && !founder->context.empty() &&
       founders.size() <= kPeersMax) {
-    Ruling ruling = say(*this, Verdict::kFounder, "", founder->id);
+    Ruling ruling = make_ruling(*this, Verdict::kFounder, "", founder->id);
     ruling.answer.founders = founders;
     return ruling;
   }
   if (status.role != raft::Role::kLeader) {
     const std::vector<Member> members = members_of(membership);
     const auto leader = std::ranges::find(members, status.leader, &Member::id);
-    if (leader == members.end()) return say(*this, Verdict::kNoLeader);
-    return say(*this, Verdict::kAskLeader, peer_endpoint(*leader).to_string());
+    if (leader == members.end()) return make_ruling(*this, Verdict::kNoLeader);
+    return make_ruling(*this, Verdict::kAskLeader, peer_endpoint(*leader).to_string());
   }
-  if (!settled) return say(*this, Verdict::kWait, "a change of the members is not committed yet");
+  if (!settled) return make_ruling(*this, Verdict::kWait, "a change of the members is not committed yet");
   if (!empty) return confirm(*this, asker);
-  return asker.name.empty() ? say(*this, Verdict::kWait, "it has no name") : admit(*this, asker);
+  return asker.name.empty() ? make_ruling(*this, Verdict::kWait, "it has no name") : admit(*this, asker);
 }
 
 }  // namespace raftkv::server

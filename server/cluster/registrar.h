@@ -17,18 +17,19 @@ namespace raftkv::server {
 
 // The node that answers.
 struct Registrar {
-  // A member counts as lost when the leader has not heard it for so many election timeouts.
+  // A member counts as lost when the leader has not heard from it for this many election timeouts.
   static constexpr uint64_t kLostAfterTimeouts = 5;
-  // A new learner delays the next replacement, unless it has been silent for so many.
+  // A new learner delays the next replacement, unless it has been silent for this many election
+  // timeouts.
   static constexpr uint64_t kLearnerTimeouts = 75;
 
   struct Ruling {
     InquiryAnswer answer;
     std::vector<raft::MemberChange> changes{};  // for one entry. If it fails, the node asks again
   };
-  Ruling rule(const NodeCard& asker) const;
+  Ruling rule(const NodeDescription& asker) const;
 
-  NodeCard card;
+  NodeDescription card;
   std::vector<storage::Founder> founders;
   raft::Status status;
   raft::Membership membership;  // in force

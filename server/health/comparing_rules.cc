@@ -1,4 +1,4 @@
-// What shows only when the members of a cluster are looked at together.
+// Findings that follow from comparing the members' reports.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -16,68 +16,68 @@ namespace {
 
 // Clocks that NTP sets differ by some milliseconds.
 constexpr int64_t kClocksApartUs = 500'000;
-// Steering removes a smaller error of the cluster's time within a minute.
+// Slewing removes a smaller error of the cluster's time within a minute.
 constexpr int64_t kClusterTimeOffUs = 5'000'000;
 
-// For these settings the leader's value counts: the leader applies it before a command enters the
-// log, or writes it into the log. For all other settings each node uses its own value.
+// For these settings the leader's value takes precedence: the leader applies it before a command
+// enters the log, or writes it into the log. For all other settings each node uses its own value.
 constexpr std::array<std::string_view, 8> kLeadersSettings = {
     "digest_interval", "heartbeat_ms",        "max_entry_bytes", "session_replies",
     "session_ttl",     "session_reply_bytes", "sessions_max",    "sessions_bytes_max"};
 
 using Members = std::vector<const MemberStatus*>;
 
-// The members that answer and have sent their facts.
-Members telling(const ClusterStatus& facts) {
+// The members that answer and have sent a report.
+Members reporting_members(const ClusterStatus& cluster) {
   Members members;
-  for (const MemberStatus& member : facts.members) {
-    if (member.answers && member.told) members.push_back(&member);
+  for (const MemberStatus& member : cluster.members) {
+    if (member.answers && member.report) members.push_back(&member);
   }
   return members;
 }
 
 // Only a note, because most flushes are wanted, and the finding stays for long.
-void judge_flushes(const Members& members, std::vector<Finding>& all) {
+void diagnose_flushes(const Members& members, std::vector<Finding>& all) {
   const auto member = std::ranges::max_element(
-      members, {}, [](const MemberStatus* one) { return one->told->flush_keys; });
-  if (member == members.end() || (*member)->told->flush_index == 0) return;
-  const NodeReport& told = *(*member)->told;
+      members, {}, [](const MemberStatus* one) { return one->report->flush_keys; });
+  if (member == members.end() || (*member)->report->flush_index == 0) return;
+  const NodeReport& report = *(*member)->report;
   all.push_back(
       {Severity::kNote, "flush", 0,
-       fmt::format("A flush deleted {} key{} {} ago, at log index {}.", told.flush_keys,
-                   told.flush_keys == 1 ? "" : "s", duration_text(told.flush_age_s * 1'000'000),
-                   told.flush_index),
+       fmt::format("A flush deleted {} key{} {} ago, at log index {}.", report.flush_keys,
+                   report.flush_keys == 1 ? "" : "s", duration_text(report.flush_age_s * 1'000'000),
+                   report.flush_index),
        fmt::format("If that was a mistake, run on the machine of {}: raftkv-cli restore {} "
                    "--before_index {} --out undo.rdb && raftkv-cli import undo.rdb "
                    "(docs/operating/deleted-by-mistake.md).",
-                   node_name((*member)->id), told.data_dir, told.flush_index)});
+                   node_name((*member)->id), report.data_dir, report.flush_index)});
 }
 
-// Only a note, because it would stay for ever if the operator has given up backups.
-void judge_backup(const ClusterStatus& facts, std::vector<Finding>& all) {
+// Only a note, because it would stay forever if the operator has given up backups.
+void diagnose_backup(const ClusterStatus& cluster, std::vector<Finding>& all) {
   constexpr uint64_t kNightlySeconds = 26 * 3600;
-  if (facts.backup_age_s.value_or(0) <= kNightlySeconds) return;
+  if (cluster.backup_age_s.value_or(0) <= kNightlySeconds) return;
   all.push_back(
       {Severity::kNote, "backup", 0,
-       fmt::format("The last backup is {} old.", duration_text(*facts.backup_age_s * 1'000'000)),
+       fmt::format("The last backup is {} old.", duration_text(*cluster.backup_age_s * 1'000'000)),
        "Read the output of raftkv-cli backup: journalctl -u raftkv-backup."});
 }
 
-void judge_voters(const ClusterStatus& facts, std::vector<Finding>& all) {
+void diagnose_voters(const ClusterStatus& cluster, std::vector<Finding>& all) {
   const auto votes = [](const MemberStatus& member) { return member.role != MemberRole::kLearner; };
-  const auto voters = static_cast<size_t>(std::ranges::count_if(facts.members, votes));
-  if (facts.changing) {
+  const auto voters = static_cast<size_t>(std::ranges::count_if(cluster.members, votes));
+  if (cluster.changing) {
     // After a start, only a leader can tell that the last change was committed.
-    if (facts.leader == 0) return;
+    if (cluster.leader == 0) return;
     all.push_back({Severity::kNote, "changing", 0, "The members are being changed.", ""});
     return;
   }
-  if (facts.members.size() == 1 && facts.listed_nodes > 1) {
+  if (cluster.members.size() == 1 && cluster.listed_nodes > 1) {
     all.push_back(
         {Severity::kNote, "alone", 0,
          fmt::format("{} is the only member, although its --cluster lists {} nodes.",
-                     node_name(facts.self), facts.listed_nodes),
-         "That flag counts only at the first start. Start the other nodes with --join and "
+                     node_name(cluster.self), cluster.listed_nodes),
+         "That flag applies only at the first start. Start the other nodes with --join and "
          "empty data directories, and run raftkv-cli members add."});
   }
   if (voters % 2 == 0 && voters != 0) {
@@ -87,9 +87,9 @@ void judge_voters(const ClusterStatus& facts, std::vector<Finding>& all) {
                    "Add or remove one."});
   }
   std::map<std::string, std::vector<uint64_t>> machines;
-  for (const MemberStatus& member : facts.members) {
-    if (votes(member) && member.told && !member.told->machine.empty()) {
-      machines[member.told->machine].push_back(member.id);
+  for (const MemberStatus& member : cluster.members) {
+    if (votes(member) && member.report && !member.report->machine.empty()) {
+      machines[member.report->machine].push_back(member.id);
     }
   }
   const size_t may_fail = (voters - std::min<size_t>(voters, 1)) / 2;
@@ -105,41 +105,41 @@ void judge_voters(const ClusterStatus& facts, std::vector<Finding>& all) {
 }
 
 // Writes need only the connections to the leader. An election needs the others, too.
-void judge_links(const ClusterStatus& facts, const Members& members, std::vector<Finding>& all) {
-  const auto matters = [&facts](uint64_t id) {
-    const auto member = std::ranges::find(facts.members, id, &MemberStatus::id);
-    return member != facts.members.end() && member->answers && member->role != MemberRole::kLearner;
+void diagnose_links(const ClusterStatus& cluster, const Members& members, std::vector<Finding>& all) {
+  const auto matters = [&cluster](uint64_t id) {
+    const auto member = std::ranges::find(cluster.members, id, &MemberStatus::id);
+    return member != cluster.members.end() && member->answers && member->role != MemberRole::kLearner;
   };
   std::string text;
   for (const MemberStatus* member : members) {
-    std::vector<uint64_t> unheard = member->told->unheard;
-    std::erase_if(unheard, std::not_fn(matters));
-    if (unheard.empty() || !matters(member->id)) continue;
-    text += fmt::format("{}{} does not hear {}", text.empty() ? "" : "; ", node_name(member->id),
-                        node_names(unheard));
+    std::vector<uint64_t> unreachable_peers = member->report->unreachable_peers;
+    std::erase_if(unreachable_peers, std::not_fn(matters));
+    if (unreachable_peers.empty() || !matters(member->id)) continue;
+    text += fmt::format("{}{} can't reach {}", text.empty() ? "" : "; ", node_name(member->id),
+                        node_names(unreachable_peers));
   }
   if (text.empty()) return;
   all.push_back({Severity::kWarning, "link", 0,
                  text + ". If the leader fails, the others may be unable to elect a new one.",
-                 "Look whether these nodes reach each other's peer ports and have the same "
+                 "Check that these nodes reach each other's peer ports and have the same "
                  "--cluster_secret_file. Their logs say why they have no connection."});
 }
 
 void compare_releases(const Members& members, std::vector<Finding>& all) {
   const MemberStatus* first = nullptr;
   for (const MemberStatus* member : members) {
-    if (member->told->release.empty()) continue;
+    if (member->report->release.empty()) continue;
     if (first == nullptr) first = member;
-    if (member->told->release == first->told->release) continue;
+    if (member->report->release == first->report->release) continue;
     all.push_back({Severity::kNote, "releases", 0,
                    fmt::format("{} runs release {}, {} runs {}.", node_name(first->id),
-                               first->told->release, node_name(member->id), member->told->release),
+                               first->report->release, node_name(member->id), member->report->release),
                    "Install the same release on all nodes."});
     return;
   }
 }
 
-void judge_upgrade(const VersionStatus& versions, std::vector<Finding>& all) {
+void diagnose_upgrade(const VersionStatus& versions, std::vector<Finding>& all) {
   std::vector<uint64_t> newer;
   std::vector<uint64_t> others;
   for (const auto& [id, supported] : versions.supported) {
@@ -163,7 +163,7 @@ void compare_settings(const Members& members, std::vector<Finding>& all) {
   // Name -> value -> the members that have it.
   std::map<std::string, std::map<std::string, std::vector<uint64_t>>> settings;
   for (const MemberStatus* member : members) {
-    for (const auto& [name, value] : member->told->settings) {
+    for (const auto& [name, value] : member->report->settings) {
       settings[name][value].push_back(member->id);
     }
   }
@@ -179,15 +179,15 @@ void compare_settings(const Members& members, std::vector<Finding>& all) {
     all.push_back({access ? Severity::kWarning : Severity::kNote, "settings", 0,
                    fmt::format("The setting {} is not the same on all nodes: {}.", name, text),
                    fmt::format("Give it the same value everywhere: {}.",
-                               leaders ? "the one of the node that leads counts"
-                                       : "each node goes by its own")});
+                               leaders ? "the leader's value takes precedence"
+                                       : "each node uses its own")});
   }
 }
 
 void compare_clocks(const Members& members, std::vector<Finding>& all) {
   Members by_clock;
   for (const MemberStatus* member : members) {
-    if (member->told->wall_us != 0) by_clock.push_back(member);
+    if (member->report->wall_us != 0) by_clock.push_back(member);
   }
   if (by_clock.size() < 2) return;
   std::ranges::sort(by_clock, {}, &MemberStatus::clock_us);
@@ -201,24 +201,24 @@ void compare_clocks(const Members& members, std::vector<Finding>& all) {
          fmt::format("The clock of {} is {:.1f} s {} that of {}.", node_name(member->id),
                      static_cast<double>(std::abs(ahead_us)) / 1e6,
                      ahead_us > 0 ? "ahead of" : "behind", node_name(right.id)),
-         "Have NTP set the clocks (timedatectl). The cluster's time follows those of a quorum."});
+         "Synchronize the clocks with NTP (timedatectl). The cluster's time follows those of a quorum."});
   }
 }
 
 // The cause is usually at the leader, and then the same for all. So one finding names them all.
-void judge_proxies(const ClusterStatus& facts, const Members& members, std::vector<Finding>& all) {
+void diagnose_proxies(const ClusterStatus& cluster, const Members& members, std::vector<Finding>& all) {
   std::vector<uint64_t> failing;
   std::string reason;
   for (const MemberStatus* member : members) {
-    if (member->told->proxy_error.empty() || member->told->leader != facts.leader) continue;
+    if (member->report->proxy_error.empty() || member->report->leader != cluster.leader) continue;
     failing.push_back(member->id);
-    reason = member->told->proxy_error;
+    reason = member->report->proxy_error;
   }
-  if (failing.empty() || facts.leader == 0) return;
-  const std::string leader = node_name(facts.leader);
+  if (failing.empty() || cluster.leader == 0) return;
+  const std::string leader = node_name(cluster.leader);
   all.push_back(
       {Severity::kError, "proxy", failing.size() == 1 ? failing[0] : 0,
-       fmt::format("{} can't pass new clients of the single port on to the leader, {} ({}).",
+       fmt::format("{} can't proxy new clients of the standalone port to the leader, {} ({}).",
                    node_names(failing), leader, reason),
        reason.contains("secret")
            ? "Give all nodes the same --cluster_secret_file (compare with sha256sum). No restart "
@@ -229,11 +229,11 @@ void judge_proxies(const ClusterStatus& facts, const Members& members, std::vect
 }
 
 // If one node is open, usually all are. So one finding names them all.
-void judge_access(const Members& members, std::vector<Finding>& all) {
+void diagnose_access(const Members& members, std::vector<Finding>& all) {
   std::vector<uint64_t> open;
   for (const MemberStatus* member : members) {
-    if (member->told->open_to_network) open.push_back(member->id);
-    if (!member->told->admits_operator) continue;
+    if (member->report->open_to_network) open.push_back(member->id);
+    if (!member->report->admits_operator) continue;
     all.push_back(
         {Severity::kWarning, "operator", member->id,
          fmt::format("The user operator can log in on the machine of {}, with all permissions.",
@@ -244,49 +244,48 @@ void judge_access(const Members& members, std::vector<Finding>& all) {
   if (open.empty()) return;
   const bool one = open.size() == 1;
   all.push_back({Severity::kWarning, "open", one ? open[0] : 0,
-                 fmt::format("{} {} everybody in {} network read and delete all data: no password "
-                             "is wanted, and protected mode is off.",
+                 fmt::format("{} {} everybody in {} network read and delete all data: no password is required, and protected mode is off.",
                              node_names(open), one ? "lets" : "let", one ? "its" : "their"),
                  "Set a password (--requirepass_file)."});
 }
 
 // Nodes are usually set up alike. So one finding names all that have the same limits.
-void judge_open_files(const Members& members, std::vector<Finding>& all) {
+void diagnose_open_files(const Members& members, std::vector<Finding>& all) {
   std::map<std::pair<uint64_t, uint64_t>, std::vector<uint64_t>> short_of_files;
   for (const MemberStatus* member : members) {
-    const uint64_t fit = member->told->clients_fit;
-    const uint64_t wanted = clients_max(*member->told);
+    const uint64_t fit = member->report->clients_max_by_fd_limit;
+    const uint64_t wanted = clients_max(*member->report);
     if (fit != 0 && fit < wanted) short_of_files[{fit, wanted}].push_back(member->id);
   }
   for (const auto& [clients, ids] : short_of_files) {
     all.push_back({Severity::kNote, "open-files", ids.size() == 1 ? ids[0] : 0,
-                   fmt::format("{} may open files for only {} of {} clients (maxclients).",
+                   fmt::format("The open-file limit of {} allows only {} of {} clients (maxclients).",
                                node_names(ids), clients.first, clients.second),
                    "Raise the limit on open files (LimitNOFILE= of a systemd unit, --ulimit "
                    "nofile= of docker), or lower maxclients."});
   }
 }
 
-// The smallest limit of all members counts, because all must hold what the leader accepts.
-void judge_memory(const ClusterStatus& facts, const Members& members, std::vector<Finding>& all) {
+// The smallest limit of all members applies, because all must hold what the leader accepts.
+void diagnose_memory(const ClusterStatus& cluster, const Members& members, std::vector<Finding>& all) {
   uint64_t used = 0;
   const MemberStatus* smallest = nullptr;
   for (const MemberStatus* member : members) {
-    if (member->id == facts.leader || facts.leader == 0) {
-      used = std::max(used, member->told->memory_bytes);
+    if (member->id == cluster.leader || cluster.leader == 0) {
+      used = std::max(used, member->report->memory_bytes);
     }
-    const uint64_t limit = member->told->memory_max_bytes;
+    const uint64_t limit = member->report->memory_max_bytes;
     if (limit == 0) continue;
-    if (smallest == nullptr || limit < smallest->told->memory_max_bytes) smallest = member;
+    if (smallest == nullptr || limit < smallest->report->memory_max_bytes) smallest = member;
   }
   if (smallest == nullptr) return;
-  const uint64_t limit = smallest->told->memory_max_bytes;
+  const uint64_t limit = smallest->report->memory_max_bytes;
   // A large command is refused long before the last byte is taken.
   const bool refused = std::ranges::any_of(
-      members, [](const MemberStatus* member) { return member->told->lacks_memory; });
-  const auto setting = smallest->told->settings.find(kPolicy);
+      members, [](const MemberStatus* member) { return member->report->lacks_memory; });
+  const auto setting = smallest->report->settings.find(kPolicy);
   const std::string policy =
-      setting == smallest->told->settings.end() ? "noeviction" : setting->second;
+      setting == smallest->report->settings.end() ? "noeviction" : setting->second;
   // A cache is meant to be full. But with a policy volatile-..., no key may be left to evict.
   const bool has_room = used <= limit / 10 * 9 || policy.starts_with("allkeys-");
   if (!refused && (has_room || policy != "noeviction")) return;
@@ -307,16 +306,16 @@ void judge_memory(const ClusterStatus& facts, const Members& members, std::vecto
 }  // namespace
 
 // The cluster's time is wrong if a quorum of the voters' wall clocks is far from it, on one side.
-void judge_cluster_time(const ClusterStatus& facts, const Members& members,
+void diagnose_cluster_time(const ClusterStatus& cluster, const Members& members,
                         std::vector<Finding>& all) {
-  if (facts.clock_skew_us == 0) return;
-  const int64_t sign = facts.clock_skew_us > 0 ? 1 : -1;
+  if (cluster.clock_skew_us == 0) return;
+  const int64_t sign = cluster.clock_skew_us > 0 ? 1 : -1;
   std::vector<int64_t> distances_us;
   for (const MemberStatus* member : members) {
-    if (member->role == MemberRole::kVoter && member->told->wall_us != 0)
-      distances_us.push_back(sign * (facts.clock_skew_us - member->clock_us));
+    if (member->role == MemberRole::kVoter && member->report->wall_us != 0)
+      distances_us.push_back(sign * (cluster.clock_skew_us - member->clock_us));
   }
-  const auto quorum = static_cast<size_t>(std::ranges::count(facts.members, MemberRole::kVoter,
+  const auto quorum = static_cast<size_t>(std::ranges::count(cluster.members, MemberRole::kVoter,
                                                              &MemberStatus::role)) /
                           2 +
                       1;
@@ -332,25 +331,25 @@ void judge_cluster_time(const ClusterStatus& facts, const Members& members,
                  "are wrong, set them (timedatectl)."});
 }
 
-void compare_members(const ClusterStatus& facts, std::vector<Finding>& all) {
-  const Members members = telling(facts);
-  if (facts.data_undecided != 0) {
+void compare_members(const ClusterStatus& cluster, std::vector<Finding>& all) {
+  const Members members = reporting_members(cluster);
+  if (cluster.data_undecided != 0) {
     all.push_back({Severity::kError, "data", 0, "No majority of the nodes has the same data.",
                    "See *When data differ* in docs/operating/recovery.md."});
   }
-  judge_links(facts, members, all);
-  judge_proxies(facts, members, all);
-  judge_memory(facts, members, all);
-  judge_access(members, all);
-  judge_open_files(members, all);
+  diagnose_links(cluster, members, all);
+  diagnose_proxies(cluster, members, all);
+  diagnose_memory(cluster, members, all);
+  diagnose_access(members, all);
+  diagnose_open_files(members, all);
   compare_clocks(members, all);
-  judge_cluster_time(facts, members, all);
+  diagnose_cluster_time(cluster, members, all);
   compare_settings(members, all);
-  judge_voters(facts, all);
-  judge_upgrade(facts.versions, all);
+  diagnose_voters(cluster, all);
+  diagnose_upgrade(cluster.versions, all);
   compare_releases(members, all);
-  judge_flushes(members, all);
-  judge_backup(facts, all);
+  diagnose_flushes(members, all);
+  diagnose_backup(cluster, all);
 }
 
 std::string node_name(uint64_t id) {

@@ -14,33 +14,33 @@ namespace {
 // A shorter time without a leader is not worth mentioning.
 constexpr uint64_t kPauseUs = 100'000;
 
-std::string why_it_stopped(const raft::Status& status, raft::Term led_in) {
+std::string why_leader_stepped_down(const raft::Status& status, raft::Term led_in) {
   if (status.term > led_in)
     return fmt::format("another one stands for election in term {}", status.term);
   if (status.durable < status.last) return "its disk did not finish a sync in time";
-  return "no majority of the voters answered it in time";
+  return "no quorum answered it in time";
 }
 
 }  // namespace
 
-void EventWatch::see_message(const raft::Message& message) {
-  if (std::holds_alternative<raft::TimeoutNow>(message.body)) handover_term_ = message.term + 1;
+void EventWatch::on_message(const raft::Message& message) {
+  if (std::holds_alternative<raft::TimeoutNow>(message.body)) transfer_term_ = message.term + 1;
   const auto* request = std::get_if<raft::VoteRequest>(&message.body);
-  if (request != nullptr && !request->pre) handover_term_ = request->transfer ? message.term : 0;
+  if (request != nullptr && !request->pre) transfer_term_ = request->transfer ? message.term : 0;
 }
 
-void EventWatch::see_leadership(const raft::Status& status, uint64_t now_us) {
+void EventWatch::on_leadership(const raft::Status& status, uint64_t now_us) {
   const raft::NodeId before = std::exchange(leader_, status.leader);
   const raft::Term led_in = std::exchange(term_, status.term);
-  if (before != 0 && status.term > led_in && status.term == handover_term_) {
-    tell_(Severity::kNote, "leadership",
+  if (before != 0 && status.term > led_in && status.term == transfer_term_) {
+    report_(Severity::kNote, "leadership",
           fmt::format("n{}{} hands over its leadership: it has asked for the election in term {}.",
                       before, before == status.id ? ", this node," : "", status.term));
   } else if (before == status.id) {
-    tell_(Severity::kWarning, "leadership",
-          fmt::format("This node does not lead any more: {}.", why_it_stopped(status, led_in)));
+    report_(Severity::kWarning, "leadership",
+          fmt::format("This node does not lead any more: {}.", why_leader_stepped_down(status, led_in)));
   } else if (before != 0 && status.leader == 0) {
-    tell_(Severity::kWarning, "leadership",
+    report_(Severity::kWarning, "leadership",
           status.term > led_in
               ? fmt::format("A node stands for election in term {}; n{} led before.", status.term,
                             before)
@@ -55,21 +55,21 @@ void EventWatch::see_leadership(const raft::Status& status, uint64_t now_us) {
           ? fmt::format(", after {:.1f} s without a leader",
                         static_cast<double>(now_us - leaderless_us_) / 1e6)
           : "";
-  tell_(Severity::kGood, "leadership",
+  report_(Severity::kGood, "leadership",
         fmt::format("n{}{} leads in term {}{}.", status.leader,
                     status.leader == status.id ? ", this node," : "", status.term, pause));
 }
 
-void EventWatch::on_membership(const MembershipStatus& facts, const std::vector<Member>& members,
+void EventWatch::on_membership(const MembershipStatus& membership, const std::vector<Member>& members,
                                uint64_t now_us) {
   // A new node passes through old memberships while it catches up.
-  if (facts.self == MembershipState::kWaiting) return;
+  if (membership.self == MembershipState::kWaiting) return;
   if (members_.empty()) {
     before_series_ = members_ = members;
-    tell_(Severity::kNote, "members", describe_membership(members));
+    report_(Severity::kNote, "members", describe_membership(members));
     return;
   }
-  if (facts.joint || !facts.committed) return;
+  if (membership.joint || !membership.committed) return;
   const bool catching_up = std::ranges::any_of(members_, [](const Member& member) {
     return member.role == MemberRole::kLearner && member.promote;
   });
@@ -79,41 +79,40 @@ void EventWatch::on_membership(const MembershipStatus& facts, const std::vector<
   members_ = members;
   members_changed_us_ = now_us;
   if (replaced) before_series_ = members;
-  if (!text.empty()) tell_(Severity::kNote, "members", std::move(text));
+  if (!text.empty()) report_(Severity::kNote, "members", std::move(text));
 }
 
-void EventWatch::tell_slow_turn(uint64_t us, uint64_t now_us) {
-  if (turn_told_us_ != 0 && now_us < turn_told_us_ + kAgainUs) return;
-  turn_told_us_ = now_us;
-  tell_(Severity::kWarning, "slow",
-        fmt::format("For {} ms this node was busy with one turn, and all clients waited. A long "
-                    "command does that, or a machine that is short of processors.",
+void EventWatch::report_slow_turn(uint64_t us, uint64_t now_us) {
+  if (turn_reported_us_ != 0 && now_us < turn_reported_us_ + kRepeatIntervalUs) return;
+  turn_reported_us_ = now_us;
+  report_(Severity::kWarning, "slow",
+        fmt::format("For {} ms the event loop was blocked, and all clients waited. Look for a slow command (SLOWLOG) or an overloaded CPU.",
                     us / 1000));
 }
 
-void EventWatch::see(const Persistence& persistence, uint64_t now_us) {
-  see_snapshots(persistence.snapshot_status());
-  see_syncs(persistence.disk(), now_us);
-  tell_emptied(now_us);
+void EventWatch::tick(const Persistence& persistence, uint64_t now_us) {
+  report_snapshots(persistence.snapshot_status());
+  report_slow_syncs(persistence.disk(), now_us);
+  report_flushes(now_us);
 }
 
-void EventWatch::see_snapshots(const SnapshotStatus& now) {
+void EventWatch::report_snapshots(const SnapshotStatus& now) {
   if (now.saves > snapshots_.saves) {
-    tell_(Severity::kNote, "snapshot",
+    report_(Severity::kNote, "snapshot",
           fmt::format("A snapshot was taken at index {}: {} in {:.1f} s.", now.index,
                       human_bytes(now.bytes), static_cast<double>(now.took_us) / 1e6));
   }
   if (now.failures > snapshots_.failures) {
-    tell_(Severity::kError, "snapshot", fmt::format("A snapshot failed: {}", now.error));
+    report_(Severity::kError, "snapshot", fmt::format("A snapshot failed: {}", now.error));
   }
   if (now.installs > snapshots_.installs) {
-    tell_(Severity::kNote, "snapshot",
+    report_(Severity::kNote, "snapshot",
           fmt::format("The leader's snapshot at index {} was installed.", now.index));
   }
   snapshots_ = now;
 }
 
-void EventWatch::see_syncs(const DiskStats& disk, uint64_t now_us) {
+void EventWatch::report_slow_syncs(const DiskStats& disk, uint64_t now_us) {
   uint64_t slow = 0;
   for (size_t i = 0; i < disk.sync_histogram.size(); ++i) {
     // Bucket i begins at 100 us * 2^(i - 1).
@@ -122,43 +121,43 @@ void EventWatch::see_syncs(const DiskStats& disk, uint64_t now_us) {
   if (slow == slow_syncs_) slowest_sync_us_ = 0;
   // The histogram may already have a sync whose duration comes with the next call.
   if (slowest_sync_us_ < kSlowUs) return;
-  if (sync_told_us_ != 0 && now_us < sync_told_us_ + kAgainUs) return;
+  if (sync_reported_us_ != 0 && now_us < sync_reported_us_ + kRepeatIntervalUs) return;
   const uint64_t news = slow - std::exchange(slow_syncs_, slow);
-  sync_told_us_ = now_us;
-  tell_(Severity::kWarning, "slow",
+  sync_reported_us_ = now_us;
+  report_(Severity::kWarning, "slow",
         fmt::format("The slowest sync of the log took {} ms; {} took over {} ms.",
                     std::exchange(slowest_sync_us_, 0) / 1000, news, kSlowUs / 1000));
 }
 
-void EventWatch::see_emptied(std::string_view command, std::string_view client, raft::Index index,
+void EventWatch::on_flush(std::string_view command, std::string_view client, raft::Index index,
                              uint64_t now_us) {
-  if (emptied_++ == 0) {
-    emptied_how_ = fmt::format("All keys{} were deleted: {}{}{} at log index {}",
+  if (flush_count_++ == 0) {
+    first_flush_text_ = fmt::format("All keys{} were deleted: {}{}{} at log index {}",
                                command == "FLUSHDB" ? " of one database" : "", command,
                                client.empty() ? "" : " by the client ", client, index);
   }
-  tell_emptied(now_us);
+  report_flushes(now_us);
 }
 
-// The first time at once. Tests of programs do it again and again.
-void EventWatch::tell_emptied(uint64_t now_us) {
-  if (emptied_ == 0 || (emptied_told_us_ != 0 && now_us < emptied_told_us_ + kAgainUs)) return;
-  emptied_told_us_ = now_us;
-  tell_(Severity::kWarning, "data",
-        fmt::format("{}{}.", emptied_how_,
-                    emptied_ == 1 ? "" : fmt::format(", the first of {}", emptied_)));
-  emptied_ = 0;
+// Reports the first flush at once, then rate-limits: test suites of applications flush constantly.
+void EventWatch::report_flushes(uint64_t now_us) {
+  if (flush_count_ == 0 || (flush_reported_us_ != 0 && now_us < flush_reported_us_ + kRepeatIntervalUs)) return;
+  flush_reported_us_ = now_us;
+  report_(Severity::kWarning, "data",
+        fmt::format("{}{}.", first_flush_text_,
+                    flush_count_ == 1 ? "" : fmt::format(", the first of {}", flush_count_)));
+  flush_count_ = 0;
 }
 
 // The member itself has lost its events, because it has restarted itself. A difference that is
 // older than what this node knows of the member is no news.
-void EventWatch::see_members(const ClusterStatus& cluster) {
+void EventWatch::on_members(const ClusterStatus& cluster) {
   for (const MemberStatus& member : cluster.members) {
-    if (!member.told || member.id == cluster.self) continue;
-    const uint64_t differed_s = member.told->differed_s;
+    if (!member.report || member.id == cluster.self) continue;
+    const uint64_t differed_s = member.report->differed_s;
     uint64_t& known = differed_s_.try_emplace(member.id, differed_s).first->second;
     if (std::exchange(known, differed_s) == differed_s || differed_s == 0) continue;
-    tell_(Severity::kError, "data",
+    report_(Severity::kError, "data",
           fmt::format(
               "The data of n{0} differed from the others'. n{0} discards them, and gets those "
               "of the leader. What was read from n{0} before may have been wrong. Its own "

@@ -30,42 +30,42 @@ std::string count(size_t number, bool first_word) {
   return word;
 }
 
-bool votes(const ClusterStatus& facts, uint64_t id) {
-  const auto member = std::ranges::find(facts.members, id, &MemberStatus::id);
-  return member != facts.members.end() && member->role != MemberRole::kLearner;
+bool votes(const ClusterStatus& cluster, uint64_t id) {
+  const auto member = std::ranges::find(cluster.members, id, &MemberStatus::id);
+  return member != cluster.members.end() && member->role != MemberRole::kLearner;
 }
 
 // The voters, and which of them answer.
 struct Quorum {
-  explicit Quorum(const ClusterStatus& facts) {
-    for (const MemberStatus& member : facts.members) {
+  explicit Quorum(const ClusterStatus& cluster) {
+    for (const MemberStatus& member : cluster.members) {
       if (!member.answers) silent.push_back(&member);
       if (member.role == MemberRole::kLearner) continue;
       ++voters;
       if (!member.answers) continue;
       ++answering;
-      if (!member.told || !member.told->disk_full) ++storing;
+      if (!member.report || !member.report->disk_full) ++writable;
     }
   }
   size_t majority() const { return voters / 2 + 1; }
-  bool there() const { return answering >= majority(); }
+  bool exists() const { return answering >= majority(); }
 
   size_t voters = 0;
   size_t answering = 0;
-  size_t storing = 0;                      // of those that answer: they have room for writes
+  size_t writable = 0;                      // responding voters whose disk is not full
   std::vector<const MemberStatus*> silent;  // learners, too
 };
 
 // How many nodes may be taken down, whichever they are. `found`: the findings about the members.
-size_t spare_nodes(const ClusterStatus& facts, const Quorum& quorum,
+size_t spare_nodes(const ClusterStatus& cluster, const Quorum& quorum,
                    const std::vector<Finding>& found) {
   constexpr std::array<std::string_view, 5> kWaitFor = {"disk-hangs", "loading", "repairing",
                                                         "behind", "link"};
   for (const Finding& finding : found) {
-    if (finding.node != 0 && !votes(facts, finding.node)) continue;
+    if (finding.node != 0 && !votes(cluster, finding.node)) continue;
     if (std::ranges::find(kWaitFor, finding.rule) != kWaitFor.end()) return 0;
   }
-  return quorum.storing - std::min(quorum.storing, quorum.majority());
+  return quorum.writable - std::min(quorum.writable, quorum.majority());
 }
 
 // "n3 has not answered for 12 s": the time is that of the member that was heard last.
@@ -77,13 +77,13 @@ std::string silence(const std::vector<const MemberStatus*>& silent) {
                      silence_text(shortest_us), error.empty() ? "" : fmt::format(" ({})", error));
 }
 
-std::string no_service(const ClusterStatus& facts) {
-  return fmt::format("Nothing can be read or written through {}.", node_name(facts.self));
+std::string no_service(const ClusterStatus& cluster) {
+  return fmt::format("Nothing can be read or written through {}.", node_name(cluster.self));
 }
 
 // Without a quorum no member can be replaced, so the usual advice for a lost directory fails.
 // `voters`: those that do not answer. Nothing if none of them has lost its data.
-std::optional<Finding> lost_data(const ClusterStatus& facts, const Quorum& quorum,
+std::optional<Finding> lost_data(const ClusterStatus& cluster, const Quorum& quorum,
                                  const std::vector<const MemberStatus*>& voters) {
   std::vector<const MemberStatus*> lost;
   std::vector<const MemberStatus*> silent;
@@ -92,109 +92,110 @@ std::optional<Finding> lost_data(const ClusterStatus& facts, const Quorum& quoru
   const bool one = lost.size() == 1;
   return Finding{
       Severity::kError, "lost-data", 0,
-      fmt::format("No majority: {} {}{}. {}", names(lost),
+      fmt::format("No quorum: {} {}{}. {}", names(lost),
                   one ? "has lost its data directory" : "have lost their data directories",
-                  silent.empty() ? "" : ", and " + silence(silent), no_service(facts)),
+                  silent.empty() ? "" : ", and " + silence(silent), no_service(cluster)),
       fmt::format(
           "{}If the original directory of {}{} still exists, start the node with it. Only if "
           "a majority is permanently lost: raftkv-server --force_new_cluster on {}, which "
           "can lose acknowledged writes (docs/operating/recovery.md).",
           silent.empty() ? "" : fmt::format("Start {}. ", names(silent)), one ? "" : "one of ",
-          names(lost), quorum.answering == 1 ? node_name(facts.self) : "one remaining node")};
+          names(lost), quorum.answering == 1 ? node_name(cluster.self) : "one remaining node")};
 }
 
-Finding no_majority(const ClusterStatus& facts, const Quorum& quorum) {
-  const std::string effect = no_service(facts);
+Finding no_quorum(const ClusterStatus& cluster, const Quorum& quorum) {
+  const std::string effect = no_service(cluster);
   const size_t missing = quorum.majority() - quorum.answering;
   std::vector<const MemberStatus*> voters = quorum.silent;
   std::erase_if(voters, [](const MemberStatus* m) { return m->role == MemberRole::kLearner; });
   // A voter that runs has to be repaired. A forced new cluster beside it would split the data.
   for (const MemberStatus* voter : voters) {
-    if (has_lost_data(*voter) || waiting_replacement(facts, *voter)) continue;
+    if (has_lost_data(*voter) || waiting_replacement(cluster, *voter)) continue;
     if (auto cause = known_cause(*voter)) {
       cause->severity = Severity::kError;
-      cause->what = fmt::format("No majority: {} {}", cause->what, effect);
+      cause->what = fmt::format("No quorum: {} {}", cause->what, effect);
       return *cause;
     }
   }
-  if (auto lost = lost_data(facts, quorum, voters)) return *lost;
+  if (auto lost = lost_data(cluster, quorum, voters)) return *lost;
   const std::string who = missing == voters.size()
                               ? names(voters)
                               : fmt::format("{} of {}", count(missing, false), names(voters));
   return {Severity::kError, "majority", 0,
-          fmt::format("No majority: {}. {}", silence(voters), effect),
+          fmt::format("No quorum: {}. {}", silence(voters), effect),
           fmt::format("Start {}, or fix the network between the nodes. Only if a majority is "
                       "permanently lost: raftkv-server --force_new_cluster, which can lose "
                       "acknowledged writes (docs/operating/recovery.md).",
                       who)};
 }
 
-// Other members follow a leader that this node does not hear. Nothing if there is none.
-std::optional<Finding> cut_off(const ClusterStatus& facts) {
-  if (facts.leader != 0 || facts.leaderless_us < kElectionUs) return std::nullopt;
-  const auto follows = [&facts](const MemberStatus& member) {
-    return member.id != facts.self && member.answers && member.told && member.told->leader != 0;
+// Detects a partition: other members follow a leader that this node can't reach. Nothing if there
+// is none.
+std::optional<Finding> cut_off(const ClusterStatus& cluster) {
+  if (cluster.leader != 0 || cluster.leaderless_us < kElectionUs) return std::nullopt;
+  const auto follows = [&cluster](const MemberStatus& member) {
+    return member.id != cluster.self && member.answers && member.report && member.report->leader != 0;
   };
-  const auto follower = std::ranges::find_if(facts.members, follows);
-  if (follower == facts.members.end()) return std::nullopt;
-  const std::string self = node_name(facts.self);
-  const std::string leader = node_name(follower->told->leader);
+  const auto follower = std::ranges::find_if(cluster.members, follows);
+  if (follower == cluster.members.end()) return std::nullopt;
+  const std::string self = node_name(cluster.self);
+  const std::string leader = node_name(follower->report->leader);
   return Finding{
-      Severity::kWarning, "cut-off", facts.self,
+      Severity::kWarning, "cut-off", cluster.self,
       fmt::format("{} has not heard the leader, {}, for {}. Nothing can be read or "
                   "written through {}.",
-                  self, leader, duration_text(facts.leaderless_us), self),
-      fmt::format("Fix the network between {} and {}. The other nodes go on.", self, leader)};
+                  self, leader, duration_text(cluster.leaderless_us), self),
+      fmt::format("Fix the network between {} and {}. The other nodes keep serving.", self, leader)};
 }
 
-// The leader answers, and its writes do not get through.
-std::optional<Finding> waiting_writes(const ClusterStatus& facts) {
-  const auto leader = std::ranges::find(facts.members, facts.leader, &MemberStatus::id);
-  if (leader == facts.members.end() || !leader->told || leader->told->leader != facts.leader) {
+// Detects a leader that responds, but whose writes are stalled.
+std::optional<Finding> waiting_writes(const ClusterStatus& cluster) {
+  const auto leader = std::ranges::find(cluster.members, cluster.leader, &MemberStatus::id);
+  if (leader == cluster.members.end() || !leader->report || leader->report->leader != cluster.leader) {
     return std::nullopt;
   }
-  if (leader->told->long_script) {
+  if (leader->report->long_script) {
     return Finding{
-        Severity::kError, "script", facts.leader,
+        Severity::kError, "script", cluster.leader,
         fmt::format("A script has run on {} for seconds. Nothing can be read or written.",
-                    node_name(facts.leader)),
+                    node_name(cluster.leader)),
         "SCRIPT KILL or FUNCTION KILL on that node ends the script, without an effect."};
   }
-  if (leader->told->pauses_writes) {
-    return Finding{Severity::kWarning, "paused", facts.leader,
-                   fmt::format("{} holds all writes back: a client has sent CLIENT PAUSE.",
-                               node_name(facts.leader)),
+  if (leader->report->pauses_writes) {
+    return Finding{Severity::kWarning, "paused", cluster.leader,
+                   fmt::format("{} has paused all writes: a client has sent CLIENT PAUSE.",
+                               node_name(cluster.leader)),
                    "CLIENT UNPAUSE ends that."};
   }
-  if (leader->told->write_wait_us < kWriteWaitUs) return std::nullopt;
+  if (leader->report->write_wait_us < kWriteWaitUs) return std::nullopt;
   std::vector<uint64_t> behind;
-  for (const MemberStatus& member : facts.members) {
+  for (const MemberStatus& member : cluster.members) {
     if (member.answers && member.behind.value_or(0) != 0) behind.push_back(member.id);
   }
   return Finding{
       Severity::kError, "writes", 0,
-      fmt::format("Writes do not get through: the oldest has waited for {}.",
-                  duration_text(leader->told->write_wait_us)),
+      fmt::format("Writes are stalled: the oldest has waited for {}.",
+                  duration_text(leader->report->write_wait_us)),
       behind.empty()
           ? "Look for a long command (SLOWLOG), and at the disk and the events of the leader."
           : fmt::format("{} {} not stored it: look at the disk there, and at the events.",
                         node_names(behind), behind.size() == 1 ? "has" : "have")};
 }
 
-Finding import_mode(const ClusterStatus& facts) {
+Finding import_mode(const ClusterStatus& cluster) {
   return {
       Severity::kWarning, "import", 0,
       fmt::format("The cluster is in import mode, for a migration from {}: writes get READONLY.",
-                  facts.import_source),
+                  cluster.import_source),
       "raftkv-cli migrate status shows the progress. migrate cutover or migrate abort ends it."};
 }
 
 // Removes the finding that explains why the voters elect nobody from `found`, and returns it.
-std::optional<Finding> take_cause_of_no_leader(const ClusterStatus& facts, const Quorum& quorum,
+std::optional<Finding> take_cause_of_no_leader(const ClusterStatus& cluster, const Quorum& quorum,
                                                std::vector<Finding>& found) {
-  const auto of_voter = [&facts](std::string_view rule) {
+  const auto of_voter = [&cluster](std::string_view rule) {
     return
-        [&facts, rule](const Finding& one) { return one.rule == rule && votes(facts, one.node); };
+        [&cluster, rule](const Finding& one) { return one.rule == rule && votes(cluster, one.node); };
   };
   const auto loading = static_cast<size_t>(std::ranges::count_if(found, of_voter("loading")));
   const bool all_load = loading == quorum.answering;
@@ -206,21 +207,21 @@ std::optional<Finding> take_cause_of_no_leader(const ClusterStatus& facts, const
   return cause;
 }
 
-Finding no_leader(const ClusterStatus& facts, const Quorum& quorum, std::vector<Finding>& found) {
-  const bool lasts = facts.leaderless_us >= kElectionUs;
-  if (auto cause = take_cause_of_no_leader(facts, quorum, found)) {
+Finding no_leader(const ClusterStatus& cluster, const Quorum& quorum, std::vector<Finding>& found) {
+  const bool lasts = cluster.leaderless_us >= kElectionUs;
+  if (auto cause = take_cause_of_no_leader(cluster, quorum, found)) {
     if (lasts) cause->severity = Severity::kError;
     cause->what += " There is no leader, so nothing can be read or written.";
     return *cause;
   }
   if (!lasts) {
     return {Severity::kWarning, "leader", 0, "The nodes are electing a leader.",
-            "Nothing is to be done: that takes about a second."};
+            "No action is needed: that takes about a second."};
   }
   return {
       Severity::kError, "leader", 0,
-      fmt::format("No leader for {}, although a majority answers. Nothing can be read or written.",
-                  duration_text(facts.leaderless_us)),
+      fmt::format("No leader for {}, although a quorum responds. Nothing can be read or written.",
+                  duration_text(cluster.leaderless_us)),
       "Look at the events and logs of the nodes: the network may lose what they send."};
 }
 
@@ -229,13 +230,13 @@ std::string may_fail(size_t spare) {
   return fmt::format("{} more may be taken down.", count(spare, true));
 }
 
-// Of a cluster that has a leader and a quorum.
-std::string standing(const ClusterStatus& facts, const Quorum& quorum, size_t spare) {
-  if (facts.members.size() == 1) {
-    return fmt::format("{} serves alone, and may not be taken down.", node_name(facts.self));
+// Summarizes a cluster that has a leader and a quorum.
+std::string summary_text(const ClusterStatus& cluster, const Quorum& quorum, size_t spare) {
+  if (cluster.members.size() == 1) {
+    return fmt::format("{} serves alone, and may not be taken down.", node_name(cluster.self));
   }
-  return fmt::format("{} leads, {} of {} {} answer. {}", node_name(facts.leader), quorum.answering,
-                     quorum.voters, quorum.voters == facts.members.size() ? "nodes" : "voters",
+  return fmt::format("{} leads, {} of {} {} answer. {}", node_name(cluster.leader), quorum.answering,
+                     quorum.voters, quorum.voters == cluster.members.size() ? "nodes" : "voters",
                      quorum.answering < quorum.voters
                          ? may_fail(spare)
                          : fmt::format("{} may be taken down.", count(spare, true)));
@@ -243,59 +244,59 @@ std::string standing(const ClusterStatus& facts, const Quorum& quorum, size_t sp
 
 // One finding for each member that does not answer. Learners come first, because a voter that is
 // being replaced is expected to be down, and the replacement waits for the learner.
-std::vector<Finding> missing_members(const ClusterStatus& facts, const Quorum& quorum) {
+std::vector<Finding> missing_members(const ClusterStatus& cluster, const Quorum& quorum) {
   std::vector<Finding> found;
   for (const MemberStatus* member : quorum.silent) {
-    auto cause = waiting_replacement(facts, *member);
+    auto cause = waiting_replacement(cluster, *member);
     if (!cause) cause = known_cause(*member);
-    found.push_back(cause.value_or(silent_member(facts, *member)));
+    found.push_back(cause.value_or(silent_member(cluster, *member)));
   }
-  std::ranges::stable_sort(found, {}, [&facts](const Finding& one) {
-    return std::pair(one.rule == "silent", votes(facts, one.node));
+  std::ranges::stable_sort(found, {}, [&cluster](const Finding& one) {
+    return std::pair(one.rule == "silent", votes(cluster, one.node));
   });
   return found;
 }
 
 // Nothing if this node has a leader, and that has a quorum.
-std::optional<Finding> outage(const ClusterStatus& facts, const Quorum& quorum,
+std::optional<Finding> outage(const ClusterStatus& cluster, const Quorum& quorum,
                               std::vector<Finding>& found) {
-  if (auto self = cut_off(facts)) return self;
-  if (!quorum.there()) return no_majority(facts, quorum);
-  if (facts.leader == 0) return no_leader(facts, quorum, found);
+  if (auto self = cut_off(cluster)) return self;
+  if (!quorum.exists()) return no_quorum(cluster, quorum);
+  if (cluster.leader == 0) return no_leader(cluster, quorum, found);
   return std::nullopt;
 }
 
-Finding unfounded(const ClusterStatus& facts) {
+Finding unfounded(const ClusterStatus& cluster) {
   std::vector<uint64_t> down;
-  for (const MemberStatus& member : facts.members) {
+  for (const MemberStatus& member : cluster.members) {
     if (is_down(member)) down.push_back(member.id);
   }
   return {
-      Severity::kError, "founding", facts.self,
-      fmt::format("{} has no cluster yet: it waits for {}.", node_name(facts.self),
-                  facts.awaited_founders),
+      Severity::kError, "founding", cluster.self,
+      fmt::format("{} has no cluster yet: it waits for {}.", node_name(cluster.self),
+                  cluster.awaited_founders),
       fmt::format("{}A new cluster needs all nodes in --cluster to run, with the same list. If "
                   "the cluster exists already, use --join and raftkv-cli members add or replace.",
                   down.empty() ? "" : fmt::format("Start {}. ", node_names(down)))};
 }
 
 // Nothing if this node belongs to the cluster.
-std::optional<Finding> outside_of_cluster(const ClusterStatus& facts) {
-  if (!facts.awaited_founders.empty()) return unfounded(facts);
-  if (!facts.application.what.empty()) {
-    return Finding{Severity::kError, "no-id", facts.self,
-                   fmt::format("{}.", facts.application.what), facts.application.advice};
+std::optional<Finding> outside_of_cluster(const ClusterStatus& cluster) {
+  if (!cluster.awaited_founders.empty()) return unfounded(cluster);
+  if (!cluster.enrollment.what.empty()) {
+    return Finding{Severity::kError, "no-id", cluster.self,
+                   fmt::format("{}.", cluster.enrollment.what), cluster.enrollment.advice};
   }
-  if (facts.belonging == MembershipState::kWaiting) {
-    return Finding{Severity::kWarning, "waiting", facts.self,
-                   fmt::format("{} waits to be added to a cluster.", node_name(facts.self)),
+  if (cluster.own_state == MembershipState::kWaiting) {
+    return Finding{Severity::kWarning, "waiting", cluster.self,
+                   fmt::format("{} waits to be added to a cluster.", node_name(cluster.self)),
                    "Run raftkv-cli members add; this node's log has the whole line. If that was "
                    "done, the leader can't reach this node's peer port."};
   }
-  if (facts.belonging == MembershipState::kRemoved) {
+  if (cluster.own_state == MembershipState::kRemoved) {
     return Finding{
-        Severity::kError, "removed", facts.self,
-        fmt::format("{} is not a member of the cluster any more.", node_name(facts.self)),
+        Severity::kError, "removed", cluster.self,
+        fmt::format("{} is not a member of the cluster any more.", node_name(cluster.self)),
         "Stop it, and delete its data directory. A new node needs a new id."};
   }
   return std::nullopt;
@@ -303,25 +304,25 @@ std::optional<Finding> outside_of_cluster(const ClusterStatus& facts) {
 
 }  // namespace
 
-std::vector<Finding> findings(const ClusterStatus& facts) {
-  if (auto alone = outside_of_cluster(facts)) return {std::move(*alone)};
+std::vector<Finding> findings(const ClusterStatus& cluster) {
+  if (auto alone = outside_of_cluster(cluster)) return {std::move(*alone)};
   std::vector<Finding> all;
-  if (auto writes = waiting_writes(facts)) all.push_back(std::move(*writes));
-  for (const MemberStatus& member : facts.members) judge_member(facts, member, all);
-  compare_members(facts, all);
-  if (!facts.import_source.empty()) all.push_back(import_mode(facts));
-  const Quorum quorum(facts);
-  const size_t spare = spare_nodes(facts, quorum, all);
-  const std::optional<Finding> lack = outage(facts, quorum, all);
-  const std::vector<Finding> first = lack ? std::vector{*lack} : missing_members(facts, quorum);
+  if (auto writes = waiting_writes(cluster)) all.push_back(std::move(*writes));
+  for (const MemberStatus& member : cluster.members) diagnose_member(cluster, member, all);
+  compare_members(cluster, all);
+  if (!cluster.import_source.empty()) all.push_back(import_mode(cluster));
+  const Quorum quorum(cluster);
+  const size_t spare = spare_nodes(cluster, quorum, all);
+  const std::optional<Finding> lack = outage(cluster, quorum, all);
+  const std::vector<Finding> first = lack ? std::vector{*lack} : missing_members(cluster, quorum);
   all.insert(all.begin(), first.begin(), first.end());
   std::ranges::stable_sort(all, std::ranges::greater(), &Finding::severity);
   if (all.empty() || all.front().severity < Severity::kWarning) {
     all.insert(all.begin(),
-               {Severity::kGood, "well", 0, "All is well: " + standing(facts, quorum, spare)});
+               {Severity::kGood, "well", 0, "All is well: " + summary_text(cluster, quorum, spare)});
   } else if (!lack && all.front().severity == Severity::kWarning) {
     // A warning may stay for months. After an error, the text must not suggest taking a node down.
-    all.front().what += " " + standing(facts, quorum, spare);
+    all.front().what += " " + summary_text(cluster, quorum, spare);
   }
   return all;
 }

@@ -1,6 +1,6 @@
-// Findings about a cluster, for its operator: whether all is well and, if not, what to do. They are
-// computed from facts by one function, for the page, for /readyz?verbose and, by RAFT.FINDINGS, for
-// raftkv-cli.
+// Findings about a cluster, for its operator: whether all is well and, if not, what to do. One pure
+// function computes them from a ClusterStatus, for the page, for /readyz?verbose and, by
+// RAFT.FINDINGS, for raftkv-cli.
 #pragma once
 
 #include <cstdint>
@@ -22,18 +22,18 @@ struct MemberStatus {
   std::string peer_address{};
   std::string name{};  // of a node with --node_name
   bool answers = true;
-  uint64_t silent_us = 0;            // since it was heard last, or else was added
+  uint64_t silent_us = 0;            // since its last report, or since it was added
   std::string last_error{};          // why there is no connection to it
   std::optional<uint64_t> behind{};  // entries, as the leader knows it
   uint64_t behind_s = 0;             // for how long it has lacked the first of these
   int64_t clock_us = 0;              // how far its clock is ahead of this node's
-  std::optional<NodeReport> told{};   // its newest report about itself
+  std::optional<NodeReport> report{};   // its newest report about itself
 };
 
 // The cluster as one node sees it.
 struct ClusterStatus {
   uint64_t self = 0;
-  MembershipState belonging = MembershipState::kVoter;
+  MembershipState own_state = MembershipState::kVoter;
   uint64_t leader = 0;                 // 0: none is known
   uint64_t leaderless_us = 0;          // for how long
   bool changing = false;               // the members are being changed
@@ -43,7 +43,7 @@ struct ClusterStatus {
   std::vector<MemberStatus> members{};  // by id, this node included
   size_t listed_nodes = 0;         // in this node's --cluster; known only if it is the sole member
   std::string awaited_founders{};  // ProcessStatus::awaited_founders
-  ApplicationStats application{};
+  EnrollmentStatus enrollment{};
   VersionStatus versions{};
   std::optional<uint64_t> backup_age_s{};  // nothing: there was no backup
   std::string import_source{};             // empty unless the cluster is in import mode
@@ -52,6 +52,6 @@ struct ClusterStatus {
 // The most severe finding comes first, and there is always at least one. The first says whether all
 // is well. Unless it is an error, it also names the leader, and says whether a node may be taken
 // down. Where the cause of a problem is known, its symptoms have no findings of their own.
-std::vector<Finding> findings(const ClusterStatus& facts);
+std::vector<Finding> findings(const ClusterStatus& cluster);
 
 }  // namespace raftkv::server

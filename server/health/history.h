@@ -7,7 +7,7 @@
 
 namespace raftkv::server {
 
-// As this node knew it. Times are 0 if there was nothing to measure.
+// One second, as this node saw it. Times are 0 if there was nothing to measure.
 struct Sample {
   uint64_t second = 0;     // Unix time
   uint64_t leader = 0;     // 0: none

@@ -1,4 +1,4 @@
-// Findings about one member, from the facts that it reports.
+// Findings about one member, from its own report.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -16,7 +16,7 @@ constexpr uint64_t kBehindMax = 100'000;
 // A lag of this duration is more than a pause, even if only a few entries are missing.
 constexpr uint64_t kBehindSecondsMax = 10;
 constexpr uint64_t kLowDiskBytes = uint64_t{1} << 30;
-// Each write waits for the syncs of a majority. A disk that is made for that needs a tenth of it.
+// Each write waits for the fsyncs of a quorum. A suitable disk needs a tenth of this.
 constexpr uint64_t kSlowSyncUs = 20'000;
 // A log of this many times the size that triggers a snapshot means that snapshots are missing. The
 // log may exceed that size for a while, because it is kept for new members.
@@ -24,85 +24,84 @@ constexpr uint64_t kLogTimesMax = 4;
 constexpr uint64_t kLogBytesMin = uint64_t{4} << 30;
 // How long the cause of a difference is worth looking for.
 constexpr uint64_t kDifferedSeconds = 7 * 86'400;
-// Automatic renewal usually begins 30 days before the end, so by then it has failed for long.
+// Automatic renewal usually begins 30 days before expiry, so by then it has failed for long.
 constexpr uint64_t kExpiryWarningSeconds = 14 * 86'400;
 
-// More than nine tenths of a limit; 0: there is none.
-bool nearly(uint64_t value, uint64_t limit) {
+// True if `value` exceeds 90 % of `limit`; a `limit` of 0 means none.
+bool is_near_limit(uint64_t value, uint64_t limit) {
   return limit != 0 && value > limit / 10 * 9;
 }
 
-void judge_disk(bool leads, const std::string& who, const NodeReport& told, uint64_t id,
+void diagnose_disk(bool leads, const std::string& who, const NodeReport& report, uint64_t id,
                 std::vector<Finding>& all) {
-  if (told.disk_full) {
+  if (report.disk_full) {
     all.push_back({leads ? Severity::kError : Severity::kWarning, "disk-full", id,
                    fmt::format("The disk of {} is full or nearly so{}.", who,
                                leads ? ": writes are refused" : ""),
-                   "Make room there; the node goes on by itself."});
-  } else if (told.free_bytes != 0 && told.free_bytes < kLowDiskBytes) {
+                   "Free some disk space; the node then resumes by itself."});
+  } else if (report.free_bytes != 0 && report.free_bytes < kLowDiskBytes) {
     all.push_back({Severity::kWarning, "disk-space", id,
-                   fmt::format("{} has {} left on its disk.", who, human_bytes(told.free_bytes)),
-                   "Make room there, before writes are refused."});
+                   fmt::format("{} has {} left on its disk.", who, human_bytes(report.free_bytes)),
+                   "Free some disk space before writes are refused."});
   }
-  if (told.sync_minute_p99_us > kSlowSyncUs) {
+  if (report.sync_minute_p99_us > kSlowSyncUs) {
     all.push_back({Severity::kNote, "disk-slow", id,
-                   fmt::format("The disk of {} is slow: one sync of a hundred takes {} ms or more.",
-                               who, told.sync_minute_p99_us / 1000),
-                   "Each write waits for a majority of the disks. A disk for RaftKV alone, an SSD, "
-                   "needs a few milliseconds."});
+                   fmt::format("The disk of {} is slow: its p99 fsync latency is {} ms.",
+                               who, report.sync_minute_p99_us / 1000),
+                   "Each write waits for the fsyncs of a quorum. A dedicated SSD takes a few milliseconds."});
   }
 }
 
-void judge_snapshots(const std::string& who, const NodeReport& told, uint64_t id,
+void diagnose_snapshots(const std::string& who, const NodeReport& report, uint64_t id,
                      std::vector<Finding>& all) {
-  if (!told.snapshot_error.empty()) {
+  if (!report.snapshot_error.empty()) {
     all.push_back({Severity::kWarning, "snapshot", id,
-                   fmt::format("The last snapshot of {} failed: {}.", who, told.snapshot_error),
+                   fmt::format("The last snapshot of {} failed: {}.", who, report.snapshot_error),
                    "The node tries again by itself. Until that succeeds its log grows."});
-  } else if (told.log_bytes > kLogBytesMin &&
-             told.log_bytes / kLogTimesMax > told.snapshot_log_bytes) {
+  } else if (report.log_bytes > kLogBytesMin &&
+             report.log_bytes / kLogTimesMax > report.snapshot_log_bytes) {
     all.push_back({Severity::kWarning, "snapshot", id,
                    fmt::format("{} has taken no snapshot for long: its log has {}, and a start "
                                "takes as long as reading that.",
-                               who, human_bytes(told.log_bytes)),
+                               who, human_bytes(report.log_bytes)),
                    fmt::format("raftkv-cli snapshot --node {}", id)});
   }
 }
 
-void judge_process(const std::string& who, const NodeReport& told, uint64_t id,
+void diagnose_process(const std::string& who, const NodeReport& report, uint64_t id,
                    std::vector<Finding>& all) {
-  if (!told.reload_error.empty()) {
+  if (!report.reload_error.empty()) {
     all.push_back({Severity::kWarning, "reload", id,
-                   fmt::format("{} has refused a reload: {}.", who, told.reload_error),
+                   fmt::format("{} has refused a reload: {}.", who, report.reload_error),
                    "Correct the file and reload again. Until then a restart may fail."});
   }
-  if (nearly(told.resident_bytes, told.usable_bytes)) {
+  if (is_near_limit(report.resident_bytes, report.usable_bytes)) {
     all.push_back(
         {Severity::kWarning, "process-memory", id,
          fmt::format("The process of {} takes {} of the {} of memory that it may use. "
-                     "The system ends a process that wants more.",
-                     who, human_bytes(told.resident_bytes), human_bytes(told.usable_bytes)),
+                     "The kernel kills a process that needs more.",
+                     who, human_bytes(report.resident_bytes), human_bytes(report.usable_bytes)),
          "Give the machine more memory, or delete data and lower maxmemory."});
   }
-  if (nearly(told.clients, clients_max(told))) {
+  if (is_near_limit(report.clients, clients_max(report))) {
     all.push_back(
         {Severity::kWarning, "clients", id,
-         fmt::format("{} has {} connections of at most {}.", who, told.clients, clients_max(told)),
+         fmt::format("{} has {} connections of at most {}.", who, report.clients, clients_max(report)),
          "Look for clients that do not close theirs (CLIENT LIST), or raise maxclients."});
   }
 }
 
-void judge_certificate(uint64_t now_s, const std::string& who, const NodeReport& told, uint64_t id,
+void diagnose_certificate(uint64_t now_s, const std::string& who, const NodeReport& report, uint64_t id,
                        std::vector<Finding>& all) {
-  if (!told.tls_error.empty()) {
+  if (!report.tls_error.empty()) {
     all.push_back({Severity::kWarning, "tls-files", id,
-                   fmt::format("{} can't use its files for TLS: {}.", who, told.tls_error),
-                   "It goes on with the previous ones. Repair the files before it restarts."});
+                   fmt::format("{} can't use its files for TLS: {}.", who, report.tls_error),
+                   "It keeps using the previous ones. Repair the files before it restarts."});
   }
-  if (told.tls_expiry_s == 0 || told.tls_expiry_s > now_s + kExpiryWarningSeconds) return;
-  const bool expired = told.tls_expiry_s <= now_s;
+  if (report.tls_expiry_s == 0 || report.tls_expiry_s > now_s + kExpiryWarningSeconds) return;
+  const bool expired = report.tls_expiry_s <= now_s;
   const std::string time =
-      duration_text((expired ? now_s - told.tls_expiry_s : told.tls_expiry_s - now_s) * 1'000'000);
+      duration_text((expired ? now_s - report.tls_expiry_s : report.tls_expiry_s - now_s) * 1'000'000);
   all.push_back({expired ? Severity::kError : Severity::kWarning, "certificate", id,
                  expired ? fmt::format("The certificate of {} expired {} ago, so clients refuse "
                                        "to connect.",
@@ -120,39 +119,38 @@ std::string distance_text(const MemberStatus& member) {
 
 }  // namespace
 
-uint64_t clients_max(const NodeReport& told) {
-  const auto most = told.settings.find("maxclients");
-  return most == told.settings.end() ? 0 : std::strtoull(most->second.c_str(), nullptr, 10);
+uint64_t clients_max(const NodeReport& report) {
+  const auto most = report.settings.find("maxclients");
+  return most == report.settings.end() ? 0 : std::strtoull(most->second.c_str(), nullptr, 10);
 }
 
-void judge_member(const ClusterStatus& facts, const MemberStatus& member, std::vector<Finding>& all) {
+void diagnose_member(const ClusterStatus& cluster, const MemberStatus& member, std::vector<Finding>& all) {
   if (!member.answers) return;
   const std::string who = node_name(member.id);
   if (auto disk = hanging_disk(member)) {
     all.push_back(std::move(*disk));
-  } else if (member.told && member.told->loading) {
+  } else if (member.report && member.report->loading) {
     all.push_back({Severity::kWarning, "loading", member.id,
                    fmt::format("{} is loading its data.", who),
-                   "Wait with other nodes until it is done."});
-  } else if (member.told && member.told->repairing) {
+                   "Take no other node down until it is done."});
+  } else if (member.report && member.report->repairing) {
     all.push_back(
         {Severity::kWarning, "repairing", member.id,
-         fmt::format("{} gets its data back from the others, and can't lead until then.", who),
+         fmt::format("{} is recovering its data from the others, and can't lead until then.", who),
          "Take no other node down meanwhile."});
   } else if (member.behind.value_or(0) > kBehindMax || member.behind_s > kBehindSecondsMax) {
     all.push_back({Severity::kWarning, "behind", member.id,
                    fmt::format("{} is {} behind.", who, distance_text(member)),
-                   "Wait with other nodes until it has caught up. If it does not, its disk, its "
-                   "processor or its network is too slow for the writes."});
+                   "Take no other node down until it has caught up. If it does not, its disk, CPU or network is too slow for the writes."});
   }
-  if (!member.told) return;
-  const NodeReport& told = *member.told;
-  judge_disk(member.id == facts.leader, who, told, member.id, all);
-  judge_snapshots(who, told, member.id, all);
-  judge_process(who, told, member.id, all);
-  judge_certificate(facts.now_s, who, told, member.id, all);
-  if (told.differed_s != 0 && facts.now_s < told.differed_s + kDifferedSeconds) {
-    const uint64_t ago_s = facts.now_s - std::min(facts.now_s, told.differed_s);
+  if (!member.report) return;
+  const NodeReport& report = *member.report;
+  diagnose_disk(member.id == cluster.leader, who, report, member.id, all);
+  diagnose_snapshots(who, report, member.id, all);
+  diagnose_process(who, report, member.id, all);
+  diagnose_certificate(cluster.now_s, who, report, member.id, all);
+  if (report.differed_s != 0 && cluster.now_s < report.differed_s + kDifferedSeconds) {
+    const uint64_t ago_s = cluster.now_s - std::min(cluster.now_s, report.differed_s);
     all.push_back(
         {Severity::kNote, "differed", member.id,
          fmt::format("The data of {} differed from the others' {} ago, and were replaced.", who,

@@ -12,8 +12,8 @@ namespace raftkv::server {
 
 namespace {
 
-// Members send their facts twice a second. One that was silent for less time is heard by this node.
-constexpr uint64_t kHeardUs = 1'500'000;
+// Members report twice a second. One that was silent for less than this is reachable from here.
+constexpr uint64_t kRecentReportUs = 1'500'000;
 // Below the default of --disk_stall_ms, so that the cause is known when a leader steps down.
 constexpr uint64_t kDiskHangsUs = 1'500'000;
 
@@ -35,7 +35,7 @@ std::optional<Finding> failed_handshake(const MemberStatus& member) {
 }
 
 // The id of another node that answers at the member's address; 0 if there is none.
-uint64_t node_in_place_of(const MemberStatus& member) {
+uint64_t node_at_address_of(const MemberStatus& member) {
   constexpr std::string_view kRefusal = "it refuses us: this is node ";
   const std::string& error = member.last_error;
   uint64_t id = 0;
@@ -45,12 +45,12 @@ uint64_t node_in_place_of(const MemberStatus& member) {
   return id;
 }
 
-std::string advice_on_silence(const ClusterStatus& facts, const MemberStatus& member) {
+std::string advice_on_silence(const ClusterStatus& cluster, const MemberStatus& member) {
   const std::string who = node_name(member.id);
   const bool only_leader_misses =
-      facts.leader != 0 && facts.leader != facts.self && member.silent_us < kHeardUs;
+      cluster.leader != 0 && cluster.leader != cluster.self && member.silent_us < kRecentReportUs;
   if (only_leader_misses && !is_down(member)) {
-    return fmt::format("Fix the network between {} and {}.", who, node_name(facts.leader));
+    return fmt::format("Fix the network between {} and {}.", who, node_name(cluster.leader));
   }
   const std::string action =
       is_down(member)
@@ -61,8 +61,8 @@ std::string advice_on_silence(const ClusterStatus& facts, const MemberStatus& me
     return fmt::format("{}. Its name is {}. If its disk is lost, start it with an empty one.",
                        action, member.name);
   }
-  const auto learner = std::ranges::find(facts.members, MemberRole::kLearner, &MemberStatus::role);
-  if (learner != facts.members.end()) {
+  const auto learner = std::ranges::find(cluster.members, MemberRole::kLearner, &MemberStatus::role);
+  if (learner != cluster.members.end()) {
     return fmt::format("{}, unless {} is replacing it.", action, node_name(learner->id));
   }
   return action + ". If it is permanently lost: raftkv-cli members replace.";
@@ -80,9 +80,9 @@ bool has_lost_data(const MemberStatus& member) {
          member.last_error.contains(fmt::format("node {} has an empty data directory", member.id));
 }
 
-std::optional<Finding> waiting_replacement(const ClusterStatus& facts, const MemberStatus& member) {
-  const uint64_t id = node_in_place_of(member);
-  if (id == 0 || std::ranges::count(facts.members, id, &MemberStatus::id) != 0) return std::nullopt;
+std::optional<Finding> waiting_replacement(const ClusterStatus& cluster, const MemberStatus& member) {
+  const uint64_t id = node_at_address_of(member);
+  if (id == 0 || std::ranges::count(cluster.members, id, &MemberStatus::id) != 0) return std::nullopt;
   return Finding{
       Severity::kWarning, "replacement", member.id,
       fmt::format("{} waits at the address of {}.", node_name(id), node_name(member.id)),
@@ -92,12 +92,12 @@ std::optional<Finding> waiting_replacement(const ClusterStatus& facts, const Mem
 }
 
 std::optional<Finding> hanging_disk(const MemberStatus& member) {
-  if (!member.told || member.silent_us >= kHeardUs) return std::nullopt;
+  if (!member.report || member.silent_us >= kRecentReportUs) return std::nullopt;
   // A full disk finishes no write either, and has its own finding.
-  if (member.told->disk_wait_us < kDiskHangsUs || member.told->disk_full) return std::nullopt;
+  if (member.report->disk_wait_us < kDiskHangsUs || member.report->disk_full) return std::nullopt;
   return Finding{Severity::kWarning, "disk-hangs", member.id,
                  fmt::format("The disk of {} hangs: it has finished no write for {}.",
-                             node_name(member.id), duration_text(member.told->disk_wait_us)),
+                             node_name(member.id), duration_text(member.report->disk_wait_us)),
                  "Look at that disk (dmesg, iostat). The node continues by itself when the write "
                  "finishes."};
 }
@@ -107,15 +107,15 @@ std::optional<Finding> known_cause(const MemberStatus& member) {
   return failed_handshake(member);
 }
 
-Finding silent_member(const ClusterStatus& facts, const MemberStatus& member) {
+Finding silent_member(const ClusterStatus& cluster, const MemberStatus& member) {
   const std::string who =
       node_name(member.id) + (member.role == MemberRole::kLearner ? ", a learner," : "");
   const std::string error = member.last_error.empty() ? "" : " (" + member.last_error + ")";
-  const std::string what = member.silent_us < kHeardUs && !is_down(member)
+  const std::string what = member.silent_us < kRecentReportUs && !is_down(member)
                                ? "does not answer the leader"
                                : "has " + silence_text(member.silent_us);
   return {Severity::kWarning, "silent", member.id, fmt::format("{} {}{}.", who, what, error),
-          advice_on_silence(facts, member)};
+          advice_on_silence(cluster, member)};
 }
 
 }  // namespace raftkv::server

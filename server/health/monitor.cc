@@ -16,13 +16,13 @@ namespace raftkv::server {
 
 namespace {
 
-// Notes come twice a second. A node that stands still for a second is not called silent yet.
+// Reports come twice a second. A node that stalls for a second does not count as silent yet.
 constexpr uint64_t kSilentUs = 1'600'000;
 // A shorter limit for a member that has no connection either.
 constexpr uint64_t kLostUs = 1'200'000;
 // The leader notices within this time that a member has failed, and a member that is back connects
 // to all others within it.
-constexpr uint64_t kUnheardUs = 3'000'000;
+constexpr uint64_t kPeerUnreachableUs = 3'000'000;
 
 // A client that was refused memory tries again within this time, or gives up.
 constexpr uint64_t kLacksMemoryUs = 10'000'000;
@@ -84,8 +84,8 @@ uint64_t error_reply_count(const Stats& stats) {
   return total;
 }
 
-// The time within which 99 of 100 syncs were done, of those that came since `before`. Bucket i
-// holds those shorter than 100 us * 2^i, and within a bucket they are taken to be spread evenly.
+// Returns the p99 latency of the syncs since `before`. Bucket i holds those shorter than 100 us *
+// 2^i, and within a bucket they are taken to be spread evenly.
 uint64_t sync_p99(const std::vector<uint64_t>& counts, const std::vector<uint64_t>& before) {
   std::vector<uint64_t> news = counts;
   uint64_t all = 0;
@@ -113,32 +113,32 @@ Monitor::Monitor(Host& host, const ProcessStatus& process, std::string http, Sen
     : host_(host), process_(process), http_(std::move(http)), send_(std::move(send)) {}
 
 void Monitor::tick(uint64_t now_us) {
-  note_members(now_us_ == 0 ? host_.node.started_monotonic_us() : now_us);
+  update_members(now_us_ == 0 ? host_.node.started_monotonic_us() : now_us);
   if (now_us_ == 0) led_us_ = disk_progress_us_ = now_us;
   now_us_ = now_us;
-  look_for_leader();
+  update_caught_up();
   const uint64_t second = host_.node.wall_us() / 1'000'000;
   const bool again = std::exchange(second_, second) == second;
   if (!again) own_ = measure();
-  note_followers();
-  note_unheard();
-  note_disk_wait();
-  tell_others();
+  update_followers();
+  update_unreachable();
+  update_disk_wait();
+  broadcast_report();
   if (again) return;
   // A clock that was set back would have the page draw lines to the left.
   history_.forget_since(second);
   take_sample(second);
 }
 
-void Monitor::look_for_leader() {
+void Monitor::update_caught_up() {
   const raft::Status status = host_.cluster.raft_status();
   if (status.leader == 0) return;
   led_us_ = now_us_;
   if (caught_up_ || host_.dataset.loading()) return;
   if (status.leader == host_.cluster.self_id()) {
     target_ = status.commit;
-  } else if (const NodeReport* facts = facts_of(status.leader); facts != nullptr && target_ == 0) {
-    target_ = facts->commit;
+  } else if (const NodeReport* report = report_of(status.leader); report != nullptr && target_ == 0) {
+    target_ = report->commit;
   }
   caught_up_ = target_ != 0 && host_.dataset.applied_index() >= target_;
 }
@@ -147,7 +147,7 @@ NodeReport Monitor::measure() {
   const Stats& stats = host_.node.stats();
   const DiskStats disk = host_.persistence.disk();
   const raft::Status status = host_.cluster.raft_status();
-  NodeReport facts{
+  NodeReport report{
       .release = kRaftkvVersion,
       .http = http_,
       .uptime_s = (now_us_ - std::min(now_us_, host_.node.started_monotonic_us())) / 1'000'000,
@@ -169,7 +169,7 @@ NodeReport Monitor::measure() {
       .machine = process_.machine,
       .snapshot_error = host_.persistence.snapshot_status().error,
       .proxy_error = process_.proxy_error,
-      .clients_fit = process_.clients_fit,
+      .clients_max_by_fd_limit = process_.clients_max_by_fd_limit,
       .write_wait_us = write_wait_us(status),
       .pauses_writes = host_.services.client_pause().holds_writes(host_.node.monotonic_us()),
       .lacks_memory = lacks_memory(),
@@ -178,30 +178,30 @@ NodeReport Monitor::measure() {
       .reload_error = process_.reload_error,
       .keys = host_.dataset.databases().size()};
   if (process_.flush.index != 0) {
-    facts.flush_index = process_.flush.index;
-    facts.flush_keys = process_.flush.keys;
-    facts.flush_age_s = process_.flush.age_s;
-    facts.data_dir = process_.data_dir;
+    report.flush_index = process_.flush.index;
+    report.flush_keys = process_.flush.keys;
+    report.flush_age_s = process_.flush.age_s;
+    report.data_dir = process_.data_dir;
   }
   constexpr uint64_t kLongScriptUs = 2'000'000;
   const RunningScript* script = host_.services.running_script();
-  facts.long_script =
+  report.long_script =
       script != nullptr && host_.node.monotonic_us() >= script->since_us + kLongScriptUs;
   const std::vector<Setting> settings = host_.settings.all();
-  facts.memory_max_bytes = number_in(settings, "maxmemory");
-  facts.snapshot_log_bytes = number_in(settings, "snapshot_log_bytes");
-  facts.leader_priority = number_in(settings, "leader_priority");
-  facts.settings = shared_settings(settings);
-  facts.commands = take_rate(stats.commands_processed, commands_);
-  facts.errors = take_rate(error_reply_count(stats), errors_);
+  report.memory_max_bytes = number_in(settings, "maxmemory");
+  report.snapshot_log_bytes = number_in(settings, "snapshot_log_bytes");
+  report.leader_priority = number_in(settings, "leader_priority");
+  report.settings = shared_settings(settings);
+  report.commands = take_rate(stats.commands_processed, commands_);
+  report.errors = take_rate(error_reply_count(stats), errors_);
   const DurationHistogram replies = process_.replies.since(replies_);
-  facts.median_us = replies.quantile(0.5);
-  facts.p99_us = replies.quantile(0.99);
-  facts.sync_p99_us = sync_p99(disk.sync_histogram, syncs_);
+  report.median_us = replies.quantile(0.5);
+  report.p99_us = replies.quantile(0.99);
+  report.sync_p99_us = sync_p99(disk.sync_histogram, syncs_);
   measured_us_ = now_us_;
   replies_ = process_.replies;
   syncs_ = disk.sync_histogram;
-  return facts;
+  return report;
 }
 
 // The growth of a counter per second since the last measurement, at which it was `previous`.
@@ -214,13 +214,13 @@ uint64_t Monitor::take_rate(uint64_t counter, uint64_t& previous) const {
   return ((counter - before) * 1'000'000 + elapsed_us - 1) / elapsed_us;
 }
 
-void Monitor::note_members(uint64_t since_us) {
+void Monitor::update_members(uint64_t since_us) {
   std::erase_if(member_since_us_, [this](const auto& one) { return !is_member(one.first); });
   for (const Member& member : host_.cluster.members())
     member_since_us_.try_emplace(member.id, since_us);
 }
 
-void Monitor::note_followers() {
+void Monitor::update_followers() {
   const raft::Status status = host_.cluster.raft_status();
   own_.leader = status.leader;
   own_.followers.clear();
@@ -232,21 +232,21 @@ void Monitor::note_followers() {
   }
 }
 
-void Monitor::note_unheard() {
-  own_.unheard.clear();
+void Monitor::update_unreachable() {
+  own_.unreachable_peers.clear();
   const auto before = std::exchange(missed_since_us_, {});
-  const NodeReport* leader = facts_of(own_.leader);
+  const NodeReport* leader = report_of(own_.leader);
   if (leader == nullptr || own_.leader == host_.cluster.self_id()) return;
   for (const NodeReport::Follower& follower : leader->followers) {
-    if (facts_of(follower.id) != nullptr || !is_member(follower.id)) continue;
+    if (report_of(follower.id) != nullptr || !is_member(follower.id)) continue;
     const auto known = before.find(follower.id);
     const uint64_t since_us = known == before.end() ? now_us_ : known->second;
     missed_since_us_[follower.id] = since_us;
-    if (now_us_ - since_us >= kUnheardUs) own_.unheard.push_back(follower.id);
+    if (now_us_ - since_us >= kPeerUnreachableUs) own_.unreachable_peers.push_back(follower.id);
   }
 }
 
-void Monitor::note_disk_wait() {
+void Monitor::update_disk_wait() {
   const raft::Status status = host_.cluster.raft_status();
   const bool progressed = std::exchange(durable_index_, status.durable) != status.durable;
   if (progressed || status.durable >= status.last) disk_progress_us_ = now_us_;
@@ -285,13 +285,13 @@ uint64_t Monitor::sync_minute_p99(const std::vector<uint64_t>& histogram) {
   return sync_p99(histogram, minute_syncs_);
 }
 
-void Monitor::tell_others() {
+void Monitor::broadcast_report() {
   own_.wall_us = host_.node.wall_us();
-  const std::string note = encode_node_report(own_);
+  const std::string message = encode_node_report(own_);
   for (const Member& member : host_.cluster.members()) {
-    if (member.id != host_.cluster.self_id()) send_(member.id, note);
+    if (member.id != host_.cluster.self_id()) send_(member.id, message);
   }
-  std::erase_if(heard_, [this](const auto& one) { return !is_member(one.first); });
+  std::erase_if(received_, [this](const auto& one) { return !is_member(one.first); });
 }
 
 bool Monitor::is_member(uint64_t id) const {
@@ -299,41 +299,41 @@ bool Monitor::is_member(uint64_t id) const {
   return std::ranges::find(members, id, &Member::id) != members.end();
 }
 
-bool Monitor::hear(uint64_t from, std::string_view note, uint64_t waited_us) {
-  auto facts = decode_node_report(note);
-  if (!facts) return false;
+bool Monitor::on_side_message(uint64_t from, std::string_view message, uint64_t waited_us) {
+  auto report = decode_node_report(message);
+  if (!report) return false;
   if (!is_member(from)) return true;
-  Heard& heard = heard_[from];
-  heard.at_us = std::max(now_us_, host_.node.monotonic_us());
-  if (facts->wall_us != 0) {
-    heard.clock_us.push_back(
-        static_cast<int64_t>(facts->wall_us + waited_us - host_.node.wall_us()));
-    if (heard.clock_us.size() > kClocksKept) heard.clock_us.pop_front();
+  ReceivedReport& received = received_[from];
+  received.at_us = std::max(now_us_, host_.node.monotonic_us());
+  if (report->wall_us != 0) {
+    received.clock_us.push_back(
+        static_cast<int64_t>(report->wall_us + waited_us - host_.node.wall_us()));
+    if (received.clock_us.size() > kClocksKept) received.clock_us.pop_front();
   }
-  heard.facts = std::move(*facts);
+  received.report = std::move(*report);
   return true;
 }
 
-const NodeReport* Monitor::facts_of(uint64_t member) const {
+const NodeReport* Monitor::report_of(uint64_t member) const {
   if (member == host_.cluster.self_id()) return &own_;
-  const auto heard = heard_.find(member);
-  const bool lately = heard != heard_.end() && now_us_ < heard->second.at_us + kSilentUs;
-  return lately ? &heard->second.facts : nullptr;
+  const auto received = received_.find(member);
+  const bool lately = received != received_.end() && now_us_ < received->second.at_us + kSilentUs;
+  return lately ? &received->second.report : nullptr;
 }
 
 void Monitor::take_sample(uint64_t second) {
   Sample sample{.second = second, .leader = host_.cluster.raft_status().leader};
   for (const Member& member : host_.cluster.members()) {
-    const NodeReport* facts = facts_of(member.id);
-    if (facts == nullptr) continue;
-    sample.commands += facts->commands;
-    sample.errors += facts->errors.value_or(0);
-    sample.sync_p99_us = std::max(sample.sync_p99_us, facts->sync_p99_us);
+    const NodeReport* report = report_of(member.id);
+    if (report == nullptr) continue;
+    sample.commands += report->commands;
+    sample.errors += report->errors.value_or(0);
+    sample.sync_p99_us = std::max(sample.sync_p99_us, report->sync_p99_us);
     if (member.id != sample.leader) continue;
-    sample.median_us = facts->median_us;
-    sample.p99_us = facts->p99_us;
-    sample.commit = facts->commit;
-    for (const NodeReport::Follower& follower : facts->followers) {
+    sample.median_us = report->median_us;
+    sample.p99_us = report->p99_us;
+    sample.commit = report->commit;
+    for (const NodeReport::Follower& follower : report->followers) {
       sample.behind = std::max(sample.behind, follower.behind);
     }
   }
@@ -348,68 +348,68 @@ uint64_t Monitor::behind_s(uint64_t applied) const {
   return first == samples.end() ? 0 : samples.back().second - first->second;
 }
 
-MemberStatus Monitor::member_facts(const Member& member, const raft::Status& status) const {
-  MemberStatus facts{.id = member.id,
+MemberStatus Monitor::member_status(const Member& member, const raft::Status& status) const {
+  MemberStatus result{.id = member.id,
                     .role = member.role,
                     .address = client_endpoint(member).to_string(),
                     .peer_address = peer_endpoint(member).to_string(),
                     .name = name_of(member)};
   bool heard_by_leader = true;  // as far as this node knows
-  if (const NodeReport* leader = facts_of(status.leader)) {
+  if (const NodeReport* leader = report_of(status.leader)) {
     const auto known = std::ranges::find(leader->followers, member.id, &NodeReport::Follower::id);
     if (known != leader->followers.end()) {
-      facts.behind = known->behind;
+      result.behind = known->behind;
     } else {
       // An older release does not say whether it led already when it made this list.
       heard_by_leader = leader->leader != status.leader;
     }
   }
   if (member.id == host_.cluster.self_id()) {
-    facts.told = own_;
-    facts.told->loading = host_.dataset.loading();  // also before the first measurement
+    result.report = own_;
+    result.report->loading = host_.dataset.loading();  // also before the first measurement
     // Messages may get through in one direction only.
-    facts.answers = heard_by_leader || member.id == status.leader;
-    facts.behind_s = behind_s(own_.applied);
-    return facts;
+    result.answers = heard_by_leader || member.id == status.leader;
+    result.behind_s = behind_s(own_.applied);
+    return result;
   }
   const uint64_t now = std::max(now_us_, host_.node.monotonic_us());
-  const auto heard = heard_.find(member.id);
+  const auto received = received_.find(member.id);
   // A member that was never heard counts as silent since it was added, or this node started.
   const auto since = member_since_us_.find(member.id);
   const uint64_t added_us = since == member_since_us_.end() ? now : since->second;
-  const uint64_t last_us = heard == heard_.end() ? added_us : heard->second.at_us;
-  facts.silent_us = now - std::min(now, last_us);
-  if (heard != heard_.end()) {
-    facts.told = heard->second.facts;
-    facts.behind_s = behind_s(facts.told->applied);
-    // A note can only be delayed, so the largest difference is the most exact one.
-    const std::deque<int64_t>& clocks = heard->second.clock_us;
-    if (!clocks.empty()) facts.clock_us = std::ranges::max(clocks);
+  const uint64_t last_us = received == received_.end() ? added_us : received->second.at_us;
+  result.silent_us = now - std::min(now, last_us);
+  if (received != received_.end()) {
+    result.report = received->second.report;
+    result.behind_s = behind_s(result.report->applied);
+    // A report can only be delayed, so the largest difference is the most exact one.
+    const std::deque<int64_t>& clocks = received->second.clock_us;
+    if (!clocks.empty()) result.clock_us = std::ranges::max(clocks);
   }
   const std::vector<PeerLink>& links = process_.links;
   const auto link = std::ranges::find(links, member.id, &PeerLink::id);
   const bool connected = link != links.end() && link->connected;
-  if (link != links.end()) facts.last_error = link->last_error;
-  facts.answers = facts.silent_us < (connected ? kSilentUs : kLostUs);
-  // What counts is whether the leader hears the member: without that it stores nothing.
-  facts.answers &= heard_by_leader;
-  if (facts.behind && std::ranges::find(own_.unheard, member.id) != own_.unheard.end()) {
+  if (link != links.end()) result.last_error = link->last_error;
+  result.answers = result.silent_us < (connected ? kSilentUs : kLostUs);
+  // What matters is whether the leader reaches the member: otherwise it replicates nothing.
+  result.answers &= heard_by_leader;
+  if (result.behind && std::ranges::find(own_.unreachable_peers, member.id) != own_.unreachable_peers.end()) {
     // Only this node misses the member. What the member said last is out of date.
-    facts.answers = true;
-    facts.told.reset();
-    facts.behind_s = 0;
+    result.answers = true;
+    result.report.reset();
+    result.behind_s = 0;
   }
   const auto peer = std::ranges::find(status.peers, member.id, &raft::PeerStatus::id);
-  if (peer != status.peers.end()) facts.answers = peer->active;
-  if (member.id == status.leader) facts.answers = true;
-  return facts;
+  if (peer != status.peers.end()) result.answers = peer->active;
+  if (member.id == status.leader) result.answers = true;
+  return result;
 }
 
 ClusterStatus Monitor::cluster() const {
   const raft::Status status = host_.cluster.raft_status();
   const MembershipStatus membership = host_.cluster.membership();
-  ClusterStatus facts{.self = host_.cluster.self_id(),
-                     .belonging = membership.self,
+  ClusterStatus result{.self = host_.cluster.self_id(),
+                     .own_state = membership.self,
                      .leader = status.leader,
                      .leaderless_us = status.leader != 0 ? 0 : now_us_ - led_us_,
                      .changing = membership.joint || !membership.committed,
@@ -417,16 +417,16 @@ ClusterStatus Monitor::cluster() const {
                      .now_s = host_.node.wall_us() / 1'000'000,
                      .clock_skew_us = host_.cluster.clock_skew_us()};
   if (host_.cluster.members().size() == 1)
-    facts.listed_nodes = nodes_in_cluster_flag(host_.settings.all());
-  facts.application = process_.application;
-  facts.awaited_founders = process_.awaited_founders;
-  facts.versions = host_.cluster.versions();
-  facts.backup_age_s = process_.backup_age_s;
-  facts.import_source = host_.dataset.import_source();
+    result.listed_nodes = nodes_in_cluster_flag(host_.settings.all());
+  result.enrollment = process_.enrollment;
+  result.awaited_founders = process_.awaited_founders;
+  result.versions = host_.cluster.versions();
+  result.backup_age_s = process_.backup_age_s;
+  result.import_source = host_.dataset.import_source();
   for (const Member& member : host_.cluster.members()) {
-    facts.members.push_back(member_facts(member, status));
+    result.members.push_back(member_status(member, status));
   }
-  return facts;
+  return result;
 }
 
 }  // namespace raftkv::server

@@ -1,5 +1,5 @@
-// Gathers facts about this node and the others once a second. Sends this node's facts to the others
-// twice a second. Loop thread only.
+// The health monitor. Measures this node once a second, sends its NodeReport to the other members
+// twice a second, and collects theirs. Loop thread only.
 #pragma once
 
 #include <cstdint>
@@ -20,46 +20,46 @@ namespace raftkv::server {
 
 class Monitor {
  public:
-  using Send = std::function<void(uint64_t to, std::string note)>;
+  using Send = std::function<void(uint64_t to, std::string message)>;
 
   // `http`: NodeReport::http.
   Monitor(Host& host, const ProcessStatus& process, std::string http, Send send);
 
   // To be called twice a second, with the monotonic clock.
   void tick(uint64_t now_us);
-  // A note of another member. False if the note is not for this class.
-  bool hear(uint64_t from, std::string_view note, uint64_t waited_us = 0);
+  // Handles a side message from `from`. False if it is not a NodeReport.
+  bool on_side_message(uint64_t from, std::string_view message, uint64_t waited_us = 0);
 
   ClusterStatus cluster() const;
   const History& history() const { return history_; }
-  // What this node told the others last.
+  // The report that this node sent last.
   const NodeReport& own() const { return own_; }
-  // Whether this node has reached the commit index that it saw when it learned of a leader. Only
+  // True if this node has reached the commit index that it saw when it learned of a leader. Only
   // then are its data worth reading. This stays true, because a follower always lags a little.
   bool caught_up() const { return caught_up_; }
 
  private:
-  struct Heard {
+  struct ReceivedReport {
     uint64_t at_us = 0;  // monotonic
-    NodeReport facts;
-    std::deque<int64_t> clock_us;  // how far it seemed ahead, the last times
+    NodeReport report;
+    std::deque<int64_t> clock_us;  // recent estimates of its clock offset
   };
 
   NodeReport measure();
   uint64_t take_rate(uint64_t counter, uint64_t& previous) const;
-  void note_members(uint64_t since_us);
-  void note_followers();
-  void note_unheard();
-  void note_disk_wait();
+  void update_members(uint64_t since_us);
+  void update_followers();
+  void update_unreachable();
+  void update_disk_wait();
   uint64_t write_wait_us(const raft::Status& status);
   bool lacks_memory();
-  void tell_others();
+  void broadcast_report();
   void take_sample(uint64_t second);
-  void look_for_leader();
+  void update_caught_up();
   bool is_member(uint64_t id) const;
-  MemberStatus member_facts(const Member& member, const raft::Status& status) const;
-  // The member's recent facts; null if the member is silent.
-  const NodeReport* facts_of(uint64_t member) const;
+  MemberStatus member_status(const Member& member, const raft::Status& status) const;
+  // Returns the member's recent report; null if the member is silent.
+  const NodeReport* report_of(uint64_t member) const;
   uint64_t behind_s(uint64_t applied) const;
   uint64_t sync_minute_p99(const std::vector<uint64_t>& histogram);
 
@@ -70,10 +70,10 @@ class Monitor {
 
   History history_;
   NodeReport own_;
-  std::map<uint64_t, Heard> heard_;
+  std::map<uint64_t, ReceivedReport> received_;
   // By member: since when this node knows that it is one.
   std::map<uint64_t, uint64_t> member_since_us_;
-  // By member: since when the leader hears the member, and this node does not.
+  // By member: since when the member has been reachable for the leader, but not for this node.
   std::map<uint64_t, uint64_t> missed_since_us_;
   uint64_t second_ = 0;  // the last one that was measured
   bool caught_up_ = false;

@@ -8,12 +8,12 @@ namespace raftkv::server {
 
 namespace {
 
-constexpr auto kFactsNote = static_cast<char>(SideMessageType::kNodeFacts);
+constexpr auto kNodeReportType = static_cast<char>(SideMessageType::kNodeReport);
 constexpr size_t kTextMax = 256;
 constexpr size_t kFollowersBytesMax = size_t{16} << 10;
 constexpr size_t kSettingsBytesMax = size_t{8} << 10;
 
-enum FactTag : uint8_t {
+enum NodeReportTag : uint8_t {
   kRelease = 1,
   kHttp,
   kUptime,
@@ -42,13 +42,13 @@ enum FactTag : uint8_t {
   kMachine,
   kSnapshotError,
   kSettings,
-  kClientsFit,
+  kClientsMaxByFdLimit,
   kLeader,
   kWriteWait,
   kPausesWrites,
   kLacksMemory,
   kLongScript,
-  kUnheard,
+  kUnreachablePeers,
   kProxyError,
   kDiskWait,
   kTlsExpiry,
@@ -65,7 +65,7 @@ enum FactTag : uint8_t {
 };
 
 struct NumberField {
-  FactTag tag;
+  NodeReportTag tag;
   uint64_t NodeReport::*value;
 };
 
@@ -88,7 +88,7 @@ constexpr NumberField kNumbers[] = {
     {kLog, &NodeReport::log_bytes},
     {kSnapshotLog, &NodeReport::snapshot_log_bytes},
     {kDiffered, &NodeReport::differed_s},
-    {kClientsFit, &NodeReport::clients_fit},
+    {kClientsMaxByFdLimit, &NodeReport::clients_max_by_fd_limit},
     {kLeader, &NodeReport::leader},
     {kWriteWait, &NodeReport::write_wait_us},
     {kDiskWait, &NodeReport::disk_wait_us},
@@ -152,92 +152,92 @@ NodeReport::Settings decode_settings(std::string_view text) {
   return settings;
 }
 
-// A text of the system's may be of any length.
+// Error texts of the system can have any length.
 std::string_view shortened(const std::string& text) {
   return std::string_view(text).substr(0, kTextMax);
 }
 
 }  // namespace
 
-std::string encode_node_report(const NodeReport& facts) {
-  std::string note(1, kFactsNote);
-  put_field(note, kRelease, std::string_view(facts.release));
-  put_field(note, kHttp, std::string_view(facts.http));
+std::string encode_node_report(const NodeReport& report) {
+  std::string message(1, kNodeReportType);
+  put_field(message, kRelease, std::string_view(report.release));
+  put_field(message, kHttp, std::string_view(report.http));
   // Tags ascend.
-  const auto put_numbers = [&](FactTag first, FactTag last) {
+  const auto put_numbers = [&](NodeReportTag first, NodeReportTag last) {
     for (const NumberField& field : kNumbers) {
-      if (field.tag >= first && field.tag <= last) put_field(note, field.tag, facts.*field.value);
+      if (field.tag >= first && field.tag <= last) put_field(message, field.tag, report.*field.value);
     }
   };
   put_numbers(kUptime, kMemory);
-  put_field(note, kStillLoading, static_cast<uint8_t>(facts.loading));
-  put_field(note, kDiskFull, static_cast<uint8_t>(facts.disk_full));
+  put_field(message, kStillLoading, static_cast<uint8_t>(report.loading));
+  put_field(message, kDiskFull, static_cast<uint8_t>(report.disk_full));
   put_numbers(kCommands, kSyncP99);
-  put_field(note, kFollowers, std::string_view(encode_followers(facts.followers)));
+  put_field(message, kFollowers, std::string_view(encode_followers(report.followers)));
   put_numbers(kWall, kDiffered);
-  put_field(note, kOpen, static_cast<uint8_t>(facts.open_to_network));
-  put_field(note, kRepairing, static_cast<uint8_t>(facts.repairing));
-  put_field(note, kMachine, shortened(facts.machine));
-  put_field(note, kSnapshotError, shortened(facts.snapshot_error));
-  put_field(note, kSettings, std::string_view(encode_settings(facts.settings)));
-  put_numbers(kClientsFit, kWriteWait);
-  put_field(note, kPausesWrites, static_cast<uint8_t>(facts.pauses_writes));
-  put_field(note, kLacksMemory, static_cast<uint8_t>(facts.lacks_memory));
-  put_field(note, kLongScript, static_cast<uint8_t>(facts.long_script));
-  if (!facts.unheard.empty()) put_field(note, kUnheard, encode_ids(facts.unheard));
-  if (!facts.proxy_error.empty()) put_field(note, kProxyError, shortened(facts.proxy_error));
+  put_field(message, kOpen, static_cast<uint8_t>(report.open_to_network));
+  put_field(message, kRepairing, static_cast<uint8_t>(report.repairing));
+  put_field(message, kMachine, shortened(report.machine));
+  put_field(message, kSnapshotError, shortened(report.snapshot_error));
+  put_field(message, kSettings, std::string_view(encode_settings(report.settings)));
+  put_numbers(kClientsMaxByFdLimit, kWriteWait);
+  put_field(message, kPausesWrites, static_cast<uint8_t>(report.pauses_writes));
+  put_field(message, kLacksMemory, static_cast<uint8_t>(report.lacks_memory));
+  put_field(message, kLongScript, static_cast<uint8_t>(report.long_script));
+  if (!report.unreachable_peers.empty()) put_field(message, kUnreachablePeers, encode_ids(report.unreachable_peers));
+  if (!report.proxy_error.empty()) put_field(message, kProxyError, shortened(report.proxy_error));
   put_numbers(kDiskWait, kTlsExpiry);
-  if (!facts.tls_error.empty()) put_field(note, kTlsError, shortened(facts.tls_error));
-  if (facts.admits_operator) put_field(note, kAdmitsOperator, uint8_t{1});
-  if (!facts.reload_error.empty()) put_field(note, kReloadError, shortened(facts.reload_error));
-  if (facts.flush_index != 0) {
+  if (!report.tls_error.empty()) put_field(message, kTlsError, shortened(report.tls_error));
+  if (report.admits_operator) put_field(message, kAdmitsOperator, uint8_t{1});
+  if (!report.reload_error.empty()) put_field(message, kReloadError, shortened(report.reload_error));
+  if (report.flush_index != 0) {
     put_numbers(kFlushIndex, kFlushAge);
-    put_field(note, kDataDir, shortened(facts.data_dir));
+    put_field(message, kDataDir, shortened(report.data_dir));
   }
   put_numbers(kLeaderPriority, kLeaderPriority);
-  if (facts.keys) put_field(note, kKeyCount, *facts.keys);
-  if (facts.errors) put_field(note, kErrorRate, *facts.errors);
-  return note;
+  if (report.keys) put_field(message, kKeyCount, *report.keys);
+  if (report.errors) put_field(message, kErrorRate, *report.errors);
+  return message;
 }
 
-std::optional<NodeReport> decode_node_report(std::string_view note) {
-  if (!note.starts_with(kFactsNote)) return std::nullopt;
-  const auto fields = TaggedFields::parse(note.substr(1));
+std::optional<NodeReport> decode_node_report(std::string_view message) {
+  if (!message.starts_with(kNodeReportType)) return std::nullopt;
+  const auto fields = TaggedFields::parse(message.substr(1));
   if (!fields) return std::nullopt;
-  NodeReport facts;
-  fields->get(kRelease, kTextMax, facts.release);
-  fields->get(kHttp, kTextMax, facts.http);
-  for (const NumberField& field : kNumbers) fields->get(field.tag, facts.*field.value);
-  if (uint64_t keys = 0; fields->get(kKeyCount, keys)) facts.keys = keys;
-  if (uint64_t errors = 0; fields->get(kErrorRate, errors)) facts.errors = errors;
-  const auto flag = [&fields](FactTag tag) {
+  NodeReport report;
+  fields->get(kRelease, kTextMax, report.release);
+  fields->get(kHttp, kTextMax, report.http);
+  for (const NumberField& field : kNumbers) fields->get(field.tag, report.*field.value);
+  if (uint64_t keys = 0; fields->get(kKeyCount, keys)) report.keys = keys;
+  if (uint64_t errors = 0; fields->get(kErrorRate, errors)) report.errors = errors;
+  const auto flag = [&fields](NodeReportTag tag) {
     uint8_t value = 0;
     return fields->get(tag, value) && value != 0;
   };
-  facts.loading = flag(kStillLoading);
-  facts.disk_full = flag(kDiskFull);
-  facts.open_to_network = flag(kOpen);
-  facts.admits_operator = flag(kAdmitsOperator);
-  facts.repairing = flag(kRepairing);
-  facts.pauses_writes = flag(kPausesWrites);
-  facts.lacks_memory = flag(kLacksMemory);
-  facts.long_script = flag(kLongScript);
+  report.loading = flag(kStillLoading);
+  report.disk_full = flag(kDiskFull);
+  report.open_to_network = flag(kOpen);
+  report.admits_operator = flag(kAdmitsOperator);
+  report.repairing = flag(kRepairing);
+  report.pauses_writes = flag(kPausesWrites);
+  report.lacks_memory = flag(kLacksMemory);
+  report.long_script = flag(kLongScript);
   std::string followers;
   fields->get(kFollowers, kFollowersBytesMax, followers);
-  facts.followers = decode_followers(followers);
-  std::string unheard;
-  fields->get(kUnheard, kFollowersBytesMax, unheard);
-  facts.unheard = decode_ids(unheard);
-  fields->get(kMachine, kTextMax, facts.machine);
-  fields->get(kSnapshotError, kTextMax, facts.snapshot_error);
-  fields->get(kProxyError, kTextMax, facts.proxy_error);
-  fields->get(kTlsError, kTextMax, facts.tls_error);
-  fields->get(kReloadError, kTextMax, facts.reload_error);
-  fields->get(kDataDir, kTextMax, facts.data_dir);
+  report.followers = decode_followers(followers);
+  std::string unreachable_peers;
+  fields->get(kUnreachablePeers, kFollowersBytesMax, unreachable_peers);
+  report.unreachable_peers = decode_ids(unreachable_peers);
+  fields->get(kMachine, kTextMax, report.machine);
+  fields->get(kSnapshotError, kTextMax, report.snapshot_error);
+  fields->get(kProxyError, kTextMax, report.proxy_error);
+  fields->get(kTlsError, kTextMax, report.tls_error);
+  fields->get(kReloadError, kTextMax, report.reload_error);
+  fields->get(kDataDir, kTextMax, report.data_dir);
   std::string settings;
   fields->get(kSettings, kSettingsBytesMax, settings);
-  facts.settings = decode_settings(settings);
-  return facts;
+  report.settings = decode_settings(settings);
+  return report;
 }
 
 }  // namespace raftkv::server

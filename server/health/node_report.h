@@ -1,5 +1,5 @@
-// The facts that each member sends to the others twice a second, so that every node can show the
-// whole cluster. Only the choice of a preferred leader depends on them.
+// The status report that each member sends to the others twice a second, so that every node can
+// show the whole cluster. Only the choice of a preferred leader depends on them.
 #pragma once
 
 #include <cstdint>
@@ -33,11 +33,11 @@ struct NodeReport {
   // Of the last second; times are 0 if there was nothing to measure.
   uint64_t commands = 0;
   uint64_t median_us = 0;             // of the time that clients waited for replies
-  uint64_t p99_us = 0;                // 99 of 100 replies came within it
-  uint64_t sync_p99_us = 0;           // the same of the log's syncs
+  uint64_t p99_us = 0;                // the 99th percentile of that time
+  uint64_t sync_p99_us = 0;           // of the log's fsyncs
   std::vector<Follower> followers{};  // on the leader only
   // The following fields stay 0 if the sender's release does not have them.
-  uint64_t wall_us = 0;             // its clock when it said this
+  uint64_t wall_us = 0;             // its wall clock when it sent this
   uint64_t sync_minute_p99_us = 0;  // of the last minute's syncs
   uint64_t memory_max_bytes = 0;    // its `maxmemory`, 0: none
   uint64_t resident_bytes = 0;      // of its process
@@ -48,21 +48,21 @@ struct NodeReport {
   uint64_t differed_s = 0;          // Unix time at which its data were found to differ, 0: never
   bool open_to_network = false;     // no password keeps other machines out
   bool admits_operator = false;     // it has a password for the user `operator`
-  bool repairing = false;           // it gets back what it has lost, and can't lead
+  bool repairing = false;           // it is recovering lost data, and can't lead
   std::string machine{};            // the same for all nodes on one machine
   std::string snapshot_error{};     // why its last snapshot failed; empty: it did not
-  std::string proxy_error{};        // why it can't pass clients on to its leader; empty: it can
-  uint64_t clients_fit = 0;         // connections for which it may open enough files
+  std::string proxy_error{};        // why it can't proxy clients to the leader; empty: it can
+  uint64_t clients_max_by_fd_limit = 0;         // clients that the open-file limit allows
   Settings settings{};              // those that are to be the same on all nodes
   uint64_t leader = 0;              // the member that it follows, or itself; 0: it knows none
   uint64_t write_wait_us = 0;       // of a leader: how long its oldest write has waited
   bool pauses_writes = false;       // CLIENT PAUSE
   bool lacks_memory = false;        // it has just refused commands with the error OOM
   bool long_script = false;         // a script has run for seconds
-  std::vector<uint64_t> unheard{};  // members that answer its leader, and that it does not hear
-  uint64_t disk_wait_us = 0;        // for how long its disk has had writes and finished none
-  uint64_t tls_expiry_s = 0;        // Unix time at which its certificate ends, 0: none
-  std::string tls_error{};          // why its files for TLS are not in force; empty: they are
+  std::vector<uint64_t> unreachable_peers{};  // members that only its leader reaches
+  uint64_t disk_wait_us = 0;        // how long its disk has been stalled
+  uint64_t tls_expiry_s = 0;        // Unix time at which its certificate expires, 0: none
+  std::string tls_error{};          // why its TLS files failed to load; empty: no error
   std::string reload_error{};       // why its last SIGHUP was refused; empty: it was not
   // The flush that has deleted the most keys, of those that can be undone with its data directory.
   uint64_t flush_index = 0;  // 0: none
@@ -78,8 +78,8 @@ struct NodeReport {
 };
 
 // As a side message (server/replica/side_message.h).
-std::string encode_node_report(const NodeReport& facts);
-// Nothing if it is a note of another kind.
-std::optional<NodeReport> decode_node_report(std::string_view note);
+std::string encode_node_report(const NodeReport& report);
+// Returns nullopt for another kind of side message.
+std::optional<NodeReport> decode_node_report(std::string_view message);
 
 }  // namespace raftkv::server

@@ -1,5 +1,5 @@
-// Decides when a leader hands over to a voter with a higher `leader_priority`. Elections ignore
-// priorities, so that none can delay an election or prevent it. Loop thread only.
+// Decides when a leader transfers leadership to a voter with a higher `leader_priority`. Elections
+// ignore priorities, so that none can delay an election or prevent it. Loop thread only.
 #pragma once
 
 #include <cstdint>
@@ -11,21 +11,22 @@ namespace raftkv::server {
 
 class PreferredLeader {
  public:
-  // A voter must have been healthy for so many election timeouts.
+  // A voter must have been healthy for this number of election timeouts.
   static constexpr uint64_t kHealthyTimeouts = 25;
   // A voter that can't keep the leadership must not interrupt the clients again and again. So each
-  // hand-over doubles that time, up to this often, until there has been none for an hour.
+  // transfer doubles that time (exponential backoff), at most this number of times, until there has
+  // been none for an hour.
   static constexpr unsigned kDoublingsMax = 6;
   static constexpr uint64_t kForgetUs = 3'600'000'000;
 
-  // Call this twice a second, with the monotonic clock. Returns the node to which this one should
-  // hand over now, or 0.
-  uint64_t successor(const ClusterStatus& facts, uint64_t election_timeout_us, uint64_t now_us);
+  // Call this twice a second, with the monotonic clock. Returns the node that should get the
+  // leadership now, or 0.
+  uint64_t successor(const ClusterStatus& cluster, uint64_t election_timeout_us, uint64_t now_us);
 
  private:
   std::map<uint64_t, uint64_t> healthy_since_us_;  // of the voters that rank above this leader
   unsigned doublings_ = 0;
-  uint64_t handed_over_us_ = 0;
+  uint64_t transferred_us_ = 0;
 };
 
 }  // namespace raftkv::server

@@ -1,4 +1,4 @@
-// Facts that only the process knows, in addition to those that commands get from a Host.
+// Status that only the process knows, in addition to what commands get from a Host.
 #pragma once
 
 #include <cstdint>
@@ -21,8 +21,8 @@ struct PeerLink {
 
 // Of the ports for clients.
 struct TlsStatus {
-  uint64_t expiry_s = 0;       // Unix time at which the certificate in force ends; 0: TLS is off
-  std::string reload_error{};  // why the present files are not in force; empty: they are
+  uint64_t expiry_s = 0;       // Unix time at which the active certificate expires; 0: TLS is off
+  std::string reload_error{};  // why the TLS files failed to load; empty: no error
   uint64_t failures = 0;       // TlsPolicy::failures
   uint64_t plain_clients = 0;  // connections without TLS
 };
@@ -35,22 +35,22 @@ struct FlushStatus {
 };
 
 // Why a node with a name has no id yet, as in Applicant::Decision. Both are empty if it has one.
-struct ApplicationStats {
+struct EnrollmentStatus {
   std::string what{};
   std::string advice{};
 };
 
 struct ProcessStatus {
   bool stopping = false;
-  // From a client's request until its reply leaves; of each connection one request at a time.
+  // Latency from request to reply, sampled for one request at a time per connection.
   DurationHistogram replies;
-  DurationHistogram turns;       // of the loop: while one lasts, everybody waits
+  DurationHistogram turns;       // event loop iterations; all clients wait meanwhile
   uint64_t disk_free_bytes = 0;  // where the data directory is, for all who write there
   uint64_t sync_us = 0;          // of all syncs of the log together
   uint64_t resident_bytes = 0;   // of the process
   uint64_t usable_bytes = 0;     // memory that it may take
   uint64_t differed_s = 0;       // Unix time at which its data were found to differ, 0: never
-  uint64_t clients_fit = 0;      // connections for which it may open enough files
+  uint64_t clients_max_by_fd_limit = 0;      // clients that the open-file limit allows
   std::string machine{};         // the same for all nodes on one machine
   bool open_to_network = false;  // no password keeps other machines out
   bool admits_operator = false;  // it has a password for the user `operator`
@@ -63,7 +63,7 @@ struct ProcessStatus {
   std::optional<uint64_t> backup_age_s{};  // nothing: there was no backup
   // Until the cluster is founded: for which nodes this one waits, and why. Empty afterwards.
   std::string awaited_founders{};
-  ApplicationStats application{};
+  EnrollmentStatus enrollment{};
   EventLog events;
 };
 

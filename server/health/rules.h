@@ -10,26 +10,26 @@
 
 namespace raftkv::server {
 
-// What one member that answers says of itself.
-void judge_member(const ClusterStatus& facts, const MemberStatus& member, std::vector<Finding>& all);
-// What shows only when the members are looked at together.
-void compare_members(const ClusterStatus& facts, std::vector<Finding>& all);
+// Adds the findings that follow from one member's own report.
+void diagnose_member(const ClusterStatus& cluster, const MemberStatus& member, std::vector<Finding>& all);
+// Adds the findings that follow from comparing the members.
+void compare_members(const ClusterStatus& cluster, std::vector<Finding>& all);
 
 // Nothing unless the member reports that its disk finishes no write.
 std::optional<Finding> hanging_disk(const MemberStatus& member);
 // Why a member does not answer; nothing if this node can't tell.
 std::optional<Finding> known_cause(const MemberStatus& member);
 // Nothing unless a node that is no member runs at this member's address.
-std::optional<Finding> waiting_replacement(const ClusterStatus& facts, const MemberStatus& member);
-// No process listens at the member's peer address.
+std::optional<Finding> waiting_replacement(const ClusterStatus& cluster, const MemberStatus& member);
+// True if no process listens at the member's peer address.
 bool is_down(const MemberStatus& member);
-// The member runs with an empty or foreign data directory, so it is refused.
+// True if the member runs with an empty or foreign data directory, so it is refused.
 bool has_lost_data(const MemberStatus& member);
 // For a member that does not answer, without a known cause.
-Finding silent_member(const ClusterStatus& facts, const MemberStatus& member);
+Finding silent_member(const ClusterStatus& cluster, const MemberStatus& member);
 
-// Its setting maxclients; 0 if that is not known.
-uint64_t clients_max(const NodeReport& told);
+// Returns the node's maxclients; 0 if that is not known.
+uint64_t clients_max(const NodeReport& report);
 
 // "n3"
 std::string node_name(uint64_t id);

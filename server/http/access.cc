@@ -111,7 +111,7 @@ std::optional<HttpResponse> http_refusal(Host& host, const HttpRequest& request,
   ClientState client;
   client.address = request.address;
   client.from_loopback = request.from_loopback;
-  access.welcome(client);
+  access.reset_login(client);
   if (const auto given = basic_credentials(request.authorization)) {
     (void)access.log_in(host.node, client, {given->user, given->password}, "HTTP");
   }

@@ -22,13 +22,13 @@ std::optional<BasicCredentials> basic_credentials(std::string_view authorization
 // The host in a Host header: "[::1]:8001" names "::1".
 std::string_view host_name(std::string_view header);
 
-// Whether a browser connects to `name` without asking a DNS server that an attacker may control.
+// True if a browser connects to `name` without asking a DNS server that an attacker may control.
 // That is so for an IP address, for "localhost", and for every name without a dot, because no
 // domain has such a name. Also if the name is missing: no browser leaves the header out.
 bool is_safe_from_dns_rebinding(std::string_view name);
 
-// The response for a client that may not read the data; nothing if it may. Its user must be allowed
-// to call INFO, and RAFT.EVENTS if the response shows events.
+// Authorizes a request: returns the error response, or nullopt if the client may read the data. Its
+// user must be allowed to call INFO, and RAFT.EVENTS if the response shows events.
 std::optional<HttpResponse> http_refusal(Host& host, const HttpRequest& request,
                                          bool shows_events = false);
 

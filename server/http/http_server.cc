@@ -16,8 +16,7 @@ namespace {
 
 constexpr uint64_t kHttpTickMs = 500;
 constexpr unsigned kHttpKeepaliveS = 60;
-// Some responses take milliseconds. Without a limit, those who watch a node could keep it from
-// its clients.
+// Some responses take milliseconds. Without a limit, monitoring requests could starve the clients.
 constexpr uint64_t kTurnNs = 3'000'000;
 
 std::string_view reason_of(int status) {
@@ -87,7 +86,7 @@ class HttpServer::Connection final : private ByteStream::Owner {
   }
   bool is_closing() const { return stream_.is_closing(); }
 
-  // False if the request goes on waiting.
+  // False if the request stays queued.
   bool answer(const Answer& answer) {
     HttpRequest& request = parser_.request();
     request.address = format_address(stream_.socket().remote_end());
@@ -106,7 +105,7 @@ class HttpServer::Connection final : private ByteStream::Owner {
 
  private:
   void wait() {
-    deadline_ms_ = uv_now(server_.loop_) + kPatienceMs;
+    deadline_ms_ = uv_now(server_.loop_) + kRequestTimeoutMs;
     server_.open_.push(*this, source_);
   }
 
@@ -130,7 +129,7 @@ class HttpServer::Connection final : private ByteStream::Owner {
       return send(http_response_text(error_response(parser_.error()), false, false), true);
     }
     stream_.set_reading(false);
-    server_.asking_.push_back(this);
+    server_.pending_.push_back(this);
   }
 
   void send(std::string text, bool last) {
@@ -177,23 +176,23 @@ std::expected<void, std::string> HttpServer::start(ListenRequest where) {
   RAFTKV_CHECK(uv_timer_init(loop_, &timer_) == 0, "libuv can't make a handle");
   timer_.data = this;
   uv_timer_start(
-      &timer_, [](uv_timer_t* timer) { static_cast<HttpServer*>(timer->data)->end_the_slow(); },
+      &timer_, [](uv_timer_t* timer) { static_cast<HttpServer*>(timer->data)->close_timed_out(); },
       kHttpTickMs, kHttpTickMs);
   handles_ = 2;
   return {};
 }
 
 void HttpServer::set_tls(const TlsTerms& terms) {
-  demanded_ = terms;
+  client_port_tls_ = terms;
   tls_.terms = {.mode = std::min(terms.mode, TlsMode::kAllow),
                 .context = terms.context,
                 .clients = std::min(terms.clients, tls::Verify::kOptional)};
 }
 
 std::string_view HttpServer::tls_refusal(const tls::Session* session) const {
-  if (demanded_.mode != TlsMode::kRequire) return {};
+  if (client_port_tls_.mode != TlsMode::kRequire) return {};
   if (session == nullptr) return "This node requires TLS: use https://.\n";
-  if (demanded_.clients != tls::Verify::kYes || session->has_verified_certificate()) return {};
+  if (client_port_tls_.clients != tls::Verify::kYes || session->has_verified_certificate()) return {};
   return "This node requires a client certificate.\n";
 }
 
@@ -207,32 +206,32 @@ void HttpServer::accept(int status) {
   connections_.emplace(&connection, std::move(made));
   connection.start(listener_);
   // A new connection is never refused, because it may ask for /livez: a supervisor that gets no
-  // reply would end a healthy node.
+  // reply would kill a healthy node.
   if (open_.size() > kConnectionsMax) open_.pop().close();
 }
 
 bool HttpServer::answer(const Answer& answer) {
-  if (asking_.empty()) return false;
+  if (pending_.empty()) return false;
   const uint64_t began_ns = uv_hrtime();
-  for (size_t left = asking_.size(); left != 0 && !asking_.empty(); --left) {
+  for (size_t left = pending_.size(); left != 0 && !pending_.empty(); --left) {
     // Shared, because another thread may see the end of the connection meanwhile.
-    const std::shared_ptr<Connection> connection = connections_.at(asking_.front());
-    asking_.pop_front();
+    const std::shared_ptr<Connection> connection = connections_.at(pending_.front());
+    pending_.pop_front();
     if (!connection->is_closing() && !connection->answer(answer)) {
-      asking_.push_back(connection.get());
+      pending_.push_back(connection.get());
     }
     if (uv_hrtime() - began_ns >= kTurnNs) break;
   }
-  return !asking_.empty();
+  return !pending_.empty();
 }
 
 void HttpServer::closed(Connection& connection) {
-  std::erase(asking_, &connection);
+  std::erase(pending_, &connection);
   connections_.erase(&connection);
   handle_closed();
 }
 
-void HttpServer::end_the_slow() {
+void HttpServer::close_timed_out() {
   for (const auto& [connection, owned] : connections_) connection->close_if_late();
 }
 

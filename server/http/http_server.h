@@ -1,7 +1,7 @@
-// A small HTTP/1 server, for people and programs that watch a node. The thread that serves the
+// A small HTTP/1 server, for the status page, metrics and health checks. The thread that serves the
 // clients answers. To protect them, it allows few connections and small requests, and each has a
-// deadline. When there are too many connections, a new one replaces an old one (shed_queue.h).
-// Only for the thread that runs the loop.
+// deadline. When there are too many connections, a new one replaces an old one (shed_queue.h). Only
+// for the thread that runs the loop.
 #pragma once
 
 #include <uv.h>
@@ -38,10 +38,10 @@ class HttpServer {
   static constexpr size_t kConnectionsMax = 64;
   // A connection is closed if the next request takes longer than this to arrive, or a response to
   // be sent.
-  static constexpr uint64_t kPatienceMs = 5000;
+  static constexpr uint64_t kRequestTimeoutMs = 5000;
 
-  // Without a response the request goes on waiting. During the call, another thread may run the
-  // loop and call answer().
+  // Without a response the request stays queued. During the call, another thread may run the loop
+  // and call answer().
   using Answer = std::function<std::optional<HttpResponse>(const HttpRequest&)>;
 
   explicit HttpServer(uv_loop_t* loop) : loop_(loop) {}
@@ -71,16 +71,16 @@ class HttpServer {
   void accept(int status);
   std::string_view tls_refusal(const tls::Session* session) const;
   void closed(Connection& connection);
-  void end_the_slow();
+  void close_timed_out();
   void handle_closed();
 
   uv_loop_t* loop_;
-  TlsTerms demanded_;
-  TlsPolicy tls_{.handshake_timeout_ms = kPatienceMs};
+  TlsTerms client_port_tls_;
+  TlsPolicy tls_{.handshake_timeout_ms = kRequestTimeoutMs};
   ListeningSocket listener_;
   uv_timer_t timer_{};
   std::map<Connection*, std::shared_ptr<Connection>> connections_;
-  std::deque<Connection*> asking_;  // connections with a request that waits for answer()
+  std::deque<Connection*> pending_;  // connections with a request that waits for answer()
   ShedQueue<Connection> open_;      // the age of a connection counts from its last step
   int handles_ = 0;                 // of listener_ and timer_: open or closing
   std::function<void()> done_;

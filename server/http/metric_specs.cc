@@ -17,7 +17,7 @@ constexpr MetricSpec kSpecs[] = {
     {"maxclients", "max_clients", kGauge, "How many clients may be connected."},
     {"blocked_clients", "blocked_clients", kGauge, "Clients that wait in a blocking command."},
     {"relayed_clients", "relayed_clients", kGauge,
-     "Clients whose bytes this node passes on to the leader."},
+     "Clients that this node proxies to the leader."},
     {"client_recent_max_input_buffer", "client_recent_max_input_buffer_bytes", kGauge,
      "The longest unprocessed input of a client."},
     {"client_recent_max_output_buffer", "client_recent_max_output_buffer_bytes", kGauge,
@@ -80,13 +80,13 @@ constexpr MetricSpec kSpecs[] = {
     {"total_net_output_bytes", "net_output_bytes_total", kCounter, "Bytes to clients."},
     // Keys
     {"db.keys", "db_keys", kGauge, "Keys.", 1, "db"},
-    {"db.expires", "db_keys_expiring", kGauge, "Keys with a deadline.", 1, "db"},
+    {"db.expires", "db_keys_expiring", kGauge, "Keys with a TTL.", 1, "db"},
     {"db.avg_ttl", "db_avg_ttl_seconds", kGauge,
-     "Average time to the deadline, of keys that have one.", 1e3, "db"},
+     "Average TTL of the keys that have one.", 1e3, "db"},
     {"db.subexpiry", "db_hashes_with_field_ttls", kGauge, "Hashes in which a field has a TTL."},
     {"expired_subkeys", "expired_subkeys_total", kCounter,
      "Fields of hashes deleted after their TTL."},
-    {"expired_keys", "expired_keys_total", kCounter, "Keys deleted after their deadline."},
+    {"expired_keys", "expired_keys_total", kCounter, "Keys deleted because they expired."},
     {"evicted_clients", "evicted_clients_total", kCounter, "Clients closed for their buffers."},
     {"total_standby_turns", "standby_turns_total", kCounter, "Turns of the standby thread."},
     {"mem_retained_values", "memory_retained_bytes", kGauge, "Old values that are still needed."},
@@ -144,7 +144,7 @@ constexpr MetricSpec kSpecs[] = {
     {"raft_leader_changes", "raft_leader_changes_total", kCounter,
      "How often this node saw a new leader."},
     {"raft_repairing", "raft_repairing", kGauge,
-     "1 while the node gets lost data back from others, and can't lead."},
+     "1 while the node recovers lost data from others, and can't lead."},
     {"raft_peer.match", "raft_peer_match_index", kGauge,
      "The last entry that a member is known to have. Only the leader has this metric.", 1, "peer"},
     {"raft_peer.lag", "raft_peer_lag_entries", kGauge,
@@ -276,7 +276,7 @@ std::span<const MetricSpec> metric_specs() {
   return kSpecs;
 }
 
-std::span<const std::string_view> facts_without_metric() {
+std::span<const std::string_view> info_fields_without_metric() {
   return kWithoutMetric;
 }
 

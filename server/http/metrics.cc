@@ -70,13 +70,13 @@ std::string label(std::string_view name, std::string_view value) {
 
 // Prometheus expects the lines of one metric together, so the numbers of INFO are sorted.
 void write_numbers(std::vector<InfoNumber> numbers, MetricsText& text) {
-  std::ranges::stable_sort(numbers, {}, &InfoNumber::fact);
+  std::ranges::stable_sort(numbers, {}, &InfoNumber::field);
   for (const MetricSpec& spec : metric_specs()) {
-    const auto found = std::ranges::equal_range(numbers, spec.fact, {}, &InfoNumber::fact);
+    const auto found = std::ranges::equal_range(numbers, spec.fact, {}, &InfoNumber::field);
     if (found.empty()) continue;
     text.begin(spec.name, spec.kind == MetricKind::kCounter ? "counter" : "gauge", spec.help);
     for (const InfoNumber& number : found) {
-      text.value(spec.name, spec.label.empty() ? std::string() : label(spec.label, number.which),
+      text.value(spec.name, spec.label.empty() ? std::string() : label(spec.label, number.label),
                  number.value / spec.unit);
     }
   }
@@ -103,7 +103,7 @@ void write_links(const std::vector<PeerLink>& links, MetricsText& text) {
   };
   write("raft_peer_connected", "1 if this node has a connection to a member.",
         [](const PeerLink& link) { return link.connected ? 1 : 0; });
-  write("raft_peer_round_trip_seconds", "Time of a message to a member and back, 0: not measured.",
+  write("raft_peer_round_trip_seconds", "Round-trip time to a member, 0: not measured.",
         [](const PeerLink& link) { return static_cast<double>(link.round_trip_us) / 1e6; });
 }
 
@@ -111,9 +111,9 @@ void write_tls(const TlsStatus& tls, MetricsText& text) {
   text.one("tls_plain_clients", "Connections of clients to this node without TLS.",
            static_cast<double>(tls.plain_clients));
   text.one("tls_certificate_expiry_timestamp_seconds",
-           "Unix time at which the certificate in force, or one of its chain, expires. 0: no TLS.",
+           "Unix time at which the active certificate, or one of its chain, expires. 0: no TLS.",
            static_cast<double>(tls.expiry_s));
-  text.one("tls_reload_failed", "1 if the files for TLS can't be used; earlier ones are in force.",
+  text.one("tls_reload_failed", "1 if the TLS files failed to load; the previous ones are in use.",
            tls.reload_error.empty() ? 0 : 1);
   constexpr std::string_view kFailures = "tls_handshake_failures_total";
   text.begin(kFailures, "counter", "Clients whose handshake failed, or that lacked required TLS.");
@@ -156,7 +156,7 @@ std::string metrics_text(Host& host, const ProcessStatus& process) {
       "request_duration_seconds",
       "Time from a request to its reply. Of each connection one request is timed at a time.",
       process.replies);
-  text.histogram("loop_turn_seconds", "Time of a turn of the loop, in which all clients wait.",
+  text.histogram("loop_turn_seconds", "Duration of an event loop iteration, during which all clients wait.",
                  process.turns);
   const ClientState nobody;
   write_numbers(info_numbers({host, nobody}), text);

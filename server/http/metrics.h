@@ -16,20 +16,20 @@ namespace raftkv::server {
 enum class MetricKind : uint8_t { kGauge, kCounter };
 
 struct MetricSpec {
-  std::string_view fact;  // the name in INFO: InfoNumber::fact
+  std::string_view fact;  // the name in INFO: InfoNumber::field
   std::string_view name;  // without the prefix "raftkv_"
   MetricKind kind = MetricKind::kGauge;
   std::string_view help;
   double unit = 1;           // the number of INFO is divided by this: 1000 turns ms into seconds
-  std::string_view label{};  // "cmd", "db", ...: the label whose value is InfoNumber::which
+  std::string_view label{};  // "cmd", "db", ...: the label whose value is InfoNumber::label
 };
 
 std::span<const MetricSpec> metric_specs();
 // The numbers of INFO that have no metric.
-std::span<const std::string_view> facts_without_metric();
+std::span<const std::string_view> info_fields_without_metric();
 
 std::string metrics_text(Host& host, const ProcessStatus& process);
-// The few metrics that need no main thread, which has been away for `away_us`.
+// The few metrics that need no main thread, which has been blocked for `away_us`.
 std::string busy_metrics_text(const raft::Status& status, uint64_t away_us);
 
 }  // namespace raftkv::server

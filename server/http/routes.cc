@@ -57,7 +57,7 @@ std::vector<ReadyCheck> ready_checks(const Host& host, const ProcessStatus& proc
       {"leader", host.cluster.raft_status().leader != 0, "it knows no leader"},
       {"caught up", monitor.caught_up(),
        "it still lacks entries that were committed when it started"},
-      {"proxy", process.proxy_error.empty(), "it can't pass its clients on to the leader"},
+      {"proxy", process.proxy_error.empty(), "it can't proxy clients to the leader"},
       {"running", !process.stopping, "it is shutting down"},
   };
 }
@@ -108,7 +108,7 @@ HttpResponse Routes::ready(const HttpRequest& request) {
     if (check.passed) {
       fmt::format_to(out, "[+] {}\n", check.name);
     } else {
-      fmt::format_to(out, "[-] {}: {}\n", check.name, check.otherwise);
+      fmt::format_to(out, "[-] {}: {}\n", check.name, check.failure_text);
     }
   }
   for (const Finding& finding : findings(monitor_.cluster())) {

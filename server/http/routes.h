@@ -19,15 +19,15 @@ namespace raftkv::server {
 struct ReadyCheck {
   std::string_view name;
   bool passed = false;
-  std::string_view otherwise;  // what is wrong if it has not passed
+  std::string_view failure_text;  // what is wrong if it has not passed
 };
 std::vector<ReadyCheck> ready_checks(const Host& host, const ProcessStatus& process,
                                      const Monitor& monitor);
 
-// What the standby thread knows while the main thread is away.
+// What the standby thread knows while the main thread is blocked.
 struct BusyStatus {
   uint64_t away_us = 0;
-  bool hangs = false;      // for so long that this node gives up its leadership
+  bool hangs = false;      // blocked long enough to give up leadership
   bool was_ready = false;  // by ready_checks(), shortly before
   StandbyAccess access{};
 };

@@ -38,8 +38,8 @@ std::string cluster_name(const NodeReport::Settings& settings, const std::string
 // open it. A machine that forwards ports to containers may not know their names. So there the URL
 // has the name of that machine, and the port that the member has inside.
 std::string page_of(const MemberStatus& member, const std::string& forwarded_by) {
-  if (!member.told) return "";
-  const auto http = parse_endpoint(member.told->http);
+  if (!member.report) return "";
+  const auto http = parse_endpoint(member.report->http);
   const auto client = parse_endpoint(member.address);
   if (!http || !client) return "";
   const bool everywhere = http->host == "0.0.0.0" || http->host == "::";
@@ -58,19 +58,19 @@ Json json_of(const MemberStatus& member, const std::string& forwarded_by) {
                {"silent_s", member.silent_us / 1'000'000},
                {"error", member.last_error},
                {"behind", number_or_null(member.behind)}};
-  if (const auto& told = member.told) {
-    json.update({{"release", told->release},
-                 {"uptime_s", told->uptime_s},
-                 {"free_bytes", told->free_bytes},
-                 {"memory_bytes", told->memory_bytes},
-                 {"memory_max_bytes", told->memory_max_bytes},
-                 {"keys", number_or_null(told->keys)},
-                 {"clients", told->clients},
-                 {"commands", told->commands},
-                 {"errors", number_or_null(told->errors)},
-                 {"sync_p99_us", told->sync_minute_p99_us},
+  if (const auto& report = member.report) {
+    json.update({{"release", report->release},
+                 {"uptime_s", report->uptime_s},
+                 {"free_bytes", report->free_bytes},
+                 {"memory_bytes", report->memory_bytes},
+                 {"memory_max_bytes", report->memory_max_bytes},
+                 {"keys", number_or_null(report->keys)},
+                 {"clients", report->clients},
+                 {"commands", report->commands},
+                 {"errors", number_or_null(report->errors)},
+                 {"sync_p99_us", report->sync_minute_p99_us},
                  {"clock_ms", member.clock_us / 1000},
-                 {"settings", told->settings}});
+                 {"settings", report->settings}});
   }
   return json;
 }

@@ -16,11 +16,11 @@ namespace {
 
 // --- string -------------------------------------------------------------------------------------
 
-// The offset at which a search begins that has `place` as its argument. A negative place counts
+// Converts the Lua index `position` to the offset at which a search begins. A negative one counts
 // from the end.
-size_t start_of(lua_Integer place, size_t size) {
-  if (place < 0) place = std::max<lua_Integer>(place + static_cast<lua_Integer>(size) + 1, 0);
-  return place <= 1 ? 0 : std::min(static_cast<size_t>(place) - 1, size);
+size_t start_of(lua_Integer position, size_t size) {
+  if (position < 0) position = std::max<lua_Integer>(position + static_cast<lua_Integer>(size) + 1, 0);
+  return position <= 1 ? 0 : std::min(static_cast<size_t>(position) - 1, size);
 }
 
 int find_plain(lua_State* lua, const char* text, size_t size, size_t start) {
@@ -197,16 +197,16 @@ int rep(lua_State* lua) {
   return 1;
 }
 
-// The result is as long as the argument, and has byte_at(text, place) at each place.
+// The result is as long as the argument; its bytes are byte_at(text, position).
 int map_bytes(lua_State* lua, auto byte_at) {
   luaL_checkstring(lua, 1);
   const std::string_view text = string_at(lua, 1);
   StringBuilder out(lua);
   out.reserve(text.size());
-  for (size_t place = 0; place < text.size();) {
-    const size_t end = std::min(text.size(), place + StringBuilder::kPieceBytes);
-    for (char* to = out.extend(end - place); place < end; ++place) {
-      *to++ = static_cast<char>(byte_at(text, place));
+  for (size_t position = 0; position < text.size();) {
+    const size_t end = std::min(text.size(), position + StringBuilder::kPieceBytes);
+    for (char* to = out.extend(end - position); position < end; ++position) {
+      *to++ = static_cast<char>(byte_at(text, position));
     }
   }
   out.push();
@@ -215,14 +215,14 @@ int map_bytes(lua_State* lua, auto byte_at) {
 
 template <int (*kChange)(int)>
 int change_case(lua_State* lua) {
-  return map_bytes(lua, [](std::string_view text, size_t place) {
-    return kChange(static_cast<unsigned char>(text[place]));
+  return map_bytes(lua, [](std::string_view text, size_t position) {
+    return kChange(static_cast<unsigned char>(text[position]));
   });
 }
 
 int reverse(lua_State* lua) {
   return map_bytes(
-      lua, [](std::string_view text, size_t place) { return text[text.size() - 1 - place]; });
+      lua, [](std::string_view text, size_t position) { return text[text.size() - 1 - position]; });
 }
 
 // --- table and bit ------------------------------------------------------------------------------
@@ -285,21 +285,21 @@ int maxn(lua_State* lua) {
   return 1;
 }
 
-constexpr int kMovesPerLook = 1000;
+constexpr int kMovesPerCheck = 1000;
 constexpr uint64_t kNsPerMove = 30;
 
-// Inserting moves all values from `place` on. If `place` is negative, these can be two billion
-// values, most of them nil. So the time is counted while they move.
+// Inserting shifts all values from `position` on. If that is negative, these can be two billion
+// values, most of them nil. So the time limit is checked while they move.
 int insert(lua_State* lua) {
   if (lua_gettop(lua) != 3) return originals().insert(lua);
   luaL_checktype(lua, 1, LUA_TTABLE);
-  const int place = luaL_checkint(lua, 2);
-  for (int at = static_cast<int>(lua_objlen(lua, 1)) + 1; at > place; --at) {
-    if (at % kMovesPerLook == 0) spend(lua, kMovesPerLook * kNsPerMove);
+  const int position = luaL_checkint(lua, 2);
+  for (int at = static_cast<int>(lua_objlen(lua, 1)) + 1; at > position; --at) {
+    if (at % kMovesPerCheck == 0) spend(lua, kMovesPerCheck * kNsPerMove);
     lua_rawgeti(lua, 1, at - 1);
     lua_rawseti(lua, 1, at);
   }
-  lua_rawseti(lua, 1, place);  // the value was at the top
+  lua_rawseti(lua, 1, position);  // the value was at the top
   return 0;
 }
 
@@ -307,11 +307,11 @@ int insert(lua_State* lua) {
 int remove_value(lua_State* lua) {
   luaL_checktype(lua, 1, LUA_TTABLE);
   const int last = static_cast<int>(lua_objlen(lua, 1));
-  const int place = luaL_optint(lua, 2, last);
-  if (place < 1 || place > last) return 0;
-  lua_rawgeti(lua, 1, place);
-  for (int at = place; at < last; ++at) {
-    if (at % kMovesPerLook == 0) spend(lua, kMovesPerLook * kNsPerMove);
+  const int position = luaL_optint(lua, 2, last);
+  if (position < 1 || position > last) return 0;
+  lua_rawgeti(lua, 1, position);
+  for (int at = position; at < last; ++at) {
+    if (at % kMovesPerCheck == 0) spend(lua, kMovesPerCheck * kNsPerMove);
     lua_rawgeti(lua, 1, at + 1);
     lua_rawseti(lua, 1, at);
   }
@@ -326,7 +326,7 @@ int is_less(lua_State* lua) {
   return 1;
 }
 
-// Whether the table in the first argument has many values, or long strings. In the worst case
+// True if the table in the first argument has many values, or long strings. In the worst case
 // each value is compared with each other one.
 bool is_slow_to_sort(lua_State* lua) {
   constexpr size_t kMany = 1'000;

@@ -1,5 +1,5 @@
-// Replaces functions of Lua's libraries whose running time grows with their arguments. The
-// replacements stop when the time of the script is over.
+// Interruptible replacements for the functions of Lua's libraries whose running time grows with
+// their arguments. They stop when the script times out.
 #pragma once
 
 #include "server/lua/context.h"

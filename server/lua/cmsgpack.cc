@@ -158,7 +158,7 @@ int cmsgpack_pack(lua_State* lua) {
 
 // --- unpack -------------------------------------------------------------------------------------
 
-constexpr char kCutOff[] = "Missing bytes in input.";
+constexpr char kTruncated[] = "Missing bytes in input.";
 constexpr char kDamaged[] = "Bad data format in input.";
 
 // Reads values. It must not need a destructor, because any of its functions may raise an error.
@@ -220,7 +220,7 @@ class Unpacker {
 
  private:
   const char* take(uint64_t size) {
-    if (size > left_) luaL_error(lua_, kCutOff);
+    if (size > left_) luaL_error(lua_, kTruncated);
     const char* bytes = next_;
     next_ += size;
     left_ -= size;
@@ -318,12 +318,12 @@ int open_cmsgpack(lua_State* lua) {
                                      {nullptr, nullptr}};
   lua_createtable(lua, 0, 8);
   luaL_register(lua, nullptr, kFunctions);
-  constexpr const char* kFacts[][2] = {{"_NAME", "cmsgpack"},
+  constexpr const char* kMetadata[][2] = {{"_NAME", "cmsgpack"},
                                        {"_VERSION", "lua-cmsgpack 0.4.0"},
                                        {"_DESCRIPTION", "MessagePack for Lua"}};
-  for (const auto& fact : kFacts) {
-    lua_pushstring(lua, fact[1]);
-    lua_setfield(lua, -2, fact[0]);
+  for (const auto& field : kMetadata) {
+    lua_pushstring(lua, field[1]);
+    lua_setfield(lua, -2, field[0]);
   }
   return 1;
 }

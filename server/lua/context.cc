@@ -13,13 +13,13 @@ namespace {
 constexpr size_t kLargeBytes = 4096;
 constexpr size_t kBytesPerNs = 4;
 constexpr uint64_t kNsPerFree = 10;
-// Between two looks at the clock: the instructions, and the bytes of text that they may convert to
+// The limits between two clock checks: instructions, and the bytes of text that they may convert to
 // numbers or concatenate.
-constexpr size_t kInstructionsPerLook = 100;
-constexpr size_t kBytesPerLook = size_t{16} << 20;
-// These parts of the memory limit may be allocated between two looks, and at least between two
-// collections of make_room().
-constexpr size_t kShareBetweenLooks = 16;
+constexpr size_t kInstructionsPerCheck = 100;
+constexpr size_t kBytesPerCheck = size_t{16} << 20;
+// Divisors of the memory limit: at most that share is allocated between two clock checks, and at
+// least that share between two collections of make_room().
+constexpr size_t kShareBetweenChecks = 16;
 constexpr size_t kShareBetweenCollections = 64;
 constexpr size_t kKeptScratchBytes = size_t{16} << 10;
 
@@ -30,7 +30,7 @@ Context::~Context() {
 }
 
 void Context::begin(Caller& caller, uint64_t random_seed, lua_State* lua, uint64_t run_us,
-                    bool may_go_on) {
+                    bool may_continue) {
   lua_ = lua;
   longest_ = 0;
   caller_ = &caller;
@@ -39,10 +39,10 @@ void Context::begin(Caller& caller, uint64_t random_seed, lua_State* lua, uint64
   json = {};
   ceiling_ = bytes_ + limits_.memory_bytes;
   collect_at_ = bytes_ + limits_.memory_bytes / 2;
-  late_ = false;
-  unseen_ns_ = 0;
+  timed_out_ = false;
+  unchecked_ns_ = 0;
   run_ns_ = run_us * 1000;
-  may_go_on_ = may_go_on;
+  may_continue_ = may_continue;
   deadline_ns_ = now_ns() + run_ns_;
 }
 
@@ -55,25 +55,25 @@ void Context::end() {
 
 // --- time ---------------------------------------------------------------------------------------
 
-bool Context::look() {
-  unseen_ns_ = 0;
-  if (late_ || caller_ == nullptr || now_ns() < deadline_ns_) return !late_;
-  late_ = !may_go_on_ || !caller_->goes_on();
+bool Context::check_clock() {
+  unchecked_ns_ = 0;
+  if (timed_out_ || caller_ == nullptr || now_ns() < deadline_ns_) return !timed_out_;
+  timed_out_ = !may_continue_ || !caller_->should_continue();
   deadline_ns_ = now_ns() + run_ns_;
-  return !late_;
+  return !timed_out_;
 }
 
 bool Context::count_lookup() {
   constexpr uint64_t kNsPerLookup = 100;
-  constexpr uint32_t kLookupsPerLook = 16;
+  constexpr uint32_t kLookupsPerCheck = 16;
   const bool in_time = spend_ns(kNsPerLookup);
-  return ++lookups_ % kLookupsPerLook == 0 ? look() : in_time;
+  return ++lookups_ % kLookupsPerCheck == 0 ? check_clock() : in_time;
 }
 
-int Context::instructions_per_look() const {
-  const size_t bytes = std::min(kBytesPerLook, limits_.memory_bytes / kShareBetweenLooks);
+int Context::instructions_per_check() const {
+  const size_t bytes = std::min(kBytesPerCheck, limits_.memory_bytes / kShareBetweenChecks);
   return static_cast<int>(
-      std::clamp<size_t>(bytes / std::max<size_t>(longest_, 1), 1, kInstructionsPerLook));
+      std::clamp<size_t>(bytes / std::max<size_t>(longest_, 1), 1, kInstructionsPerCheck));
 }
 
 // --- memory -------------------------------------------------------------------------------------
@@ -92,7 +92,7 @@ void* Context::allocate(void* context, void* old, size_t old_bytes, size_t bytes
   }
   if (bytes > own.longest_) {
     own.longest_ = bytes;
-    const int count = own.instructions_per_look();
+    const int count = own.instructions_per_check();
     if (own.caller_ != nullptr && count < lua_gethookcount(own.lua_)) {
       lua_sethook(own.lua_, lua_gethook(own.lua_), lua_gethookmask(own.lua_), count);
     }
@@ -102,11 +102,10 @@ void* Context::allocate(void* context, void* old, size_t old_bytes, size_t bytes
   return memory;
 }
 
-// The cycle that is under way keeps what has become garbage since it began. So a second one
-// follows.
+// The GC cycle in progress keeps what has become garbage since it began. So a second one follows.
 void Context::collect_garbage(lua_State* lua) {
   constexpr int kStepKb = 16;
-  for (int cycles = 0; cycles < 2 && spend_ns(kUnseenNsMax);) {
+  for (int cycles = 0; cycles < 2 && spend_ns(kUncheckedNsMax);) {
     cycles += lua_gc(lua, LUA_GCSTEP, kStepKb);
   }
   collect_at_ = bytes_ + std::max(room() / 2, limits_.memory_bytes / kShareBetweenCollections);
@@ -141,7 +140,7 @@ int raise(lua_State* lua, const char* text) {
   return lua_error(lua);
 }
 
-void raise_late(lua_State* lua) {
+void raise_timeout(lua_State* lua) {
   luaL_error(lua, "the time is over");
 }
 
@@ -150,11 +149,11 @@ void raise_no_memory(lua_State* lua) {
   lua_newuserdata(lua, SIZE_MAX / 2);
 }
 
-// The step to the end may pass millions of empty places, and a table may be visited many times.
+// The last step may scan millions of empty slots, and a table may be visited many times.
 bool next_pair(lua_State* lua) {
   spend_on_lookup(lua);
   if (lua_next(lua, -2) != 0) return true;
-  if (!context_of(lua).look()) raise_late(lua);
+  if (!context_of(lua).check_clock()) raise_timeout(lua);
   return false;
 }
 

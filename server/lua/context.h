@@ -39,48 +39,47 @@ class Context {
   Context(const Context&) = delete;
   Context& operator=(const Context&) = delete;
 
-  // Begins a run of at most `run_us`. With `may_go_on` the caller decides after that time whether
-  // the run continues. The run may allocate Limits::memory_bytes more than `lua` has now.
-  void begin(Caller& caller, uint64_t random_seed, lua_State* lua, uint64_t run_us, bool may_go_on);
+  // Begins a run of at most `run_us`. With `may_continue` the caller decides after that time
+  // whether the run continues. The run may allocate Limits::memory_bytes more than `lua` has now.
+  void begin(Caller& caller, uint64_t random_seed, lua_State* lua, uint64_t run_us, bool may_continue);
   // Between runs there are no limits, and no code of a script runs: no value has a finalizer.
   void end();
   const Limits& limits() const { return limits_; }
 
   // --- time
-  // Counts work that takes about `ns`, and looks at the clock from time to time. False: the time of
-  // the run is over.
+  // Charges about `ns` of work to the run, and checks the clock from time to time. False if the run
+  // has timed out.
   bool spend_ns(uint64_t ns) {
     spent_ns_ += ns;
-    unseen_ns_ += ns;
-    return unseen_ns_ < kUnseenNsMax ? !late_ : look();
+    unchecked_ns_ += ns;
+    return unchecked_ns_ < kUncheckedNsMax ? !timed_out_ : check_clock();
   }
-  // Looks at the clock now. False: the time of the run is over.
-  bool look();
-  // Call this for each of many strings that are given to Lua, and keys that are looked up. Lua's
-  // hash function leaves out most bytes of a long string, and Lua compares a value with all others
-  // of the same hash. So a client can make each one take as long as all earlier ones. False: the
-  // time is over.
+  // Checks the clock now. False if the run has timed out.
+  bool check_clock();
+  // Call this for each of many strings that are interned, and keys that are looked up. Lua's hash
+  // function skips most bytes of a long string, so a client can force hash collisions that make
+  // each lookup as slow as all earlier ones. False if the run has timed out.
   bool count_lookup();
   uint64_t now_ns() const { return limits_.clock_ns != nullptr ? limits_.clock_ns() : spent_ns_; }
-  bool late() const { return late_; }
-  // How many instructions may run between two looks at the clock. Arithmetic converts strings to
+  bool timed_out() const { return timed_out_; }
+  // Returns how many instructions may run between two clock checks. Arithmetic converts strings to
   // numbers without calling a function of ours, so one instruction can take as long as reading the
   // longest string. The longer that is, the fewer instructions.
-  int instructions_per_look() const;
+  int instructions_per_check() const;
 
   // --- memory
   static void* allocate(void* context, void* old, size_t old_bytes, size_t bytes);
   size_t bytes() const { return bytes_; }
-  // How much the run may still allocate.
+  // Returns how many bytes the run may still allocate.
   size_t room() const { return ceiling_ - std::min(bytes_, ceiling_); }
   // Lua 5.1 can't collect garbage when an allocation fails. So this collects in advance, if `bytes`
   // more would use up half of the room that the last collection has left.
   void make_room(lua_State* lua, size_t bytes) {
     if (bytes_ + bytes > collect_at_) collect_garbage(lua);
   }
-  // Can pause, and gives up when the time is over.
+  // Collects incrementally, so that it can pause, and stops on timeout.
   void collect_garbage(lua_State* lua);
-  // Gives `slots` free places to a coroutine that does not run. Lua would end the process if this
+  // Reserves `slots` stack slots in a suspended coroutine. Lua would exit the process if this
   // allocation failed, because nothing can catch the error there. So the limit is checked before
   // and after it, and the error is raised in `lua`.
   void grow_stack(lua_State* lua, lua_State* coroutine, int slots);
@@ -101,7 +100,7 @@ class Context {
   resp::ReplyBuffer reply;
 
  private:
-  static constexpr uint64_t kUnseenNsMax = 20'000;  // estimated work between two looks at the clock
+  static constexpr uint64_t kUncheckedNsMax = 20'000;  // estimated work between two clock checks
   static constexpr size_t kNoCeiling = SIZE_MAX;
 
   const Limits limits_;
@@ -112,12 +111,12 @@ class Context {
   size_t ceiling_ = kNoCeiling;  // for bytes_
   size_t collect_at_ = kNoCeiling;
   std::span<char> scratch_;
-  bool late_ = false;
+  bool timed_out_ = false;
   uint64_t deadline_ns_ = UINT64_MAX;
   uint64_t run_ns_ = 0;
-  bool may_go_on_ = false;
-  uint64_t spent_ns_ = 0;   // by estimate
-  uint64_t unseen_ns_ = 0;  // since the last look at the clock
+  bool may_continue_ = false;
+  uint64_t spent_ns_ = 0;   // estimated
+  uint64_t unchecked_ns_ = 0;  // since the last clock check
   uint32_t lookups_ = 0;
 };
 
@@ -129,26 +128,26 @@ inline Context& context_of(lua_State* lua) {
 
 // Raises the table {err = text}, as redis.call() does. `text` begins with an error code.
 int raise(lua_State* lua, const char* text);
-void raise_late(lua_State* lua);
+void raise_timeout(lua_State* lua);
 void raise_no_memory(lua_State* lua);
 
-// As Context::spend_ns() and count_lookup(), but they raise an error if the time is over.
+// As Context::spend_ns() and count_lookup(), but they raise an error on timeout.
 inline void spend(lua_State* lua, uint64_t ns) {
-  if (!context_of(lua).spend_ns(ns)) raise_late(lua);
+  if (!context_of(lua).spend_ns(ns)) raise_timeout(lua);
 }
 inline void spend_on_lookup(lua_State* lua) {
-  if (!context_of(lua).count_lookup()) raise_late(lua);
+  if (!context_of(lua).count_lookup()) raise_timeout(lua);
 }
 // As lua_next() for the table below the key, but its time is counted.
 bool next_pair(lua_State* lua);
 // Call this before the pairs of the table at the top are counted and then visited: the collector
 // may clear those of a weak table in between. For such a table, pushes a copy that keeps its pairs
-// alive, and then the table again. Returns how many values it has pushed. Needs 6 free places.
+// alive, and then the table again. Returns how many values it has pushed. Needs 6 stack slots.
 int pin_pairs(lua_State* lua);
 
 // Collects garbage first, if memory is short.
 void push_string(lua_State* lua, std::string_view text);
-// A number is converted in its place. Empty for other types.
+// A number is converted in place. Empty for other types.
 inline std::string_view string_at(lua_State* lua, int index) {
   size_t size = 0;
   const char* text = lua_tolstring(lua, index, &size);
@@ -171,8 +170,7 @@ void push_error(lua_State* lua, std::string_view text);
 bool write_value(lua_State* lua, resp::ReplyWriter& reply, size_t bytes_max);
 
 // Compiles `text`, which must not be byte code, and pushes the function. Returns Lua's status; if
-// that is not 0, the error is at the top instead. Ends with an error when the time of the run is
-// over.
+// that is not 0, the error is at the top instead. Fails if the run times out.
 int load_text(lua_State* lua, std::string_view text, const char* name);
 
 // --- the globals --------------------------------------------------------------------------------
@@ -183,7 +181,7 @@ void push_globals(lua_State* lua);
 // can still be changed.
 void protect(lua_State* lua);
 // Makes it an error to read a field that the table at the top does not have.
-void miss_loudly(lua_State* lua);
+void raise_on_missing_field(lua_State* lua);
 // Raises Redis's error for an attempt to change a protected table.
 int refuse_change(lua_State* lua);
 

@@ -19,31 +19,31 @@ constexpr uint64_t kNsPerInstruction = 10;
 // What Lua may keep between runs, beside the limit: compiled scripts and garbage.
 constexpr size_t kIdleBytesMax = size_t{8} << 20;
 constexpr size_t kShareOfIdle = 16;  // of the memory limit
-// To collect or free more than this would hold up the loop.
+// Collecting or freeing more than this would block the event loop.
 constexpr size_t kCollectedBytesMax = 2 * kIdleBytesMax;
 constexpr size_t kCompiledMax = 1000;
 constexpr size_t kSourceBytesMax = size_t{1} << 20;
 
 // The hook is called after a number of instructions, and at each call: the library function that
 // was called before may have taken long.
-constexpr int kWhenToLook = LUA_MASKCALL | LUA_MASKCOUNT;
+constexpr int kHookMask = LUA_MASKCALL | LUA_MASKCOUNT;
 
-void look_at_clock(lua_State* lua, lua_Debug* event) {
+void check_limits(lua_State* lua, lua_Debug* event) {
   Context& context = context_of(lua);
   context.trim_scratch();  // an error may have ended its use
   context.make_room(lua, 0);
-  const int count = context.instructions_per_look();
+  const int count = context.instructions_per_check();
   if (event->event == LUA_HOOKCOUNT) {
     context.spend_ns(static_cast<uint64_t>(lua_gethookcount(lua)) * kNsPerInstruction);
   }
-  if (context.look()) {
+  if (context.check_clock()) {
     // A coroutine has a hook of its own, which Context::allocate() does not adjust.
-    if (lua_gethookcount(lua) > count) lua_sethook(lua, look_at_clock, kWhenToLook, count);
+    if (lua_gethookcount(lua) > count) lua_sethook(lua, check_limits, kHookMask, count);
     return;
   }
   // If the script catches this error, its next instruction raises it again.
-  lua_sethook(lua, look_at_clock, kWhenToLook, 1);
-  raise_late(lua);
+  lua_sethook(lua, check_limits, kHookMask, 1);
+  raise_timeout(lua);
 }
 
 void push_as_text(lua_State* lua, int index) {
@@ -91,7 +91,7 @@ std::string stopped(std::string_view why) {
   return fmt::format("ERR the script was stopped {}. It has changed nothing", why);
 }
 
-std::string too_late(const Limits& limits) {
+std::string timeout_error(const Limits& limits) {
   return stopped(fmt::format("after {} ms, the longest that one may take", limits.run_us / 1000));
 }
 
@@ -142,7 +142,7 @@ class Interpreter::Machine {
   explicit Machine(const Limits& limits)
       : context_(limits), lua_(lua_newstate(Context::allocate, &context_)) {
     lua_checkstack(lua_, 2 * LUA_MINSTACK);  // guarded() copies the stack
-    // These values stay on the stack, in the places that kDescribeError and kGlobals etc. name.
+    // These values stay on the stack, at the indexes kDescribeError, kGlobals etc.
     lua_pushcfunction(lua_, describe_error);
     push_globals(lua_);
     push_access(kGlobals);
@@ -168,7 +168,7 @@ class Interpreter::Machine {
         library ? "ERR Error compiling function: " : "ERR Error compiling script (new function): ";
     // Byte code could do anything to the process.
     if (source.starts_with(LUA_SIGNATURE[0])) return refused + "byte code is not accepted";
-    context_.begin(caller, 0, lua_, context_.limits().run_us, /*may_go_on=*/true);
+    context_.begin(caller, 0, lua_, context_.limits().run_us, /*may_continue=*/true);
     const int status = load_text(lua_, source, library ? "@user_function" : "@user_script");
     context_.end();
     if (status == 0) {
@@ -177,24 +177,24 @@ class Interpreter::Machine {
     }
     const std::string error = refused + lua_tostring(lua_, -1);
     lua_settop(lua_, kKept);
-    if (context_.late()) return too_late(context_.limits());
+    if (context_.timed_out()) return timeout_error(context_.limits());
     return status == LUA_ERRMEM ? too_large(context_.limits()) : error;
   }
 
   bool run(const Run& run, Caller& caller, resp::ReplyWriter& reply) {
     const Limits& limits = context_.limits();
-    const resp::ReplyBuffer::Place before = reply.buffer().end();
-    begin(caller, run.random_seed, limits.run_us, /*may_go_on=*/true);
+    const resp::ReplyBuffer::Position before = reply.buffer().end();
+    begin(caller, run.random_seed, limits.run_us, /*may_continue=*/true);
     int status = run.function.empty() ? guarded([&] { push_script(run); }) : push_function(run);
     if (status == 0) status = lua_pcall(lua_, lua_gettop(lua_) - kKept - 1, 1, kDescribeError);
     bool fits = true;
     if (status == 0)
       status = guarded([&] { fits = write_value(lua_, reply, limits.memory_bytes); });
     end();
-    const bool done = fits && status != LUA_ERRMEM && !context_.late();
+    const bool done = fits && status != LUA_ERRMEM && !context_.timed_out();
     if (!done) {
-      reply.buffer().cut_back(before);
-      reply.error(context_.late() ? too_late(limits)
+      reply.buffer().truncate_to(before);
+      reply.error(context_.timed_out() ? timeout_error(limits)
                   : fits          ? too_large(limits)
                          : stopped("because its reply has more than " + memory_limit(limits)));
     } else if (status != 0) {
@@ -208,11 +208,11 @@ class Interpreter::Machine {
   std::expected<Functions, std::string> load(std::string_view sha, Caller& caller, bool& done) {
     Functions functions;
     Registrations registrations{.functions = &functions};
-    begin(caller, 0, context_.limits().load_us, /*may_go_on=*/false);
+    begin(caller, 0, context_.limits().load_us, /*may_continue=*/false);
     const int status = run_library(sha, registrations);
     end();
     std::string why;
-    if (context_.late()) {
+    if (context_.timed_out()) {
       why = "ERR FUNCTION LOAD timeout: a library may take " +
             std::to_string(context_.limits().load_us / 1000) + " ms to load";
     } else if (status == LUA_ERRMEM) {
@@ -220,15 +220,15 @@ class Interpreter::Machine {
     } else if (status != 0) {
       why = lua_istable(lua_, -1) ? field(lua_, "err") : "ERR the library can't be run";
     }
-    done = !context_.late() && status != LUA_ERRMEM;
+    done = !context_.timed_out() && status != LUA_ERRMEM;
     clear_stack();
     if (!why.empty()) return std::unexpected("ERR Error registering functions: " + why);
     if (functions.empty()) return std::unexpected(std::string("ERR No functions registered"));
     return functions;
   }
 
-  // Frees memory between runs. False if this machine should not be used again.
-  bool tidy_up() {
+  // Frees memory between runs. False if this machine should not be reused.
+  bool reclaim_memory() {
     if (functions_.size() > kCompiledMax || bytes() > kCollectedBytesMax) return false;
     const size_t most = std::min(kIdleBytesMax, context_.limits().memory_bytes / kShareOfIdle);
     if (bytes() > most) lua_gc(lua_, LUA_GCCOLLECT, 0);
@@ -237,13 +237,13 @@ class Interpreter::Machine {
 
   size_t bytes() const { return context_.bytes(); }
   uint64_t now_ns() const { return context_.now_ns(); }
-  // Whether the last run, or the compiler, was stopped because its time was over.
-  bool late() const { return context_.late(); }
+  // True if the last run, or the compiler, has timed out.
+  bool timed_out() const { return context_.timed_out(); }
 
  private:
-  // Places on the stack that are never popped: the error handler, and the globals of scripts, of
-  // functions, and of libraries while their code runs. The place after each table of globals has
-  // the metatable through which the own globals of a run read that table. Then comes run_step().
+  // Stack indexes that are never popped: the error handler, and the globals of scripts, of
+  // functions, and of libraries while their code runs. After each table of globals comes the
+  // metatable through which a run's own globals read that table. Then comes run_step().
   static constexpr int kDescribeError = 1;
   static constexpr int kGlobals = 2;
   static constexpr int kFunctionGlobals = 4;
@@ -262,9 +262,9 @@ class Interpreter::Machine {
     lua_setfield(lua_, -2, "__metatable");
   }
 
-  void begin(Caller& caller, uint64_t random_seed, uint64_t run_us, bool may_go_on) {
-    context_.begin(caller, random_seed, lua_, run_us, may_go_on);
-    lua_sethook(lua_, look_at_clock, kWhenToLook, context_.instructions_per_look());
+  void begin(Caller& caller, uint64_t random_seed, uint64_t run_us, bool may_continue) {
+    context_.begin(caller, random_seed, lua_, run_us, may_continue);
+    lua_sethook(lua_, check_limits, kHookMask, context_.instructions_per_check());
   }
 
   void end() {
@@ -390,7 +390,7 @@ std::string Interpreter::compile(std::string_view sha, std::string_view source, 
                                  bool library) {
   if (machine_ != nullptr && machine_->knows(sha)) return {};
   // Scripts may be compiled without ever being run.
-  if (machine_ != nullptr && !machine_->tidy_up()) drop_machine();
+  if (machine_ != nullptr && !machine_->reclaim_memory()) drop_machine();
   if (machine_ == nullptr) machine_ = std::make_unique<Machine>(limits_);
   return machine_->compile(sha, source, caller, library);
 }
@@ -399,7 +399,7 @@ bool Interpreter::run(const Run& run, Caller& caller, resp::ReplyWriter& reply) 
   if (const std::string error = compile(run.sha, run.source, caller, !run.function.empty());
       !error.empty()) {
     reply.error(error);
-    return !machine_->late();
+    return !machine_->timed_out();
   }
   const uint64_t began = machine_->now_ns();
   const bool done = machine_->run(run, caller, reply);
@@ -421,11 +421,11 @@ std::expected<Functions, std::string> Interpreter::load(std::string_view sha,
 
 void Interpreter::count_run(uint64_t began_ns, bool done) {
   busy_ns_ += machine_->now_ns() - began_ns;
-  if (!done || !machine_->tidy_up()) drop_machine();
+  if (!done || !machine_->reclaim_memory()) drop_machine();
 }
 
-// Freeing millions of values would hold up the loop, so a thread does it. If the previous one has
-// not ended yet, this waits for it.
+// Lazy free: freeing millions of values would block the event loop, so a thread does it. Waits for
+// the previous such thread, if it still runs.
 void Interpreter::drop_machine() {
   if (machine_->bytes() <= kCollectedBytesMax) return machine_.reset();
   freeing_ = std::async([machine = std::move(machine_)]() mutable { machine.reset(); });

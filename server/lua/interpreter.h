@@ -1,9 +1,9 @@
-// Runs Lua scripts one after the other, as Redis does. The interpreter has no dataset: a Caller
-// executes the commands that a script calls with redis.call().
+// A sandboxed Lua 5.1 interpreter that runs one script at a time, as Redis does. Not thread-safe.
+// It has no dataset: a Caller executes the commands that a script calls with redis.call().
 //
-// No script can affect a later one: libraries are protected, each run has its own globals, and byte
+// No script can affect a later one: libraries are read-only, each run has its own globals, and byte
 // code is refused. A run that needs too much memory is stopped. If a run takes long, its caller
-// decides whether it goes on.
+// decides whether it continues.
 #pragma once
 
 #include <cstddef>
@@ -20,18 +20,18 @@
 
 namespace raftkv::lua {
 
-// Does what a script asks of the server.
+// The callbacks through which a script uses the server.
 class Caller {
  public:
   // Executes the command and writes one reply, which is an error if the command is refused.
   virtual void call(std::span<const std::string_view> args, resp::ReplyWriter& reply) = 0;
-  // Whether the command exists.
+  // True if the command exists.
   virtual bool knows(std::span<const std::string_view> args) = 0;
-  // Whether the script's user may make this call of a command that exists.
+  // True if the ACL of the script's user permits this call of an existing command.
   virtual bool permits(std::span<const std::string_view>) { return true; }
   virtual void log(int level, std::string_view text) = 0;
   // Called whenever a run has lasted for another Limits::run_us. False stops the run.
-  virtual bool goes_on() { return false; }
+  virtual bool should_continue() { return false; }
 
  protected:
   ~Caller() = default;
@@ -42,7 +42,7 @@ inline constexpr size_t kMemoryBytesMin = size_t{1} << 20;
 inline constexpr size_t kMemoryBytesMax = size_t{1} << 30;
 
 struct Limits {
-  uint64_t run_us = 100'000;  // after this time the caller decides whether the run goes on
+  uint64_t run_us = 100'000;  // after this time the caller decides whether the run continues
   uint64_t load_us = 25'000;  // load() stops after this time
   // For all values of a run, with its arguments. Each reply that it gets or gives may have that
   // size, too. From kMemoryBytesMin to kMemoryBytesMax.
@@ -72,7 +72,7 @@ class Interpreter {
   Interpreter& operator=(const Interpreter&) = delete;
 
   // Compiles a script. Returns an empty string, or the error for the client. If it takes long,
-  // `caller` decides whether it goes on, here and in load() and run().
+  // `caller` decides whether it continues, here and in load() and run().
   std::string compile(std::string_view sha, std::string_view source, Caller& caller);
   // Runs the code of a library to find out which functions it registers. `source` is the library
   // without its first line.
@@ -81,8 +81,8 @@ class Interpreter {
   // Runs a script or function and writes one reply. False if it was stopped at a limit: then the
   // reply names the limit, and the caller must discard all that the script has written.
   bool run(const Run& run, Caller& caller, resp::ReplyWriter& reply);
-  // The time for the next script, given that of the clock. Many scripts run for one reading of the
-  // clock, but programs make unique names of TIME. So each script gets a later microsecond than the
+  // Returns the value of TIME for the next script. Many scripts run for one reading of the clock,
+  // but applications build unique names from TIME. So each script gets a later microsecond than the
   // one before, unless the clock was set back.
   uint64_t next_time_us(uint64_t clock_us);
   // How long all calls of run() and load() have taken together.
@@ -97,7 +97,7 @@ class Interpreter {
 
   const Limits limits_;
   std::unique_ptr<Machine> machine_;
-  std::future<void> freeing_;  // of the last machine that was dropped with much memory
+  std::future<void> freeing_;  // the lazy free of the last large Lua state
   uint64_t busy_ns_ = 0;
   uint64_t clock_us_ = 0;      // of the last call of next_time_us()
   uint64_t next_time_us_ = 0;  // the least that the next call returns

@@ -63,9 +63,9 @@ class JsonReader {
   void fill_array(int depth) {
     Token token = read("value");
     if (token == kArrayEnd) return;
-    for (int place = 1;; token = read("value")) {
+    for (int position = 1;; token = read("value")) {
       push_value(token, depth);
-      lua_rawseti(lua_, -2, place++);
+      lua_rawseti(lua_, -2, position++);
       if (ends_with(kArrayEnd, "comma or array end")) return;
     }
   }
@@ -123,7 +123,7 @@ class JsonReader {
   }
 
   static bool is_digit(char c) { return c >= '0' && c <= '9'; }
-  // Whether strtod() would accept more here than JSON allows.
+  // True if strtod() would accept more here than JSON allows.
   static bool is_invalid_number(const char* at) {
     if (*at == '+') return true;
     if (*at == '-') ++at;
@@ -199,7 +199,7 @@ class JsonReader {
   const char* const text_;
   const char* next_;
   const char* token_ = nullptr;  // where the last token begins
-  const char* expected_ = "";    // in its place
+  const char* expected_ = "";    // what was expected there
   const JsonSettings settings_;
 };
 

@@ -1,5 +1,5 @@
-// A library of functions as text: its first line names it ("#!lua name=mylib"), and the rest
-// registers functions when it runs.
+// Parses the source of a function library (FUNCTION LOAD): its first line names it ("#!lua
+// name=mylib"), and the rest registers functions when it runs.
 #pragma once
 
 #include <array>
@@ -13,7 +13,7 @@
 
 namespace raftkv::lua {
 
-// In the order in which FUNCTION LIST names them; the flag at place i is the bit i.
+// In the order in which FUNCTION LIST names them; the flag at index i is bit i.
 inline constexpr std::array<std::string_view, 5> kFunctionFlags = {
     "no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"};
 inline constexpr uint32_t kNoWrites = 1;
@@ -37,13 +37,13 @@ inline constexpr size_t kFunctionTextMax = size_t{256} << 10;
 
 struct LibraryHead {
   std::string name;
-  // Of the first line, without its line end. Code without these bytes has the same line numbers.
+  // The length of the first line, without its newline, so that the rest keeps its line numbers.
   size_t bytes = 0;
 };
 // The error is the one that a client gets.
 std::expected<LibraryHead, std::string> read_library_head(std::string_view code);
 
-// Whether this is a valid name for a library or a function.
+// True if this is a valid name for a library or a function.
 bool is_library_name(std::string_view name);
 inline constexpr char kBadLibraryName[] =
     "ERR Library names can only contain letters, numbers, or underscores(_) and must be at least "

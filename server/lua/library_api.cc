@@ -38,7 +38,7 @@ const char* read_flags(lua_State* lua, uint32_t& flags) {
   }
 }
 
-// Moves the value at the top to the place of the argument `name`.
+// Moves the value at the top to the stack index of the argument `name`.
 const char* read_named_argument(lua_State* lua, const char* name, uint32_t& flags) {
   if (strcasecmp(name, "function_name") == 0) {
     if (!lua_isstring(lua, -1)) {
@@ -109,7 +109,7 @@ const char* read_positional(lua_State* lua) {
 
 // Adds a function while its library is loaded. A name that differs from another one only in case is
 // refused, because calls ignore case. (Redis accepts such names, and crashes when it removes them.)
-const char* note(lua_State* lua, Registrations& all, uint32_t flags) {
+const char* add_function(lua_State* lua, Registrations& all, uint32_t flags) {
   const std::string_view name = string_at(lua, kName);
   const std::string_view description = string_at(lua, kDescription);
   if (!is_library_name(name)) return kBadLibraryName;
@@ -141,7 +141,7 @@ int register_function(lua_State* lua) {
   }
   uint32_t flags = 0;
   const char* wrong = count == 1 ? read_named(lua, flags) : read_positional(lua);
-  if (wrong == nullptr && all->functions != nullptr) wrong = note(lua, *all, flags);
+  if (wrong == nullptr && all->functions != nullptr) wrong = add_function(lua, *all, flags);
   if (wrong != nullptr) return raise(lua, wrong);
   if (is_wanted(lua, *all)) {
     lua_pushvalue(lua, kCallback);
@@ -165,9 +165,9 @@ void push_library_globals(lua_State* lua) {
   lua_pop(lua, 1);
   lua_pushcfunction(lua, register_function);
   lua_setfield(lua, -2, "register_function");
-  miss_loudly(lua);
+  raise_on_missing_field(lua);
   set_redis(lua);
-  miss_loudly(lua);
+  raise_on_missing_field(lua);
 }
 
 void push_function_globals(lua_State* lua, int globals) {
@@ -184,7 +184,7 @@ void push_function_globals(lua_State* lua, int globals) {
     lua_setfield(lua, -2, name);
   }
   set_redis(lua);
-  miss_loudly(lua);
+  raise_on_missing_field(lua);
 }
 
 }  // namespace raftkv::lua

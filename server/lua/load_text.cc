@@ -15,7 +15,7 @@ const char* next_piece(lua_State* lua, void* text, size_t* size) {
   auto& left = *static_cast<std::string_view*>(text);
   Context& context = context_of(lua);
   context.spend_ns(kPieceNs);
-  if (!context.look()) raise_late(lua);
+  if (!context.check_clock()) raise_timeout(lua);
   const std::string_view piece = left.substr(0, kPieceBytes);
   left.remove_prefix(piece.size());
   *size = piece.size();

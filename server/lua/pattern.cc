@@ -12,7 +12,7 @@ int byte_of(char c) {
   return static_cast<unsigned char>(c);
 }
 
-// Whether the byte belongs to the class %`letter`. A capital letter means all other bytes.
+// True if the byte belongs to the class %`letter`. A capital letter means all other bytes.
 bool in_class(int byte, int letter) {
   bool is_in = false;
   switch (std::tolower(letter)) {
@@ -52,7 +52,7 @@ bool in_class(int byte, int letter) {
   return std::isupper(letter) != 0 ? !is_in : is_in;
 }
 
-// Whether the byte belongs to a set, which goes from the '[' at `set` to the ']' at `last`.
+// True if the byte belongs to a set, which goes from the '[' at `set` to the ']' at `last`.
 bool in_set(int byte, const char* set, const char* last) {
   const bool wanted = set[1] != '^';
   if (!wanted) ++set;
@@ -73,10 +73,10 @@ bool in_set(int byte, const char* set, const char* last) {
 }  // namespace
 
 void Matcher::count_steps(ptrdiff_t steps) {
-  constexpr ptrdiff_t kUnpaidMax = 1000;
+  constexpr ptrdiff_t kUnchargedMax = 1000;
   constexpr ptrdiff_t kNsPerStep = 4;
   steps_ += steps;
-  if (steps_ < kUnpaidMax) return;
+  if (steps_ < kUnchargedMax) return;
   spend(lua_, static_cast<uint64_t>(std::exchange(steps_, 0) * kNsPerStep));
 }
 
@@ -135,7 +135,7 @@ const char* Matcher::match_rest(const char* at, const char* pattern) {
       default:
         break;
     }
-    // The pattern goes on with an item for one byte, and perhaps a sign that repeats it.
+    // Next is a single-byte item, and perhaps a quantifier.
     const char* item_end = end_of_item(pattern);
     count_steps(item_end - pattern);  // a set may be as long as any string
     const bool first = matches_one(at, pattern, item_end);
@@ -147,11 +147,11 @@ const char* Matcher::match_rest(const char* at, const char* pattern) {
         pattern = item_end + 1;
         continue;
       case '*':
-        return match_most(at, pattern, item_end);
+        return match_greedy(at, pattern, item_end);
       case '+':
-        return first ? match_most(at + 1, pattern, item_end) : nullptr;
+        return first ? match_greedy(at + 1, pattern, item_end) : nullptr;
       case '-':
-        return match_least(at, pattern, item_end);
+        return match_lazy(at, pattern, item_end);
       default:
         if (!first) return nullptr;
         ++at;
@@ -190,7 +190,7 @@ bool Matcher::matches_one(const char* at, const char* item, const char* item_end
   }
 }
 
-const char* Matcher::match_most(const char* at, const char* item, const char* item_end) {
+const char* Matcher::match_greedy(const char* at, const char* item, const char* item_end) {
   const char* last = at;
   for (; matches_one(last, item, item_end); ++last) count_steps(item_end - item);
   for (; last >= at; --last) {
@@ -199,7 +199,7 @@ const char* Matcher::match_most(const char* at, const char* item, const char* it
   return nullptr;
 }
 
-const char* Matcher::match_least(const char* at, const char* item, const char* item_end) {
+const char* Matcher::match_lazy(const char* at, const char* item, const char* item_end) {
   for (;; ++at) {
     if (const char* end = match(at, item_end + 1)) return end;
     count_steps(item_end - item);

@@ -1,6 +1,6 @@
-// Matches patterns of Lua (section 5.4.1 of the reference manual of Lua 5.1), and stops when the
-// time of the script is over. Lua's own functions can't be stopped, and on a long string a pattern
-// like `(".-x"):rep(9)` takes longer than any client waits.
+// An interruptible matcher for Lua patterns (Lua 5.1 reference manual, section 5.4.1). Lua's own
+// functions can't be stopped, and on a long string a pattern like `(".-x"):rep(9)` takes longer
+// than any client waits.
 #pragma once
 
 #include <cstddef>
@@ -10,7 +10,7 @@
 
 namespace raftkv::lua {
 
-// Its functions raise an error of Lua if the pattern is malformed, or if the time is over.
+// Its functions raise a Lua error if the pattern is malformed, or if the script times out.
 class Matcher {
  public:
   // `pattern` ends with a zero byte.
@@ -43,8 +43,8 @@ class Matcher {
   const char* close_capture(const char* at, const char* pattern);
   const char* match_balanced(const char* at, const char* pattern);
   const char* match_capture(const char* at, char digit);
-  const char* match_most(const char* at, const char* item, const char* item_end);
-  const char* match_least(const char* at, const char* item, const char* item_end);
+  const char* match_greedy(const char* at, const char* item, const char* item_end);
+  const char* match_lazy(const char* at, const char* item, const char* item_end);
   bool matches_one(const char* at, const char* item, const char* item_end);
   const char* end_of_item(const char* item) const;
   // Counts work: a step takes about as long as looking at one byte.
@@ -55,7 +55,7 @@ class Matcher {
   const char* const end_;
   const char* const pattern_;
   int depth_ = 0;
-  ptrdiff_t steps_ = 0;  // that Context::spend_ns() does not know of yet
+  ptrdiff_t steps_ = 0;  // not yet charged to Context::spend_ns()
   int captures_ = 0;
   Capture capture_[kCapturesMax] = {};
 };

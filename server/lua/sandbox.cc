@@ -16,7 +16,7 @@ constexpr char kReadonly[] = "Attempt to modify a readonly table";
 
 // If the value at `index` is protected, replaces it by its table and returns true. This includes
 // the globals of a run.
-bool look_through(lua_State* lua, int index) {
+bool unwrap_protected(lua_State* lua, int index) {
   const int type = lua_type(lua, index);
   if ((type != LUA_TUSERDATA && type != LUA_TTABLE) || !lua_getmetatable(lua, index)) return false;
   lua_pushliteral(lua, "__newindex");
@@ -33,7 +33,7 @@ bool look_through(lua_State* lua, int index) {
 }
 
 int next(lua_State* lua) {
-  look_through(lua, 1);
+  unwrap_protected(lua, 1);
   luaL_checktype(lua, 1, LUA_TTABLE);
   lua_settop(lua, 2);
   if (lua_next(lua, 1) != 0) return 2;
@@ -50,7 +50,7 @@ int pairs(lua_State* lua) {
 }
 
 int rawget(lua_State* lua) {
-  look_through(lua, 1);
+  unwrap_protected(lua, 1);
   luaL_checktype(lua, 1, LUA_TTABLE);
   luaL_checkany(lua, 2);
   lua_settop(lua, 2);
@@ -59,7 +59,7 @@ int rawget(lua_State* lua) {
 }
 
 int rawset(lua_State* lua) {
-  if (look_through(lua, 1)) {
+  if (unwrap_protected(lua, 1)) {
     lua_pushstring(lua, kReadonly);
     return lua_error(lua);
   }
@@ -73,7 +73,7 @@ int rawset(lua_State* lua) {
 
 // Upvalue 1 is Lua's own function.
 int setmetatable(lua_State* lua) {
-  if (look_through(lua, 1)) return refuse_change(lua);
+  if (unwrap_protected(lua, 1)) return refuse_change(lua);
   return lua_tocfunction(lua, lua_upvalueindex(1))(lua);
 }
 
@@ -98,10 +98,10 @@ int pcall(lua_State* lua) {
   return lua_gettop(lua);
 }
 
-// Calls the error handler that the script gave to xpcall() (upvalue 1), unless the time is over.
+// Calls the error handler that the script gave to xpcall() (upvalue 1), unless it has timed out.
 // Lua calls no hook while it handles an error of a hook, so nothing could stop the handler then.
 int handle_error(lua_State* lua) {
-  if (context_of(lua).late()) return 1;
+  if (context_of(lua).timed_out()) return 1;
   lua_settop(lua, 1);
   lua_pushvalue(lua, lua_upvalueindex(1));
   lua_insert(lua, 1);
@@ -121,9 +121,9 @@ int xpcall(lua_State* lua) {
 }
 
 // --- coroutines ---------------------------------------------------------------------------------
-// Lua ends the process if it gets no memory for a coroutine that does not run, because nothing can
+// Lua exits the process if it gets no memory for a coroutine that does not run, because nothing can
 // catch the error there. That memory is needed for the arguments, and for the texts of these
-// errors, which are therefore kept for good.
+// errors, which are therefore kept forever.
 constexpr const char* kErrorsOfResume[] = {"C stack overflow", "error in error handling"};
 
 // Upvalue 2 is Lua's own function, which resumes the coroutine at `index`.
@@ -257,7 +257,7 @@ int randomseed(lua_State* lua) {
 
 // --- the table of globals -----------------------------------------------------------------------
 
-int miss_global(lua_State* lua) {
+int raise_missing_global(lua_State* lua) {
   const char* name = lua_tostring(lua, 2);
   return luaL_error(lua, "Script attempted to access nonexistent global variable '%s'",
                     name != nullptr ? name : "?");
@@ -312,9 +312,9 @@ int refuse_change(lua_State* lua) {
   return luaL_error(lua, kReadonly);
 }
 
-void miss_loudly(lua_State* lua) {
+void raise_on_missing_field(lua_State* lua) {
   lua_createtable(lua, 0, 1);
-  set_function(lua, "__index", miss_global);
+  set_function(lua, "__index", raise_missing_global);
   lua_setmetatable(lua, -2);
 }
 
@@ -386,7 +386,7 @@ void push_globals(lua_State* lua) {
   set_redis(lua);
 
   protect_string_metatable(lua);
-  miss_loudly(lua);
+  raise_on_missing_field(lua);
 }
 
 }  // namespace raftkv::lua

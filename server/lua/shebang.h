@@ -8,8 +8,8 @@
 namespace raftkv::lua {
 
 struct Shebang {
-  // Of the first line, without its line end; 0: the script has none. Code without these bytes has
-  // the same line numbers.
+  // The length of the first line without its newline, so that the rest keeps its line numbers; 0:
+  // the script has no shebang.
   size_t bytes = 0;
   bool no_writes = false;
   bool allow_oom = true;  // without a first line, each write of the script is checked instead

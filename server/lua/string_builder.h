@@ -35,7 +35,7 @@ class StringBuilder {
   // Pushes the string. This ends the use of the builder.
   void push();
 
-  // The most that should be added between two checks of the time.
+  // The most that should be added between two clock checks.
   static constexpr size_t kPieceBytes = size_t{64} << 10;
 
  private:

@@ -45,7 +45,7 @@ enum class MembershipState : uint8_t {
 // The membership in force on this node: the newest in its log, committed or not.
 struct MembershipStatus {
   raft::Index index = 0;  // of its log entry, 0: the first membership of the group
-  bool joint = false;     // on the way from one set of voters to another
+  bool joint = false;     // joint consensus is in progress
   bool committed = true;  // as far as this node knows
   MembershipState self = MembershipState::kVoter;
 };

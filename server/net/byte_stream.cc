@@ -419,8 +419,8 @@ void ByteStream::start_tls(std::unique_ptr<tls::Session> session) {
   tls_->next_turn.data = this;
 }
 
-std::expected<bool, std::string> ByteStream::shake_hands() {
-  const auto done = tls_->session->shake_hands(socket_.descriptor());
+std::expected<bool, std::string> ByteStream::step_handshake() {
+  const auto done = tls_->session->step_handshake(socket_.descriptor());
   const int error = tls_->writer.send_records();
   if (done && error != 0) return std::unexpected(uv_strerror(error));
   if (done && !*done) await_input();
@@ -512,16 +512,16 @@ void TcpSocket::set_tcp_user_timeout(uint64_t timeout_ms) {
   }
 }
 
-void TcpSocket::watch_other_side() {
+void TcpSocket::enable_keepalive_probes() {
   constexpr unsigned kSilenceS = 10;
   constexpr int kPauseS = 5;
-  constexpr int kQuestions = 3;
+  constexpr int kProbes = 3;
   set_tcp_options(kSilenceS);
   set_tcp_user_timeout(0);
   const int fd = descriptor();
   if (fd < 0) return;
   setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &kPauseS, sizeof kPauseS);
-  setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &kQuestions, sizeof kQuestions);
+  setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &kProbes, sizeof kProbes);
 }
 
 bool TcpSocket::has_hung_up() const {

@@ -27,8 +27,8 @@ namespace raftkv::server {
 class ListeningSocket;
 class TlsAcceptor;
 
-// A connection on its way from one ByteStream to another. The destructor closes the connection if
-// no stream has taken it.
+// A connection that is being moved from one ByteStream to another. The destructor closes the
+// connection if no stream has taken it.
 class OpenSocket {
  public:
   OpenSocket() = default;
@@ -61,16 +61,15 @@ class TcpSocket {
   sockaddr_storage remote_end() const;
   sockaddr_storage local_end() const;
   int descriptor() const;  // -1: none
-  // Turns Nagle's algorithm off, and makes the kernel check after `keepalive_s` seconds of silence
-  // whether the other side is still there (0: never).
+  // Sets TCP_NODELAY, and TCP keepalive after `keepalive_s` seconds of silence (0: off).
   void set_tcp_options(unsigned keepalive_s);
   // The kernel ends the connection if sent bytes stay unacknowledged for this long; 0: its default.
   void set_tcp_user_timeout(uint64_t timeout_ms);
   // For a connection without heartbeats of its own. After 10 s of silence the kernel sends three
   // probes in 15 s, and ends the connection if none is answered. This turns set_tcp_user_timeout()
   // off, which would also end a connection whose other side is alive but has no room for more data.
-  void watch_other_side();
-  // Whether the other side has ended or reset the connection. This also tells it while reading is
+  void enable_keepalive_probes();
+  // True if the other side has ended or reset the connection. This also works while reading is
   // off, when ByteStream::Owner::on_input_end() does not come.
   bool has_hung_up() const;
 
@@ -138,8 +137,8 @@ class ByteStream {
   // --- the handshake of TLS, before any other input or output. A ListeningSocket has made it
   // already for the connections that it offers.
   void start_tls(std::unique_ptr<tls::Session> session);
-  // One step. False: call it again after Owner::on_input_waiting().
-  std::expected<bool, std::string> shake_hands();
+  // Performs one step of the handshake. False: call it again after Owner::on_input_waiting().
+  std::expected<bool, std::string> step_handshake();
   // Owner::on_input_waiting() follows once, when the socket is readable. Nothing is read.
   void await_input();
   // Null if the connection has plain text.
@@ -164,7 +163,7 @@ class ByteStream {
   size_t unsent() const;
   // The memory for an encrypted copy of some of these bytes: about 64 KiB at most.
   size_t encrypted_bytes() const;
-  // Whether the kernel of the other side has acknowledged all bytes.
+  // True if the kernel of the other side has acknowledged all bytes.
   bool delivered() const;
   // Tells the other side that no more bytes come, once write() is done. An error is not reported
   // here: the connection is lost then, and reading will show that.

@@ -23,7 +23,7 @@ constexpr uint64_t kHalfClosedMs = 1000;
 constexpr uint64_t kLingerMs = 1000;
 constexpr uint64_t kQuietMs = 2000;
 
-// By the address of the client itself, also if another node passes it on.
+// By the address of the client itself, also if another node proxies it.
 uint64_t source_of_client(const ClientState& client) {
   const auto address = numeric_address(std::string(split_address(client.address).host), 0);
   return address ? source_of(*address) : 0;
@@ -97,7 +97,7 @@ std::span<char> ClientConnection::own_space(size_t allowance) {
   if (growth == ClientInput::Growth::kWaits) return {};
   if (growth == ClientInput::Growth::kOverdue) {
     account_memory();
-    need_attention();
+    mark_dirty();
     if (context_.memory.buffers > context_.buffer_limit()) return {};
   }
   const std::span<char> room = input_.prepare_large(bytes);
@@ -122,8 +122,8 @@ void ClientConnection::on_received(size_t bytes) {
   }
   input_.commit(bytes);
   if (!logged_in_) {
-    held_ = true;
-    need_attention();
+    throttled_ = true;
+    mark_dirty();
   }
   if (!stopped()) return execute_from(input_.view(), false);
   sink_->state().input_bytes = input_.size();
@@ -145,13 +145,13 @@ void ClientConnection::on_input_end(int status) {
 // of input_.
 void ClientConnection::execute_from(std::string_view input, bool shared) {
   // Each connection may execute one command in each turn, so none waits for ever. One that has not
-  // logged in executes all of its short input, so that it goes to the end of the attention list.
+  // logged in executes all of its short input, so that it goes to the end of the dirty list.
   bool turn_over = false;
   for (size_t executed = 0; !turn_over && execute_next(input); ++executed) {
     turn_over = logged_in_ && context_.turn_is_over();
     if (executed % kPrefetchedKeys == 0 && !input.empty()) prefetch_keys(*sink_, input);
   }
-  held_ |= turn_over && !input.empty();
+  throttled_ |= turn_over && !input.empty();
   if (phase_ == Phase::kOpen) {
     input_.keep(input, shared);
   } else {
@@ -159,7 +159,7 @@ void ClientConnection::execute_from(std::string_view input, bool shared) {
   }
   sink_->state().input_bytes = input_.size();
   account_memory();
-  if (turn_over || !sink_->output().empty() || phase_ != Phase::kOpen) need_attention();
+  if (turn_over || !sink_->output().empty() || phase_ != Phase::kOpen) mark_dirty();
   if (!stopped() && input_.size() > context_.options.query_buffer_bytes_max) {
     LOG(WARNING) << "client " << name_in_log(state()) << " closed: its request takes more than "
                  << context_.options.query_buffer_bytes_max << " bytes (client-query-buffer-limit)";
@@ -171,8 +171,8 @@ void ClientConnection::execute_from(std::string_view input, bool shared) {
 // Executes the first request of `input` and removes it. False if no other one can be executed now.
 bool ClientConnection::execute_next(std::string_view& input) {
   if (input.empty()) return false;
-  if (held_back()) {
-    held_ = true;
+  if (must_throttle()) {
+    throttled_ = true;
     return false;
   }
   resp::RequestParser& parser = input_.parser();
@@ -203,13 +203,13 @@ bool ClientConnection::execute_next(std::string_view& input) {
     return false;
   }
   if (execution == Execution::kHangUp) hang_up();
-  if (!logged_in_) note_login();
+  if (!logged_in_) on_login();
   input.remove_prefix(parser.consumed());
   if (sink_->state().close_after_reply) no_more_requests();
   return phase_ == Phase::kOpen && !killed_;
 }
 
-void ClientConnection::note_login() {
+void ClientConnection::on_login() {
   logged_in_ = sink_->state().authenticated;
   if (logged_in_) context_.not_logged_in.remove(*this);
 }
@@ -226,7 +226,7 @@ void ClientConnection::hang_up() {
 
 bool ClientConnection::can_proceed() const {
   if (phase_ != Phase::kOpen || killed_ || sink_->state().close_after_reply) return false;
-  if (!blocked_) return held_ && !held_back();
+  if (!blocked_) return throttled_ && !must_throttle();
   return resume_ && !output_.full(*sink_);
 }
 
@@ -236,7 +236,7 @@ void ClientConnection::proceed() {
     if (context_.login_bytes >= kLoginTurnBytes) return;
     context_.login_bytes += kLoginOverheadBytes;
   }
-  blocked_ = resume_ = held_ = false;
+  blocked_ = resume_ = throttled_ = false;
   execute_from(input_.view(), false);
   if (input_over_ && sink_->awaits_element()) return close();
   if (phase_ != Phase::kOpen || stopped()) return;
@@ -257,16 +257,16 @@ void ClientConnection::drain() {
   phase_ = Phase::kDraining;
   sink_->stop_blocking();
   stream_.set_reading(false);
-  need_attention();
+  mark_dirty();
 }
 
-void ClientConnection::send_off() {
+void ClientConnection::force_reconnect() {
   if (phase_ != Phase::kOpen) return;
-  sink_->send_off();
+  sink_->force_reconnect();
   if (sink_->state().close_after_reply) no_more_requests();
 }
 
-bool ClientConnection::held_back() const {
+bool ClientConnection::must_throttle() const {
   return sink_->state().outstanding >= context_.options.outstanding_commands_max ||
          output_.full(*sink_);
 }
@@ -274,13 +274,13 @@ bool ClientConnection::held_back() const {
 bool ClientConnection::reads_ahead() const {
   // Otherwise a client without the password could fill a whole query buffer on each connection.
   if (!sink_->state().authenticated) return false;
-  return (output_.full(*sink_) || sink_->may_wait_for_ever()) &&
+  return (output_.full(*sink_) || sink_->may_wait_forever()) &&
          input_.size() < context_.options.query_buffer_bytes_max;
 }
 
 void ClientConnection::may_resume() {
   resume_ = true;
-  need_attention();
+  mark_dirty();
 }
 
 // --- memory -----------------------------------------------------------------------------------
@@ -294,7 +294,7 @@ void ClientConnection::account_memory() {
 void ClientConnection::trim() {
   input_.trim();
   if (sink_->output().empty()) sink_->output().reset();
-  sink_->rest();
+  sink_->release_idle_buffers();
   account_memory();
 }
 
@@ -314,7 +314,7 @@ bool ClientConnection::reserve(size_t bytes) {
 // --- output and the end -----------------------------------------------------------------------
 
 void ClientConnection::write_replies() {
-  context_.attention.remove(std::exchange(attention_slot_, DirtyConnections::kNone));
+  context_.dirty.remove(std::exchange(dirty_slot_, DirtyConnections::kNone));
   // The output may have messages from after the moment in which its user lost the right to them.
   const bool gets_pushes = sink_->awaits_messages() || sink_->state().tracker != nullptr;
   if (hung_up_ || (killed_ && gets_pushes)) return close();
@@ -330,13 +330,13 @@ void ClientConnection::write_replies() {
   account_memory();
   if (killed_) return close();
   if (over() && sink_->output().empty() && !output_.busy()) return finish();
-  if (can_proceed()) return need_attention();
+  if (can_proceed()) return mark_dirty();
   if (phase_ == Phase::kOpen && stopped() && reads_ahead()) stream_.set_reading(true);
 }
 
 void ClientConnection::on_written(int status) {
   if (output_.written(status, sink_->state()) != 0) return close();
-  if (!output_.busy()) need_attention();
+  if (!output_.busy()) mark_dirty();
 }
 
 void ClientConnection::close_for_output() {
@@ -363,20 +363,20 @@ void ClientConnection::finish() {
 void ClientConnection::kill() {
   killed_ = true;
   if (sink_ != nullptr) sink_->stop_blocking();
-  need_attention();
+  mark_dirty();
 }
 
 void ClientConnection::close() {
   if (phase_ == Phase::kClosed) return;
   phase_ = Phase::kClosed;
   context_.set_memory(memory_, {});
-  if (attention_slot_ != DirtyConnections::kNone) context_.attention.remove(attention_slot_);
+  if (dirty_slot_ != DirtyConnections::kNone) context_.dirty.remove(dirty_slot_);
   if (!logged_in_) context_.not_logged_in.remove(*this);
   if (sink_ != nullptr) std::exchange(sink_, nullptr)->close();
   // The side that ends a connection first keeps its port for a minute (TIME_WAIT), unless it gets a
-  // reset. A node that passes on many short connections would have no port left. Linux lets that
+  // reset. A node that proxies many short connections would have no port left. Linux lets that
   // node still read the bytes that it has acknowledged.
-  const bool frees_port = route_ == ClientRoute::kRelayed && input_over_ && stream_.delivered();
+  const bool frees_port = route_ == ClientRoute::kProxied && input_over_ && stream_.delivered();
   if (output_.busy() || frees_port) {
     stream_.reset();
   } else {
@@ -410,9 +410,9 @@ void ClientConnection::housekeep() {
   if (quiet_ms >= kQuietMs && input_.size() == 0) trim();
 }
 
-void ClientConnection::need_attention() {
-  if (attention_slot_ != DirtyConnections::kNone || phase_ == Phase::kClosed) return;
-  attention_slot_ = context_.attention.add(*this);
+void ClientConnection::mark_dirty() {
+  if (dirty_slot_ != DirtyConnections::kNone || phase_ == Phase::kClosed) return;
+  dirty_slot_ = context_.dirty.add(*this);
 }
 
 }  // namespace raftkv::server

@@ -1,14 +1,14 @@
 // One client connection. It reads bytes, passes the requests to its sink (the session), and sends
 // the replies. Replies are written to the socket once a turn, in the listener's flush().
 //
-// Commands wait while the client leaves too many replies unread, or while the session has no room.
-// In the first case the connection goes on reading: a client that sends a whole pipeline before it
-// reads any reply would otherwise wait for the server, and the server for the client. It also goes
-// on reading while a command waits that may never be answered (such as BLPOP), to notice when the
-// client disconnects.
+// Back-pressure: commands wait while the client leaves too many replies unread, or while the
+// session has no room. In the first case the connection goes on reading: a client that sends a
+// whole pipeline before it reads any reply would otherwise wait for the server, and the server for
+// the client. It also goes on reading while a command waits that may never be answered (such as
+// BLPOP), to notice when the client disconnects.
 //
 // Anybody may have opened a connection that has not logged in yet. So it gets one small read at a
-// time, and then waits in the attention list for its share of ConnectionContext::login_bytes.
+// time, and then waits in the dirty list for its share of ConnectionContext::login_bytes.
 #pragma once
 
 #include <cstddef>
@@ -45,17 +45,17 @@ class ClientConnection final : public SessionOwner, private ByteStream::Owner {
   // Executes the commands that had to wait, as far as that is possible now.
   void proceed();
   // Writes the replies, and closes the connection if no more can follow. Takes the connection off
-  // the attention list, and adds it again if proceed() has more to do at once.
+  // the dirty list, and adds it again if proceed() has more to do at once.
   void write_replies();
-  void moved_to_slot(size_t slot) { attention_slot_ = slot; }
+  void moved_to_slot(size_t slot) { dirty_slot_ = slot; }
 
   // Closes at the next flush, after one attempt to send the replies that are ready then.
   void kill();
   // Takes no more requests, and closes when the outstanding replies are sent.
   void drain();
-  // Makes the client connect again. Like drain(), but a command that has begun and waits (such as
+  // Forces the client to reconnect. Like drain(), but a command that has begun and waits (such as
   // WAIT) is finished first.
-  void send_off();
+  void force_reconnect();
   // Closes at once; unsent replies are lost. The sink must not call this.
   void close();
 
@@ -69,7 +69,7 @@ class ClientConnection final : public SessionOwner, private ByteStream::Owner {
   uint64_t id() const { return id_; }
   const ClientState& state() const { return sink_->state(); }
 
-  void output_ready() override { need_attention(); }
+  void output_ready() override { mark_dirty(); }
   void may_resume() override;
   bool reserve(size_t bytes) override;
 
@@ -93,12 +93,12 @@ class ClientConnection final : public SessionOwner, private ByteStream::Owner {
   // Requests.
   void execute_from(std::string_view input, bool shared);
   bool execute_next(std::string_view& input);
-  void note_login();
+  void on_login();
   void hang_up();
   void no_more_requests();
   // The input may have commands that must wait.
-  bool stopped() const { return blocked_ || held_; }
-  bool held_back() const;
+  bool stopped() const { return blocked_ || throttled_; }
+  bool must_throttle() const;
   bool reads_ahead() const;
   bool can_proceed() const;
 
@@ -109,7 +109,7 @@ class ClientConnection final : public SessionOwner, private ByteStream::Owner {
   void close_for_output();
   bool over() const;
   void finish();
-  void need_attention();
+  void mark_dirty();
 
   ConnectionContext& context_;
   const uint64_t id_;
@@ -121,15 +121,15 @@ class ClientConnection final : public SessionOwner, private ByteStream::Owner {
 
   Phase phase_ = Phase::kOpen;
   const ClientRoute route_;
-  bool blocked_ = false;    // the request at the front of input_ said kWait
+  bool blocked_ = false;    // the request at the front of input_ returned kWait
   bool resume_ = false;     // may_resume() was called after that
-  bool held_ = false;       // execution stopped at a limit, with input left
+  bool throttled_ = false;       // execution stopped at a limit, with input left
   bool logged_in_ = false;  // or needs no password. Stays true after RESET
   bool killed_ = false;
   bool hung_up_ = false;     // killed, and the output is not sent
   bool input_over_ = false;  // the client sends no more
   bool linger_ = false;      // the client may still be sending when all is answered
-  size_t attention_slot_ = DirtyConnections::kNone;
+  size_t dirty_slot_ = DirtyConnections::kNone;
   uint64_t received_ms_ = 0;  // loop time of the last input, or of start()
   uint64_t deadline_ms_ = 0;  // when to close, if input_over_ or while lingering
   uint64_t started_ms_ = 0;

@@ -7,7 +7,7 @@
 namespace raftkv::server {
 namespace {
 
-// A connection reads about so much in one turn at most, so that the others get their share.
+// A connection reads about this much in one turn at most, so that the others get their share.
 constexpr size_t kTurnBytesMax = size_t{1} << 20;
 // The limit once the turn's time is over. It is not 0, because sockets are reported in the same
 // order in each turn, and the last ones would never be read.
@@ -23,7 +23,7 @@ resp::ParserLimits parser_limits(const ClientOptions& options) {
   resp::ParserLimits limits;
   limits.request_bytes_max = options.query_buffer_bytes_max;
   if (options.buffer_bytes_max == 0) return limits;
-  // A command that needs no data, such as ECHO, takes some times its size, without a ceiling.
+  // A command that needs no data, such as ECHO, takes several times its size, without a ceiling.
   const size_t share = std::max(options.buffer_bytes_max / 4, options.request_bytes_min);
   limits.request_bytes_max = std::min({limits.request_bytes_max, options.buffer_bytes_max, share});
   const auto views = static_cast<int64_t>(options.buffer_bytes_max / sizeof(std::string_view));

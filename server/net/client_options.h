@@ -1,4 +1,4 @@
-// The limits of the client port.
+// The settings and limits of client connections.
 #pragma once
 
 #include <cstddef>
@@ -19,15 +19,15 @@ struct ClientOptions {
   // A client is logged in as the user that has the common name of its certificate.
   bool certificate_names_user = false;
   size_t clients_max = 10'000;
-  // The kernel asks after this many seconds of silence whether a client is still there. 0: never.
+  // TCP keepalive, in seconds (Redis's tcp-keepalive). 0: off.
   unsigned keepalive_s = 300;
-  OutputLimits output_limits = kUsualOutputLimits;  // has all classes
-  // While a client has more than output_bytes_soft of unread replies, its next commands wait. A
-  // client with more than output_bytes_hard of them is disconnected if it reads nothing for
-  // output_patience_ms.
+  OutputLimits output_limits = kDefaultOutputLimits;  // has all classes
+  // Back-pressure: while a client has more than output_bytes_soft of unread replies, its next
+  // commands wait. A client with more than output_bytes_hard of them is disconnected if it reads
+  // nothing for output_stall_ms.
   size_t output_bytes_soft = size_t{1} << 20;
   size_t output_bytes_hard = size_t{256} << 20;
-  uint64_t output_patience_ms = 10'000;
+  uint64_t output_stall_ms = 10'000;
   size_t query_buffer_bytes_max = size_t{1} << 30;  // client-query-buffer-limit
   // For the buffers of all clients together (maxmemory-clients). 0: no limit.
   size_t buffer_bytes_max = 0;

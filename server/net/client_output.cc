@@ -8,7 +8,7 @@
 namespace raftkv::server {
 namespace {
 
-// With so many bytes of unsent replies, the commands of a client that has not logged in wait.
+// With this many bytes of unsent replies, the commands of a client that has not logged in wait.
 constexpr size_t kUnauthenticatedOutputBytes = size_t{16} << 10;
 
 }  // namespace
@@ -44,7 +44,7 @@ bool ClientOutput::stalled(const ClientState& client) const {
   const uint64_t quiet_ms = uv_now(context_.loop) - taken_ms_;
   const bool scarce = context_.output_is_scarce && !client.no_evict;
   const size_t limit = scarce ? options.output_bytes_soft : options.output_bytes_hard;
-  if (writer_.unsent() <= limit || quiet_ms < options.output_patience_ms) return false;
+  if (writer_.unsent() <= limit || quiet_ms < options.output_stall_ms) return false;
   LOG(WARNING) << "client " << name_in_log(client) << " closed: for " << quiet_ms / 1000
                << " s it has read nothing of " << writer_.unsent()
                << " bytes of replies, more than " << limit

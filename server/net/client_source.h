@@ -1,5 +1,5 @@
-// The address of a client, as seen by the node that accepted its connection. That node may pass the
-// client's bytes on to the leader.
+// The address of a client, as seen by the node that accepted its connection. That node may proxy
+// the client to the leader.
 #pragma once
 
 #include <cstdint>
@@ -18,15 +18,15 @@ struct ClientSource {
   std::string address{};           // of the client: "10.0.0.7:51234"
   std::string local_address{};     // of the node: where the client has connected
   bool from_loopback = false;      // the client runs on the same machine as that node
-  bool password_required = false;  // by that node, if it passes the client on
+  bool password_required = false;  // by that node, if it proxies the client
   std::string certificate_name{};  // tls::Session::verified_name(), as that node has found it
   ClientChannel channel = ClientChannel::kTrusted;
 
-  // There is no client: the node only checks that it could pass one on.
+  // There is no client: the node only checks that it could proxy one.
   bool is_probe() const { return address.empty(); }
 };
 
-// Whether the other end of a connection is the client, or a node that passes its bytes on.
-enum class ClientRoute : uint8_t { kDirect, kRelayed };
+// Whether the other end of a connection is the client, or a node that proxies it.
+enum class ClientRoute : uint8_t { kDirect, kProxied };
 
 }  // namespace raftkv::server

@@ -28,7 +28,7 @@ bool ConnectionContext::turn_is_over() {
   return now_ms - turn_began_ms >= kTurnMs;
 }
 
-void ConnectionContext::note_shortage() {
+void ConnectionContext::record_shortage() {
   LOG_EVERY_T(WARNING, 10) << "the system has refused memory, so clients get only a quarter of "
                            << "maxmemory-clients; lower maxmemory, or give this node more memory";
   shortage_until_ms = uv_now(loop) + kShortageMs;

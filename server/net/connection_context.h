@@ -56,9 +56,9 @@ struct ConnectionContext {
   // True if reading, parsing and executing have used up this turn's time. The rest waits for the
   // next turn, because a leader that does not send its heartbeats in time loses its leadership.
   bool turn_is_over();
-  // The system has refused memory. The limits of data, log and clients are independent of each
-  // other, and fragmentation has none, so this can happen although all of them hold.
-  void note_shortage();
+  // Records that an allocation has failed. The limits of data, log and clients are independent of
+  // each other, and fragmentation has none, so this can happen although all of them hold.
+  void record_shortage();
   // maxmemory-clients, or less for a while after a shortage. 0: no limit.
   size_t buffer_limit() const;
   // Sets `part`, which is one connection's part of `memory`, to `value`.
@@ -86,7 +86,7 @@ struct ConnectionContext {
   uint64_t no_wait_until_ms = 0;  // after a request has waited for memory in vain
   uint64_t shortage_until_ms = 0;
   bool output_is_scarce = false;  // unsent replies take memory that other clients need
-  DirtyConnections attention;
+  DirtyConnections dirty;
   ShedQueue<ClientConnection> not_logged_in;
 };
 

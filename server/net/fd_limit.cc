@@ -9,7 +9,7 @@
 
 namespace raftkv::server {
 
-size_t provide_descriptors(size_t clients, size_t each) {
+size_t raise_fd_limit(size_t clients, size_t each) {
   const size_t connections = clients * each;
   const rlim_t wanted = connections + kReservedDescriptors;
   rlimit limit{};

@@ -17,7 +17,7 @@
 namespace raftkv::server {
 namespace {
 
-// Every connection is housekept once in kHousekeepingSlices ticks.
+// Housekeeping visits every connection once in kHousekeepingSlices ticks.
 constexpr uint64_t kHousekeepingTickMs = 100;
 constexpr size_t kHousekeepingSlices = 10;
 // Connections that have not logged in may have half of maxclients, and at least this many: after a
@@ -89,10 +89,10 @@ class ClientListener::Impl {
   std::expected<void, std::string> listen_also(const ListenRequest& request, OpenSession open);
   void stop(uint64_t grace_ms, std::function<void()> done);
   void serve_standalone(OpenSocket socket, const ClientSource& source, ClientRoute route);
-  void send_off_standalone();
-  std::string_view lend(bool from_loopback);
-  void prepare_to_lend() { has_room(kLentDescriptors); }
-  void take_back() { --lent_; }
+  void disconnect_standalone();
+  std::string_view reserve_proxy_slot(bool from_loopback);
+  void prepare_for_proxying() { has_room(kDescriptorsPerProxied); }
+  void release_proxy_slot() { --proxied_; }
   bool password_required() const { return views_.services.access().password_required(); }
   void resume();
   void flush();
@@ -111,7 +111,7 @@ class ClientListener::Impl {
   size_t not_logged_in_max(bool standalone_port) const;
   size_t handshakes_max() const;
   std::string_view refusal(bool from_loopback, size_t descriptors);
-  std::string_view refusal_of_relayed(const ClientSource& source) const;
+  std::string_view refusal_of_proxied(const ClientSource& source) const;
   void welcome(std::unique_ptr<ClientConnection> made, int error, const ClientSource* source,
                const OpenSession& open_session);
   void closing(ClientConnection& connection);
@@ -139,7 +139,7 @@ class ClientListener::Impl {
   size_t descriptors_for_ = 0;  // how many connections the limit on open files was asked for
   size_t descriptors_ = 0;      // how many it allows
   size_t trimmed_to_ = 0;       // the least memory of all clients since trim_clients()
-  size_t lent_ = 0;             // clients whose bytes are passed on to the leader
+  size_t proxied_ = 0;             // clients that are proxied to the leader
 
   bool stopping_ = false;
   uint64_t stop_deadline_ms_ = 0;
@@ -149,7 +149,7 @@ class ClientListener::Impl {
 std::expected<void, std::string> ClientListener::Impl::start() {
   ignore_sigpipe();
   descriptors_for_ = context_.options.clients_max;
-  descriptors_ = provide_descriptors(descriptors_for_);
+  descriptors_ = raise_fd_limit(descriptors_for_);
   const ListenRequest request{.host = context_.options.listen_host,
                               .port = context_.options.listen_port,
                               .purpose = "clients",
@@ -179,17 +179,17 @@ std::expected<void, std::string> ClientListener::Impl::listen_also(const ListenR
   return opened;
 }
 
-// Whether there is room for one more client, which needs so many descriptors.
+// True if there is room for one more client, which needs `descriptors` file descriptors.
 bool ClientListener::Impl::has_room(size_t descriptors) {
   const size_t clients_max = context_.options.clients_max;
-  // Twice as many descriptors are requested only if clients may be passed on: most nodes never do
+  // Twice as many descriptors are requested only if clients may be proxied: most nodes never do
   // that.
   if (clients_max * descriptors > descriptors_for_) {
     descriptors_for_ = clients_max * descriptors;
-    descriptors_ = provide_descriptors(clients_max, descriptors);
+    descriptors_ = raise_fd_limit(clients_max, descriptors);
   }
-  const size_t taken = clients_.size() + lent_ * kLentDescriptors;
-  return clients_.size() + lent_ < clients_max && taken + descriptors <= descriptors_;
+  const size_t taken = clients_.size() + proxied_ * kDescriptorsPerProxied;
+  return clients_.size() + proxied_ < clients_max && taken + descriptors <= descriptors_;
 }
 
 // Closes a connection that has not logged in, in favour of a new one.
@@ -218,7 +218,7 @@ std::string_view ClientListener::Impl::refusal(bool from_loopback, size_t descri
 
 // The stricter of the two nodes decides. Otherwise one node with wrong settings would be a way
 // around those of all others.
-std::string_view ClientListener::Impl::refusal_of_relayed(const ClientSource& source) const {
+std::string_view ClientListener::Impl::refusal_of_proxied(const ClientSource& source) const {
   if (source.password_required && !views_.services.access().password_required())
     return kLeaderLacksPassword;
   if (tls_.terms.mode != TlsMode::kRequire) return {};
@@ -227,9 +227,9 @@ std::string_view ClientListener::Impl::refusal_of_relayed(const ClientSource& so
   return anonymous && tls_.terms.clients == tls::Verify::kYes ? kLeaderRequiresCertificate : "";
 }
 
-std::string_view ClientListener::Impl::lend(bool from_loopback) {
-  const std::string_view why = refusal(from_loopback, kLentDescriptors);
-  if (why.empty()) ++lent_;
+std::string_view ClientListener::Impl::reserve_proxy_slot(bool from_loopback) {
+  const std::string_view why = refusal(from_loopback, kDescriptorsPerProxied);
+  if (why.empty()) ++proxied_;
   return why;
 }
 
@@ -253,7 +253,7 @@ void ClientListener::Impl::serve_standalone(OpenSocket socket, const ClientSourc
   welcome(std::move(made), error, &source, open_session_);
 }
 
-// Opens a session, or refuses the client. `source` is null unless the client came to the single
+// Opens a session, or refuses the client. `source` is null unless the client came to the standalone
 // port. If `error` is not 0, accepting the connection has failed.
 void ClientListener::Impl::welcome(std::unique_ptr<ClientConnection> made, int error,
                                    const ClientSource* source, const OpenSession& open_session) {
@@ -263,7 +263,7 @@ void ClientListener::Impl::welcome(std::unique_ptr<ClientConnection> made, int e
   if (error == 0) {
     from_loopback = source == nullptr ? is_loopback(connection.stream().socket().remote_end())
                                       : source->from_loopback;
-    if (source != nullptr) why = refusal_of_relayed(*source);
+    if (source != nullptr) why = refusal_of_proxied(*source);
     if (!why.empty()) ++context_.stats->connections_rejected;
     if (why.empty()) why = refusal(from_loopback, 1);
   }
@@ -281,54 +281,54 @@ void ClientListener::Impl::welcome(std::unique_ptr<ClientConnection> made, int e
   }
   state.created_us = views_.node.monotonic_us();
   state.from_loopback = from_loopback;
-  // The TLS of a relayed client ends at the other node.
+  // The TLS of a proxied client ends at the other node.
   const std::string name =
       source != nullptr ? source->certificate_name : connection.stream().certificate_name();
-  views_.services.access().welcome(state, context_.options.certificate_names_user ? name : "");
+  views_.services.access().reset_login(state, context_.options.certificate_names_user ? name : "");
   clients_.emplace_hint(clients_.end(), connection.id(), std::move(made));
   connection.start(open_session(connection, std::move(state)));
   if (context_.not_logged_in.size() > not_logged_in_max(source != nullptr)) shed_one();
 }
 
-// Nodes that pass clients on can't tell which of them have logged in. So for the single port this
-// limit keeps a quarter of their places free, assuming that they have as many as this node.
+// Nodes that proxy clients can't tell which of them have logged in. So for the standalone port this
+// limit keeps a quarter of their slots free, assuming that they have as many as this node.
 size_t ClientListener::Impl::not_logged_in_max(bool standalone_port) const {
   const size_t clients_max = context_.options.clients_max;
   const size_t limit = std::max(kNotLoggedInLimitMin, clients_max / 2);
   if (!standalone_port) return limit;
-  const size_t places = clients_max * std::min(descriptors_, descriptors_for_) / descriptors_for_;
-  return std::min(limit, places - places / 4);
+  const size_t slots = clients_max * std::min(descriptors_, descriptors_for_) / descriptors_for_;
+  return std::min(limit, slots - slots / 4);
 }
 
 // Connections in their handshake use descriptors that no client has at the moment.
 size_t ClientListener::Impl::handshakes_max() const {
-  const size_t taken = clients_.size() + lent_ * kLentDescriptors;
-  const size_t each = descriptors_for_ > context_.options.clients_max ? kLentDescriptors : 1;
+  const size_t taken = clients_.size() + proxied_ * kDescriptorsPerProxied;
+  const size_t each = descriptors_for_ > context_.options.clients_max ? kDescriptorsPerProxied : 1;
   return std::min(not_logged_in_max(false), (descriptors_ - std::min(descriptors_, taken)) / each);
 }
 
-void ClientListener::Impl::send_off_standalone() {
+void ClientListener::Impl::disconnect_standalone() {
   for (const auto& [id, connection] : clients_) {
-    if (connection->state().standalone) connection->send_off();
+    if (connection->state().standalone) connection->force_reconnect();
   }
 }
 
 void ClientListener::Impl::resume() {
   // Commands may add connections to the list, because they can produce output for other clients.
-  for (size_t slot = 0; slot < context_.attention.size(); ++slot) {
-    if (ClientConnection* connection = context_.attention.at(slot)) connection->proceed();
+  for (size_t slot = 0; slot < context_.dirty.size(); ++slot) {
+    if (ClientConnection* connection = context_.dirty.at(slot)) connection->proceed();
   }
 }
 
 void ClientListener::Impl::flush() {
   resume();
-  const size_t count = context_.attention.size();
+  const size_t count = context_.dirty.size();
   for (size_t slot = 0; slot < count; ++slot) {
-    const ClientConnection* next = slot + 1 < count ? context_.attention.at(slot + 1) : nullptr;
+    const ClientConnection* next = slot + 1 < count ? context_.dirty.at(slot + 1) : nullptr;
     if (next != nullptr) next->prefetch();  // while the system call writes
-    if (ClientConnection* connection = context_.attention.at(slot)) connection->write_replies();
+    if (ClientConnection* connection = context_.dirty.at(slot)) connection->write_replies();
   }
-  if (count != 0) context_.attention.drop_front(count);
+  if (count != 0) context_.dirty.drop_front(count);
   evict_clients();
   heap_reserve::fill();
   ++context_.turn;
@@ -339,13 +339,13 @@ void ClientListener::Impl::flush() {
 // replies count only as far as they may be old values, or beyond the memory ceiling.
 void ClientListener::Impl::evict_clients() {
   const ClientMemory& all = context_.memory;
-  if (heap_reserve::take_shortage()) context_.note_shortage();
+  if (heap_reserve::take_shortage()) context_.record_shortage();
   const size_t limit = context_.buffer_limit();
   if (limit == 0) return;
   trim_clients(limit);
   if (all.buffers + all.unsent <= limit) return;
-  const MemoryStats facts = views_.dataset.memory();
-  size_t shared = facts.retained + facts.excess_reply_bytes;
+  const MemoryStats usage = views_.dataset.memory();
+  size_t shared = usage.retained + usage.excess_reply_bytes;
   const auto size_of = [&shared](const ClientMemory& memory) {
     return memory.buffers + std::min(memory.unsent, shared);
   };
@@ -400,7 +400,7 @@ void ClientListener::Impl::housekeep() {
   const size_t limit = context_.options.buffer_bytes_max;
   context_.output_is_scarce =
       (limit != 0 && context_.memory.unsent > limit) ||
-      (context_.memory.unsent != 0 && views_.dataset.memory().replies_take_too_much);
+      (context_.memory.unsent != 0 && views_.dataset.memory().replies_over_budget);
   const size_t count = clients_.size() / kHousekeepingSlices + 1;
   auto next = clients_.upper_bound(housekept_id_);
   for (size_t done = 0; done < count && next != clients_.end(); ++done) {
@@ -468,20 +468,20 @@ void ClientListener::serve_standalone(OpenSocket socket, const ClientSource& sou
                                       ClientRoute route) {
   impl_->serve_standalone(std::move(socket), source, route);
 }
-void ClientListener::send_off_standalone() {
-  impl_->send_off_standalone();
+void ClientListener::disconnect_standalone() {
+  impl_->disconnect_standalone();
 }
-void ClientListener::prepare_to_lend() {
-  impl_->prepare_to_lend();
+void ClientListener::prepare_for_proxying() {
+  impl_->prepare_for_proxying();
 }
-std::string_view ClientListener::lend(bool from_loopback) {
-  return impl_->lend(from_loopback);
+std::string_view ClientListener::reserve_proxy_slot(bool from_loopback) {
+  return impl_->reserve_proxy_slot(from_loopback);
 }
 bool ClientListener::password_required() const {
   return impl_->password_required();
 }
-void ClientListener::take_back() {
-  impl_->take_back();
+void ClientListener::release_proxy_slot() {
+  impl_->release_proxy_slot();
 }
 void ClientListener::resume() {
   impl_->resume();
@@ -490,7 +490,7 @@ void ClientListener::flush() {
   impl_->flush();
 }
 bool ClientListener::has_pending_work() const {
-  return !impl_->context().attention.empty();
+  return !impl_->context().dirty.empty();
 }
 const DurationHistogram& ClientListener::reply_times() const {
   return impl_->context().reply_times;

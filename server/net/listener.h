@@ -1,6 +1,6 @@
-// The client port: accepts connections, reads requests, hands them to sessions, and writes replies,
-// once a turn. Limits: number of clients, bytes buffered in each direction, commands outstanding.
-// Loop thread only.
+// The listener for clients: accepts connections, reads requests, hands them to sessions, and writes
+// replies, once a turn. Limits: number of clients, bytes buffered in each direction, commands
+// outstanding. Loop thread only.
 #pragma once
 
 #include <uv.h>
@@ -30,7 +30,7 @@ class ClientListener {
   // addresses, the descriptor and the time of the connection are set in the state.
   using OpenSession = std::function<RequestSink*(SessionOwner&, ClientState)>;
 
-  // What the listener asks of its node. These must outlive it.
+  // The listener's dependencies. These must outlive it.
   struct Views {
     const DatasetView& dataset;  // for the memory that replies hold
     CommandServices& services;   // for the users
@@ -54,20 +54,20 @@ class ClientListener {
   // host must go on calling flush() until then.
   void stop(uint64_t grace_ms, std::function<void()> done);
 
-  // Serves a client of the single port (ClientState::standalone), or refuses it with an error
+  // Serves a client of the standalone port (ClientState::standalone), or refuses it with an error
   // reply.
   void serve_standalone(OpenSocket socket, const ClientSource& source, ClientRoute route);
   // Closes the connections of these clients because this node does not lead any more: they have to
-  // connect again. Each one first gets the replies that it waits for.
-  void send_off_standalone();
-  // Raises the limit on open files as far as lend() may need it.
-  void prepare_to_lend();
-  // Reserves a place for a client whose bytes this node passes on to the leader. Such a client
+  // reconnect. Each one first gets the replies that it waits for.
+  void disconnect_standalone();
+  // Raises the limit on open files as far as reserve_proxy_slot() may need it.
+  void prepare_for_proxying();
+  // Reserves a maxclients slot for a client that this node proxies to the leader. Such a client
   // counts as one client and needs two descriptors. Returns an empty string, or the error reply for
   // the client if it is refused.
-  std::string_view lend(bool from_loopback);
-  // Frees a place that lend() has reserved.
-  void take_back();
+  std::string_view reserve_proxy_slot(bool from_loopback);
+  // Frees a slot that reserve_proxy_slot() has reserved.
+  void release_proxy_slot();
   bool password_required() const;
 
   // Executes the commands that had to wait and can run now, because may_resume() was called or

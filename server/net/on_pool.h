@@ -12,7 +12,7 @@
 namespace raftkv::server {
 
 // Runs `work` on the pool, then `after` in the loop's thread. Both are kept, with all they hold,
-// until `after` has run; nothing that may die earlier may be touched by either.
+// until `after` has run; neither may touch an object that could be destroyed earlier.
 inline void on_pool(uv_loop_t* loop, std::function<void()> work, std::function<void()> after) {
   struct Request {
     uv_work_t work{};

@@ -15,7 +15,7 @@ struct OutputLimit {
   uint64_t soft_s = 0;
 };
 
-// A class without a limit of its own is one that a text has not named.
+// By client class; nullopt for a class that the parsed text did not name.
 struct OutputLimits {
   std::optional<OutputLimit> normal;
   std::optional<OutputLimit> replica;  // only the hard limit counts: it bounds the backlog
@@ -28,7 +28,7 @@ struct OutputLimits {
   void merge(const OutputLimits& changes);
 };
 
-inline constexpr OutputLimits kUsualOutputLimits = {
+inline constexpr OutputLimits kDefaultOutputLimits = {
     OutputLimit{}, OutputLimit{256 << 20, 64 << 20, 60}, OutputLimit{32 << 20, 8 << 20, 60}};
 
 }  // namespace raftkv::server

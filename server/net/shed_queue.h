@@ -1,4 +1,4 @@
-// Chooses the connection to close when a port has too many that anybody could have opened.
+// Load shedding: chooses the connection to close when a port has too many unauthenticated ones.
 #pragma once
 
 #include <cstddef>
@@ -13,7 +13,7 @@ namespace raftkv::server {
 
 // The next to close is the oldest connection of the source (see source_of()) with the most
 // connections. So whoever opens too many loses their own. An attacker with as many addresses as
-// there are places would have to open connections faster than others finish with theirs.
+// there are slots would have to open connections faster than others finish with theirs.
 // Each operation takes logarithmic time. The queue does not own the connections.
 template <typename Connection>
 class ShedQueue {

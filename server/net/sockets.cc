@@ -36,7 +36,7 @@ std::string advice(int error, const char* flag) {
   }
 }
 
-// Whether the file is a socket on which no process listens.
+// True if the file is a socket on which no process listens.
 bool is_stale(const sockaddr_un& address) {
   struct stat file {};
   if (::lstat(address.sun_path, &file) != 0 || !S_ISSOCK(file.st_mode)) return false;

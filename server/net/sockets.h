@@ -15,7 +15,7 @@ namespace raftkv::server {
 std::string format_address(const sockaddr_storage& address);
 std::string format_host_port(const std::string& host, uint16_t port);
 uint16_t port_of(const sockaddr_storage& address);  // 0 if it is neither IPv4 nor IPv6
-// Whether an address is a unix socket or on the loopback interface: other machines can't reach it.
+// True if an address is a unix socket or on the loopback interface: other machines can't reach it.
 bool is_loopback(const sockaddr_storage& address);
 // A number for the origin of a connection: the IPv4 address, or the first 64 bits of an IPv6
 // address. (A machine can choose the other 64 bits freely, so they don't tell clients apart.)
@@ -58,7 +58,7 @@ std::expected<void, std::string> bind_unix_socket(int socket, const std::string&
                                                   uint32_t mode);
 
 // Makes a write to a connection that the other side closed return an error. Without this, a signal
-// would end the process.
+// would kill the process.
 void ignore_sigpipe();
 
 }  // namespace raftkv::server

@@ -31,12 +31,12 @@ class TlsAcceptor::Candidate final : private ByteStream::Owner {
     stream_.await_input();
   }
 
-  void shake_hands() {
-    acceptor_.queue_.erase(*std::exchange(place_, std::nullopt));
+  void step_handshake() {
+    acceptor_.queue_.erase(*std::exchange(queue_position_, std::nullopt));
     // Under overload, clients give up while they are queued. To sign for them would keep the queue
     // so long that the next ones give up, too.
     if (steps_ == 1 && stream_.socket().has_hung_up()) return fail("it has closed the connection");
-    const auto done = stream_.shake_hands();
+    const auto done = stream_.step_handshake();
     if (!done) return fail(done.error());
     if (*done) hand_over();
   }
@@ -53,7 +53,7 @@ class TlsAcceptor::Candidate final : private ByteStream::Owner {
 
   void close() {
     if (stream_.is_closing()) return;
-    if (place_) acceptor_.queue_.erase(*std::exchange(place_, std::nullopt));
+    if (queue_position_) acceptor_.queue_.erase(*std::exchange(queue_position_, std::nullopt));
     acceptor_.open_.remove(*this);
     --acceptor_.policy_.handshakes;
     stream_.close();
@@ -122,7 +122,7 @@ class TlsAcceptor::Candidate final : private ByteStream::Owner {
   ByteStream stream_;
   sockaddr_storage remote_{};
   size_t steps_ = 0;
-  std::optional<std::list<Candidate*>::iterator> place_;  // in the queue
+  std::optional<std::list<Candidate*>::iterator> queue_position_;  // in the queue
 };
 
 TlsAcceptor::TlsAcceptor(uv_loop_t* loop, TlsPolicy& policy, const char* purpose, Ready ready)
@@ -139,13 +139,13 @@ TlsAcceptor::~TlsAcceptor() {
 void TlsAcceptor::accept(ListeningSocket& listener) {
   const uint64_t id = ++last_id_;
   candidates_.emplace(id, std::make_unique<Candidate>(*this, id)).first->second->accept(listener);
-  if (open_.size() > kPlacesMin && policy_.handshakes > policy_.handshakes_max()) {
+  if (open_.size() > kHandshakesMin && policy_.handshakes > policy_.handshakes_max()) {
     open_.pop().give_up("too many connections are in their handshake");
   }
   if (uv_is_active(reinterpret_cast<uv_handle_t*>(&timer_)) != 0) return;
   const uint64_t tick_ms = policy_.handshake_timeout_ms / 8 + 1;
   uv_timer_start(
-      &timer_, [](uv_timer_t* timer) { static_cast<TlsAcceptor*>(timer->data)->end_the_late(); },
+      &timer_, [](uv_timer_t* timer) { static_cast<TlsAcceptor*>(timer->data)->expire_handshakes(); },
       tick_ms, tick_ms);
 }
 
@@ -154,7 +154,7 @@ void TlsAcceptor::accept(ListeningSocket& listener) {
 // jump the queue, so a stranger gains nothing by sending single bytes.
 void TlsAcceptor::enqueue(Candidate& candidate) {
   const bool second = ++candidate.steps_ == 2;
-  candidate.place_ = queue_.insert(second ? queue_.begin() : queue_.end(), &candidate);
+  candidate.queue_position_ = queue_.insert(second ? queue_.begin() : queue_.end(), &candidate);
   uv_idle_start(&each_turn_,
                 [](uv_idle_t* idle) { static_cast<TlsAcceptor*>(idle->data)->work(); });
 }
@@ -164,12 +164,12 @@ void TlsAcceptor::work() {
   if (queue_.empty()) uv_idle_stop(&each_turn_);
   const uint64_t began_ns = uv_hrtime();
   while (!queue_.empty()) {
-    queue_.front()->shake_hands();
+    queue_.front()->step_handshake();
     if (uv_hrtime() - began_ns >= kTurnNs) return;
   }
 }
 
-void TlsAcceptor::end_the_late() {
+void TlsAcceptor::expire_handshakes() {
   if (candidates_.empty()) uv_timer_stop(&timer_);
   for (const auto& [id, candidate] : candidates_) {
     if (uv_now(loop_) - candidate->accepted_ms() < policy_.handshake_timeout_ms) return;
@@ -179,7 +179,7 @@ void TlsAcceptor::end_the_late() {
 
 void TlsAcceptor::report(const Candidate& candidate, std::string_view failure) {
   ++policy_.failures;
-  if (!failures_.passes(failure, uv_now(loop_))) return;
+  if (!failures_.should_log(failure, uv_now(loop_))) return;
   LOG(WARNING) << "no TLS connection with " << format_address(candidate.remote())
                << " at the port for " << purpose_ << ": " << failure << failures_.suffix();
 }

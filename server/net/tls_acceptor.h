@@ -1,5 +1,5 @@
-// Makes the TLS handshakes of one port, before the port offers a connection to its owner. So owners
-// see only connections that are ready for their first byte, and their replies are encrypted.
+// Performs the TLS handshakes of one port, before the port offers a connection to its owner. So
+// owners see only connections that are ready for their first byte, and their replies are encrypted.
 //
 // A handshake takes about a millisecond of processor time, and after a failover thousands of
 // clients come at once. So they wait in a FIFO queue, which gets a part of each turn of the loop.
@@ -25,7 +25,7 @@ namespace raftkv::server {
 
 class TlsAcceptor {
  public:
-  static constexpr size_t kPlacesMin = 16;
+  static constexpr size_t kHandshakesMin = 16;
   static constexpr uint64_t kTurnNs = 2'000'000;  // at least one step is made in each turn
 
   using Ready = std::function<void(OpenSocket socket)>;
@@ -48,7 +48,7 @@ class TlsAcceptor {
 
   void enqueue(Candidate& candidate);
   void work();
-  void end_the_late();
+  void expire_handshakes();
   void report(const Candidate& candidate, std::string_view failure);
   void finish_if_closed();
 

@@ -21,13 +21,13 @@ struct TlsTerms {
   tls::Verify clients = tls::Verify::kNo;
 };
 
-// Only for the thread that runs the loop of its ports. It must outlive them.
+// Loop thread only. It must outlive its ports.
 struct TlsPolicy {
   TlsTerms terms{};
   std::string_view plain_refusal{};  // the reply to plain text while TLS is required
   uint64_t handshake_timeout_ms = 30'000;
   // How many connections may be in their handshake now, on all of these ports together. Each port
-  // has TlsAcceptor::kPlacesMin in any case.
+  // has TlsAcceptor::kHandshakesMin in any case.
   std::function<size_t()> handshakes_max = [] { return 0; };
 
   // Kept by the ports.

@@ -16,7 +16,7 @@ raft::Index last_readable(const Replica& replica) {
 LogPart LogReads::read(const ClientState& client, raft::Index index, uint64_t bytes) {
   LogPart part{.first = replica_.node().first_index(), .last = last_readable(replica_)};
   if (bytes == 0 || index < part.first) return part;
-  note_reader(client, index);
+  record_reader(client, index);
   if (index > part.last) return part;
   std::vector<raft::Entry> entries;
   log_.read(index, part.last, std::min(bytes, kReadBytesMax), entries);
@@ -24,7 +24,7 @@ LogPart LogReads::read(const ClientState& client, raft::Index index, uint64_t by
   return part;
 }
 
-void LogReads::note_reader(const ClientState& client, raft::Index index) {
+void LogReads::record_reader(const ClientState& client, raft::Index index) {
   if (!readers_.contains(client.id)) {
     const std::string from = std::to_string(index);
     const std::string_view words[] = {"RAFT.BACKUP", "LOG", from};

@@ -1,6 +1,6 @@
-// Gives out committed entries to the programs that archive them, and has the log kept for those
-// programs as for a follower that is behind. Like snapshot_reads.h, it reads in the loop's thread,
-// a limited amount at a time. Single-threaded.
+// Serves committed entries to backup clients, and holds back log compaction for them as for a
+// lagging follower. Like snapshot_reads.h, it reads in the loop's thread, a limited amount at a
+// time. Single-threaded.
 #pragma once
 
 #include <cstdint>
@@ -22,8 +22,7 @@ class LogReads {
 
   // See Persistence::read_log().
   LogPart read(const ClientState& client, raft::Index index, uint64_t bytes);
-  // Call this now and then. Forgets the readers that have been silent for as long as a follower
-  // may.
+  // Call this periodically. Drops readers that have been idle for longer than a follower may be.
   void forget_idle();
 
  private:
@@ -32,7 +31,7 @@ class LogReads {
     uint64_t read_us = 0;
   };
 
-  void note_reader(const ClientState& client, raft::Index index);
+  void record_reader(const ClientState& client, raft::Index index);
 
   Replica& replica_;
   const raft::LogReader& log_;

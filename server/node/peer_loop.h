@@ -1,6 +1,6 @@
-// A second event loop for all that must go on while the main thread is away: the peer transport,
-// log completions and HTTP. It has no thread of its own. The main thread runs it in its turns, and
-// the standby thread (standby.h) when the main thread does not come.
+// A second event loop for everything that must keep running while the main thread is blocked: the
+// peer transport, log completions and HTTP. It has no thread of its own. The main thread runs it in
+// its turns, and the standby thread (standby.h) while the main thread is blocked.
 //
 // The loop and its handles are used only under the consensus lock. So its callbacks run in either
 // thread, under that lock. They pass everything else to the main thread with post().
@@ -37,11 +37,11 @@ class PeerLoop {
   // When run() must be called even without input, on the clock of `now_us`; UINT64_MAX: never. Call
   // this after each use of the loop's handles.
   uint64_t renew_deadline(uint64_t now_us);
-  // The main thread runs `task` without the lock, and then makes a turn.
+  // The main thread runs `task` without the lock, and then runs a turn.
   void post(Task task);
-  // Callers whose number of tasks has no bound of its own must not post while this is true.
-  bool crowded() const { return tasks_.size() >= kTasksMax; }
-  // The main thread makes a turn.
+  // Back-pressure: callers with an unbounded number of tasks must not post while this is true.
+  bool queue_full() const { return tasks_.size() >= kTasksMax; }
+  // Wakes the main thread for a turn.
   void wake_main() { uv_async_send(&wake_); }
 
   // --- main thread, without the lock --------------------------------------------------------

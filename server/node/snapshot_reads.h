@@ -32,7 +32,7 @@ class SnapshotReads {
   // if too many others are being read, or ERR. `now_us` is monotonic.
   std::expected<std::string, std::string> read(storage::SnapshotId id, uint64_t offset,
                                                uint64_t count, uint64_t now_us);
-  // Call this now and then. Closes the files that nobody has read for kIdleUs.
+  // Call this periodically. Closes the files that nobody has read for kIdleUs.
   void close_idle(uint64_t now_us);
 
   size_t open_files() const { return files_.size(); }

@@ -17,7 +17,7 @@ namespace raftkv::server {
 
 namespace {
 
-constexpr uint64_t kTellProgressMs = 2000;
+constexpr uint64_t kProgressIntervalMs = 2000;
 constexpr char kDamagedSuffix[] = ".damaged";
 
 storage::SnapshotId id_of(const raft::SnapshotMeta& meta) {
@@ -69,7 +69,7 @@ struct SnapshotService::Install {
 SnapshotService::SnapshotService(uv_loop_t* loop) : loop_(loop) {
   async_.data = progress_timer_.data = this;
   uv_async_init(loop_, &async_, [](uv_async_t* async) {
-    static_cast<SnapshotService*>(async->data)->progressed();
+    static_cast<SnapshotService*>(async->data)->on_progress();
   });
   uv_timer_init(loop_, &progress_timer_);
 }
@@ -92,26 +92,26 @@ std::expected<std::string, std::string> SnapshotService::open(const std::string&
 }
 
 void SnapshotService::start(Replica& replica, PeerLoop& peer_loop, PeerTransport& peers,
-                            Lost lost) {
+                            OnLoadError on_load_error) {
   peer_loop_ = &peer_loop;
   replica_ = &replica;
   peers_ = &peers;
-  lost_ = std::move(lost);
+  on_load_error_ = std::move(on_load_error);
   if (start_.index == 0) return;
   auto file = directory_->open(start_);
-  if (!file) return lost_(file.error());
+  if (!file) return on_load_error_(file.error());
   LOG(INFO) << "loading " << path_of(start_) << ", " << (*file)->size() << " bytes";
   load_began_us_ = uv_hrtime() / 1000;
   load_ = std::make_unique<Load>(std::move(*file), start_, [this] { wake(); });
   uv_timer_start(
       &progress_timer_,
       [](uv_timer_t* timer) {
-        const auto facts = static_cast<SnapshotService*>(timer->data)->load_progress();
-        if (!facts || facts->bytes_total == 0) return;
-        LOG(INFO) << "loaded " << 100 * facts->bytes / facts->bytes_total << " % of the snapshot, "
-                  << facts->keys << " keys";
+        const auto status = static_cast<SnapshotService*>(timer->data)->load_progress();
+        if (!status || status->bytes_total == 0) return;
+        LOG(INFO) << "loaded " << 100 * status->bytes / status->bytes_total << " % of the snapshot, "
+                  << status->keys << " keys";
       },
-      kTellProgressMs, kTellProgressMs);
+      kProgressIntervalMs, kProgressIntervalMs);
 }
 
 std::optional<LoadStatus> SnapshotService::load_progress() const {
@@ -124,7 +124,7 @@ std::optional<LoadStatus> SnapshotService::load_progress() const {
                    .elapsed_us = uv_hrtime() / 1000 - load_began_us_};
 }
 
-void SnapshotService::progressed() {
+void SnapshotService::on_progress() {
   if (stopped_) return;
   if (load_ != nullptr && load_->done()) finish_load();
   if (install_ != nullptr && install_->load != nullptr && install_->load->done()) {
@@ -136,7 +136,7 @@ void SnapshotService::finish_load() {
   uv_timer_stop(&progress_timer_);
   auto loaded = load_->take();
   load_.reset();
-  if (!loaded) return give_up_start(loaded.error());
+  if (!loaded) return fail_initial_load(loaded.error());
   LOG(INFO) << "loaded " << loaded->databases.size() << " keys in "
             << (uv_hrtime() / 1000 - load_began_us_) / 1000 << " ms";
   replica_->loaded(std::move(*loaded));
@@ -144,7 +144,7 @@ void SnapshotService::finish_load() {
 
 // If another release wrote the file, it is not damaged, and may have data that no other node has.
 // So only a damaged file is renamed.
-void SnapshotService::give_up_start(const std::string& why) {
+void SnapshotService::fail_initial_load(const std::string& why) {
   auto damaged = std::make_shared<bool>(true);
   on_pool(
       loop_,
@@ -162,10 +162,10 @@ void SnapshotService::give_up_start(const std::string& why) {
         const std::string path = path_of(start_);
         const std::string unusable = fmt::format("the snapshot {} can't be used: {}", path, why);
         if (*damaged) {
-          return lost_(
+          return on_load_error_(
               {ErrorCode::kCorruption, unusable + "; it is kept as " + path + kDamagedSuffix});
         }
-        lost_(
+        on_load_error_(
             {ErrorCode::kUnsupportedFormat,
              unusable +
                  "; its bytes are as they were written, so nothing was changed: start the release "
@@ -281,12 +281,12 @@ void SnapshotService::finish_install() {
     return fail_install("its file says something else of it than the offer");
   }
   install_->loaded = std::move(*loaded);
-  name_install();
+  rename_installed_file();
 }
 
 // The file gets the name of a snapshot only now, after it was loaded without an error. This node
 // may have taken a snapshot at the same index, and a damaged file must not replace that.
-void SnapshotService::name_install() {
+void SnapshotService::rename_installed_file() {
   auto named = std::make_shared<std::expected<void, Error>>();
   on_pool(
       loop_,

@@ -1,6 +1,6 @@
-// The server's part of snapshots: their files, the threads that write and load them, and how they
-// travel between nodes. Main thread only, unless a function says otherwise. Slow work happens in
-// other threads.
+// Snapshot I/O of the server: the files, the threads that write and load them, and transfers
+// between nodes. Main thread only, unless a function says otherwise. Slow work happens in other
+// threads.
 #pragma once
 
 #include <uv.h>
@@ -33,10 +33,10 @@ class SnapshotService {
   SnapshotService& operator=(const SnapshotService&) = delete;
 
   // Opens `<data_dir>/snapshots`, and chooses what this node starts from (start_point.h): the
-  // newest recorded snapshot whose file exists, if the log goes on after it. `restored` is changed
-  // to say so. If there is no such snapshot, the log is useless and is discarded, and the others
-  // repair this node. Returns a problem that the operator should know of, or an empty text. The
-  // error is one line for the operator.
+  // newest recorded snapshot whose file exists, if the log continues after it. `restored` is
+  // changed to say so. If there is no such snapshot, the log is useless and is discarded, and the
+  // others repair this node. Returns a problem that the operator should know of, or an empty text.
+  // The error is one line for the operator.
   std::expected<std::string, std::string> open(const std::string& data_dir, storage::LogStore& log,
                                                const raft::Options& options,
                                                raft::RecoveredState& restored);
@@ -45,12 +45,12 @@ class SnapshotService {
   void wake() { uv_async_send(&async_); }
 
   // Called when the snapshot from which this node should start can't be used. kCorruption: its file
-  // has another name now, so that the next start does without it. Else the file is unchanged: it
-  // can't be opened, or this release does not understand it.
-  using Lost = std::function<void(const Error& error)>;
+  // has been renamed, so that the next start ignores it. Else the file is unchanged: it can't be
+  // opened, or this release does not understand it.
+  using OnLoadError = std::function<void(const Error& error)>;
   // The references must outlive the service. Begins to load the snapshot that open() has chosen, if
   // any, in another thread.
-  void start(Replica& replica, PeerLoop& peer_loop, PeerTransport& peers, Lost lost);
+  void start(Replica& replica, PeerLoop& peer_loop, PeerTransport& peers, OnLoadError on_load_error);
   // The progress while the first snapshot is being loaded, for INFO.
   std::optional<LoadStatus> load_progress() const;
 
@@ -73,11 +73,11 @@ class SnapshotService {
   void sent(raft::NodeId to, raft::Index index);
   void begin_install(std::unique_ptr<Install> install);
   void end_install(const SnapshotResult& result);
-  void progressed();
+  void on_progress();
   void finish_load();
-  void give_up_start(const std::string& why);
+  void fail_initial_load(const std::string& why);
   void finish_install();
-  void name_install();
+  void rename_installed_file();
   void install_loaded();
   void fail_install(const std::string& why);
   std::string path_of(storage::SnapshotId id) const { return directory_->path_of(id); }
@@ -91,7 +91,7 @@ class SnapshotService {
   Replica* replica_ = nullptr;
   PeerLoop* peer_loop_ = nullptr;
   PeerTransport* peers_ = nullptr;
-  Lost lost_;
+  OnLoadError on_load_error_;
 
   std::unique_ptr<Load> load_;  // loads start_
   uint64_t load_began_us_ = 0;

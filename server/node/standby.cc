@@ -33,18 +33,18 @@ Standby::~Standby() {
 }
 
 void Standby::run() {
-  std::optional<uint64_t> away_at;  // the number of visits when the last absence began
+  std::optional<uint64_t> away_at;  // main_turns_ when the last stall began
   while (!stopping_) {
-    const uint64_t visits = visits_;
+    const uint64_t main_turns = main_turns_;
     const bool has_work = wait_for_work();
-    // During an absence each wait ends with a turn, which also checks the bounds of the absence.
-    if (away_at != visits) {
+    // During a stall each wait ends with a turn, which also checks the stall's time limits.
+    if (away_at != main_turns) {
       if (!has_work) continue;
-      sleep(options_.patience_us);
-      if (visits != visits_) continue;
-      away_at = visits;
+      sleep(options_.takeover_delay_us);
+      if (main_turns != main_turns_) continue;
+      away_at = main_turns;
     }
-    take_turn(visits);
+    take_turn(main_turns);
   }
 }
 
@@ -52,7 +52,7 @@ bool Standby::wait_for_work() const {
   const uint64_t now = options_.now_us();
   const uint64_t deadline = deadline_us_;
   if (deadline <= now) return true;
-  return sleep(std::min(deadline - now, options_.look_us), loop_.descriptor()) ||
+  return sleep(std::min(deadline - now, options_.wait_us_max), loop_.descriptor()) ||
          deadline_us_ <= options_.now_us();
 }
 
@@ -63,9 +63,9 @@ bool Standby::sleep(uint64_t us, int or_readable) const {
   return poll(watched, 2, static_cast<int>((us + 999) / 1000)) > 0 && watched[0].revents != 0;
 }
 
-void Standby::take_turn(uint64_t visits) {
+void Standby::take_turn(uint64_t main_turns) {
   const std::lock_guard lock(loop_.lock());
-  if (visits != visits_ || stopping_) return;
+  if (main_turns != main_turns_ || stopping_) return;
   timespec cpu{};
   clock_gettime(main_cpu_clock_, &cpu);
   loop_.run();

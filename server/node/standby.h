@@ -1,7 +1,7 @@
-// The thread that runs consensus while the main thread is away, for whatever reason. It waits for
-// the same input and deadlines as the main thread, and takes over if that thread has not made a
+// The thread that runs consensus while the main thread is blocked, for whatever reason. It waits
+// for the same input and deadlines as the main thread, and takes over if that thread has not run a
 // turn for 10 ms although there is work. So it wakes at most 100 times a second while the main
-// thread is present, and on an idle node only when that thread does, too.
+// thread is responsive, and on an idle node only when that thread does, too.
 #pragma once
 
 #include <time.h>
@@ -18,9 +18,9 @@ namespace raftkv::server {
 class Standby {
  public:
   struct Options {
-    uint64_t patience_us = 10'000;
+    uint64_t takeover_delay_us = 10'000;
     // The longest wait. The main thread does not wake the standby when it sets an earlier deadline.
-    uint64_t look_us = 50'000;
+    uint64_t wait_us_max = 50'000;
     std::function<uint64_t()> now_us;  // for all deadlines; called in both threads
     // Called under the consensus lock, after the peer loop has run, with the processor time that
     // the main thread has used. Returns when the next turn is due, even without input.
@@ -34,21 +34,21 @@ class Standby {
 
   // The main thread calls this at the end of each turn, under the lock. `deadline_us`: when
   // consensus needs the next turn, even without input.
-  void visited(uint64_t deadline_us) {
+  void on_main_turn(uint64_t deadline_us) {
     deadline_us_.store(deadline_us, std::memory_order_relaxed);
-    visits_.fetch_add(1, std::memory_order_relaxed);
+    main_turns_.fetch_add(1, std::memory_order_relaxed);
   }
 
  private:
   void run();
   bool wait_for_work() const;
   bool sleep(uint64_t us, int or_readable = -1) const;
-  void take_turn(uint64_t visits);
+  void take_turn(uint64_t main_turns);
 
   PeerLoop& loop_;
   const Options options_;
   clockid_t main_cpu_clock_{};
-  std::atomic<uint64_t> visits_ = 0;
+  std::atomic<uint64_t> main_turns_ = 0;
   std::atomic<uint64_t> deadline_us_ = UINT64_MAX;
   std::atomic<bool> stopping_ = false;
   int stop_descriptor_;  // readable once stopping_ is set

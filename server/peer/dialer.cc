@@ -69,7 +69,7 @@ class Dialer::Attempt final : public FrameStream::Owner {
     stream_->connect(with_port(address, request_.port), new_session());
   }
 
-  // The greeting verifies the other side. The name tells captures and test proxies who dials.
+  // The peer handshake verifies the other side. The name tells captures and test proxies who dials.
   std::unique_ptr<tls::Session> new_session() const {
     const PeerOptions& options = dialer_.options_;
     if (options.tls < PeerTls::kPrefer) return nullptr;
@@ -80,7 +80,7 @@ class Dialer::Attempt final : public FrameStream::Owner {
 
   void on_connected() override {
     stream_->set_timeouts(kPeerKeepaliveS, dialer_.options_.silence_max_ms);
-    const auto lock = lock_if_any(dialer_.book_lock_);
+    const auto lock = lock_if_any(dialer_.registry_lock_);
     Hello hello = inquires() ? Hello{.purpose = request_.purpose, .inquiry = request_.inquiry}
                              : dialer_.registry_.hello(request_.peer_id, request_.purpose);
     hello.client = request_.client;
@@ -101,14 +101,14 @@ class Dialer::Attempt final : public FrameStream::Owner {
     return {};
   }
 
-  std::expected<void, std::string> judge(const Hello& welcome) {
+  std::expected<void, std::string> validate(const Hello& welcome) {
     if (inquires()) return {};
-    const auto lock = lock_if_any(dialer_.book_lock_);
-    return dialer_.registry_.judge_answer(welcome, request_.peer_id);
+    const auto lock = lock_if_any(dialer_.registry_lock_);
+    return dialer_.registry_.validate_welcome(welcome, request_.peer_id);
   }
 
   std::expected<void, std::string> welcomed(const Hello& welcome) {
-    if (const auto verdict = judge(welcome); !verdict) {
+    if (const auto verdict = validate(welcome); !verdict) {
       return fail({ErrorCode::kRefused, "we refuse it: " + verdict.error()});
     }
     std::exchange(done_, nullptr)(Connection{.stream = stream_, .welcome = welcome});
@@ -147,11 +147,11 @@ class Dialer::Attempt final : public FrameStream::Owner {
   ErrorCode code_ = ErrorCode::kIo;           // of the failure that ends the attempt
 };
 
-Dialer::Dialer(uv_loop_t* loop, const PeerOptions& options, PeerRegistry& book, std::mutex* book_lock)
+Dialer::Dialer(uv_loop_t* loop, const PeerOptions& options, PeerRegistry& registry, std::mutex* registry_lock)
     : loop_(loop),
       options_(options),
-      registry_(book),
-      book_lock_(book_lock),
+      registry_(registry),
+      registry_lock_(registry_lock),
       resolver_(loop, options.look_up, [this](const std::string& host, const std::string& error) {
         for_each_attempt([&](Attempt& attempt) { attempt.on_lookup(host, error); });
       }) {}

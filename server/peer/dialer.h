@@ -1,6 +1,6 @@
 // Opens all connections to the peer ports of other nodes: for messages, snapshots and clients. It
-// resolves the name, connects, shakes hands (handshake.h), and checks who has answered. Callers
-// decide when to try again. Loop thread only.
+// resolves the name, connects, runs the handshake (handshake.h), and checks who has answered.
+// Callers decide when to try again. Loop thread only.
 #pragma once
 
 #include <uv.h>
@@ -48,9 +48,9 @@ class Dialer {
   using Id = uint64_t;  // never 0
 
   // The references must outlive the dialer. One that runs in another loop than the transport takes
-  // `book_lock` whenever it uses the book or the secrets.
-  Dialer(uv_loop_t* loop, const PeerOptions& options, PeerRegistry& book,
-         std::mutex* book_lock = nullptr);
+  // `registry_lock` whenever it uses the registry or the secrets.
+  Dialer(uv_loop_t* loop, const PeerOptions& options, PeerRegistry& registry,
+         std::mutex* registry_lock = nullptr);
   // After stop() is done, if dial() was ever called.
   ~Dialer();
   Dialer(const Dialer&) = delete;
@@ -76,7 +76,7 @@ class Dialer {
   uv_loop_t* loop_;
   const PeerOptions& options_;
   PeerRegistry& registry_;
-  std::mutex* book_lock_;
+  std::mutex* registry_lock_;
   Resolver resolver_;
   std::map<Id, std::unique_ptr<Attempt>> attempts_;
   Id last_id_ = 0;

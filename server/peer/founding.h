@@ -1,4 +1,4 @@
-// Whether two nodes belong to the same cluster, or may found one together.
+// Cluster bootstrap: checks that two nodes belong to the same cluster, or may found one together.
 //
 // A cluster is founded by all listed nodes, not by a quorum: a quorum of empty nodes can't know
 // whether the missing node has data. An empty node connects to the other listed nodes, but sends no

@@ -1,4 +1,4 @@
-// How bytes are cut into frames between members. All integers are little-endian.
+// The framing of the peer protocol. All integers are little-endian.
 //
 //   offset  size  field
 //        0     4  length of the payload in bytes
@@ -58,7 +58,7 @@ size_t begin_frame(std::string& out);
 void end_frame(std::string& out, size_t begin, FrameType type);
 void append_frame(std::string& out, FrameType type, std::string_view payload);
 
-// Cuts a byte stream into frames. The input is not trusted: type, version and length are checked
+// Splits a byte stream into frames. The input is not trusted: type, version and length are checked
 // before the reader waits for the payload, and memory grows only with the bytes that have arrived.
 class FrameReader {
  public:

@@ -39,7 +39,7 @@ void FrameStream::on_connected(int status) {
 }
 
 void FrameStream::on_input_waiting() {
-  const auto done = stream_.shake_hands();
+  const auto done = stream_.step_handshake();
   if (!done) return close("no TLS (" + done.error() + "); does that node have --peer_tls=off?");
   if (*done) on_connected(0);
 }
@@ -152,7 +152,7 @@ void FrameStream::finish_ending() {
 
 FrameStream::Rest FrameStream::hand_over(std::string reason) {
   RAFTKV_CHECK(unsent_bytes() == 0U, "frames can't follow the socket");
-  stream_.socket().watch_other_side();
+  stream_.socket().enable_keepalive_probes();
   Rest rest{.socket = stream_.detach(), .received = std::string(reader_.rest())};
   close(std::move(reason));
   return rest;

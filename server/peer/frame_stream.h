@@ -45,8 +45,8 @@ class FrameStream final : private ByteStream::Owner {
   void connect(const sockaddr_storage& address, std::unique_ptr<tls::Session> session = nullptr);
   // Takes the next connection of `listener` and begins to read. on_closed() reports a failure.
   void accept(ListeningSocket& listener);
-  // The first limit finds dead hosts in general. The second one ends a connection whose bytes are
-  // not acknowledged.
+  // Sets TCP keepalive, which detects dead hosts, and TCP_USER_TIMEOUT, which ends a connection
+  // whose bytes are not acknowledged.
   void set_timeouts(unsigned keepalive_s, uint64_t user_timeout_ms);
 
   // Queues a frame. flush() hands what is queued to the kernel, with one vectored write.
@@ -99,7 +99,7 @@ class FrameStream final : private ByteStream::Owner {
   uint64_t received_ms() const { return received_ms_; }
   sockaddr_storage remote_end() const { return stream_.socket().remote_end(); }
   bool has_tls() const { return stream_.tls() != nullptr; }
-  // For the greeting. Empty without TLS.
+  // The TLS channel binding, for the handshake. Empty without TLS.
   std::string channel() const { return has_tls() ? stream_.tls()->channel_binding() : ""; }
 
  private:

@@ -24,7 +24,7 @@ constexpr std::string_view kDialler = "dialler";
 constexpr std::string_view kWelcomes = "welcome";
 constexpr std::string_view kRefuses = "refusal";
 
-constexpr std::string_view kNoWords =
+constexpr std::string_view kRefusedWithoutReason =
     "it refuses us and does not say why, as two nodes do that have no secret in common; give both "
     "the same --cluster_secret_file";
 
@@ -74,7 +74,7 @@ std::expected<OutgoingHandshake::Step, Error> OutgoingHandshake::on_frame(const 
     return Step{.proof = prove(secret_, {kDialler, channel_, hello_, challenge_})};
   }
   if (frame.type == FrameType::kRefusal) {
-    if (frame.payload.empty()) return make_error(ErrorCode::kRefused, std::string(kNoWords));
+    if (frame.payload.empty()) return make_error(ErrorCode::kRefused, std::string(kRefusedWithoutReason));
     const auto words = proved(kRefuses, frame.payload);
     if (!words) return make_error(ErrorCode::kRefused, words.error());
     return make_error(ErrorCode::kRefused, std::string(kRefusedByPeer) + printable(*words));

@@ -1,5 +1,5 @@
-// The handshake of two nodes, frame by frame. A node trusts the other one only after that has
-// proved that it knows the cluster's secret:
+// The handshake of two nodes: mutual challenge-response authentication. A node trusts the other one
+// only after that has proved that it knows the cluster's secret:
 //
 //   dialler    kHello      its hello (server/peer/hello.h), with a nonce
 //   acceptor   kChallenge  a nonce
@@ -15,7 +15,7 @@
 // why the certificates of peers need no authority. Without TLS the channel is empty, and an
 // attacker who can change packets can take over an established connection.
 //
-// A side without a secret uses a random one, so it believes nobody, and nobody believes it.
+// A side without a secret uses a random one, so all its handshakes fail.
 #pragma once
 
 #include <expected>
@@ -30,7 +30,7 @@
 
 namespace raftkv::server {
 
-// Begins the error for a refusal whose sender has proved that it knows the secret.
+// The prefix of the error for a refusal whose sender has proved that it knows the secret.
 inline constexpr std::string_view kRefusedByPeer = "it refuses us: ";
 
 class OutgoingHandshake {
@@ -46,7 +46,7 @@ class OutgoingHandshake {
     std::string proof{};
     std::optional<Hello> welcome{};
   };
-  // The error ends the conversation. It is kRefused if the acceptor has refused this node, and
+  // An error ends the handshake. It is kRefused if the acceptor has refused this node, and
   // otherwise kCorruption.
   std::expected<Step, Error> on_frame(const Frame& frame);
 

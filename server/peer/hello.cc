@@ -34,58 +34,58 @@ enum Tag : uint8_t {
   kClusterId = 6,
   kPurpose = 7,
   kFloatDigitsHere = 8,
-  kSeatIndex = 9,
-  kSeatCommitted = 10,
-  kSeatMark = 11,
+  kClaimIndex = 9,
+  kClaimCommitted = 10,
+  kClaimMark = 11,
   kClientHost = 12,
   kClientPort = 13,
   kPeerHost = 14,
   kPeerPort = 15,
   kNonce = 16,
-  kRelayedAddress = 17,
-  kRelayedLocalAddress = 18,
-  kRelayedFromLoopback = 19,
-  kRelayedPasswordRequired = 20,
+  kProxiedAddress = 17,
+  kProxiedLocalAddress = 18,
+  kProxiedFromLoopback = 19,
+  kProxiedPasswordRequired = 20,
   kRun = 21,
   kFounders = 22,
   kListDigest = 23,
   kListedAddress = 24,
   kTargetAddress = 25,
-  kRelayedCertificateName = 26,
+  kProxiedCertificateName = 26,
   kImportDigest = 27,
   kInquiry = 28,
-  kRelayedChannel = 29,
+  kProxiedChannel = 29,
   kUsesLeases = 30,
 };
 
 // False if the fields can't be decoded.
-bool get_seat(const TaggedFields& fields, std::optional<Seat>& seat) {
-  if (!fields.has(kSeatIndex)) return true;
-  Seat& said = seat.emplace();
+bool get_claim(const TaggedFields& fields, std::optional<MembershipClaim>& claim) {
+  if (!fields.has(kClaimIndex)) return true;
+  MembershipClaim& said = claim.emplace();
   uint8_t committed = 0;
-  const bool whole = fields.get(kSeatIndex, said.index) && fields.get(kSeatCommitted, committed) &&
-                     fields.get(kSeatMark, kMarkBytesMax, said.mark);
+  const bool whole = fields.get(kClaimIndex, said.index) && fields.get(kClaimCommitted, committed) &&
+                     fields.get(kClaimMark, kMarkBytesMax, said.mark);
   said.committed = committed != 0;
   return whole;
 }
 
 bool get_client(const TaggedFields& fields, std::optional<ClientSource>& client) {
-  if (!fields.has(kRelayedAddress)) return true;
+  if (!fields.has(kProxiedAddress)) return true;
   ClientSource& said = client.emplace();
   uint8_t from_loopback = 0;
-  const bool whole = fields.get(kRelayedAddress, kAddressBytesMax, said.address) &&
-                     fields.get(kRelayedLocalAddress, kAddressBytesMax, said.local_address) &&
-                     fields.get(kRelayedFromLoopback, from_loopback);
+  const bool whole = fields.get(kProxiedAddress, kAddressBytesMax, said.address) &&
+                     fields.get(kProxiedLocalAddress, kAddressBytesMax, said.local_address) &&
+                     fields.get(kProxiedFromLoopback, from_loopback);
   said.from_loopback = from_loopback != 0;
   uint8_t password_required = 0;  // an older node does not send this field
   said.password_required =
-      fields.get(kRelayedPasswordRequired, password_required) && password_required != 0;
-  if (uint8_t channel = 0; fields.get(kRelayedChannel, channel)) {
+      fields.get(kProxiedPasswordRequired, password_required) && password_required != 0;
+  if (uint8_t channel = 0; fields.get(kProxiedChannel, channel)) {
     said.channel = std::min(ClientChannel{channel}, ClientChannel::kPlain);
   }
-  if (!fields.has(kRelayedCertificateName)) return whole;
+  if (!fields.has(kProxiedCertificateName)) return whole;
   return whole &&
-         fields.get(kRelayedCertificateName, tls::Session::kNameBytesMax, said.certificate_name);
+         fields.get(kProxiedCertificateName, tls::Session::kNameBytesMax, said.certificate_name);
 }
 
 void put_founders(std::string& out, const std::map<uint64_t, uint64_t>& founders) {
@@ -118,12 +118,12 @@ void put_optional(std::string& out, const Hello& hello) {
   if (!hello.listed_address.empty()) put_field(out, kListedAddress, hello.listed_address);
   if (!hello.target_address.empty()) put_field(out, kTargetAddress, hello.target_address);
   if (hello.client && !hello.client->certificate_name.empty()) {
-    put_field(out, kRelayedCertificateName, hello.client->certificate_name);
+    put_field(out, kProxiedCertificateName, hello.client->certificate_name);
   }
   if (!hello.import_digest.empty()) put_field(out, kImportDigest, hello.import_digest);
   if (!hello.inquiry.empty()) put_field(out, kInquiry, hello.inquiry);
   if (hello.client && hello.client->channel != ClientChannel::kTrusted) {
-    put_field(out, kRelayedChannel, static_cast<uint8_t>(hello.client->channel));
+    put_field(out, kProxiedChannel, static_cast<uint8_t>(hello.client->channel));
   }
   if (!hello.uses_leases) put_field(out, kUsesLeases, uint8_t{0});
 }
@@ -159,10 +159,10 @@ void encode_hello(const Hello& hello, std::string& out) {
   put_field(out, kClusterId, hello.cluster_id);
   put_field(out, kPurpose, static_cast<uint8_t>(hello.purpose));
   put_field(out, kFloatDigitsHere, hello.float_digits);
-  if (hello.seat) {
-    put_field(out, kSeatIndex, hello.seat->index);
-    put_field(out, kSeatCommitted, static_cast<uint8_t>(hello.seat->committed));
-    put_field(out, kSeatMark, hello.seat->mark);
+  if (hello.claim) {
+    put_field(out, kClaimIndex, hello.claim->index);
+    put_field(out, kClaimCommitted, static_cast<uint8_t>(hello.claim->committed));
+    put_field(out, kClaimMark, hello.claim->mark);
   }
   put_field(out, kClientHost, hello.client_host);
   put_field(out, kClientPort, hello.client_port);
@@ -170,10 +170,10 @@ void encode_hello(const Hello& hello, std::string& out) {
   put_field(out, kPeerPort, hello.peer_port);
   put_field(out, kNonce, hello.nonce);
   if (hello.client) {
-    put_field(out, kRelayedAddress, hello.client->address);
-    put_field(out, kRelayedLocalAddress, hello.client->local_address);
-    put_field(out, kRelayedFromLoopback, static_cast<uint8_t>(hello.client->from_loopback));
-    put_field(out, kRelayedPasswordRequired, static_cast<uint8_t>(hello.client->password_required));
+    put_field(out, kProxiedAddress, hello.client->address);
+    put_field(out, kProxiedLocalAddress, hello.client->local_address);
+    put_field(out, kProxiedFromLoopback, static_cast<uint8_t>(hello.client->from_loopback));
+    put_field(out, kProxiedPasswordRequired, static_cast<uint8_t>(hello.client->password_required));
   }
   put_optional(out, hello);
 }
@@ -190,7 +190,7 @@ std::expected<Hello, std::string> decode_hello(std::string_view bytes) {
       fields->get(kIncarnation, hello.incarnation) && fields->get(kTargetId, hello.target_id) &&
       fields->get(kClusterId, kClusterIdBytesMax, hello.cluster_id) &&
       fields->get(kPurpose, purpose) && fields->get(kFloatDigitsHere, hello.float_digits) &&
-      get_seat(*fields, hello.seat) && fields->get(kClientHost, kHostBytesMax, hello.client_host) &&
+      get_claim(*fields, hello.claim) && fields->get(kClientHost, kHostBytesMax, hello.client_host) &&
       fields->get(kClientPort, hello.client_port) &&
       fields->get(kPeerHost, kHostBytesMax, hello.peer_host) &&
       fields->get(kPeerPort, hello.peer_port) && get_client(*fields, hello.client) &&

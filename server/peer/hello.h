@@ -1,5 +1,5 @@
-// What a node says about itself when it meets another node. The dialler sends it in its first
-// frame, and the acceptor in its reply (server/peer/handshake.h).
+// The hello: a node's identity, versions and addresses, exchanged in the handshake. The dialler
+// sends it in its first frame, and the acceptor in its reply (server/peer/handshake.h).
 #pragma once
 
 #include <cstddef>
@@ -44,8 +44,8 @@ enum class Purpose : uint8_t {
   kInquiry = 4,   // the hello asks, and the welcome answers (server/cluster/inquiry.h)
 };
 
-// A node's place among the members, as its own log has it.
-struct Seat {
+// The sender's membership, according to its own log.
+struct MembershipClaim {
   uint64_t index = 0;      // of the membership in force there, 0 for what the group began with
   bool committed = false;  // that node knows that this membership is committed
   std::string mark{};      // Member::mark
@@ -60,16 +60,16 @@ struct Hello {
   std::string cluster_id{};
   Purpose purpose = Purpose::kMessages;
   uint16_t float_digits = kFloatDigits;
-  std::optional<Seat> seat{};  // nothing if its own log does not name it as a member
+  std::optional<MembershipClaim> claim{};  // nothing if its own log does not name it as a member
   // The sender's address. A node that knows no members yet sends its replies there.
   std::string client_host{};
   uint16_t client_port = 0;
   std::string peer_host{};
   uint16_t peer_port = 0;
   std::optional<ClientSource> client{};  // Purpose::kClient
-  // Random bytes, so that no answer to this hello answers another one. Only a dialler's has them.
+  // Random bytes, so that an answer can't be replayed. Only in a dialler's hello.
   std::string nonce{};
-  // Random for each process, 0 if it is not told. Copies of a data directory differ only in this.
+  // Random for each process, 0 if it is not sent. Copies of a data directory differ only in this.
   uint64_t run = 0;
   // The incarnations of the cluster's founders, by id (server/peer/founding.h). Empty if the sender
   // joins and has met no member yet. While it is founding: the listed ids, with 0.
@@ -79,7 +79,7 @@ struct Hello {
   // Both are "client_host:port@peer_host:port", or empty.
   std::string listed_address{};  // of the sender, in its own --cluster
   std::string target_address{};  // at which the sender dials the target
-  std::string inquiry{};         // Purpose::kInquiry: it, or its answer. Then no other field counts
+  std::string inquiry{};         // Purpose::kInquiry: request or reply; the rest is ignored
   // False if the sending process never serves reads under a leader's lease. Only a dialler says so.
   bool uses_leases = true;
 
@@ -92,7 +92,7 @@ std::expected<Hello, std::string> decode_hello(std::string_view bytes);
 // The newest version of the protocol that both speak; nothing if there is none.
 std::optional<uint32_t> common_version(const Hello& one, const Hello& other);
 
-// Makes a text from another machine fit for the log: printable, and limited in length.
+// Sanitizes a text from another machine for the log: printable, and limited in length.
 inline constexpr size_t kPrintableMax = 600;
 std::string printable(std::string_view text);
 

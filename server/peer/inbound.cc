@@ -8,11 +8,11 @@
 #include "server/peer/fault.h"
 
 namespace raftkv::server {
-Inbound::Inbound(uv_loop_t* loop, const PeerOptions& options, const PeerRegistry& book,
+Inbound::Inbound(uv_loop_t* loop, const PeerOptions& options, const PeerRegistry& registry,
                  InboundOwner& owner)
     : loop_(loop),
       options_(options),
-      registry_(book),
+      registry_(registry),
       owner_(owner),
       stream_(loop, *this, kHandshakeBytesMax),
       opened_ms_(uv_now(loop)) {}
@@ -26,7 +26,7 @@ void Inbound::accept(ListeningSocket& listener) {
 }
 
 std::expected<void, std::string> Inbound::on_frame(const Frame& frame) {
-  if (!is_established()) return greet(frame);
+  if (!is_established()) return on_handshake_frame(frame);
   if (snapshot_ != nullptr) return snapshot_->on_frame(frame);
   if (frame.type == FrameType::kRaft) return deliver(frame.payload);
   if (frame.type == FrameType::kPing && frame.payload.size() == kPingBytes) {
@@ -39,13 +39,13 @@ std::expected<void, std::string> Inbound::on_frame(const Frame& frame) {
                            static_cast<unsigned>(frame.type), frame.payload.size()));
 }
 
-std::expected<void, std::string> Inbound::greet(const Frame& frame) {
+std::expected<void, std::string> Inbound::on_handshake_frame(const Frame& frame) {
   if (frame.type == FrameType::kHello && !handshake_) return challenge(frame.payload);
   if (frame.type != FrameType::kProof || !handshake_)
     return fault("it did not begin with a hello and its proof");
   const auto hello = handshake_->check(frame.payload);
   if (hello) return admit(*hello);
-  refuse_without_words(hello.error());
+  refuse_without_reason(hello.error());
   return {};
 }
 
@@ -68,7 +68,7 @@ std::expected<void, std::string> Inbound::admit(const Hello& hello) {
     answer(hello.inquiry);
     return {};
   }
-  if (const auto verdict = owner_.judge(hello); !verdict) {
+  if (const auto verdict = owner_.validate(hello); !verdict) {
     refuse(verdict.error());
     return {};
   }
@@ -96,7 +96,7 @@ void Inbound::welcome(const Hello& hello) {
 }
 
 std::expected<void, std::string> Inbound::hand_over(const Hello& hello) {
-  if (const auto verdict = owner_.judge_client(); !verdict) {
+  if (const auto verdict = owner_.validate_client(); !verdict) {
     refuse(verdict.error());
     return {};
   }
@@ -124,7 +124,7 @@ void Inbound::refuse(const std::string& reason) {
 }
 
 // A dialler that has not proved that it knows the secret gets no reason for the refusal.
-void Inbound::refuse_without_words(const std::string& reason) {
+void Inbound::refuse_without_reason(const std::string& reason) {
   stream_.send(FrameType::kRefusal, "");
   stream_.close_after_sending(reason, kHandshakeBytesMax);
 }

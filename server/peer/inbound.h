@@ -1,5 +1,5 @@
 // A connection that was accepted at the peer port: a member's outgoing link, a snapshot that a
-// member sends, a client that a member relays, or an unauthenticated connection. Loop thread only.
+// member sends, a client that a member proxies, or an unauthenticated connection. Loop thread only.
 #pragma once
 
 #include <uv.h>
@@ -22,12 +22,12 @@ namespace raftkv::server {
 
 class Inbound;
 
-// What an accepted connection tells the transport.
+// The callbacks from an accepted connection to the transport.
 class InboundOwner {
  public:
   virtual ~InboundOwner() = default;
   // Accepts or refuses a hello. The error is sent to the dialler.
-  virtual std::expected<void, std::string> judge(const Hello& hello) = 0;
+  virtual std::expected<void, std::string> validate(const Hello& hello) = 0;
   // The handshake is over: `connection` now belongs to the member that sent `hello`.
   virtual void established(Inbound& connection, const Hello& hello) = 0;
   // The same for a snapshot's connection. Returns its receiver, or the refusal.
@@ -35,7 +35,7 @@ class InboundOwner {
       Inbound& connection, FrameStream& stream, const Hello& hello) = 0;
   // The same for a client's connection: whether this node serves it. After the welcome the
   // connection is the client's, and no longer ours.
-  virtual std::expected<void, std::string> judge_client() = 0;
+  virtual std::expected<void, std::string> validate_client() = 0;
   virtual void client(OpenSocket socket, const ClientSource& client) = 0;
   virtual void message(raft::Message message) = 0;
   // A part of a message of the member `peer_id` came in.
@@ -46,7 +46,7 @@ class InboundOwner {
 
 class Inbound final : public FrameStream::Owner {
  public:
-  Inbound(uv_loop_t* loop, const PeerOptions& options, const PeerRegistry& book, InboundOwner& owner);
+  Inbound(uv_loop_t* loop, const PeerOptions& options, const PeerRegistry& registry, InboundOwner& owner);
 
   void accept(ListeningSocket& listener);
   void close(std::string reason) { stream_.close(std::move(reason)); }
@@ -69,14 +69,14 @@ class Inbound final : public FrameStream::Owner {
   std::expected<void, std::string> on_frame(const Frame& frame) override;
   void on_part_of_frame() override;
   void on_closed(const std::string& reason) override;
-  std::expected<void, std::string> greet(const Frame& frame);
+  std::expected<void, std::string> on_handshake_frame(const Frame& frame);
   std::expected<void, std::string> challenge(std::string_view hello);
   std::expected<void, std::string> admit(const Hello& hello);
   void welcome(const Hello& hello);
   std::expected<void, std::string> hand_over(const Hello& hello);
   void answer(std::string_view inquiry);
   void refuse(const std::string& reason);
-  void refuse_without_words(const std::string& reason);
+  void refuse_without_reason(const std::string& reason);
   std::expected<void, std::string> deliver(std::string_view payload);
 
   uv_loop_t* loop_;

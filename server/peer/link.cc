@@ -13,11 +13,11 @@
 #include "server/peer/fault.h"
 
 namespace raftkv::server {
-Link::Link(uv_loop_t* loop, const PeerOptions& options, PeerRegistry& book, Dialer& dialer,
+Link::Link(uv_loop_t* loop, const PeerOptions& options, PeerRegistry& registry, Dialer& dialer,
            const Member& peer, std::mt19937_64& random, std::function<void()> on_port_closed)
     : loop_(loop),
       options_(options),
-      registry_(book),
+      registry_(registry),
       dialer_(dialer),
       peer_(peer),
       random_(random),
@@ -160,7 +160,7 @@ std::expected<void, std::string> Link::pong(std::string_view payload) {
   const auto number = load_fixed<uint64_t>(payload.data());
   if (number != ping_number_ || number == 0) return fault("it sent a pong that answers no ping");
   ping_number_ = 0;
-  registry_.heard_pong(welcome_);
+  registry_.on_pong(welcome_);
   const uint64_t sample_us = std::max<uint64_t>(1, (uv_hrtime() - ping_sent_ns_) / 1000);
   // Smoothed as TCP does it: one eighth of each new sample.
   round_trip_us_ = round_trip_us_ == 0 ? sample_us : (7 * round_trip_us_ + sample_us) / 8;
@@ -175,7 +175,7 @@ void Link::send(const raft::Message& message) {
   const uint64_t now_ms = uv_now(loop_);
   if (stream_->unsent_bytes() >= options_.queue_bytes_max) {
     ++dropped_;
-    if (drops_.passes("queue", now_ms)) {
+    if (drops_.should_log("queue", now_ms)) {
       LOG(WARNING) << name() << ": messages are dropped, " << stream_->unsent_bytes()
                    << " bytes wait to be sent" << drops_.suffix();
     }
@@ -186,7 +186,7 @@ void Link::send(const raft::Message& message) {
                             [&](std::string& out) { raft::encode_message(message, out); });
   if (fits) return;
   ++dropped_;
-  if (drops_.passes("size", now_ms)) {
+  if (drops_.should_log("size", now_ms)) {
     LOG(ERROR) << name() << ": a message is dropped, it is longer than the "
                << options_.frame_bytes_max << " bytes of a frame" << drops_.suffix();
   }
@@ -196,9 +196,9 @@ void Link::flush() {
   if (connected()) stream_->flush();
 }
 
-void Link::judge_again() {
+void Link::revalidate() {
   if (!connected()) return;
-  const auto verdict = registry_.judge_answer(welcome_, peer_.id);
+  const auto verdict = registry_.validate_welcome(welcome_, peer_.id);
   if (!verdict) drop("we refuse it now: " + verdict.error());
 }
 
@@ -236,7 +236,7 @@ void Link::lost(const std::string& reason) {
   if (stood) delay_ms_ = options_.reconnect_min_ms;
   if (refused_) delay_ms_ = options_.reconnect_max_ms;
   last_error_ = reason;
-  if (failures_.passes(reason, uv_now(loop_))) {
+  if (failures_.should_log(reason, uv_now(loop_))) {
     LOG(WARNING) << name() << ": " << reason << "; dialling again" << failures_.suffix();
   }
   wait_before_dialling();

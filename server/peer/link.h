@@ -25,7 +25,7 @@ class Link final : public FrameStream::Owner {
  public:
   // The references must outlive the link. `on_port_closed` is called from the loop after each
   // attempt that fails with ErrorCode::kPortClosed.
-  Link(uv_loop_t* loop, const PeerOptions& options, PeerRegistry& book, Dialer& dialer,
+  Link(uv_loop_t* loop, const PeerOptions& options, PeerRegistry& registry, Dialer& dialer,
        const Member& peer, std::mt19937_64& random, std::function<void()> on_port_closed);
   ~Link() override;
   Link(const Link&) = delete;
@@ -42,14 +42,14 @@ class Link final : public FrameStream::Owner {
   void send(const raft::Message& message);
   void flush();
   // After a change of members: checks again whether the connected node is the right one.
-  void judge_again();
+  void revalidate();
   // The peer has just connected or disconnected, so earlier failures say nothing about the next
   // attempt. Resets the backoff, and dials now if the link is waiting. Not after a refusal.
   void redial_soon();
 
   bool connected() const { return state_ == State::kEstablished; }
   uint64_t peer_id() const { return peer_.id; }
-  // Whether the link goes to the address of `member`.
+  // True if the link goes to the address of `member`.
   bool leads_to(const Member& member) const {
     return peer_.peer_host == member.peer_host && peer_.peer_port == member.peer_port;
   }
@@ -61,10 +61,10 @@ class Link final : public FrameStream::Owner {
   uint64_t dropped_messages() const { return dropped_; }
   uint64_t round_trip_us() const { return round_trip_us_; }
   const std::string& last_error() const { return last_error_; }
-  // Whether the last attempt failed because one of the two nodes refused the other.
+  // True if the last attempt failed because one of the two nodes refused the other.
   bool refused() const { return refused_; }
-  // Whether the other node has refused the last attempt, with these words among others.
-  bool was_told(std::string_view words) const {
+  // True if the other node has refused the last attempt, for a reason that contains `words`.
+  bool refused_with(std::string_view words) const {
     return refused_ && last_error_.starts_with(kRefusedByPeer) && last_error_.contains(words);
   }
   // Of the node that has answered; null unless the link is connected.
@@ -116,11 +116,11 @@ class Link final : public FrameStream::Owner {
   uint64_t attempts_ = 0;
   uint64_t established_ms_ = 0;  // loop time
 
-  // The ping on its way; 0: none.
+  // The ping in flight; 0: none.
   uint64_t ping_number_ = 0;
   uint64_t pings_ = 0;
   uint64_t ping_sent_ns_ = 0;
-  uint64_t ping_end_ = 0;       // its last byte's place in the stream
+  uint64_t ping_end_ = 0;       // its last byte's offset in the stream
   uint64_t ping_taken_ = 0;     // how many bytes up to there the kernel had taken
   uint64_t ping_since_ms_ = 0;  // the time of the last progress
 

@@ -26,7 +26,7 @@ namespace raftkv::server {
 // able to receive that command.
 inline constexpr size_t kFrameBytesMax = size_t{1} << 30;
 
-// The kernel asks after this many seconds of silence whether a member is still there.
+// TCP keepalive for peer connections, in seconds.
 inline constexpr unsigned kPeerKeepaliveS = 10;
 
 // Holds no lock if `lock` is null.
@@ -34,7 +34,7 @@ inline std::unique_lock<std::mutex> lock_if_any(std::mutex* lock) {
   return lock == nullptr ? std::unique_lock<std::mutex>() : std::unique_lock(*lock);
 }
 
-// Nodes whose values are neighbours work together, so a cluster changes it one step at a time.
+// Nodes with adjacent values are compatible, so a cluster changes it one step at a time.
 enum class PeerTls : uint8_t {
   kOff,
   kAllow,    // accepts both, dials with plain text
@@ -91,7 +91,7 @@ struct PeerOptions {
   // change at run time.
   bool uses_leases = true;
   // Called once when a peer's connection to this node has closed, and a new connection to that peer
-  // is then rejected (ErrorCode::kPortClosed). Its process has probably ended, but a firewall
+  // is then rejected (ErrorCode::kPortClosed). Its process has probably exited, but a firewall
   // or a proxy can look the same. `uses_leases` is from the hello of the closed connection. May be
   // empty.
   std::function<void(uint64_t id, bool uses_leases)> on_peer_down;
@@ -107,14 +107,15 @@ struct PeerOptions {
   std::map<uint64_t, KnownPeer> known;
   std::function<void(uint64_t id, const std::optional<KnownPeer>& peer)> on_known;
 
-  // For clients that another member relays. The first function accepts or refuses such a client,
+  // For clients that another member proxies. The first function accepts or refuses such a client,
   // and the second takes its connection. Without these functions all such clients are refused.
   std::function<std::expected<void, std::string>()> serves_clients;
   std::function<void(OpenSocket socket, const ClientSource& client)> on_client;
 
   // Returns the answer, of at most kInquiryBytesMax, or a refusal. Empty: all are refused.
   std::function<std::expected<std::string, std::string>(std::string_view inquiry)> on_inquiry;
-  // Asked before the book, except for an inquiry. Returns a refusal, or "". May be empty.
+  // Called before the registry's checks, except for an inquiry. Returns a refusal, or "". May be
+  // empty.
   std::function<std::string(const Hello& hello)> refusal;
 
   SnapshotOptions snapshots;

@@ -108,24 +108,24 @@ const Member* PeerRegistry::member(uint64_t id) const {
   return found == members_.end() ? nullptr : &found->second;
 }
 
-bool PeerRegistry::waits_to_be_told() const {
+bool PeerRegistry::awaits_first_membership() const {
   return options_.joining &&
          std::ranges::all_of(members_, [&](const auto& each) { return each.first == self_id(); });
 }
 
-bool PeerRegistry::set_members(const std::vector<Member>& members, const MembershipStatus& facts) {
+bool PeerRegistry::set_members(const std::vector<Member>& members, const MembershipStatus& status) {
   const Member* const before = member(self_id());
   const auto now = std::ranges::find(members, self_id(), &Member::id);
   const bool moved =
       before != nullptr && now != members.end() && address_text(*before) != address_text(*now);
-  follow(members, facts);
+  follow(members, status);
   follow_own_address(moved);
-  if (facts.committed && !members.empty()) forget_former_members();
+  if (status.committed && !members.empty()) forget_former_members();
   return moved;
 }
 
-// No peer tells the only member where it is reached. So its flags count, unless it listens at the
-// address in the log, or that address has been set by a change of members.
+// The only member has no peer to report its address. So its flags take precedence, unless it
+// listens at the address in the log, or that address has been set by a change of members.
 void PeerRegistry::follow_own_address(bool moved) {
   const Member* const own = member(self_id());
   if (own == nullptr) return;
@@ -147,15 +147,15 @@ void PeerRegistry::forget_former_members() {
   });
 }
 
-void PeerRegistry::follow(const std::vector<Member>& members, const MembershipStatus& facts) {
+void PeerRegistry::follow(const std::vector<Member>& members, const MembershipStatus& status) {
   for (const auto& [id, member] : std::exchange(members_, {})) removed_.insert(id);
   for (const Member& member : members) {
     RAFTKV_CHECK(members_.emplace(member.id, member).second,
                  "two members have the id " + std::to_string(member.id));
     removed_.erase(member.id);
   }
-  index_ = facts.index;
-  committed_ = facts.committed;
+  index_ = status.index;
+  committed_ = status.committed;
   if (committed_) committed_index_ = index_;
   // A node that is not a member dials nobody. It only replies to nodes that are connected to it.
   if (belongs()) {
@@ -165,7 +165,7 @@ void PeerRegistry::follow(const std::vector<Member>& members, const MembershipSt
   } else {
     std::erase_if(peers_, [](const auto& peer) { return !peer.second.connected; });
   }
-  for (auto& [id, peer] : peers_) settle(id, peer);
+  for (auto& [id, peer] : peers_) update_peer(id, peer);
 }
 
 Hello PeerRegistry::hello(uint64_t target_id, Purpose purpose) const {
@@ -189,7 +189,7 @@ Hello PeerRegistry::hello(uint64_t target_id, Purpose purpose) const {
     hello.target_address = address_text(*target);
   }
   if (own != nullptr) {
-    hello.seat = Seat{.index = index_, .committed = committed_, .mark = own->mark};
+    hello.claim = MembershipClaim{.index = index_, .committed = committed_, .mark = own->mark};
   }
   return hello;
 }
@@ -221,10 +221,10 @@ void PeerRegistry::found(Founders founders, std::string cluster_id) {
   options_.cluster_id = std::move(cluster_id);
 }
 
-// --- judging ----------------------------------------------------------------------------------
+// --- validation -------------------------------------------------------------------------------
 
-// Why two nodes can't work together, regardless of the membership.
-std::string PeerRegistry::misfit(const Hello& hello) const {
+// Returns why two nodes can't work together, regardless of the membership.
+std::string PeerRegistry::incompatibility(const Hello& hello) const {
   const Hello own = this->hello(hello.node_id, hello.purpose);
   if (!common_version(hello, own)) {
     return fmt::format(
@@ -252,9 +252,9 @@ std::string PeerRegistry::misfit(const Hello& hello) const {
   return "";
 }
 
-// A hello that fits and has a cluster names this node as a founder, if this node has none yet.
-std::expected<void, std::string> PeerRegistry::meet(const Hello& hello) {
-  if (std::string wrong = misfit(hello); !wrong.empty()) return refusal(std::move(wrong));
+// If this node has no cluster yet, a compatible hello that has one lists this node as a founder.
+std::expected<void, std::string> PeerRegistry::check_compatible(const Hello& hello) {
+  if (std::string wrong = incompatibility(hello); !wrong.empty()) return refusal(std::move(wrong));
   if (founding_ && !hello.founding()) found(hello.founders, hello.cluster_id);
   return {};
 }
@@ -271,7 +271,7 @@ bool PeerRegistry::is_second_process(const Hello& hello) const {
 bool PeerRegistry::is_claimed_by(const Hello& hello) const {
   const bool alone =
       founders_.size() == 1 && founders_.contains(self_id()) && belongs() && members_.size() == 1;
-  return alone && hello.seat && hello.target_id == self_id() && !hello.founding() &&
+  return alone && hello.claim && hello.target_id == self_id() && !hello.founding() &&
          hello.cluster_id == options_.cluster_id && !hello.founders.empty() &&
          hello.founders != founders_;
 }
@@ -280,7 +280,7 @@ bool PeerRegistry::is_claimed_by(const Hello& hello) const {
 // entries that the member has acknowledged. But a restart looks the same while the old connection
 // has not timed out. So the second process is told to exit only after the first one has answered.
 // If both are new to this node, the one at the stored address is preferred.
-std::expected<void, std::string> PeerRegistry::judge_process(const Hello& hello, const Probe& probe) {
+std::expected<void, std::string> PeerRegistry::validate_process(const Hello& hello, const Probe& probe) {
   const auto found = peers_.find(hello.node_id);
   if (found == peers_.end()) return {};
   std::optional<Peer::Rival>& rival = found->second.rival;
@@ -302,17 +302,17 @@ std::expected<void, std::string> PeerRegistry::judge_process(const Hello& hello,
   return {};
 }
 
-void PeerRegistry::heard_pong(const Hello& welcome) {
+void PeerRegistry::on_pong(const Hello& welcome) {
   const auto found = peers_.find(welcome.node_id);
   if (found == peers_.end()) return;
   std::optional<Peer::Rival>& rival = found->second.rival;
   if (rival && rival->run != welcome.run && rival->pongs < kPongsAsProof) ++rival->pongs;
 }
 
-std::expected<void, std::string> PeerRegistry::judge(const Hello& hello, const Probe& probe) {
+std::expected<void, std::string> PeerRegistry::validate(const Hello& hello, const Probe& probe) {
   if (is_claimed_by(hello) && options_.on_claimed) options_.on_claimed(hello.node_id);
-  if (auto met = meet(hello); !met) return met;
-  if (auto single = judge_process(hello, probe); !single) return single;
+  if (auto met = check_compatible(hello); !met) return met;
+  if (auto single = validate_process(hello, probe); !single) return single;
   if (hello.purpose != Purpose::kMessages && hello.purpose != Purpose::kSnapshot &&
       (hello.purpose != Purpose::kClient || !hello.client)) {
     return refusal(
@@ -320,10 +320,10 @@ std::expected<void, std::string> PeerRegistry::judge(const Hello& hello, const P
                     "program on both",
                     hello.node_id, self_id()));
   }
-  if (const Member* known = member(hello.node_id)) return judge_member(hello, *known);
+  if (const Member* known = member(hello.node_id)) return validate_member(hello, *known);
   const bool knows_better =
-      waits_to_be_told() || (hello.seat && hello.seat->index > committed_index_);
-  if (knows_better) return judge_guest(hello);
+      awaits_first_membership() || (hello.claim && hello.claim->index > committed_index_);
+  if (knows_better) return validate_guest(hello);
   if (removed_.contains(hello.node_id)) {
     return refusal(fmt::format(
         "node {} is not a member of this cluster any more; stop it, or give it an empty "
@@ -336,29 +336,29 @@ std::expected<void, std::string> PeerRegistry::judge(const Hello& hello, const P
       hello.node_id));
 }
 
-std::expected<void, std::string> PeerRegistry::judge_answer(const Hello& welcome, uint64_t dialled) {
+std::expected<void, std::string> PeerRegistry::validate_welcome(const Hello& welcome, uint64_t dialled) {
   if (welcome.node_id != dialled) {
     return refusal(
         fmt::format("node {} answered, not node {}: the addresses of the members are mixed up",
                     welcome.node_id, dialled));
   }
-  if (auto met = meet(welcome); !met) return met;
+  if (auto met = check_compatible(welcome); !met) return met;
   if (is_second_process(welcome)) return refusal(second_process(dialled));
   // Guests and removed members are dialled because they need replies.
   const Member* const known = member(dialled);
-  return known == nullptr ? std::expected<void, std::string>() : judge_member(welcome, *known);
+  return known == nullptr ? std::expected<void, std::string>() : validate_member(welcome, *known);
 }
 
 // An id is added again if its first addition was not committed, or if no entry records its removal
 // (server/replica/group/used_ids.h). Then the marks tell the two nodes apart: the mark in this
-// node's membership is compared with the mark in the other node's seat.
-std::expected<void, std::string> PeerRegistry::judge_member(const Hello& hello, const Member& member) {
+// node's membership is compared with the mark in the other node's hello.
+std::expected<void, std::string> PeerRegistry::validate_member(const Hello& hello, const Member& member) {
   // Nobody has voted yet, so a listed node may still come back with another data directory.
   if (founding_) return {};
-  if (hello.seat && hello.seat->mark != member.mark) {
-    if (hello.seat->index > committed_index_) return judge_guest(hello);
+  if (hello.claim && hello.claim->mark != member.mark) {
+    if (hello.claim->index > committed_index_) return validate_guest(hello);
     // An uncommitted membership may have been replaced, and the node may have been added again.
-    if (hello.seat->committed) {
+    if (hello.claim->committed) {
       return refusal(fmt::format(
           "node {0} was removed, and its id has been given to another node. Stop it; if it is that "
           "other node, give it an empty data directory and start it with --join",
@@ -381,18 +381,18 @@ std::expected<void, std::string> PeerRegistry::judge_member(const Hello& hello, 
 }
 
 // The node is not remembered, because it is not known yet whether it is a member.
-std::expected<void, std::string> PeerRegistry::judge_guest(const Hello& hello) const {
+std::expected<void, std::string> PeerRegistry::validate_guest(const Hello& hello) const {
   const uint64_t id = hello.node_id;
   if (!can_be_dialled(hello)) {
     return refusal(fmt::format("the hello of node {} names no address to answer it", id));
   }
   const auto known = options_.known.find(id);
   if (known != options_.known.end() && known->second.incarnation != hello.incarnation &&
-      (!hello.seat || hello.seat->mark == known->second.mark)) {
+      (!hello.claim || hello.claim->mark == known->second.mark)) {
     return refusal(replaced_directory(id));
   }
   const auto guests = std::ranges::count_if(
-      peers_, [](const auto& peer) { return peer.second.standing == PeerState::kGuest; });
+      peers_, [](const auto& peer) { return peer.second.state == PeerState::kGuest; });
   if (!peers_.contains(id) && static_cast<size_t>(guests) >= kGuestsMax) {
     return refusal(
         fmt::format("node {} is not a member of this cluster, and too many such nodes came", id));
@@ -402,7 +402,7 @@ std::expected<void, std::string> PeerRegistry::judge_guest(const Hello& hello) c
 
 // --- whom to talk to --------------------------------------------------------------------------
 
-void PeerRegistry::arrived(const Hello& hello) {
+void PeerRegistry::on_connected(const Hello& hello) {
   if (founders_.empty() && !hello.founders.empty()) {
     if (options_.on_joined) options_.on_joined(hello.founders);
     founders_ = hello.founders;
@@ -419,23 +419,23 @@ void PeerRegistry::arrived(const Hello& hello) {
   } else if (restarted || !peer.answered_by) {
     peer.trying.reset();
   }
-  peer.told.reset();
-  if ((hello.seat || waits_to_be_told()) && can_be_dialled(hello)) {
-    peer.told = {.index = hello.seat ? hello.seat->index : 0,
+  peer.advertised.reset();
+  if ((hello.claim || awaits_first_membership()) && can_be_dialled(hello)) {
+    peer.advertised = {.index = hello.claim ? hello.claim->index : 0,
                  .where = {.id = hello.node_id,
                            .client_host = hello.client_host,
                            .client_port = hello.client_port,
                            .peer_host = hello.peer_host,
                            .peer_port = hello.peer_port,
-                           .mark = hello.seat ? hello.seat->mark : ""}};
+                           .mark = hello.claim ? hello.claim->mark : ""}};
   }
-  settle(hello.node_id, peer);
+  update_peer(hello.node_id, peer);
   const auto dialled = parse_address(self_id(), hello.target_address);
   if (const Member* own = member(self_id()); own != nullptr && dialled) {
     own_address_ = same_address(*own, *dialled) ? std::nullopt : dialled;
   }
   found_if_complete();
-  tell_reached();
+  notify_reached();
 }
 
 void PeerRegistry::answered(const Hello& welcome, const Member& where) {
@@ -443,10 +443,10 @@ void PeerRegistry::answered(const Hello& welcome, const Member& where) {
   if (peer == peers_.end() || !same_address(peer->second.where, where)) return;
   peer->second.answered_by = welcome.incarnation;
   found_if_complete();
-  tell_reached();
+  notify_reached();
 }
 
-void PeerRegistry::tell_reached() const {
+void PeerRegistry::notify_reached() const {
   if (options_.on_reached) options_.on_reached();
 }
 
@@ -477,13 +477,13 @@ void PeerRegistry::left(uint64_t id) {
   const auto peer = peers_.find(id);
   if (peer == peers_.end()) return;
   peer->second.connected = false;
-  const bool stays = peer->second.standing == PeerState::kLeaving ||
-                     (peer->second.standing == PeerState::kMember && belongs());
+  const bool stays = peer->second.state == PeerState::kLeaving ||
+                     (peer->second.state == PeerState::kMember && belongs());
   if (!stays) {
     peers_.erase(peer);
   } else if (!peer->second.answered_by) {
     peer->second.trying.reset();
-    settle(id, peer->second);
+    update_peer(id, peer->second);
   }
 }
 
@@ -497,7 +497,7 @@ std::vector<Member> PeerRegistry::addresses_of(uint64_t id, const Peer& peer) co
     if (is_usable_hint(one)) add(one);
   };
   if (const Member* known = member(id)) add(*known);
-  if (peer.connected && peer.told) add(peer.told->where);
+  if (peer.connected && peer.advertised) add(peer.advertised->where);
   if (peer.connected && peer.listed) add_hint(*peer.listed);
   if (const Member* flagged = member_with_id(options_.listed, id)) add_hint(*flagged);
   return all;
@@ -506,45 +506,45 @@ std::vector<Member> PeerRegistry::addresses_of(uint64_t id, const Peer& peer) co
 void PeerRegistry::try_other_address(uint64_t id) {
   Peer& peer = peers_.at(id);
   const std::vector<Member> all = addresses_of(id, peer);
-  if (peer.standing == PeerState::kLeaving || all.empty()) return;
+  if (peer.state == PeerState::kLeaving || all.empty()) return;
   auto next = std::ranges::find_if(all, std::bind_front(same_address, peer.where));
   if (next == all.end() || ++next == all.end()) next = all.begin();
   if (same_address(*next, peer.where)) return;
   peer.trying = *next;
-  settle(id, peer);
-  tell_reached();
+  update_peer(id, peer);
+  notify_reached();
 }
 
 const Member* PeerRegistry::reachable_member(uint64_t id) const {
   const auto peer = peers_.find(id);
-  const bool is_one = peer != peers_.end() && peer->second.standing == PeerState::kMember;
+  const bool is_one = peer != peers_.end() && peer->second.state == PeerState::kMember;
   return is_one ? &peer->second.where : nullptr;
 }
 
-// The newest address of a node counts, whether it comes from this node's log or from that node's
+// The newest address of a node wins, whether it comes from this node's log or from that node's
 // hello. If both nodes know the member, the membership in force is used, even before it is
 // committed.
-bool PeerRegistry::counts(const Peer::Told& told, const Member* member) const {
-  const bool same = member != nullptr && member->mark == told.where.mark;
-  return waits_to_be_told() || told.index > (same ? index_ : committed_index_);
+bool PeerRegistry::takes_precedence(const Peer::Advertised& advertised, const Member* member) const {
+  const bool same = member != nullptr && member->mark == advertised.where.mark;
+  return awaits_first_membership() || advertised.index > (same ? index_ : committed_index_);
 }
 
-void PeerRegistry::settle(uint64_t id, Peer& peer) const {
+void PeerRegistry::update_peer(uint64_t id, Peer& peer) const {
   const Member* const known = member(id);
-  const bool told = peer.told && counts(*peer.told, known);
+  const bool advertised = peer.advertised && takes_precedence(*peer.advertised, known);
   const Member before = peer.where;
   // Once the log has the address, its next change is followed again.
-  if (known != nullptr && !told && peer.trying && same_address(*peer.trying, *known)) {
+  if (known != nullptr && !advertised && peer.trying && same_address(*peer.trying, *known)) {
     peer.trying.reset();
   }
   if (known != nullptr) {
-    peer.standing = PeerState::kMember;
-    peer.where = peer.trying.value_or(told ? peer.told->where : *known);
-  } else if (told) {
-    peer.standing = PeerState::kGuest;
-    peer.where = peer.trying.value_or(peer.told->where);
+    peer.state = PeerState::kMember;
+    peer.where = peer.trying.value_or(advertised ? peer.advertised->where : *known);
+  } else if (advertised) {
+    peer.state = PeerState::kGuest;
+    peer.where = peer.trying.value_or(peer.advertised->where);
   } else {
-    peer.standing = PeerState::kLeaving;
+    peer.state = PeerState::kLeaving;
   }
   if (!same_address(before, peer.where)) peer.answered_by.reset();
 }

@@ -1,6 +1,6 @@
-// Decides which nodes are accepted as members, and at which addresses they are reached. The book
-// uses the log, the hellos of other nodes, and --cluster as a hint for addresses. It has neither
-// sockets nor clocks: the transport asks the book, and talks to the nodes that the book names.
+// Decides which nodes are accepted as members, and at which addresses they are reached. The
+// registry uses the log, the hellos of other nodes, and --cluster as a hint for addresses. It has
+// neither sockets nor clocks: the transport connects to the nodes that it lists.
 //
 // A hello counts only after its sender has proved that it belongs to the cluster
 // (server/peer/handshake.h).
@@ -23,10 +23,10 @@
 
 namespace raftkv::server {
 
-// Begins the refusal of a process that is proved to run beside another one with a copy of the same
-// data directory. The process that is told so must exit.
+// The prefix of the refusal for a process that provably runs beside another one with a copy of the
+// same data directory. The process that receives it must exit.
 inline constexpr std::string_view kDuplicateRefusal = "DUPLICATE";
-// Parts of the two refusals that end by themselves. Only the right node of the same cluster sends
+// Parts of the two temporary refusals. Only the right node of the same cluster sends
 // them, so they confirm the address that was dialled.
 inline constexpr std::string_view kSecondProcessRefusal =
     "is connected already, as another process";
@@ -73,10 +73,10 @@ class PeerRegistry {
   // Another membership is in force, or it is known now to be committed. Returns whether this
   // node's own address has changed. Then the node must dial its peers again: a peer whose log is
   // behind learns the address only from a hello.
-  bool set_members(const std::vector<Member>& members, const MembershipStatus& facts);
+  bool set_members(const std::vector<Member>& members, const MembershipStatus& status);
 
   // This node has no cluster yet (server/peer/founding.h). It must send no Raft message. When this
-  // ends, the node must dial its peers again, so that each side judges the other as a founder.
+  // ends, the node must dial its peers again, so that each side validates the other as a founder.
   bool founding() const { return founding_; }
   // While founding: whether the listed node `id` has yet to answer, or to connect.
   bool awaits(uint64_t id) const;
@@ -89,12 +89,12 @@ class PeerRegistry {
     bool pending = false;            // it is not known yet whether a process answers there
     const Hello* welcome = nullptr;  // of the process to which this node is connected there
   };
-  // Whether this node accepts the sender of `hello`; the error is the refusal. Remembers the
+  // Accepts the sender of `hello`, or returns the reason to refuse it. Remembers the
   // incarnation of a member. May be called again for an established connection.
-  std::expected<void, std::string> judge(const Hello& hello, const Probe& probe);
-  std::expected<void, std::string> judge(const Hello& hello) { return judge(hello, Probe{}); }
+  std::expected<void, std::string> validate(const Hello& hello, const Probe& probe);
+  std::expected<void, std::string> validate(const Hello& hello) { return validate(hello, Probe{}); }
   // The same for the node that answered when this node dialled the member `dialled`.
-  std::expected<void, std::string> judge_answer(const Hello& welcome, uint64_t dialled);
+  std::expected<void, std::string> validate_welcome(const Hello& welcome, uint64_t dialled);
 
   // --- whom to talk to ------------------------------------------------------------------------
 
@@ -109,7 +109,7 @@ class PeerRegistry {
     kLeaving,
   };
   struct Peer {
-    PeerState standing = PeerState::kMember;
+    PeerState state = PeerState::kMember;
     Member where{};
     bool connected = false;  // has a connection to us
     // Of the process that has connected last.
@@ -118,12 +118,12 @@ class PeerRegistry {
     // Of the node that has answered at `where`; nothing if none has yet.
     std::optional<uint64_t> answered_by{};
 
-    // The address that the peer has named in its hello.
-    struct Told {
+    // The address that the peer has advertised in its hello.
+    struct Advertised {
       uint64_t index = 0;  // of the membership in force there
       Member where{};      // with the mark that it has there
     };
-    std::optional<Told> told{};
+    std::optional<Advertised> advertised{};
     std::optional<Member> listed{};  // Hello::listed_address
     std::optional<Member> trying{};  // set by try_other_address()
 
@@ -144,39 +144,39 @@ class PeerRegistry {
   Member reached(Member logged) const;
 
   // An accepted node has connected, or its last connection has ended.
-  void arrived(const Hello& hello);
+  void on_connected(const Hello& hello);
   void left(uint64_t id);
   // An accepted node has answered at `where`.
   void answered(const Hello& welcome, const Member& where);
   // The process that sent `welcome` has answered a ping. Only one ping may be in flight.
-  void heard_pong(const Hello& welcome);
+  void on_pong(const Hello& welcome);
   // Nobody answers at the peer's address. The log, the peer's hello and --cluster may name
   // different addresses, and each may be wrong: the peer may not know its move yet, the move in the
-  // log may never be committed, or it was moved without a quorum. So the addresses take turns.
+  // log may never be committed, or it was moved without a quorum. So they are tried round-robin.
   void try_other_address(uint64_t id);
-  // The time for replies to a removed member is over.
-  void part(uint64_t id) { peers_.erase(id); }
+  // Drops a removed member once its grace period is over.
+  void drop_peer(uint64_t id) { peers_.erase(id); }
 
  private:
-  void follow(const std::vector<Member>& members, const MembershipStatus& facts);
+  void follow(const std::vector<Member>& members, const MembershipStatus& status);
   void follow_own_address(bool moved);
   void forget_former_members();
   bool belongs() const { return member(self_id()) != nullptr; }
-  bool waits_to_be_told() const;
-  bool counts(const Peer::Told& told, const Member* member) const;
-  std::string misfit(const Hello& hello) const;
-  std::expected<void, std::string> meet(const Hello& hello);
+  bool awaits_first_membership() const;
+  bool takes_precedence(const Peer::Advertised& advertised, const Member* member) const;
+  std::string incompatibility(const Hello& hello) const;
+  std::expected<void, std::string> check_compatible(const Hello& hello);
   void found_if_complete();
   void found(Founders founders, std::string cluster_id);
   bool is_second_process(const Hello& hello) const;
-  std::expected<void, std::string> judge_process(const Hello& hello, const Probe& probe);
+  std::expected<void, std::string> validate_process(const Hello& hello, const Probe& probe);
   bool is_claimed_by(const Hello& hello) const;
   std::optional<Member> listed_self() const;
   std::vector<Member> addresses_of(uint64_t id, const Peer& peer) const;
-  void tell_reached() const;
-  std::expected<void, std::string> judge_member(const Hello& hello, const Member& member);
-  std::expected<void, std::string> judge_guest(const Hello& hello) const;
-  void settle(uint64_t id, Peer& peer) const;
+  void notify_reached() const;
+  std::expected<void, std::string> validate_member(const Hello& hello, const Member& member);
+  std::expected<void, std::string> validate_guest(const Hello& hello) const;
+  void update_peer(uint64_t id, Peer& peer) const;
 
   Options options_;
   bool founding_ = false;

@@ -19,7 +19,7 @@ namespace {
 // (server/proxy).
 constexpr size_t kUnauthenticatedMax = 128;
 
-PeerRegistry::Options book_options(const PeerOptions& options) {
+PeerRegistry::Options registry_options(const PeerOptions& options) {
   Member self = options.self;
   for (const Member& member : options.members) {
     if (member.id == options.self_id && self.peer_host.empty()) self = member;
@@ -48,7 +48,7 @@ PeerTransport::Impl::Impl(uv_loop_t* loop, PeerOptions options,
     : loop_(loop),
       options_(std::move(options)),
       on_message_(std::move(on_message)),
-      registry_(book_options(options_)),
+      registry_(registry_options(options_)),
       random_(std::random_device{}()),
       dialer_(loop, options_, registry_),
       snapshots_(loop, options_, registry_, dialer_) {
@@ -90,7 +90,7 @@ std::expected<void, std::string> PeerTransport::Impl::start() {
       &timer_, [](uv_timer_t* timer) { static_cast<Impl*>(timer->data)->check(); }, interval_ms,
       interval_ms);
   open_ = 4;  // and the dialer and the snapshots
-  follow_book();
+  update_links();
   return {};
 }
 
@@ -99,7 +99,7 @@ void PeerTransport::Impl::restore(const storage::Identity& identity,
   registry_.restore(identity);
   registry_.remember(std::move(known));
   founding_ = registry_.founding();
-  follow_book();
+  update_links();
 }
 
 void PeerTransport::Impl::stop(std::function<void()> done) {
@@ -131,7 +131,7 @@ void PeerTransport::Impl::closed_one() {
 
 void PeerTransport::Impl::accept(int status) {
   if (status != 0) {
-    if (refusals_.passes("accept", uv_now(loop_))) {
+    if (refusals_.should_log("accept", uv_now(loop_))) {
       LOG(WARNING) << "can't accept a peer: " << uv_strerror(status) << refusals_.suffix();
     }
     return;
@@ -197,9 +197,9 @@ std::vector<PeerLinkStatus> PeerTransport::Impl::status() const {
                           .round_trip_us = link.round_trip_us(),
                           .last_error = link.last_error(),
                           .refused = link.refused(),
-                          .member = contact.standing == PeerState::kMember,
+                          .member = contact.state == PeerState::kMember,
                           .awaited = registry_.awaits(id),
-                          .duplicate = link.was_told(kDuplicateRefusal),
+                          .duplicate = link.refused_with(kDuplicateRefusal),
                           .age_ms = uv_now(loop_) - link.established_ms()};
     if (contact.inbound != nullptr) {
       status.received_bytes += contact.inbound->received_bytes();
@@ -229,8 +229,8 @@ Member PeerTransport::reached(const Member& logged) const {
   return impl_->reached(logged);
 }
 
-void PeerTransport::set_members(const std::vector<Member>& members, const MembershipStatus& facts) {
-  impl_->set_members(members, facts);
+void PeerTransport::set_members(const std::vector<Member>& members, const MembershipStatus& membership) {
+  impl_->set_members(members, membership);
 }
 void PeerTransport::send_snapshot(uint64_t to, std::shared_ptr<SnapshotSource> source,
                                   std::function<void(SnapshotResult)> done) {

@@ -1,15 +1,15 @@
-// Messages between the members, over TCP. Each node dials every other one and sends its own
+// The transport for Raft messages, over TCP. Each node dials every other one and sends its own
 // messages on the connection it dialled; answers come back on the one the other side dialled.
 //
 // The members may change while it runs. The connection to a removed member stays for a moment,
 // because the message that commits the removal needs a reply. A node that is not a member is
-// refused, unless it may know a newer membership than this node (server/peer/peer_registry.h). Then it
-// gets replies at the address that it names.
+// refused, unless it may know a newer membership than this node (server/peer/peer_registry.h). Then
+// it gets replies at the address that it names.
 //
-// Snapshots travel on connections of their own, slowed down, so that no message waits for them.
+// Snapshots travel on connections of their own, rate-limited, so that no message waits for them.
 //
 // Delivery is best effort and in order on one connection: what can't be sent (no connection, queue
-// full) is dropped, because Raft repeats it. Only for the thread that runs the loop.
+// full) is dropped, because Raft retransmits it. Loop thread only.
 #pragma once
 
 #include <uv.h>
@@ -58,9 +58,9 @@ class PeerTransport {
   // Binds and starts to dial. Ignores SIGPIPE. The error is one line for the operator ("can't
   // listen on ...: address already in use; ...").
   std::expected<void, std::string> start();
-  // What the data directory says, if that was not known before start(); see PeerRegistry::restore().
-  // Only before the loop runs: a handshake tells it. While the identity has no cluster, all
-  // messages are dropped.
+  // Sets the identity from the data directory, if that was not known before start(); see
+  // PeerRegistry::restore(). Only before the loop runs: handshakes send it. While the identity has
+  // no cluster, all messages are dropped.
   void restore(const storage::Identity& identity, std::map<uint64_t, KnownPeer> known);
   // Closes everything; `done` is called from the loop when no handle is left, and may destroy the
   // transport.
@@ -69,7 +69,7 @@ class PeerTransport {
   // Call this after start(), when another membership is in force (raft::Node::membership(): after
   // an append or a rollback), or is known to be committed. New members and changed addresses are
   // dialled, and removed members are disconnected. This node need not be among the members.
-  void set_members(const std::vector<Member>& members, const MembershipStatus& facts);
+  void set_members(const std::vector<Member>& members, const MembershipStatus& membership);
 
   // Sends a snapshot to a member, or queues it. `done` is called once, from the loop and never from
   // within this call, and not at all once stop() was called.
@@ -77,7 +77,7 @@ class PeerTransport {
                      std::function<void(SnapshotResult)> done);
   std::vector<SnapshotProgress> snapshots() const;
 
-  // What to dial to pass a client's bytes on to the member `to`: the address at which our link has
+  // Returns what to dial to proxy a client to the member `to`: the address at which our link has
   // reached it. An error while that link is down. For the clients' loop: takes PeerOptions::lock.
   std::expected<Dialer::Request, std::string> proxy_request(uint64_t to, ClientSource client) const;
   // A dialer for such requests in the clients' loop. It must not outlive the transport.

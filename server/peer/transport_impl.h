@@ -1,5 +1,5 @@
-// The inside of PeerTransport: the connections to the nodes that the book of peers names, and the
-// accepted connections.
+// The implementation of PeerTransport: the connections to the nodes that the PeerRegistry lists,
+// and the accepted connections.
 #pragma once
 
 #include <uv.h>
@@ -52,16 +52,16 @@ class PeerTransport::Impl final : public InboundOwner {
   }
 
   // transport_members.cc
-  void set_members(const std::vector<Member>& members, const MembershipStatus& facts);
+  void set_members(const std::vector<Member>& members, const MembershipStatus& membership);
 
  private:
   using PeerState = PeerRegistry::PeerState;
   // The connections with one peer.
   struct Contact {
-    PeerState standing = PeerState::kMember;  // as last seen in the book
-    std::unique_ptr<Link> link;               // ours, to where the book says
+    PeerState state = PeerState::kMember;  // as last seen in the registry
+    std::unique_ptr<Link> link;               // outgoing, to the registry's address
     std::unique_ptr<Link> earlier;            // to where the peer was, until `link` is connected
-    Inbound* inbound = nullptr;               // theirs, once it is established
+    Inbound* inbound = nullptr;               // incoming, once it is established
     // Of the last `inbound`, from its end until there is another or the peer is reported down.
     std::optional<Hello> closed_hello;
     uint64_t leaving_since_ms = 0;
@@ -77,11 +77,11 @@ class PeerTransport::Impl final : public InboundOwner {
   };
 
   // InboundOwner: transport_members.cc
-  std::expected<void, std::string> judge(const Hello& hello) override;
+  std::expected<void, std::string> validate(const Hello& hello) override;
   void established(Inbound& connection, const Hello& hello) override;
   std::expected<std::unique_ptr<SnapshotReceiver>, std::string> begin_snapshot(
       Inbound& connection, FrameStream& stream, const Hello& hello) override;
-  std::expected<void, std::string> judge_client() override;
+  std::expected<void, std::string> validate_client() override;
   void client(OpenSocket socket, const ClientSource& client) override {
     options_.on_client(std::move(socket), client);
   }
@@ -95,7 +95,7 @@ class PeerTransport::Impl final : public InboundOwner {
   void check();
   void closed_one();
 
-  void follow_book();
+  void update_links();
   void dial_all_again();
   void drop_removed_peers();
   void redirect(Contact& contact, const Member& where);

@@ -1,4 +1,4 @@
-// The connections with the nodes that the book of peers names.
+// The connections with the nodes that the PeerRegistry lists.
 #include <fmt/format.h>
 #include <glog/logging.h>
 
@@ -12,22 +12,22 @@
 namespace raftkv::server {
 
 void PeerTransport::Impl::set_members(const std::vector<Member>& members,
-                                      const MembershipStatus& facts) {
+                                      const MembershipStatus& membership) {
   RAFTKV_CHECK(open_ != 0 && !stopping_, "the members change before start() or after stop()");
-  const bool moved = registry_.set_members(members, facts);
+  const bool moved = registry_.set_members(members, membership);
   // An id may belong to another node now than the one that was let in.
   for (auto& [id, contact] : contacts_) {
     if (registry_.reachable_member(id) == nullptr) continue;
-    contact.link->judge_again();
-    if (contact.earlier != nullptr) contact.earlier->judge_again();
+    contact.link->revalidate();
+    if (contact.earlier != nullptr) contact.earlier->revalidate();
     if (contact.inbound == nullptr) continue;
-    const auto verdict = registry_.judge(contact.inbound->hello());
+    const auto verdict = registry_.validate(contact.inbound->hello());
     if (!verdict) contact.inbound->close(verdict.error());
   }
   if (moved) {
     dial_all_again();
   } else {
-    follow_book();
+    update_links();
   }
   snapshots_.members_changed();
 }
@@ -37,15 +37,15 @@ void PeerTransport::Impl::dial_all_again() {
   for (auto& [id, contact] : contacts_) {
     if (registry_.peers().contains(id)) retire(std::move(contact.link));
   }
-  follow_book();
+  update_links();
 }
 
 // Dials new peers, and dials a peer that has moved at its new address.
-void PeerTransport::Impl::follow_book() {
+void PeerTransport::Impl::update_links() {
   for (const auto& [id, peer] : registry_.peers()) {
     Contact& contact = contacts_[id];
-    const PeerState before = std::exchange(contact.standing, peer.standing);
-    if (peer.standing == PeerState::kLeaving && before != PeerState::kLeaving) {
+    const PeerState before = std::exchange(contact.state, peer.state);
+    if (peer.state == PeerState::kLeaving && before != PeerState::kLeaving) {
       contact.leaving_since_ms = uv_now(loop_);
       if (before == PeerState::kMember) LOG(INFO) << "peer " << id << " is not a member any more";
     }
@@ -96,8 +96,8 @@ void PeerTransport::Impl::try_other_addresses() {
     // A copy of a running member must stay until it is told to exit. At another address it could
     // find copies of the other members, and form a second cluster with them.
     const bool answers = contact.in_use().connected() ||
-                         contact.link->was_told(kSecondProcessRefusal) ||
-                         contact.link->was_told(kProbeRefusal);
+                         contact.link->refused_with(kSecondProcessRefusal) ||
+                         contact.link->refused_with(kProbeRefusal);
     if (answers) contact.addresses_tried = 0;
     if (answers || !contact.dialling_since_ms) contact.dialling_since_ms = now_ms;
     const unsigned doublings =
@@ -107,24 +107,24 @@ void PeerTransport::Impl::try_other_addresses() {
     registry_.try_other_address(id);
     if (!contact.link->leads_to(registry_.peers().at(id).where)) ++contact.addresses_tried;
   }
-  follow_book();
+  update_links();
 }
 
-// Ends the connections with a removed member after a moment, and those with nodes that the book
-// does not name at once.
+// Ends the connections with a removed member after a moment, and those with nodes that the registry
+// does not list at once.
 void PeerTransport::Impl::drop_removed_peers() {
   std::vector<std::pair<uint64_t, const char*>> over;
   for (const auto& [id, contact] : contacts_) {
     const bool silent = !contact.in_use().connected() && contact.inbound == nullptr;
     if (!registry_.peers().contains(id)) {
       over.emplace_back(id, "");
-    } else if (contact.standing == PeerState::kLeaving &&
+    } else if (contact.state == PeerState::kLeaving &&
                (silent || uv_now(loop_) - contact.leaving_since_ms >= options_.leave_ms)) {
       over.emplace_back(id, "it is not a member any more");
     }
   }
   for (const auto& [id, reason] : over) {
-    registry_.part(id);
+    registry_.drop_peer(id);
     auto contact = contacts_.extract(id);
     if (contact.mapped().inbound != nullptr) contact.mapped().inbound->close(reason);
     retire(std::move(contact.mapped().link));
@@ -163,44 +163,44 @@ void PeerTransport::Impl::check() {
 
 // --- accepted connections ---------------------------------------------------------------------
 
-std::expected<void, std::string> PeerTransport::Impl::judge(const Hello& hello) {
+std::expected<void, std::string> PeerTransport::Impl::validate(const Hello& hello) {
   if (std::string refusal = options_.refusal ? options_.refusal(hello) : ""; !refusal.empty()) {
     return std::unexpected(std::move(refusal));
   }
   const auto contact = contacts_.find(hello.node_id);
   const Member* const stored = registry_.member(hello.node_id);
   if (contact == contacts_.end() || stored == nullptr || !contact->second.link->leads_to(*stored)) {
-    return registry_.judge(hello);
+    return registry_.validate(hello);
   }
   const Link& link = *contact->second.link;
   // kProbeRefusal does not count as pending, or two nodes could wait for each other.
   const bool pending =
-      !link.connected() && (link.last_error().empty() || link.was_told(kSecondProcessRefusal));
-  return registry_.judge(hello, {.pending = pending, .welcome = link.welcome()});
+      !link.connected() && (link.last_error().empty() || link.refused_with(kSecondProcessRefusal));
+  return registry_.validate(hello, {.pending = pending, .welcome = link.welcome()});
 }
 
 void PeerTransport::Impl::established(Inbound& connection, const Hello& hello) {
   unauthenticated_.remove(connection);
   if (connection.is_for_snapshot()) return;
-  registry_.arrived(hello);
-  follow_book();
+  registry_.on_connected(hello);
+  update_links();
   Contact& contact = contacts_.at(hello.node_id);
   if (contact.inbound != nullptr) {
     contact.inbound->close("replaced by a newer connection of the same peer");
   }
   contact.inbound = &connection;
   contact.closed_hello.reset();
-  if (contact.arrivals.passes("", uv_now(loop_))) {
+  if (contact.arrivals.should_log("", uv_now(loop_))) {
     LOG(INFO) << "peer " << connection.peer_id() << " connected from " << connection.remote()
-              << (contact.standing == PeerState::kGuest
+              << (contact.state == PeerState::kGuest
                       ? "; it is not a member here, but may know a newer membership"
                       : "")
               << contact.arrivals.suffix();
   }
   contact.addresses_tried = 0;
   // These may lead to another process than the one that has just connected.
-  contact.link->judge_again();
-  if (contact.earlier != nullptr) contact.earlier->judge_again();
+  contact.link->revalidate();
+  if (contact.earlier != nullptr) contact.earlier->revalidate();
   contact.link->redial_soon();
 }
 
@@ -209,7 +209,7 @@ std::expected<std::unique_ptr<SnapshotReceiver>, std::string> PeerTransport::Imp
   return snapshots_.accept(stream, hello.node_id);
 }
 
-std::expected<void, std::string> PeerTransport::Impl::judge_client() {
+std::expected<void, std::string> PeerTransport::Impl::validate_client() {
   if (stopping_) return std::unexpected(std::string("this node stops"));
   if (!options_.on_client) return std::unexpected(std::string("this node serves no clients"));
   return options_.serves_clients();
@@ -219,7 +219,7 @@ void PeerTransport::Impl::gone(Inbound& connection, const std::string& reason) {
   const auto found = contacts_.find(connection.peer_id());
   if (!connection.is_established()) {
     unauthenticated_.remove(connection);
-    if (!stopping_ && !connection.was_served() && refusals_.passes(reason, uv_now(loop_))) {
+    if (!stopping_ && !connection.was_served() && refusals_.should_log(reason, uv_now(loop_))) {
       LOG(WARNING) << "refused a peer connection from " << connection.remote() << ": " << reason
                    << refusals_.suffix();
     }
@@ -231,7 +231,7 @@ void PeerTransport::Impl::gone(Inbound& connection, const std::string& reason) {
   } else if (found != contacts_.end()) {
     Contact& contact = found->second;
     contact.closed_received_bytes += connection.received_bytes();
-    if (!stopping_ && contact.arrivals.passes(reason, uv_now(loop_))) {
+    if (!stopping_ && contact.arrivals.should_log(reason, uv_now(loop_))) {
       LOG(INFO) << "peer " << connection.peer_id() << " at " << connection.remote()
                 << " disconnected: " << reason << contact.arrivals.suffix();
     }
@@ -241,7 +241,7 @@ void PeerTransport::Impl::gone(Inbound& connection, const std::string& reason) {
         contact.closed_hello = connection.hello();
         contact.link->redial_soon();
         registry_.left(found->first);
-        follow_book();
+        update_links();
       }
     }
   }

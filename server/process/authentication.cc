@@ -14,8 +14,8 @@ namespace raftkv::server {
 namespace {
 
 bool others_can_read(const std::string& file) {
-  struct stat facts = {};
-  return ::stat(file.c_str(), &facts) == 0 && (facts.st_mode & S_IROTH) != 0;
+  struct stat file_stat = {};
+  return ::stat(file.c_str(), &file_stat) == 0 && (file_stat.st_mode & S_IROTH) != 0;
 }
 
 std::string secret_is_needed() {
@@ -46,18 +46,18 @@ void Authentication::add_peer_callbacks(PeerOptions& options) {
 }
 
 std::expected<void, std::string> Authentication::check_secret_for(size_t nodes) const {
-  const std::string refusal = nodes > 1 || config_.may_join() ? refusal_of_peers() : "";
+  const std::string refusal = nodes > 1 || config_.may_join() ? why_peers_impossible() : "";
   if (refusal.empty()) return {};
   return std::unexpected(refusal);
 }
 
-std::string Authentication::refusal_of_peers() const {
+std::string Authentication::why_peers_impossible() const {
   const std::lock_guard lock(peer_loop_.lock());
   return secrets_->empty() ? secret_is_needed() : "";
 }
 
 std::expected<void, std::string> Authentication::read_client_files() {
-  // It is read again later. Here a mistake in it counts as a wrong setting.
+  // It is read again later. Here an error in it is a configuration error.
   if (auto users = read_initial_users(config_.acl_file); !users)
     return std::unexpected(users.error());
   return read_passwords();
@@ -92,7 +92,7 @@ std::expected<void, std::string> Authentication::reload_passwords(bool settings_
     return std::unexpected(read.error() + ". The previous passwords stay in force");
   }
   replica_->access().set_passwords(passwords_);
-  turns_.hurry();
+  turns_.request_turn();
   if (passwords_.of_operator != before.of_operator) {
     events_.audit(Severity::kWarning, passwords_.of_operator.empty()
                                           ? "SIGHUP: the operator can't log in any more."
@@ -105,8 +105,8 @@ std::expected<void, std::string> Authentication::reload_passwords(bool settings_
         count ? Severity::kNote : Severity::kWarning, "settings",
         fmt::format("SIGHUP: the passwords in {} {}",
                     settings_accepted ? "the files" : config_.requirepass_file,
-                    count ? "count from now on; clients that are connected stay so"
-                          : "do not count, because the user default has its own (ACL SETUSER)"));
+                    count ? "take effect now; connected clients stay connected"
+                          : "are ignored, because the user default has its own (ACL SETUSER)"));
   } else if (!before.of_default.empty() && !replica_->access().password_required()) {
     events_.report(
         Severity::kWarning, "settings",
@@ -122,10 +122,10 @@ std::expected<void, std::string> Authentication::start_users(Host& host) {
   if (!read) return read;
   replica_->access().set_passwords(passwords_);
   replica_->access().denials().set_length_max(config_.acl_log_length);
-  replica_->access().audit().set_tell(
+  replica_->access().audit().set_sink(
       [this](Severity severity, const std::string& text) { events_.audit(severity, text); });
   if (!config_.acl_file.empty() && replica_->access().users().remembers()) {
-    LOG(INFO) << "the cluster has users of its own, so --aclfile counts only for ACL LOAD";
+    LOG(INFO) << "the cluster has users of its own, so --aclfile is used only by ACL LOAD";
   }
   if (!passwords_.of_operator.empty()) {
     events_.audit(

@@ -1,6 +1,6 @@
-// Who may connect to the process: the users and passwords of clients, and the secrets of peers.
-// Main thread, without the consensus lock, except where a function says otherwise. All errors are
-// one line for the operator.
+// Authentication state of the process: client users and passwords, and the cluster secrets. Main
+// thread, without the consensus lock, except where a function says otherwise. All errors are one
+// line for the operator.
 #pragma once
 
 #include <uv.h>
@@ -35,8 +35,8 @@ class Authentication {
   void add_peer_callbacks(PeerOptions& options);
   // Fails if a cluster of `nodes` members needs a secret, and this node has none.
   std::expected<void, std::string> check_secret_for(size_t nodes) const;
-  // Why this node can't have peers. Empty if it can.
-  std::string refusal_of_peers() const;
+  // Returns why this node can't have peers; empty if it can.
+  std::string why_peers_impossible() const;
 
   // --- clients -------------------------------------------------------------------------------
 
@@ -44,7 +44,7 @@ class Authentication {
   std::expected<void, std::string> read_client_files();
   // Call this once the replica exists. `host` must live until the loop ends.
   std::expected<void, std::string> start_users(Host& host);
-  // For SIGHUP. After an error the previous passwords stay in force.
+  // For SIGHUP. After an error the previous passwords stay in effect.
   std::expected<void, std::string> reload_passwords(bool settings_accepted);
   // Call this in each turn, before replies are sent. `caught_up`: as for UserWatch::follow().
   void follow_users(bool caught_up);

@@ -62,14 +62,14 @@ std::string advice_for(const std::string& given) {
 
 std::expected<BindHosts, std::string> find_bind_hosts(const Config& config) {
   BindHosts hosts{.client = config.listen_host,
-                  .single = config.standalone_host,
+                  .standalone = config.standalone_host,
                   .sentinel = config.sentinel_host,
                   .peer = config.peer_host,
                   .http = config.http_host};
   const auto found =
-      look_up_all({hosts.client, hosts.single, hosts.sentinel, hosts.peer, hosts.http});
+      look_up_all({hosts.client, hosts.standalone, hosts.sentinel, hosts.peer, hosts.http});
   for (std::string* host :
-       {&hosts.client, &hosts.single, &hosts.sentinel, &hosts.peer, &hosts.http}) {
+       {&hosts.client, &hosts.standalone, &hosts.sentinel, &hosts.peer, &hosts.http}) {
     if (found.contains(*host)) *host = numeric_host(found.at(*host).front());
   }
   if (auto checked = check_members_can_connect(config, hosts, config.members); !checked) {
@@ -95,9 +95,9 @@ void log_bind_hosts(const Config& config, const BindHosts& bound, size_t members
   LOG(INFO) << "node " << config.node_id << " of " << members << " serves clients on "
             << describe(config.listen_host, bound.client, config.listen_port) << ", peers on "
             << describe(config.peer_host, bound.peer, config.peer_port);
-  if (!bound.single.empty()) {
-    LOG(INFO) << "clients of one address are served on "
-              << describe(config.standalone_host, bound.single, config.standalone_port);
+  if (!bound.standalone.empty()) {
+    LOG(INFO) << "the standalone port listens on "
+              << describe(config.standalone_host, bound.standalone, config.standalone_port);
   }
   if (!bound.sentinel.empty()) {
     LOG(INFO) << "clients of Sentinel find the master " << config.sentinel.name << " on "
@@ -107,7 +107,7 @@ void log_bind_hosts(const Config& config, const BindHosts& bound, size_t members
     LOG(INFO) << "clients on this machine are served on " << config.unix_socket;
   }
   const std::map<std::string, std::string> by_name = {{config.listen_host, bound.client},
-                                                      {config.standalone_host, bound.single},
+                                                      {config.standalone_host, bound.standalone},
                                                       {config.sentinel_host, bound.sentinel},
                                                       {config.peer_host, bound.peer}};
   for (const auto& [name, address] : by_name) {

@@ -1,4 +1,4 @@
-// The addresses on which a node listens, found once at its start.
+// The addresses on which a node listens, resolved once at startup.
 #pragma once
 
 #include <expected>
@@ -9,10 +9,10 @@
 
 namespace raftkv::server {
 
-// In numbers. A host that is empty or can't be resolved stays as it is, for its port to deal with.
+// Numeric addresses. An empty or unresolvable host is left as it is; binding it reports the error.
 struct BindHosts {
   std::string client;
-  std::string single;
+  std::string standalone;
   std::string sentinel;
   std::string peer;
   std::string http;

@@ -13,13 +13,13 @@ namespace raftkv::server {
 
 CertificateWatch::CertificateWatch(const Config& config, uv_loop_t* loop, ClientPorts& client_ports,
                                    StatusService& status, EventReporter& events,
-                                   ProcessStatus& facts)
+                                   ProcessStatus& process)
     : config_(config),
       loop_(loop),
       client_ports_(client_ports),
       status_(status),
       events_(events),
-      facts_(facts) {}
+      process_(process) {}
 
 std::expected<void, std::string> CertificateWatch::read() {
   auto certificates = Certificates().renewed(config_.tls, std::nullopt);
@@ -39,16 +39,16 @@ void CertificateWatch::apply(Certificates certificates) {
   certificates_ = std::move(certificates);
   const TlsTerms terms = certificates_.terms();
   client_ports_.listener().tls().terms = terms;
-  facts_.tls.expiry_s = static_cast<uint64_t>(terms.context.validity().until_s);
-  facts_.tls.reload_error.clear();
+  process_.tls.expiry_s = static_cast<uint64_t>(terms.context.validity().until_s);
+  process_.tls.reload_error.clear();
   status_.set_tls(terms);
 }
 
-// Compares bytes, not times of change, because mounted secrets are swapped by a link. Reads in
-// another thread, because a file system on a network may not answer.
+// Compares contents, not mtimes, because mounted secrets are swapped via a symlink. Reads in
+// another thread, because a network file system may hang.
 void CertificateWatch::tick() {
-  facts_.tls.failures = client_ports_.listener().tls().failures;
-  facts_.tls.plain_clients = client_ports_.listener().tls().plain_connections();
+  process_.tls.failures = client_ports_.listener().tls().failures;
+  process_.tls.plain_clients = client_ports_.listener().tls().plain_connections();
   if (config_.tls.mode == TlsMode::kOff || std::exchange(reading_, true)) return;
   const auto found = std::make_shared<std::expected<Certificates, std::string>>();
   const auto renew = [found, before = certificates_, now_s = wall_clock_us() / 1'000'000] {
@@ -57,13 +57,13 @@ void CertificateWatch::tick() {
   on_pool(loop_, renew, [this, found, before = certificates_] {
     reading_ = false;
     if (certificates_ != before) return;  // by CONFIG SET or SIGHUP
-    if (*found && **found == before) return facts_.tls.reload_error.clear();
+    if (*found && **found == before) return process_.tls.reload_error.clear();
     if (*found) {
       apply(std::move(**found));
       return events_.report(Severity::kNote, "settings",
                             "The files for TLS have changed, and new connections use them.");
     }
-    if (std::exchange(facts_.tls.reload_error, found->error()) == found->error()) return;
+    if (std::exchange(process_.tls.reload_error, found->error()) == found->error()) return;
     events_.report(Severity::kError, "settings",
                    fmt::format("{}. The previous files for TLS stay in force.", found->error()));
   });

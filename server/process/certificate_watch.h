@@ -1,4 +1,4 @@
-// The TLS certificates of the ports for clients and for HTTP. They are renewed when their files or
+// The TLS certificates of the ports for clients and for HTTP. They are reloaded when their files or
 // their settings change. Main thread, without the consensus lock. The errors are one line for the
 // operator.
 #pragma once
@@ -21,7 +21,7 @@ class CertificateWatch {
  public:
   // The references must outlive this object.
   CertificateWatch(const Config& config, uv_loop_t* loop, ClientPorts& client_ports,
-                   StatusService& status, EventReporter& events, ProcessStatus& facts);
+                   StatusService& status, EventReporter& events, ProcessStatus& process);
 
   // Call this first. Reads the files.
   std::expected<void, std::string> read();
@@ -40,7 +40,7 @@ class CertificateWatch {
   ClientPorts& client_ports_;
   StatusService& status_;
   EventReporter& events_;
-  ProcessStatus& facts_;
+  ProcessStatus& process_;
 
   Certificates certificates_;
   bool reading_ = false;  // in the thread pool

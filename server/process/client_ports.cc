@@ -14,7 +14,7 @@ ClientPorts::ClientPorts(const Config& config, uv_loop_t* loop, PeerLoop& peer_l
 
 void ClientPorts::add_peer_callbacks(PeerOptions& options) {
   options.serves_clients = [this]() -> std::expected<void, std::string> {
-    if (peer_loop_.crowded()) return std::unexpected("this node is busy");
+    if (peer_loop_.queue_full()) return std::unexpected("this node is busy");
     if (!serves_proxied_) return std::unexpected("this node does not lead");
     return {};
   };
@@ -38,7 +38,7 @@ std::expected<void, std::string> ClientPorts::bind_client_port(Host& host) {
 std::expected<void, std::string> ClientPorts::bind_other_ports(Host& host, const BindHosts& hosts) {
   standalone_ = std::make_unique<StandalonePort>(loop_, *listener_, peers_.transport(),
                                          config_.replica.raft.election_timeout_us / 1000);
-  if (auto bound = standalone_->start(hosts.single, config_.standalone_port); !bound) return bound;
+  if (auto bound = standalone_->start(hosts.standalone, config_.standalone_port); !bound) return bound;
   if (auto bound = standalone_->listen_unix(config_.unix_socket, config_.unix_socket_mode); !bound) {
     return bound;
   }
@@ -48,8 +48,8 @@ std::expected<void, std::string> ClientPorts::bind_other_ports(Host& host, const
 std::expected<void, std::string> ClientPorts::bind_sentinel_port(Host& host,
                                                                  const std::string& listen_host) {
   if (config_.sentinel_host.empty()) return {};
-  const auto send = [this](uint64_t to, std::string note) {
-    replica_->consensus().send_side_message(to, std::move(note));
+  const auto send = [this](uint64_t to, std::string message) {
+    replica_->consensus().send_side_message(to, std::move(message));
   };
   const auto connected = [this] {
     std::vector<uint64_t> ids;

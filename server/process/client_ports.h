@@ -1,5 +1,5 @@
-// The ports for clients: the client port, the single port with the unix socket, and the Sentinel
-// port. Main thread, without the consensus lock, except where a function says otherwise.
+// The ports for clients: the cluster port, the standalone port with the unix socket, and the
+// Sentinel port. Main thread, without the consensus lock, except where a function says otherwise.
 #pragma once
 
 #include <uv.h>
@@ -30,7 +30,7 @@ class ClientPorts final : public ClientRegistry {
   ClientPorts(const Config& config, uv_loop_t* loop, PeerLoop& peer_loop,
               const ReplicaSlot& replica, PeerNetwork& peers);
 
-  // Sets the callbacks by which the clients arrive that other members proxy to this node.
+  // Sets the callbacks that accept client connections proxied by other members.
   void add_peer_callbacks(PeerOptions& options);
   // `host` must outlive the sessions. The errors are one line for the operator.
   std::expected<void, std::string> bind_client_port(Host& host);
@@ -41,7 +41,7 @@ class ClientPorts final : public ClientRegistry {
 
   // Call this in each turn, before messages to peers and replies are sent.
   void follow_leader();
-  // Under the consensus lock: lets the peer loop know whether this node takes proxied clients.
+  // Under the consensus lock: publishes whether this node accepts proxied clients.
   void publish_to_peer_loop() { serves_proxied_ = standalone_->serves_clients(); }
   bool has_pending_work() const {
     return (sentinel_ && sentinel_->has_pending_work()) || listener_->has_pending_work();
@@ -57,7 +57,7 @@ class ClientPorts final : public ClientRegistry {
   }
   const ClientState* find(uint64_t id) const override { return listener_->find(id); }
   size_t count() const override { return listener_->size(); }
-  size_t proxied_count() const override { return standalone_->relayed(); }
+  size_t proxied_count() const override { return standalone_->proxied(); }
   bool kill(uint64_t id) override { return listener_->kill(id); }
 
  private:

@@ -38,7 +38,7 @@ std::string awaited_text(const std::vector<PeerLinkStatus>& links) {
 ClusterBootstrap::ClusterBootstrap(const Config& config, PeerLoop& peer_loop,
                                    const ReplicaSlot& replica, DataDirectory& directory,
                                    const PeerNetwork& peers, StatusService& status,
-                                   EventReporter& events, ProcessStatus& facts)
+                                   EventReporter& events, ProcessStatus& process)
     : config_(config),
       peer_loop_(peer_loop),
       replica_(replica),
@@ -46,7 +46,7 @@ ClusterBootstrap::ClusterBootstrap(const Config& config, PeerLoop& peer_loop,
       peers_(peers),
       status_(status),
       events_(events),
-      facts_(facts) {}
+      process_(process) {}
 
 std::expected<void, std::string> ClusterBootstrap::import_dump() {
   std::jthread health_checks;
@@ -74,7 +74,7 @@ std::expected<void, std::string> ClusterBootstrap::import_dump() {
 // The node does not know yet whether it will need the file, so a missing one must not stop it.
 void ClusterBootstrap::check_dump_for_founding(const ImportRdbOptions& options) {
   const bool may_come = config_.bootstrap.starts_with('/');
-  if (may_come || bootstrap_refusal(config_.bootstrap, wall_clock_us() / 1'000'000).empty()) {
+  if (may_come || why_bootstrap_is_denied(config_.bootstrap, wall_clock_us() / 1'000'000).empty()) {
     import_digest_ = check_dump(options);
   } else {
     import_digest_ = std::unexpected("--bootstrap did not allow that when this node started");
@@ -84,7 +84,7 @@ void ClusterBootstrap::check_dump_for_founding(const ImportRdbOptions& options) 
 // The replica has started with an empty log, so the import needs another start.
 void ClusterBootstrap::restart_for_import() {
   const std::lock_guard lock(peer_loop_.lock());
-  if (!directory_.identity().import_pending || facts_.stopping) return;
+  if (!directory_.identity().import_pending || process_.stopping) return;
   if (monotonic_clock_us() < founded_us_ + kLingerUs) return;
   restart_as_planned("all founders have the same file");
 }
@@ -101,7 +101,7 @@ void ClusterBootstrap::store_founding(const Founders& founders, const std::strin
   peer_loop_.post([this, id] {
     directory_.set_cluster_id(id);
     replica_->dataset().snapshots().set_cluster_id(id);
-    facts_.awaited_founders.clear();
+    process_.awaited_founders.clear();
     events_.report(Severity::kNote, "members", fmt::format("Cluster {} is founded.", id));
   });
 }
@@ -145,18 +145,18 @@ void ClusterBootstrap::watch_links() {
             link.id, config_.node_id, config_.node_id),
         EX_CONFIG);
   }
-  facts_.awaited_founders = awaited_text(links);
+  process_.awaited_founders = awaited_text(links);
   if (std::exchange(awaited_founders_, awaited) == awaited || awaited.empty()) return;
   LOG(INFO) << "a new cluster needs all nodes in --cluster: this node waits for "
-            << facts_.awaited_founders;
+            << process_.awaited_founders;
 }
 
 // A node that was removed while it was down does not find that in its own log, but other members
 // say so.
-std::string ClusterBootstrap::refusal_by_members() const {
-  if (!facts_.application.what.empty()) return facts_.application.what;
-  if (!facts_.awaited_founders.empty()) {
-    return "the cluster is not founded yet: this node waits for " + facts_.awaited_founders;
+std::string ClusterBootstrap::why_rejected_by_members() const {
+  if (!process_.enrollment.what.empty()) return process_.enrollment.what;
+  if (!process_.awaited_founders.empty()) {
+    return "the cluster is not founded yet: this node waits for " + process_.awaited_founders;
   }
   for (const PeerLinkStatus& link : peers_.link_status()) {
     if (link.refused) return fmt::format("node {} says why: {}", link.id, link.last_error);

@@ -1,6 +1,6 @@
-// How a node gets its cluster: it imports a dump, founds the cluster with the other nodes in
-// --cluster, or joins one. The peer transport decides (server/peer/founding.h), and this class
-// stores the result. Main thread, without the consensus lock, except for the transport's callbacks.
+// Cluster bootstrap: the node imports a dump, founds the cluster with the other nodes in --cluster,
+// or joins one. The peer transport decides (server/peer/founding.h), and this class stores the
+// result. Main thread, without the consensus lock, except for the transport's callbacks.
 #pragma once
 
 #include <cstdint>
@@ -26,12 +26,13 @@ class ClusterBootstrap {
   // The references must outlive this object.
   ClusterBootstrap(const Config& config, PeerLoop& peer_loop, const ReplicaSlot& replica,
                    DataDirectory& directory, const PeerNetwork& peers, StatusService& status,
-                   EventReporter& events, ProcessStatus& facts);
+                   EventReporter& events, ProcessStatus& process);
 
   // Call this before the data directory is opened. Blocks until the file in --import_rdb is read.
   // The error is one line for the operator.
   std::expected<void, std::string> import_dump();
-  // Of --import_rdb on a node that has a name and no id. An error only prevents a founding.
+  // The digest of --import_rdb on a named node without an id. An error only prevents founding a
+  // cluster.
   const std::expected<std::string, std::string>& import_digest() const { return import_digest_; }
   void add_peer_callbacks(PeerOptions& options);
 
@@ -39,8 +40,8 @@ class ClusterBootstrap {
   // if another process runs as this node. The second restarts the process when an import is due.
   void watch_links();
   void restart_for_import();
-  // See ReplicaPorts::refusal_by_members().
-  std::string refusal_by_members() const;
+  // See ReplicaPorts::why_rejected_by_members().
+  std::string why_rejected_by_members() const;
 
  private:
   void check_dump_for_founding(const ImportRdbOptions& options);
@@ -57,7 +58,7 @@ class ClusterBootstrap {
   const PeerNetwork& peers_;
   StatusService& status_;
   EventReporter& events_;
-  ProcessStatus& facts_;
+  ProcessStatus& process_;
 
   std::expected<std::string, std::string> import_digest_;
   std::vector<uint64_t> awaited_founders_;  // as last logged

@@ -12,7 +12,7 @@ namespace raftkv::server {
 namespace {
 
 // Machines that are cloned from a waiting node have its incarnation, and each would take the id of
-// the first. So the last bits of an incarnation tell for which name it was drawn.
+// the first. So the low bits of an incarnation are a hash of the node's name.
 uint64_t incarnation_for(const std::string& name, const storage::Identity& empty) {
   constexpr uint64_t kNameBits = 0xffff;
   const uint64_t tag = XXH3_64bits(name.data(), name.size()) & kNameBits;

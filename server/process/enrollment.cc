@@ -19,7 +19,7 @@ namespace raftkv::server {
 
 Enrollment::Enrollment(const Config& config, PeerLoop& peer_loop, TurnLoop& turns,
                        const ReplicaSlot& replica, DataDirectory& directory, PeerNetwork& peers,
-                       EventReporter& events, ProcessStatus& facts)
+                       EventReporter& events, ProcessStatus& process)
     : config_(config),
       peer_loop_(peer_loop),
       turns_(turns),
@@ -27,7 +27,7 @@ Enrollment::Enrollment(const Config& config, PeerLoop& peer_loop, TurnLoop& turn
       directory_(directory),
       peers_(peers),
       events_(events),
-      facts_(facts) {}
+      process_(process) {}
 
 void Enrollment::add_peer_callbacks(PeerOptions& options) {
   options.on_inquiry = std::bind_front(&Enrollment::answer_inquiry, this);
@@ -58,12 +58,12 @@ void Enrollment::start(std::expected<std::string, std::string> import_digest) {
                                         .import_digest = import_digest_.value_or("")},
                      directory_.identity());
   if (!directory_.identity().has_cluster()) {
-    facts_.application = {
+    process_.enrollment = {
         .what = config_.node_name + " has an empty data directory, and is asking its peers",
         .advice = "Wait for a moment."};
     return;
   }
-  use_up_bootstrap(config_.bootstrap);
+  delete_bootstrap_file(config_.bootstrap);
   if (!config_.bootstrap.starts_with('/') || ::access(config_.bootstrap.c_str(), F_OK) != 0) return;
   events_.report(
       Severity::kWarning, "members",
@@ -73,8 +73,8 @@ void Enrollment::start(std::expected<std::string, std::string> import_digest) {
 }
 
 void Enrollment::ask_peers() {
-  if (!applies_ || facts_.stopping || std::exchange(asking_, true)) return;
-  std::string no_founding = bootstrap_refusal(config_.bootstrap, wall_clock_us() / 1'000'000);
+  if (!applies_ || process_.stopping || std::exchange(asking_, true)) return;
+  std::string no_founding = why_bootstrap_is_denied(config_.bootstrap, wall_clock_us() / 1'000'000);
   if (no_founding.empty() && !import_digest_) no_founding = import_digest_.error();
   const std::lock_guard lock(peer_loop_.lock());
   const std::vector<Endpoint>& peers = applicant_->begin_round(std::move(no_founding));
@@ -88,7 +88,7 @@ void Enrollment::ask_peers() {
       answer = bytes ? decode_answer(*bytes) : std::unexpected(bytes.error());
       // A name may have addresses at which nobody listens, or those of several nodes.
       if (!answer || peer_endpoint(answer->from.member) != asked) ++attempts_[i];
-      if (--*missing == 0) peer_loop_.post([=, this] { take_answers(*answers); });
+      if (--*missing == 0) peer_loop_.post([=, this] { on_answers(*answers); });
     };
     peers_.transport().inquire({.purpose = Purpose::kInquiry,
                                 .host = peers[i].host,
@@ -97,21 +97,21 @@ void Enrollment::ask_peers() {
                                 .inquiry = encode_inquiry(applicant_->card())},
                                done);
   }
-  turns_.hurry();
+  turns_.request_turn();
 }
 
-void Enrollment::take_answers(const std::vector<Applicant::Answer>& answers) {
+void Enrollment::on_answers(const std::vector<Applicant::Answer>& answers) {
   using Kind = Applicant::Decision::Kind;
   asking_ = false;
-  if (!applies_ || facts_.stopping) return;
+  if (!applies_ || process_.stopping) return;
   // Held until the restart, so that no peer gets an answer from the state before the decision.
   const std::lock_guard lock(peer_loop_.lock());
   Applicant::Decision decision =
       applicant_->end_round(answers, replica_->consensus().shared().node().status().last == 0);
   applies_ = decision.kind != Kind::kDone;
   if (decision.kind == Kind::kAskAgain || decision.kind == Kind::kDone) {
-    if (decision.what != facts_.application.what) LOG(INFO) << decision.what;
-    facts_.application = {std::move(decision.what), std::move(decision.advice)};
+    if (decision.what != process_.enrollment.what) LOG(INFO) << decision.what;
+    process_.enrollment = {std::move(decision.what), std::move(decision.advice)};
     return;
   }
   if (decision.kind == Kind::kEnroll) {
@@ -128,7 +128,7 @@ Registrar Enrollment::registrar() {
   const storage::Identity& identity = directory_.identity();
   const raft::Node& node = replica_->consensus().shared().node();
   return {.card = applicant_ ? applicant_->card()
-                             : NodeCard{.member = config_.announced,
+                             : NodeDescription{.member = config_.announced,
                                         .incarnation = identity.incarnation,
                                         .cluster_id = identity.cluster_id},
           .founders = identity.founders,
@@ -141,9 +141,9 @@ Registrar Enrollment::registrar() {
 std::expected<std::string, std::string> Enrollment::answer_inquiry(std::string_view inquiry) {
   const auto asker = decode_inquiry(inquiry);
   if (!asker) return std::unexpected(asker.error());
-  if (applicant_) applicant_->hear_of(asker->cluster_id);
+  if (applicant_) applicant_->on_cluster_seen(asker->cluster_id);
   const Registrar::Ruling ruling = registrar().rule(*asker);
-  if (!ruling.changes.empty() && !peer_loop_.crowded()) {
+  if (!ruling.changes.empty() && !peer_loop_.queue_full()) {
     peer_loop_.post([this, asker = *asker] { admit(asker); });
   }
   return encode_answer(ruling.answer);
@@ -151,13 +151,14 @@ std::expected<std::string, std::string> Enrollment::answer_inquiry(std::string_v
 
 std::string Enrollment::refusal_without_id(const Hello& hello) {
   if (!applicant_ || directory_.identity().has_cluster()) return "";
-  if (!hello.founding()) applicant_->hear_of(printable(hello.cluster_id));
+  if (!hello.founding()) applicant_->on_cluster_seen(printable(hello.cluster_id));
   return empty_directory(hello.target_id);
 }
 
-// Main thread, without the lock. The members may have changed since the answer, so it rules again.
-void Enrollment::admit(const NodeCard& asker) {
-  if (facts_.stopping) return;
+// Main thread, without the lock. The members may have changed since the answer, so it decides
+// again.
+void Enrollment::admit(const NodeDescription& asker) {
+  if (process_.stopping) return;
   replica_->consensus().begin_turn();
   const Registrar::Ruling ruling = [&] {
     const std::lock_guard lock(peer_loop_.lock());

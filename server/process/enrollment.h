@@ -1,6 +1,6 @@
-// How a node with --node_name asks its peers for its id (server/cluster/applicant.h), and how each
-// node answers such inquiries (server/cluster/registrar.h). Main thread, without the consensus
-// lock, except for the transport's callbacks.
+// Enrollment: a node with --node_name asks its peers for its id (server/cluster/applicant.h), and
+// every node answers such inquiries (server/cluster/registrar.h). Main thread, without the
+// consensus lock, except for the transport's callbacks.
 #pragma once
 
 #include <cstdint>
@@ -28,9 +28,9 @@ class Enrollment {
   // The references must outlive this object.
   Enrollment(const Config& config, PeerLoop& peer_loop, TurnLoop& turns, const ReplicaSlot& replica,
              DataDirectory& directory, PeerNetwork& peers, EventReporter& events,
-             ProcessStatus& facts);
+             ProcessStatus& process);
 
-  // Call this before the data directory is opened. If the last process has decided to join as a new
+  // Call this before the data directory is opened. If the previous run decided to join as a new
   // node, moves the old data away. The error is one line for the operator.
   std::expected<void, std::string> finish_setting_aside();
   void add_peer_callbacks(PeerOptions& options);
@@ -38,12 +38,12 @@ class Enrollment {
   void start(std::expected<std::string, std::string> import_digest);
   // Call this twice a second. Begins a round of inquiries, whose result may restart the process.
   void ask_peers();
-  // This process has seen its own removal, so it must not apply again.
+  // Stops enrolling: this process has seen its own removal and must not rejoin.
   void withdraw() { applies_ = false; }
 
  private:
-  void take_answers(const std::vector<Applicant::Answer>& answers);
-  void admit(const NodeCard& asker);
+  void on_answers(const std::vector<Applicant::Answer>& answers);
+  void admit(const NodeDescription& asker);
 
   // Under the consensus lock, in the main thread or in the standby.
   Registrar registrar();
@@ -57,7 +57,7 @@ class Enrollment {
   DataDirectory& directory_;
   PeerNetwork& peers_;
   EventReporter& events_;
-  ProcessStatus& facts_;
+  ProcessStatus& process_;
 
   std::expected<std::string, std::string> import_digest_;
   bool asking_ = false;   // a round of inquiries is in flight

@@ -1,5 +1,7 @@
 #include "server/process/graceful_shutdown.h"
 
+#include <glog/logging.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -8,52 +10,82 @@
 namespace raftkv::server {
 namespace {
 
-// Clients that have sent nothing for this time know that this node does not lead any more.
+// After this long without a command, all clients are assumed to have moved to the new leader.
 constexpr uint64_t kQuietUs = 50'000;
 // How long a node that stops waits for the other members to acknowledge its published messages.
 constexpr uint64_t kLastAcksUs = 1'000'000;
+// Service managers kill a process that has not exited after 15 to 30 seconds.
+constexpr uint64_t kSaveTimeoutUs = 10'000'000;
 
 }  // namespace
 
 GracefulShutdown::GracefulShutdown(const Config& config, TurnLoop& turns,
                                    const ReplicaSlot& replica, ClientPorts& client_ports,
                                    const ServiceManager& service_manager, const Stats& stats,
-                                   ProcessStatus& facts, std::function<void()> close)
+                                   ProcessStatus& process, std::function<void()> close)
     : config_(config),
       turns_(turns),
       replica_(replica),
       client_ports_(client_ports),
       service_manager_(service_manager),
       stats_(stats),
-      facts_(facts),
+      process_(process),
       close_(std::move(close)) {}
 
-void GracefulShutdown::request() {
-  if (std::exchange(facts_.stopping, true)) return;
-  service_manager_.stopping();
-  turns_.hurry();
+void GracefulShutdown::request(bool may_save) {
+  const bool first = !std::exchange(process_.stopping, true);
+  may_save_ = may_save && first;
+  if (first) service_manager_.stopping();
+  if (phase_ <= Phase::kSaving) turns_.request_turn();
 }
 
 uint64_t GracefulShutdown::deadline_us() const {
+  if (phase_ == Phase::kSaving) return save_deadline_us_;
   if (phase_ == Phase::kRedirecting) return quiet_since_us_ + kQuietUs;
   if (phase_ == Phase::kAwaitingAcks) return acks_deadline_us_;
   return UINT64_MAX;
 }
 
+void GracefulShutdown::begin_saving() {
+  phase_ = Phase::kSaving;
+  DatasetLifecycle& dataset = replica_->dataset();
+  if (!may_save_ || dataset.loading() || dataset.snapshots().is_held() ||
+      replica_->executor().scripts().running() != nullptr ||
+      !dataset.snapshots().replay_is_long(replica_->state())) {
+    return;
+  }
+  auto save = SaveWait::begin(*replica_);
+  if (!save) return;
+  LOG(INFO) << "taking a snapshot, so that the next start need not replay a long log; a second "
+               "signal skips it";
+  save_.emplace(*std::move(save));
+  save_deadline_us_ = monotonic_clock_us() + kSaveTimeoutUs;
+  dataset.lift_snapshot_limit();
+  replica_->leadership().transfer(0);  // the snapshot would delay a leader's clients
+  turns_.request_turn();
+}
+
+void GracefulShutdown::begin_transfer() {
+  phase_ = Phase::kTransferringLeadership;
+  replica_->executor().scripts().kill();  // it may never end
+  if (auto& sentinel = client_ports_.sentinel()) sentinel->stop();
+  transfer_deadline_us_ = monotonic_clock_us() + 2 * config_.replica.raft.election_timeout_us;
+  transferring_ = replica_->leadership().transfer(0);
+}
+
 void GracefulShutdown::advance() {
-  if (phase_ == Phase::kServing) {
-    phase_ = Phase::kHandingOver;
-    replica_->executor().scripts().kill();  // it may never end
-    if (auto& sentinel = client_ports_.sentinel()) sentinel->stop();
-    handover_deadline_us_ = monotonic_clock_us() + 2 * config_.replica.raft.election_timeout_us;
-    handing_over_ = replica_->leadership().transfer(0);
+  if (phase_ == Phase::kServing) begin_saving();
+  if (phase_ == Phase::kSaving) {
+    const bool waits = save_ && may_save_ && monotonic_clock_us() < save_deadline_us_;
+    if (waits && !save_->over(*replica_)) return;
+    begin_transfer();
   }
   if (phase_ == Phase::kRedirecting) return wait_for_quiet();
   if (phase_ == Phase::kAwaitingAcks) return wait_for_acks();
-  if (phase_ != Phase::kHandingOver) return;
+  if (phase_ != Phase::kTransferringLeadership) return;
   const bool leads = replica_->node().status().role == raft::Role::kLeader;
-  if (handing_over_ && leads && replica_->leadership().transferring() &&
-      monotonic_clock_us() < handover_deadline_us_) {
+  if (transferring_ && leads && replica_->leadership().transferring() &&
+      monotonic_clock_us() < transfer_deadline_us_) {
     return;
   }
   phase_ = Phase::kRedirecting;
@@ -68,7 +100,7 @@ void GracefulShutdown::wait_for_quiet() {
   if (std::exchange(quiet_commands_, stats_.commands_processed) != stats_.commands_processed) {
     quiet_since_us_ = now;
   }
-  if (handing_over_ && now < std::min(quiet_since_us_ + kQuietUs, redirect_deadline_us_)) return;
+  if (transferring_ && now < std::min(quiet_since_us_ + kQuietUs, redirect_deadline_us_)) return;
   phase_ = Phase::kDraining;
   drain_clients();
 }
@@ -77,7 +109,7 @@ void GracefulShutdown::drain_clients() {
   client_ports_.stop([this] {
     phase_ = Phase::kAwaitingAcks;
     acks_deadline_us_ = monotonic_clock_us() + kLastAcksUs;
-    turns_.hurry();
+    turns_.request_turn();
     wait_for_acks();
   });
 }

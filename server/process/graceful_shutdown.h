@@ -1,18 +1,21 @@
-// Shuts the node down in phases. First leadership goes to another node, so that the cluster need
-// not wait for an election. Then commands are answered with MOVED until the clients have gone to
-// the new leader: if a command was never read, its client would not know whether it took effect.
-// Then the clients get the replies for which they still wait, and the peers get the published
-// messages. Last, the connections to the peers are closed. Main thread, without the consensus lock.
+// Shuts the node down in phases. If the next start would replay a long log, the node first takes a
+// snapshot, and still serves meanwhile. Then it transfers leadership, so that the cluster need not
+// wait for an election. Then commands are answered with MOVED until the clients have gone to the
+// new leader: if a command was never read, its client would not know whether it took effect. Then
+// the clients get the replies for which they still wait, and the peers get the published messages.
+// Last, the connections to the peers are closed. Main thread, without the consensus lock.
 #pragma once
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 
 #include "server/health/process_status.h"
 #include "server/node/turn_loop.h"
 #include "server/process/client_ports.h"
 #include "server/process/service_manager.h"
 #include "server/replica/replica_views.h"
+#include "server/session/save_wait.h"
 #include "server/settings/config.h"
 #include "server/stats/stats.h"
 
@@ -22,7 +25,8 @@ class GracefulShutdown {
  public:
   enum class Phase : uint8_t {
     kServing,
-    kHandingOver,
+    kSaving,
+    kTransferringLeadership,
     kRedirecting,
     kDraining,
     kAwaitingAcks,
@@ -32,11 +36,12 @@ class GracefulShutdown {
   // The references must outlive this object. `close` is called once, when kClosing begins.
   GracefulShutdown(const Config& config, TurnLoop& turns, const ReplicaSlot& replica,
                    ClientPorts& client_ports, const ServiceManager& service_manager,
-                   const Stats& stats, ProcessStatus& facts, std::function<void()> close);
+                   const Stats& stats, ProcessStatus& process, std::function<void()> close);
 
   // The shutdown begins in the next turn. Sets ProcessStatus::stopping.
-  void request();
-  bool requested() const { return facts_.stopping; }
+  // Without `may_save`, and at a second request, no snapshot is waited for.
+  void request(bool may_save);
+  bool requested() const { return process_.stopping; }
   // Call this in each turn after request().
   void advance();
   Phase phase() const { return phase_; }
@@ -44,6 +49,8 @@ class GracefulShutdown {
   uint64_t deadline_us() const;
 
  private:
+  void begin_saving();
+  void begin_transfer();
   void wait_for_quiet();
   void drain_clients();
   void wait_for_acks();
@@ -54,12 +61,15 @@ class GracefulShutdown {
   ClientPorts& client_ports_;
   const ServiceManager& service_manager_;
   const Stats& stats_;
-  ProcessStatus& facts_;
+  ProcessStatus& process_;
   const std::function<void()> close_;
 
   Phase phase_ = Phase::kServing;
-  bool handing_over_ = false;  // a leadership transfer has begun
-  uint64_t handover_deadline_us_ = 0;
+  bool may_save_ = false;
+  std::optional<SaveWait> save_;
+  uint64_t save_deadline_us_ = 0;
+  bool transferring_ = false;  // a leadership transfer has begun
+  uint64_t transfer_deadline_us_ = 0;
   uint64_t quiet_since_us_ = 0;
   uint64_t quiet_commands_ = 0;  // Stats::commands_processed at that time
   uint64_t redirect_deadline_us_ = 0;

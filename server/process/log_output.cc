@@ -28,9 +28,9 @@ constexpr std::array<LevelNames, google::NUM_SEVERITIES> kLevelNames = {
 // The variable alone is not enough: it is inherited by processes whose stderr is redirected.
 bool stderr_is_journal() {
   const char* const stream = std::getenv("JOURNAL_STREAM");
-  struct stat facts = {};
-  return stream != nullptr && fstat(STDERR_FILENO, &facts) == 0 &&
-         stream == fmt::format("{}:{}", facts.st_dev, facts.st_ino);
+  struct stat file_stat = {};
+  return stream != nullptr && fstat(STDERR_FILENO, &file_stat) == 0 &&
+         stream == fmt::format("{}:{}", file_stat.st_dev, file_stat.st_ino);
 }
 
 class StderrSink final : public google::LogSink {

@@ -1,4 +1,4 @@
-// How the lines of the log look on stderr.
+// Formats log lines on stderr as JSON or for systemd's journal.
 #pragma once
 
 #include "server/settings/config.h"

@@ -44,27 +44,27 @@ MembershipWatch::MembershipWatch(const Config& config, const ReplicaSlot& replic
       watch_(watch),
       events_(events) {}
 
-void MembershipWatch::on_change(const MembershipStatus& facts, const std::vector<Member>& members) {
+void MembershipWatch::on_change(const MembershipStatus& membership, const std::vector<Member>& members) {
   using Phase = GracefulShutdown::Phase;
   const Phase phase = shutdown_.phase();
   // During shutdown no member is dialled any more.
-  if (phase != Phase::kDraining && phase != Phase::kClosing) peers_.set_members(members, facts);
+  if (phase != Phase::kDraining && phase != Phase::kClosing) peers_.set_members(members, membership);
   peers_.follow_addresses();
   if (phase == Phase::kDraining) return;
   if (!std::exchange(compared_with_flags_, true)) {
     compare_with_flags();
-  } else if (facts.self != belonging_ &&
-             (facts.self == MembershipState::kLeaving || facts.self == MembershipState::kRemoved)) {
+  } else if (membership.self != own_state_ &&
+             (membership.self == MembershipState::kLeaving || membership.self == MembershipState::kRemoved)) {
     enrollment_.withdraw();
   }
-  LOG(INFO) << fmt::format("Members since log entry {} ({}): {}", facts.index,
-                           membership_phase_text(facts), names_of(members));
-  watch_.on_membership(facts, members, monotonic_clock_us());
-  if (facts.self != belonging_) report_own_state(facts.self);
+  LOG(INFO) << fmt::format("Members since log entry {} ({}): {}", membership.index,
+                           membership_phase_text(membership), names_of(members));
+  watch_.on_membership(membership, members, monotonic_clock_us());
+  if (membership.self != own_state_) report_own_state(membership.self);
 }
 
 void MembershipWatch::report_own_state(MembershipState now) {
-  belonging_ = now;
+  own_state_ = now;
   switch (now) {
     case MembershipState::kWaiting:
       if (config_.named()) break;

@@ -1,5 +1,5 @@
-// What the process does and reports when the members of the group change. Main thread, without the
-// consensus lock.
+// Reacts to membership changes: updates the peer connections and reports events. Main thread,
+// without the consensus lock.
 #pragma once
 
 #include <string>
@@ -24,7 +24,7 @@ class MembershipWatch {
                   EventReporter& events);
 
   // See ReplicaPorts::membership_changed().
-  void on_change(const MembershipStatus& facts, const std::vector<Member>& members);
+  void on_change(const MembershipStatus& membership, const std::vector<Member>& members);
 
  private:
   void compare_with_flags();
@@ -38,7 +38,7 @@ class MembershipWatch {
   EventWatch& watch_;
   EventReporter& events_;
 
-  MembershipState belonging_ = MembershipState::kVoter;  // as last reported
+  MembershipState own_state_ = MembershipState::kVoter;  // as last reported
   bool compared_with_flags_ = false;
 };
 

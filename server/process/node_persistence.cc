@@ -9,50 +9,50 @@ namespace raftkv::server {
 
 NodePersistence::NodePersistence(const Config& config, uv_loop_t* loop, TurnLoop& turns,
                                  const ReplicaSlot& replica, NodeStorage& storage,
-                                 EventReporter& events, ProcessStatus& facts)
+                                 EventReporter& events, ProcessStatus& process)
     : config_(config),
       loop_(loop),
       turns_(turns),
       replica_(replica),
       storage_(storage),
       events_(events),
-      facts_(facts) {}
+      process_(process) {}
 
 void NodePersistence::start() {
   snapshot_reads_.emplace(storage_.snapshots().store());
   log_reads_.emplace(*replica_, storage_.log());
   flushes_.emplace(loop_, *replica_, storage_.log(), config_.data_dir,
-                   FlushKeeper::Ports{.tell =
+                   FlushArchiver::Ports{.report =
                                           [this](Severity severity, const std::string& text) {
                                             events_.report(severity, "data", text);
                                           },
-                                      .wake = [this] { turns_.hurry(); }});
+                                      .wake = [this] { turns_.request_turn(); }});
   flushes_->set_keep_us(config_.flush_keep_us);
   std::error_code ignored;
-  facts_.data_dir = std::filesystem::weakly_canonical(config_.data_dir, ignored);
+  process_.data_dir = std::filesystem::weakly_canonical(config_.data_dir, ignored);
 }
 
 void NodePersistence::tick(uint64_t now_us) {
   snapshot_reads_->close_idle(now_us);
   log_reads_->forget_idle();
-  facts_.backup_age_s = backup_age_s();
+  process_.backup_age_s = backup_age_s();
   const KeptFlushes flush = flushes_->largest().value_or(KeptFlushes());
-  facts_.flush = {.index = flush.index, .keys = flush.keys, .age_s = seconds_since(flush.time_us)};
+  process_.flush = {.index = flush.index, .keys = flush.keys, .age_s = seconds_since(flush.time_us)};
 }
 
 DiskStats NodePersistence::disk() const {
-  DiskStats facts;
-  facts.full = storage_.disk_full();
+  DiskStats result;
+  result.full = storage_.disk_full();
   const storage::LogStoreStats log = storage_.log().stats();
-  facts.log_bytes = log.bytes_on_disk;
-  facts.first_index = log.first_index;
+  result.log_bytes = log.bytes_on_disk;
+  result.first_index = log.first_index;
   const storage::LogWriterStats writer = storage_.writer().stats();
-  facts.syncs = writer.syncs;
-  facts.persists = writer.persists;
-  facts.synced_bytes = writer.bytes;
-  facts.last_sync_us = writer.last_sync_us;
-  facts.sync_histogram = writer.sync_histogram;
-  return facts;
+  result.syncs = writer.syncs;
+  result.persists = writer.persists;
+  result.synced_bytes = writer.bytes;
+  result.last_sync_us = writer.last_sync_us;
+  result.sync_histogram = writer.sync_histogram;
+  return result;
 }
 
 DigestStatus NodePersistence::digest_status() const {

@@ -11,7 +11,7 @@
 
 #include "server/command/table/persistence.h"
 #include "server/health/process_status.h"
-#include "server/node/flush_keeper.h"
+#include "server/node/flush_archiver.h"
 #include "server/node/log_reads.h"
 #include "server/node/snapshot_reads.h"
 #include "server/node/turn_loop.h"
@@ -24,13 +24,13 @@ class NodePersistence final : public Persistence {
   // The references must outlive this object.
   NodePersistence(const Config& config, uv_loop_t* loop, TurnLoop& turns,
                   const ReplicaSlot& replica, NodeStorage& storage, EventReporter& events,
-                  ProcessStatus& facts);
+                  ProcessStatus& process);
 
   // Call this once the replica exists, before any other function.
   void start();
   // Call this twice a second. Forgets idle readers, and updates the ages of backup and flush.
   void tick(uint64_t now_us);
-  FlushKeeper& flushes() { return *flushes_; }
+  FlushArchiver& flushes() { return *flushes_; }
 
   DiskStats disk() const override;
   DigestStatus digest_status() const override;
@@ -55,11 +55,11 @@ class NodePersistence final : public Persistence {
   const ReplicaSlot& replica_;
   NodeStorage& storage_;
   EventReporter& events_;
-  ProcessStatus& facts_;
+  ProcessStatus& process_;
 
   std::optional<SnapshotReads> snapshot_reads_;
   std::optional<LogReads> log_reads_;
-  std::optional<FlushKeeper> flushes_;
+  std::optional<FlushArchiver> flushes_;
 };
 
 }  // namespace raftkv::server

@@ -38,7 +38,7 @@ std::expected<raft::RecoveredState, std::string> NodeStorage::recover() {
   if (auto opened = directory_.open(); !opened) return std::unexpected(opened.error());
   raft::RecoveredState restored;
   if (auto opened = open_log(restored); !opened) return std::unexpected(opened.error());
-  if (auto opened = open_apply_record(restored); !opened) return std::unexpected(opened.error());
+  if (auto opened = open_crash_marker(restored); !opened) return std::unexpected(opened.error());
   return restored;
 }
 
@@ -55,7 +55,7 @@ std::expected<void, std::string> NodeStorage::open_log(raft::RecoveredState& res
   if (!recovered->notice.empty()) events_.report(Severity::kError, "disk", recovered->notice);
   restored = std::move(recovered->restored);
   if (auto stored = directory_.check_members_are_stored(restored); !stored) return stored;
-  auto differences = discard_what_differs(config_.data_dir, *store_, node, restored);
+  auto differences = discard_diverged_data(config_.data_dir, *store_, node, restored);
   if (!differences) return std::unexpected(differences.error());
   differences_ = std::move(*differences);
   const auto opened = snapshots_.open(config_.data_dir, *store_, node, restored);
@@ -67,14 +67,14 @@ std::expected<void, std::string> NodeStorage::open_log(raft::RecoveredState& res
   return {};
 }
 
-std::expected<void, std::string> NodeStorage::open_apply_record(
+std::expected<void, std::string> NodeStorage::open_crash_marker(
     const raft::RecoveredState& restored) {
   auto record = CrashMarker::open(config_.data_dir);
   if (!record) return std::unexpected(record.error());
   crash_marker_.emplace(std::move(*record));
   config_.replica.progress = crash_marker_->progress();
-  if (const auto& death = crash_marker_->death()) {
-    events_.report(Severity::kWarning, "process", describe(*death, *store_, restored));
+  if (const auto& crash = crash_marker_->crash()) {
+    events_.report(Severity::kWarning, "process", describe(*crash, *store_, restored));
   }
   const std::vector<CommandPosition> named = config_.replica.skip_commands;
   std::erase_if(config_.replica.skip_commands, [&](const CommandPosition& wanted) {
@@ -89,7 +89,7 @@ std::expected<void, std::string> NodeStorage::open_apply_record(
 std::unique_ptr<Replica> NodeStorage::create_replica(const raft::RecoveredState& restored,
                                                      Stats& stats, ReplicaPorts& ports) {
   start_writer();
-  config_.replica.snapshots.cut.writer.on_progress = [this] { snapshots_.wake(); };
+  config_.replica.snapshots.job.writer.on_progress = [this] { snapshots_.wake(); };
   return std::make_unique<Replica>(config_.replica, restored, *store_, snapshots_.store(), stats,
                                    ports);
 }
@@ -106,7 +106,7 @@ void NodeStorage::start_writer() {
       *store_, [this] { uv_async_send(&durable_async_); },
       [](const std::string& error) {
         exit_because("the log could not be written: " + error +
-                         "; this node ends here, because what was written before may be lost as "
+                         "; this node exits, because what was written before may be lost as "
                          "well. Check the disk, then start it again",
                      EX_IOERR);  // packaging/raftkv.service does not restart it then
       });
@@ -114,16 +114,16 @@ void NodeStorage::start_writer() {
 
 void NodeStorage::start_snapshots(PeerTransport& peers) {
   snapshots_.start(*replica_, peer_loop_, peers, [](const Error& error) {
-    if (error.code == ErrorCode::kCorruption) start_over(error.text);
+    if (error.code == ErrorCode::kCorruption) restart_after_error(error.text);
     exit_because(error.text, 1);
   });
 }
 
 void NodeStorage::close() {
-  // An unfinished snapshot is useless. Its thread must end now, because it wakes the loop.
+  // An unfinished snapshot is useless. Its thread must stop now, because it wakes the loop.
   replica_->dataset().snapshots().end();
   snapshots_.stop();
-  // The writer's thread wakes the loop through this handle. The writer ends after it has synced
+  // The writer's thread wakes the loop through this handle. The writer exits after it has synced
   // what is queued.
   writer_.reset();
   uv_close(reinterpret_cast<uv_handle_t*>(&durable_async_), nullptr);
@@ -146,10 +146,10 @@ void NodeStorage::record_difference(const DigestDifference& difference) {
                   "then it can't lead. Look for the cause: memory, disk, or a defect of this "
                   "program",
                   differences_.last,
-                  replica_->node().is_leader() ? ", hands over leadership" : ""));
+                  replica_->node().is_leader() ? ", transfers leadership" : ""));
   if (auto written = write_differences(config_.data_dir, differences_); !written) {
     exit_because(written.error() +
-                     ". This node ends here: without that file its next start would serve the same "
+                     ". This node exits: without that file its next start would serve the same "
                      "data. Remove it from the cluster (raftkv-cli members replace) and add it "
                      "with an empty directory",
                  1);

@@ -33,7 +33,7 @@ class NodeStorage {
   NodeStorage(const NodeStorage&) = delete;
   NodeStorage& operator=(const NodeStorage&) = delete;
 
-  // Sets the callbacks by which snapshots of other nodes arrive.
+  // Sets the callbacks that receive snapshots from other nodes.
   void add_peer_callbacks(PeerOptions& options);
 
   // --- the start, in this order --------------------------------------------------------------
@@ -47,7 +47,7 @@ class NodeStorage {
   // Begins to load the chosen snapshot. The process exits or restarts if that fails.
   void start_snapshots(PeerTransport& peers);
 
-  // Ends the threads, after the queued writes are synced. The handles close with the next
+  // Joins the threads, after the queued writes are synced. The handles close with the next
   // iteration of their loops.
   void close();
 
@@ -57,7 +57,7 @@ class NodeStorage {
   void persist(raft::DiskWrite write) { writer_->submit(std::move(write)); }
   // Main thread or standby. False before the start and after close(), when nothing is written.
   bool disk_full() const { return writer_ != nullptr && writer_->disk_full(); }
-  // Notes durably that the next start discards the data. The process exits if that fails.
+  // Records durably that the next start discards the data. The process exits if that fails.
   void record_difference(const DigestDifference& difference);
 
   const DifferenceRecord& differences() const { return differences_; }
@@ -67,7 +67,7 @@ class NodeStorage {
 
  private:
   std::expected<void, std::string> open_log(raft::RecoveredState& restored);
-  std::expected<void, std::string> open_apply_record(const raft::RecoveredState& restored);
+  std::expected<void, std::string> open_crash_marker(const raft::RecoveredState& restored);
   void start_writer();
 
   Config& config_;
@@ -80,7 +80,7 @@ class NodeStorage {
   std::optional<CrashMarker> crash_marker_;
   SnapshotService snapshots_;
   std::unique_ptr<storage::RocksLogStore> store_;
-  uv_async_t durable_async_{};  // the writer's thread wakes the peer loop by it
+  uv_async_t durable_async_{};  // lets the writer thread wake the peer loop
   std::unique_ptr<storage::LogWriter> writer_;
 };
 

@@ -32,7 +32,7 @@ std::expected<void, std::string> PeerNetwork::start(const std::string& listen_ho
   options.on_reached = [this] {
     if (!std::exchange(addresses_changed_, true)) peer_loop_.post([this] { follow_addresses(); });
   };
-  options.on_known = std::bind_front(&PeerNetwork::keep_known, this);
+  options.on_known = std::bind_front(&PeerNetwork::persist_known_peer, this);
   options.on_part_of_message = [this](uint64_t id) {
     replica_->consensus().shared().receiving_from(id);
   };
@@ -63,7 +63,7 @@ void PeerNetwork::send(const raft::Message& message) {
 void PeerNetwork::receive(raft::Message message) {
   if (directory_.identity().import_pending) return;  // see send()
   ++traffic_.messages_received;
-  watch_.see_message(message);
+  watch_.on_message(message);
   replica_->consensus().shared().step(std::move(message));
 }
 
@@ -77,9 +77,9 @@ Member PeerNetwork::reached(const Member& logged) const {
   return transport_->reached(logged);
 }
 
-void PeerNetwork::set_members(const std::vector<Member>& members, const MembershipStatus& facts) {
+void PeerNetwork::set_members(const std::vector<Member>& members, const MembershipStatus& membership) {
   const std::lock_guard lock(peer_loop_.lock());
-  transport_->set_members(members, facts);
+  transport_->set_members(members, membership);
 }
 
 void PeerNetwork::follow_addresses() {
@@ -104,27 +104,27 @@ std::vector<LinkInfo> PeerNetwork::links() const {
 }
 
 // Writes in another thread, because a busy disk may take longer to sync than an election timeout.
-// Nothing waits for that. At worst, the process ends before it is written, and a member is not
-// noticed whose directory was wiped at the same moment.
-void PeerNetwork::keep_known(uint64_t id, const std::optional<KnownPeer>& peer) {
+// Nothing waits for that. At worst, the process crashes before the write, and misses that a
+// member's directory was wiped at the same moment.
+void PeerNetwork::persist_known_peer(uint64_t id, const std::optional<KnownPeer>& peer) {
   known_changes_.emplace_back(id, peer);
-  if (!writes_known_peers_) write_known_peers();
+  if (!writing_known_peers_) write_known_peers();
 }
 
 void PeerNetwork::write_known_peers() {
-  writes_known_peers_ = true;
+  writing_known_peers_ = true;
   on_pool(
       peer_loop_.get(),
       [this, changes = std::exchange(known_changes_, {})] {
         for (const auto& [id, peer] : changes) {
           const auto kept = peer ? known_peers_->learn(id, *peer) : known_peers_->forget(id);
-          // Without the file, a member whose directory was wiped is noticed only until this process
-          // ends.
+          // Without the file, a member whose directory was wiped is detected only until this
+          // process exits.
           if (!kept) LOG(ERROR) << kept.error();
         }
       },
       [this] {
-        writes_known_peers_ = false;
+        writing_known_peers_ = false;
         if (!known_changes_.empty()) write_known_peers();
       });
 }

@@ -42,10 +42,10 @@ class PeerNetwork final : public ReplicaClusterState {
   // --- main thread, without the lock ---------------------------------------------------------
 
   std::vector<PeerLinkStatus> link_status() const;
-  // `logged` with the addresses at which it is reached now.
+  // Returns `logged` with the addresses at which it is currently reachable.
   Member reached(const Member& logged) const;
   // Dials new members, and disconnects removed ones.
-  void set_members(const std::vector<Member>& members, const MembershipStatus& facts);
+  void set_members(const std::vector<Member>& members, const MembershipStatus& membership);
   // Updates members().
   void follow_addresses();
 
@@ -56,7 +56,7 @@ class PeerNetwork final : public ReplicaClusterState {
 
  private:
   void receive(raft::Message message);
-  void keep_known(uint64_t id, const std::optional<KnownPeer>& peer);
+  void persist_known_peer(uint64_t id, const std::optional<KnownPeer>& peer);
   void write_known_peers();
 
   const Config& config_;
@@ -64,14 +64,15 @@ class PeerNetwork final : public ReplicaClusterState {
   const DataDirectory& directory_;
   EventWatch& watch_;
 
-  // Those of the log, with the addresses that work. Only the main thread writes, under the lock.
+  // The members in the log, with their reachable addresses. Only the main thread writes, under the
+  // lock.
   std::vector<Member> reached_members_;
   // Set by restore(). Later, only one thread of the pool at a time changes them.
   std::optional<KnownPeers> known_peers_;
 
   // Under the consensus lock.
   std::vector<std::pair<uint64_t, std::optional<KnownPeer>>> known_changes_;  // not written yet
-  bool writes_known_peers_ = false;
+  bool writing_known_peers_ = false;
   bool addresses_changed_ = false;  // follow_addresses() is posted
   PeerTraffic traffic_;
   std::unique_ptr<PeerTransport> transport_;

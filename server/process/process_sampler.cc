@@ -20,7 +20,7 @@
 namespace raftkv::server {
 namespace {
 
-// The memory of the process, as the kernel counts it.
+// Returns the resident set size.
 uint64_t resident_bytes() {
   uint64_t total_pages = 0;
   uint64_t resident_pages = 0;
@@ -33,7 +33,7 @@ uint64_t resident_bytes() {
 ProcessSampler::ProcessSampler(const Config& config, uv_loop_t* loop, const ReplicaSlot& replica,
                                NodeStorage& storage, const PeerNetwork& peers,
                                ClientPorts& client_ports, const Authentication& authentication,
-                               EventReporter& events, ProcessStatus& facts)
+                               EventReporter& events, ProcessStatus& process)
     : config_(config),
       loop_(loop),
       replica_(replica),
@@ -42,40 +42,40 @@ ProcessSampler::ProcessSampler(const Config& config, uv_loop_t* loop, const Repl
       client_ports_(client_ports),
       authentication_(authentication),
       events_(events),
-      facts_(facts) {}
+      process_(process) {}
 
 void ProcessSampler::start() {
-  facts_.usable_bytes = usable_memory();
+  process_.usable_bytes = usable_memory();
   // Containers share the kernel of their machine, so this id is the same in all of them.
-  std::ifstream("/proc/sys/kernel/random/boot_id") >> facts_.machine;
+  std::ifstream("/proc/sys/kernel/random/boot_id") >> process_.machine;
   struct stat file {};
   const std::string record = config_.data_dir + "/" + DifferenceRecord::kFile;
   if (storage_.differences().count != 0 && stat(record.c_str(), &file) == 0) {
-    facts_.differed_s = static_cast<uint64_t>(file.st_mtime);
+    process_.differed_s = static_cast<uint64_t>(file.st_mtime);
   }
 }
 
 void ProcessSampler::sample() {
   report_disk_full();
   measure_disk();
-  facts_.sync_us = storage_.writer().stats().sync_us;
-  facts_.replies = client_ports_.listener().reply_times();
-  facts_.resident_bytes = resident_bytes();
+  process_.sync_us = storage_.writer().stats().sync_us;
+  process_.replies = client_ports_.listener().reply_times();
+  process_.resident_bytes = resident_bytes();
   rlimit files{};
   if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
-    const bool relays = !config_.standalone_host.empty() || !config_.unix_socket.empty();
-    facts_.clients_fit = clients_that_fit(files.rlim_cur, relays);
+    const bool proxies = !config_.standalone_host.empty() || !config_.unix_socket.empty();
+    process_.clients_max_by_fd_limit = clients_that_fit(files.rlim_cur, proxies);
   }
   const bool in_network = !names_loopback(config_.listen_host) ||
                           (!config_.standalone_host.empty() && !names_loopback(config_.standalone_host));
-  facts_.open_to_network = in_network && !client_ports_.listener().options().protected_mode &&
+  process_.open_to_network = in_network && !client_ports_.listener().options().protected_mode &&
                            !replica_->access().password_required();
-  facts_.admits_operator = authentication_.admits_operator();
-  facts_.proxy_error = client_ports_.standalone_port().proxy_error();
-  facts_.links.clear();
+  process_.admits_operator = authentication_.admits_operator();
+  process_.proxy_error = client_ports_.standalone_port().proxy_error();
+  process_.links.clear();
   for (PeerLinkStatus& link : peers_.link_status()) {
     if (!link.member) continue;
-    facts_.links.push_back({.id = link.id,
+    process_.links.push_back({.id = link.id,
                             .connected = link.connected,
                             .round_trip_us = link.round_trip_us,
                             .last_error = std::move(link.last_error)});
@@ -84,8 +84,8 @@ void ProcessSampler::sample() {
 
 void ProcessSampler::report_disk_full() {
   const bool full = storage_.disk_full();
-  if (full == reported_disk_full_) return;
-  reported_disk_full_ = full;
+  if (full == disk_full_reported_) return;
+  disk_full_reported_ = full;
   if (full) {
     events_.report(
         Severity::kError, "disk",
@@ -98,9 +98,9 @@ void ProcessSampler::report_disk_full() {
   }
 }
 
-// Asks in another thread, because a file system on a network may not answer.
+// Asks in another thread, because a network file system may hang.
 void ProcessSampler::measure_disk() {
-  if (std::exchange(measures_disk_, true)) return;
+  if (std::exchange(measuring_disk_, true)) return;
   auto free_bytes = std::make_shared<std::optional<uint64_t>>();
   on_pool(
       loop_,
@@ -110,8 +110,8 @@ void ProcessSampler::measure_disk() {
         if (!unknown) *free_bytes = space.available;
       },
       [this, free_bytes] {
-        measures_disk_ = false;
-        if (*free_bytes) facts_.disk_free_bytes = **free_bytes;
+        measuring_disk_ = false;
+        if (*free_bytes) process_.disk_free_bytes = **free_bytes;
       });
 }
 

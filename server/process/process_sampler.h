@@ -1,5 +1,5 @@
-// Measures what is too expensive to find out at each request: disk, memory, links and rates. Main
-// thread, without the consensus lock.
+// Samples what is too expensive to measure per request: disk, memory, links and rates. Main thread,
+// without the consensus lock.
 #pragma once
 
 #include <uv.h>
@@ -23,7 +23,7 @@ class ProcessSampler {
   // The references must outlive this object.
   ProcessSampler(const Config& config, uv_loop_t* loop, const ReplicaSlot& replica,
                  NodeStorage& storage, const PeerNetwork& peers, ClientPorts& client_ports,
-                 const Authentication& authentication, EventReporter& events, ProcessStatus& facts);
+                 const Authentication& authentication, EventReporter& events, ProcessStatus& process);
 
   // Call this once the data directory is open. Collects the values that do not change.
   void start();
@@ -53,11 +53,11 @@ class ProcessSampler {
   ClientPorts& client_ports_;
   const Authentication& authentication_;
   EventReporter& events_;
-  ProcessStatus& facts_;
+  ProcessStatus& process_;
 
   Counters last_;
-  bool reported_disk_full_ = false;
-  bool measures_disk_ = false;  // in the thread pool
+  bool disk_full_reported_ = false;
+  bool measuring_disk_ = false;  // in the thread pool
 };
 
 }  // namespace raftkv::server

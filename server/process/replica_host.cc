@@ -31,10 +31,10 @@ ReplicaHost::ReplicaHost(const Config& config, uv_loop_t* loop, PeerLoop& peer_l
       watch_(watch),
       events_(events) {}
 
-bool ReplicaHost::on_process_message(raft::NodeId from, std::string_view note, uint64_t waited_us) {
-  if (status_.monitor().hear(from, note, waited_us)) return true;
+bool ReplicaHost::on_process_message(raft::NodeId from, std::string_view message, uint64_t waited_us) {
+  if (status_.monitor().on_side_message(from, message, waited_us)) return true;
   auto& sentinel = client_ports_.sentinel();
-  return sentinel && sentinel->hear(from, note);
+  return sentinel && sentinel->on_side_message(from, message);
 }
 
 void ReplicaHost::leadership_changed(const raft::Status& status) {
@@ -57,27 +57,26 @@ void ReplicaHost::digests_undecided(raft::Index index) {
 
 void ReplicaHost::cluster_is_newer(uint32_t version) {
   exit_because(
-      fmt::format("the cluster has version {}, but this node supports only up to {}, so it "
-                  "ends here. Its data are unharmed: start it with the release that the "
+      fmt::format("the cluster has version {}, but this node supports only up to {}, so it exits. Its data are unharmed: start it with the release that the "
                   "other nodes run",
                   version, config_.replica.cluster_version_max),
       EX_CONFIG);  // packaging/raftkv.service does not restart it then
 }
 
 void ReplicaHost::flush_applied(const Flush& flush) {
-  persistence_.flushes().note(flush);
+  persistence_.flushes().on_flush(flush);
   // One event for the whole cluster, and none for what was committed before this start.
   if (replica_->consensus().leading() && flush.index > replica_->dataset().load_until()) {
-    watch_.see_emptied(upper_word(flush.command->name), flush.client, flush.index,
+    watch_.on_flush(upper_word(flush.command->name), flush.client, flush.index,
                        replica_->monotonic_us());
   }
 }
 
-void ReplicaHost::tell_skipping(const std::string& what) {
+void ReplicaHost::log_poison_recovery(const std::string& what) {
   events_.report(Severity::kWarning, "data", what);
 }
 
-void ReplicaHost::tell_of_external_replica(bool warning, const std::string& what) {
+void ReplicaHost::log_external_replica(bool warning, const std::string& what) {
   events_.report(warning ? Severity::kWarning : Severity::kNote, "replicas", what);
 }
 

@@ -1,5 +1,6 @@
-// The server's side of ReplicaPorts: it passes the replica's output to network and disk, and words
-// the replica's events. replica_ports.h says which thread calls what, and under which lock.
+// The server's side of ReplicaPorts: it passes the replica's output to network and disk, and
+// reports the replica's events to the operator. replica_ports.h says which thread calls what, and
+// under which lock.
 #pragma once
 
 #include <uv.h>
@@ -44,9 +45,9 @@ class ReplicaHost final : public ReplicaPorts {
   void send_snapshot(raft::NodeId to, const raft::SnapshotMeta& meta) override {
     storage_.snapshots().send(to, meta);
   }
-  bool on_process_message(raft::NodeId from, std::string_view note, uint64_t waited_us) override;
-  std::string refusal_by_members() const override { return bootstrap_.refusal_by_members(); }
-  std::string refusal_of_peers() const override { return authentication_.refusal_of_peers(); }
+  bool on_process_message(raft::NodeId from, std::string_view message, uint64_t waited_us) override;
+  std::string why_rejected_by_members() const override { return bootstrap_.why_rejected_by_members(); }
+  std::string why_peers_impossible() const override { return authentication_.why_peers_impossible(); }
   Member reached(const Member& logged) const override { return peers_.reached(logged); }
   std::shared_ptr<RemoteServer> connect_to(const RemoteServer::Address& address) override {
     return remote_servers_.connect(loop_, address);
@@ -56,18 +57,18 @@ class ReplicaHost final : public ReplicaPorts {
   bool disk_full() const override { return storage_.disk_full(); }
 
   void leadership_changed(const raft::Status& status) override;
-  void membership_changed(const MembershipStatus& facts,
+  void membership_changed(const MembershipStatus& membership,
                           const std::vector<Member>& members) override {
-    membership_.on_change(facts, members);
+    membership_.on_change(membership, members);
   }
-  void dataset_differs(const DigestDifference& difference) override {
+  void on_divergence(const DigestDifference& difference) override {
     storage_.record_difference(difference);
   }
   void digests_undecided(raft::Index index) override;
   void cluster_is_newer(uint32_t version) override;
   void flush_applied(const Flush& flush) override;
-  void tell_skipping(const std::string& what) override;
-  void tell_of_external_replica(bool warning, const std::string& what) override;
+  void log_poison_recovery(const std::string& what) override;
+  void log_external_replica(bool warning, const std::string& what) override;
   void messages_lost(raft::NodeId from, size_t subscribers) override;
   void log_script_message(int level, std::string_view text) override;
 

@@ -57,14 +57,14 @@ void restart_as_planned(const std::string& why) {
   exit_because("this process can't start itself again: start it by hand", 1);
 }
 
-void start_over(const std::string& why) {
+void restart_after_error(const std::string& why) {
   LOG(ERROR) << "restarting: " << why;
   google::FlushLogFiles(google::INFO);
   restart_process(why);
   LOG(FATAL) << "this process can't start itself again: start it by hand";
 }
 
-std::string why_restarted() {
+std::string restart_reason() {
   const char* const why = std::getenv(kReasonVariable);
   return why == nullptr ? "" : why;
 }

@@ -9,15 +9,15 @@ namespace raftkv::server {
 [[noreturn]] void exit_because(const std::string& why, int code);
 
 // These two restart the process with the same arguments and process id, as if it had been killed
-// and started again. If that is not possible, the process ends.
+// and started again. If exec fails, the process exits.
 //
-// Nothing is wrong, but the next step needs a new start.
+// Restarts because the next step needs a fresh process; nothing is wrong.
 [[noreturn]] void restart_as_planned(const std::string& why);
-// The data from which this node started are damaged or wrong, and the next start does without them.
-// The events of this process end with it, so the new process reports `why`.
-[[noreturn]] void start_over(const std::string& why);
+// Restarts because the node's data are corrupt or have diverged; the next start discards them. The
+// event log is in memory only, so the new process reports `why`.
+[[noreturn]] void restart_after_error(const std::string& why);
 
-// The `why` of the start_over() that started this process. Empty if it was started otherwise.
-std::string why_restarted();
+// The `why` of the restart_after_error() that started this process; empty if there was none.
+std::string restart_reason();
 
 }  // namespace raftkv::server

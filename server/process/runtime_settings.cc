@@ -22,13 +22,14 @@ constexpr std::string_view kRequirepass = "requirepass";
 
 const SettingSpec* find_by_config_name(std::string_view name) {
   for (const SettingSpec& spec : setting_table()) {
-    if (spec.config_name() == name || (!name.empty() && spec.old_name == name)) return &spec;
+    if (spec.config_name() == name) return &spec;
+    if (!name.empty() && (spec.redis_alias == name || spec.former_name == name)) return &spec;
   }
   return nullptr;
 }
 
 // The error texts of Redis.
-std::string_view what_redis_wants(SettingSpec::Kind kind) {
+std::string_view redis_parse_error(SettingSpec::Kind kind) {
   switch (kind) {
     case SettingSpec::Kind::kSwitch:
       return "argument must be 'yes' or 'no'";
@@ -52,7 +53,7 @@ std::expected<SettingValue, std::string> parse_for_redis(const SettingSpec& spec
   }
   // A negative number is a number, but out of range.
   if (!value && (spec.kind != SettingSpec::Kind::kNumber || !parse_integer(text))) {
-    return std::unexpected(std::string(what_redis_wants(spec.kind)));
+    return std::unexpected(std::string(redis_parse_error(spec.kind)));
   }
   if (!value || !within_limits(spec, *value)) {
     return std::unexpected(
@@ -101,7 +102,7 @@ std::vector<Setting> RuntimeSettings::all() const {
   std::vector<Setting> settings;
   for (const SettingSpec& spec : setting_table()) {
     if (spec.kind == SettingSpec::Kind::kSecret) continue;  // see below
-    for (const std::string_view name : {spec.config_name(), spec.old_name}) {
+    for (const std::string_view name : {spec.config_name(), spec.redis_alias, spec.former_name}) {
       if (name.empty()) continue;
       settings.push_back({std::string(name), setting_text(spec, current_value(spec, config_)),
                           spec.change == SettingSpec::Change::kAtOnce});
@@ -121,7 +122,7 @@ std::vector<Setting> RuntimeSettings::all() const {
   return settings;
 }
 
-std::expected<void, SettingRefusal> RuntimeSettings::change(
+std::expected<void, SettingError> RuntimeSettings::change(
     std::span<const SettingChange> changes) {
   Config wanted = config_;
   InertSettings limits = inert_settings_;
@@ -135,17 +136,17 @@ std::expected<void, SettingRefusal> RuntimeSettings::change(
     } else {
       changed = change_in(wanted, change);
     }
-    if (!changed) return std::unexpected(SettingRefusal{change.name, changed.error()});
-    if (suspect.empty() && conflict_in(wanted)) suspect = change.name;
+    if (!changed) return std::unexpected(SettingError{change.name, changed.error()});
+    if (suspect.empty() && find_conflict(wanted)) suspect = change.name;
   }
-  if (const auto conflict = conflict_in(wanted)) {
-    return std::unexpected(SettingRefusal{std::string(suspect), *conflict});
+  if (const auto conflict = find_conflict(wanted)) {
+    return std::unexpected(SettingError{std::string(suspect), *conflict});
   }
   if (wanted.tls != config_.tls) {
     if (const auto used = certificates_.use(wanted.tls); !used) {
       const auto about_tls = [](const SettingChange& each) { return each.name.starts_with("tls"); };
       return std::unexpected(
-          SettingRefusal{std::ranges::find_if(changes, about_tls)->name, used.error()});
+          SettingError{std::ranges::find_if(changes, about_tls)->name, used.error()});
     }
   }
   inert_settings_ = std::move(limits);
@@ -183,7 +184,7 @@ void RuntimeSettings::apply_settings() {
   apply_log_level();
 }
 
-// glog's own flags count until the setting differs from its default.
+// glog's own flags apply until the setting differs from its default.
 void RuntimeSettings::apply_log_level() {
   const LogLevel level = config_.log_level;
   if (std::exchange(log_level_, level) == level) return;
@@ -202,7 +203,7 @@ std::expected<void, std::string> RuntimeSettings::reload() {
   auto given = config_.given.read_again();
   if (!given) return refuse(given.error());
   const auto wanted = make_config(*given);
-  if (!wanted) return refuse(given->with_place(wanted.error()));
+  if (!wanted) return refuse(given->with_location(wanted.error()));
   const std::vector<std::string> changed = given->changed_since(config_.given);
   // The file is valid by itself, but the node also keeps the values from CONFIG SET.
   Config merged = config_;
@@ -211,8 +212,8 @@ std::expected<void, std::string> RuntimeSettings::reload() {
     if (spec.change != SettingSpec::Change::kAtOnce) continue;
     set_setting(spec, current_value(spec, *wanted), merged);
   }
-  if (const auto conflict = conflict_in(merged)) {
-    return refuse(given->with_place(*conflict) + ". One of these values comes from CONFIG SET");
+  if (const auto conflict = find_conflict(merged)) {
+    return refuse(given->with_location(*conflict) + ". One of these values comes from CONFIG SET");
   }
   if (merged.tls != config_.tls) {
     if (const auto used = certificates_.use(merged.tls); !used) return refuse(used.error());
@@ -221,7 +222,7 @@ std::expected<void, std::string> RuntimeSettings::reload() {
   for (const std::string& name : changed) {
     const bool at_once = find_setting(name)->change == SettingSpec::Change::kAtOnce;
     LOG(INFO) << "SIGHUP: " << name << " has changed in " << given->file()
-              << (at_once ? " and counts from now on" : ", which counts from the next start on");
+              << (at_once ? " and takes effect now" : ", which takes effect at the next start");
   }
   for (const SettingSpec& spec : setting_table()) {
     if (spec.change != SettingSpec::Change::kAtOnce || spec.kind == SettingSpec::Kind::kSecret)
@@ -262,7 +263,7 @@ std::expected<void, std::string> RuntimeSettings::rewrite() {
   if (auto written = rewrite_settings_file(file, changed); !written) {
     return std::unexpected("Rewriting config file: " + written.error());
   }
-  // Lines that somebody has edited meanwhile are not in force: the next SIGHUP must find them new.
+  // Lines that somebody has edited meanwhile are not in effect: the next SIGHUP must find them new.
   config_.given = config_.given.with_lines(changed);
   return {};
 }

@@ -37,26 +37,26 @@ Server::Server(Config config)
       watch_(std::bind_front(&EventReporter::report, &events_)),
       turns_(&loop_, monotonic_clock_us, [this] { return turn_runner_.run(); }),
       storage_(config_, &loop_, peer_loop_, replica_, directory_, events_),
-      persistence_(config_, &loop_, turns_, replica_, storage_, events_, facts_),
+      persistence_(config_, &loop_, turns_, replica_, storage_, events_, process_),
       peers_(config_, peer_loop_, replica_, directory_, watch_),
       client_ports_(config_, &loop_, peer_loop_, replica_, peers_),
       authentication_(config_, &loop_, peer_loop_, turns_, replica_, events_),
-      status_(config_, peer_loop_, replica_, peers_, authentication_, facts_),
-      certificates_(config_, &loop_, client_ports_, status_, events_, facts_),
+      status_(config_, peer_loop_, replica_, peers_, authentication_, process_),
+      certificates_(config_, &loop_, client_ports_, status_, events_, process_),
       settings_(config_, consensus_lock_, replica_, persistence_, client_ports_, status_,
                 certificates_, events_),
-      bootstrap_(config_, peer_loop_, replica_, directory_, peers_, status_, events_, facts_),
-      enrollment_(config_, peer_loop_, turns_, replica_, directory_, peers_, events_, facts_),
-      shutdown_(config_, turns_, replica_, client_ports_, service_manager_, stats_, facts_,
+      bootstrap_(config_, peer_loop_, replica_, directory_, peers_, status_, events_, process_),
+      enrollment_(config_, peer_loop_, turns_, replica_, directory_, peers_, events_, process_),
+      shutdown_(config_, turns_, replica_, client_ports_, service_manager_, stats_, process_,
                 [this] { close_peer_ports(); }),
       membership_(config_, replica_, peers_, enrollment_, shutdown_, watch_, events_),
       sampler_(config_, &loop_, replica_, storage_, peers_, client_ports_, authentication_, events_,
-               facts_),
+               process_),
       replica_host_(config_, &loop_, peer_loop_, replica_, storage_, persistence_, peers_,
                     client_ports_, authentication_, status_, bootstrap_, membership_, watch_,
                     events_),
       turn_runner_(config_, peer_loop_, replica_, storage_, persistence_, peers_, client_ports_,
-                   authentication_, status_, shutdown_, watch_, facts_),
+                   authentication_, status_, shutdown_, watch_, process_),
       host_{.cluster = peers_,
             .dataset = dataset_,
             .services = services_,
@@ -67,7 +67,7 @@ Server::Server(Config config)
   config_.replica.precise_clock_ns = precise_clock_ns;
 }
 
-// The replica uses the other parts until it ends, so it ends first.
+// The replica uses the other components, so it is destroyed first.
 Server::~Server() {
   replica_.reset();
 }
@@ -118,14 +118,14 @@ void Server::start_timer_and_signals() {
       kTickIntervalMs);
   const auto on_signal = [](uv_signal_t* signal, int number) {
     LOG(INFO) << "signal " << number << ": shutting down";
-    static_cast<Server*>(signal->data)->request_shutdown();
+    static_cast<Server*>(signal->data)->request_shutdown(/*may_save=*/true);
   };
   uv_signal_init(&loop_, &sigterm_);
   uv_signal_start(&sigterm_, on_signal, SIGTERM);
   uv_signal_init(&loop_, &sigint_);
   uv_signal_start(&sigint_, on_signal, SIGINT);
   uv_signal_init(&loop_, &sighup_);
-  // It would end the process otherwise. A terminal sends it, too, when it closes.
+  // By default SIGHUP would terminate the process. A terminal sends it, too, when it closes.
   const auto on_hangup = [](uv_signal_t* signal, int) {
     static_cast<Server*>(signal->data)->reload();
   };
@@ -166,18 +166,18 @@ std::expected<void, std::string> Server::check_settings_for_members() const {
 void Server::run() {
   log_start();
   settings_.apply_log_level();  // only now, so that the error of a failed start always shows
-  turns_.hurry();
+  turns_.request_turn();
   turn_runner_.start_standby();
   service_manager_.ready();
   uv_run(&loop_, UV_RUN_DEFAULT);
   peer_loop_.finish();
-  LOG(INFO) << "node " << config_.node_id << " ends";
+  LOG(INFO) << "node " << config_.node_id << " exits";
 }
 
 void Server::log_start() {
   log_bind_hosts(config_, bind_hosts_, peers_.members().size());
   if (status_.port() != 0) {
-    LOG(INFO) << "metrics, health and a page for people: "
+    LOG(INFO) << "metrics, health checks and the status page: "
               << (config_.tls.mode == TlsMode::kOff ? "http://" : "https://")
               << format_host_port(config_.http_host, status_.port()) << "/";
   }
@@ -193,7 +193,7 @@ void Server::log_start() {
   if (config_.tls.mode == TlsMode::kOff && !config_.tls.cert_file.empty()) {
     LOG(WARNING) << "--tls_cert_file has no effect without --tls=require or --tls=allow";
   }
-  if (const std::string why = why_restarted(); !why.empty()) {
+  if (const std::string why = restart_reason(); !why.empty()) {
     events_.report(Severity::kError, "data",
                    fmt::format("This node has restarted itself, because {}.", why));
   }
@@ -213,11 +213,11 @@ void Server::tick() {
   bootstrap_.watch_links();
   bootstrap_.restart_for_import();
   enrollment_.ask_peers();
-  watch_.see(persistence_, now_us);
+  watch_.tick(persistence_, now_us);
   status_.monitor().tick(now_us);
   if (auto& sentinel = client_ports_.sentinel()) sentinel->tick(kTickIntervalMs);
   const ClusterStatus cluster = status_.monitor().cluster();
-  watch_.see_members(cluster);
+  watch_.on_members(cluster);
   yield_to_preferred_leader(cluster, now_us);
   status_.record_readiness(host_);
   if (service_manager_.present()) service_manager_.show(cluster_findings().front().what);
@@ -228,23 +228,23 @@ void Server::yield_to_preferred_leader(const ClusterStatus& cluster, uint64_t no
   const uint64_t id =
       preferred_leader_.successor(cluster, config_.replica.raft.election_timeout_us, now_us);
   if (id == 0 || !peers_.transfer_leadership(id)) return;
-  turns_.hurry();
+  turns_.request_turn();
   events_.report(
       Severity::kNote, "leadership",
-      fmt::format("This node hands over to n{}, which has a higher leader_priority.", id));
+      fmt::format("This node transfers leadership to n{}, which has a higher leader_priority.", id));
 }
 
 // For SIGHUP. A refused file is reported until the next one, because it would also stop a restart.
 void Server::reload() {
   const auto accepted = settings_.reload();
   const auto passwords = authentication_.reload_passwords(accepted.has_value());
-  facts_.reload_error.clear();
+  process_.reload_error.clear();
   for (const auto& step : {passwords, accepted}) {
     if (step) continue;
     events_.report(Severity::kError, "settings", "SIGHUP: " + step.error());
-    facts_.reload_error = step.error();
+    process_.reload_error = step.error();
   }
-  service_manager_.reloaded(facts_.reload_error);
+  service_manager_.reloaded(process_.reload_error);
 }
 
 uint64_t Server::wall_us() const {
@@ -267,7 +267,7 @@ void Server::close_peer_ports() {
   status_.stop([this] {
     peers_.transport().stop([this] { peer_loop_.post([this] { close_handles(); }); });
   });
-  turns_.hurry();
+  turns_.request_turn();
 }
 
 void Server::close_handles() {

@@ -1,5 +1,6 @@
-// The process. It owns the event loop and the signals, joins the parts of a node, and decides the
-// order in which they start, tick and stop. None of the parts knows this class. Main thread only.
+// The process. It owns the event loop and the signals, wires up the components of a node, and
+// decides the order in which they start, tick and stop. No component knows this class. Main thread
+// only.
 #pragma once
 
 #include <uv.h>
@@ -60,7 +61,7 @@ class Server final : private NodeControl {
   // Call this after start(): the log may have members that the flags do not name. The error is one
   // line for the operator, who has to change a setting.
   std::expected<void, std::string> check_settings_for_members() const;
-  // Serves until SIGTERM, SIGINT or SHUTDOWN; returns after a clean end.
+  // Serves until SIGTERM, SIGINT or SHUTDOWN; returns after a graceful shutdown.
   void run();
 
  private:
@@ -75,10 +76,10 @@ class Server final : private NodeControl {
   uint64_t monotonic_us() const override { return replica_->monotonic_us(); }
   uint64_t started_monotonic_us() const override { return started_us_; }
   Stats& stats() override { return stats_; }
-  const EventLog& events() const override { return facts_.events; }
+  const EventLog& events() const override { return process_.events; }
   std::vector<Finding> cluster_findings() const override;
   void release_memory() override;
-  void request_shutdown() override { shutdown_.request(); }
+  void request_shutdown(bool may_save) override { shutdown_.request(may_save); }
 
   void start_timer_and_signals();
   std::expected<void, std::string> start_peers();
@@ -96,8 +97,8 @@ class Server final : private NodeControl {
   const std::string run_id_;
   const uint64_t started_us_;
   Stats stats_;
-  ProcessStatus facts_;
-  EventReporter events_{facts_.events};
+  ProcessStatus process_;
+  EventReporter events_{process_.events};
   EventWatch watch_;
   PreferredLeader preferred_leader_;
 
@@ -110,7 +111,7 @@ class Server final : private NodeControl {
   uv_signal_t sigint_{};
   uv_signal_t sighup_{};
 
-  // Each part uses only parts that stand above it.
+  // Each component depends only on those declared above it.
   ReplicaSlot replica_;  // filled by start()
   ReplicaDatasetView dataset_{replica_};
   ReplicaCommandServices services_{replica_};

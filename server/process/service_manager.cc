@@ -94,8 +94,8 @@ bool ServiceManager::send(std::string_view message, int flags) const {
 // A turn of the event loop would be the wrong sign: all nodes apply the same long command, so all
 // would be killed together, and again at each start.
 //
-// Until ready() nothing is asked. After a restart in place systemd's watchdog is already running,
-// and the main thread may wait long for the disk or a name server.
+// Until ready() the ping is unconditional. After a restart in place systemd's watchdog is already
+// running, and the main thread may wait long for the disk or a name server.
 void ServiceManager::feed_watchdog(const std::stop_token& stop,
                                    std::chrono::microseconds interval) const {
   std::mutex mutex;

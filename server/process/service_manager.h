@@ -1,5 +1,5 @@
-// What the process tells systemd (packaging/raftkv.service): that it is ready, how the cluster is,
-// that it is alive, and how a reload went. Without systemd's environment variables it does nothing.
+// Notifies systemd (packaging/raftkv.service): readiness, cluster status, watchdog pings and the
+// result of a reload. Without systemd's environment variables it does nothing.
 //
 // The protocol of sd_notify(3) is one datagram. libsystemd is not used for it, because it would
 // load six more libraries into the server.
@@ -29,7 +29,7 @@ class ServiceManager {
   // The ports are bound and the log is open. This does not wait for a quorum, or the first node of
   // a cluster would never have started.
   void ready();
-  // The line for `systemctl status`. Never blocks: call it again, and a lost one is repeated.
+  // Sets the line for `systemctl status`. Never blocks; the next call retries a dropped one.
   void show(std::string status);
   // Writes the outcome of a SIGHUP for packaging/reload.sh. `error` is empty after a success.
   void reloaded(const std::string& error) const;

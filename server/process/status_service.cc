@@ -10,7 +10,7 @@
 namespace raftkv::server {
 namespace {
 
-// In a shorter absence HTTP requests wait for the main thread, whose responses are complete.
+// In a shorter stall, HTTP requests wait for the main thread, which gives complete responses.
 constexpr uint64_t kHttpWaitUs = 500'000;
 
 HttpResponse answer_during_import(const HttpRequest& request) {
@@ -22,13 +22,13 @@ HttpResponse answer_during_import(const HttpRequest& request) {
 
 StatusService::StatusService(const Config& config, PeerLoop& peer_loop, const ReplicaSlot& replica,
                              const ClusterState& cluster, const Authentication& authentication,
-                             const ProcessStatus& facts)
+                             const ProcessStatus& process)
     : config_(config),
       peer_loop_(peer_loop),
       replica_(replica),
       cluster_(cluster),
       authentication_(authentication),
-      facts_(facts) {}
+      process_(process) {}
 
 // If the default port can't be used, and the operator has not asked for it, the node runs without
 // HTTP.
@@ -40,14 +40,14 @@ std::expected<void, std::string> StatusService::start(Host& host, const std::str
                                      .port = config_.http_port,
                                      .purpose = "HTTP",
                                      .flag = "--http_listen"});
-    if (!bound && config_.http_wanted) return bound;
+    if (!bound && config_.http_required) return bound;
     if (!bound) LOG(WARNING) << bound.error() << ". This node runs without it";
     if (bound) where = format_host_port(config_.http_host, config_.http_port);
   }
-  monitor_ = std::make_unique<Monitor>(host, facts_, where, [this](uint64_t to, std::string note) {
-    replica_->consensus().send_side_message(to, std::move(note));
+  monitor_ = std::make_unique<Monitor>(host, process_, where, [this](uint64_t to, std::string message) {
+    replica_->consensus().send_side_message(to, std::move(message));
   });
-  routes_ = std::make_unique<Routes>(host, facts_, *monitor_);
+  routes_ = std::make_unique<Routes>(host, process_, *monitor_);
   return {};
 }
 
@@ -70,7 +70,7 @@ void StatusService::set_tls(const TlsTerms& terms) {
 
 void StatusService::record_readiness(const Host& host) {
   const bool ready =
-      std::ranges::all_of(ready_checks(host, facts_, *monitor_), &ReadyCheck::passed);
+      std::ranges::all_of(ready_checks(host, process_, *monitor_), &ReadyCheck::passed);
   const std::lock_guard lock(peer_loop_.lock());
   was_ready_ = ready;
 }

@@ -1,5 +1,5 @@
 // The health monitor, and the HTTP port that shows its results. The port runs in the peer loop
-// (server/node/peer_loop.h), so that health checks get an answer while the main thread is away.
+// (server/node/peer_loop.h), so that health checks get an answer while the main thread is blocked.
 #pragma once
 
 #include <cstdint>
@@ -27,7 +27,7 @@ class StatusService {
   // The references must outlive this object.
   StatusService(const Config& config, PeerLoop& peer_loop, const ReplicaSlot& replica,
                 const ClusterState& cluster, const Authentication& authentication,
-                const ProcessStatus& facts);
+                const ProcessStatus& process);
 
   // --- main thread, without the consensus lock -----------------------------------------------
 
@@ -58,7 +58,7 @@ class StatusService {
   const ReplicaSlot& replica_;
   const ClusterState& cluster_;
   const Authentication& authentication_;
-  const ProcessStatus& facts_;
+  const ProcessStatus& process_;
 
   std::unique_ptr<Monitor> monitor_;
   std::unique_ptr<Routes> routes_;

@@ -16,8 +16,8 @@
 namespace raftkv::server {
 namespace {
 
-// Sending replies may let waiting commands run, which need another turn. So many turns may follow
-// each other before the sockets are polled again.
+// Sending replies may let waiting commands run, which need another turn. This is the number of
+// consecutive turns before the sockets are polled again.
 constexpr int kTurnsInARow = 4;
 // For tests of the threads: if this variable is set, the standby takes over at once, and the main
 // thread leaves it some time for that in each turn.
@@ -30,7 +30,7 @@ TurnRunner::TurnRunner(const Config& config, PeerLoop& peer_loop, const ReplicaS
                        const NodeStorage& storage, NodePersistence& persistence, PeerNetwork& peers,
                        ClientPorts& client_ports, Authentication& authentication,
                        StatusService& status, GracefulShutdown& shutdown, EventWatch& watch,
-                       ProcessStatus& facts)
+                       ProcessStatus& process)
     : config_(config),
       peer_loop_(peer_loop),
       replica_(replica),
@@ -42,19 +42,19 @@ TurnRunner::TurnRunner(const Config& config, PeerLoop& peer_loop, const ReplicaS
       status_(status),
       shutdown_(shutdown),
       watch_(watch),
-      facts_(facts) {}
+      process_(process) {}
 
-TurnLoop::Rest TurnRunner::run() {
+TurnLoop::NextTurn TurnRunner::run() {
   const uint64_t began_us =
       replica_->consensus().in_turn() ? replica_->monotonic_us() : monotonic_clock_us();
-  take_peer_input();
+  poll_peers();
   bool more = end_replica_turns();
   if (persistence_.flushes().advance(peers_.cluster_id())) more = true;
   if (shutdown_.requested()) shutdown_.advance();
-  const TurnLoop::Rest peers = leave_peers();
+  const TurnLoop::NextTurn peers = finish_peer_turn();
   record_turn(began_us);
   if (replica_->dataset().may_be_discarded() && !shutdown_.requested()) {
-    start_over("its data differed from the others': " + storage_.differences().last);
+    restart_after_error("its data differed from the others': " + storage_.differences().last);
   }
   const uint64_t deadline_us =
       std::min({replica_->next_deadline(), peers.deadline_us, shutdown_.deadline_us()});
@@ -62,7 +62,7 @@ TurnLoop::Rest TurnRunner::run() {
           .deadline_us = deadline_us};
 }
 
-void TurnRunner::take_peer_input() {
+void TurnRunner::poll_peers() {
   // Only in tests: the sleep forces the interleaving of the two threads that is otherwise rare.
   if (always_standby_) std::this_thread::sleep_for(kTimeForStandby);
   peer_loop_.run_if_due(monotonic_clock_us());
@@ -92,31 +92,31 @@ void TurnRunner::flush_peers() {
   peers_.transport().flush();
 }
 
-TurnLoop::Rest TurnRunner::leave_peers() {
+TurnLoop::NextTurn TurnRunner::finish_peer_turn() {
   std::unique_lock lock(peer_loop_.lock());
   const bool more = status_.answer(lock);
   const uint64_t deadline_us = consensus_deadline();
-  if (standby_) standby_->visited(deadline_us);
+  if (standby_) standby_->on_main_turn(deadline_us);
   return {.more = more, .deadline_us = deadline_us};
 }
 
 void TurnRunner::record_turn(uint64_t began_us) {
   const uint64_t now_us = monotonic_clock_us();
-  facts_.turns.add(now_us - began_us);
-  watch_.see_turn(now_us - began_us, now_us);
+  process_.turns.add(now_us - began_us);
+  watch_.on_turn(now_us - began_us, now_us);
   replica_->state().timing().record_event(kLoopEvent, now_us - began_us);
   const CoreHandle& node = replica_->node();
-  if (watch_.led_otherwise(node.term(), node.leader())) {
-    watch_.see_leadership(node.status(), now_us);
+  if (watch_.leader_changed(node.term(), node.leader())) {
+    watch_.on_leadership(node.status(), now_us);
   }
 }
 
 void TurnRunner::start_standby() {
   always_standby_ = std::getenv(kAlwaysStandby) != nullptr;
-  Standby::Options options{.look_us = config_.replica.raft.heartbeat_us,
+  Standby::Options options{.wait_us_max = config_.replica.raft.heartbeat_us,
                            .now_us = monotonic_clock_us,
                            .turn = std::bind_front(&TurnRunner::standby_turn, this)};
-  if (always_standby_) options.patience_us = 0;
+  if (always_standby_) options.takeover_delay_us = 0;
   standby_.emplace(peer_loop_, std::move(options));
 }
 

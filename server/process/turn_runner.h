@@ -1,5 +1,5 @@
 // The work of one turn: of the main thread after each poll (server/node/turn_loop.h), and of the
-// standby thread while the main thread is away (server/node/standby.h). The public functions are
+// standby thread while the main thread is blocked (server/node/standby.h). The public functions are
 // for the main thread, without the consensus lock.
 #pragma once
 
@@ -27,20 +27,20 @@ class TurnRunner {
   TurnRunner(const Config& config, PeerLoop& peer_loop, const ReplicaSlot& replica,
              const NodeStorage& storage, NodePersistence& persistence, PeerNetwork& peers,
              ClientPorts& client_ports, Authentication& authentication, StatusService& status,
-             GracefulShutdown& shutdown, EventWatch& watch, ProcessStatus& facts);
+             GracefulShutdown& shutdown, EventWatch& watch, ProcessStatus& process);
 
-  // Makes a turn of the main thread.
-  TurnLoop::Rest run();
+  // Runs one turn of the main thread.
+  TurnLoop::NextTurn run();
   void start_standby();
   // Joins the thread.
   void stop_standby() { standby_.reset(); }
 
  private:
   // Main thread, without the lock.
-  void take_peer_input();
+  void poll_peers();
   bool end_replica_turns();
   void flush_peers();
-  TurnLoop::Rest leave_peers();
+  TurnLoop::NextTurn finish_peer_turn();
   void record_turn(uint64_t began_us);
 
   // Under the lock.
@@ -58,7 +58,7 @@ class TurnRunner {
   StatusService& status_;
   GracefulShutdown& shutdown_;
   EventWatch& watch_;
-  ProcessStatus& facts_;
+  ProcessStatus& process_;
 
   bool always_standby_ = false;
   std::optional<Standby> standby_;

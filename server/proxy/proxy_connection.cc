@@ -9,9 +9,9 @@
 namespace raftkv::server {
 namespace {
 
-constexpr uint64_t kRelayLingerMs = 1000;
+constexpr uint64_t kProxyLingerMs = 1000;
 // A client loses its last replies if it reads nothing for this time.
-constexpr uint64_t kPatienceMs = 10'000;
+constexpr uint64_t kStallMs = 10'000;
 
 ClientChannel channel_of(const tls::Session* session) {
   if (session == nullptr) return ClientChannel::kPlain;
@@ -32,7 +32,7 @@ ProxyConnection::ProxyConnection(uv_loop_t* loop, std::span<char> buffer, Dialer
       down_(leader_.stream, client_.stream, buffer, *this) {}
 
 ProxyConnection::~ProxyConnection() {
-  RAFTKV_CHECK(sides_ == 0, "a relay ends by gone()");
+  RAFTKV_CHECK(sides_ == 0, "a proxy connection ends by gone()");
 }
 
 int ProxyConnection::accept(ListeningSocket& listener, unsigned keepalive_s) {
@@ -64,11 +64,11 @@ void ProxyConnection::refuse(std::string_view words) {
   close();
 }
 
-// --- the call ---------------------------------------------------------------------------------
+// --- dialling ---------------------------------------------------------------------------------
 
-void ProxyConnection::call(Dialer::Request leader, uint64_t term) {
+void ProxyConnection::dial(Dialer::Request leader, uint64_t term) {
   RAFTKV_CHECK(waits(), "only a client that waits is passed on");
-  state_ = State::kCalling;
+  state_ = State::kDialling;
   leader_id_ = leader.peer_id;
   term_ = term;
   dial_ =
@@ -81,26 +81,26 @@ void ProxyConnection::dialled(const Dialer::Result& result) {
   if (leader_.stream.attach(rest.socket) != 0) {
     return wait_again("this process has no descriptor left");
   }
-  state_ = State::kCarrying;
+  state_ = State::kForwarding;
   down_.start(rest.received);
-  if (state_ == State::kCarrying) up_.start();
-  port_.called(*this, {});
+  if (state_ == State::kForwarding) up_.start();
+  port_.on_dialled(*this, {});
 }
 
 void ProxyConnection::wait_again(const std::string& reason) {
   state_ = State::kWaiting;
   leader_id_ = 0;
-  port_.called(*this, fault(reason));
+  port_.on_dialled(*this, fault(reason));
 }
 
 // --- the conversation -------------------------------------------------------------------------
 
-void ProxyConnection::source_over(Pump& pump, int status) {
+void ProxyConnection::on_source_end(Pump& pump, int status) {
   if (state_ == State::kClosed) return;
-  if (&pump == &down_) return part();
+  if (&pump == &down_) return close_gracefully();
   if (status != UV_EOF) return close();
   client_over_ = true;
-  if (state_ == State::kCarrying) return leader_.stream.end_output();
+  if (state_ == State::kForwarding) return leader_.stream.end_output();
   // The client may still be reading its last replies: see check().
   if (!down_.busy()) close();
 }
@@ -113,11 +113,11 @@ void ProxyConnection::target_failed(Pump& pump) {
 }
 
 void ProxyConnection::end(uint64_t quiet_ms) {
-  if (state_ == State::kCalling) {
+  if (state_ == State::kDialling) {
     dialer_.cancel(dial_);
     return wait_again("");
   }
-  if (state_ != State::kCarrying) return;
+  if (state_ != State::kForwarding) return;
   state_ = State::kEnding;
   since_ms_ = uv_now(loop_);
   quiet_ms_ = quiet_ms;
@@ -126,13 +126,13 @@ void ProxyConnection::end(uint64_t quiet_ms) {
 }
 
 // The leader gives a client that sends no more only a second for its replies, because a client that
-// crashed looks the same. So the relay passes the end of the input on only after the leader has
+// crashed looks the same. So the proxy passes the end of the input on only after the leader has
 // replied.
 void ProxyConnection::end_requests() {
   if (!client_over_ && !awaits_reply_) leader_.stream.end_output();
 }
 
-void ProxyConnection::part() {
+void ProxyConnection::close_gracefully() {
   if (state_ == State::kLingering || state_ == State::kClosed) return;
   state_ = State::kLingering;
   since_ms_ = uv_now(loop_);
@@ -150,22 +150,22 @@ bool ProxyConnection::check() {
     case State::kEnding:
       // While the client reads slowly, the leader may have more replies.
       if (!down_.busy() && now - std::max(since_ms_, down_.moved_ms()) >= quiet_ms_) {
-        part();
-      } else if (now - std::max(since_ms_, down_.moved_ms()) >= kPatienceMs) {
+        close_gracefully();
+      } else if (now - std::max(since_ms_, down_.moved_ms()) >= kStallMs) {
         close();
       }
       return true;
     case State::kLingering:
-      if (lasted_ms >= kRelayLingerMs || client_over_) {
-        if (!down_.busy() || now - std::max(since_ms_, down_.moved_ms()) >= kPatienceMs) close();
+      if (lasted_ms >= kProxyLingerMs || client_over_) {
+        if (!down_.busy() || now - std::max(since_ms_, down_.moved_ms()) >= kStallMs) close();
       }
       return true;
     case State::kWaiting:
-    case State::kCalling:
+    case State::kDialling:
       return true;
-    case State::kCarrying:
+    case State::kForwarding:
       // The leader is not read while the client takes nothing, so its end is not reported.
-      if (down_.busy() && now - down_.moved_ms() >= kPatienceMs &&
+      if (down_.busy() && now - down_.moved_ms() >= kStallMs &&
           leader_.stream.socket().has_hung_up()) {
         close();
       }
@@ -187,13 +187,13 @@ void ProxyConnection::close() {
 }
 
 void ProxyConnection::Side::on_received(size_t bytes) {
-  relay_.awaits_reply_ = this == &relay_.client_;
-  if (relay_.state_ == State::kEnding) relay_.end_requests();
+  proxy_.awaits_reply_ = this == &proxy_.client_;
+  if (proxy_.state_ == State::kEnding) proxy_.end_requests();
   input_.received(bytes);
 }
 
 void ProxyConnection::Side::on_closed() {
-  if (--relay_.sides_ == 0) relay_.port_.gone(relay_);
+  if (--proxy_.sides_ == 0) proxy_.port_.gone(proxy_);
 }
 
 }  // namespace raftkv::server

@@ -1,6 +1,6 @@
-// One client of the single port, on a node that does not lead. The relay passes the client's bytes
-// to the leader and back, without parsing them. It uses a connection to the leader's peer port,
-// where nodes authenticate each other (server/peer/handshake.h).
+// One client of the standalone port, on a node that does not lead. The proxy passes the client's
+// bytes to the leader and back, without parsing them. It uses a connection to the leader's peer
+// port, where nodes authenticate each other (server/peer/handshake.h).
 //
 // Nothing is ever sent to a second leader. When the leader changes or its connection ends, the
 // client's connection ends too, and the client library connects again. Loop thread only.
@@ -26,16 +26,16 @@ class ProxyConnection final : public Pump::Owner {
   class Port {
    public:
     virtual ~Port() = default;
-    // A call of the leader is over. Without success the client waits again. An empty error: end()
+    // A dial of the leader has ended. Without success the client waits again. An empty error: end()
     // was called.
-    virtual void called(ProxyConnection& relay, const std::expected<void, std::string>& result) = 0;
-    // From now on check() is to be called.
+    virtual void on_dialled(ProxyConnection& proxy, const std::expected<void, std::string>& result) = 0;
+    // Requests periodic calls of check().
     virtual void watch() = 0;
-    // The last call: the relay may be deleted.
-    virtual void gone(ProxyConnection& relay) = 0;
+    // The last call: the proxy may be deleted.
+    virtual void gone(ProxyConnection& proxy) = 0;
   };
 
-  // `buffer`: Pump::kBufferBytes, shared by all relays.
+  // `buffer`: Pump::kBufferBytes, shared by all proxy connections.
   ProxyConnection(uv_loop_t* loop, std::span<char> buffer, Dialer& dialer, Port& port);
   ~ProxyConnection() override;
   ProxyConnection(const ProxyConnection&) = delete;
@@ -47,27 +47,27 @@ class ProxyConnection final : public Pump::Owner {
   const ClientSource& source() const { return source_; }
   uint64_t accepted_ms() const { return accepted_ms_; }
 
-  // --- while it waits
+  // --- while it waits for a leader
   bool waits() const { return state_ == State::kWaiting; }
-  // Whether the client has closed its connection, or at least its sending direction.
+  // True if the client has closed its connection, or at least its sending direction.
   bool client_has_hung_up() const { return client_.stream.socket().has_hung_up(); }
-  // Calls the leader of `term`.
-  void call(Dialer::Request leader, uint64_t term);
-  // This node leads now, and serves the client itself. Closes the relay.
+  // Dials the leader of `term`.
+  void dial(Dialer::Request leader, uint64_t term);
+  // This node leads now, and serves the client itself. Closes the proxy.
   OpenSocket take_client();
-  // Tries once to send the text, and closes the relay. It does not wait, because many clients may
+  // Tries once to send the text, and closes the proxy. It does not wait, because many clients may
   // be refused at a time.
   void refuse(std::string_view words);
 
-  // The leader that serves this client, if there is one: the node and its term.
+  // True if this client is proxied to `leader` in `term`.
   bool belongs_to(uint64_t leader, uint64_t term) const {
     return leader_id_ == leader && term_ == term;
   }
-  // Lets the leader answer the requests that it has, and close the connection. The relay stops
-  // waiting when nothing has come for `quiet_ms`. A call in progress is given up.
+  // Lets the leader answer the requests that it has, and close the connection. The proxy stops
+  // waiting when nothing has come for `quiet_ms`. Cancels a dial in flight.
   void end(uint64_t quiet_ms);
-  // There are no more replies for the client. Shuts its connection down without a reset.
-  void part();
+  // Closes the client's connection gracefully, without a reset. No more replies follow.
+  void close_gracefully();
   void close();
 
   // Checks the timeouts. False if no further call is needed before the next event.
@@ -76,18 +76,18 @@ class ProxyConnection final : public Pump::Owner {
  private:
   enum class State : uint8_t {
     kWaiting,    // for a leader
-    kCalling,    // connecting, and the handshake
-    kCarrying,   // bytes in both directions
+    kDialling,    // connecting, and the handshake
+    kForwarding,   // bytes in both directions
     kEnding,     // end(): only those of the leader
-    kLingering,  // part(): until the client closes, too
+    kLingering,  // close_gracefully(): until the client closes, too
     kClosed,
   };
 
   // One of the two connections. Its input belongs to one pump, and its output to the other.
   class Side final : public ByteStream::Owner {
    public:
-    Side(uv_loop_t* loop, ProxyConnection& relay, Pump& input, Pump& output)
-        : stream(loop, *this), relay_(relay), input_(input), output_(output) {}
+    Side(uv_loop_t* loop, ProxyConnection& proxy, Pump& input, Pump& output)
+        : stream(loop, *this), proxy_(proxy), input_(input), output_(output) {}
 
     ByteStream stream;
 
@@ -98,12 +98,12 @@ class ProxyConnection final : public Pump::Owner {
     void on_written(int status) override { output_.written(status); }
     void on_closed() override;
 
-    ProxyConnection& relay_;
+    ProxyConnection& proxy_;
     Pump& input_;
     Pump& output_;
   };
 
-  void source_over(Pump& pump, int status) override;
+  void on_source_end(Pump& pump, int status) override;
   void target_failed(Pump& pump) override;
 
   void dialled(const Dialer::Result& result);
@@ -123,7 +123,7 @@ class ProxyConnection final : public Pump::Owner {
 
   uint64_t leader_id_ = 0;
   uint64_t term_ = 0;
-  Dialer::Id dial_ = 0;  // in kCalling
+  Dialer::Id dial_ = 0;  // in kDialling
 
   Side client_;
   Side leader_;

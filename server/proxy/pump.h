@@ -1,6 +1,6 @@
 // Copies bytes from one socket to another, in one direction, without looking at them. Bytes that
 // the receiver does not take at once are kept, and nothing is read until it has taken them. So at
-// most one buffer waits here, and a slow receiver slows the sender down. Loop thread only.
+// most one buffer waits here, and a slow receiver applies back-pressure. Loop thread only.
 #pragma once
 
 #include <cstddef>
@@ -18,10 +18,10 @@ class Pump {
   class Owner {
    public:
     virtual ~Owner() = default;
-    // Nothing more comes from the sender, and all that came is on its way. `status` is UV_EOF or
+    // The sender's input has ended, and all of it was forwarded. `status` is UV_EOF or
     // what went wrong.
-    virtual void source_over(Pump& pump, int status) = 0;
-    // The receiver takes nothing any more.
+    virtual void on_source_end(Pump& pump, int status) = 0;
+    // A write to the receiver has failed.
     virtual void target_failed(Pump& pump) = 0;
   };
   static constexpr size_t kBufferBytes = size_t{64} << 10;
@@ -43,10 +43,10 @@ class Pump {
   // What the streams report: the sender's input, and the end of a write to the receiver.
   std::span<char> space() const { return buffer_; }
   void received(size_t bytes);
-  void ended(int status) { owner_.source_over(*this, status); }
+  void ended(int status) { owner_.on_source_end(*this, status); }
   void written(int status);
 
-  // The receiver has yet to take something.
+  // True while a write to the receiver is in flight.
   bool busy() const { return busy_; }
   // Loop time at which bytes last came, or were taken.
   uint64_t moved_ms() const { return moved_ms_; }

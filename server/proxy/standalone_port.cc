@@ -11,20 +11,20 @@ namespace raftkv::server {
 namespace {
 
 constexpr uint64_t kTickMs = 20;
-// The interval while all relays only carry bytes.
+// The interval while all connections only forward bytes.
 constexpr uint64_t kSlowTickMs = 1000;
-// How long a new connection waits while no leader takes it: so many election timeouts, because an
-// election must take less, but at least so long.
+// How long a new connection waits while no leader takes it: kWaitElectionTimeouts, which is longer
+// than an election, and at least kWaitMsMin.
 constexpr uint64_t kWaitElectionTimeouts = 5;
 constexpr uint64_t kWaitMsMin = 2000;
-// A leader that was replaced ends the conversations itself. One that is silent is dead.
-constexpr uint64_t kFarewellMs = 250;
+// A leader that was replaced closes its connections itself. One that is silent has crashed.
+constexpr uint64_t kDrainMs = 250;
 // After this time without a leader, the connections to the last leader are closed.
 constexpr uint64_t kLeaderlessMs = 1000;
-// Each call counts as an unauthenticated connection at the leader's peer port until its handshake
-// is over. After a change of leaders, all other nodes call at the same time.
-constexpr size_t kCallsMax = 16;
-// Calls fail for a moment at each change of leaders. Failures that last this long are reported.
+// Each dial counts as an unauthenticated connection at the leader's peer port until its handshake
+// is over. After a change of leaders, all other nodes dial at the same time.
+constexpr size_t kDialsMax = 16;
+// Dials fail for a moment at each change of leaders. Failures that last this long are reported.
 constexpr uint64_t kFailingMs = 1000;
 
 }  // namespace
@@ -39,8 +39,8 @@ StandalonePort::StandalonePort(uv_loop_t* loop, ClientListener& clients, PeerTra
       buffer_(std::make_unique_for_overwrite<char[]>(Pump::kBufferBytes)) {}
 
 StandalonePort::~StandalonePort() {
-  RAFTKV_CHECK(handles_ == 0 && relays_.empty(),
-               "the port that is one Redis was destroyed before stop() was done");
+  RAFTKV_CHECK(handles_ == 0 && proxies_.empty(),
+               "the standalone port was destroyed before stop() was done");
 }
 
 std::expected<void, std::string> StandalonePort::start(const std::string& host, uint16_t port) {
@@ -48,7 +48,7 @@ std::expected<void, std::string> StandalonePort::start(const std::string& host, 
     const ListenRequest request{.host = host,
                                 .port = port,
                                 .purpose = "clients of one address",
-                                .flag = "--single_listen",
+                                .flag = "--standalone_listen",
                                 .backlog = kClientBacklog,
                                 .tls = &clients_.tls()};
     auto opened = listener_.open(loop_, request, [this](int status) { accept(listener_, status); });
@@ -71,7 +71,7 @@ std::expected<void, std::string> StandalonePort::listen_unix(const std::string& 
 
 void StandalonePort::begin_listening() {
   ++handles_;
-  clients_.prepare_to_lend();
+  clients_.prepare_for_proxying();
   watch();
 }
 
@@ -82,19 +82,19 @@ void StandalonePort::accept(ListeningSocket& listener, int status) {
   }
   auto made =
       std::make_unique<ProxyConnection>(loop_, std::span(buffer_.get(), Pump::kBufferBytes), *dialer_, *this);
-  ProxyConnection& relay = *made;
-  Held& held = relays_[&relay];
-  held.relay = std::move(made);
-  if (relay.accept(listener, clients_.options().keepalive_s) != 0) return relay.close();
+  ProxyConnection& proxy = *made;
+  Entry& entry = proxies_[&proxy];
+  entry.proxy = std::move(made);
+  if (proxy.accept(listener, clients_.options().keepalive_s) != 0) return proxy.close();
   watch();
-  // Here it needs one descriptor, and not the two of a client that is passed on.
+  // Here it needs one descriptor, and not the two of a proxied client.
   if (leader_.here)
-    return clients_.serve_standalone(relay.take_client(), relay.source(), ClientRoute::kDirect);
-  const std::string_view why = clients_.lend(relay.source().from_loopback);
-  if (!why.empty()) return relay.refuse(why);
-  held.has_place = true;
-  waiting_.push_back(&relay);
-  tend_waiting();
+    return clients_.serve_standalone(proxy.take_client(), proxy.source(), ClientRoute::kDirect);
+  const std::string_view why = clients_.reserve_proxy_slot(proxy.source().from_loopback);
+  if (!why.empty()) return proxy.refuse(why);
+  entry.has_slot = true;
+  waiting_.push_back(&proxy);
+  serve_waiting();
 }
 
 // --- the leader -------------------------------------------------------------------------------
@@ -104,84 +104,84 @@ void StandalonePort::follow(const Leader& leader) {
   const Leader before = std::exchange(leader_, leader);
   dialer_->cancel(std::exchange(probe_, 0));
   clear_failures();
-  if (before.here) clients_.send_off_standalone();
+  if (before.here) clients_.disconnect_standalone();
   if (leader.id == 0) {
     if (before.id != 0) leaderless_since_ms_ = uv_now(loop_);
-    if (!relays_.empty()) watch();
+    if (!proxies_.empty()) watch();
     return;
   }
-  for (auto& [relay, held] : relays_) {
-    if (!relay->belongs_to(leader.id, leader.term)) relay->end(kFarewellMs);
+  for (auto& [proxy, entry] : proxies_) {
+    if (!proxy->belongs_to(leader.id, leader.term)) proxy->end(kDrainMs);
   }
-  call_again_ms_ = 0;
-  if (!relays_.empty()) watch();
-  tend_waiting();
+  retry_at_ms_ = 0;
+  if (!proxies_.empty()) watch();
+  serve_waiting();
 }
 
-void StandalonePort::tend_waiting() {
+void StandalonePort::serve_waiting() {
   if (stopping_ || leader_.id == 0) return;
   if (leader_.here) {
     serve_here();
   } else {
-    call_leader();
+    dial_leader();
   }
 }
 
 void StandalonePort::serve_here() {
   while (!waiting_.empty()) {
-    ProxyConnection& relay = *waiting_.front();
+    ProxyConnection& proxy = *waiting_.front();
     waiting_.pop_front();
-    give_back_place(relays_.at(&relay));
-    clients_.serve_standalone(relay.take_client(), relay.source(), ClientRoute::kDirect);
+    release_slot(proxies_.at(&proxy));
+    clients_.serve_standalone(proxy.take_client(), proxy.source(), ClientRoute::kDirect);
   }
 }
 
-void StandalonePort::call_leader() {
-  while (!waiting_.empty() && calls_ < kCallsMax && uv_now(loop_) >= call_again_ms_) {
-    ProxyConnection& relay = *waiting_.front();
-    ClientSource source = relay.source();
+void StandalonePort::dial_leader() {
+  while (!waiting_.empty() && dials_ < kDialsMax && uv_now(loop_) >= retry_at_ms_) {
+    ProxyConnection& proxy = *waiting_.front();
+    ClientSource source = proxy.source();
     source.password_required = clients_.password_required();
     auto leader = peers_.proxy_request(leader_.id, std::move(source));
-    if (!leader) return call_failed(leader.error());
+    if (!leader) return dial_failed(leader.error());
     waiting_.pop_front();
-    ++calls_;
-    relay.call(std::move(*leader), leader_.term);
+    ++dials_;
+    proxy.dial(std::move(*leader), leader_.term);
   }
 }
 
-void StandalonePort::called(ProxyConnection& relay, const std::expected<void, std::string>& result) {
-  --calls_;
+void StandalonePort::on_dialled(ProxyConnection& proxy, const std::expected<void, std::string>& result) {
+  --dials_;
   if (result) {
     reached_ms_ = uv_now(loop_);
     clear_failures();
   } else if (stopping_) {
-    relay.part();
+    proxy.close_gracefully();
   } else {
-    waiting_.push_front(&relay);
-    if (!result.error().empty()) call_failed(result.error());
+    waiting_.push_front(&proxy);
+    if (!result.error().empty()) dial_failed(result.error());
   }
-  tend_waiting();
+  serve_waiting();
 }
 
 void StandalonePort::probe_leader() {
   if (!listens() || leader_.id == 0 || leader_.here || probe_ != 0) return;
   auto leader = peers_.proxy_request(leader_.id, ClientSource{});
-  if (!leader) return call_failed(leader.error());
+  if (!leader) return dial_failed(leader.error());
   probe_ = dialer_->dial(std::move(*leader), [this](const Dialer::Result& result) {
     probe_ = 0;
-    return result ? clear_failures() : call_failed(result.error().text);
+    return result ? clear_failures() : dial_failed(result.error().text);
   });
 }
 
-void StandalonePort::call_failed(const std::string& reason) {
+void StandalonePort::dial_failed(const std::string& reason) {
   const uint64_t now = uv_now(loop_);
-  call_again_ms_ = now + kTickMs;
-  // Without a leader the call was to the previous one, and its failure says nothing new.
+  retry_at_ms_ = now + kTickMs;
+  // Without a leader the dial was to the previous one, and its failure says nothing new.
   if (leader_.id == 0) return;
   if (!failing_since_ms_) failing_since_ms_ = now;
   if (now - *failing_since_ms_ < kFailingMs) return;
   proxy_error_ = reason;
-  if (!failures_.passes(reason, now)) return;
+  if (!failures_.should_log(reason, now)) return;
   LOG(WARNING) << "clients can't be passed on to the leader, node " << leader_.id << ": " << reason
                << failures_.suffix();
 }
@@ -194,7 +194,7 @@ void StandalonePort::clear_failures() {
 
 void StandalonePort::serve(OpenSocket socket, const ClientSource& source) {
   if (source.is_probe()) return;
-  clients_.serve_standalone(std::move(socket), source, ClientRoute::kRelayed);
+  clients_.serve_standalone(std::move(socket), source, ClientRoute::kProxied);
 }
 
 // --- time -------------------------------------------------------------------------------------
@@ -210,13 +210,13 @@ void StandalonePort::watch() {
 void StandalonePort::check() {
   dialer_->check();
   const uint64_t now = uv_now(loop_);
-  bool more = leader_.id == 0 && !relays_.empty();
+  bool more = leader_.id == 0 && !proxies_.empty();
   const bool abandoned = leader_.id == 0 && now - leaderless_since_ms_ >= kLeaderlessMs;
   // Closing only begins here, so nothing leaves the map while it is walked.
-  for (auto& [relay, held] : relays_) {
-    if (abandoned) relay->end(kFarewellMs);
-    if (stopping_ && now >= stop_deadline_ms_) relay->close();
-    more |= relay->check();
+  for (auto& [proxy, entry] : proxies_) {
+    if (abandoned) proxy->end(kDrainMs);
+    if (stopping_ && now >= stop_deadline_ms_) proxy->close();
+    more |= proxy->check();
   }
   give_up_waiting();
   if (now - slow_tick_ms_ >= kSlowTickMs) {
@@ -224,9 +224,9 @@ void StandalonePort::check() {
     drop_hung_up();
     probe_leader();
   }
-  tend_waiting();
+  serve_waiting();
   if (more || !waiting_.empty()) return;
-  if (relays_.empty() && !listens()) {
+  if (proxies_.empty() && !listens()) {
     uv_timer_stop(&timer_);
   } else {
     uv_timer_set_repeat(&timer_, kSlowTickMs);
@@ -238,38 +238,38 @@ void StandalonePort::check() {
 void StandalonePort::give_up_waiting() {
   const uint64_t now = uv_now(loop_);
   while (!waiting_.empty()) {
-    ProxyConnection& relay = *waiting_.front();
-    if (now - std::max(relay.accepted_ms(), reached_ms_) < wait_ms_) return;
+    ProxyConnection& proxy = *waiting_.front();
+    if (now - std::max(proxy.accepted_ms(), reached_ms_) < wait_ms_) return;
     waiting_.pop_front();
-    relay.part();
+    proxy.close_gracefully();
     LOG_EVERY_T(WARNING, 10) << "clients of one address are disconnected: for " << wait_ms_ / 1000
                              << " s there was no leader that took them";
   }
 }
 
-// A waiting client is not read, so its end is not reported, and it would keep its place among
-// maxclients. A client that has only ended its input looks the same, and gets the shortest wait.
+// A waiting client is not read, so its end is not reported, and it would keep its maxclients slot.
+// A client that has only ended its input looks the same, and gets the shortest wait.
 void StandalonePort::drop_hung_up() {
   const uint64_t now = uv_now(loop_);
-  for (ProxyConnection* relay : std::exchange(waiting_, {})) {
-    if (now - relay->accepted_ms() >= kWaitMsMin && relay->client_has_hung_up()) {
-      relay->part();
+  for (ProxyConnection* proxy : std::exchange(waiting_, {})) {
+    if (now - proxy->accepted_ms() >= kWaitMsMin && proxy->client_has_hung_up()) {
+      proxy->close_gracefully();
     } else {
-      waiting_.push_back(relay);
+      waiting_.push_back(proxy);
     }
   }
 }
 
 // --- the end ----------------------------------------------------------------------------------
 
-void StandalonePort::give_back_place(Held& held) {
-  if (std::exchange(held.has_place, false)) clients_.take_back();
+void StandalonePort::release_slot(Entry& entry) {
+  if (std::exchange(entry.has_slot, false)) clients_.release_proxy_slot();
 }
 
-void StandalonePort::gone(ProxyConnection& relay) {
-  const auto held = relays_.find(&relay);
-  give_back_place(held->second);
-  relays_.erase(held);
+void StandalonePort::gone(ProxyConnection& proxy) {
+  const auto entry = proxies_.find(&proxy);
+  release_slot(entry->second);
+  proxies_.erase(entry);
   finish_if_stopped();
 }
 
@@ -286,8 +286,8 @@ void StandalonePort::stop(uint64_t grace_ms, std::function<void()> done) {
       finish_if_stopped();
     });
   }
-  for (ProxyConnection* relay : std::exchange(waiting_, {})) relay->part();
-  for (auto& [relay, held] : relays_) relay->end(grace_ms);
+  for (ProxyConnection* proxy : std::exchange(waiting_, {})) proxy->close_gracefully();
+  for (auto& [proxy, entry] : proxies_) proxy->end(grace_ms);
   watch();
   ++handles_;
   dialer_->stop([this] {
@@ -299,7 +299,7 @@ void StandalonePort::stop(uint64_t grace_ms, std::function<void()> done) {
 // The timer goes last: until then it checks the grace period.
 void StandalonePort::finish_if_stopped() {
   auto* timer = reinterpret_cast<uv_handle_t*>(&timer_);
-  if (!stopping_ || !relays_.empty() || handles_ != 1 || uv_is_closing(timer) != 0) return;
+  if (!stopping_ || !proxies_.empty() || handles_ != 1 || uv_is_closing(timer) != 0) return;
   uv_close(timer, [](uv_handle_t* handle) {
     auto* port = static_cast<StandalonePort*>(handle->data);
     --port->handles_;

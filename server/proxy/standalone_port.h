@@ -1,22 +1,23 @@
-// The single port (--single_listen), for clients that know only one address. There the cluster
-// looks like one Redis, whichever node leads.
+// The standalone port (--standalone_listen), for clients that know only one address. There the
+// cluster looks like one Redis, whichever node leads.
 //
 // The unix socket (--unixsocket) is a second way to the same port.
 //
 // On the leader, a connection to this port is an ordinary session that says
-// `redis_mode:standalone`. Any other node passes the bytes on to the leader (proxy_connection.h), which serves
-// the client as its own. When the leader changes, all these connections end after their pending
-// replies. To a client library this looks like a restart of Redis, so it connects again. The new
-// connection waits here for the new leader.
+// `redis_mode:standalone`. Any other node proxies the connection to the leader
+// (proxy_connection.h), which serves the client as its own. When the leader changes, all these
+// connections end after their pending replies. To a client library this looks like a restart of
+// Redis, so it connects again. The new connection waits here for the new leader.
 //
 // Protected mode is checked twice: by the node that accepts the connection and by the leader, each
 // with its own settings. Only the leader checks passwords, because only it parses the commands. A
 // leader without a password refuses the clients of a node with one.
 //
-// Once a second, a node with this port checks that the leader would take a client. So a fault shows
-// before a client meets it, and its end shows although a load balancer sends no clients any more.
+// Once a second, a node with this port checks that the leader would take a client. So a fault is
+// reported before a client hits it, and is cleared even if a load balancer has stopped sending
+// clients.
 //
-// Each node serves relayed clients, even if it has no single port itself. Loop thread only.
+// Each node serves proxied clients, even if it has no standalone port itself. Loop thread only.
 #pragma once
 
 #include <uv.h>
@@ -68,39 +69,39 @@ class StandalonePort final : public ProxyConnection::Port {
   // Called in each turn, before the replies of the turn are written.
   void follow(const Leader& leader);
 
-  // A client whose bytes another member passes on: whether it is served here, and its connection.
+  // For a client that another member proxies: whether it is served here, and its connection.
   bool serves_clients() const { return leader_.here && !stopping_; }
   void serve(OpenSocket socket, const ClientSource& source);
 
-  // The clients whose bytes this node passes on, or is about to pass on.
-  size_t relayed() const { return relays_.size(); }
-  // Why this node has been unable to pass clients on to the present leader for a second or more.
-  // Empty if it can, if it leads, if it knows no leader, or if it has no single port.
+  // The number of clients that this node proxies, or is about to.
+  size_t proxied() const { return proxies_.size(); }
+  // Why this node has been unable to proxy clients to the present leader for a second or more.
+  // Empty if it can, if it leads, if it knows no leader, or if it has no standalone port.
   const std::string& proxy_error() const { return proxy_error_; }
   uint16_t port() const { return listener_.port(); }
 
  private:
-  struct Held {
-    std::unique_ptr<ProxyConnection> relay;
-    bool has_place = false;  // of ClientListener::lend()
+  struct Entry {
+    std::unique_ptr<ProxyConnection> proxy;
+    bool has_slot = false;  // of ClientListener::reserve_proxy_slot()
   };
 
-  void called(ProxyConnection& relay, const std::expected<void, std::string>& result) override;
+  void on_dialled(ProxyConnection& proxy, const std::expected<void, std::string>& result) override;
   void watch() override;
-  void gone(ProxyConnection& relay) override;
+  void gone(ProxyConnection& proxy) override;
 
   bool listens() const { return listener_.is_open() || unix_listener_.is_open(); }
   void begin_listening();
   void accept(ListeningSocket& listener, int status);
-  void tend_waiting();
-  void call_leader();
+  void serve_waiting();
+  void dial_leader();
   void probe_leader();
-  void call_failed(const std::string& reason);
+  void dial_failed(const std::string& reason);
   void clear_failures();
   void serve_here();
   void give_up_waiting();
   void drop_hung_up();
-  void give_back_place(Held& held);
+  void release_slot(Entry& entry);
   void check();
   void finish_if_stopped();
 
@@ -118,14 +119,14 @@ class StandalonePort final : public ProxyConnection::Port {
 
   Leader leader_;
   uint64_t leaderless_since_ms_ = 0;
-  std::unordered_map<ProxyConnection*, Held> relays_;
-  std::deque<ProxyConnection*> waiting_;  // for a leader, or to be passed on to it; the oldest first
-  size_t calls_ = 0;            // on their way to the leader
-  uint64_t call_again_ms_ = 0;  // after one that failed
+  std::unordered_map<ProxyConnection*, Entry> proxies_;
+  std::deque<ProxyConnection*> waiting_;  // for a leader, or for a dial; oldest first
+  size_t dials_ = 0;            // in flight to the leader
+  uint64_t retry_at_ms_ = 0;  // after one that failed
   uint64_t reached_ms_ = 0;     // when the leader took the last client
   uint64_t slow_tick_ms_ = 0;   // when the work of once a second was done last
   Dialer::Id probe_ = 0;        // 0: none is in flight
-  std::optional<uint64_t> failing_since_ms_;  // the first failed call since the last good one
+  std::optional<uint64_t> failing_since_ms_;  // the first failed dial since the last good one
   std::string proxy_error_;
   LogThrottle failures_;
 

@@ -21,8 +21,8 @@ namespace raftkv::server {
 // is not in the log, or a warning names the wrong command.
 struct CrashMarker::Page {
   ApplyProgress progress;
-  CommandPosition death;
-  uint64_t deaths;
+  CommandPosition crash;
+  uint64_t crash_count;
   std::array<CommandPosition, kSkippedCommandsMax> accepted;  // newest first; index 0: none
 };
 
@@ -34,7 +34,7 @@ std::expected<CrashMarker, std::string> CrashMarker::open(const std::string& dat
   const int fd = ::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644);
   if (fd < 0) return failure("opened");
   void* memory = MAP_FAILED;
-  // Allocates the file's block now. Otherwise a full disk could end the process when it writes to
+  // Allocates the file's block now. Otherwise a full disk could crash the process when it writes to
   // the page.
   const int error = ::posix_fallocate(fd, 0, sizeof(Page));
   if (error == 0) {
@@ -48,17 +48,17 @@ std::expected<CrashMarker, std::string> CrashMarker::open(const std::string& dat
   if (memory == MAP_FAILED) return failure("mapped");
 
   auto* page = static_cast<Page*>(memory);
-  const CommandPosition last{page->progress.index, page->progress.place};
-  page->progress.tell({});
+  const CommandPosition last{page->progress.index, page->progress.ordinal};
+  page->progress.store({});
   if (last.index == 0) return CrashMarker(page, std::nullopt);
-  page->deaths = last == page->death ? page->deaths + 1 : 1;
-  page->death = last;
-  Death death{.command = last,
-              .times = page->deaths,
+  page->crash_count = last == page->crash ? page->crash_count + 1 : 1;
+  page->crash = last;
+  Crash crash{.command = last,
+              .times = page->crash_count,
               .skipped = {page->accepted.rbegin(), page->accepted.rend()}};
-  std::erase(death.skipped, CommandPosition{});
-  std::erase(death.skipped, last);
-  return CrashMarker(page, std::move(death));
+  std::erase(crash.skipped, CommandPosition{});
+  std::erase(crash.skipped, last);
+  return CrashMarker(page, std::move(crash));
 }
 
 CrashMarker::~CrashMarker() {
@@ -66,11 +66,11 @@ CrashMarker::~CrashMarker() {
 }
 
 CrashMarker::CrashMarker(CrashMarker&& other) noexcept
-    : page_(std::exchange(other.page_, nullptr)), death_(std::move(other.death_)) {}
+    : page_(std::exchange(other.page_, nullptr)), crash_(std::move(other.crash_)) {}
 
 CrashMarker& CrashMarker::operator=(CrashMarker&& other) noexcept {
   std::swap(page_, other.page_);
-  death_ = std::move(other.death_);
+  crash_ = std::move(other.crash_);
   return *this;
 }
 
@@ -81,7 +81,7 @@ ApplyProgress* CrashMarker::progress() const {
 bool CrashMarker::may_skip_in(raft::Index entry, const std::vector<CommandPosition>& named) const {
   return std::ranges::any_of(named, [&](const CommandPosition& command) {
     return command.index == entry &&
-           (command == page_->death || std::ranges::count(page_->accepted, command) != 0);
+           (command == page_->crash || std::ranges::count(page_->accepted, command) != 0);
   });
 }
 
@@ -107,33 +107,30 @@ std::string command_name(const raft::LogReader& log, const CommandPosition& comm
   PayloadReader reader(*entry.front().payload);
   for (uint64_t place = 0; !reader.done();) {
     if (reader.next() != PayloadReader::Record::kCommand) continue;
-    if (++place == command.place) return std::string(reader.args()[0]);
+    if (++place == command.ordinal) return std::string(reader.args()[0]);
   }
   return {};
 }
 
 }  // namespace
 
-std::string describe(const CrashMarker::Death& death, const raft::LogReader& log,
+std::string describe(const CrashMarker::Crash& crash, const raft::LogReader& log,
                      const raft::RecoveredState& restored) {
-  const CommandPosition& command = death.command;
+  const CommandPosition& command = crash.command;
   const std::string name = in_log(command, restored) ? command_name(log, command) : "";
-  const std::string which = fmt::format("command {} of entry {}{}", command.place, command.index,
+  const std::string which = fmt::format("command {} of entry {}{}", command.ordinal, command.index,
                                         name.empty() ? "" : fmt::format(" ({})", name));
-  if (death.times < 2) return fmt::format("the process before ended while it applied {}", which);
+  if (crash.times < 2) return fmt::format("the previous process crashed while it applied {}", which);
   // Until a snapshot has their result, the commands that were skipped before must be named again.
   std::string earlier;
-  for (const CommandPosition& skipped : death.skipped) {
-    if (in_log(skipped, restored)) earlier += fmt::format("{}:{},", skipped.index, skipped.place);
+  for (const CommandPosition& skipped : crash.skipped) {
+    if (in_log(skipped, restored)) earlier += fmt::format("{}:{},", skipped.index, skipped.ordinal);
   }
   return fmt::format(
-      "THIS NODE HAS ENDED {} TIMES WHILE IT APPLIED {}. If it ends there again, and the other "
-      "nodes "
-      "do, too, start all of them with --skip_command={}{}:{}; docs/operating/recovery.md, \"When "
-      "a "
-      "command "
-      "ends every node\", says more",
-      death.times, which, earlier, command.index, command.place);
+      "THIS NODE HAS CRASHED {} TIMES WHILE IT APPLIED {}. If it crashes there again, and the "
+      "other nodes do, too, start all of them with --skip_command={}{}:{}; see \"When a command "
+      "crashes every node\" in docs/operating/recovery.md",
+      crash.times, which, earlier, command.index, command.ordinal);
 }
 
 std::optional<CommandPosition> command_to_skip(const CommandPosition& wanted,
@@ -141,7 +138,7 @@ std::optional<CommandPosition> command_to_skip(const CommandPosition& wanted,
                                             CrashMarker& record, const raft::LogReader& log,
                                             const raft::RecoveredState& restored,
                                             std::string& notice) {
-  const std::string flag = fmt::format("--skip_command={}:{}", wanted.index, wanted.place);
+  const std::string flag = fmt::format("--skip_command={}:{}", wanted.index, wanted.ordinal);
   if (wanted.index <= restored.snapshot.index) {
     notice = fmt::format(
         "{}: this node's snapshot includes that entry; leave the flag out from now on", flag);
@@ -150,7 +147,7 @@ std::optional<CommandPosition> command_to_skip(const CommandPosition& wanted,
   if (!in_log(wanted, restored)) {
     notice = fmt::format(
         "{}: this node does not have that entry yet, its log ends at {}; keep the flag: the node "
-        "may end when it gets the entry, and then needs the flag to start",
+        "may crash when it gets the entry, and then needs the flag to start",
         flag, restored.last_index);
     return std::nullopt;
   }
@@ -160,7 +157,7 @@ std::optional<CommandPosition> command_to_skip(const CommandPosition& wanted,
     return std::nullopt;
   }
   if (!record.may_skip_in(wanted.index, named)) {
-    notice = fmt::format("{}: this node has never ended within that command ({}); it is applied",
+    notice = fmt::format("{}: this node has never crashed in that command ({}); it is applied",
                          flag, name);
     return std::nullopt;
   }

@@ -1,7 +1,7 @@
-// Remembers which command a node was applying when its process ended. The file `applying` of the
-// data directory is mapped into memory, so the kernel keeps its content however the process ends.
-// It is written only while the node applies what its log held at the start, because a command that
-// ends the process will end it there again.
+// The crash marker: records which command a node was applying when it crashed, to find poison
+// commands. The file `applying` of the data directory is mapped into memory, so the kernel keeps
+// its content however the process exits. It is written only while the node applies what its log
+// held at the start, because a poison command crashes the process again during that replay.
 #pragma once
 
 #include <cstdint>
@@ -27,16 +27,16 @@ class CrashMarker {
   CrashMarker(CrashMarker&& other) noexcept;
   CrashMarker& operator=(CrashMarker&& other) noexcept;
 
-  // The command during which the last process ended, and how many processes in a row ended there.
-  struct Death {
+  // The command in which the previous process crashed, and the number of consecutive crashes there.
+  struct Crash {
     CommandPosition command;
     uint64_t times = 0;
     std::vector<CommandPosition> skipped{};  // what earlier starts were told to skip, oldest first
   };
-  const std::optional<Death>& death() const { return death_; }
-  // Whether `named` has a command of this entry within which a process ended last, or for which
+  const std::optional<Crash>& crash() const { return crash_; }
+  // True if `named` has a command of `entry` in which the last crash happened, or for which
   // accept_skipping() was called. So a mistyped number skips nothing. The other commands of the
-  // entry count, too: other nodes may have ended there, and an entry is applied only as a whole.
+  // entry count, too: other nodes may have crashed there, and an entry is applied only as a whole.
   bool may_skip_in(raft::Index entry, const std::vector<CommandPosition>& named) const;
   void accept_skipping(const CommandPosition& command);
   // Valid as long as the record exists.
@@ -44,14 +44,14 @@ class CrashMarker {
 
  private:
   struct Page;
-  CrashMarker(Page* page, std::optional<Death> death) : page_(page), death_(std::move(death)) {}
+  CrashMarker(Page* page, std::optional<Crash> crash) : page_(page), crash_(std::move(crash)) {}
 
   Page* page_;
-  std::optional<Death> death_;
+  std::optional<Crash> crash_;
 };
 
 // A message for the operator: which command it was, and what to do.
-std::string describe(const CrashMarker::Death& death, const raft::LogReader& log,
+std::string describe(const CrashMarker::Crash& crash, const raft::LogReader& log,
                      const raft::RecoveredState& restored);
 
 // Returns `wanted` if the log has such a command after the snapshot from which the node starts, and

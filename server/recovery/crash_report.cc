@@ -22,7 +22,7 @@ namespace {
 
 }  // namespace
 
-void name_command_at_crash() {
+void install_crash_handler() {
 #if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)
   struct sigaction action {};
   action.sa_handler = report;

@@ -1,10 +1,10 @@
-// A command that crashes the leader is in no log, so the process names it before it ends.
+// A command that crashes the leader is in no log, so the process prints its name before it exits.
 #pragma once
 
 namespace raftkv::server {
 
 // Installs handlers for the fatal signals. They write one line to stderr if the crashing thread
-// runs a command, and then let the signal end the process. Sanitizers keep their own handlers.
-void name_command_at_crash();
+// runs a command, and then let the signal kill the process. Sanitizers keep their own handlers.
+void install_crash_handler();
 
 }  // namespace raftkv::server

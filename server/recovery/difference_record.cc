@@ -72,14 +72,14 @@ std::expected<DifferenceRecord, std::string> read_differences(const std::string&
   if (!file.is_open() || file.bad()) {
     return std::unexpected(
         path +
-        " can't be read; give its rights to the user that runs this server, or mend the disk");
+        " can't be read; check its permissions and the disk");
   }
   auto record = decode_differences(text);
   if (!record) {
     return std::unexpected(
         path +
         " is damaged or of another release. It says whether the data of this directory were found "
-        "to differ from the other members': if this node's log speaks of that, remove the node "
+        "to differ from the other members': if this node's log reports that, remove the node "
         "from "
         "the cluster (raftkv-cli members replace) and add it with an empty directory; if not, "
         "delete the file");
@@ -96,7 +96,7 @@ std::expected<void, std::string> write_differences(const std::string& data_dir,
   return without_code(done);
 }
 
-std::expected<DifferenceRecord, std::string> discard_what_differs(const std::string& data_dir,
+std::expected<DifferenceRecord, std::string> discard_diverged_data(const std::string& data_dir,
                                                                   storage::LogStore& log,
                                                                   const raft::Options& options,
                                                                   raft::RecoveredState& restored) {
@@ -104,12 +104,11 @@ std::expected<DifferenceRecord, std::string> discard_what_differs(const std::str
   if (!record || !record->discard) return record;
   const std::string wrong =
       fmt::format("the data of {} are known to be wrong: {}", data_dir, record->last);
-  if (auto left = leave_to_others(log, options, wrong, restored); !left) {
+  if (auto left = discard_log_for_repair(log, options, wrong, restored); !left) {
     return std::unexpected(left.error());
   }
   LOG(ERROR) << wrong
-             << "; its log and snapshots are given up, and it can't lead until it has again from "
-                "the others what it may have acknowledged";
+             << "; its log and snapshots are discarded, and it can't lead until it has recovered from the others what it may have acknowledged";
   record->discard = false;
   if (auto written = write_differences(data_dir, *record); !written) {
     return std::unexpected(written.error());

@@ -68,7 +68,7 @@ class DumpReader {
   std::string read(storage::ByteSource& file) {
     const uint64_t size = std::max<uint64_t>(file.remaining().value_or(1), 1);
     HashedSource source(file);
-    RdbReader reader(source, {.pass_over = true});
+    RdbReader reader(source, {.report_unsupported = true});
     for (ProgressTimer progress;;) {
       const auto item = reader.next();
       if (!item) return item.error().text;

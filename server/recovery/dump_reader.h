@@ -20,14 +20,14 @@ namespace raftkv::server {
 class ProgressTimer {
  public:
   bool is_due() {
-    if (Clock::now() - told_ < std::chrono::seconds(2)) return false;
-    told_ = Clock::now();
+    if (Clock::now() - logged_ < std::chrono::seconds(2)) return false;
+    logged_ = Clock::now();
     return true;
   }
 
  private:
   using Clock = std::chrono::steady_clock;
-  Clock::time_point told_ = Clock::now();
+  Clock::time_point logged_ = Clock::now();
 };
 
 struct Dump {

@@ -25,7 +25,7 @@ constexpr raft::Index kFirstIndex = 1;
 constexpr raft::Term kFirstTerm = 1;
 
 std::expected<void, std::string> write_snapshot(const ImportRdbOptions& options,
-                                                const storage::SnapshotHeader& facts, Dump& dump) {
+                                                const storage::SnapshotHeader& header, Dump& dump) {
   auto directory = storage::SnapshotDirectory::open(options.data_dir + "/snapshots");
   if (!directory) return Failure(directory.error().text);
   std::mutex mutex;
@@ -38,11 +38,11 @@ std::expected<void, std::string> write_snapshot(const ImportRdbOptions& options,
     progress.notify_one();
   };
   LibraryTable libraries(dump.libraries.all());
-  storage::SnapshotJob job(dump.databases, **directory, facts, cut,
+  storage::SnapshotJob job(dump.databases, **directory, header, cut,
                               {&libraries, &dump.users, &dump.settings});
   ProgressTimer timer;
   using State = storage::SnapshotJob::State;
-  for (uint64_t seen = 0; job.state() == State::kCutting || job.state() == State::kWriting;) {
+  for (uint64_t seen = 0; job.state() == State::kScanning || job.state() == State::kWriting;) {
     constexpr size_t kStep = 4096;
     if (timer.is_due()) {
       LOG(INFO) << "wrote " << job.keys_done() << " of " << job.keys_total() << " keys";
@@ -62,7 +62,7 @@ std::expected<void, std::string> record(storage::LogStore& log, const raft::Snap
   raft::DiskWrite persist;
   persist.token = {.sequence = 1, .last_term = 0, .last_index = 0};
   persist.hard_state = raft::HardState{.term = meta.term, .vote = 0, .commit = meta.index};
-  persist.cut = raft::LogCompaction{.snapshot = meta, .first_index = meta.index + 1, .replaces_log = true};
+  persist.compaction = raft::LogCompaction{.snapshot = meta, .first_index = meta.index + 1, .replaces_log = true};
   const raft::DiskWrite* const batch[] = {&persist};
   if (auto written = log.write(batch); !written) return Failure(written.error().text);
   return {};
@@ -75,12 +75,12 @@ std::expected<void, std::string> store(const ImportRdbOptions& options,
   const raft::SnapshotMeta meta{.index = kFirstIndex,
                                 .term = kFirstTerm,
                                 .membership = bootstrap_membership(first_members(identity, {}))};
-  const storage::SnapshotHeader facts{.meta = meta,
+  const storage::SnapshotHeader header{.meta = meta,
                                      .cluster_id = identity.cluster_id,
                                      .hash_seed = dump.databases.hash_seed(),
                                      .databases = options.databases,
                                      .cluster_version = options.cluster_version};
-  if (auto written = write_snapshot(options, facts, dump); !written) return written;
+  if (auto written = write_snapshot(options, header, dump); !written) return written;
   // The node serves connections while it loads the snapshot, so it needs the users before that.
   if (const std::string users = dump.users.executed().encode(); !users.empty()) {
     if (auto written = write_applied_users(options.data_dir, meta.index, users); !written) {
@@ -125,7 +125,7 @@ std::expected<uint64_t, std::string> fill_log(const ImportRdbOptions& options,
   return keys;
 }
 
-// `digest` counts only if the directory has no cluster yet.
+// `digest` is used only if the directory has no cluster yet.
 std::expected<uint64_t, std::string> advance_import(const ImportRdbOptions& options,
                                                     const std::string& digest) {
   const auto directory =

@@ -24,7 +24,7 @@ struct ImportRdbOptions {
   std::string data_dir;
   uint64_t node_id = 0;
   ClusterFlags flags{};
-  uint32_t databases = data::Databases::kUsual;
+  uint32_t databases = data::Databases::kDefaultCount;
   uint32_t cluster_version = data::kNewestClusterVersion;
 };
 

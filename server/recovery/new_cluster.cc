@@ -25,7 +25,7 @@ namespace {
 
 using Failure = std::unexpected<std::string>;
 
-// Checks that the snapshot exists after which the log goes on.
+// Checks that the snapshot exists after which the log continues.
 std::expected<void, std::string> check_snapshot(const std::string& data_dir,
                                                 const storage::LogStore& log,
                                                 const raft::RecoveredState& restored) {
@@ -112,7 +112,7 @@ std::string report(const NewClusterOptions& options, const LogToKeep& source,
     return text +
            "Nothing was changed. To make this node a cluster of its own, stop all other nodes of "
            "the "
-           "old cluster for good, then give --yes_i_accept_data_loss as well.\n";
+           "old cluster permanently, then give --yes_i_accept_data_loss as well.\n";
   }
   if (!options.node_name.empty()) {
     return text + fmt::format(
@@ -139,7 +139,7 @@ std::string report(const NewClusterOptions& options, const LogToKeep& source,
 }
 
 // `source` is the log that becomes the new cluster's, if options.write is set.
-std::expected<std::string, std::string> begin_anew(const NewClusterOptions& options,
+std::expected<std::string, std::string> rewrite_as_new_cluster(const NewClusterOptions& options,
                                                    const LogToKeep& source,
                                                    const storage::Identity& old) {
   const raft::RecoveredState& restored = source.restored;
@@ -194,8 +194,8 @@ std::expected<std::string, std::string> force_new_cluster(const NewClusterOption
   }
   auto source = open_or_salvage(options.data_dir);
   if (!source) return Failure(source.error());
-  auto report = begin_anew(options, *source, directory->identity);
-  auto settled = settle(*std::move(source), options.data_dir, report && options.write,
+  auto report = rewrite_as_new_cluster(options, *source, directory->identity);
+  auto settled = finish_salvage(*std::move(source), options.data_dir, report && options.write,
                         "log-of-" + directory->identity.cluster_id);
   if (!report) return report;
   if (!settled) return Failure(settled.error());

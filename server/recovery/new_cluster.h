@@ -1,6 +1,6 @@
-// The way out when a majority is lost for ever: the data of one node become a cluster of that node
-// alone. This breaks the promise of consensus: acknowledged writes that only the lost nodes had are
-// gone.
+// Disaster recovery after a permanent loss of quorum, like etcd's --force-new-cluster: one node's
+// data become a single-node cluster. This breaks Raft's safety guarantee: acknowledged writes that
+// only the lost nodes had are gone.
 #pragma once
 
 #include <cstdint>

@@ -27,7 +27,7 @@ std::expected<raft::SnapshotMeta, std::string> newest_whole_snapshot(const std::
   for (const storage::SnapshotInfo& info : *files) {
     const auto file = (*directory)->open(info.id);
     if (!file) return std::unexpected(file.error().text);
-    if (const auto facts = storage::verify_snapshot(**file, info.id, "")) return facts->meta;
+    if (const auto header = storage::verify_snapshot(**file, info.id, "")) return header->meta;
   }
   return raft::SnapshotMeta{};
 }
@@ -94,7 +94,7 @@ std::expected<LogToKeep, std::string> open_or_salvage(const std::string& data_di
                    .lost = describe(*lost)};
 }
 
-std::expected<void, std::string> settle(LogToKeep kept, const std::string& data_dir, bool keep,
+std::expected<void, std::string> finish_salvage(LogToKeep kept, const std::string& data_dir, bool keep,
                                         const std::string& old_name) {
   kept.log.reset();
   if (kept.damage.empty()) return {};

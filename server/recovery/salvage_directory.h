@@ -1,4 +1,5 @@
-// Saves what can be read of a damaged log that no other node can repair. For --force_new_cluster.
+// Salvages the readable entries of a corrupt log that no other node can repair. For
+// --force_new_cluster.
 #pragma once
 
 #include <expected>
@@ -24,9 +25,9 @@ struct LogToKeep {
 // beside it. The error is one line for the operator.
 std::expected<LogToKeep, std::string> open_or_salvage(const std::string& data_dir);
 
-// Closes the log. If it is a new one, it takes the place of the damaged one, which stays in the
-// same directory as `old_name`. If `keep` is false, the new one is removed instead.
-std::expected<void, std::string> settle(LogToKeep kept, const std::string& data_dir, bool keep,
+// Closes the log. If it is a new one, it replaces the damaged one, which stays in the same
+// directory as `old_name`. If `keep` is false, the new one is removed instead.
+std::expected<void, std::string> finish_salvage(LogToKeep kept, const std::string& data_dir, bool keep,
                                         const std::string& old_name);
 
 }  // namespace raftkv::server

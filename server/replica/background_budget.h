@@ -1,7 +1,6 @@
-// How long a turn may spend on work that can wait, such as walking the cut for a snapshot or a
-// digest. It gets a tenth of the loop's time while clients need the loop, and all idle time. So
-// clients hardly notice it, although a write passes the loop several times before it is answered,
-// and waits for one such slice each time.
+// The time budget for background work, such as the scan for a snapshot or a digest: a tenth of the
+// loop's time under load, and all idle time. The share is small because a write needs several turns
+// before it is answered, and waits for one slice in each. Loop thread only.
 #pragma once
 
 #include <algorithm>
@@ -11,23 +10,22 @@ namespace raftkv::server {
 
 class BackgroundBudget {
  public:
-  // No turn spends more than `most_us`.
-  explicit BackgroundBudget(uint64_t most_us) : most_us_(most_us) {}
+  // No turn spends more than `max_us`.
+  explicit BackgroundBudget(uint64_t max_us) : max_us_(max_us) {}
 
-  // How many microseconds the next slice may take. `now` is on the clock of ended(). A slice gets a
-  // ninth of the time since the last one, but at least so much that the work makes progress in an
-  // idle loop.
+  // Returns the microseconds for the next slice: a ninth of the time since the last one, but at
+  // least kMinUs, so that an idle loop makes progress. `now` is on the clock of ended().
   uint64_t slice_us(uint64_t now) const {
-    return std::min(most_us_,
-                    std::max((now - std::min(now, ended_us_)) / kOthersPerSlice, kLeastUs));
+    return std::min(max_us_,
+                    std::max((now - std::min(now, ended_us_)) / kOthersPerSlice, kMinUs));
   }
   void ended(uint64_t now) { ended_us_ = now; }
 
  private:
   static constexpr uint64_t kOthersPerSlice = 9;
-  static constexpr uint64_t kLeastUs = 20;
+  static constexpr uint64_t kMinUs = 20;
 
-  const uint64_t most_us_;
+  const uint64_t max_us_;
   uint64_t ended_us_ = 0;
 };
 

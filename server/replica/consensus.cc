@@ -41,7 +41,7 @@ void Consensus::tick() {
 void Consensus::read_clock() {
   monotonic_us_ = std::max(monotonic_us_, ports_.now_monotonic_us());
   clock_.advance(monotonic_us_, node_.last_time_us());
-  shared_.note_progress(monotonic_us_);
+  shared_.record_progress(monotonic_us_);
 }
 
 SharedCore::Inbox Consensus::visit() {

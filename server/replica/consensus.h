@@ -1,6 +1,6 @@
 // The main thread's access to the Raft core, to the clocks and to the ports. All other parts of the
 // replica get them from here. The core and the log's clock are shared with the standby thread
-// (shared_core.h), so this class holds copies, and takes the consensus lock to renew them.
+// (shared_core.h), so this class holds copies, and takes the consensus lock to refresh them.
 #pragma once
 
 #include <cstddef>
@@ -46,11 +46,11 @@ class Consensus {
   bool in_turn() const { return in_turn_; }
   // Reads the monotonic clock again, and advances the log's clock.
   void tick();
-  // Gives the core the present monotonic time. This does not advance log_now_us().
+  // Advances the core to the current monotonic time. This does not advance log_now_us().
   void tick_core();
   // Advances monotonic_us() and log_now_us(), but not the core. Takes no lock.
   void read_clock();
-  // Begins a turn or ticks, ends an absence of the main thread, and takes what waits for it.
+  // Ticks, takes the core back from the standby thread, and returns the input queued meanwhile.
   SharedCore::Inbox visit();
   raft::MonotonicUs monotonic_us() const { return monotonic_us_; }
   const LogClock& clock() const { return clock_; }
@@ -65,7 +65,7 @@ class Consensus {
   void send_side_message(raft::NodeId to, std::string bytes);
   // Returns the index of the entry, or 0 if the log has no room now.
   raft::Index propose(const InternalEntry& entry);
-  // How many followers have the log up to `index` durably.
+  // Returns how many followers have synced the log up to `index`.
   size_t replicas_with(raft::Index index) const;
 
  private:

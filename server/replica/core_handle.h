@@ -1,6 +1,6 @@
 // The Raft core as the main thread uses it. The functions are those of raft::Node.
 //
-// The standby thread may change the core at any time. So questions are answered from a copy, which
+// The standby thread may change the core at any time. So the getters read a cached copy, which
 // changes only in the non-const functions here and at a visit (Consensus::visit(), tick()). Those
 // take the consensus lock. Main thread only, which must not hold the lock.
 #pragma once
@@ -21,7 +21,7 @@ class CoreHandle {
   // The references must outlive this object. `leading_term`: see Consensus::leading_term().
   CoreHandle(SharedCore& core, ReplicaPorts& ports, const raft::Term& leading_term);
 
-  // Calls `use(SharedCore&)` under the lock, and renews the copy.
+  // Calls `use(SharedCore&)` under the lock, and refreshes the copy.
   template <typename Use>
   auto with_core(Use use) {
     const std::lock_guard lock(ports_.consensus_lock());
@@ -37,6 +37,7 @@ class CoreHandle {
   bool is_leader() const { return role() == raft::Role::kLeader; }
   raft::Index commit_index() const { return status_.commit; }
   raft::Index last_index() const { return status_.last; }
+  raft::Index durable_index() const { return status_.durable; }
   uint64_t last_time_us() const { return last_time_us_; }
   raft::Index first_index() const { return status_.first; }
   raft::Index snapshot_index() const { return status_.snapshot_index; }
@@ -54,12 +55,12 @@ class CoreHandle {
   // --- changes ------------------------------------------------------------------------------
 
   // These three succeed only in the term in which the main thread believes that it leads. The core
-  // may have lost its leadership and won another during an absence.
+  // may have lost its leadership and won another while the standby thread ran it.
   std::expected<raft::Index, raft::ProposeError> propose(
       raft::Payload payload, uint64_t time_us, raft::EntryKind kind = raft::EntryKind::kCommands);
   std::expected<raft::Index, raft::ChangeError> change_members(
       const std::vector<raft::MemberChange>& changes);
-  // Reads the clock itself: a lease is judged by a time after this call began.
+  // Reads the clock itself: a lease must be checked against a time after this call began.
   uint64_t read();
 
   uint64_t read_from_leader();

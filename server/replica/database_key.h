@@ -37,8 +37,8 @@ struct DatabaseKeyEqual {
 };
 struct DatabaseKeyHash {
   using is_transparent = void;
-  size_t operator()(const DatabaseKeyView& place) const {
-    return std::hash<std::string_view>{}(place.key) + place.database;
+  size_t operator()(const DatabaseKeyView& key) const {
+    return std::hash<std::string_view>{}(key.key) + key.database;
   }
 };
 

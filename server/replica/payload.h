@@ -9,7 +9,7 @@
 //
 // Commands are stored as they were received, the name first. An entry is applied as a whole, so a
 // transaction or a script is just a run of commands. Each record of the log has a checksum, so a
-// payload that can't be parsed means a bug and ends the process.
+// payload that can't be parsed means a bug and aborts the process.
 #pragma once
 
 #include <cstddef>
@@ -34,10 +34,10 @@ struct Stamp {
 
 void append_command(std::string& out, Args args, uint32_t database);
 void append_stamp(std::string& out, const Stamp& stamp);
-// The record deletes up to `limit` keys and fields that are due at the time of the last stamp.
+// The record deletes up to `limit` keys and fields that have expired at the time of the last stamp.
 void append_expiry(std::string& out, uint64_t limit);
 
-// The most bytes that append_command() may add.
+// Returns an upper bound for the bytes that append_command() adds.
 size_t encoded_size(Args args);
 
 class PayloadReader {

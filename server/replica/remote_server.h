@@ -17,7 +17,7 @@ class RemoteServer {
   struct Address {
     std::string host;
     uint16_t port = 0;
-    uint64_t timeout_ms = 0;  // for how long the connection may make no progress
+    uint64_t timeout_ms = 0;  // the idle timeout
   };
   struct Replies {
     std::vector<bool> ok;  // for each reply that has arrived: whether it was +OK

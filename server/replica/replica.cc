@@ -11,12 +11,12 @@ Replica::Replica(ReplicaOptions options, const raft::RecoveredState& recovered,
                  const raft::LogReader& reader, storage::SnapshotStore& snapshots, Stats& stats,
                  ReplicaPorts& ports)
     : options_(std::move(options)),
-      skip_(options_.skip_commands),
+      poison_vote_(options_.skip_commands),
       consensus_(options_, recovered, reader, ports),
       state_(options_.hash_seed, stats, options_.precise_clock_ns),
       clock_sync_(consensus_, state_),
       memory_(state_, ports, options_.maxmemory),
-      dataset_(consensus_, state_, memory_, skip_, snapshots, recovered),
+      dataset_(consensus_, state_, memory_, poison_vote_, snapshots, recovered),
       members_(consensus_, memory_.limits(), recovered),
       versions_(consensus_, state_, members_),
       leadership_(consensus_, members_, stats),
@@ -28,8 +28,8 @@ Replica::Replica(ReplicaOptions options, const raft::RecoveredState& recovered,
       executor_(consensus_, state_, memory_, dataset_, leadership_, gates_, read_barrier_, batches_,
                 observers_, pub_sub_, monitors_, feed_),
       digests_(consensus_, state_, memory_, dataset_, members_, leadership_, executor_),
-      poison_recovery_(consensus_, state_, dataset_, members_, leadership_, skip_, reader),
-      applier_(consensus_, state_, dataset_, batches_, observers_, digests_, skip_,
+      poison_recovery_(consensus_, state_, dataset_, members_, leadership_, poison_vote_, reader),
+      applier_(consensus_, state_, dataset_, batches_, observers_, digests_, poison_vote_,
                recovered.last_index) {
   state_.databases().set_count(options_.databases);
   state_.databases().set_cluster_version(options_.cluster_version_max);  // until the log says
@@ -59,38 +59,38 @@ void Replica::visit_core() {
   if (inbox.recorded_snapshot != 0) {
     dataset_.snapshots().recorded(consensus_.node(), inbox.recorded_snapshot);
   }
-  for (const SharedCore::Note& note : inbox.notes) on_side_message(note);
+  for (const SharedCore::ReceivedSideMessage& message : inbox.side_messages) on_side_message(message);
 }
 
 // A message of an unknown type comes from a later release. Ignoring it does no harm.
-void Replica::on_side_message(const SharedCore::Note& arrived) {
-  const auto& [from, arrived_us, note] = arrived;
-  if (note.empty()) return;
-  switch (static_cast<SideMessageType>(note.front())) {
+void Replica::on_side_message(const SharedCore::ReceivedSideMessage& arrived) {
+  const auto& [from, arrived_us, message] = arrived;
+  if (message.empty()) return;
+  switch (static_cast<SideMessageType>(message.front())) {
     case SideMessageType::kDigestReport:
-      return digests_.on_side_message(from, note);
+      return digests_.on_side_message(from, message);
     case SideMessageType::kMemoryLimit:
-      if (const auto limit = MemoryLimits::decode(note); limit && members_.find(from) != nullptr) {
+      if (const auto limit = MemoryLimits::decode(message); limit && members_.find(from) != nullptr) {
         memory_.limits().learn(from, *limit);
       }
       return;
-    case SideMessageType::kSkipWaits:
-    case SideMessageType::kSkipApplied:
-    case SideMessageType::kSkipTakeMine:
-      if (const auto skipping = PoisonVote::decode(note)) poison_recovery_.on_note(from, *skipping);
+    case SideMessageType::kPoisonWaiting:
+    case SideMessageType::kPoisonApplied:
+    case SideMessageType::kPoisonResync:
+      if (const auto vote = PoisonVote::decode(message)) poison_recovery_.on_message(from, *vote);
       return;
     case SideMessageType::kBusFragment:
-      return pub_sub_.on_fragment(from, note);
+      return pub_sub_.on_fragment(from, message);
     case SideMessageType::kBusAck:
-      return pub_sub_.on_ack(from, note);
+      return pub_sub_.on_ack(from, message);
     case SideMessageType::kVersion:
-      if (const auto version = VersionNote::decode(note)) versions_.hear(from, *version);
+      if (const auto version = VersionMessage::decode(message)) versions_.on_message(from, *version);
       return;
     case SideMessageType::kWallClock:
-      return clock_sync_.on_side_message(from, note, arrived_us);
-    case SideMessageType::kNodeFacts:
+      return clock_sync_.on_side_message(from, message, arrived_us);
+    case SideMessageType::kNodeReport:
     case SideMessageType::kSentinel:
-      consensus_.ports().on_process_message(from, note, monotonic_us() - arrived_us);
+      consensus_.ports().on_process_message(from, message, monotonic_us() - arrived_us);
       return;
   }
 }

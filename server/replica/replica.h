@@ -2,8 +2,8 @@
 // RocksDB. Its host passes in messages, completions and time, and does the I/O that the replica
 // asks for (replica_ports.h). So the simulator runs the same code as the server.
 //
-// This class only joins the parts. A turn is any number of inputs and commands of sessions, then
-// one end_turn(). Single-threaded: the loop's thread.
+// This class only wires the parts together. A turn is any number of inputs and commands of
+// sessions, then one end_turn(). Single-threaded: the loop's thread.
 #pragma once
 
 #include <algorithm>
@@ -58,7 +58,7 @@ class Replica {
 
   // --- for sessions -------------------------------------------------------------------------
 
-  // Whether this node leads, as far as it knows, and takes commands.
+  // True if this node leads, as far as it knows, and takes commands.
   bool is_leader() const { return consensus_.leading() && node().is_leader(); }
   // For the leader: whether the member is known to support the version that the cluster has at the
   // end of the log.
@@ -103,7 +103,7 @@ class Replica {
   TurnWaits& turn_waits() { return turn_waits_; }
   ReplicationWaits& replication_waits() { return replication_waits_; }
 
-  // Short ways to what many callers ask of the parts.
+  // Shortcuts for frequent calls.
   const CoreHandle& node() const { return consensus_.node(); }
   uint64_t monotonic_us() const { return consensus_.monotonic_us(); }
   const SnapshotStatus& snapshot_status() const { return dataset_.snapshots().status(); }
@@ -116,7 +116,7 @@ class Replica {
   bool is_drained() const {
     return state_.databases().undo().empty() && !executor_.scripts().paused();
   }
-  void on_side_message(const SharedCore::Note& arrived);
+  void on_side_message(const SharedCore::ReceivedSideMessage& arrived);
 
   // The phases of end_turn(), in turn.cc.
   void follow_core();
@@ -126,15 +126,15 @@ class Replica {
   void promote_learner();
   void propose();
   bool work_in_background();
-  bool carry_out_ready();
+  bool process_ready();
   void resume_waiting();
   std::vector<Waiter*> end_replication_waits();
 
-  // Each part uses only parts that stand above it.
+  // Each part uses only parts that are declared before it.
   ReplicaOptions options_;
   ClientPause pause_;
   Monitors monitors_;
-  PoisonVote skip_;
+  PoisonVote poison_vote_;
   Consensus consensus_;
   StateMachine state_;
   acl::Access access_{state_.users()};

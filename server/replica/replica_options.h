@@ -44,16 +44,16 @@ struct ReplicaOptions {
   uint64_t maxmemory = 0;
   // The limits that the log records with each RAFT.ONCE session that this node opens as leader.
   OnceLimits once;
-  // How many entries of this leader may be uncommitted. While there are so many, the next batch
-  // gathers writes: under load that makes batches large and syncs few.
+  // How many entries of this leader may be uncommitted. At the limit, the next batch collects
+  // writes (group commit): under load that makes batches large and syncs few.
   size_t entries_inflight_max = 4;
-  // How long a batch waits at most for more writes (write_gathering.h). 0: it does not wait.
-  uint64_t gathering_us_max = 1'000;
+  // How long a batch waits at most for more writes (group_commit_delay.h). 0: it does not wait.
+  uint64_t commit_delay_us_max = 1'000;
   // The seed of the dataset's hash function. It counts only if this node is the first leader of its
   // cluster.
   uint64_t hash_seed = 0;
   // How many databases there are while this node leads.
-  uint32_t databases = data::Databases::kUsual;
+  uint32_t databases = data::Databases::kDefaultCount;
   // The newest cluster version that this node supports. A cluster begins with the version of its
   // first leader.
   uint32_t cluster_version_max = data::kNewestClusterVersion;
@@ -65,11 +65,11 @@ struct ReplicaOptions {
   uint64_t digest_slice_us = 500;
   // An entry that only expires keys is proposed at most this often.
   uint64_t expire_interval_us = 20'000;
-  // A leader whose disk is full hands over after it has led for this time, and tries again after
-  // the same time. If all disks are full, leadership changes no more often than this.
-  uint64_t full_disk_handover_us = 3'000'000;
-  // A leader hands over if its main thread is away and has used no processor time for so long, or
-  // has been away for so long.
+  // A leader whose disk is full transfers leadership after it has led for this time, and tries
+  // again after the same time. If all disks are full, leadership changes no more often than this.
+  uint64_t full_disk_transfer_us = 3'000'000;
+  // A leader transfers leadership if its main thread has been blocked without using CPU time for
+  // `main_stall_us`, or busy with one command for `main_busy_us`.
   uint64_t main_stall_us = 2'000'000;
   uint64_t main_busy_us = 30'000'000;
   // Time that a turn may spend on applying the entries of other leaders. The next turn does the
@@ -77,22 +77,23 @@ struct ReplicaOptions {
   uint64_t apply_slice_us = 10'000;
   // A script yields to the loop whenever it has run for this time.
   uint64_t script_slice_us = 10'000;
-  // A leader undoes its writes in flight if reads wait for them, and the oldest is uncommitted for
-  // this time. Large entries get longer.
+  // A leader rolls back its writes in flight if reads wait for them, and the oldest is uncommitted
+  // for this time. Large entries get longer.
   uint64_t commit_stall_us = 2'000'000;
   // After a script has run for this time, other clients get the error BUSY instead of waiting for
   // its end. 0: they always wait.
   uint64_t busy_reply_ms = 5'000;
-  // A client that leaves more bytes of messages unread is disconnected. 0: no limit.
+  // A client with more unread bytes of messages than this is disconnected. 0: no limit.
   uint64_t unread_push_bytes_max = 32 << 20;
-  // An external replica that is more bytes behind is dropped. 0: only `maxmemory` limits that.
+  // An external replica that lags by more bytes than this is dropped. 0: only `maxmemory` limits
+  // that.
   uint64_t backlog_bytes_max = 256 << 20;
   size_t script_memory_bytes = size_t{64} << 20;  // see lua::Limits
   uint64_t (*precise_clock_ns)() = nullptr;
   // Commands in the log of this node that must not be applied (poison_vote.h).
   std::vector<CommandPosition> skip_commands;
   // Memory that outlives the process. The replica writes there which command it is applying, while
-  // it applies entries that may have ended the process before. May be null.
+  // it applies entries that may have crashed the process before. May be null.
   ApplyProgress* progress = nullptr;
 };
 

@@ -8,7 +8,7 @@ MemoryStats ReplicaDatasetView::memory() const {
           .smallest_limit = memory.limits().smallest(),
           .retained = memory.retained(),
           .excess_reply_bytes = memory.excess_reply_bytes(replica_->is_leader()),
-          .replies_take_too_much = memory.replies_take_too_much()};
+          .replies_over_budget = memory.replies_over_budget()};
 }
 
 SessionStats ReplicaDatasetView::sessions() const {

@@ -26,8 +26,8 @@ class ReplicaClusterState : public ClusterState {
 
   uint64_t self_id() const override { return replica_->options().raft.id; }
   raft::Status raft_status() const override { return replica_->node().status(); }
-  MembershipStatus membership() const override { return replica_->members().facts(); }
-  VersionStatus versions() const override { return replica_->versions().facts(); }
+  MembershipStatus membership() const override { return replica_->members().status(); }
+  VersionStatus versions() const override { return replica_->versions().status(); }
   int64_t clock_skew_us() const override { return replica_->clock_sync().skew_us(); }
   bool transfer_leadership(uint64_t target) override {
     return replica_->leadership().transfer(target);

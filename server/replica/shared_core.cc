@@ -43,11 +43,11 @@ void SharedCore::tick() {
 // the leader's lease counts on it.
 void SharedCore::step(raft::Message message) {
   tick();
-  if (auto* note = std::get_if<raft::SideMessage>(&message.body)) {
-    return keep_note(message.from, std::move(note->bytes));
+  if (auto* side = std::get_if<raft::SideMessage>(&message.body)) {
+    return queue_side_message(message.from, std::move(side->bytes));
   }
   // A node that has no room for its own vote cannot take over. If it campaigned, it would only
-  // depose the present leader, and no client could read any more.
+  // depose the current leader, and no client could read any more.
   if (std::holds_alternative<raft::TimeoutNow>(message.body) && ports_.disk_full()) {
     return send({.from = message.to,
                  .to = message.from,
@@ -57,26 +57,26 @@ void SharedCore::step(raft::Message message) {
   const auto [from, term, time_us] = std::tuple(message.from, message.term, message.time_us);
   const uint64_t floor_us = node_.last_time_us();
   node_.step(std::move(message));
-  // Entries that are truncated now have held the clock above the leader's, so it is set anew.
-  if (node_.last_time_us() < floor_us) heard_time_in_ = 0;
-  hear_time(from, term, time_us);
+  // Entries that are truncated now have held the clock above the leader's, so it is reset.
+  if (node_.last_time_us() < floor_us) clock_synced_term_ = 0;
+  sync_clock(from, term, time_us);
 }
 
-void SharedCore::keep_note(raft::NodeId from, std::string bytes) {
-  if (inbox_.note_bytes >= kWaitingNoteBytesMax) return;
-  inbox_.note_bytes += sizeof(Note) + bytes.size();
-  inbox_.notes.push_back({.from = from, .arrived_us = monotonic_us_, .bytes = std::move(bytes)});
+void SharedCore::queue_side_message(raft::NodeId from, std::string bytes) {
+  if (inbox_.side_message_bytes >= kQueuedSideMessageBytesMax) return;
+  inbox_.side_message_bytes += sizeof(ReceivedSideMessage) + bytes.size();
+  inbox_.side_messages.push_back({.from = from, .arrived_us = monotonic_us_, .bytes = std::move(bytes)});
 }
 
 // Learns the log's time from the leader. As long as this node does not know the time, it accepts
 // that of any node. So a node that has just started learns it from the nodes that elect it.
-void SharedCore::hear_time(raft::NodeId from, raft::Term term, uint64_t time_us) {
+void SharedCore::sync_clock(raft::NodeId from, raft::Term term, uint64_t time_us) {
   if (time_us == 0) return;
   advance_clock();
   if (from == node_.leader() && term == node_.term()) {
-    clock_.hear(time_us, std::exchange(heard_time_in_, term) != term);
+    clock_.on_leader_time(time_us, std::exchange(clock_synced_term_, term) != term);
   } else if (!clock_.known()) {
-    clock_.hear(std::max(time_us, node_.last_time_us()), true);
+    clock_.on_leader_time(std::max(time_us, node_.last_time_us()), true);
   }
 }
 
@@ -94,11 +94,11 @@ void SharedCore::persisted(raft::DiskWrite write) {
   tick();
   for (raft::Message& message : write.send_after_sync) send(std::move(message));
   node_.persisted(write.token);
-  if (write.cut) inbox_.recorded_snapshot = write.cut->snapshot.index;
+  if (write.compaction) inbox_.recorded_snapshot = write.compaction->snapshot.index;
 }
 
 void SharedCore::send(raft::Message message) {
-  // If no follower takes over from a leader that hangs, it falls silent. Then the followers start
+  // If no follower takes over from a leader that hangs, it stops sending. Then the followers start
   // an election, and the leader steps down for lack of a quorum. A heartbeat may have been queued
   // just before that.
   const auto leads = [&] {

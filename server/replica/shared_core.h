@@ -1,6 +1,7 @@
-// The Raft core and the log's clock, which two threads use in turns: the main thread, and the
-// standby thread while the main thread is away (server/node/standby.h). Nothing here touches the
-// dataset or a client. What only the main thread can handle waits in bounded queues.
+// The Raft core and the log's clock, which two threads use alternately: the main thread, and the
+// standby thread while the main thread is blocked or busy, an "absence" (server/node/standby.h).
+// Nothing here touches the dataset or a client. Input that only the main thread can handle waits in
+// bounded queues.
 //
 // The caller of each function must hold ReplicaPorts::consensus_lock().
 #pragma once
@@ -23,17 +24,17 @@ namespace raftkv::server {
 class SharedCore {
  public:
   // Side messages beyond this are dropped. Their senders expect losses.
-  static constexpr size_t kWaitingNoteBytesMax = size_t{16} << 20;
+  static constexpr size_t kQueuedSideMessageBytesMax = size_t{16} << 20;
 
-  struct Note {
+  struct ReceivedSideMessage {
     raft::NodeId from = 0;
     raft::MonotonicUs arrived_us = 0;
     std::string bytes;
   };
   // Input for the main thread.
   struct Inbox {
-    std::vector<Note> notes;
-    size_t note_bytes = 0;
+    std::vector<ReceivedSideMessage> side_messages;
+    size_t side_message_bytes = 0;
     uint64_t standby_turns = 0;
     raft::Index recorded_snapshot = 0;  // the newest that has become durable in the log; 0: none
   };
@@ -54,17 +55,17 @@ class SharedCore {
   void step(raft::Message message);
   // A part of a message from `peer` has arrived (raft::Node::receiving_from).
   void receiving_from(raft::NodeId peer);
-  // The process of `peer` seems to have ended (raft::Node::peer_down).
+  // The process of `peer` seems to have exited (raft::Node::peer_down).
   void peer_down(raft::NodeId peer, bool uses_leases);
   void persisted(raft::DiskWrite write);
 
   // --- for the main thread ------------------------------------------------------------------
 
-  // The main thread begins another command. Needs no lock.
-  void note_progress(raft::MonotonicUs now) { progress_us_.store(now, std::memory_order_relaxed); }
-  // Whether the standby has run since the last visit. Needs no lock.
+  // Records that the main thread begins another command. Needs no lock.
+  void record_progress(raft::MonotonicUs now) { progress_us_.store(now, std::memory_order_relaxed); }
+  // True if the standby has run since the last visit. Needs no lock.
   bool standby_ran() const { return standby_ran_.load(std::memory_order_relaxed); }
-  // Ends an absence.
+  // Ends an absence, and returns the queued input.
   Inbox visit();
   void set_electable(bool electable);
   // As in raft::Node, but the messages are sent and the disk write is submitted here, under the
@@ -80,7 +81,7 @@ class SharedCore {
   void standby_turn(uint64_t main_cpu_us);
   // How long the main thread had been away at the last standby turn.
   uint64_t away_us() const { return absence_ ? monotonic_us_ - absence_->since_us : 0; }
-  // The absence has exceeded one of its bounds, so this node gives up its leadership.
+  // True if the absence has exceeded one of its bounds, so this node gives up its leadership.
   bool main_thread_hangs() const { return absence_ && absence_->hangs; }
 
  private:
@@ -93,8 +94,8 @@ class SharedCore {
   };
 
   void advance_clock() { clock_.advance(monotonic_us_, node_.last_time_us()); }
-  void hear_time(raft::NodeId from, raft::Term term, uint64_t time_us);
-  void keep_note(raft::NodeId from, std::string bytes);
+  void sync_clock(raft::NodeId from, raft::Term term, uint64_t time_us);
+  void queue_side_message(raft::NodeId from, std::string bytes);
   void send(raft::Message message);
   void watch_absence(uint64_t main_cpu_us);
   void follow_electable();
@@ -104,7 +105,7 @@ class SharedCore {
   bool electable_;  // as the main thread has set it
   raft::Node node_;
   LogClock clock_;
-  raft::Term heard_time_in_ = 0;  // the term of the last leader that told the time
+  raft::Term clock_synced_term_ = 0;  // the term of the last leader that set the clock
   raft::MonotonicUs monotonic_us_ = 0;
   std::optional<Absence> absence_;
   std::atomic<raft::MonotonicUs> progress_us_ = 0;

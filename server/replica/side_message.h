@@ -10,15 +10,15 @@ namespace raftkv::server {
 enum class SideMessageType : uint8_t {
   kDigestReport = 1,  // digest/digest_codec.h
   kMemoryLimit = 2,   // memory/memory_limits.h
-  kSkipWaits = 3,     // these three: apply/poison_vote.h
-  kSkipApplied = 4,
-  kSkipTakeMine = 5,
-  kNodeFacts = 7,    // server/health/node_report.h
-  kBusFragment = 8,  // these two: observers/bus_notes.h
+  kPoisonWaiting = 3,     // these three: apply/poison_vote.h
+  kPoisonApplied = 4,
+  kPoisonResync = 5,
+  kNodeReport = 7,    // server/health/node_report.h
+  kBusFragment = 8,  // these two: observers/bus_messages.h
   kBusAck = 9,
   kVersion = 10,    // group/member_versions.h
   kWallClock = 20,  // clock/clock_sync.h
-  kSentinel = 21,   // server/sentinel/sentinel_note.h
+  kSentinel = 21,   // server/sentinel/sentinel_message.h
 };
 
 }  // namespace raftkv::server

@@ -13,13 +13,13 @@ namespace raftkv::server {
 bool Replica::end_turn() {
   begin_turn();
   // Messages that were read in this turn may have waited while the process was stopped. Leases must
-  // be judged by a later time than theirs, so the clock is read again.
+  // be checked against a later time than theirs, so the clock is read again.
   consensus_.tick();
   applier_.begin_turn();
   // A deposed leader first learns which of its batches were committed.
-  if (consensus_.leading() && !node().is_leader()) carry_out_ready();
+  if (consensus_.leading() && !node().is_leader()) process_ready();
   follow_core();
-  members_.tell_memory_limit();
+  members_.broadcast_memory_limit();
   if (consensus_.leading()) lead();
   observers_.key_waits().time_out_due(monotonic_us());
   poison_recovery_.advance();
@@ -29,8 +29,8 @@ bool Replica::end_turn() {
     read_barrier_.on_applied(state_.applied_index());
     read_barrier_.start_round();
     if (consensus_.leading()) propose();
-  } while (carry_out_ready());
-  // A log that an operator has cut may be shorter than what this node had applied before.
+  } while (process_ready());
+  // A log that an operator has truncated may be shorter than what this node had applied before.
   if (state_.users().remembers() && executor_.is_current()) state_.users().applied(UINT64_MAX);
   versions_.advance();
   clock_sync_.advance();
@@ -45,7 +45,7 @@ bool Replica::end_turn() {
   return more_in_background || applier_.more() || executor_.more();
 }
 
-// Takes over from the core who the members are, and whether this node leads.
+// Adopts the core's membership and role.
 void Replica::follow_core() {
   members_.follow_log();
   const raft::Term term = node().is_leader() ? node().term() : 0;
@@ -66,7 +66,7 @@ void Replica::stop_leading() {
   executor_.roll_back();
 }
 
-// What a leader does without being asked.
+// Runs the leader's periodic work.
 void Replica::lead() {
   leadership_.transfer_if_disk_full();
   if (!leadership_.transferring()) promote_learner();
@@ -77,7 +77,7 @@ void Replica::lead() {
 void Replica::promote_learner() {
   const raft::NodeId learner = members_.promotable();
   if (learner == 0 || !may_vote(learner)) return;
-  // If another change is under way, a later turn tries again.
+  // If another change is in progress, a later turn tries again.
   (void)members_.change({.kind = raft::MemberChange::Kind::kPromote, .id = learner});
 }
 
@@ -86,7 +86,7 @@ void Replica::propose() {
   leadership_.advance_transfer(is_drained());
 }
 
-// Does a slice of the snapshot, of the digest and of freeing memory, and cuts the log. True if
+// Does a slice of the snapshot, of the digest and of freeing memory, and compacts the log. True if
 // there is more to do at once.
 bool Replica::work_in_background() {
   // These steps free some hundred of the keys that FLUSHALL and installed snapshots have left.
@@ -94,12 +94,12 @@ bool Replica::work_in_background() {
   bool more = dataset_.advance_snapshot();
   more |= digests_.advance();
   more |= state_.databases().work_slice(kFreeingSteps);
-  dataset_.snapshots().tend_log(consensus_.node(), consensus_.ports().disk_full());
+  dataset_.snapshots().compact_retained_log(consensus_.node(), consensus_.ports().disk_full());
   return more || consensus_.node().has_ready(applier_.takes_entries());
 }
 
-// Does what the core asks for. False if it asks for nothing.
-bool Replica::carry_out_ready() {
+// Processes the core's raft::Ready. False if there is none.
+bool Replica::process_ready() {
   if (!consensus_.node().has_ready(applier_.takes_entries())) return false;
   raft::Ready ready = consensus_.node().take_ready(applier_.takes_entries());
   applier_.take(std::move(ready.apply));

@@ -45,8 +45,8 @@ int report_error(std::string_view command, bool json, const std::string& why,
   return code;
 }
 
-// The new file. Until it is complete and verified, it is in a directory of its own beside its
-// place.
+// The new file. Until it is complete and verified, it is in a temporary directory beside its
+// destination.
 class Output {
  public:
   explicit Output(std::string path) : path_(std::move(path)) {}
@@ -92,7 +92,7 @@ class Output {
  private:
   std::expected<void, std::string> write(OfflineState& state, const std::string& cluster_id) {
     StateMachine& machine = state.machine;
-    const storage::SnapshotHeader facts{.meta = {.index = machine.applied_index(),
+    const storage::SnapshotHeader header{.meta = {.index = machine.applied_index(),
                                                 .term = state.term,
                                                 .time_us = machine.log_time_us(),
                                                 .membership = {}},
@@ -103,13 +103,13 @@ class Output {
                                        .cluster_version = machine.cluster_version()};
     storage::SnapshotJobOptions options;
     options.writer.queue_bytes = size_t{16} << 20;
-    storage::SnapshotJob job(machine.databases(), *directory_, facts, options, machine.parts());
+    storage::SnapshotJob job(machine.databases(), *directory_, header, options, machine.parts());
     using State = storage::SnapshotJob::State;
-    while (job.state() == State::kCutting || job.state() == State::kWriting) {
+    while (job.state() == State::kScanning || job.state() == State::kWriting) {
       constexpr size_t kStep = 4096;
       // The job waits for its writer thread, and offline there is no event loop to be woken.
       if (!job.advance(kStep)) std::this_thread::sleep_for(std::chrono::milliseconds(1));
-      tell_progress("keys written", job.keys_done(), job.keys_total());
+      print_progress("keys written", job.keys_done(), job.keys_total());
     }
     if (job.state() == State::kFailed) return Failure(job.error());
     return {};

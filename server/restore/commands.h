@@ -1,6 +1,6 @@
-// The offline work of raftkv-cli backup list and raftkv-cli restore. It is in the server's program,
-// because it needs the state machine; the CLI starts that program. Both functions print their
-// result or error, and return the exit code of the CLI.
+// The offline work of raftkv-cli backup list and raftkv-cli restore. It is in raftkv-server because
+// it needs the state machine; the CLI runs that binary. Both functions print their result or error,
+// and return the exit code of the CLI.
 #pragma once
 
 #include <cstdint>

@@ -13,7 +13,7 @@
 namespace raftkv::server {
 namespace {
 
-// Also true if the log has been cut after that entry.
+// Also true if the log has been compacted past that entry.
 bool has_entry(const storage::LogView& log, const storage::SnapshotId& id) {
   if (id.index < log.first()) return true;
   raft::Term term = 0;
@@ -26,7 +26,7 @@ bool has_entry(const storage::LogView& log, const storage::SnapshotId& id) {
 
 }  // namespace
 
-void tell_progress(std::string_view what, uint64_t done, uint64_t all) {
+void print_progress(std::string_view what, uint64_t done, uint64_t all) {
   constexpr std::chrono::seconds kEvery{3};
   static auto next = std::chrono::steady_clock::now() + kEvery;
   if (std::chrono::steady_clock::now() < next) return;
@@ -120,15 +120,15 @@ raft::Index History::reach(raft::Index index) const {
 
 std::expected<void, std::string> History::walk(raft::Index after, raft::Index last,
                                                const storage::VisitEntry& visit) const {
-  bool goes_on = after < last;
+  bool keep_going = after < last;
   for (const Run& run : runs_) {
-    if (!goes_on || run.first > after + 1) break;
+    if (!keep_going || run.first > after + 1) break;
     if (run.last <= after) continue;
     auto read = run.read(after + 1, [&](const raft::Entry& entry) {
       if (entry.index <= after) return true;
       if (entry.index > run.last) return false;
       after = entry.index;
-      return goes_on = visit(entry) && after < last;
+      return keep_going = visit(entry) && after < last;
     });
     if (!read) return std::unexpected(read.error().text);
   }

@@ -1,5 +1,5 @@
 // The snapshots and log entries of an archive, or of a node's data directory with the archives in
-// it (server/node/flush_keeper.h). It only reads, and the directory's writer may be running.
+// it (server/node/flush_archiver.h). It only reads, and the directory's writer may be running.
 #pragma once
 
 #include <algorithm>
@@ -14,7 +14,7 @@
 namespace raftkv::server {
 
 // Prints a line to stderr every few seconds, so short steps print nothing.
-void tell_progress(std::string_view what, uint64_t done, uint64_t all);
+void print_progress(std::string_view what, uint64_t done, uint64_t all);
 
 class History {
  public:
@@ -31,18 +31,18 @@ class History {
   // Parts that can't be read, so that newer entries may be missing.
   const std::vector<std::string>& problems() const { return problems_; }
 
-  // The highest index of all.
+  // Returns the highest index of any entry or snapshot.
   raft::Index end() const;
   // The entries up to this one are known to be committed.
   raft::Index committed() const { return std::min(end(), committed_); }
-  // The last of the consecutive entries that follow `index`; `index` itself if none does.
+  // Returns the end of the gapless run of entries after `index`; `index` itself if none does.
   raft::Index reach(raft::Index index) const;
   // Visits the entries after `after` up to `last`, which is at most reach(after).
   [[nodiscard]] std::expected<void, std::string> walk(raft::Index after, raft::Index last,
                                                       const storage::VisitEntry& visit) const;
 
  private:
-  // Consecutive entries in one place.
+  // Consecutive entries in one segment or log.
   struct Run {
     raft::Index first = 0;
     raft::Index last = 0;

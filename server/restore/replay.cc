@@ -38,7 +38,7 @@ std::expected<Decisions, std::string> find_decisions(const History& history, raf
       std::min({history.reach(base), history.committed(), target + kLookAheadEntries});
   const auto walked = history.walk(base, last, [&](const raft::Entry& entry) {
     read = entry.index;
-    tell_progress("entries checked", read - base, last - base);
+    print_progress("entries checked", read - base, last - base);
     if (entry.kind != raft::EntryKind::kInternal || !entry.payload) return true;
     const InternalEntry what = decode_internal_entry(*entry.payload);
     if (const auto* skip = std::get_if<PoisonDecision>(&what))
@@ -85,7 +85,7 @@ class Replay {
       if (record == PayloadReader::Record::kStamp) machine_.set_stamp(reader_.stamp());
       if (record == PayloadReader::Record::kExpiry) machine_.expire(reader_.expiry_limit());
       if (record != PayloadReader::Record::kCommand) continue;
-      ++place.place;
+      ++place.ordinal;
       if (!apply_command(place)) return false;
     }
     return true;
@@ -168,7 +168,7 @@ std::expected<std::unique_ptr<OfflineState>, std::string> load_state(
   if (!file) return Failure(file.error().text);
   storage::SnapshotLoader loader(*std::move(file), snapshot.id, cluster_id, [] {});
   while (!loader.done()) {
-    tell_progress("keys loaded", loader.progress().keys, loader.progress().keys_total);
+    print_progress("keys loaded", loader.progress().keys, loader.progress().keys_total);
     // Polls the loader's thread instead of joining it, in order to show progress.
     std::this_thread::sleep_for(std::chrono::milliseconds(2));
   }
@@ -199,7 +199,7 @@ std::expected<Replayed, std::string> replay_to(const History& history, raft::Ind
     }
     Replay replay(**state, *std::move(decisions));
     const auto walked = history.walk(index, target, [&](const raft::Entry& entry) {
-      tell_progress("entries replayed", entry.index - index, target - index);
+      print_progress("entries replayed", entry.index - index, target - index);
       return replay.apply(entry);
     });
     if (!walked) return Failure(walked.error());

@@ -1,5 +1,5 @@
-// Makes the state after an entry: loads a snapshot, and runs the state machine over the entries
-// after it, as a follower does.
+// Point-in-time recovery. Rebuilds the state after an entry: loads a snapshot, and runs the state
+// machine over the entries after it, as a follower does.
 #pragma once
 
 #include <expected>

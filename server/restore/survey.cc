@@ -45,15 +45,15 @@ class Surveyor {
   std::vector<SnapshotHeader> usable_bases() {
     std::vector<SnapshotHeader> bases;
     for (const storage::ArchivedSnapshot& base : history_.bases()) {
-      tell_progress("snapshots checked", bases.size(), history_.bases().size());
-      auto facts = base.id.index == 0 ? SnapshotHeader()
+      print_progress("snapshots checked", bases.size(), history_.bases().size());
+      auto header = base.id.index == 0 ? SnapshotHeader()
                    : depth_ == Depth::kTimes
                        ? storage::read_snapshot_header(base.path)
                        : storage::verify_archived(base, history_.snapshots_cluster_id());
-      if (facts) {
-        bases.push_back(*std::move(facts));
+      if (header) {
+        bases.push_back(*std::move(header));
       } else {
-        survey_.problems.push_back(facts.error().text);
+        survey_.problems.push_back(header.error().text);
       }
     }
     return bases;
@@ -73,14 +73,14 @@ class Surveyor {
       return;
     }
     const auto walked = history_.walk(index, last, [this](const raft::Entry& entry) {
-      see(entry);
+      on_entry(entry);
       return true;
     });
     if (!walked) survey_.problems.push_back(walked.error());
   }
 
-  void see(const raft::Entry& entry) {
-    tell_progress("entries read", entry.index, end_);
+  void on_entry(const raft::Entry& entry) {
+    print_progress("entries read", entry.index, end_);
     const Moment moment = moment_of(entry.index, entry.time_us, period().epoch_us);
     if (!has_begun()) period().first = moment;
     if (const auto epoch_us = new_epoch_us(entry)) {
@@ -129,8 +129,8 @@ std::expected<raft::Index, std::string> index_in(const History& history, const P
   raft::Index index = period.first.index;
   for (const storage::ArchivedSnapshot& base : history.bases()) {
     if (base.id.index <= index || base.id.index > period.last.index) continue;
-    const auto facts = storage::read_snapshot_header(base.path);
-    if (facts && facts->meta.time_us <= time_us) index = base.id.index;
+    const auto header = storage::read_snapshot_header(base.path);
+    if (header && header->meta.time_us <= time_us) index = base.id.index;
   }
   const auto walked = history.walk(index, period.last.index, [&](const raft::Entry& entry) {
     if (entry.time_us <= time_us) index = entry.index;

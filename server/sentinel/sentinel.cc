@@ -12,7 +12,7 @@ namespace raftkv::server {
 namespace {
 
 Endpoint with_host(const Endpoint& endpoint, std::string_view host) {
-  return names_no_host(endpoint.host) ? Endpoint{std::string(host), endpoint.port} : endpoint;
+  return is_wildcard_host(endpoint.host) ? Endpoint{std::string(host), endpoint.port} : endpoint;
 }
 
 }  // namespace
@@ -25,21 +25,21 @@ Sentinel::Sentinel(Host& host, SentinelOptions options, Peers peers)
 void Sentinel::tick(uint64_t interval_ms) {
   for (auto& [id, node] : others_) node.silent_ms += interval_ms;
   if (!has_leader_) leaderless_ms_ += interval_ms;
-  greet_all();
+  broadcast_hello();
   update();
 }
 
 void Sentinel::follow(uint64_t leader, uint64_t term) {
   const bool changed = leader != leader_ || term != term_;
-  if (!changed && waiting_.empty() && !must_ask_) return;
+  if (!changed && waiting_.empty() && !must_probe_) return;
   leader_ = leader;
   term_ = term;
-  const bool asks = std::exchange(must_ask_, false);
-  if (asks) ++asked_;
+  const bool asks = std::exchange(must_probe_, false);
+  if (asks) ++last_probe_sent_;
   if (changed) {
-    greet_all();
+    broadcast_hello();
   } else if (asks && leader_ != 0) {
-    greet(leader_);
+    send_hello(leader_);
   }
   update();
 }
@@ -49,54 +49,54 @@ void Sentinel::stop() {
   update();
 }
 
-SentinelNote Sentinel::own_note() const {
-  return {.single = options_.single,
+SentinelMessage Sentinel::own_message() const {
+  return {.standalone = options_.standalone,
           .sentinel = options_.sentinel,
           .run_id = host_.node.run_id(),
           .on_loopback = options_.on_loopback};
 }
 
-// Each note repeats a question that is open, because notes may be lost.
-void Sentinel::greet(uint64_t member) {
+// Each message repeats an unanswered probe, because messages may be lost.
+void Sentinel::send_hello(uint64_t member) {
   if (member == host_.cluster.self_id()) return;
-  SentinelNote note = own_note();
-  if (member == leader_ && answered_ < asked_) note.question = asked_;
-  peers_.send(member, note.encode());
+  SentinelMessage message = own_message();
+  if (member == leader_ && last_probe_answered_ < last_probe_sent_) message.probe = last_probe_sent_;
+  peers_.send(member, message.encode());
 }
 
-void Sentinel::greet_all() {
-  for (const Member& member : host_.cluster.members()) greet(member.id);
+void Sentinel::broadcast_hello() {
+  for (const Member& member : host_.cluster.members()) send_hello(member.id);
 }
 
-bool Sentinel::hear(uint64_t from, std::string_view bytes) {
-  const std::optional<SentinelNote> note = SentinelNote::decode(bytes);
-  if (!note) return false;
+bool Sentinel::on_side_message(uint64_t from, std::string_view bytes) {
+  const std::optional<SentinelMessage> message = SentinelMessage::decode(bytes);
+  if (!message) return false;
   const Member* member = find_member(from);
   if (member == nullptr) return true;
-  learn(*member, *note);
-  if (note->answer > answered_ && note->answer <= asked_) {
-    answered_ = note->answer;
+  update_peer(*member, *message);
+  if (message->answer > last_probe_answered_ && message->answer <= last_probe_sent_) {
+    last_probe_answered_ = message->answer;
     wake_clients();
   }
   if (!leads() || stopping_) return true;
-  if (note->transfer_term == term_) host_.cluster.transfer_leadership(0);
-  if (note->question != 0) {
-    SentinelNote answer = own_note();
-    answer.answer = note->question;
+  if (message->transfer_term == term_) host_.cluster.transfer_leadership(0);
+  if (message->probe != 0) {
+    SentinelMessage answer = own_message();
+    answer.answer = message->probe;
     peers_.send(from, answer.encode());
   }
   return true;
 }
 
-void Sentinel::learn(const Member& member, const SentinelNote& note) {
+void Sentinel::update_peer(const Member& member, const SentinelMessage& message) {
   // This node's clients would reach their own machine there.
-  if (note.on_loopback && !names_loopback(member.client_host)) return;
+  if (message.on_loopback && !names_loopback(member.client_host)) return;
   const auto [place, is_new] = others_.try_emplace(member.id, SentinelNode{});
   SentinelNode& node = place->second;
   node = {.id = member.id,
-          .single = with_host(note.single, member.client_host),
-          .sentinel = with_host(note.sentinel, member.client_host),
-          .run_id = note.run_id,
+          .standalone = with_host(message.standalone, member.client_host),
+          .sentinel = with_host(message.sentinel, member.client_host),
+          .run_id = message.run_id,
           .down = node.down};
   if (is_new || node.down) update();
   if (!is_new) return;
@@ -115,12 +115,13 @@ const SentinelNode* Sentinel::remote_leader() const {
   return !has_leader_ || found == others_.end() || found->second.down ? nullptr : &found->second;
 }
 
-// A long command delays the leader's notes. If it were gone, Raft would have noticed that by now.
+// A long command delays the leader's side messages. If it were gone, Raft would have noticed that
+// by now.
 bool Sentinel::leader_is_busy() const {
   return remote_leader() != nullptr && remote_leader()->silent_ms >= options_.down_after_ms;
 }
 
-// Looks at the links, and tells clients what has changed.
+// Checks the peer links, and notifies clients of changes.
 void Sentinel::update() {
   const std::vector<uint64_t> connected = peers_.connected();
   const auto is_connected = [&](uint64_t id) { return std::ranges::count(connected, id) != 0; };
@@ -139,17 +140,17 @@ void Sentinel::update() {
 
 // --- clients -------------------------------------------------------------------------------------
 
-bool Sentinel::confirm_master(SessionOwner& client, uint64_t& question) {
-  if (question == 0) update();
+bool Sentinel::confirm_master(SessionOwner& client, uint64_t& probe) {
+  if (probe == 0) update();
   if (remote_leader() == nullptr) {
     named_itself_ |= !leads();
-  } else if (!leader_is_busy() && (question == 0 || question > answered_)) {
-    if (question == 0) question = asked_ + 1;
-    must_ask_ |= question > asked_;
+  } else if (!leader_is_busy() && (probe == 0 || probe > last_probe_answered_)) {
+    if (probe == 0) probe = last_probe_sent_ + 1;
+    must_probe_ |= probe > last_probe_sent_;
     waiting_.insert(&client);
     return false;
   }
-  question = 0;
+  probe = 0;
   return true;
 }
 
@@ -159,9 +160,9 @@ void Sentinel::wake_clients() {
 
 SentinelNode Sentinel::own_node(std::string_view local_host) const {
   const Member* self = find_member(host_.cluster.self_id());
-  if (self != nullptr && !names_no_host(self->client_host)) local_host = self->client_host;
+  if (self != nullptr && !is_wildcard_host(self->client_host)) local_host = self->client_host;
   return {.id = host_.cluster.self_id(),
-          .single = with_host(options_.single, local_host),
+          .standalone = with_host(options_.standalone, local_host),
           .sentinel = with_host(options_.sentinel, local_host),
           .run_id = host_.node.run_id(),
           .down = stopping_ || leaderless_ms_ >= options_.down_after_ms};
@@ -198,9 +199,9 @@ std::string_view Sentinel::fail_over() {
     return "ERR the leader has no Sentinel port (--sentinel_listen); use raftkv-cli transfer";
   }
   if (remote_leader() == nullptr) return kInProgress;
-  SentinelNote note = own_note();
-  note.transfer_term = term_;
-  peers_.send(leader_, note.encode());
+  SentinelMessage message = own_message();
+  message.transfer_term = term_;
+  peers_.send(leader_, message.encode());
   return "";
 }
 
@@ -209,9 +210,9 @@ std::string_view Sentinel::fail_over() {
 // Clients that were sent to this node's own port move to the leader, too, even if it is the same.
 void Sentinel::announce_master() {
   const SentinelNode own = own_node({});
-  const Endpoint master = leads() ? own.single : remote_leader()->single;
-  Endpoint before = std::exchange(announced_, master).value_or(own.single);
-  if (std::exchange(named_itself_, false) && before == master) before = own.single;
+  const Endpoint master = leads() ? own.standalone : remote_leader()->standalone;
+  Endpoint before = std::exchange(announced_, master).value_or(own.standalone);
+  if (std::exchange(named_itself_, false) && before == master) before = own.standalone;
   if (before == master) return;
   publish("+switch-master", fmt::format("{} {} {} {} {}", options_.name, before.host, before.port,
                                         master.host, master.port));
@@ -233,16 +234,16 @@ void Sentinel::publish(std::string_view channel, std::string message) {
 
 // An instance, as Sentinel's events name it.
 std::string Sentinel::describe(bool as_sentinel, const SentinelNode& node) const {
-  const Endpoint master = announced_.value_or(own_node({}).single);
+  const Endpoint master = announced_.value_or(own_node({}).standalone);
   const std::string of_master = fmt::format("{} {} {}", options_.name, master.host, master.port);
   if (as_sentinel) {
     return fmt::format("sentinel {} {} {} @ {}",
                        cluster_node_name(host_.cluster.cluster_id(), node.id), node.sentinel.host,
                        node.sentinel.port, of_master);
   }
-  if (node.single == master) return "master " + of_master;
-  return fmt::format("slave {} {} {} @ {}", node.single.to_string(), node.single.host,
-                     node.single.port, of_master);
+  if (node.standalone == master) return "master " + of_master;
+  return fmt::format("slave {} {} {} @ {}", node.standalone.to_string(), node.standalone.host,
+                     node.standalone.port, of_master);
 }
 
 }  // namespace raftkv::server

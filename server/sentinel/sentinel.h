@@ -1,11 +1,12 @@
-// The cluster as a Redis Sentinel would show it (--sentinel_listen): the leader's single port is
-// the master, those of the other members are its replicas, and each member is a Sentinel. Raft
+// The cluster as a Redis Sentinel would show it (--sentinel_listen): the leader's standalone port
+// is the master, those of the other members are its replicas, and each member is a Sentinel. Raft
 // elects the leader, so this class decides nothing.
 //
-// Some client libraries dial an address for ever once they have got it. So a follower names the
-// leader only if the leader has answered a note that was sent after the client had asked. While no
-// leader can be reached, a node names its own single port, where connections wait for the next one.
-// If that lasts, the master counts as down, and clients ask another Sentinel. Loop thread only.
+// Some client libraries redial an address forever once they have got it. So a follower names the
+// leader only if the leader has answered a probe that was sent after the client had asked. While no
+// leader can be reached, a node names its own standalone port, where connections wait for the next
+// one. If that lasts, the master counts as down, and clients ask another Sentinel. Loop thread
+// only.
 #pragma once
 
 #include <cstdint>
@@ -19,7 +20,7 @@
 
 #include "server/command/pubsub/subscriptions.h"
 #include "server/command/table/host.h"
-#include "server/sentinel/sentinel_note.h"
+#include "server/sentinel/sentinel_message.h"
 #include "server/sentinel/sentinel_options.h"
 #include "server/session/request_sink.h"
 
@@ -28,7 +29,7 @@ namespace raftkv::server {
 // A member that has a Sentinel port.
 struct SentinelNode {
   uint64_t id = 0;
-  Endpoint single;
+  Endpoint standalone;
   Endpoint sentinel;
   std::string run_id;
   bool down = false;
@@ -48,32 +49,32 @@ struct SentinelView {
 class Sentinel {
  public:
   struct Peers {
-    std::function<void(uint64_t to, std::string note)> send;
+    std::function<void(uint64_t to, std::string message)> send;
     std::function<std::vector<uint64_t>()> connected;  // the members to which there is a link
   };
 
   // `host` must outlive it.
   Sentinel(Host& host, SentinelOptions options, Peers peers);
 
-  // Call this regularly. Time in which this node stands still must not count in `interval_ms`,
-  // because it hears nobody then.
+  // Call this regularly. `interval_ms` must exclude stalls of this node, during which it receives
+  // nothing.
   void tick(uint64_t interval_ms);
   // Call this in each turn, before messages to peers and replies are sent. `leader` 0: none known.
   void follow(uint64_t leader, uint64_t term);
   // True if follow() has work to do at once.
-  bool has_pending_work() const { return must_ask_; }
-  // False if the note is not for this class.
-  bool hear(uint64_t from, std::string_view bytes);
-  // The process is about to end: from now on it does not name itself as the master.
+  bool has_pending_work() const { return must_probe_; }
+  // Handles a side message from `from`. False if it is not a SentinelMessage.
+  bool on_side_message(uint64_t from, std::string_view bytes);
+  // The process is shutting down: from now on it does not name itself as the master.
   void stop();
 
-  // Whether a client may be told the master now. If not, `client` gets may_resume() and must call
-  // again with the same `question`, which is 0 at first.
-  bool confirm_master(SessionOwner& client, uint64_t& question);
+  // True if `client` may be given the master's address now. If not, `client` gets may_resume() and
+  // must call again with the same `probe`, which is 0 at first.
+  bool confirm_master(SessionOwner& client, uint64_t& probe);
   void forget(SessionOwner& client) { waiting_.erase(&client); }
   // `local_host`: where the client has connected, in case that this node knows no host of its own.
   SentinelView view(std::string_view local_host = {}) const;
-  // Asks the leader to hand over, and does not wait for that. Returns the error, or an empty text.
+  // Requests a leadership transfer without waiting for it. Returns the error, or an empty text.
   std::string_view fail_over();
 
   const SentinelOptions& options() const { return options_; }
@@ -87,10 +88,10 @@ class Sentinel {
   bool leader_is_busy() const;
   const Member* find_member(uint64_t id) const;
   SentinelNode own_node(std::string_view local_host) const;
-  SentinelNote own_note() const;
-  void greet(uint64_t member);
-  void greet_all();
-  void learn(const Member& member, const SentinelNote& note);
+  SentinelMessage own_message() const;
+  void send_hello(uint64_t member);
+  void broadcast_hello();
+  void update_peer(const Member& member, const SentinelMessage& message);
   void update();
   void wake_clients();
   void announce_master();
@@ -113,10 +114,10 @@ class Sentinel {
   std::optional<Endpoint> announced_;  // the master, as subscribers know it
   bool named_itself_ = false;          // since then, to a client, instead of the leader
 
-  // One question to the leader serves all clients that have asked before it was sent.
-  uint64_t asked_ = 0;
-  uint64_t answered_ = 0;
-  bool must_ask_ = false;
+  // One probe of the leader serves all clients that have asked before it was sent.
+  uint64_t last_probe_sent_ = 0;
+  uint64_t last_probe_answered_ = 0;
+  bool must_probe_ = false;
   std::unordered_set<SessionOwner*> waiting_;
 };
 

@@ -13,7 +13,7 @@ struct SentinelCommand {
   enum class Needs : uint8_t {
     kNothing,
     kMaster,    // its reply names the master: Sentinel::confirm_master() comes first
-    kPassword,  // it hands leadership over, so it always needs a user that may do that
+    kPassword,  // it transfers leadership, so it always needs a user that may do that
   };
 
   const CommandSpec* spec = nullptr;

@@ -11,9 +11,9 @@ namespace raftkv::server {
 struct SentinelOptions {
   std::string name;  // of the master
   // Where clients reach this node's ports.
-  Endpoint single;
+  Endpoint standalone;
   Endpoint sentinel;
-  bool on_loopback = false;        // `single` is a loopback address, and not an announced one
+  bool on_loopback = false;        // `standalone` is a loopback address, and not an announced one
   bool requires_password = false;  // also for commands that change nothing
   uint64_t down_after_ms = 0;      // of silence, or without a leader
 };

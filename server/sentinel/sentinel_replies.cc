@@ -75,7 +75,7 @@ Fields fields_of(const Sentinel& sentinel, const SentinelNode& node, const Insta
 // client that demands a number of them would not trust this one.
 Fields master_fields(const Sentinel& sentinel, const SentinelView& view) {
   const SentinelNode& node = view.master;
-  return fields_of(sentinel, node, {sentinel.options().name, "master", node.single, node.run_id},
+  return fields_of(sentinel, node, {sentinel.options().name, "master", node.standalone, node.run_id},
                    {{"info-refresh", text_of(node.silent_ms)},
                     {"role-reported", "master"},
                     {"role-reported-time", "0"},
@@ -117,7 +117,7 @@ void write_sentinel(const Sentinel& sentinel, const LocalContext& context, InfoT
   text.field("sentinel_simulate_failure_flags", 0);
   text.field("master0", fmt::format("name={},status={},address={}:{},slaves={},sentinels={}",
                                     sentinel.options().name, view.master.down ? "sdown" : "ok",
-                                    view.master.single.host, view.master.single.port,
+                                    view.master.standalone.host, view.master.standalone.port,
                                     view.replicas.size(), view.members));
 }
 
@@ -140,24 +140,24 @@ void master_address(Sentinel& sentinel, LocalContext& context) {
   const SentinelNode master = view_for(sentinel, context).master;
   if (master.down) return context.reply.error(kCutOff);
   context.reply.array(2);
-  context.reply.bulk(master.single.host);
-  context.reply.bulk_integer(master.single.port);
+  context.reply.bulk(master.standalone.host);
+  context.reply.bulk_integer(master.standalone.port);
 }
 
-// A replica passes all commands on to the leader, so it never lags.
+// A replica proxies all commands to the leader, so it never lags.
 void replicas(Sentinel& sentinel, LocalContext& context) {
   const auto view = named_view(sentinel, context);
   if (!view) return;
   context.reply.array(view->replicas.size());
   for (const SentinelNode& node : view->replicas) {
-    const Instance instance{node.single.to_string(), "slave", node.single, node.run_id};
+    const Instance instance{node.standalone.to_string(), "slave", node.standalone, node.run_id};
     const Fields more = {{"info-refresh", text_of(node.silent_ms)},
                          {"role-reported", "slave"},
                          {"role-reported-time", "0"},
                          {"master-link-down-time", "0"},
                          {"master-link-status", node.down || !view->has_leader ? "err" : "ok"},
-                         {"master-host", view->master.single.host},
-                         {"master-port", text_of(view->master.single.port)},
+                         {"master-host", view->master.standalone.host},
+                         {"master-port", text_of(view->master.standalone.port)},
                          {"slave-priority", "100"},
                          {"slave-repl-offset", text_of(context.host.dataset.applied_index())},
                          {"replica-announced", "1"}};
@@ -193,7 +193,7 @@ void check_quorum(Sentinel& sentinel, LocalContext& context) {
 }
 
 void failover(Sentinel& sentinel, LocalContext& context) {
-  // Valkey's option asks for a hand-over without a loss, and there is no other kind here.
+  // Valkey's option asks for a lossless failover, and there is no other kind here.
   const Args options = context.args.subspan(3);
   if (options.size() > 1 || (options.size() == 1 && !same_word(options[0], "coordinated"))) {
     return context.reply.error("ERR wrong number of arguments for 'sentinel|failover' command");

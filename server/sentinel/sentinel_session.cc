@@ -9,7 +9,7 @@
 namespace raftkv::server {
 namespace {
 
-// Events are short and rare, so a client with so many unread bytes does not read at all.
+// Events are short and rare, so a client over this limit is not reading at all.
 constexpr size_t kUnreadEventBytesMax = size_t{1} << 20;
 
 }  // namespace
@@ -31,7 +31,7 @@ SentinelSession* SentinelSession::open(Sentinel& sentinel, Host& host, SessionOw
 void SentinelSession::close() {
   sentinel_.subscriptions().remove_all(*this);
   sentinel_.forget(owner_);
-  host_.services.tracking().leave(
+  host_.services.tracking().on_disconnect(
       state_.id);  // another client may have redirected its messages here
   delete this;
 }
@@ -51,7 +51,7 @@ std::string SentinelSession::refusal(const SentinelCommand& command) const {
       return acl::denial_error(denial, state_.login.user);
     }
   }
-  if (!(flags & kWhileListening) && is_only_listening(state_)) {
+  if (!(flags & kAllowSubscribed) && is_only_listening(state_)) {
     return only_listening_error(command.full_name);
   }
   return {};
@@ -67,7 +67,7 @@ Execution SentinelSession::execute(Args args) {
   }
   const SentinelCommand& command = **found;
   if (command.needs == SentinelCommand::Needs::kMaster &&
-      !sentinel_.confirm_master(owner_, question_)) {
+      !sentinel_.confirm_master(owner_, probe_)) {
     return Execution::kWait;
   }
   ++state_.commands;

@@ -25,7 +25,7 @@ class SentinelSession final : public RequestSink, public Listener {
   bool awaits_messages() const override { return subscribed_to_any(); }
 
   // Listener
-  resp::Protocol listens_in() const override { return state_.protocol; }
+  resp::Protocol push_protocol() const override { return state_.protocol; }
   void push(std::string_view bytes) override;
   void disconnect() override;
 
@@ -39,7 +39,7 @@ class SentinelSession final : public RequestSink, public Listener {
   Sentinel& sentinel_;
   Host& host_;
   SessionOwner& owner_;
-  uint64_t question_ = 0;  // of Sentinel::confirm_master()
+  uint64_t probe_ = 0;  // of Sentinel::confirm_master()
 };
 
 }  // namespace raftkv::server

@@ -31,14 +31,14 @@ constexpr std::string_view kUnknownTransfer =
 // member must take the lowest free one, so that ids never run out.
 constexpr raft::NodeId kChosenIdMax = 1'000'000'000'000'000'000;
 
-std::unexpected<std::string> wrong(std::string text) {
+std::unexpected<std::string> admin_error(std::string text) {
   return std::unexpected(std::move(text));
 }
 
 std::expected<uint64_t, std::string> parse_id(std::string_view text) {
   uint64_t id = 0;
   if (!parse_number(text, id) || id == 0) {
-    return wrong(fmt::format("ERR '{}' is not a node id; give a number from 1 on", text));
+    return admin_error(fmt::format("ERR '{}' is not a node id; give a number from 1 on", text));
   }
   return id;
 }
@@ -79,7 +79,7 @@ std::string change_error(Replica& replica, const raft::MemberChange& change,
   return fmt::format("ERR {}", raft::change_error_text(error));
 }
 
-std::vector<raft::NodeId> silent_ones(const Replica& replica,
+std::vector<raft::NodeId> unresponsive_voters(const Replica& replica,
                                       const std::vector<raft::NodeId>& voters) {
   const raft::Status status = replica.node().status();
   std::vector<raft::NodeId> silent;
@@ -91,10 +91,9 @@ std::vector<raft::NodeId> silent_ones(const Replica& replica,
   return silent;
 }
 
-// Says why no majority of the future voters would answer, so that writes would stop. Empty if a
-// majority answers.
+// Returns an error if no quorum of the future voters is reachable, or else an empty string.
 std::string unreachable_majority(const Replica& replica, const std::vector<raft::NodeId>& voters) {
-  const std::vector<raft::NodeId> silent = silent_ones(replica, voters);
+  const std::vector<raft::NodeId> silent = unresponsive_voters(replica, voters);
   if (voters.size() - silent.size() > voters.size() / 2) return "";
   return fmt::format(
       "the voters would be {}, of whom {} must answer, but nothing is heard from {}: start them "
@@ -102,12 +101,12 @@ std::string unreachable_majority(const Replica& replica, const std::vector<raft:
       fmt::join(voters, ", "), voters.size() / 2 + 1, fmt::join(silent, ", "));
 }
 
-// Says why writes would stop while the voter `id` moves to another address. Empty if a majority
+// Returns why writes would stop while the voter `id` moves to another address. Empty if a quorum
 // answers without it, or if there is no other voter.
-std::string needed_meanwhile(const Replica& replica, raft::NodeId id) {
+std::string quorum_needs(const Replica& replica, raft::NodeId id) {
   const std::vector<raft::NodeId>& voters = replica.node().membership().membership.voters;
   if (voters.size() == 1 || !std::ranges::binary_search(voters, id)) return "";
-  std::vector<raft::NodeId> silent = silent_ones(replica, voters);
+  std::vector<raft::NodeId> silent = unresponsive_voters(replica, voters);
   std::erase(silent, id);
   if (voters.size() - silent.size() - 1 > voters.size() / 2) return "";
   return fmt::format(
@@ -118,34 +117,35 @@ std::string needed_meanwhile(const Replica& replica, raft::NodeId id) {
                      : fmt::format("nothing is heard from {}", fmt::join(silent, ", ")));
 }
 
-// If the leader itself is to be changed, it hands over first, and the next leader makes the change.
-// So no command is left with an unknown outcome, and no client is redirected to an address where
-// nobody listens yet. Null if `id` is another node, or if no other node can take over.
-std::unique_ptr<AdminWait> hand_over_first(Replica& replica, raft::NodeId id) {
+// If the leader itself is to be changed, it transfers leadership first, and the next leader makes
+// the change. So no command is left with an unknown outcome, and no client is redirected to an
+// address where nobody listens yet. Null if `id` is another node, or if no other node can take
+// over.
+std::unique_ptr<AdminWait> transfer_first(Replica& replica, raft::NodeId id) {
   if (id != replica.options().raft.id || !replica.leadership().transfer(0)) return nullptr;
   return std::make_unique<AdminWait>(replica, raft::NodeId{0}, true);
 }
 
 BegunAdmin change_members(Replica& replica, raft::MemberChange change) {
   const auto index = replica.leadership().change_members(change);
-  if (!index) return wrong(change_error(replica, change, index.error()));
+  if (!index) return admin_error(change_error(replica, change, index.error()));
   return std::make_unique<AdminWait>(replica, std::move(change), *index);
 }
 
 BegunAdmin propose_barrier(Replica& replica, const InternalEntry& entry) {
-  if (replica.leadership().transferring()) return wrong(std::string(kTransferring));
+  if (replica.leadership().transferring()) return admin_error(std::string(kTransferring));
   const raft::Index index = replica.executor().propose_barrier(entry);
-  if (index == 0) return wrong("TRYAGAIN the log has no room for another entry now");
+  if (index == 0) return admin_error("TRYAGAIN the log has no room for another entry now");
   return std::make_unique<AdminWait>(replica, AdminWait::Barrier{index});
 }
 
 std::expected<Member, std::string> parse_member(Args args) {
   const auto id = parse_id(args[2]);
-  if (!id) return wrong(id.error());
+  if (!id) return admin_error(id.error());
   const auto client = parse_endpoint(args[3]);
-  if (!client) return wrong("ERR client address: " + client.error());
+  if (!client) return admin_error("ERR client address: " + client.error());
   const auto peer = parse_endpoint(args[4]);
-  if (!peer) return wrong("ERR peer address: " + peer.error());
+  if (!peer) return admin_error("ERR peer address: " + peer.error());
   return Member{*id, client->host, client->port, peer->host, peer->port};
 }
 
@@ -154,38 +154,38 @@ std::expected<Member, std::string> parse_member(Args args) {
 // ADD id client_host:port peer_host:port [NOPROMOTE]
 BegunAdmin begin_add(Replica& replica, Args args) {
   auto member = parse_member(args);
-  if (!member) return wrong(member.error());
+  if (!member) return admin_error(member.error());
   if (args.size() > 6 || (args.size() == 6 && !same_word(args[5], "nopromote"))) {
-    return wrong(kSyntaxError);
+    return admin_error(kSyntaxError);
   }
-  if (const std::string why = replica.consensus().ports().refusal_of_peers(); !why.empty()) {
-    return wrong("ERR " + why);
+  if (const std::string why = replica.consensus().ports().why_peers_impossible(); !why.empty()) {
+    return admin_error("ERR " + why);
   }
   member->role = MemberRole::kLearner;
   member->promote = args.size() == 5;
   member->mark = new_mark(replica.node().term(), replica.node().last_index());
   if (const Member* known = replica.members().find(member->id)) {
-    return wrong(fmt::format("ERR {} is a member already; a new node needs an id of its own",
+    return admin_error(fmt::format("ERR {} is a member already; a new node needs an id of its own",
                              describe(*known)));
   }
   const raft::Membership& membership = replica.node().membership().membership;
   const UsedIds used(membership);
   const raft::NodeId free_id = used.first_free(membership);
   if (used.contains(member->id)) {
-    return wrong(
+    return admin_error(
         fmt::format("ERR the id {} can't be used again; start the new node with an empty data "
                     "directory and a new id, such as {}",
                     member->id, free_id));
   }
   if (member->id > std::max(kChosenIdMax, free_id)) {
-    return wrong(
+    return admin_error(
         fmt::format("ERR the id {} is too high; start the new node with an empty data "
                     "directory and a lower id, such as {}",
                     member->id, free_id));
   }
   if (const std::string conflict = address_conflict(replica.members().all(), *member);
       !conflict.empty()) {
-    return wrong("ERR " + conflict);
+    return admin_error("ERR " + conflict);
   }
   return change_members(replica, {.kind = raft::MemberChange::Kind::kAddLearner,
                                   .id = member->id,
@@ -195,14 +195,14 @@ BegunAdmin begin_add(Replica& replica, Args args) {
 // UPDATE id client_host:port peer_host:port [FORCE]
 BegunAdmin begin_update(Replica& replica, Args args) {
   const auto member = parse_member(args);
-  if (!member) return wrong(member.error());
+  if (!member) return admin_error(member.error());
   const bool force = args.size() == 6 && same_word(args[5], "force");
-  if (args.size() > (force ? 6U : 5U)) return wrong(kSyntaxError);
+  if (args.size() > (force ? 6U : 5U)) return admin_error(kSyntaxError);
   const Member* known = replica.members().find(member->id);
-  if (known == nullptr) return wrong(not_a_member(member->id));
+  if (known == nullptr) return admin_error(not_a_member(member->id));
   if (const std::string conflict = address_conflict(replica.members().all(), *member);
       !conflict.empty()) {
-    return wrong("ERR " + conflict);
+    return admin_error("ERR " + conflict);
   }
   Member moved = *known;
   moved.client_host = member->client_host;
@@ -211,11 +211,11 @@ BegunAdmin begin_update(Replica& replica, Args args) {
   moved.peer_port = member->peer_port;
   if (moved == *known) return nullptr;
   if (!force) {
-    if (const std::string why = needed_meanwhile(replica, moved.id); !why.empty()) {
-      return wrong("ERR " + why);
+    if (const std::string why = quorum_needs(replica, moved.id); !why.empty()) {
+      return admin_error("ERR " + why);
     }
   }
-  if (auto handing_over = hand_over_first(replica, moved.id)) return handing_over;
+  if (auto wait = transfer_first(replica, moved.id)) return wait;
   return change_members(replica, {.kind = raft::MemberChange::Kind::kUpdateContext,
                                   .id = moved.id,
                                   .context = encode_member_context(moved)});
@@ -224,14 +224,14 @@ BegunAdmin begin_update(Replica& replica, Args args) {
 // REMOVE id [FORCE], PROMOTE id [FORCE]
 static BegunAdmin change_voters(Replica& replica, raft::MemberChange::Kind kind, Args args) {
   const auto id = parse_id(args[2]);
-  if (!id) return wrong(id.error());
+  if (!id) return admin_error(id.error());
   const bool force = args.size() == 4 && same_word(args[3], "force");
-  if (args.size() > (force ? 4U : 3U)) return wrong(kSyntaxError);
+  if (args.size() > (force ? 4U : 3U)) return admin_error(kSyntaxError);
   const Member* member = replica.members().find(*id);
-  if (member == nullptr) return wrong(not_a_member(*id));
+  if (member == nullptr) return admin_error(not_a_member(*id));
   const bool promote = kind == raft::MemberChange::Kind::kPromote;
   if (promote && member->role != MemberRole::kLearner) {
-    return wrong(fmt::format("ERR {} is a voter already", describe(*member)));
+    return admin_error(fmt::format("ERR {} is a voter already", describe(*member)));
   }
   std::vector<raft::NodeId> voters = replica.node().membership().membership.voters;
   if (promote) {
@@ -242,18 +242,18 @@ static BegunAdmin change_voters(Replica& replica, raft::MemberChange::Kind kind,
   }
   if (!force && !voters.empty()) {
     if (const std::string why = unreachable_majority(replica, voters); !why.empty()) {
-      return wrong(
+      return admin_error(
           fmt::format("ERR with node {} {} {}", *id, promote ? "promoted" : "removed", why));
     }
   }
   if (promote && !force && !replica.may_vote(*id)) {
-    return wrong(
+    return admin_error(
         fmt::format("TRYAGAIN node {} has not said lately that it supports cluster version {}; "
                     "start it with a release that does",
                     *id, replica.state().cluster_version()));
   }
   if (!promote) {
-    if (auto handing_over = hand_over_first(replica, *id)) return handing_over;
+    if (auto wait = transfer_first(replica, *id)) return wait;
   }
   return change_members(replica, {.kind = kind, .id = *id});
 }
@@ -267,23 +267,23 @@ BegunAdmin begin_promote(Replica& replica, Args args) {
 
 // TRANSFER [id]
 BegunAdmin begin_transfer(Replica& replica, Args args) {
-  if (args.size() > 2) return wrong(kSyntaxError);
+  if (args.size() > 2) return admin_error(kSyntaxError);
   uint64_t target = 0;
   if (args.size() == 2) {
     const auto id = parse_id(args[1]);
-    if (!id) return wrong(id.error());
+    if (!id) return admin_error(id.error());
     target = *id;
     if (target == replica.options().raft.id) return nullptr;
     const Member* member = replica.members().find(target);
-    if (member == nullptr) return wrong(not_a_member(target));
+    if (member == nullptr) return admin_error(not_a_member(target));
     if (member->role != MemberRole::kVoter) {
-      return wrong(fmt::format("ERR {} can't lead: it does not vote", describe(*member)));
+      return admin_error(fmt::format("ERR {} can't lead: it does not vote", describe(*member)));
     }
   }
   if (replica.leadership().transferring() && !replica.leadership().transfer(target))
-    return wrong(std::string(kTransferring));
+    return admin_error(std::string(kTransferring));
   if (!replica.leadership().transfer(target)) {
-    return wrong(target == 0
+    return admin_error(target == 0
                      ? "ERR there is no other voter that answers"
                      : fmt::format("ERR nothing is heard from node {}; start it first", target));
   }
@@ -292,16 +292,16 @@ BegunAdmin begin_transfer(Replica& replica, Args args) {
 
 BegunAdmin begin_clock_reset(Replica& replica, Args args) {
   if (args.size() > 2 || (args.size() == 2 && !same_word(args[1], "CONFIRM")))
-    return wrong("ERR syntax error; RAFT.RESETCLOCK takes only CONFIRM");
+    return admin_error("ERR syntax error; RAFT.RESETCLOCK takes only CONFIRM");
   const std::optional<ClockReset> reset = replica.clock_sync().reset();
   if (!reset) {
-    return wrong(
+    return admin_error(
         "ERR no quorum of the voters' wall clocks agrees with the leader's; set the clocks first "
         "(timedatectl), and try again a second later");
   }
   if (args.size() == 1) {
     const double ahead_s = static_cast<double>(replica.clock_sync().skew_us()) / 1e6;
-    return wrong(
+    return admin_error(
         fmt::format("ERR nothing was changed: this would set the cluster's time {} by {:.1f} s, "
                     "and keep the remaining TTLs; send RAFT.RESETCLOCK CONFIRM to do so",
                     ahead_s > 0 ? "back" : "forward", std::abs(ahead_s)));
@@ -311,9 +311,9 @@ BegunAdmin begin_clock_reset(Replica& replica, Args args) {
 
 // The entry is a barrier, so each write runs under one version, on the leader and in a replay.
 BegunAdmin begin_upgrade(Replica& replica, Args) {
-  if (!replica.executor().is_current()) return wrong("TRYAGAIN this leader has just begun");
+  if (!replica.executor().is_current()) return admin_error("TRYAGAIN this leader has just begun");
   const auto version = replica.versions().common();
-  if (!version) return wrong(version.error());
+  if (!version) return admin_error(version.error());
   if (*version <= replica.state().cluster_version()) return nullptr;
   return propose_barrier(replica, Upgrade{.version = *version});
 }
@@ -324,21 +324,21 @@ AdminWait::AdminWait(const Replica& replica, Barrier barrier)
 AdminWait::AdminWait(const Replica& replica, raft::MemberChange change, raft::Index index)
     : change_(std::move(change)), index_(index), term_(replica.consensus().leading_term()) {}
 
-AdminWait::AdminWait(const Replica& replica, raft::NodeId target, bool then_there)
-    : target_(target), then_there_(then_there), term_(replica.consensus().leading_term()) {}
+AdminWait::AdminWait(const Replica& replica, raft::NodeId target, bool then_redirect)
+    : target_(target), then_redirect_(then_redirect), term_(replica.consensus().leading_term()) {}
 
 bool AdminWait::over(Replica& replica) {
   if (over_) return true;
-  auto judged = change_       ? judge_change(replica)
-                : index_ != 0 ? judge_barrier(replica)
-                              : judge_transfer(replica);
-  if (!judged) return false;
+  auto result = change_       ? change_outcome(replica)
+                : index_ != 0 ? barrier_outcome(replica)
+                              : transfer_outcome(replica);
+  if (!result) return false;
   over_ = true;
-  outcome_ = std::move(*judged);
+  outcome_ = std::move(*result);
   return true;
 }
 
-bool AdminWait::waited_long_enough(const Replica& replica) {
+bool AdminWait::outcome_timed_out(const Replica& replica) {
   const uint64_t now = replica.monotonic_us();
   if (lost_until_us_ == 0) lost_until_us_ = now + 2 * replica.options().raft.election_timeout_us;
   return now >= lost_until_us_;
@@ -346,7 +346,7 @@ bool AdminWait::waited_long_enough(const Replica& replica) {
 
 // The change is complete when it is committed, whichever node leads by then. For example, a leader
 // that removes itself does not lead any more when its removal is committed.
-std::optional<std::string> AdminWait::judge_change(Replica& replica) {
+std::optional<std::string> AdminWait::change_outcome(Replica& replica) {
   using Kind = raft::MemberChange::Kind;
   const CoreHandle& node = replica.node();
   const raft::MembershipAt& at = node.membership();
@@ -373,11 +373,11 @@ std::optional<std::string> AdminWait::judge_change(Replica& replica) {
   // A later leader has replaced the entry. But until the new entry is committed, a third leader may
   // still have the old one, and commit that.
   if (at.index < index_ && node.commit_index() >= index_) return replica.leadership().redirect(0);
-  if (!waited_long_enough(replica)) return std::nullopt;
+  if (!outcome_timed_out(replica)) return std::nullopt;
   return std::string(kUnknownChange);
 }
 
-std::optional<std::string> AdminWait::judge_barrier(const Replica& replica) const {
+std::optional<std::string> AdminWait::barrier_outcome(const Replica& replica) const {
   if (replica.consensus().leading_term() != term_)
     return "UNKNOWN leadership was lost before the change was committed; it is safe to send the "
            "command again";
@@ -385,7 +385,7 @@ std::optional<std::string> AdminWait::judge_barrier(const Replica& replica) cons
   return "";
 }
 
-std::optional<std::string> AdminWait::judge_transfer(Replica& replica) {
+std::optional<std::string> AdminWait::transfer_outcome(Replica& replica) {
   const CoreHandle& node = replica.node();
   if (node.is_leader() && node.term() == term_) {
     if (replica.leadership().transferring()) return std::nullopt;
@@ -394,10 +394,10 @@ std::optional<std::string> AdminWait::judge_transfer(Replica& replica) {
   }
   const raft::NodeId leader = node.leader();
   if (leader == 0) {
-    if (!waited_long_enough(replica)) return std::nullopt;
+    if (!outcome_timed_out(replica)) return std::nullopt;
     return std::string(kUnknownTransfer);
   }
-  if (then_there_) return replica.leadership().redirect(0);
+  if (then_redirect_) return replica.leadership().redirect(0);
   if (target_ == 0 || leader == target_) return "";
   return fmt::format("ERR node {} leads now, not node {}", leader, target_);
 }

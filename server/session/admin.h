@@ -21,9 +21,9 @@ class AdminWait final : public PendingOperation {
  public:
   // Waits for a change of members whose first entry is at `index`.
   AdminWait(const Replica& replica, raft::MemberChange change, raft::Index index);
-  // Waits for a transfer to `target`, or to any node if that is 0. `then_there`: the client is then
+  // Waits for a transfer to `target`, or to any node if that is 0. `then_redirect`: the client is
   // redirected to the new leader, and must send its command again.
-  AdminWait(const Replica& replica, raft::NodeId target, bool then_there = false);
+  AdminWait(const Replica& replica, raft::NodeId target, bool then_redirect = false);
   // Waits until the entry at `index` is applied.
   struct Barrier {
     raft::Index index = 0;
@@ -37,23 +37,23 @@ class AdminWait final : public PendingOperation {
   }
 
  private:
-  std::optional<std::string> judge_change(Replica& replica);
-  std::optional<std::string> judge_transfer(Replica& replica);
-  std::optional<std::string> judge_barrier(const Replica& replica) const;
-  // Whether leadership was lost so long ago that this node will hardly learn the outcome any more.
-  bool waited_long_enough(const Replica& replica);
+  std::optional<std::string> change_outcome(Replica& replica);
+  std::optional<std::string> transfer_outcome(Replica& replica);
+  std::optional<std::string> barrier_outcome(const Replica& replica) const;
+  // True if leadership was lost so long ago that this node is unlikely to learn the outcome.
+  bool outcome_timed_out(const Replica& replica);
 
   std::optional<raft::MemberChange> change_;  // nothing: a transfer, or a barrier
   raft::Index index_ = 0;                     // 0: a transfer
   raft::NodeId target_ = 0;
-  bool then_there_ = false;
+  bool then_redirect_ = false;
   raft::Term term_ = 0;
   uint64_t lost_until_us_ = 0;
   bool over_ = false;
   std::string outcome_;
 };
 
-// Begins on the leader what `args` ask for. Null if there is nothing to change. The error has
+// Begins the operation in `args`, on the leader. Null if there is nothing to change. The error has
 // neither '-' nor CRLF.
 using BegunAdmin = std::expected<std::unique_ptr<AdminWait>, std::string>;
 using BeginAdmin = BegunAdmin (*)(Replica& replica, Args args);

@@ -27,7 +27,7 @@ bool in_transaction(const ClientState& client) {
 }
 
 bool is_queued(const ClientState& client, const CommandSpec& spec) {
-  return in_transaction(client) && !(spec.flags & kActsInMulti);
+  return in_transaction(client) && !(spec.flags & kNotQueuedInMulti);
 }
 
 Needs needs_of(const CommandSpec& spec) {
@@ -46,14 +46,14 @@ bool touches_keys(const CommandSpec& spec) {
   return (spec.flags & (kReadonly | kWrite)) != 0 || spec.runs_script() || is_publish(spec);
 }
 
-// Whether the command counts on the messages that the members exchange.
+// Whether the command depends on the pub/sub bus.
 bool uses_bus(const CommandSpec& spec) {
   return (spec.flags & kPubsub) != 0 && (is_publish(spec) || is_subscribe(spec));
 }
 
-// Finds mistakes in the command itself, whatever the node's state is. The result goes into
-// `verdict`, because nearly all commands pass, and returning a string would cost time for each.
-void judge_command(const acl::Access& access, const ClientState& client, Args args,
+// Validates the command itself, regardless of the node's state. The result goes into `verdict`,
+// because nearly all commands pass, and returning a string would cost time for each.
+void validate_command(const acl::Access& access, const ClientState& client, Args args,
                    Verdict& verdict) {
   const CommandTable& table = CommandTable::instance();
   verdict.spec = table.resolve(args);
@@ -66,7 +66,7 @@ void judge_command(const acl::Access& access, const ClientState& client, Args ar
     verdict.error = kNoAuthError;
   } else if (client.standalone && spec.group == std::string_view("cluster")) {
     verdict.error = "ERR This instance has cluster support disabled";
-  } else if (!(spec.flags & kWhileListening) && is_only_listening(client)) {
+  } else if (!(spec.flags & kAllowSubscribed) && is_only_listening(client)) {
     verdict.error = only_listening_error(table.full_name(spec));
   } else if (client.monitors && touches_keys(spec)) {
     verdict.error = "ERR Replica can't interact with the keyspace";
@@ -75,27 +75,27 @@ void judge_command(const acl::Access& access, const ClientState& client, Args ar
   } else if (const acl::Denial denial = access.check(client.login, spec, args)) {
     verdict.denial = denial;
     verdict.error = acl::denial_error(denial, client.login.user);
-  } else if (spec.refusal != nullptr) {
-    verdict.error = spec.refusal(args);
+  } else if (spec.validate != nullptr) {
+    verdict.error = spec.validate(args);
   }
 }
 
 }  // namespace
 
-Verdict Admission::judge(const ClientState& client, Args args) const {
+Verdict Admission::admit(const ClientState& client, Args args) const {
   Verdict verdict;
-  judge_command(replica_.access(), client, args, verdict);
+  validate_command(replica_.access(), client, args, verdict);
   if (!verdict.error.empty()) return verdict;
   const CommandSpec& spec = *verdict.spec;
-  if (holds_up(spec)) {
-    verdict.error = refusal_for_now(spec, busy_error(*replica_.executor().scripts().running()));
+  if (blocked_by_script(spec)) {
+    verdict.error = transient_error(spec, busy_error(*replica_.executor().scripts().running()));
     return verdict;
   }
   if (uses_bus(spec) && !replica_.members().belongs()) {
     verdict.error = replica_.leadership().redirect(command_slot(spec, args));
     return verdict;
   }
-  // RAFT.ONCE needs what the command needs that it carries.
+  // RAFT.ONCE has the needs of the command that it wraps.
   verdict.needs = needs_of(*unwrap(spec, args).spec);
   if (verdict.needs == 0 && !is_queued(client, spec) && !is_publish(spec)) return verdict;
   verdict.route = route(client, verdict.needs);
@@ -105,17 +105,17 @@ Verdict Admission::judge(const ClientState& client, Args args) const {
   if (redirects(verdict.route)) {
     verdict.error = replica_.leadership().redirect(command_slot(spec, args));
   } else if (needs_memory && lacks_memory() && !is_duplicate(spec, args)) {
-    verdict.error = refusal_for_now(spec, kOutOfMemoryError);
+    verdict.error = transient_error(spec, kOutOfMemoryError);
   } else if (const std::string_view lack = node_error(verdict.route, verdict.needs);
              !lack.empty()) {
-    verdict.error = refusal_for_now(spec, lack);
+    verdict.error = transient_error(spec, lack);
   } else if (bytes > replica_.options().command_bytes_max) {
     verdict.error = too_large(bytes, replica_.options().command_bytes_max);
   }
   return verdict;
 }
 
-Verdict Admission::judge_queued(const ClientState& client, Needs needs, uint16_t slot) const {
+Verdict Admission::admit_queued(const ClientState& client, Needs needs, uint16_t slot) const {
   Verdict verdict;
   verdict.needs = needs;
   verdict.route = route(client, needs);
@@ -150,20 +150,20 @@ Route Admission::route(const ClientState& client, Needs needs) const {
 
 bool Admission::busy() const {
   const RunningScript* script = replica_.executor().scripts().running();
-  const uint64_t most_us = replica_.options().busy_reply_ms * 1000;
-  return script != nullptr && most_us != 0 && replica_.monotonic_us() - script->since_us >= most_us;
+  const uint64_t max_us = replica_.options().busy_reply_ms * 1000;
+  return script != nullptr && max_us != 0 && replica_.monotonic_us() - script->since_us >= max_us;
 }
 
-// Whether the command must be refused because a script runs for too long. Commands that show or
+// True if the command must be refused because a script runs for too long. Commands that show or
 // change the state of the node are still answered, unlike in Redis, so that users can find out what
 // is wrong.
-bool Admission::holds_up(const CommandSpec& spec) const {
+bool Admission::blocked_by_script(const CommandSpec& spec) const {
   if (!busy()) return false;
   const bool of_node = spec.local != nullptr && spec.group != std::string_view("connection");
   return !of_node && (spec.flags & kAllowBusy) == 0;
 }
 
-// Whether the client is sent to another node. A node that is loading and knows no leader says
+// True if the client is redirected to another node. A node that is loading and knows no leader says
 // instead that it is loading, because clients wait for that.
 bool Admission::redirects(Route route) const {
   return route == Route::kElsewhere &&
@@ -191,7 +191,7 @@ bool Admission::is_duplicate(const CommandSpec& spec, Args args) const {
   return replica_.state().once().is_duplicate(call.session, call.sequence);
 }
 
-std::string refusal_for_now(const CommandSpec& spec, std::string_view error) {
+std::string transient_error(const CommandSpec& spec, std::string_view error) {
   if (spec.wrapped_at == nullptr || is_redirect(error)) return std::string(error);
   return fmt::format(
       "{} (If an earlier attempt got no reply, it may have been executed: retry with the same "

@@ -1,8 +1,6 @@
-// Checks whether a command may run now. The questions come in nearly the same order as in Redis.
-// Does the command exist, with so many arguments? Has the client authenticated? May the command be
-// in a transaction? May its user make this call? Are its arguments fit for the log? Has a script
-// run for too long (BUSY, which comes before MOVED here)? Does another node lead? Is there memory
-// for what it writes, and room on the disk? Is the dataset loaded? Is the command small enough?
+// Admission control: decides whether a command may run now. The checks have nearly Redis's order:
+// name and arity, authentication, MULTI, ACL, arguments, BUSY (here before MOVED), leadership,
+// memory, disk space, LOADING, and size. Loop thread only.
 //
 // The session itself checks what only delays a command: a full queue, or replies that the client
 // has not read.
@@ -30,7 +28,7 @@ inline constexpr std::string_view kDiskFullError =
 using Needs = uint8_t;
 enum Need : uint8_t {
   kNeedsData = 1u << 0,
-  kNeedsLeader = 1u << 1,   // the leader itself: no follower may answer, not even with old data
+  kNeedsLeader = 1u << 1,   // the leader itself: no follower may answer, not even with stale data
   kNeedsDisk = 1u << 2,     // it writes
   kNeedsLoaded = 1u << 3,   // the whole dataset
   kNeedsMemory = 1u << 4,   // it is refused above `maxmemory`
@@ -40,8 +38,8 @@ enum Need : uint8_t {
 // Which node can execute the command.
 enum class Route : uint8_t {
   kLeader,     // this node, which leads; or any node, if the command needs neither data nor leader
-  kStale,      // this node, from the data that it has: the client accepts old data
-  kAskLeader,  // this node, once the leader has said up to which index it must have applied
+  kStale,      // this node, from the data that it has: the client accepts stale data
+  kAskLeader,  // this node, after a ReadIndex round with the leader
   kElsewhere,  // another node
 };
 
@@ -55,25 +53,25 @@ struct Verdict {
 
 // The reply to an EXEC that is refused for this reason.
 std::string exec_abort(std::string_view reason);
-// The error for a command that did not take effect this time. For RAFT.ONCE it says that an earlier
-// attempt may have: a client could otherwise send the command again with a new number.
-std::string refusal_for_now(const CommandSpec& spec, std::string_view error);
+// Returns the error for a command that did not take effect this time. For RAFT.ONCE it says that an
+// earlier attempt may have: a client could otherwise send the command again with a new number.
+std::string transient_error(const CommandSpec& spec, std::string_view error);
 
 class Admission {
  public:
   explicit Admission(Replica& replica) : replica_(replica) {}
 
-  // Judges a command that is to run now, or to be queued after the client's MULTI.
-  Verdict judge(const ClientState& client, Args args) const;
-  // Judges an EXEC whose commands were admitted when they were queued. `needs`: of all commands
+  // Checks a command that is to run now, or to be queued after the client's MULTI.
+  Verdict admit(const ClientState& client, Args args) const;
+  // Checks an EXEC whose commands were admitted when they were queued. `needs`: of all commands
   // together. `slot`: of their first key.
-  Verdict judge_queued(const ClientState& client, Needs needs, uint16_t slot) const;
+  Verdict admit_queued(const ClientState& client, Needs needs, uint16_t slot) const;
   // True if a script has run for longer than busy-reply-threshold.
   bool busy() const;
 
  private:
   Route route(const ClientState& client, Needs needs) const;
-  bool holds_up(const CommandSpec& spec) const;
+  bool blocked_by_script(const CommandSpec& spec) const;
   bool redirects(Route route) const;
   std::string_view node_error(Route route, Needs needs) const;
   bool lacks_memory() const;
@@ -84,8 +82,8 @@ class Admission {
 
 inline constexpr char kNoAuthError[] = "NOAUTH Authentication required.";
 
-// In RESP2 a client that listens to channels can't tell a reply from a message, so it may send only
-// commands with kWhileListening. The others get this error.
+// In RESP2 a subscribed client can't tell a reply from a message, so it may send only commands with
+// kAllowSubscribed. The others get this error.
 bool is_only_listening(const ClientState& client);
 std::string only_listening_error(std::string_view full_name);
 

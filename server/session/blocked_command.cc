@@ -27,14 +27,14 @@ bool reads_streams(const CommandSpec& spec) {
 // 0: none. The handler has found no error in the arguments.
 uint64_t timeout_us(const CommandSpec& spec, Args args) {
   if (reads_streams(spec)) return stream::timeout_us(args);
-  return *parse_timeout(spec.keys.rows().front().counted ? args[1] : args.back());
+  return *parse_timeout(spec.keys.specs().front().counted ? args[1] : args.back());
 }
 
 // Not the destination of BLMOVE.
 std::vector<DatabaseKey> awaited_keys(const CommandSpec& spec, Args args, uint32_t database) {
   std::vector<DatabaseKey> keys;
-  for_each_key_place(spec, args, [&](size_t place, uint32_t access) {
-    if (reads_streams(spec) || (access & kKeyDelete) != 0) keys.emplace_back(database, args[place]);
+  for_each_key_index(spec, args, [&](size_t index, uint32_t access) {
+    if (reads_streams(spec) || (access & kKeyDelete) != 0) keys.emplace_back(database, args[index]);
   });
   return keys;
 }
@@ -63,10 +63,10 @@ BlockedCommand::BlockedCommand(Replica& replica, ReplyQueue& replies, const Item
       slot_(command_slot(spec, args)),
       on_answered_(std::move(on_answered)) {
   const uint32_t database = requester_.client.database;
-  KeyWaits::Line line{.type = type_of_keys(spec), .competes = spec.is_write() && !claims_};
+  KeyWaits::Queue queue{.type = type_of_keys(spec), .competes = spec.is_write() && !claims_};
   if (spec.is_write()) {
     words_.assign(args.begin(), args.end());
-    if (reads_streams(spec)) line.group = stream::group_of(args);
+    if (reads_streams(spec)) queue.group = stream::group_of(args);
   } else {
     words_ = stream::with_last_ids(replica.state().keyspace(database), item.clock().now, args);
   }
@@ -74,10 +74,10 @@ BlockedCommand::BlockedCommand(Replica& replica, ReplyQueue& replies, const Item
   for (const std::string_view word : args_) bytes_ += registered_bytes(word);
   const uint64_t timeout = timeout_us(spec, args);
   if (timeout != 0) timeout_at_us_ = replica.monotonic_us() + timeout;
-  ticket_ = replica.observers().key_waits().add(*this, next_deadline_us(), std::move(line),
+  ticket_ = replica.observers().key_waits().add(*this, next_deadline_us(), std::move(queue),
                                                 awaited_keys(spec, args, database));
   // It is counted when it is answered.
-  replica.counter().take_back_call(spec);
+  replica.counter().uncount_call(spec);
 }
 
 BlockedCommand::~BlockedCommand() {
@@ -91,7 +91,7 @@ void BlockedCommand::finish() {
 
 bool BlockedCommand::may_find(const DatabaseKeyView& key, data::TimeMs now) const {
   const data::Keyspace& keyspace = replica_.state().keyspace(key.database);
-  if (reads_streams(spec_)) return stream::finds(keyspace, now, args_);
+  if (reads_streams(spec_)) return stream::has_entries(keyspace, now, args_);
   data::Clock clock = data::Clock::at(now);
   const data::Entry* entry = keyspace.find(key.key, clock);
   return entry != nullptr && data::type_of(*entry) == type_of_keys(spec_);
@@ -113,8 +113,8 @@ bool BlockedCommand::serve(const DatabaseKeyView& key) {
   replica_.executor().execute(
       requester_, view, [this](Item& item) { run(item); },
       [this](Item& item, const Outcome& outcome) {
-        // The key may have become due since the write.
-        if (found_nothing(item)) return replica_.counter().take_back_call(spec_);
+        // The key may have expired since the write.
+        if (found_nothing(item)) return replica_.counter().uncount_call(spec_);
         replies_.add_item(item, outcome, slot_);
         finish();
       });
@@ -149,7 +149,7 @@ void BlockedCommand::run(Item& item) {
   if (tracked_ && (spec_.flags & kReadonly) != 0) item.remember_keys(spec_, args_);
 }
 
-// That there was nothing is the result of a read.
+// An empty result is a read, too, so it needs a gate.
 void BlockedCommand::unblock(bool with_error) {
   const Outcome outcome{both(requester_.last_gate, replica_.executor().gate_of_read())};
   replica_.counter().count_call(spec_, with_error ? "-" : "*");

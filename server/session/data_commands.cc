@@ -79,13 +79,13 @@ void DataCommands::answer(Item& item, const Outcome& outcome, const CommandSpec&
   const uint16_t slot =
       context_.replica.gates().is_open(outcome.gate) ? 0 : command_slot(spec, args);
   if (!item.stopped()) return context_.replies.add(item.reply(), outcome, slot);
-  context_.replies.add_error(refusal_for_now(spec, item.error()), outcome, slot);
+  context_.replies.add_error(transient_error(spec, item.error()), outcome, slot);
 }
 
 // --- linearizable reads of committed data --------------------------------------------------------
 
-// Only the leader can settle that a key is gone whose TTL has ended. It does so with an entry as
-// soon as its own clock says so. If none comes in time, the client is redirected to the leader.
+// Only the leader can decide that a key has expired. It does so with an entry as soon as its own
+// clock says so. If none comes in time, the client is redirected to the leader.
 Execution DataCommands::run_after_barrier(const CommandSpec& spec, Args args) {
   Replica& replica = context_.replica;
   const uint64_t now_us = replica.monotonic_us();
@@ -104,7 +104,7 @@ Execution DataCommands::run_after_barrier(const CommandSpec& spec, Args args) {
         if (unsettled) item.stop("it runs again");
       },
       [&](Item& item, const Outcome& outcome) {
-        if (unsettled) return replica.counter().take_back_call(spec);
+        if (unsettled) return replica.counter().uncount_call(spec);
         context_.begin_command(&spec);
         answer(item, outcome, spec, args);
       });

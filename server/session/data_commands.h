@@ -29,7 +29,7 @@ class DataCommands {
 
   // --- also for transactions
 
-  // The data that an item may use now, or else what it must wait for.
+  // Returns the view that an item may use now, or else what it must wait for.
   std::expected<View, WaitReason> view_for(Route route, bool writes) const;
   // `tracked`: the client may cache what the command reads.
   void run_in_item(Item& item, const CommandSpec& spec, Args args, bool tracked);
@@ -46,7 +46,7 @@ class DataCommands {
   void end_deferred();
   // Null unless the deferred command has blocked.
   BlockedCommand* blocked() const { return blocked_.get(); }
-  // A blocked command will never be answered.
+  // Cancels a blocked command without a reply.
   void stop_blocking() { blocked_.reset(); }
 
   size_t memory() const;

@@ -21,12 +21,12 @@ Execution Dispatcher::execute(Args args) {
   replica.begin_turn();
   if (data_commands_.deferred() || handlers_.begun() != nullptr) return continue_command(args);
   if (ReplicaLink* link = handlers_.link()) [[unlikely]] {
-    link->hear(args);
+    link->on_command(args);
     return Execution::kDone;
   }
   if (context_.replies.may_roll_back_connection()) return context_.wait.begin(WaitReason::kDrained);
-  if (must_leave()) return context_.leave();
-  const Verdict verdict = Admission(replica).judge(context_.client, args);
+  if (must_disconnect()) return context_.leave();
+  const Verdict verdict = Admission(replica).admit(context_.client, args);
   if (!verdict.error.empty()) return verdict.denial ? deny(verdict, args) : reject(verdict, args);
   const CommandSpec& spec = *verdict.spec;
   if (replica.pause().holds_writes(replica.monotonic_us())) [[unlikely]] {
@@ -42,11 +42,11 @@ Execution Dispatcher::execute(Args args) {
       return execute(std::vector<std::string_view>(words->begin(), words->end()));
     }
   }
-  if (context_.multi.active() && !(spec.flags & kActsInMulti)) {
+  if (context_.multi.active() && !(spec.flags & kNotQueuedInMulti)) {
     return transaction_.queue(verdict, args);
   }
   if (replica.monitors().any()) [[unlikely]]
-    return run_shown(verdict, args);
+    return run_monitored(verdict, args);
   return run(verdict, args);
 }
 
@@ -55,11 +55,11 @@ Execution Dispatcher::continue_command(Args args) {
   const CommandSpec* begun = handlers_.begun();
   if (begun != nullptr && handlers_.run(*begun, args) == Execution::kWait) return Execution::kWait;
   data_commands_.end_deferred();
-  return must_leave() ? context_.leave() : Execution::kDone;
+  return must_disconnect() ? context_.leave() : Execution::kDone;
 }
 
-// A client of the single port must be connected to the leader.
-bool Dispatcher::must_leave() const {
+// A client of the standalone port must be connected to the leader.
+bool Dispatcher::must_disconnect() const {
   return context_.client.standalone && !context_.replica.is_leader();
 }
 
@@ -87,7 +87,7 @@ WaitReason Dispatcher::pause_for(const CommandSpec& spec, Args args) const {
 // them again does no harm.
 Execution Dispatcher::set_shared(const CommandSpec& spec, Args args, Args setting) {
   const std::vector<std::string_view> own = node_settings_of(args);
-  if (own.empty() || !Admission(context_.replica).judge(context_.client, setting).error.empty()) {
+  if (own.empty() || !Admission(context_.replica).admit(context_.client, setting).error.empty()) {
     return execute(setting);
   }
   if (context_.multi.active()) {
@@ -109,15 +109,15 @@ Execution Dispatcher::set_shared(const CommandSpec& spec, Args args, Args settin
 Execution Dispatcher::run(const Verdict& verdict, Args args) {
   const CommandSpec& spec = *verdict.spec;
   if (spec.session != nullptr) return handlers_.run(spec, args);
-  // While a script is paused, FUNCTION STATS tells about that script, and needs no data.
+  // While a script is paused, FUNCTION STATS reports on that script, and needs no data.
   const bool beside =
       spec.local != nullptr && context_.replica.executor().scripts().running() != nullptr;
   return spec.is_data() && !beside ? data_commands_.run(verdict, args) : run_local(spec, args);
 }
 
-// Shows the command to clients in MONITOR. As in Redis, commands that need no data are shown after
+// Feeds the command to clients in MONITOR. As in Redis, commands that need no data are shown after
 // their replies. Others are shown when they come, and only once, even if they have to wait.
-Execution Dispatcher::run_shown(const Verdict& verdict, Args args) {
+Execution Dispatcher::run_monitored(const Verdict& verdict, Args args) {
   const CommandSpec& spec = *verdict.spec;
   const bool local = !spec.is_data() && spec.session == nullptr;
   if (!local && !std::exchange(context_.shown, true)) context_.show_to_monitors(spec, args);
@@ -130,7 +130,7 @@ Execution Dispatcher::run_local(const CommandSpec& spec, Args args) {
   if (!context_.replies.drained() && !(spec.flags & kOvertakes)) {
     return context_.wait.begin(WaitReason::kDrained);
   }
-  if ((spec.flags & kNoAuth) != 0 && may_log_in_soon(spec, args)) {
+  if ((spec.flags & kNoAuth) != 0 && login_may_succeed_later(spec, args)) {
     return context_.wait.begin(WaitReason::kReadIndex);
   }
   context_.begin_command(&spec);
@@ -140,7 +140,7 @@ Execution Dispatcher::run_local(const CommandSpec& spec, Args args) {
   // SUBSCRIBE and its relatives reply with messages, and clients get messages even with CLIENT
   // REPLY OFF. CLIENT REPLY ON and RESET end the silence, and the client gets their replies
   // already.
-  constexpr uint32_t kListens = kPubsub | kWhileListening;
+  constexpr uint32_t kListens = kPubsub | kAllowSubscribed;
   if ((spec.flags & kListens) == kListens || context_.client.reply_mode == ReplyMode::kOn) {
     context_.replies.set_silent(false);
   }
@@ -171,13 +171,13 @@ Execution Dispatcher::reject(const Verdict& verdict, Args args) {
 
 // The users in force do not permit the call. A client must not get such an error just because this
 // node has not applied a change yet, or because of a change that is undone later. So the error
-// waits until the rules are certain, and the call is judged again.
+// waits until the rules are certain, and the call is checked again.
 Execution Dispatcher::deny(const Verdict& verdict, Args args) {
   ClientState& client = context_.client;
   acl::Access& access = context_.replica.access();
   if (access.is_changing(client.login)) return context_.wait.begin(WaitReason::kUsers);
   if (access.is_revoked(client)) return context_.leave();
-  if (may_lack_users()) return context_.wait.begin(WaitReason::kReadIndex);
+  if (users_may_be_stale()) return context_.wait.begin(WaitReason::kReadIndex);
   client.last_command = verdict.spec;
   access.record(context_.requester.host.node, client, verdict.denial,
                 context_.multi.active() ? "multi" : "toplevel");
@@ -186,18 +186,18 @@ Execution Dispatcher::deny(const Verdict& verdict, Args args) {
 
 // True if the call has a wrong password that may turn out right. That counts as a guess already,
 // because the client can tell it from the delay.
-bool Dispatcher::may_log_in_soon(const CommandSpec& spec, Args args) {
+bool Dispatcher::login_may_succeed_later(const CommandSpec& spec, Args args) {
   if (context_.replica.executor().is_current()) return false;
   const std::optional<acl::Credentials> credentials = credentials_in(spec, args);
   if (!credentials) return false;
   const auto login =
       context_.replica.access().verify(context_.requester.host.node, context_.client, *credentials);
-  return !login && login.error() == acl::kWrongPassword && may_lack_users();
+  return !login && login.error() == acl::kWrongPassword && users_may_be_stale();
 }
 
 // False once this node has all changes that were committed when the command came, or if it can't
 // get them in time.
-bool Dispatcher::may_lack_users() {
+bool Dispatcher::users_may_be_stale() {
   Replica& replica = context_.replica;
   if (replica.executor().is_current() || replica.node().leader() == 0) return false;
   return !context_.ticket.request_view(replica, context_.client) &&

@@ -24,19 +24,19 @@ class Dispatcher {
 
  private:
   Execution continue_command(Args args);
-  bool must_leave() const;
+  bool must_disconnect() const;
   WaitReason pause_for(const CommandSpec& spec, Args args) const;
   Execution set_shared(const CommandSpec& spec, Args args, Args setting);
 
   Execution run(const Verdict& verdict, Args args);
-  Execution run_shown(const Verdict& verdict, Args args);
+  Execution run_monitored(const Verdict& verdict, Args args);
   Execution run_local(const CommandSpec& spec, Args args);
   void apply_reset();
 
   Execution reject(const Verdict& verdict, Args args);
   Execution deny(const Verdict& verdict, Args args);
-  bool may_log_in_soon(const CommandSpec& spec, Args args);
-  bool may_lack_users();
+  bool login_may_succeed_later(const CommandSpec& spec, Args args);
+  bool users_may_be_stale();
 
   SessionContext& context_;
   DataCommands& data_commands_;

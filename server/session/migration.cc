@@ -153,7 +153,7 @@ void Migration::delete_keys(Item& item) {
   for (size_t i = 0; i < acknowledged_.size(); ++i) {
     const Key& key = keys_[i];
     if (!acknowledged_[i]) continue;
-    // The target decides how long ago the call was admitted.
+    // The ACL may have changed since admission, because the target may be slow.
     const std::string_view call[] = {"MIGRATE", address_.host, "0", key.name, "0", "0"};
     if (item.check_permission(*CommandTable::instance().find("migrate"), call, "toplevel")) {
       error_ = kMigratedAndKept;

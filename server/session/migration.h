@@ -28,15 +28,15 @@ class Replica;
 
 class Migration {
  public:
-  // Makes the first step. No reply may be waiting, and Executor::may_write() must be true.
+  // Runs the first step. No reply may be waiting, and Executor::may_write() must be true.
   Migration(Replica& replica, Requester& requester, ReplyQueue& replies,
             const generic::MigrateCall& call);
   ~Migration();
   Migration(const Migration&) = delete;
   Migration& operator=(const Migration&) = delete;
 
-  // Goes on as far as it can, and returns what it waits for; nothing once it is over. kNone is the
-  // target: then it calls SessionOwner::may_resume() itself.
+  // Advances as far as it can, and returns what it waits for; nothing once it is over. kNone means
+  // the target server: then it calls SessionOwner::may_resume() itself.
   std::optional<WaitReason> advance();
   // Once it is over. The error has neither '-' nor CRLF, and is empty after a success.
   const std::string& error() const { return error_; }
@@ -76,7 +76,7 @@ class Migration {
   resp::ReplyBuffer restores_;
   size_t bytes_ = 0;
   std::shared_ptr<RemoteServer> target_;
-  std::vector<bool> acknowledged_;  // by place in keys_; may be shorter
+  std::vector<bool> acknowledged_;  // by index in keys_; may be shorter
   std::string error_;
 };
 

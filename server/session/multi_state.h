@@ -39,7 +39,7 @@ class MultiState {
     std::string().swap(commands_);
     client_.multi_queued = -1;
     client_.multi_bytes = 0;
-    client_.caching_said = false;
+    client_.caching_requested = false;
   }
 
   bool failed() const { return failed_; }

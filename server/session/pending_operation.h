@@ -1,4 +1,4 @@
-// Work of the node that a command has begun, and whose outcome is the command's reply.
+// An asynchronous operation that a command has begun, and whose outcome is the command's reply.
 #pragma once
 
 #include <cstdint>

@@ -16,8 +16,8 @@ class Replica;
 
 class ReadTicket {
  public:
-  // The data that the client's next command may read; nothing until the ticket is ready. Requests a
-  // round unless the last one covers that command.
+  // Returns the view for the client's next command, or nothing until the ticket is ready. Requests
+  // a round unless the last one covers that command.
   std::optional<View> request_view(Replica& replica, const ClientState& client);
   // True if the last round was requested by the client's next command itself.
   bool requested_by_command(const ClientState& client) const { return command_ == client.commands; }
@@ -26,8 +26,8 @@ class ReadTicket {
   bool is_ready(Replica& replica) const;
   // When the command stops waiting, on the monotonic clock.
   uint64_t deadline_us() const { return deadline_us_; }
-  // The read has found a key whose TTL has ended by this node's clock, but not by the log's. The
-  // ticket is not ready again until the log's time has advanced.
+  // Call this if the read has found a key that has expired by this node's clock, but not by the
+  // log's. The ticket is not ready again until the log's time has advanced.
   void await_log_time(const Replica& replica, uint64_t now_us);
   void stop_awaiting_log_time() { unsettled_at_us_ = 0; }
 

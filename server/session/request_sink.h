@@ -44,15 +44,15 @@ class RequestSink {
   // close_after_reply. `error` has neither '-' nor CRLF.
   virtual void protocol_error(std::string_view error) = 0;
 
-  // Makes the client connect again: sets close_after_reply. If a command has begun and waits, this
+  // Makes the client reconnect: sets close_after_reply. If a command has begun and waits, this
   // happens after its reply.
-  virtual void send_off() { state_.close_after_reply = true; }
+  virtual void force_reconnect() { state_.close_after_reply = true; }
 
-  // The command for which execute() returned kWait may wait for ever, as WAIT can. The connection
-  // must notice if the client disconnects in the meantime.
-  virtual bool may_wait_for_ever() const { return false; }
-  // The client waits for an element that others write (BLPOP). If it disconnects, it must not get
-  // one, or the element would be lost.
+  // True if the command for which execute() returned kWait may wait forever, as WAIT can. The
+  // connection must notice if the client disconnects in the meantime.
+  virtual bool may_wait_forever() const { return false; }
+  // True if the client waits for an element that others write (BLPOP). If it disconnects, it must
+  // not get one, or the element would be lost.
   virtual bool awaits_element() const { return false; }
   // The connection is about to be closed, so it must not get an element any more.
   virtual void stop_blocking() {}
@@ -60,12 +60,12 @@ class RequestSink {
   // open for a while, until the client closes its side.
   virtual void stop_listening() {}
 
-  // The client has subscribed to messages, or is in MONITOR. So it may be silent for ever.
+  // True if the client has subscribed to messages, or is in MONITOR. So it may be silent forever.
   virtual bool awaits_messages() const { return false; }
 
   // The client was idle for a while: frees memory that was kept for its next command.
-  virtual void rest() {}
-  // A hint that the sink is about to be used. With many clients it has left the processor's caches.
+  virtual void release_idle_buffers() {}
+  // A hint that the sink is about to be used. With many clients it is no longer in the CPU cache.
   virtual void prefetch() const {}
   // A hint that the next commands will look up these keys.
   virtual void prefetch_keys(Args) const {}
@@ -79,9 +79,10 @@ class RequestSink {
   virtual size_t buffer_bytes() const { return output_.memory(); }
   ClientState& state() { return state_; }
   const ClientState& state() const { return state_; }
-  // Nothing outstanding and close_after_reply is set: flush output() and close the connection.
+  // True if close_after_reply is set and nothing is outstanding: flush output() and close the
+  // connection.
   bool finished() const { return state_.close_after_reply && state_.outstanding == 0; }
-  // The client has left too many messages unread: close the connection without a flush.
+  // True if the client has left too many messages unread: close the connection without a flush.
   bool overrun() const { return overrun_; }
 
  protected:

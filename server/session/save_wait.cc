@@ -9,6 +9,7 @@ std::expected<SaveWait, std::string> SaveWait::begin(Replica& replica) {
   if (applied == 0) return std::unexpected(std::string("ERR this node has nothing to save yet"));
   // No new snapshot is needed then, but the request moves LASTSAVE.
   if (replica.snapshot_status().index >= applied) replica.dataset().request_snapshot();
+  replica.dataset().expedite_snapshot(applied);
   return SaveWait(applied, replica.snapshot_status().failures);
 }
 
@@ -16,7 +17,7 @@ bool SaveWait::over(Replica& replica) {
   if (over_) return true;
   const SnapshotStatus& status = replica.snapshot_status();
   if (status.recorded_index >= wanted_) return over_ = true;
-  // The failure of an older snapshot, which was under way before, does not count.
+  // The failure of an older snapshot, which was already running, does not count.
   if (status.failures > failures_ && status.failed_index >= wanted_) {
     outcome_ = "ERR the snapshot failed: " + status.error;
     return over_ = true;

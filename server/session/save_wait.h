@@ -17,8 +17,8 @@ class SaveWait final : public PendingOperation {
   // The error has neither '-' nor CRLF.
   static std::expected<SaveWait, std::string> begin(Replica& replica);
 
-  // Asks for a snapshot if none is under way that is recent enough: an earlier one may have been
-  // given up without a failure.
+  // Asks for a snapshot if none is in progress that is recent enough: an earlier one may have been
+  // abandoned without a failure.
   bool over(Replica& replica) override;
   const std::string& outcome() const override { return outcome_; }
 

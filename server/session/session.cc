@@ -49,7 +49,7 @@ void Session::protocol_error(std::string_view error) {
 
 // A paused script, or a command that has begun something and waits for it (such as RAFT.TRANSFER),
 // is answered first: see Dispatcher::continue_command().
-void Session::send_off() {
+void Session::force_reconnect() {
   const bool in_script = data_commands_.running() && data_commands_.blocked() == nullptr;
   if (handlers_.begun() == nullptr && !in_script) context_.leave();
 }
@@ -69,7 +69,7 @@ size_t Session::buffer_bytes() const {
          state_.library_name.capacity() + state_.library_version.capacity();
 }
 
-void Session::rest() {
+void Session::release_idle_buffers() {
   context_.replies.release_idle_buffers();
   data_commands_.release_idle_buffers();
 }
@@ -81,7 +81,7 @@ bool Session::awaits_element() const {
   return command != nullptr && command->waiting();
 }
 
-bool Session::may_wait_for_ever() const {
+bool Session::may_wait_forever() const {
   return context_.wait.reason() == WaitReason::kReplicated || context_.wait.for_pause() ||
          awaits_element() || handlers_.migration() != nullptr;
 }

@@ -39,10 +39,10 @@ class Session final : public RequestSink, public Listener {
   void close() override;
   Execution execute(Args args) override { return dispatcher_.execute(args); }
   void protocol_error(std::string_view error) override;
-  void send_off() override;
+  void force_reconnect() override;
   void stop_listening() override;
   void stop_blocking() override { data_commands_.stop_blocking(); }
-  void rest() override;
+  void release_idle_buffers() override;
   void prefetch() const override { prefetch_object(*this); }
   void prefetch_keys(Args keys) const override;
   size_t buffer_bytes() const override;
@@ -51,10 +51,10 @@ class Session final : public RequestSink, public Listener {
   bool awaits_messages() const override {
     return state_.monitors || state_.is_replica || subscribed_to_any();
   }
-  bool may_wait_for_ever() const override;
+  bool may_wait_forever() const override;
 
   // Listener
-  resp::Protocol listens_in() const override { return transaction_.client_protocol(); }
+  resp::Protocol push_protocol() const override { return transaction_.client_protocol(); }
   void push(std::string_view bytes) override;
   void disconnect() override;
   bool blocked() const override;

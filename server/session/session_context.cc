@@ -32,8 +32,8 @@ void SessionContext::begin_command(const CommandSpec* spec) {
   }
   replies.set_silent(client.reply_mode != ReplyMode::kOn);
   tracked = tracks_next();
-  if (client.caching_said) [[unlikely]]
-    client.caching_said = multi.active() || keeps_caching(spec);
+  if (client.caching_requested) [[unlikely]]
+    client.caching_requested = multi.active() || keeps_caching(spec);
   shown = false;
   ++client.commands;
   ++replica.stats().commands_processed;
@@ -50,8 +50,8 @@ bool SessionContext::tracks_next() const {
   if (client.tracker == nullptr) [[likely]]
     return false;
   const TrackingOptions& options = client.tracker->options;
-  if (options.broadcast || (options.opt_in && !client.caching_said)) return false;
-  return !options.opt_out || !client.caching_said;
+  if (options.broadcast || (options.opt_in && !client.caching_requested)) return false;
+  return !options.opt_out || !client.caching_requested;
 }
 
 Execution SessionContext::refuse(std::string_view error, const CommandSpec* spec) {
@@ -100,7 +100,7 @@ void SessionContext::run_local_handler(const CommandSpec& spec, Args args, resp:
 
 void SessionContext::record_duration(const CommandSpec& spec, Args args, uint64_t ns) {
   replica.counter().of(spec).add_time(ns);
-  replica.state().timing().see(spec, args, ns, &client);
+  replica.state().timing().record_command(spec, args, ns, &client);
 }
 
 // Shows SELECT with the database that it selects. EXEC is not shown here, but after its commands.
@@ -115,7 +115,7 @@ void SessionContext::show_to_monitors(const CommandSpec& spec, Args args) {
 
 void SessionContext::stop_messages() {
   replica.pub_sub().subscriptions().remove_all(*client.listener);
-  replica.observers().tracking().leave(client.id);
+  replica.observers().tracking().on_disconnect(client.id);
   client.tracker = nullptr;
   replica.monitors().remove(*client.listener);
 }

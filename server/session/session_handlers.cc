@@ -40,7 +40,7 @@ std::expected<WaitCall, std::string> read_wait(Args args) {
   return WaitCall{here, *replicas, *timeout_ms};
 }
 
-// Whether this node has synced the entry at `index`.
+// True if this node has synced the entry at `index`.
 bool is_durable(const Replica& replica, raft::Index index) {
   return replica.node().status().durable >= index;
 }
@@ -207,7 +207,7 @@ Execution SessionHandlers::migrate(const CommandSpec& spec, Args args) {
 
 // --- WAIT ----------------------------------------------------------------------------------------
 
-// Every acknowledged write is on a majority already. WAIT says how many followers have synced this
+// Every acknowledged write is on a quorum already. WAIT says how many followers have synced this
 // connection's last write, and waits for more of them if the client wants that.
 Execution SessionHandlers::wait(const CommandSpec& spec, Args args) {
   Replica& replica = context_.replica;
@@ -245,7 +245,7 @@ Execution SessionHandlers::wait(const CommandSpec& spec, Args args) {
   return Execution::kDone;
 }
 
-// Within a transaction WAIT does not wait. It replies with the present number.
+// Within a transaction WAIT does not wait. It replies with the current number.
 void SessionHandlers::wait_in_exec(Args args, resp::ReplyWriter& reply) {
   const auto call = read_wait(args);
   if (!call) return reply.error(call.error());

@@ -17,7 +17,7 @@ namespace raftkv::server {
 
 class SessionHandlers final : private SessionCommands {
  public:
-  // Enters itself into `context.requester`, where transactions and scripts find it.
+  // Registers itself in `context.requester`, where transactions and scripts find it.
   SessionHandlers(SessionContext& context, Transaction& transaction);
   SessionHandlers(const SessionHandlers&) = delete;
   SessionHandlers& operator=(const SessionHandlers&) = delete;
@@ -29,7 +29,7 @@ class SessionHandlers final : private SessionCommands {
   const CommandSpec* begun() const { return begun_; }
   // CLIENT UNBLOCK: ends WAIT or WAITAOF like a timeout, or with an error. False if neither waits.
   bool unblock(bool with_error);
-  // The connection is closed: gives up a migration, and detaches an external replica.
+  // The connection is closed: abandons a migration, and detaches an external replica.
   void close();
 
   // Null except after SYNC or PSYNC. Then the link takes all further input.
@@ -39,7 +39,7 @@ class SessionHandlers final : private SessionCommands {
 
  private:
   struct ReplicaWait {
-    uint64_t deadline_us = 0;  // 0: not waiting, UINT64_MAX: for ever
+    uint64_t deadline_us = 0;  // 0: not waiting, UINT64_MAX: forever
     bool unblocked_with_error = false;
   };
 

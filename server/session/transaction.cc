@@ -21,7 +21,7 @@ bool changes_connection(const CommandSpec& spec) {
 }
 
 bool changes_subscriptions(const CommandSpec& spec) {
-  return (spec.flags & kPubsub) != 0 && (spec.flags & kWhileListening) != 0;
+  return (spec.flags & kPubsub) != 0 && (spec.flags & kAllowSubscribed) != 0;
 }
 
 void restore_connection(ClientState& client, const ClientState& before) {
@@ -108,7 +108,7 @@ Execution Transaction::exec(const CommandSpec& spec, Args args) {
   }
   // Only the leader knows whether watched keys have changed, even if no command needs the leader.
   const Needs needs = queued.needs() | (watches_.empty() ? 0 : kNeedsLeader);
-  Verdict verdict = Admission(replica).judge_queued(context_.client, needs, queued.slot());
+  Verdict verdict = Admission(replica).admit_queued(context_.client, needs, queued.slot());
   if (queued.failed()) {
     verdict.error = "EXECABORT Transaction discarded because of previous errors.";
   }
@@ -157,7 +157,8 @@ void Transaction::run_queued(Item& item) {
     run_step(item, spec, args);
     return !item.stopped();
   });
-  // Unlike a single read it can't run again when the TTL is settled: it may have local commands.
+  // Unlike a single read it can't run again once the expiry is committed: it may have local
+  // commands.
   if (item.view() == View::Kind::kCommitted && item.unsettled()) {
     item.stop(context_.replica.leadership().redirect(queued.slot()));
   }

@@ -98,9 +98,9 @@ std::expected<std::vector<CommandPosition>, std::string> parse_skip_command(std:
     const std::vector<std::string_view> parts = split(one, ':');
     CommandPosition& command = commands.emplace_back();
     if (parts.size() != 2 || !parse_number(parts[0], command.index) ||
-        !parse_number(parts[1], command.place) || command.index == 0 || command.place == 0) {
+        !parse_number(parts[1], command.ordinal) || command.index == 0 || command.ordinal == 0) {
       return wrong(fmt::format(
-          "--skip_command={} is not INDEX:PLACE, two numbers from 1 as a node's log names them",
+          "--skip_command={} is not INDEX:POSITION, two numbers from 1 as a node's log names them",
           one));
     }
   }
@@ -116,7 +116,7 @@ std::expected<void, std::string> set_http(Config& config) {
     if (!given) return wrong("--http_listen: " + given.error() + "; or give off");
     config.http_host = given->host;
     config.http_port = given->port;
-    config.http_wanted = true;
+    config.http_required = true;
   } else if (config.listen_port <= UINT16_MAX - kHttpPortOffset) {
     config.http_host = "127.0.0.1";
     config.http_port = config.listen_port + kHttpPortOffset;
@@ -124,10 +124,10 @@ std::expected<void, std::string> set_http(Config& config) {
   return {};
 }
 
-// `usual`, unless the setting `flag` has a text.
+// Parses `text`, the value of `flag`; returns `default_value` if it is empty.
 std::expected<Endpoint, std::string> endpoint_or(std::string_view flag, const std::string& text,
-                                                 const Endpoint& usual) {
-  const auto given = text.empty() ? usual : parse_endpoint(text);
+                                                 const Endpoint& default_value) {
+  const auto given = text.empty() ? default_value : parse_endpoint(text);
   if (!given) return wrong(fmt::format("{}: {}", flag, given.error()));
   return given;
 }
@@ -137,7 +137,7 @@ std::expected<void, std::string> set_sentinel(Config& config) {
   SentinelOptions& options = config.sentinel;
   if (texts.sentinel_listen.empty()) return {};
   if (config.standalone_host.empty()) {
-    return wrong("--sentinel_listen needs --single_listen: that is where it sends clients");
+    return wrong("--sentinel_listen needs --standalone_listen: that is where it sends clients");
   }
   const auto is_plain = [](char c) { return c > ' ' && c <= '~' && c != ','; };
   if (options.name.empty() || !std::ranges::all_of(options.name, is_plain)) {
@@ -147,15 +147,15 @@ std::expected<void, std::string> set_sentinel(Config& config) {
   if (!listen) return wrong(listen.error());
   const auto sentinel = endpoint_or("--sentinel_announce", texts.sentinel_announce, *listen);
   if (!sentinel) return wrong(sentinel.error());
-  const auto single = endpoint_or("--single_announce", texts.single_announce,
+  const auto standalone = endpoint_or("--standalone_announce", texts.standalone_announce,
                                   {config.standalone_host, config.standalone_port});
-  if (!single) return wrong(single.error());
+  if (!standalone) return wrong(standalone.error());
   config.sentinel_host = listen->host;
   config.sentinel_port = listen->port;
   options.sentinel = *sentinel;
-  options.single = *single;
-  options.on_loopback = texts.single_announce.empty() && names_loopback(single->host);
-  // An election must take less. So long a connection to the single port waits for a leader, too.
+  options.standalone = *standalone;
+  options.on_loopback = texts.standalone_announce.empty() && names_loopback(standalone->host);
+  // Must exceed an election. Connections to the standalone port wait as long for a leader.
   options.down_after_ms =
       std::max<uint64_t>(2000, 5 * config.replica.raft.election_timeout_us / 1000);
   return {};
@@ -171,11 +171,11 @@ std::expected<void, std::string> set_addresses(Config& config) {
   config.listen_port = own->client_port;
   config.peer_host = own->peer_host;
   config.peer_port = own->peer_port;
-  if (config.unparsed.single_listen.empty()) return {};
-  const auto single = parse_endpoint(config.unparsed.single_listen);
-  if (!single) return wrong("--single_listen: " + single.error());
-  config.standalone_host = single->host;
-  config.standalone_port = single->port;
+  if (config.unparsed.standalone_listen.empty()) return {};
+  const auto standalone = parse_endpoint(config.unparsed.standalone_listen);
+  if (!standalone) return wrong("--standalone_listen: " + standalone.error());
+  config.standalone_host = standalone->host;
+  config.standalone_port = standalone->port;
   return {};
 }
 
@@ -205,7 +205,7 @@ std::optional<std::string> cluster_id_error(const std::string& id) {
 // A script, the reply of a command that it calls and its own reply may each have this size. They
 // must fit beside the data, which by default may take 40 %. And the longest step that can't pause
 // grows with this size: see "Scripts" in docs/internals/scripts-and-sessions.md.
-size_t usual_script_memory() {
+size_t default_script_memory() {
   constexpr uint64_t kMiB = 1 << 20;
   constexpr uint64_t kShare = 8;
   return std::clamp<uint64_t>(usable_memory() / kShare / kMiB * kMiB, lua::kMemoryBytesMin,
@@ -221,8 +221,8 @@ void derive_options(Config& config) {
   replica.raft.random_seed = draw();
   replica.hash_seed = draw();
   replica.commit_stall_us = std::max(replica.raft.disk_stall_us, replica.raft.election_timeout_us);
-  if (replica.script_memory_bytes == 0) replica.script_memory_bytes = usual_script_memory();
-  replica.snapshots.cut.backlog_bytes_max /= small_machine_divisor(usable_memory());
+  if (replica.script_memory_bytes == 0) replica.script_memory_bytes = default_script_memory();
+  replica.snapshots.job.backlog_bytes_max /= small_machine_divisor(usable_memory());
   SnapshotLimits& snapshots = replica.snapshots.limits;
   snapshots.first_log_bytes = staggered(config.node_id, snapshots.log_bytes);
   replica.unread_push_bytes_max = config.clients.output_limits.pubsub->hard_bytes;
@@ -234,7 +234,7 @@ void derive_options(Config& config) {
 
 }  // namespace
 
-std::optional<std::string> conflict_in(const Config& config) {
+std::optional<std::string> find_conflict(const Config& config) {
   const raft::Options& raft = config.replica.raft;
   if (raft.election_timeout_us < 3 * raft.heartbeat_us) {
     return fmt::format(
@@ -249,7 +249,7 @@ std::optional<std::string> conflict_in(const Config& config) {
         "that",
         clients.output_bytes_hard, clients.output_bytes_soft);
   }
-  return config.tls.lack();
+  return config.tls.validate();
 }
 
 std::expected<std::vector<Member>, std::string> parse_cluster(std::string_view text) {
@@ -288,7 +288,7 @@ std::expected<Config, std::string> make_config(GivenSettings given) {
   Config config;
   config.given = std::move(given);
   if (auto set = set_values(config); !set) return wrong(set.error());
-  if (auto conflict = conflict_in(config)) return wrong(*conflict);
+  if (auto conflict = find_conflict(config)) return wrong(*conflict);
   if (config.data_dir.empty()) return wrong("--data_dir is empty; give a directory");
   if (auto set = set_addresses(config); !set) return wrong(set.error());
   if (auto set = set_name(config); !set) return wrong(set.error());

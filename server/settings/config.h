@@ -19,7 +19,7 @@
 
 namespace raftkv::server {
 
-// The given text of settings that depend on each other. make_config() derives fields of Config from
+// The raw text of settings that depend on each other. make_config() derives fields of Config from
 // them.
 struct UnparsedSettings {
   std::string cluster;
@@ -27,8 +27,8 @@ struct UnparsedSettings {
   std::string announce;
   std::string listen;
   std::string peer_listen;
-  std::string single_listen;
-  std::string single_announce;
+  std::string standalone_listen;
+  std::string standalone_announce;
   std::string sentinel_listen;
   std::string sentinel_announce;
   std::string http_listen;
@@ -57,7 +57,7 @@ struct Config {
   uint16_t listen_port = 0;
   std::string peer_host;
   uint16_t peer_port = 0;
-  std::string standalone_host;  // empty: there is no single port
+  std::string standalone_host;  // empty: there is no standalone port
   uint16_t standalone_port = 0;
   std::string unix_socket;        // its path; empty: there is none
   uint32_t unix_socket_mode = 0;  // 0: as the umask says
@@ -66,7 +66,7 @@ struct Config {
   SentinelOptions sentinel;
   std::string http_host;
   uint16_t http_port = 0;    // 0: no HTTP
-  bool http_wanted = false;  // --http_listen is given: if that port is occupied, the start fails
+  bool http_required = false;  // --http_listen is given: startup fails if the port is in use
   std::string data_dir;
   std::string cluster_secret_file;  // empty: none
   std::string import_rdb;           // the file that a new cluster begins with; empty: none
@@ -91,7 +91,7 @@ struct Config {
   GivenSettings given;  // the settings that this configuration was made from
 
   bool named() const { return !node_name.empty(); }
-  // The first members may be unknown to this node.
+  // True if this node may join a cluster whose founding members it does not know.
   bool may_join() const { return join || named(); }
 };
 
@@ -104,10 +104,10 @@ inline constexpr uint16_t kHttpPortOffset = 1'000;
 // The error is one line: which setting, what is wrong with it and what would be right.
 std::expected<Config, std::string> make_config(GivenSettings given);
 
-// "1@127.0.0.1:7001@127.0.0.1:17001,2@..." as members, sorted by id.
+// Parses "1@127.0.0.1:7001@127.0.0.1:17001,2@..." into members, sorted by id.
 std::expected<std::vector<Member>, std::string> parse_cluster(std::string_view text);
 
-// The error if two settings contradict each other.
-std::optional<std::string> conflict_in(const Config& config);
+// Returns an error if two settings contradict each other.
+std::optional<std::string> find_conflict(const Config& config);
 
 }  // namespace raftkv::server

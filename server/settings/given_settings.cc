@@ -183,7 +183,7 @@ std::expected<void, std::string> GivenSettings::read_arguments() {
     if (option->setting != nullptr) {
       const auto value = parse_setting(*option->setting, *option->value);
       if (!value) return refused(value.error());
-      commanded_[option->name] = *option->value;
+      command_line_[std::string(option->setting->name)] = *option->value;
     } else if (gflags::SetCommandLineOption(option->name.c_str(), option->value->c_str()).empty()) {
       return refused(fmt::format("give a value of type {}", option->flag->type));
     }
@@ -209,7 +209,12 @@ std::expected<void, std::string> GivenSettings::read_file() {
       return refused(fmt::format("{} = {}: {}", line.name, secret ? "(not shown)" : line.value,
                                  value.error()));
     }
-    if (!commanded_.contains(line.name)) lines_[line.name] = {line.number, line.value};
+    if (command_line_.contains(spec->name)) continue;
+    // The parser has rejected repeated names, but does not know a setting's former name.
+    const auto [first, is_new] = lines_.emplace(spec->name, Line{line.number, line.value});
+    if (!is_new) {
+      return refused(fmt::format("{} is already set in line {}", spec->name, first->second.number));
+    }
   }
   return {};
 }
@@ -217,22 +222,22 @@ std::expected<void, std::string> GivenSettings::read_file() {
 GivenSettings GivenSettings::with_lines(const std::map<std::string, std::string>& values) const {
   GivenSettings given = *this;
   for (const auto& [name, value] : values) {
-    if (!commanded_.contains(name)) given.lines_[name].value = value;
+    if (!command_line_.contains(name)) given.lines_[name].value = value;
   }
   return given;
 }
 
 std::string GivenSettings::text(const SettingSpec& spec) const {
-  const auto commanded = commanded_.find(spec.name);
-  if (commanded != commanded_.end()) return commanded->second;
+  const auto flag_value = command_line_.find(spec.name);
+  if (flag_value != command_line_.end()) return flag_value->second;
   const auto line = lines_.find(spec.name);
   if (line != lines_.end()) return line->second.value;
-  if (!spec.shrinks) return std::string(spec.usual);
-  const uint64_t bytes = std::get<uint64_t>(*parse_setting(spec, spec.usual));
+  if (!spec.scales_down) return std::string(spec.default_value);
+  const uint64_t bytes = std::get<uint64_t>(*parse_setting(spec, spec.default_value));
   return std::to_string(bytes / small_machine_divisor(usable_memory()));
 }
 
-std::string GivenSettings::with_place(const std::string& error) const {
+std::string GivenSettings::with_location(const std::string& error) const {
   if (!error.starts_with("--")) return error;
   const std::string name = error.substr(2, error.find_first_of("=: ") - 2);
   const auto line = lines_.find(name);
@@ -267,7 +272,7 @@ std::string GivenSettings::help() {
     if (spec.kind == SettingSpec::Kind::kSecret) continue;  // not a flag
     const std::string unit = spec.unit.empty() ? "" : fmt::format(" ({})", spec.unit);
     text +=
-        help_entry(fmt::format("{}={}{}", spec.name, spec.usual, unit), std::string(spec.meaning));
+        help_entry(fmt::format("{}={}{}", spec.name, spec.default_value, unit), std::string(spec.meaning));
   }
   return text;
 }

@@ -31,7 +31,7 @@ class GivenSettings {
   const std::string& file() const { return file_; }  // empty: none
   // Adds the file and the line number to an error that begins with "--name", if the value of that
   // setting comes from the file.
-  std::string with_place(const std::string& error) const;
+  std::string with_location(const std::string& error) const;
   // The names of the settings that the file has changed, added or removed since `before`.
   std::vector<std::string> changed_since(const GivenSettings& before) const;
 
@@ -49,7 +49,7 @@ class GivenSettings {
   std::expected<void, std::string> read_file();
 
   std::vector<std::string> arguments_;
-  std::map<std::string, std::string, std::less<>> commanded_;  // settings on the command line
+  std::map<std::string, std::string, std::less<>> command_line_;  // settings on the command line
   std::string file_;
   std::map<std::string, Line, std::less<>> lines_;  // settings that only the file has
 };

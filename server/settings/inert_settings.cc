@@ -19,7 +19,7 @@ struct Limit {
   Unit unit;
   int64_t min;
   int64_t max;
-  int64_t by_default;
+  int64_t default_value;
   std::string_view why_inert = "All nodes use the default, because replicas must agree.";
 };
 
@@ -85,7 +85,7 @@ std::expected<int64_t, std::string> parse(const Limit& limit, std::string_view t
 }  // namespace
 
 InertSettings::InertSettings() {
-  for (const Limit& limit : kLimits) values_[limit.name] = limit.by_default;
+  for (const Limit& limit : kLimits) values_[limit.name] = limit.default_value;
 }
 
 void InertSettings::add_to(std::vector<Setting>& settings) const {

@@ -1,5 +1,5 @@
-// Settings of Redis that have no effect here, such as hash-max-listpack-entries or hz. Programs
-// (and the tests of Redis) set them and read them back.
+// Settings of Redis that have no effect here, such as hash-max-listpack-entries or hz. Applications
+// (and Redis's test suite) set them and read them back.
 #pragma once
 
 #include <expected>

@@ -21,10 +21,10 @@ uint64_t limit_in(const std::string& path) {
   return parse_number(text, limit) ? limit : UINT64_MAX;
 }
 
-// The smallest limit of `group` and of the groups around it, whose limits hold for it as well. In a
-// container the path may be that of the host, and some of its folders don't exist: these are
-// skipped. The folder `root` always exists.
-uint64_t smallest_on_the_way(const std::string& root, std::string group, const char* file) {
+// Returns the smallest limit of the cgroup `group` and its ancestors. In a container the path may
+// be that of the host, and some of its folders don't exist: these are skipped. The folder `root`
+// always exists.
+uint64_t smallest_limit_up_to_root(const std::string& root, std::string group, const char* file) {
   uint64_t smallest = limit_in(root + "/" + file);
   while (group.size() > 1) {
     smallest = std::min(smallest, limit_in(root + group + "/" + file));
@@ -47,9 +47,9 @@ uint64_t control_group_limit(const std::string& root) {
     const std::string named = "," + line.substr(controllers + 1, path - controllers - 1) + ",";
     if (named == ",,") {
       smallest =
-          std::min(smallest, smallest_on_the_way(groups, line.substr(path + 1), "memory.max"));
+          std::min(smallest, smallest_limit_up_to_root(groups, line.substr(path + 1), "memory.max"));
     } else if (named.find(",memory,") != std::string::npos) {
-      smallest = std::min(smallest, smallest_on_the_way(groups + "/memory", line.substr(path + 1),
+      smallest = std::min(smallest, smallest_limit_up_to_root(groups + "/memory", line.substr(path + 1),
                                                         "memory.limit_in_bytes"));
     }
   }

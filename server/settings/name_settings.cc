@@ -17,27 +17,27 @@ namespace {
 constexpr SettingSpec kNameSettings[] = {
     {.name = "node_name",
      .kind = SettingSpec::Kind::kText,
-     .usual = "",
+     .default_value = "",
      .field = FIELD(node_name),
      .meaning = "A name for this node, instead of `--node_id`, `--cluster` and `--join`. With an "
                 "empty data directory it joins the cluster of its `--peers`, or replaces the "
                 "member with this name."},
     {.name = "peers",
      .kind = SettingSpec::Kind::kText,
-     .usual = "",
+     .default_value = "",
      .field = FIELD(unparsed.peers),
      .meaning = "With `--node_name`: the peer addresses of 1 to 9 nodes, `host:port,...`. With "
                 "`--bootstrap` these are the founders."},
     {.name = "announce",
      .kind = SettingSpec::Kind::kText,
-     .usual = "",
-     .usual_words = "from `--listen` and `--peer_listen`",
+     .default_value = "",
+     .default_description = "from `--listen` and `--peer_listen`",
      .unit = "host",
      .field = FIELD(unparsed.announce),
      .meaning = "With `--node_name`: the host at which clients and other nodes reach this node."},
     {.name = "bootstrap",
      .kind = SettingSpec::Kind::kText,
-     .usual = "",
+     .default_value = "",
      .field = FIELD(bootstrap),
      .meaning = "Lets the nodes in `--peers` found a cluster if all are empty. A Unix time in "
                 "seconds: until then. An absolute path: while that file exists; a node that has a "
@@ -114,7 +114,7 @@ std::expected<void, std::string> set_name(Config& config) {
   return {};
 }
 
-std::string bootstrap_refusal(const std::string& bootstrap, uint64_t now_s) {
+std::string why_bootstrap_is_denied(const std::string& bootstrap, uint64_t now_s) {
   if (bootstrap.empty()) return "--bootstrap is not set";
   if (uint64_t deadline_s = 0; parse_number(bootstrap, deadline_s)) {
     return now_s < deadline_s ? "" : "the time in --bootstrap has passed";
@@ -122,7 +122,7 @@ std::string bootstrap_refusal(const std::string& bootstrap, uint64_t now_s) {
   return ::access(bootstrap.c_str(), F_OK) == 0 ? "" : "the file in --bootstrap does not exist";
 }
 
-void use_up_bootstrap(const std::string& bootstrap) {
+void delete_bootstrap_file(const std::string& bootstrap) {
   if (bootstrap.starts_with('/')) ::unlink(bootstrap.c_str());
 }
 

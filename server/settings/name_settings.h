@@ -17,9 +17,9 @@ inline constexpr uint64_t kProvisionalId = 999'999;
 // with a name also Config::node_id, which it reads from the data directory. The error is one line.
 std::expected<void, std::string> set_name(Config& config);
 
-// Why `bootstrap` does not allow a founding at this Unix time. Empty if it does.
-std::string bootstrap_refusal(const std::string& bootstrap, uint64_t now_s);
+// Returns why `bootstrap` forbids founding a cluster at Unix time `now_s`; empty if it allows it.
+std::string why_bootstrap_is_denied(const std::string& bootstrap, uint64_t now_s);
 // Deletes the file that `bootstrap` names, if it names one and that is possible.
-void use_up_bootstrap(const std::string& bootstrap);
+void delete_bootstrap_file(const std::string& bootstrap);
 
 }  // namespace raftkv::server

@@ -44,10 +44,13 @@ struct SettingSpec {
   };
 
   std::string_view name;
+  // Still accepted as a flag, in the file and in CONFIG. Only for Change::kAtStart: CONFIG REWRITE
+  // looks for a setting's line by `name` alone.
+  std::string_view former_name = {};
   Kind kind = Kind::kNumber;
-  std::string_view usual;             // the default
-  bool shrinks = false;               // the default is divided by small_machine_divisor()
-  std::string_view usual_words = {};  // describes the default if `usual` is empty
+  std::string_view default_value;             // the default
+  bool scales_down = false;               // the default is divided by small_machine_divisor()
+  std::string_view default_description = {};  // for the docs, if default_value is empty
   std::string_view unit = {};
   uint64_t min = 0;
   uint64_t max = UINT64_MAX;
@@ -57,22 +60,23 @@ struct SettingSpec {
   std::string_view choices = {};  // separated by blanks, in the order of the enumeration
   Change change = Change::kAtStart;
   std::string_view redis_name = {};  // the name in CONFIG, if that is not `name`
-  std::string_view old_name = {};    // a second name in CONFIG, from earlier versions of Redis
+  std::string_view redis_alias = {};    // an older name in Redis, for CONFIG only
   Field field;
   std::string_view meaning;
 
   std::string_view config_name() const { return redis_name.empty() ? name : redis_name; }
 };
 
-// An error that says what is wrong with a setting.
+// Wraps the text of a settings error.
 inline std::unexpected<std::string> wrong(std::string text) {
   return std::unexpected(std::move(text));
 }
 
 std::span<const SettingSpec> setting_table();
+// Finds a setting by its name or its former name. Null if there is none.
 const SettingSpec* find_setting(std::string_view name);
 
-// The value in `text`. The error says what is allowed: "give true or false".
+// Parses `text`. The error says what is allowed: "give true or false".
 std::expected<SettingValue, std::string> parse_setting(const SettingSpec& spec,
                                                        std::string_view text);
 bool within_limits(const SettingSpec& spec, const SettingValue& value);
@@ -81,7 +85,7 @@ std::string choices_text(const SettingSpec& spec);  // "no, local, yes"
 
 SettingValue current_value(const SettingSpec& spec, const Config& config);
 void set_setting(const SettingSpec& spec, const SettingValue& value, Config& config);
-// As CONFIG GET shows the value: bytes as a number, a switch as yes or no.
+// Formats the value as CONFIG GET does: bytes as a number, a switch as yes or no.
 std::string setting_text(const SettingSpec& spec, const SettingValue& value);
 
 // The text of docs/reference/settings.md.

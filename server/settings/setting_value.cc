@@ -89,7 +89,7 @@ std::optional<uint64_t> parse_number_value(const SettingSpec& spec, std::string_
   return std::nullopt;
 }
 
-std::string what_is_allowed(const SettingSpec& spec) {
+std::string allowed_values_text(const SettingSpec& spec) {
   switch (spec.kind) {
     case Kind::kNumber:
       return "give a number " + limits_text(spec);
@@ -143,7 +143,7 @@ std::expected<SettingValue, std::string> parse_setting(const SettingSpec& spec,
     return std::string(text);
   }
   const std::optional<uint64_t> value = parse_number_value(spec, text);
-  if (!value) return std::unexpected(what_is_allowed(spec));
+  if (!value) return std::unexpected(allowed_values_text(spec));
   return *value;
 }
 

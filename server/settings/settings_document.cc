@@ -28,14 +28,14 @@ constexpr std::string_view kSharedPreface =
     "\n## Settings of the whole cluster\n\n"
     "These settings are replicated: all nodes have the same values, also after a restart. They "
     "can't be given as flags or in the file. Set them by `CONFIG SET`, on the leader "
-    "or at the port of `--single_listen`.\n\n"
+    "or at the port of `--standalone_listen`.\n\n"
     "| name in `CONFIG` | default | meaning |\n"
     "| --- | --- | --- |\n";
 
 constexpr std::string_view kInertPreface =
     "\n## Settings without effect\n\n"
-    "Programs set these settings of Redis, so `CONFIG SET` takes them and `CONFIG GET` shows them "
-    "until the node ends. They change nothing here.\n\n"
+    "Applications set these settings of Redis, so `CONFIG SET` takes them and `CONFIG GET` shows them "
+    "until the node restarts. They change nothing here.\n\n"
     "| name in `CONFIG` | default | why it has no effect |\n"
     "| --- | --- | --- |\n";
 
@@ -44,15 +44,18 @@ bool has_limits(const SettingSpec& spec) {
          (spec.min != 0 || spec.max != UINT64_MAX);
 }
 
-std::string usual_of(const SettingSpec& spec) {
-  if (!spec.usual_words.empty()) return std::string(spec.usual_words);
-  if (spec.shrinks) return fmt::format("{} (\\*)", spec.usual);
-  return spec.usual.empty() ? "empty" : std::string(spec.usual);
+std::string default_text_of(const SettingSpec& spec) {
+  if (!spec.default_description.empty()) return std::string(spec.default_description);
+  if (spec.scales_down) return fmt::format("{} (\\*)", spec.default_value);
+  return spec.default_value.empty() ? "empty" : std::string(spec.default_value);
 }
 
 std::string config_names_of(const SettingSpec& spec) {
-  if (spec.old_name.empty()) return fmt::format("`{}`", spec.config_name());
-  return fmt::format("`{}` or `{}`", spec.config_name(), spec.old_name);
+  std::string names = fmt::format("`{}`", spec.config_name());
+  for (const std::string_view other : {spec.redis_alias, spec.former_name}) {
+    if (!other.empty()) names += fmt::format(" or `{}`", other);
+  }
+  return names;
 }
 
 std::string_view when_it_changes(const SettingSpec& spec) {
@@ -67,13 +70,13 @@ std::string settings_markdown() {
   for (const SettingSpec& spec : setting_table()) {
     text +=
         fmt::format("| `{}` | {} | {} | {} | {} | {} | {} |\n", spec.name, config_names_of(spec),
-                    usual_of(spec), has_limits(spec) ? limits_text(spec) : "", spec.unit,
+                    default_text_of(spec), has_limits(spec) ? limits_text(spec) : "", spec.unit,
                     when_it_changes(spec), spec.meaning);
   }
   text += kSharedPreface;
   for (const std::string_view name : SharedValues::names()) {
-    const std::string usual = SharedValues().text(name);
-    text += fmt::format("| `{}` | {} | {} |\n", name, usual.empty() ? "empty" : usual,
+    const std::string default_value = SharedValues().text(name);
+    text += fmt::format("| `{}` | {} | {} |\n", name, default_value.empty() ? "empty" : default_value,
                         SharedValues::meaning(name));
   }
   text += kInertPreface;

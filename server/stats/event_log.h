@@ -1,4 +1,4 @@
-// The latest events of a node in words, for operators who want to know why it did something. The
+// A ring buffer of a node's recent events, for operators who want to know why it did something. The
 // process also logs the same lines (LOG).
 #pragma once
 

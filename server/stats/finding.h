@@ -11,7 +11,7 @@ namespace raftkv::server {
 
 struct Finding {
   Severity severity = Severity::kGood;
-  std::string_view rule{};  // a word for programs, the same in all releases: "silent"
+  std::string_view rule{};  // a stable identifier for tools: "silent"
   uint64_t node = 0;        // the member that it is about, 0: the cluster
   std::string what{};
   std::string advice{};  // what to do, empty if there is nothing to be done

@@ -131,7 +131,7 @@ std::expected<SnapshotHeader, Error> read_snapshot_header(const std::string& pat
   if (!file) return unusable(path, file.error());
   RdbReader reader(*file, {.own = true});
   SnapshotHeaderReader fields;
-  // The facts come before the parts and the keys.
+  // The header comes before the parts and the keys.
   while (fields.take_parts().empty()) {
     const auto item = reader.next();
     if (!item) return unusable(path, item.error());
@@ -139,18 +139,18 @@ std::expected<SnapshotHeader, Error> read_snapshot_header(const std::string& pat
     const auto taken = fields.take(reader.name(), reader.value());
     if (!taken) return unusable(path, taken.error());
   }
-  auto facts = fields.finish();
-  if (!facts) return unusable(path, facts.error());
-  return facts;
+  auto header = fields.finish();
+  if (!header) return unusable(path, header.error());
+  return header;
 }
 
 std::expected<SnapshotHeader, Error> verify_archived(const ArchivedSnapshot& snapshot,
                                                     std::string_view cluster_id) {
   const auto file = open_snapshot_file(snapshot.path);
   if (!file) return std::unexpected(file.error());
-  auto facts = verify_snapshot(**file, snapshot.id, cluster_id);
-  if (!facts) return unusable(snapshot.path, facts.error());
-  return facts;
+  auto header = verify_snapshot(**file, snapshot.id, cluster_id);
+  if (!header) return unusable(snapshot.path, header.error());
+  return header;
 }
 
 }  // namespace raftkv::storage

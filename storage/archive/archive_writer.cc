@@ -166,9 +166,9 @@ ArchiveWriter::Done ArchiveWriter::name_closed(Segment& segment) const {
 
 std::expected<SnapshotHeader, Error> ArchiveWriter::add_snapshot() {
   const std::string incoming = incoming_path();
-  auto facts = read_snapshot_header(incoming);
-  if (!facts) return facts;
-  const SnapshotId id{.term = facts->meta.term, .index = facts->meta.index};
+  auto header = read_snapshot_header(incoming);
+  if (!header) return header;
+  const SnapshotId id{.term = header->meta.term, .index = header->meta.index};
   const std::string path = archive_.path + "/" + snapshot_name(id);
   auto& snapshots = archive_.snapshots;
   if (std::ranges::count(snapshots, id, &ArchivedSnapshot::id) != 0) {
@@ -179,15 +179,15 @@ std::expected<SnapshotHeader, Error> ArchiveWriter::add_snapshot() {
   if (auto synced = sync_directory(archive_.path); !synced) return std::unexpected(synced.error());
   snapshots.push_back({id, path});
   std::ranges::sort(snapshots, {}, [](const ArchivedSnapshot& one) { return one.id.index; });
-  return facts;
+  return header;
 }
 
 std::expected<size_t, Error> ArchiveWriter::remove_before(uint64_t time_us) {
   auto& snapshots = archive_.snapshots;
   auto& segments = archive_.segments;
   const auto base = std::find_if(snapshots.rbegin(), snapshots.rend(), [&](const auto& snapshot) {
-    const auto facts = read_snapshot_header(snapshot.path);
-    return facts && facts->meta.time_us <= time_us &&
+    const auto header = read_snapshot_header(snapshot.path);
+    return header && header->meta.time_us <= time_us &&
            verify_archived(snapshot, archive_.cluster_id).has_value();
   });
   if (base == snapshots.rend()) return 0;

@@ -16,7 +16,7 @@ struct AccessMeterRules {
   bool frequency = false;
   // The higher the factor, the more accesses it takes to raise the count by one (lfu-log-factor).
   uint32_t log_factor = 10;
-  // The count falls by one for each period of so many minutes without an access; 0: it never falls
+  // The count falls by one for each period of this length without an access; 0: it never falls
   // (lfu-decay-time).
   uint32_t decay_minutes = 1;
 };
@@ -28,7 +28,7 @@ class AccessMeter {
   // Keys that were loaded from a snapshot count as last accessed at this time.
   void set_start(TimeMs now) { start_ms_ = now; }
 
-  // The new bits of an entry that is created, or accessed, at `now`. `access`: its present bits.
+  // The new bits of an entry that is created, or accessed, at `now`. `access`: its current bits.
   uint32_t of_new(TimeMs now) const;
   uint32_t of_used(uint32_t access, TimeMs now) {
     if (!rules_.frequency) [[likely]]
@@ -36,7 +36,7 @@ class AccessMeter {
     return counted(access, now);
   }
 
-  // What the bits of an entry say, by the present rules.
+  // Decode an entry's bits under the current rules.
   int64_t idle_seconds(uint32_t access, TimeMs now) const;
   // From 0 to 255: grows with the logarithm of the number of accesses.
   uint32_t frequency(uint32_t access, TimeMs now) const;
@@ -62,8 +62,8 @@ class AccessMeter {
 uint32_t access_of(const Entry& entry);
 void set_access(const Entry& entry, uint32_t access);
 
-// The meter that counts the accesses of the present thread; null outside of a scope.
-struct PresentAccess {
+// Access tracking for the current thread. `meter` is null outside of an AccessScope.
+struct AccessContext {
   AccessMeter* meter = nullptr;
   TimeMs now = 0;
   bool lookups = false;  // whether lookups count, and not only creations and changes
@@ -75,21 +75,21 @@ struct PresentAccess {
 class AccessScope {
  public:
   AccessScope(AccessMeter& meter, TimeMs now, bool lookups)
-      : before_(std::exchange(present_, {&meter, now, lookups})) {}
+      : before_(std::exchange(current_, {&meter, now, lookups})) {}
   // Inside of another scope: changes only whether lookups count.
-  explicit AccessScope(bool lookups) : before_(present_) {
-    present_.lookups = lookups && present_.meter != nullptr;
+  explicit AccessScope(bool lookups) : before_(current_) {
+    current_.lookups = lookups && current_.meter != nullptr;
   }
-  ~AccessScope() { present_ = before_; }
+  ~AccessScope() { current_ = before_; }
   AccessScope(const AccessScope&) = delete;
   AccessScope& operator=(const AccessScope&) = delete;
 
-  static const PresentAccess& present() { return present_; }
+  static const AccessContext& current() { return current_; }
 
  private:
-  static constinit inline thread_local PresentAccess present_;
+  static constinit inline thread_local AccessContext current_;
 
-  const PresentAccess before_;
+  const AccessContext before_;
 };
 
 }  // namespace raftkv::data

@@ -15,8 +15,8 @@ constexpr size_t good_size(size_t bytes) {
   return (bytes + step - 1) & ~(step - 1);
 }
 
-// These end the process if memory is out: half a change of a page or a table can't be undone. The
-// check points of the memory ceiling come before such a change.
+// These abort when out of memory: a half-changed page or table can't be rolled back. The
+// checkpoints of the memory ceiling come before such a change.
 void* allocate(size_t bytes);
 void* reallocate(void* old, size_t old_bytes, size_t bytes);
 void* allocate_zeroed_lines(size_t bytes);  // aligned to 64 bytes

@@ -2,9 +2,9 @@
 //
 //   struct Hash {
 //     static constexpr Type kType = Type::kHash;
-//     explicit Hash(std::span<const Pages> trees);      // to read
+//     explicit Hash(std::span<const BTree> trees);      // to read
 //     class Editor : public Hash {                      // to change
-//       Editor(std::span<Pages> trees, Trash& trash);
+//       Editor(std::span<BTree> trees, LazyFreeQueue& lazy_free);
 //     };
 //   };
 //
@@ -23,16 +23,16 @@ template <typename T>
 T view_of(const Entry* entry) {
   return T(trees_of(entry, T::kType));
 }
-// The same for a value that is held.
+// The same for a shared value.
 template <typename T>
 T view_of(const ValueRef& version) {
-  RAFTKV_CHECK(version.type() == T::kType, "the caller has looked at the type before");
+  RAFTKV_CHECK(version.type() == T::kType, "the caller has checked the type");
   return T(version.trees());
 }
 
-// A container that is being changed. At the end of this object the keyspace takes note of the new
-// size. It deletes the key if the container is empty, unless its type may be. Until then nothing
-// else may be done to this key, but other keys may be read and changed.
+// A container that is being changed. When this is destroyed, the keyspace records the new size. It
+// deletes the key if the container is empty, unless its type may be. Until then nothing else may be
+// done to this key, but other keys may be read and changed.
 template <typename T>
 class Edit {
  public:

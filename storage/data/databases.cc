@@ -137,7 +137,7 @@ void Databases::begin_scan(ScanKind kind, const OnEntry& on_entry) {
 bool Databases::advance_scan(ScanKind kind, size_t entries) {
   const auto next = [&] {
     return std::ranges::find_if(all_, [kind](const auto& keyspace) {
-      return keyspace != nullptr && keyspace->cut_runs(kind);
+      return keyspace != nullptr && keyspace->scan_active(kind);
     });
   };
   const auto running = next();

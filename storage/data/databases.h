@@ -1,5 +1,5 @@
 // The numbered databases of Redis, each with its own keyspace. Operations on the whole dataset
-// (cuts, expiry, memory, digests) are here.
+// (scans, expiry, memory, digests) are here.
 #pragma once
 
 #include <cstddef>
@@ -21,9 +21,9 @@ class Databases {
   // Numbers are below this on every replica, whatever --databases says: a database that the log
   // names must exist everywhere.
   static constexpr uint32_t kMax = 1024;
-  static constexpr uint32_t kUsual = 16;
+  static constexpr uint32_t kDefaultCount = 16;
 
-  explicit Databases(uint64_t hash_seed, uint32_t count = kUsual);
+  explicit Databases(uint64_t hash_seed, uint32_t count = kDefaultCount);
 
   // The number of databases that clients may select.
   uint32_t count() const { return count_; }
@@ -45,7 +45,7 @@ class Databases {
   UndoLog& undo() { return *undo_; }
   const UndoLog& undo() const { return *undo_; }
 
-  // Exchanges the contents of two databases. O(1). A cut continues over the keys it began with.
+  // Exchanges the contents of two databases. O(1). A scan continues over the keys it began with.
   void swap(uint32_t one, uint32_t other);
   void clear();
   // See Keyspace::replace_contents(). Also takes over the count, the epoch and the version.
@@ -64,7 +64,7 @@ class Databases {
   uint64_t hash_seed() const { return hash_seed_; }
   void set_hash_seed(uint64_t hash_seed);  // all must be empty
 
-  // --- the sums of all, as Keyspace has them ----------------------------------------------------
+  // --- totals over all databases; see Keyspace -------------------------------------------------
   size_t size() const;
   size_t size_with_expiry() const;
   size_t fields_with_expiry() const;
@@ -72,14 +72,14 @@ class Databases {
   size_t memory_used() const;
   TimeMs earliest_expiry() const;  // of keys and of fields
 
-  // Goes through the databases in order, and through each one from the earliest deadline on.
+  // Goes through the databases in order, and through each one from the earliest expiry on.
   using OnExpired = std::function<void(uint32_t database, std::string_view key)>;
   size_t expire_due(TimeMs now, size_t limit, const OnExpired& on_expired = {});
   using OnExpiredFields = std::function<void(uint32_t database, const Keyspace::ExpiredFields&)>;
   void expire_due_fields(TimeMs now, size_t limit, const OnExpiredFields& on_expired);
 
-  // --- cuts and background work, as Keyspace has them -------------------------------------------
-  // `on_entry` gets the number that the entry's database had when the cut began.
+  // --- snapshot scans and background work; see Keyspace ----------------------------------------
+  // `on_entry` gets the number that the entry's database had when the scan began.
   using OnEntry = std::function<void(uint32_t database, const Entry&)>;
   void begin_scan(ScanKind kind, const OnEntry& on_entry);
   bool advance_scan(ScanKind kind, size_t entries);  // false also if none runs

@@ -13,7 +13,7 @@
 namespace raftkv::data {
 namespace {
 
-// So many bytes of a string take about as long as one element of a container.
+// This many bytes of a string take about as long as one element of a container.
 constexpr size_t kElementBytes = 2048;
 
 void set_hash(uint64_t (&to)[2], const XXH128_hash_t& hash) {
@@ -42,7 +42,7 @@ class DigestSum::Value {
   // A hash without TTLs has the same digest as in cluster version 1.
   size_t tree_count() const {
     const bool only_fields = value_.type() == Type::kHash && !value_.trees()[1].exists();
-    return only_fields ? 1 : facts_of(value_.type()).trees;
+    return only_fields ? 1 : traits_of(value_.type()).trees;
   }
   uint64_t take_bytes(uint64_t elements) {
     const std::string_view rest = value_.string().substr(rank_);
@@ -101,52 +101,52 @@ void DigestSum::add(const Entry& entry, uint32_t database) {
   constexpr uint64_t kAtOnceMax = 128;
   if (is_due(entry.expiry(), now_)) return;
   const std::string_view key = entry.key();
-  Facts facts{.type = static_cast<uint32_t>(entry.type()),
+  HashInput input{.type = static_cast<uint32_t>(entry.type()),
               .database = database,
               .expiry = static_cast<uint64_t>(entry.expiry()),
               .key_hash = {},
               .value_hash = {}};
-  set_hash(facts.key_hash, XXH3_128bits(key.data(), key.size()));
+  set_hash(input.key_hash, XXH3_128bits(key.data(), key.size()));
   if (entry.type() == Type::kString) {
     IntBuffer buffer;
     const std::string_view value = entry.string(buffer);
     if (value.size() > kAtOnceMax * kElementBytes) {
-      left_.push_back({facts, std::make_unique<Value>(entry.hold())});
+      pending_.push_back({input, std::make_unique<Value>(entry.share())});
       return;
     }
-    set_hash(facts.value_hash, XXH3_128bits(value.data(), value.size()));
-    return add(facts);
+    set_hash(input.value_hash, XXH3_128bits(value.data(), value.size()));
+    return add(input);
   }
-  Value value(entry.hold());
+  Value value(entry.share());
   value.take(kAtOnceMax);
   if (!value.done()) {
-    left_.push_back({facts, std::make_unique<Value>(std::move(value))});
+    pending_.push_back({input, std::make_unique<Value>(std::move(value))});
     return;
   }
-  set_hash(facts.value_hash, value.hash());
-  add(facts);
+  set_hash(input.value_hash, value.hash());
+  add(input);
 }
 
-void DigestSum::add(const Facts& facts) {
-  const XXH128_hash_t hash = XXH3_128bits(&facts, sizeof(facts));
+void DigestSum::add(const HashInput& input) {
+  const XXH128_hash_t hash = XXH3_128bits(&input, sizeof(input));
   sum_.low += hash.low64;
   sum_.high += hash.high64 + (sum_.low < hash.low64 ? 1 : 0);
 }
 
 bool DigestSum::work(uint64_t elements) {
-  while (elements != 0 && !left_.empty()) {
-    Left& next = left_.front();
+  while (elements != 0 && !pending_.empty()) {
+    Pending& next = pending_.front();
     elements = next.value->take(elements);
     if (!next.value->done()) continue;
-    set_hash(next.facts.value_hash, next.value->hash());
-    add(next.facts);
-    left_.pop_front();
+    set_hash(next.input.value_hash, next.value->hash());
+    add(next.input);
+    pending_.pop_front();
   }
-  return !left_.empty();
+  return !pending_.empty();
 }
 
 const Keyspace::Digest& DigestSum::sum() const {
-  RAFTKV_CHECK(left_.empty(), "a sum is taken when all is added");
+  RAFTKV_CHECK(pending_.empty(), "a sum is taken when all is added");
   return sum_;
 }
 

@@ -1,5 +1,5 @@
 // The digest of a dataset, entry by entry. The order of the entries does not matter, so they may
-// come from a walk or from a cut.
+// come from for_each() or from a snapshot scan.
 #pragma once
 
 #include <cstdint>
@@ -18,9 +18,9 @@ class DigestSum {
   DigestSum(DigestSum&&) noexcept;
   DigestSum& operator=(DigestSum&&) noexcept;
 
-  // `database`: the number of the entry's database. A large value is held, and work() hashes it.
+  // `database`: the number of the entry's database. A large value is shared, and hashed by work().
   void add(const Entry& entry, uint32_t database);
-  // Hashes about so many more elements of large containers, or pieces of 2 KiB of long strings.
+  // Hashes about `elements` more elements of large containers, or pieces of 2 KiB of long strings.
   // True if there is more to do.
   bool work(uint64_t elements);
   // Only after all work is done.
@@ -28,7 +28,7 @@ class DigestSum {
 
  private:
   // What the hash of an entry covers. The parts have fixed sizes, so their borders are clear.
-  struct Facts {
+  struct HashInput {
     uint32_t type;
     uint32_t database;
     uint64_t expiry;
@@ -36,15 +36,15 @@ class DigestSum {
     uint64_t value_hash[2];
   };
   class Value;
-  struct Left {
-    Facts facts;
+  struct Pending {
+    HashInput input;
     std::unique_ptr<Value> value;
   };
-  void add(const Facts& facts);
+  void add(const HashInput& input);
 
   TimeMs now_;
   Keyspace::Digest sum_;
-  std::deque<Left> left_;
+  std::deque<Pending> pending_;
 };
 
 }  // namespace raftkv::data

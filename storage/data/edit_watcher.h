@@ -1,5 +1,5 @@
-// Learns which elements of containers a write changes. So a small change of a large container can
-// be passed on without the rest of it, whichever command has made it.
+// An observer of which elements of containers a write changes. So a small change of a large
+// container can be passed on without the rest of it, whichever command has made it.
 #pragma once
 
 #include <cstdint>
@@ -9,12 +9,12 @@
 
 namespace raftkv::data {
 
-// Is told of all changes of hashes, sets and sorted sets, and of the changes of streams below. Each
-// call comes before its change. A call may allocate.
+// Is notified of all changes of hashes, sets and sorted sets, and of the changes of streams below.
+// Each call comes before its change. A call may allocate.
 class EditWatcher {
  public:
   // The watcher of this thread. Usually there is none.
-  static constinit inline thread_local EditWatcher* present = nullptr;
+  static constinit inline thread_local EditWatcher* current = nullptr;
 
   // The following calls concern this key.
   virtual void edit_begins(std::string_view key) = 0;
@@ -33,9 +33,9 @@ class EditWatcher {
 };
 
 template <auto kCall, typename... Arguments>
-void tell_watcher(Arguments... arguments) {
-  if (EditWatcher::present != nullptr) [[unlikely]]
-    (EditWatcher::present->*kCall)(arguments...);
+void notify_watcher(Arguments... arguments) {
+  if (EditWatcher::current != nullptr) [[unlikely]]
+    (EditWatcher::current->*kCall)(arguments...);
 }
 
 }  // namespace raftkv::data

@@ -43,20 +43,20 @@ std::optional<int64_t> canonical_integer(std::string_view text) {
   return value;
 }
 
-// --- making and ending -------------------------------------------------------------------------
+// --- creation and destruction ------------------------------------------------------------------
 
-EntryHeader::EntryHeader(std::string_view key, size_t room, bool with_deadline)
+EntryHeader::EntryHeader(std::string_view key, size_t room, bool with_expiry)
     : type_(0),
       store_(0),
       grown_(0),
-      has_deadline_(with_deadline ? 1 : 0),
+      has_expiry_slot_(with_expiry ? 1 : 0),
       long_key_(is_long(key.size()) ? 1 : 0),
       key_length_(key.size() & ((1 << kShortKeyBits) - 1)),
       embedded_length_(0),
       room_(room & kRoomMax),
       marks_(0),
       access_(0) {
-  if (with_deadline) set_expiry(kNoExpiry);
+  if (with_expiry) set_expiry(kNoExpiry);
   if (long_key_) {
     const uint64_t length = key.size();
     std::memcpy(at(long_length_offset()), &length, sizeof(length));
@@ -64,25 +64,25 @@ EntryHeader::EntryHeader(std::string_view key, size_t room, bool with_deadline)
   copy_bytes(at(key_offset()), key);
 }
 
-Entry::Entry(std::string_view key, size_t room, bool with_deadline)
-    : EntryHeader(key, room, with_deadline) {
+Entry::Entry(std::string_view key, size_t room, bool with_expiry)
+    : EntryHeader(key, room, with_expiry) {
   type_ = static_cast<uint64_t>(Type::kString) & 15;
   set_store(Store::kEmbedded);
 }
 
-Entry* Entry::create(std::string_view key, size_t room, bool with_deadline) {
+Entry* Entry::create(std::string_view key, size_t room, bool with_expiry) {
   RAFTKV_CHECK(key.size() <= kKeyLengthMax, "a key is shorter than 1 GiB");
   RAFTKV_CHECK(room <= kRoomMax, "longer values lie outside of the entry");
-  const size_t fixed = sizeof(Entry) + (with_deadline ? sizeof(TimeMs) : 0) +
+  const size_t fixed = sizeof(Entry) + (with_expiry ? sizeof(TimeMs) : 0) +
                        (is_long(key.size()) ? sizeof(uint64_t) : 0) + key.size();
   const size_t fitting_room = std::min(good_size(fixed + room) - fixed, kRoomMax);
-  return new (allocate(fixed + fitting_room)) Entry(key, fitting_room, with_deadline);
+  return new (allocate(fixed + fitting_room)) Entry(key, fitting_room, with_expiry);
 }
 
-Entry* Entry::create_from(Entry& old, std::string_view key, size_t room, bool with_deadline) {
-  RAFTKV_CHECK(with_deadline || old.expiry() == kNoExpiry, "a deadline is not lost on the way");
-  Entry* entry = create(key, room, with_deadline);
-  if (with_deadline) entry->set_expiry(old.expiry());
+Entry* Entry::create_from(Entry& old, std::string_view key, size_t room, bool with_expiry) {
+  RAFTKV_CHECK(with_expiry || old.expiry() == kNoExpiry, "a copy keeps the expiry");
+  Entry* entry = create(key, room, with_expiry);
+  if (with_expiry) entry->set_expiry(old.expiry());
   switch (old.store()) {
     case Store::kInteger:
       entry->set_integer(*old.integer());
@@ -110,15 +110,15 @@ Entry* Entry::create_from(Entry& old, std::string_view key, size_t room, bool wi
 }
 
 Entry* Entry::create_copy(const Entry& old, std::string_view key) {
-  const bool with_deadline = old.expiry() != kNoExpiry;
-  Entry* entry = create(key, old.room_needed_under(key.size()), with_deadline);
+  const bool with_expiry = old.expiry() != kNoExpiry;
+  Entry* entry = create(key, old.room_needed_under(key.size()), with_expiry);
   entry->set_expiry(old.expiry());
   if (const auto integer = old.integer()) {
     entry->set_integer(*integer);
   } else if (old.store() == Store::kBuffer) {
-    entry->set_buffer(old.buffer()->hold());
+    entry->set_buffer(old.buffer()->share());
   } else if (old.store() == Store::kPages) {
-    entry->set_container(old.type(), old.hold().take_trees());
+    entry->set_container(old.type(), old.share().take_trees());
   } else {
     IntBuffer unused;
     entry->set_string(old.string(unused));
@@ -132,9 +132,9 @@ Entry* Entry::clone(const Entry& old) {
   void* memory = std::memcpy(allocate(old.own_memory()), &old, old.own_memory());
   auto* entry = static_cast<Entry*>(memory);
   entry->set_marks(0);
-  if (old.store() == Store::kBuffer) old.buffer()->hold();
+  if (old.store() == Store::kBuffer) old.buffer()->share();
   for (size_t i = 0; i < old.tree_count(); ++i) {
-    std::construct_at(&entry->trees()[i], old.trees()[i].hold());
+    std::construct_at(&entry->trees()[i], old.trees()[i].share());
   }
   return entry;
 }
@@ -152,17 +152,17 @@ void Entry::release_value() {
   embedded_length_ = 0;
 }
 
-// --- room and facts ----------------------------------------------------------------------------
+// --- room and properties -----------------------------------------------------------------------
 
 size_t Entry::room_for_string(size_t key_length, size_t length) {
   if (length <= kEmbeddedMax) return length;
-  return padding_behind(key_length) + sizeof(StringBuffer*);
+  return padding_after(key_length) + sizeof(StringBuffer*);
 }
 
 size_t Entry::room_for_container(size_t key_length, Type type, std::span<const BTree> trees) {
-  size_t places = facts_of(type).small_trees;
-  for (size_t i = places; i < trees.size(); ++i) places = trees[i].exists() ? i + 1 : places;
-  return padding_behind(key_length) + places * sizeof(BTree);
+  size_t slots = traits_of(type).small_trees;
+  for (size_t i = slots; i < trees.size(); ++i) slots = trees[i].exists() ? i + 1 : slots;
+  return padding_after(key_length) + slots * sizeof(BTree);
 }
 
 size_t Entry::room_needed_under(size_t key_length) const {
@@ -171,8 +171,8 @@ size_t Entry::room_needed_under(size_t key_length) const {
 }
 
 void EntryHeader::set_expiry(TimeMs expiry) {
-  if (!has_deadline_) {
-    RAFTKV_CHECK(expiry == kNoExpiry, "the entry has a place for a deadline");
+  if (!has_expiry_slot_) {
+    RAFTKV_CHECK(expiry == kNoExpiry, "the entry has a slot for an expiry");
     return;
   }
   std::memcpy(at(sizeof(EntryHeader)), &expiry, sizeof(expiry));
@@ -188,22 +188,22 @@ size_t Entry::memory() const {
 const char* Entry::encoding() const {
   if (store() == Store::kPages) {
     const BTree& tree = trees().front();
-    if (!tree.exists()) return facts_of(type()).encoding;
+    if (!tree.exists()) return traits_of(type()).encoding;
     if (tree.form().value == ValueForm::kNoneWithIntegerKey) return "intset";
     const bool small =
         type() == Type::kList ? fits_one_listpack(tree) : tree.form().order == Order::kInserted;
-    return small ? facts_of(type()).small_encoding : facts_of(type()).encoding;
+    return small ? traits_of(type()).small_encoding : traits_of(type()).encoding;
   }
   if (store() == Store::kInteger) return "int";
   return grown_ || string_length() > kEmbstrMax ? "raw" : "embstr";
 }
 
-ValueRef Entry::hold() const {
-  if (store() == Store::kBuffer) return ValueRef(buffer()->hold());
+ValueRef Entry::share() const {
+  if (store() == Store::kBuffer) return ValueRef(buffer()->share());
   if (store() == Store::kPages) {
-    Trees held;
-    std::ranges::transform(trees(), held.begin(), &BTree::hold);
-    return {type(), std::move(held)};
+    Trees copies;
+    std::ranges::transform(trees(), copies.begin(), &BTree::share);
+    return {type(), std::move(copies)};
   }
   IntBuffer text;
   return ValueRef(string(text));
@@ -222,8 +222,8 @@ void Entry::set_container(Type type, Trees trees) {
   std::uninitialized_move_n(trees.begin(), own.size(), own.begin());
 }
 
-void Entry::throw_away_value(LazyFreeQueue& lazy_free) {
-  for (BTree& tree : trees()) tree.throw_away(lazy_free);
+void Entry::free_value_lazily(LazyFreeQueue& lazy_free) {
+  for (BTree& tree : trees()) tree.free_lazily(lazy_free);
   release_value();
 }
 
@@ -341,7 +341,7 @@ void Entry::write_range(size_t offset, std::string_view bytes) {
 void Entry::restore_range(size_t offset, std::string_view bytes, size_t length) {
   RAFTKV_CHECK(store() == Store::kBuffer && length > kEmbeddedMax, "the string was and is long");
   if (bytes.empty() && length == string_length()) return;
-  write_range(offset, bytes);  // also if there are no bytes: the buffer must have no other holder
+  write_range(offset, bytes);  // also if there are no bytes: the buffer must not be shared
   buffer()->set_length(length);
 }
 

@@ -1,11 +1,11 @@
-// One key with its value and deadline, in one allocation:
+// One key with its value and expiry, in one allocation:
 //
-//   header 8 | deadline 8, if it has ever had one | key | room for the value
+//   header 8 | expiry 8, if it has ever had one | key | room for the value
 //
-// The room has what the value needs here, depending on its store: the 8 bytes of an integer, the
-// bytes of a short string, a pointer to the buffer of a long one, or pointers to the pages of a
-// container. The key never moves when the store of the value changes. So no memory is allocated
-// when a new value fits into the room.
+// The room is the inline space for the value. Depending on the store, it has the 8 bytes of an
+// integer, the bytes of a short string, a pointer to the buffer of a long one, or pointers to the
+// pages of a container. The key never moves when the store of the value changes. So no memory is
+// allocated when a new value fits into the room.
 #pragma once
 
 #include <algorithm>
@@ -32,13 +32,13 @@ class EntryHeader {
 
   std::string_view key() const { return {at(key_offset()), key_length()}; }
   TimeMs expiry() const {
-    if (!has_deadline_) return kNoExpiry;
+    if (!has_expiry_slot_) return kNoExpiry;
     TimeMs expiry;
     std::memcpy(&expiry, at(sizeof(EntryHeader)), sizeof(expiry));
     return expiry;
   }
-  void set_expiry(TimeMs expiry);  // kNoExpiry, or there must be a place for it
-  // One bit for each kind of cut (snapshot_scan.h).
+  void set_expiry(TimeMs expiry);  // kNoExpiry, or the entry must have an expiry slot
+  // One bit for each kind of scan (snapshot_scan.h).
   static constexpr unsigned kMarkBits = 2;
   unsigned marks() const { return marks_; }
   void set_marks(unsigned marks) { marks_ = marks & ((1 << kMarkBits) - 1); }
@@ -48,8 +48,8 @@ class EntryHeader {
 
   // The bytes for the value.
   size_t room() const { return room_; }
-  bool has_deadline_place() const { return has_deadline_ != 0; }
-  // Whether a value that needs `room` can be set here without wasting much more than it needs.
+  bool has_expiry_slot() const { return has_expiry_slot_ != 0; }
+  // True if a value that needs `room` can be set here without wasting much more than it needs.
   bool suits(size_t room) const { return room <= room_ && room_ <= 2 * room + 32; }
   size_t own_memory() const { return value_offset() + room_; }  // without buffer and pages
 
@@ -58,12 +58,12 @@ class EntryHeader {
 
  protected:
   // The allocation must have all parts. The fields of the value are zero.
-  EntryHeader(std::string_view key, size_t room, bool with_deadline);
+  EntryHeader(std::string_view key, size_t room, bool with_expiry);
 
   static bool is_long(size_t key_length) { return key_length >> kShortKeyBits != 0; }
-  // The length of a long key is stored after the deadline.
+  // The length of a long key is stored after the expiry.
   size_t long_length_offset() const {
-    return sizeof(EntryHeader) + (has_deadline_ ? sizeof(TimeMs) : 0);
+    return sizeof(EntryHeader) + (has_expiry_slot_ ? sizeof(TimeMs) : 0);
   }
   size_t key_offset() const { return long_length_offset() + (long_key_ ? sizeof(uint64_t) : 0); }
   size_t key_length() const {
@@ -85,7 +85,7 @@ class EntryHeader {
   uint64_t type_ : 4;
   uint64_t store_ : 2;
   uint64_t grown_ : 1;         // by APPEND or SETRANGE: "raw", however short it is
-  uint64_t has_deadline_ : 1;  // there is a place for a deadline; it may be kNoExpiry
+  uint64_t has_expiry_slot_ : 1;  // there is a slot for an expiry; it may be kNoExpiry
   uint64_t long_key_ : 1;      // its length is stored before the key, and not here
   uint64_t key_length_ : kShortKeyBits;
   uint64_t embedded_length_ : 9;
@@ -105,12 +105,12 @@ class Entry : public EntryHeader {
   static constexpr size_t kEmbstrMax = 44;
 
   // Creates an entry with an empty string and at least `room` bytes (at most kRoomMax) for its
-  // value. `with_deadline`: there is a place for a deadline, which is kNoExpiry at first. To be
+  // value. `with_expiry`: reserves a slot for an expiry, which is kNoExpiry at first. To be
   // freed with destroy().
-  static Entry* create(std::string_view key, size_t room, bool with_deadline);
-  // Creates an entry under `key` that takes over the value and deadline of `old`. After that, `old`
-  // must be destroyed; only its key and deadline may still be read.
-  static Entry* create_from(Entry& old, std::string_view key, size_t room, bool with_deadline);
+  static Entry* create(std::string_view key, size_t room, bool with_expiry);
+  // Creates an entry under `key` that takes over the value and expiry of `old`. After that, `old`
+  // must be destroyed; only its key and expiry may still be read.
+  static Entry* create_from(Entry& old, std::string_view key, size_t room, bool with_expiry);
   // The same, but `old` keeps its value. Both share a long value until one of them is written to.
   static Entry* create_copy(const Entry& old, std::string_view key);
   // A copy that also has the same key and room, but no marks.
@@ -121,17 +121,17 @@ class Entry : public EntryHeader {
   static constexpr size_t kIntegerRoom = sizeof(int64_t);
   static size_t room_for_string(size_t key_length, size_t length);
   static size_t room_for_container(size_t key_length, Type type, std::span<const BTree> trees);
-  size_t room_needed() const { return room_needed_under(key_length()); }  // by the present value
+  size_t room_needed() const { return room_needed_under(key_length()); }  // by the current value
   size_t room_needed_under(size_t key_length) const;                      // with another key
 
-  // --- facts -----------------------------------------------------------------------------------
+  // --- properties ------------------------------------------------------------------------------
   Type type() const { return static_cast<Type>(type_); }
   size_t memory() const;  // bytes requested from the allocator, for all parts
   const char* encoding() const;
-  ValueRef hold() const;
+  ValueRef share() const;
 
   // --- the value as a container. For the trees of its type that do not exist there may be no room,
-  // and no place in trees(). A string has none.
+  // and no slot in trees(). A string has none.
   std::span<BTree> trees() {
     return {reinterpret_cast<BTree*>(at(pointer_offset())), tree_count()};
   }
@@ -145,8 +145,8 @@ class Entry : public EntryHeader {
     const std::span<BTree> own = this->trees();
     std::swap_ranges(own.begin(), own.end(), trees.begin());
   }
-  // Sets the value to an empty string. Pages of a container go to the trash, to be freed in steps.
-  void throw_away_value(LazyFreeQueue& lazy_free);
+  // Sets the value to an empty string. Pages of a container go to `lazy_free`.
+  void free_value_lazily(LazyFreeQueue& lazy_free);
 
   // --- the value as a string -------------------------------------------------------------------
   std::string_view string(IntBuffer& buffer) const;
@@ -159,7 +159,7 @@ class Entry : public EntryHeader {
   // Turns an integer into its decimal text, so that write_range() can change it. room() must be
   // enough.
   void make_text();
-  // Whether write_range() up to `end` copies the whole string first.
+  // True if write_range() up to `end` copies the whole string first.
   bool copies_string(size_t end) const {
     return store() == Store::kBuffer && !buffer()->has_room_for(end);
   }
@@ -174,19 +174,19 @@ class Entry : public EntryHeader {
   ~Entry() = delete;
 
  private:
-  Entry(std::string_view key, size_t room, bool with_deadline);
+  Entry(std::string_view key, size_t room, bool with_expiry);
 
   Store store() const { return static_cast<Store>(store_); }
   void set_store(Store store) { store_ = static_cast<uint64_t>(store) & 3; }
   // Pointers are aligned, so that leak checkers find them. The size of everything before the key is
   // a multiple of 8, so only the length of the key determines the padding.
-  static size_t padding_behind(size_t key_length) { return -key_length & 7; }
+  static size_t padding_after(size_t key_length) { return -key_length & 7; }
   size_t tree_count() const {
     if (store() != Store::kPages) return 0;
-    const TypeTraits& facts = facts_of(type());
-    if (facts.trees == facts.small_trees) return facts.trees;
-    const size_t places = (value_offset() + room_ - pointer_offset()) / sizeof(BTree);
-    return std::min<size_t>(places, facts.trees);
+    const TypeTraits& traits = traits_of(type());
+    if (traits.trees == traits.small_trees) return traits.trees;
+    const size_t slots = (value_offset() + room_ - pointer_offset()) / sizeof(BTree);
+    return std::min<size_t>(slots, traits.trees);
   }
 
   StringBuffer* buffer() const;

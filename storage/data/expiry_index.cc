@@ -16,7 +16,7 @@ void ExpiryIndex::add(TimeMs expiry, Entry* entry, uint64_t hash) {
 
 void ExpiryIndex::remove(TimeMs expiry, Entry* entry, uint64_t hash) {
   if (expiry == kNoExpiry) return;
-  RAFTKV_CHECK(set_.erase(Item(expiry, entry, hash)) == 1, "an entry with a deadline is indexed");
+  RAFTKV_CHECK(set_.erase(Item(expiry, entry, hash)) == 1, "an entry with a TTL is indexed");
   sum_ -= expiry;
 }
 

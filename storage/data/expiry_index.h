@@ -1,5 +1,5 @@
-// The entries that have a deadline, by deadline, and then by the hashes of their keys. Keys with
-// the same deadline expire at the same moment, but are deleted in several steps. With this order
+// The index of keys with a TTL, sorted by expiry and then by the hash of the key. Keys with
+// the same expiry expire at the same moment, but are deleted in several steps. With this order
 // all replicas delete the same keys first, so that they always have the same number of keys.
 #pragma once
 
@@ -14,7 +14,7 @@
 
 namespace raftkv::data {
 
-// Counts what a container holds. The counter outlives it.
+// Counts the bytes that a container allocates. The counter must outlive it.
 template <typename T>
 class CountingAllocator {
  public:
@@ -48,13 +48,13 @@ class ExpiryIndex {
   ExpiryIndex(const ExpiryIndex&) = delete;
   ExpiryIndex& operator=(const ExpiryIndex&) = delete;
 
-  // `expiry` is the entry's deadline; kNoExpiry is allowed and does nothing. `hash` is its key's.
+  // `expiry` is that of the entry; kNoExpiry is allowed and does nothing. `hash` is its key's.
   void add(TimeMs expiry, Entry* entry, uint64_t hash);
   void remove(TimeMs expiry, Entry* entry, uint64_t hash);
 
-  // An entry with the earliest deadline, null if there is none.
+  // An entry with the earliest expiry, null if there is none.
   Entry* first() const { return set_.empty() ? nullptr : set_.begin()->entry(); }
-  // The same among the deadlines after `time`.
+  // The same among the expiry times after `time`.
   Entry* after(TimeMs time) const {
     const auto at = set_.upper_bound(time);
     return at == set_.end() ? nullptr : at->entry();
@@ -98,7 +98,7 @@ class ExpiryIndex {
 
   size_t bytes_ = 0;
   absl::btree_set<Item, Before, CountingAllocator<Item>> set_;
-  __int128 sum_ = 0;  // of the deadlines
+  __int128 sum_ = 0;  // of the expiry times
 };
 
 }  // namespace raftkv::data

@@ -36,7 +36,7 @@ const Entry* Keyspace::find(std::string_view key, Clock& clock) const {
   if (entry == nullptr) return nullptr;
   const TimeMs expiry = entry->expiry();
   if (!is_due(expiry, clock.due_until())) {
-    if (AccessScope::present().lookups) Impl::mark_used(*entry);
+    if (AccessScope::current().lookups) Impl::mark_used(*entry);
     return entry;
   }
   if (!is_due(expiry, clock.settled)) clock.unsettled = true;
@@ -85,8 +85,8 @@ std::string_view string_of(const Entry& entry, IntBuffer& buffer) {
 size_t string_length(const Entry& entry) {
   return entry.string_length();
 }
-ValueRef hold(const Entry& entry) {
-  return entry.hold();
+ValueRef share(const Entry& entry) {
+  return entry.share();
 }
 std::optional<int64_t> integer_of(const Entry& entry) {
   return entry.integer();
@@ -129,7 +129,7 @@ size_t Keyspace::write_range(std::string_view key, size_t offset, std::string_vi
 
   const size_t old_length = (*slot)->string_length();
   const bool in_place = old_length > Entry::kEmbeddedMax && !(*slot)->copies_string(end) &&
-                        !impl_->cut_awaits(**slot, hash);
+                        !impl_->scan_needs(**slot, hash);
   const MemoryCeiling::NoStop whole(key.size() +
                                     (in_place ? bytes.size() : (*slot)->capacity_for(end)));
   if (in_place) {
@@ -158,14 +158,14 @@ size_t Keyspace::write_range(std::string_view key, size_t offset, std::string_vi
 
 std::span<const BTree> trees_of(const Entry* entry, Type type) {
   static const Trees kNone;
-  if (entry == nullptr) return {kNone.data(), facts_of(type).trees};
-  RAFTKV_CHECK(entry->type() == type, "the caller has looked at the type before");
+  if (entry == nullptr) return {kNone.data(), traits_of(type).trees};
+  RAFTKV_CHECK(entry->type() == type, "the caller has checked the type");
   return entry->trees();
 }
 
 Keyspace::Edited::Edited(Keyspace& keyspace, std::string_view key, Type type)
     : impl_(*keyspace.impl_), hash_(impl_.look_up(key)) {
-  tell_watcher<&EditWatcher::edit_begins>(key);
+  notify_watcher<&EditWatcher::edit_begins>(key);
   const MemoryCeiling::NoStop whole(key.size());
   Entry** slot = impl_.live->table.find(key, hash_);
   created_ = slot == nullptr;
@@ -176,7 +176,7 @@ Keyspace::Edited::Edited(Keyspace& keyspace, std::string_view key, Type type)
     impl_.link(entry_, hash_);
   } else {
     entry_ = *slot;
-    RAFTKV_CHECK(entry_->type() == type, "the caller has looked at the type before");
+    RAFTKV_CHECK(entry_->type() == type, "the caller has checked the type");
     impl_.before_partial_change(*entry_, hash_);
     if (impl_.records()) journal_.emplace(trees_);
   }
@@ -190,7 +190,7 @@ Keyspace::Edited::~Edited() {
   if (journal_) impl_.record_edit(*entry_, hash_, *journal_);
   journal_.reset();
   const Type type = entry_->type();
-  const bool gone = trees_.front().size() == 0 && !facts_of(type).may_be_empty;
+  const bool gone = trees_.front().size() == 0 && !traits_of(type).may_be_empty;
   const size_t room = Entry::room_for_container(entry_->key().size(), type, trees_);
   if (room > entry_->room()) [[unlikely]] {
     entry_ = impl_.with_room(impl_.must_find(entry_->key(), hash_), hash_, room, false);
@@ -275,17 +275,17 @@ void Keyspace::copy(std::string_view from, Keyspace& into, std::string_view to) 
 void Keyspace::clear() {
   const MemoryCeiling::NoStop whole(0);
   auto old = std::exchange(impl_->live, std::make_unique<Impl::Contents>(impl_->seed));
-  impl_->records() ? impl_->record_contents(std::move(old)) : impl_->put_aside(std::move(old));
+  impl_->records() ? impl_->record_contents(std::move(old)) : impl_->retire(std::move(old));
 }
 
 void Keyspace::replace_contents(Keyspace&& loaded) {
   Impl& from = *loaded.impl_;
   RAFTKV_CHECK(loaded.can_begin_scan(ScanKind::kSnapshot) && loaded.can_begin_scan(ScanKind::kDigest),
-               "no cut stands on contents that move");
+               "no scan is active on contents that move");
   RAFTKV_CHECK(impl_->undo == nullptr || impl_->undo->empty(), "no record needs the old contents");
   impl_->seed = from.seed;
   auto fresh = std::exchange(from.live, std::make_unique<Impl::Contents>(from.seed));
-  impl_->put_aside(std::exchange(impl_->live, std::move(fresh)));
+  impl_->retire(std::exchange(impl_->live, std::move(fresh)));
 }
 
 // --- expiry ------------------------------------------------------------------------------------
@@ -293,7 +293,7 @@ void Keyspace::replace_contents(Keyspace&& loaded) {
 size_t Keyspace::expire_due(TimeMs now, size_t limit,
                             const std::function<void(std::string_view key)>& on_expired) {
   size_t expired = 0;
-  while (expired < limit && is_due(impl_->look_at_all().expiry.earliest(), now)) {
+  while (expired < limit && is_due(impl_->depend_on_all_keys().expiry.earliest(), now)) {
     const std::string_view key = impl_->live->expiry.first()->key();
     if (on_expired) on_expired(key);
     RAFTKV_CHECK(erase(key), "an indexed entry is in the table");
@@ -303,11 +303,11 @@ size_t Keyspace::expire_due(TimeMs now, size_t limit,
 }
 
 TimeMs Keyspace::earliest_expiry() const {
-  return impl_->look_at_all().expiry.earliest();
+  return impl_->depend_on_all_keys().expiry.earliest();
 }
 
 const Entry* Keyspace::expiring_after(TimeMs time) const {
-  return impl_->look_at_all().expiry.after(time);
+  return impl_->depend_on_all_keys().expiry.after(time);
 }
 
 size_t Keyspace::expire_due_fields(TimeMs now, size_t limit,
@@ -334,25 +334,25 @@ size_t Keyspace::expire_due_fields(TimeMs now, size_t limit,
 }
 
 TimeMs Keyspace::earliest_field_expiry() const {
-  return impl_->look_at_all().field_expiry.earliest();
+  return impl_->depend_on_all_keys().field_expiry.earliest();
 }
 size_t Keyspace::fields_with_expiry() const {
-  return impl_->look_at_all().fields_with_expiry;
+  return impl_->depend_on_all_keys().fields_with_expiry;
 }
 size_t Keyspace::hashes_with_expiry() const {
-  return impl_->look_at_all().field_expiry.size();
+  return impl_->depend_on_all_keys().field_expiry.size();
 }
 
 // --- the whole ---------------------------------------------------------------------------------
 
 size_t Keyspace::size() const {
-  return impl_->look_at_all().table.size();
+  return impl_->depend_on_all_keys().table.size();
 }
 size_t Keyspace::size_with_expiry() const {
-  return impl_->look_at_all().expiry.size();
+  return impl_->depend_on_all_keys().expiry.size();
 }
 TimeMs Keyspace::average_ttl(TimeMs now) const {
-  return impl_->look_at_all().expiry.average_ttl(now);
+  return impl_->depend_on_all_keys().expiry.average_ttl(now);
 }
 
 size_t Keyspace::live_memory() const {
@@ -367,58 +367,58 @@ size_t Keyspace::memory_used() const {
 
 uint64_t Keyspace::scan(uint64_t cursor, size_t count,
                         const std::function<void(const Entry&)>& visit) const {
-  return impl_->look_at_all().table.scan(cursor, count, visit);
+  return impl_->depend_on_all_keys().table.scan(cursor, count, visit);
 }
 
 void Keyspace::for_each(const std::function<void(const Entry&)>& visit) const {
-  impl_->look_at_all().table.for_each(visit);
+  impl_->depend_on_all_keys().table.for_each(visit);
 }
 
 const Entry* Keyspace::random_entry(uint64_t random) const {
-  return impl_->look_at_all().table.random(random);
+  return impl_->depend_on_all_keys().table.random(random);
 }
 
 void Keyspace::reserve(size_t keys) {
   impl_->live->table.reserve(keys);
 }
 
-// --- cuts and background work ------------------------------------------------------------------
+// --- scans and background work ------------------------------------------------------------------
 
 void Keyspace::begin_scan(ScanKind kind, std::function<void(const Entry&)> on_entry) {
-  RAFTKV_CHECK(impl_->undo == nullptr || impl_->undo->empty(), "a cut shows only committed state");
-  impl_->cut(kind).begin(impl_->live->table, std::move(on_entry));
-  impl_->cuts_moved();
+  RAFTKV_CHECK(impl_->undo == nullptr || impl_->undo->empty(), "a scan shows only committed state");
+  impl_->scan(kind).begin(impl_->live->table, std::move(on_entry));
+  impl_->update_scan_state();
 }
 
 bool Keyspace::advance_scan(ScanKind kind, size_t entries) {
-  RAFTKV_CHECK(cut_runs(kind), "only a cut that runs goes on");
-  const bool more = impl_->cut(kind).advance(entries);
-  if (!more) impl_->cuts_moved();
+  RAFTKV_CHECK(scan_active(kind), "only an active scan advances");
+  const bool more = impl_->scan(kind).advance(entries);
+  if (!more) impl_->update_scan_state();
   return more;
 }
 
 void Keyspace::abandon_scan(ScanKind kind) {
-  if (!cut_runs(kind)) return;
-  impl_->cut(kind).abandon();
-  impl_->cuts_moved();
+  if (!scan_active(kind)) return;
+  impl_->scan(kind).abandon();
+  impl_->update_scan_state();
 }
 
-bool Keyspace::cut_runs(ScanKind kind) const {
-  return impl_->cut(kind).runs();
+bool Keyspace::scan_active(ScanKind kind) const {
+  return impl_->scan(kind).runs();
 }
 bool Keyspace::can_begin_scan(ScanKind kind) const {
-  return impl_->cut(kind).idle();
+  return impl_->scan(kind).idle();
 }
 
 bool Keyspace::work_slice(size_t steps) {
-  for (SnapshotScan& cut : impl_->cuts) {
-    while (cut.cleans() && steps != 0) {
+  for (SnapshotScan& walk : impl_->scans) {
+    while (walk.cleans() && steps != 0) {
       --steps;
-      cut.advance(Impl::kEntriesPerStep);
+      walk.advance(Impl::kEntriesPerStep);
     }
   }
   const bool more = impl_->free_cleared(steps);
-  return more || std::ranges::any_of(impl_->cuts, [](const SnapshotScan& cut) { return cut.cleans(); });
+  return more || std::ranges::any_of(impl_->scans, [](const SnapshotScan& walk) { return walk.cleans(); });
 }
 
 size_t Keyspace::free_garbage(size_t bytes) {

@@ -1,4 +1,4 @@
-// The dataset: keys, values and deadlines, in memory. It does not depend on commands, protocols,
+// The dataset: keys, values and expiry times, in memory. It does not depend on commands, protocols,
 // clocks or threads. Where the time matters, it is an argument.
 //
 // Determinism: what a *write* can observe through this interface depends only on earlier calls,
@@ -25,17 +25,17 @@ namespace raftkv::data {
 using TimeMs = int64_t;
 inline constexpr TimeMs kNoExpiry = -1;
 
-// Whether a deadline has passed. A key that expires at T is last seen at T - 1, so a live key never
+// True if an expiry has passed. A key that expires at T is last seen at T - 1, so a live key never
 // has a time to live of 0.
 constexpr bool is_due(TimeMs expiry, TimeMs time) {
   return expiry != kNoExpiry && expiry <= time;
 }
 
-// The times that decide whether a lookup finds a key that has a deadline.
+// The times that decide whether a lookup finds a key that has a TTL.
 //
 // For a write, both are the time of its log entry. For a read on the leader they differ. `settled`
-// is the time of the last applied entry: every replica agrees that a deadline up to there has
-// passed. `now` is the leader's own clock. A deadline between the two is due but not settled: the
+// is the time of the last applied entry: every replica agrees that an expiry up to there has
+// passed. `now` is the leader's own clock. An expiry between the two is due but not settled: the
 // read may neither show the value nor claim that it is gone. The lookup then treats the key as
 // absent and sets `unsettled`. The caller discards its result and waits for the log's clock.
 struct Clock {
@@ -46,7 +46,7 @@ struct Clock {
   bool imported = false;
 
   static Clock at(TimeMs time) { return Clock{time, time, false}; }
-  // Deadlines up to this time have passed.
+  // Expiry times up to this time have passed.
   TimeMs due_until() const { return imported ? 0 : now; }
 };
 
@@ -54,7 +54,7 @@ struct Clock {
 // returns is valid until the keyspace changes or the buffer is used again.
 using IntBuffer = char[24];
 
-// Two cuts may run at the same time, one of each kind.
+// Two snapshot scans may run at the same time, one of each kind.
 enum class ScanKind : uint8_t { kSnapshot = 0, kDigest = 1 };
 
 // One key with its value. The keyspace owns it. A pointer to it is valid until the keyspace
@@ -73,9 +73,10 @@ TimeMs expiry_of(const Entry& entry);  // kNoExpiry if none
 // form), "embstr" (at most 44 bytes), "raw" (longer, or grown by APPEND or SETRANGE).
 const char* encoding_of(const Entry& entry);
 size_t memory_of(const Entry& entry);  // bytes held, with overheads, for MEMORY USAGE
-// The present value. It never changes while the caller keeps it. A short string is copied.
-ValueRef hold(const Entry& entry);
-// From this size on, holding a string takes less time than copying it.
+// Returns the current value, shared copy-on-write: later writes do not affect it. A short string is
+// copied.
+ValueRef share(const Entry& entry);
+// From this size on, sharing a string takes less time than copying it.
 inline constexpr size_t kLargeStringBytes = 2048;
 
 // These three are only for Type::kString.
@@ -84,8 +85,8 @@ size_t string_length(const Entry& entry);
 // The value if it is stored as an integer.
 std::optional<int64_t> integer_of(const Entry& entry);
 
-// The trees of pages of a container; empty ones if `entry` is null. Trees at the end that do not
-// exist may be missing. Ends the process if the entry has another type.
+// The B+ trees of a container; empty ones if `entry` is null. Trees at the end that do not
+// exist may be missing. Aborts if the entry has another type.
 std::span<const BTree> trees_of(const Entry* entry, Type type);
 
 // --- the keyspace -------------------------------------------------------------------------------
@@ -123,10 +124,10 @@ class Keyspace {
 
   // --- strings ----------------------------------------------------------------------------------
 
-  // Sets `key` to a string, whatever its type was, with the deadline `expiry`.
+  // Sets `key` to a string, whatever its type was, expiring at `expiry`.
   void set_string(std::string_view key, std::string_view value, TimeMs expiry = kNoExpiry);
   void set_integer(std::string_view key, int64_t value, TimeMs expiry = kNoExpiry);
-  // Changes the value and keeps the deadline. The key must exist.
+  // Changes the value and keeps the expiry. The key must exist.
   void replace_integer(std::string_view key, int64_t value);
   // Writes `bytes` at `offset` of the string of `key`, and fills a gap with zeros. Creates the key
   // if it is absent. Amortized O(bytes) for appends. Returns the new length. The encoding becomes
@@ -142,16 +143,16 @@ class Keyspace {
 
   // --- keys ------------------------------------------------------------------------------------
 
-  // Sets `key` to a value of any type, whatever its type was, with the deadline `expiry`.
+  // Sets `key` to a value of any type, whatever its type was, expiring at `expiry`.
   void set_value(std::string_view key, ValueRef value, TimeMs expiry = kNoExpiry);
 
   // True if there was a live or due entry.
   bool erase(std::string_view key);
-  // Deletes the key if its deadline is <= now. True if it did.
+  // Deletes the key if its expiry is <= now. True if it did.
   bool erase_if_due(std::string_view key, TimeMs now);
-  // False if the key is absent. kNoExpiry removes the deadline.
+  // False if the key is absent. kNoExpiry removes the expiry.
   bool set_expiry(std::string_view key, TimeMs expiry);
-  // Moves or copies the value and deadline of `from`, which must exist, to `to`, and replaces what
+  // Moves or copies the value and expiry of `from`, which must exist, to `to`, and replaces what
   // `to` had. `to` may be in another keyspace, `into`. Nothing happens if both are the same key.
   void rename(std::string_view from, std::string_view to) { rename(from, *this, to); }
   void rename(std::string_view from, Keyspace& into, std::string_view to);
@@ -159,19 +160,19 @@ class Keyspace {
   void copy(std::string_view from, Keyspace& into, std::string_view to);
   // Takes almost no time: the old contents may be freed later, in slices.
   void clear();
-  // Like clear(), but the contents of `loaded` replace the old ones. No cut of `loaded` may run. A
-  // cut of this keyspace continues over the old contents. The undo log must be empty.
+  // Like clear(), but `loaded` replaces the old contents. No snapshot scan of it may run. A
+  // scan of this keyspace continues over the old contents. The undo log must be empty.
   void replace_contents(Keyspace&& loaded);
 
   // --- expiry ----------------------------------------------------------------------------------
 
-  // Deletes up to `limit` entries whose deadline is <= now, earliest first, and returns how many.
+  // Deletes up to `limit` entries whose expiry is <= now, earliest first, and returns how many.
   // `on_expired`, which may be empty, sees each key before its deletion.
   size_t expire_due(TimeMs now, size_t limit,
                     const std::function<void(std::string_view key)>& on_expired = {});
-  // The earliest deadline, kNoExpiry if no key has one. O(1).
+  // The earliest expiry, kNoExpiry if no key has one. O(1).
   TimeMs earliest_expiry() const;
-  // An entry with the earliest deadline that comes after `time`, null if there is none.
+  // An entry with the earliest expiry that comes after `time`, null if there is none.
   const Entry* expiring_after(TimeMs time) const;
 
   // Deletes the fields of hashes that are due at `now`, in at most `limit` steps, and returns the
@@ -189,17 +190,17 @@ class Keyspace {
   size_t fields_with_expiry() const;
   size_t hashes_with_expiry() const;  // with such fields
 
-  // --- the whole -------------------------------------------------------------------------------
+  // --- the whole keyspace ----------------------------------------------------------------------
 
   size_t size() const;  // number of keys, including those that are due but not yet deleted
   size_t size_with_expiry() const;
   // Bytes requested from the allocator for entries, table and index. What copies share counts for
   // each of them, since a write would separate them. Deleted large containers don't count, though
-  // their memory is freed little by little.
+  // their memory is freed incrementally.
   size_t live_memory() const;
   // The same, and what clear() left to be freed.
   size_t memory_used() const;
-  TimeMs average_ttl(TimeMs now) const;  // over keys with a deadline, 0 if none; O(1)
+  TimeMs average_ttl(TimeMs now) const;  // over keys with a TTL, 0 if none; O(1)
 
   // Visits about `count` entries and returns the next cursor, 0 at the end. As with Redis's SCAN, a
   // whole iteration visits each entry at least once that exists all the time. This holds even if
@@ -214,34 +215,36 @@ class Keyspace {
   // Makes room for this many keys at once, before a load. The keyspace must be empty.
   void reserve(size_t keys);
 
-  // --- cuts: the contents as they are at one moment, in slices ----------------------------------
+  // --- snapshot scans: an incremental point-in-time iteration ----------------------------------
 
-  // Begins a cut. `on_entry` sees each present key once, with its present value and deadline, when
-  // the walk reaches the key. If the key is changed or deleted earlier, `on_entry` sees it just
-  // before that, from within the changing method. It does not see keys that are created later.
-  // After clear(), the walk continues over the old contents, which are freed later. Due keys that
-  // are not yet deleted belong to the cut. A cut needs no memory except for a bit in each key.
+  // Begins a snapshot scan. `on_entry` sees each current key once, with its current value and
+  // expiry, when the walk reaches the key. If the key is changed or deleted earlier, `on_entry`
+  // sees it just before that, from within the changing method. It does not see keys that are
+  // created later. After clear(), the walk continues over the old contents, which are freed later.
+  // Due keys that are not yet deleted belong to the scan. A scan needs no memory except for a bit
+  // in each key.
   //
   // `on_entry` must not call the keyspace. Call this only if can_begin_scan(kind).
   void begin_scan(ScanKind kind, std::function<void(const Entry&)> on_entry);
-  // Continues the walk of a cut that runs, past about `entries` keys or as many empty buckets. True
-  // while there is more to do. False at the end: then the cut is over, and `on_entry` is destroyed.
+  // Advances an active scan by about `entries` keys or as many empty buckets. True
+  // while there is more to do. False at the end: then the scan is over, and `on_entry` is
+  // destroyed.
   bool advance_scan(ScanKind kind, size_t entries);
-  // Ends the cut, if one runs. `on_entry` is not called again. work_slice() removes the marks that
-  // the cut left in keys. Until then no other cut of this kind may begin.
+  // Aborts the scan, if one is active. `on_entry` is not called again. work_slice() removes the
+  // marks that the scan left in keys. Until then no other scan of this kind may begin.
   void abandon_scan(ScanKind kind);
-  bool cut_runs(ScanKind kind) const;
+  bool scan_active(ScanKind kind) const;
   bool can_begin_scan(ScanKind kind) const;
 
   // Does a bounded piece of background work, about `steps` buckets of entries. It frees deleted
-  // large containers and what clear() left, unless a cut needs that, and it cleans up after
-  // abandoned cuts. True while there is more to do. (The table needs no such work: it grows and
+  // large containers and what clear() left, unless a scan needs that, and it cleans up after
+  // abandoned scans. True while there is more to do. (The table needs no such work: it grows and
   // shrinks with the writes, a bucket at a time.)
   bool work_slice(size_t steps);
   // Frees at least `bytes` of that garbage, or all of it. Returns a lower bound of the bytes freed.
   size_t free_garbage(size_t bytes);
 
-  // A digest of all keys, values and deadlines that are live at `now`. It does not depend on the
+  // A digest of all keys, values and expiry times that are live at `now`. It does not depend on the
   // order of the keys or on the hash seed. The digests of two replicas are equal if and only if
   // their contents are (up to collisions of 128 bits). Other databases do not count.
   struct Digest {

@@ -1,4 +1,4 @@
-// The inside of a Keyspace, for keyspace.cc and keyspace_undo.cc.
+// The implementation of Keyspace, for keyspace.cc and keyspace_undo.cc.
 #pragma once
 
 #include <algorithm>
@@ -31,7 +31,7 @@ class Keyspace::Impl {
 
     Table table;
     ExpiryIndex expiry;
-    ExpiryIndex field_expiry;  // hashes, by the earliest deadline of their fields
+    ExpiryIndex field_expiry;  // hashes, by the earliest expiry of their fields
     size_t fields_with_expiry = 0;
     size_t entry_bytes = 0;
   };
@@ -48,17 +48,17 @@ class Keyspace::Impl {
     if (undo != nullptr) undo->depend_on_key(hash);
     return hash;
   }
-  const Contents& look_at_all() const {
+  const Contents& depend_on_all_keys() const {
     if (undo != nullptr) undo->depend_on_all();
     return *live;
   }
 
   static void mark_used(const Entry& entry) {
-    const PresentAccess& scope = AccessScope::present();
+    const AccessContext& scope = AccessScope::current();
     if (scope.meter != nullptr) entry.set_access(scope.meter->of_used(entry.access(), scope.now));
   }
   static void mark_new(const Entry& entry) {
-    const PresentAccess& scope = AccessScope::present();
+    const AccessContext& scope = AccessScope::current();
     if (scope.meter != nullptr) entry.set_access(scope.meter->of_new(scope.now));
   }
 
@@ -87,13 +87,13 @@ class Keyspace::Impl {
     live->expiry.add(entry->expiry(), entry, hash);
     index_fields(entry);
     if (watched) [[unlikely]]
-      tell_created(*entry, hash);
+      notify_scans_of_insert(*entry, hash);
     live->table.insert(entry, hash);
   }
   Entry* unlink(std::string_view key, uint64_t hash) {
     Entry* entry = live->table.take(key, hash);
     if (entry == nullptr) return nullptr;
-    tell_change(*entry, hash);
+    notify_scans_of_change(*entry, hash);
     live->expiry.remove(entry->expiry(), entry, hash);
     unindex_fields(entry);
     live->entry_bytes -= entry->memory();
@@ -116,7 +116,7 @@ class Keyspace::Impl {
   }
   // The caller records the part that changes.
   void before_partial_change(Entry& entry, uint64_t hash) {
-    tell_change(entry, hash);
+    notify_scans_of_change(entry, hash);
     mark_used(entry);
   }
   // Replaces the entry in `slot` by `fresh`, which has the same key. The old entry used
@@ -135,7 +135,7 @@ class Keyspace::Impl {
   }
   // A large container is freed later.
   void discard(Entry* entry) {
-    entry->throw_away_value(lazy_free);
+    entry->free_value_lazily(lazy_free);
     Entry::destroy(entry);
   }
   template <typename Change>
@@ -154,19 +154,19 @@ class Keyspace::Impl {
     live->expiry.add(expiry, entry, hash);
   }
 
-  // The entry in `slot` if it has so much room, and a place for a deadline if needed. Otherwise a
+  // The entry in `slot` if it has `room` bytes, and an expiry slot if needed. Otherwise a
   // new entry replaces it, with the same value.
-  Entry* with_room(Entry** slot, uint64_t hash, size_t room, bool with_deadline) {
+  Entry* with_room(Entry** slot, uint64_t hash, size_t room, bool with_expiry) {
     Entry* old = *slot;
-    const bool has_place = old->has_deadline_place() || !with_deadline;
-    if (old->room() >= room && has_place) return old;
+    const bool has_slot = old->has_expiry_slot() || !with_expiry;
+    if (old->room() >= room && has_slot) return old;
     return reallocate_entry(slot, hash, std::max(room, old->room_needed()),
-                            with_deadline || old->expiry() != kNoExpiry);
+                            with_expiry || old->expiry() != kNoExpiry);
   }
-  Entry* reallocate_entry(Entry** slot, uint64_t hash, size_t room, bool with_deadline) {
+  Entry* reallocate_entry(Entry** slot, uint64_t hash, size_t room, bool with_expiry) {
     const size_t old_memory = (*slot)->memory();
     unindex_fields(*slot);
-    Entry* fresh = Entry::create_from(**slot, (*slot)->key(), room, with_deadline);
+    Entry* fresh = Entry::create_from(**slot, (*slot)->key(), room, with_expiry);
     replace(slot, hash, fresh, old_memory);
     return fresh;
   }
@@ -176,18 +176,18 @@ class Keyspace::Impl {
   void assign(std::string_view key, size_t room, TimeMs expiry, SetValue set_value) {
     const uint64_t hash = look_up(key);
     Entry** slot = live->table.find(key, hash);
-    const bool with_deadline = expiry != kNoExpiry;
+    const bool with_expiry = expiry != kNoExpiry;
     if (slot != nullptr) before_change(**slot, hash);
     if (slot != nullptr && (*slot)->suits(room) &&
-        ((*slot)->has_deadline_place() || !with_deadline)) {
+        ((*slot)->has_expiry_slot() || !with_expiry)) {
       change(*slot, [&](Entry& entry) {
-        if (entry.type() != Type::kString) entry.throw_away_value(lazy_free);
+        if (entry.type() != Type::kString) entry.free_value_lazily(lazy_free);
         set_value(entry);
       });
       change_expiry(*slot, hash, expiry);
       return;
     }
-    Entry* fresh = Entry::create(key, room, with_deadline);
+    Entry* fresh = Entry::create(key, room, with_expiry);
     set_value(*fresh);
     fresh->set_expiry(expiry);
     if (slot == nullptr) {
@@ -205,12 +205,12 @@ class Keyspace::Impl {
   }
 
   // Frees contents that were live, in slices.
-  void put_aside(std::unique_ptr<Contents> old) {
+  void retire(std::unique_ptr<Contents> old) {
     cleared.push_back(std::move(old));
-    cuts_moved();
+    update_scan_state();
   }
 
-  // Frees a part of what clear() left and no cut needs any more, about `steps` buckets. True while
+  // Frees a part of what clear() left and no scan needs any more, about `steps` buckets. True while
   // there is more.
   bool free_cleared(size_t steps) {
     for (; !lazy_free.empty() && steps != 0; --steps) lazy_free.free_some(1);
@@ -231,40 +231,40 @@ class Keyspace::Impl {
     return free != cleared.end() || !lazy_free.empty();
   }
 
-  // --- cuts
-  SnapshotScan& cut(ScanKind kind) { return cuts[static_cast<size_t>(kind)]; }
-  void tell_change(Entry& entry, uint64_t hash) {
+  // --- scans
+  SnapshotScan& scan(ScanKind kind) { return scans[static_cast<size_t>(kind)]; }
+  void notify_scans_of_change(Entry& entry, uint64_t hash) {
     if (!watched) [[likely]]
       return;
-    for (SnapshotScan& c : cuts) {
+    for (SnapshotScan& c : scans) {
       if (c.watches(live->table)) c.before_change(entry, hash);
     }
   }
-  bool cut_awaits(const Entry& entry, uint64_t hash) const {
-    return watched && std::ranges::any_of(cuts, [&](const SnapshotScan& c) {
+  bool scan_needs(const Entry& entry, uint64_t hash) const {
+    return watched && std::ranges::any_of(scans, [&](const SnapshotScan& c) {
              return c.watches(live->table) && c.awaits(entry, hash);
            });
   }
-  void tell_created(Entry& entry, uint64_t hash) {
-    for (SnapshotScan& c : cuts) {
+  void notify_scans_of_insert(Entry& entry, uint64_t hash) {
+    for (SnapshotScan& c : scans) {
       if (c.watches(live->table)) c.created(entry, hash);
     }
   }
   bool needed(const Contents& contents) const {
-    return std::ranges::any_of(cuts, [&](const SnapshotScan& c) { return c.needs(contents.table); });
+    return std::ranges::any_of(scans, [&](const SnapshotScan& c) { return c.needs(contents.table); });
   }
-  // Call this after each step of a cut, and when `live` points to other contents.
-  void cuts_moved() {
-    watched = std::ranges::any_of(cuts, [&](const SnapshotScan& c) { return c.watches(live->table); });
+  // Call this after each step of a scan, and when `live` points to other contents.
+  void update_scan_state() {
+    watched = std::ranges::any_of(scans, [&](const SnapshotScan& c) { return c.watches(live->table); });
     // Contents that were cleared are freed with their marks, so there is nothing to clean. But
     // those in the undo log may return.
-    for (SnapshotScan& c : cuts) {
+    for (SnapshotScan& c : scans) {
       const auto walked = [&](const auto& contents) { return c.needs(contents->table); };
       if (c.cleans() && std::ranges::any_of(cleared, walked)) c.forget_table();
     }
   }
 
-  // --- the undo log (keyspace_undo.cc). Each function records what its name says was there before.
+  // --- the undo log (keyspace_undo.cc). Each function records the state before a change.
   class WholeRecord;
   class AbsentRecord;
   class EntryRecord;
@@ -292,9 +292,9 @@ class Keyspace::Impl {
   std::unique_ptr<Contents> live;
   std::deque<std::unique_ptr<Contents>> cleared;  // what clear() left, freed in slices
   LazyFreeQueue lazy_free;  // the pages of deleted containers, freed in slices
-  std::array<SnapshotScan, 2> cuts{SnapshotScan(ScanKind::kSnapshot), SnapshotScan(ScanKind::kDigest)};
+  std::array<SnapshotScan, 2> scans{SnapshotScan(ScanKind::kSnapshot), SnapshotScan(ScanKind::kDigest)};
   UndoLog* const undo;
-  // True if a cut of `live` runs. A single flag, because every write checks it.
+  // True if a scan of `live` runs. A single flag, because every write checks it.
   bool watched = false;
 };
 

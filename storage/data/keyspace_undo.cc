@@ -1,7 +1,8 @@
 // The records that a keyspace puts into the undo log.
 //
-// A cut has seen each key before its first change, and it began before the oldest record. So it
-// needs nothing that a rollback changes. Entries that return are new to it, and it skips them.
+// A snapshot scan has seen each key before its first change, and it began before the oldest record.
+// So it needs nothing that a rollback changes. Entries that return are new to it, and it skips
+// them.
 #include <string>
 #include <utility>
 
@@ -20,9 +21,9 @@ class Keyspace::Impl::WholeRecord : public UndoLog::Record {
  protected:
   virtual std::string_view key() const = 0;
   // Returns the hash of the key.
-  uint64_t remove_present() {
+  uint64_t remove_current() {
     const uint64_t hash = impl_.live->table.hash(key());
-    if (Entry* present = impl_.unlink(key(), hash)) Entry::destroy(present);
+    if (Entry* current = impl_.unlink(key(), hash)) Entry::destroy(current);
     return hash;
   }
 
@@ -33,7 +34,7 @@ class Keyspace::Impl::WholeRecord : public UndoLog::Record {
 class Keyspace::Impl::AbsentRecord final : public WholeRecord {
  public:
   AbsentRecord(Impl& impl, std::string_view key) : WholeRecord(impl), key_(key) {}
-  void undo() override { remove_present(); }
+  void undo() override { remove_current(); }
 
  private:
   std::string_view key() const override { return key_; }
@@ -49,10 +50,10 @@ class Keyspace::Impl::EntryRecord final : public WholeRecord {
     if (old_ != nullptr) Entry::destroy(old_);
   }
   void undo() override {
-    const uint64_t hash = remove_present();
+    const uint64_t hash = remove_current();
     impl_.link(std::exchange(old_, nullptr), hash);
   }
-  void commit() override { old_->throw_away_value(impl_.lazy_free); }
+  void commit() override { old_->free_value_lazily(impl_.lazy_free); }
 
  private:
   std::string_view key() const override { return old_->key(); }
@@ -67,12 +68,12 @@ class Keyspace::Impl::PartRecord : public UndoLog::Record {
       : impl_(impl),
         key_(entry.key()),
         room_(static_cast<uint32_t>(entry.room())),
-        has_deadline_place_(entry.has_deadline_place()) {}
+        has_deadline_place_(entry.has_expiry_slot()) {}
   void undo() final {
     const uint64_t hash = impl_.live->table.hash(key_);
     Entry** slot = impl_.must_find(key_, hash);
     restore(**slot, hash);
-    if ((*slot)->room() != room_ || (*slot)->has_deadline_place() != has_deadline_place_) {
+    if ((*slot)->room() != room_ || (*slot)->has_expiry_slot() != has_deadline_place_) {
       impl_.reallocate_entry(slot, hash, room_, has_deadline_place_);
     }
   }
@@ -98,7 +99,7 @@ class Keyspace::Impl::ExpiryRecord final : public PartRecord {
   const TimeMs expiry_;
 };
 
-// Bytes of a long string. If the log held the string instead, each write would copy all of it.
+// Bytes of a long string. If the log shared the string instead, each write would copy all of it.
 class Keyspace::Impl::RangeRecord final : public PartRecord {
  public:
   RangeRecord(Impl& impl, const Entry& entry, size_t offset, std::string_view bytes)
@@ -118,7 +119,7 @@ class Keyspace::Impl::EditRecord final : public PartRecord {
  public:
   EditRecord(Impl& impl, const Entry& entry, OldRecords old)
       : PartRecord(impl, entry), old_(std::move(old)) {}
-  void commit() override { old_.throw_away(impl_.lazy_free); }
+  void commit() override { old_.free_lazily(impl_.lazy_free); }
 
  private:
   void restore(Entry& entry, uint64_t) override {
@@ -133,15 +134,15 @@ class Keyspace::Impl::EditRecord final : public PartRecord {
   OldRecords old_;
 };
 
-// All keys, before clear(). A cut may still walk over them.
+// All keys, before clear(). A scan may still walk over them.
 class Keyspace::Impl::ContentsRecord final : public UndoLog::Record {
  public:
   ContentsRecord(Impl& impl, std::unique_ptr<Contents> old) : impl_(impl), old_(std::move(old)) {}
   void undo() override {
     impl_.live = std::move(old_);
-    impl_.cuts_moved();
+    impl_.update_scan_state();
   }
-  void commit() override { impl_.put_aside(std::move(old_)); }
+  void commit() override { impl_.retire(std::move(old_)); }
 
  private:
   Impl& impl_;
@@ -184,7 +185,7 @@ void Keyspace::Impl::record_edit(const Entry& entry, uint64_t hash, Journal& jou
   const size_t bytes = entry.key().size() + journal.bytes();
   OldRecords old = journal.take();
   if (old.empty()) return;
-  if (count_if_saved(entry.key(), hash)) return old.throw_away(lazy_free);
+  if (count_if_saved(entry.key(), hash)) return old.free_lazily(lazy_free);
   undo->append(std::make_unique<EditRecord>(*this, entry, std::move(old)), bytes);
   undo->key_changed(hash);
 }
@@ -193,7 +194,7 @@ void Keyspace::Impl::record_contents(std::unique_ptr<Contents> old) {
   const size_t bytes = old->memory();
   undo->append(std::make_unique<ContentsRecord>(*this, std::move(old)), bytes);
   undo->all_keys_changed();
-  cuts_moved();
+  update_scan_state();
 }
 
 }  // namespace raftkv::data

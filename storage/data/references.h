@@ -1,6 +1,6 @@
-// Counts the holders of something that is shared. Shared data never change.
+// The reference count of copy-on-write data. Shared data never change.
 //
-// The number is atomic, because versions cross threads: the writer of a snapshot reads values and
+// The number is atomic, because ValueRefs cross threads: the writer of a snapshot reads values and
 // releases them while the dataset changes.
 #pragma once
 
@@ -12,11 +12,11 @@ namespace raftkv::data {
 class References {
  public:
   void add() { count().fetch_add(1, std::memory_order_relaxed); }
-  // Only a holder can add another one. So a sole holder remains the only one until it adds another.
-  bool sole() const { return count().load(std::memory_order_acquire) == 1; }
-  // True if that was the last holder, which must then free the data.
+  // True if there is one reference. Only its owner can add another, so there is no race.
+  bool unique() const { return count().load(std::memory_order_acquire) == 1; }
+  // True if that was the last reference. The caller must then free the data.
   [[nodiscard]] bool drop() {
-    return sole() || count().fetch_sub(1, std::memory_order_acq_rel) == 1;
+    return unique() || count().fetch_sub(1, std::memory_order_acq_rel) == 1;
   }
 
  private:

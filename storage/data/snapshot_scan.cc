@@ -7,20 +7,20 @@
 namespace raftkv::data {
 
 void SnapshotScan::begin(Table& table, std::function<void(const Entry&)> on_entry) {
-  RAFTKV_CHECK(idle(), "a cut begins when the one before it has been cleaned up");
+  RAFTKV_CHECK(idle(), "a scan begins after the previous one has been cleaned up");
   static_assert(Entry::kMarkBits > static_cast<unsigned>(ScanKind::kDigest));
   table_ = &table;
-  place_ = 0;
+  position_ = 0;
   cleaning_ = false;
   on_entry_ = std::move(on_entry);
 }
 
 bool SnapshotScan::advance(size_t entries) {
-  RAFTKV_CHECK(!idle(), "a cut that is over does not go on");
+  RAFTKV_CHECK(!idle(), "a finished scan does not advance");
   size_t passed = 0;
   do {
     ++passed;
-    place_ = table_->walk(place_, [&](Entry& entry) {
+    position_ = table_->walk(position_, [&](Entry& entry) {
       ++passed;
       if ((entry.marks() & mark_) != 0) {
         entry.set_marks(entry.marks() & ~mark_);
@@ -28,8 +28,8 @@ bool SnapshotScan::advance(size_t entries) {
         on_entry_(entry);
       }
     });
-  } while (place_ != 0 && passed < entries);
-  if (place_ == 0) forget_table();
+  } while (position_ != 0 && passed < entries);
+  if (position_ == 0) forget_table();
   return !idle();
 }
 

@@ -1,12 +1,13 @@
-// A cut: a walk over a table as it is at one moment, in slices, while writes go on.
+// A snapshot scan: an incremental point-in-time iteration over a table, while writes continue. It
+// keeps no old versions. For the dataset's thread only.
 //
-// The walk goes through the places of the hashes in order (Table::walk). So the hash of a key alone
-// tells whether the walk has passed the key, even if the table grows or shrinks. Before a key
-// changes that the walk has not passed, the cut visits its old state and marks the entry. An entry
-// that is created at a place not yet passed is marked, too. The walk skips marked entries and
+// The walk goes through the positions of the hashes in order (Table::walk). So the hash of a key
+// alone tells whether the walk has passed the key, even if the table grows or shrinks. Before a key
+// changes that the walk has not passed, the scan visits its old state and marks the entry. An entry
+// that is created at a position not yet passed is marked, too. The walk skips marked entries and
 // removes their marks.
 //
-// So no entry is marked while no cut runs, and a cut marks only entries that it has not passed.
+// So no entry is marked while no scan runs, and a scan marks only entries that it has not passed.
 #pragma once
 
 #include <cstddef>
@@ -28,9 +29,9 @@ class SnapshotScan {
   bool idle() const { return table_ == nullptr; }
   bool runs() const { return !idle() && !cleaning_; }
   bool cleans() const { return !idle() && cleaning_; }
-  // Whether the cut must be told about changes of this table.
+  // True if the scan must be notified of changes of this table.
   bool watches(const Table& table) const { return table_ == &table && !cleaning_; }
-  // Whether the table must not be freed yet.
+  // True if the table must not be freed yet.
   bool needs(const Table& table) const { return table_ == &table; }
 
   // Must be idle. `table` must exist as long as needs() is true for it.
@@ -42,7 +43,7 @@ class SnapshotScan {
   // The table will be destroyed without a walk over it: its marks don't matter any more.
   void forget_table();
 
-  // Whether the walk still needs the present state of `entry`, which is in the table.
+  // True if the walk still needs the current state of `entry`, which is in the table.
   bool awaits(const Entry& entry, uint64_t hash) const {
     return !passed(hash) && (entry.marks() & mark_) == 0;
   }
@@ -54,11 +55,11 @@ class SnapshotScan {
   void created(Entry& entry, uint64_t hash);
 
  private:
-  bool passed(uint64_t hash) const { return Table::place_of(hash) < place_; }
+  bool passed(uint64_t hash) const { return Table::position_of(hash) < position_; }
 
   const unsigned mark_;
   Table* table_ = nullptr;
-  uint64_t place_ = 0;  // everything below has been passed
+  uint64_t position_ = 0;  // everything below has been passed
   bool cleaning_ = false;
   std::function<void(const Entry&)> on_entry_;
 };

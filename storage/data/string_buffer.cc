@@ -66,7 +66,7 @@ StringBuffer* StringBuffer::writable(StringBuffer* buffer, size_t length) {
 }
 
 void StringBuffer::release(StringBuffer* buffer) {
-  if (!buffer->shared() || buffer->holders().fetch_sub(1, std::memory_order_acq_rel) == 1) {
+  if (!buffer->shared() || buffer->ref_count().fetch_sub(1, std::memory_order_acq_rel) == 1) {
     deallocate(buffer, buffer->memory());
   }
 }

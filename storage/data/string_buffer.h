@@ -1,7 +1,7 @@
-// The bytes of a long string, with spare capacity after them, and the number of their holders:
-// entries and versions. Before writing, check shared(): bytes with another holder never change.
+// A reference-counted, copy-on-write buffer for a long string, with spare capacity. Entries and
+// ValueRefs refer to it. Before writing, check shared(): a shared buffer never changes.
 //
-// The number is atomic, because versions cross threads: the writer of a snapshot reads values and
+// The number is atomic, because ValueRefs cross threads: the writer of a snapshot reads values and
 // releases them while the dataset changes. Only long strings need one, so its cost does not matter.
 #pragma once
 
@@ -14,24 +14,24 @@ namespace raftkv::data {
 
 class StringBuffer {
  public:
-  // The caller is the only holder, and must call release().
+  // The caller has the only reference, and must call release().
   static StringBuffer* create(std::string_view bytes, size_t capacity);
-  // A buffer with the same bytes, no other holder, and room for `length`. It replaces `buffer`,
-  // which the caller no longer holds.
+  // Returns an unshared buffer with the same bytes and room for `length`. It replaces `buffer`,
+  // whose reference it consumes.
   static StringBuffer* writable(StringBuffer* buffer, size_t length);
-  // Whether a string of this length can be written here. If not, writable() copies all bytes.
+  // True if a string of this length can be written here. If not, writable() copies all bytes.
   bool has_room_for(size_t length) { return length <= capacity_ && !shared(); }
   // The capacity of that copy.
   size_t capacity_for(size_t length) const;
-  // Ends one hold. The last one frees the buffer.
+  // Drops one reference. The last one frees the buffer.
   static void release(StringBuffer* buffer);
 
-  StringBuffer* hold() {
-    holders().fetch_add(1, std::memory_order_relaxed);
+  StringBuffer* share() {
+    ref_count().fetch_add(1, std::memory_order_relaxed);
     return this;
   }
-  // Only a holder can add another one. So a sole holder remains the only one until it adds another.
-  bool shared() { return holders().load(std::memory_order_acquire) != 1; }
+  // Only the owner of a reference can add another, so a result of false can't become stale.
+  bool shared() { return ref_count().load(std::memory_order_acquire) != 1; }
 
   char* data() { return reinterpret_cast<char*>(this + 1); }
   std::string_view view() const { return {reinterpret_cast<const char*>(this + 1), length_}; }
@@ -43,9 +43,9 @@ class StringBuffer {
   StringBuffer(std::string_view bytes, size_t capacity);
 
   // A plain number, so that realloc() may move the buffer.
-  std::atomic_ref<uint32_t> holders() { return std::atomic_ref<uint32_t>(holders_); }
+  std::atomic_ref<uint32_t> ref_count() { return std::atomic_ref<uint32_t>(ref_count_); }
 
-  uint32_t holders_ = 1;
+  uint32_t ref_count_ = 1;
   uint32_t length_ = 0;
   size_t capacity_;
 };

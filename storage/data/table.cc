@@ -234,7 +234,7 @@ size_t Table::drain(size_t buckets, LazyFreeQueue& lazy_free) {
     const size_t last = bucket_count() - 1;
     Bucket::visit_chain(bucket(last), [&](Entry* entry, uint8_t) {
       freed += entry->memory();
-      entry->throw_away_value(lazy_free);
+      entry->free_value_lazily(lazy_free);
       Entry::destroy(entry);
       --size_;
     });
@@ -256,11 +256,11 @@ uint64_t Table::scan(uint64_t cursor, size_t count,
                      const std::function<void(const Entry&)>& visit) const {
   const uint64_t mask = (uint64_t{1} << level_) - 1;
   // Adds one at the highest bit of the mask; the carry goes to the lower bits.
-  const auto behind = [mask](uint64_t at) { return reverse_bits(reverse_bits(at | ~mask) + 1); };
+  const auto advance = [mask](uint64_t at) { return reverse_bits(reverse_bits(at | ~mask) + 1); };
   size_t visited = 0;
   do {
-    const uint64_t next = behind(cursor);
-    fetch_ahead(reverse_bits(next), reverse_bits(behind(next)));
+    const uint64_t next = advance(cursor);
+    fetch_ahead(reverse_bits(next), reverse_bits(advance(next)));
     visit_buckets(reverse_bits(cursor), [&](const Bucket& b) {
       Bucket::visit_chain(b, [&](Entry* entry, uint8_t) {
         visit(*entry);
@@ -281,21 +281,21 @@ void Table::for_each(const std::function<void(const Entry&)>& visit) const {
   }
 }
 
-// Chooses a bucket and a place in it at random, and tries again if the place is empty. So every
-// entry has the same chance, as long as no chain is longer than kPlaces.
+// Chooses a bucket and a slot in it at random, and retries if the slot is empty. So every
+// entry has the same chance, as long as no chain is longer than kPositions.
 const Entry* Table::random(uint64_t draw) const {
-  constexpr size_t kPlaces = 16;
+  constexpr size_t kPositions = 16;
   if (size_ == 0) return nullptr;
   while (true) {
     const uint64_t random = next_random(draw);
     const Bucket& head = bucket(random % bucket_count());
     size_t length = 0;
     Bucket::visit_chain(head, [&](Entry*, uint8_t) { ++length; });
-    size_t place = (random >> 32) % std::max(length, kPlaces);
-    if (place >= length) continue;
+    size_t position = (random >> 32) % std::max(length, kPositions);
+    if (position >= length) continue;
     const Entry* drawn = nullptr;
     Bucket::visit_chain(head, [&](Entry* entry, uint8_t) {
-      if (place-- == 0) drawn = entry;
+      if (position-- == 0) drawn = entry;
     });
     return drawn;
   }

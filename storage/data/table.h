@@ -27,7 +27,7 @@
 
 namespace raftkv::data {
 
-// Owns its entries, and destroys them at its end.
+// Owns its entries, and destroys them with itself.
 class Table {
  public:
   explicit Table(uint64_t seed);
@@ -35,7 +35,7 @@ class Table {
   Table(const Table&) = delete;
   Table& operator=(const Table&) = delete;
 
-  // How many bytes the table uses for an entry on average, as users are told.
+  // How many bytes the table uses for an entry on average, as reported to users.
   static constexpr size_t kBytesPerEntry = 15;
 
   uint64_t hash(std::string_view key) const {
@@ -73,13 +73,13 @@ class Table {
   void for_each(const std::function<void(const Entry&)>& visit) const;
 
   // A walk in the same order, for callers that must know whether the walk has passed a key. It
-  // visits the hashes by their places, from the lowest on. walk() calls visit(Entry&) for the
-  // entries of one bucket, or of a pair, whose places are at least `place`. It returns the place
-  // that the walk has reached, 0 at the end. The walk has passed a key if the key's place is lower,
-  // even if the table grows or shrinks. `visit` must not change the table.
-  static uint64_t place_of(uint64_t hash) { return reverse_bits(hash); }
+  // visits the hashes by their positions, from the lowest on. walk() calls visit(Entry&) for the
+  // entries of one bucket, or of a pair, whose positions are at least `position`. It returns the
+  // position that the walk has reached, 0 at the end. The walk has passed a key if the key's
+  // position is lower, even if the table grows or shrinks. `visit` must not change the table.
+  static uint64_t position_of(uint64_t hash) { return reverse_bits(hash); }
   template <typename Visit>
-  uint64_t walk(uint64_t place, Visit visit);
+  uint64_t walk(uint64_t position, Visit visit);
 
   // Makes room for this many entries at once. The table must be empty.
   void reserve(size_t entries);
@@ -88,7 +88,8 @@ class Table {
   const Entry* random(uint64_t draw) const;
 
   // Destroys the entries of at most `buckets` buckets and returns how many bytes they used. Large
-  // containers go to the trash. After the first call, the table must not be used for anything else.
+  // containers go to `lazy_free`. After the first call, the table must not be used for anything
+  // else.
   size_t drain(size_t buckets, LazyFreeQueue& lazy_free);
   bool drained() const { return directory_.empty(); }
 
@@ -113,12 +114,12 @@ class Table {
     reversed = ((reversed >> 2) & 0x3333333333333333) | ((reversed & 0x3333333333333333) << 2);
     return ((reversed >> 1) & 0x5555555555555555) | ((reversed & 0x5555555555555555) << 1);
   }
-  // The bits of a place that do not choose the bucket (of 2^level).
+  // The bits of a position that do not choose the bucket (of 2^level).
   uint64_t within_bucket_mask() const { return ~uint64_t{0} >> level_; }
-  // Visits the bucket at the place, and the one that was split off from it, if there is one.
+  // Visits the bucket at `position`, and the one that was split off from it, if there is one.
   template <typename Visit>
-  void visit_buckets(uint64_t place, Visit visit) const {
-    const size_t index = reverse_bits(place) & ((size_t{1} << level_) - 1);
+  void visit_buckets(uint64_t position, Visit visit) const {
+    const size_t index = reverse_bits(position) & ((size_t{1} << level_) - 1);
     visit(bucket(index));
     if (index < split_) visit(bucket(index + (size_t{1} << level_)));
   }
@@ -175,15 +176,15 @@ inline Entry** Table::find_slot(std::string_view key, uint64_t hash) const {
 }
 
 template <typename Visit>
-uint64_t Table::walk(uint64_t place, Visit visit) {
+uint64_t Table::walk(uint64_t position, Visit visit) {
   const uint64_t rest = within_bucket_mask();
-  const uint64_t next = (place | rest) + 1;
+  const uint64_t next = (position | rest) + 1;
   fetch_ahead(next, (next | rest) + 1);
   // After the table has shrunk, the first bucket may have entries that the walk has already passed.
-  const bool all = (place & rest) == 0;
-  visit_buckets(place, [&](const Bucket& b) {
+  const bool all = (position & rest) == 0;
+  visit_buckets(position, [&](const Bucket& b) {
     Bucket::visit_chain(b, [&](Entry* entry, uint8_t) {
-      if (all || place_of(hash(entry->key())) >= place) visit(*entry);
+      if (all || position_of(hash(entry->key())) >= position) visit(*entry);
     });
   });
   return next;

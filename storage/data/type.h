@@ -14,7 +14,7 @@ struct TypeTraits {
   // The reply of OBJECT ENCODING for a container: while it is small, and after that.
   const char* small_encoding = nullptr;
   const char* encoding = nullptr;
-  // How many trees of pages a container consists of. 0: a string.
+  // How many B+ trees a container consists of. 0: a string.
   uint8_t trees = 0;
   // How many of them a small container has.
   uint8_t small_trees = trees;
@@ -24,7 +24,7 @@ struct TypeTraits {
 
 inline constexpr size_t kTreesMax = 2;
 
-inline constexpr TypeTraits kTypeFacts[] = {
+inline constexpr TypeTraits kTypeTraits[] = {
     {},
     {.name = "string"},
     {.name = "list", .small_encoding = "listpack", .encoding = "quicklist", .trees = 1},
@@ -35,7 +35,7 @@ inline constexpr TypeTraits kTypeFacts[] = {
      .encoding = "skiplist",
      .trees = 2,
      .small_trees = 1},
-    // The fields; if some have a TTL, also their deadlines.
+    // The fields; if some have a TTL, also their expiry times.
     {.name = "hash",
      .small_encoding = "listpack",
      .encoding = "hashtable",
@@ -45,11 +45,11 @@ inline constexpr TypeTraits kTypeFacts[] = {
     {.name = "stream", .encoding = "stream", .trees = 2, .may_be_empty = true},
 };
 
-constexpr const TypeTraits& facts_of(Type type) {
-  return kTypeFacts[static_cast<size_t>(type)];
+constexpr const TypeTraits& traits_of(Type type) {
+  return kTypeTraits[static_cast<size_t>(type)];
 }
 inline const char* type_name(Type type) {
-  return facts_of(type).name;
+  return traits_of(type).name;
 }
 
 }  // namespace raftkv::data

@@ -8,7 +8,7 @@
 namespace raftkv::data {
 namespace {
 
-// A record itself, and its place in the log.
+// A record itself, and its slot in the log.
 constexpr size_t kUndoRecordBytes = 96;
 
 class FunctionRecord final : public UndoLog::Record {

@@ -27,7 +27,7 @@ class UndoLog {
   UndoLog& operator=(const UndoLog&) = delete;
 
   // Off, which is the default: changes leave no records. If the log is not empty, nothing may be
-  // changed then. Cuts may go on in any case, but they begin only while the log is empty.
+  // changed then. Snapshot scans may go on in any case, but they begin only while the log is empty.
   void set_recording(bool on);
   bool recording() const { return recording_; }
 
@@ -68,10 +68,10 @@ class UndoLog {
     virtual ~Record() = default;
     // The state is that right after the change.
     virtual void undo() = 0;
-    // Passes on what would take long to free.
+    // Hands large values to the lazy free queue.
     virtual void commit() {}
   };
-  // Whether a change that is about to be made needs a record.
+  // True if a change that is about to be made needs a record.
   bool needs_record() const {
     RAFTKV_CHECK(recording_ || empty(), "a change without a record would make a rollback wrong");
     return recording_;

@@ -1,7 +1,7 @@
-// The value of a key at one moment. A large value is held, not copied, so it takes no longer than a
-// small one. Later writes to the key do not change the version. Any thread may read and release it.
+// An immutable reference to a key's value at one point in time. A large value is shared
+// copy-on-write, so it costs no more than a small one. Any thread may read and release it.
 //
-// Values that come from outside (a snapshot, RESTORE) are versions, too.
+// Values that come from outside (a snapshot, RESTORE) are ValueRefs, too.
 #pragma once
 
 #include <cstddef>
@@ -19,12 +19,12 @@ class ValueRef {
   ValueRef() = default;  // without a value
   explicit ValueRef(std::string_view string)
       : string_(StringBuffer::create(string, string.size())) {}
-  // A container. The version takes over its trees.
+  // A container. Takes over its trees.
   ValueRef(Type type, Trees trees) : type_(type), trees_(std::move(trees)) {}
   ValueRef(const ValueRef& other)
       : type_(other.type_),
-        string_(other.string_ != nullptr ? other.string_->hold() : nullptr),
-        trees_{other.trees_[0].hold(), other.trees_[1].hold()} {}
+        string_(other.string_ != nullptr ? other.string_->share() : nullptr),
+        trees_{other.trees_[0].share(), other.trees_[1].share()} {}
   ValueRef(ValueRef&& other) noexcept
       : type_(other.type_),
         string_(std::exchange(other.string_, nullptr)),
@@ -41,14 +41,14 @@ class ValueRef {
 
   explicit operator bool() const { return string_ != nullptr || trees_[0].exists(); }
   Type type() const { return type_; }
-  // Valid as long as a copy of this version exists.
+  // Valid as long as a copy of this object exists.
   std::string_view string() const { return string_ != nullptr ? string_->view() : ""; }
   const Trees& trees() const { return trees_; }
   Trees take_trees() { return std::move(trees_); }
 
  private:
   friend class Entry;
-  explicit ValueRef(StringBuffer* held) : string_(held) {}
+  explicit ValueRef(StringBuffer* shared) : string_(shared) {}
 
   Type type_ = Type::kString;
   StringBuffer* string_ = nullptr;

@@ -18,16 +18,16 @@ namespace {
 
 using Clock = std::chrono::steady_clock;
 
-// After each step the disk is left to others for so many times as long as the step took.
+// After each step the thread pauses for this multiple of the step's duration.
 constexpr int kPausePerStep = 3;
 
-// Whether the file can't be seen from anywhere else: it has no name, and no other descriptor refers
+// True if the file can't be seen from anywhere else: it has no name, and no other descriptor refers
 // to it. The kernel grants a lease for writing only then. Without leases the answer is no. The
 // lease is given back at once, because without a name nobody can open the file any more.
 bool is_ours_alone(int fd, off_t& bytes) {
-  struct stat facts = {};
-  if (::fstat(fd, &facts) != 0 || facts.st_nlink != 0) return false;
-  bytes = facts.st_size;
+  struct stat file_stat = {};
+  if (::fstat(fd, &file_stat) != 0 || file_stat.st_nlink != 0) return false;
+  bytes = file_stat.st_size;
   return ::fcntl(fd, F_SETLEASE, F_WRLCK) == 0 && ::fcntl(fd, F_SETLEASE, F_UNLCK) == 0;
 }
 
@@ -36,7 +36,7 @@ bool is_ours_alone(int fd, off_t& bytes) {
 FileRemover::~FileRemover() {
   {
     const std::lock_guard lock(mutex_);
-    ending_ = true;
+    stopping_ = true;
   }
   wake_.notify_one();
   if (thread_.joinable()) thread_.join();
@@ -69,8 +69,8 @@ void FileRemover::take_unnamed(int fd, std::string directory) {
 void FileRemover::run() {
   std::unique_lock lock(mutex_);
   while (true) {
-    wake_.wait(lock, [this] { return ending_ || !files_.empty(); });
-    if (ending_) return;
+    wake_.wait(lock, [this] { return stopping_ || !files_.empty(); });
+    if (stopping_) return;
     const Unnamed file = std::move(files_.front());
     files_.pop_front();
     lock.unlock();
@@ -96,10 +96,10 @@ void FileRemover::shorten(int fd) {
   }
 }
 
-// False if this object is to end.
+// False if this object is shutting down.
 bool FileRemover::pause(Clock::duration length) {
   std::unique_lock lock(mutex_);
-  return !wake_.wait_for(lock, length, [this] { return ending_; });
+  return !wake_.wait_for(lock, length, [this] { return stopping_; });
 }
 
 }  // namespace raftkv::storage

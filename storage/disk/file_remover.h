@@ -3,7 +3,7 @@
 // The file system frees the blocks of a removed file in one transaction of its journal, and gives
 // them back to the device when that is committed. This takes 20 ms for 64 MiB and half a second for
 // a GiB, on an ext4 that is mounted with `discard`. A sync of the log on the same disk waits for
-// all of it. So a file is first cut shorter step by step, with pauses. Then a sync waits for 2 ms.
+// all of it. So a file is first truncated step by step, with pauses. Then a sync waits for 2 ms.
 #pragma once
 
 #include <chrono>
@@ -52,7 +52,7 @@ class FileRemover {
   std::mutex mutex_;
   std::condition_variable wake_;
   std::deque<Unnamed> files_;
-  bool ending_ = false;
+  bool stopping_ = false;
   std::thread thread_;  // begun with the first file
 };
 

@@ -69,7 +69,7 @@ void check_identity(const Identity& identity) {
 struct Record {
   Identity identity;
   bool log_made = false;       // a log was created here: if it is missing now, it was lost
-  bool needs_mending = false;  // one copy of this is damaged or missing
+  bool needs_repair = false;  // one copy of this is damaged or missing
 };
 
 // Lines of "key value". The checksum line covers all lines before it.
@@ -154,7 +154,7 @@ std::string encode_twice(const Record& record) {
 std::optional<Record> decode_either(std::string_view file) {
   for (size_t at = 0; at < file.size(); at += kSectorBytes) {
     if (auto record = decode(file.substr(at))) {
-      record->needs_mending = file != encode_twice(*record);
+      record->needs_repair = file != encode_twice(*record);
       return record;
     }
   }
@@ -204,8 +204,8 @@ std::expected<std::optional<std::string>, Error> find_foreign_file(const std::st
 }
 
 std::expected<void, Error> check_ours_or_empty(const std::string& path) {
-  struct stat facts = {};
-  if (::stat((path + "/" + kIdentityFile).c_str(), &facts) == 0) return {};
+  struct stat metadata = {};
+  if (::stat((path + "/" + kIdentityFile).c_str(), &metadata) == 0) return {};
   const auto foreign = find_foreign_file(path);
   if (!foreign) return std::unexpected(foreign.error());
   if (*foreign) {
@@ -358,7 +358,7 @@ std::expected<OpenedDirectory, Error> open_data_directory(const std::string& pat
     }
     opened.identity = (*found)->identity;
     // If this write fails, the intact copy is still there.
-    if ((*found)->needs_mending) (void)write_record(path, **found);
+    if ((*found)->needs_repair) (void)write_record(path, **found);
   } else {
     // Checked again, now that no other server can change the directory.
     if (auto empty = check_ours_or_empty(path); !empty) return std::unexpected(empty.error());
@@ -409,7 +409,7 @@ std::expected<void, Error> check_log_is_not_lost(const std::string& path) {
           path));
 }
 
-std::expected<void, Error> note_log_was_made(const std::string& path) {
+std::expected<void, Error> mark_log_created(const std::string& path) {
   const auto record = read_record(path);
   if (!record) return std::unexpected(record.error());
   if (!*record) die(fmt::format("{} has a log before it has an identity", path));

@@ -39,7 +39,7 @@ struct Identity {
 // 40 hexadecimal characters.
 bool is_cluster_id(std::string_view text);
 
-// The lock on a data directory. Destroying this releases it, and so does the end of the process.
+// The lock on a data directory. Destroying this releases it, and so does the exit of the process.
 class DirectoryLock {
  public:
   virtual ~DirectoryLock() = default;
@@ -70,13 +70,13 @@ std::expected<OpenedDirectory, Error> open_existing_directory(const std::string&
 // node's vote was in it. The error is one line: what is missing and what to do. Call this before
 // the log of a locked directory is opened.
 std::expected<void, Error> check_log_is_not_lost(const std::string& path);
-// Notes durably that there is a log: if it is missing later, that is an error. Call this after the
-// log of a locked directory was opened, and before the node promises anything.
-std::expected<void, Error> note_log_was_made(const std::string& path);
+// Records durably that there is a log: if it is missing later, that is an error. Call this after
+// the log of a locked directory was opened, and before the node promises anything.
+std::expected<void, Error> mark_log_created(const std::string& path);
 
 // These two empty a data directory without deleting anything: its files go into a new folder
-// "removed-N" in it. The first only notes durably that this is wanted, and its caller holds the
-// lock. Call the second before each start, without the lock. It also ends what a crash has
+// "removed-N" in it. The first only records the request durably, and its caller holds the
+// lock. Call the second before each start, without the lock. It also completes what a crash has
 // interrupted. It returns the folder's path, or an empty text if nothing was wanted.
 std::expected<void, Error> begin_setting_aside(const std::string& path);
 std::expected<std::string, Error> finish_setting_aside(const std::string& path);

@@ -30,7 +30,7 @@ void check_order(const std::vector<raft::Entry>& entries) {
   }
 }
 
-void forget_loss_when_made_good(LogExtent& extent) {
+void clear_loss_if_repaired(LogExtent& extent) {
   if (extent.end() >= extent.lost()) extent.repair_until = extent.lost_term = 0;
 }
 
@@ -44,11 +44,11 @@ LogState::LogState(const LogExtent& extent, Terms terms, Snapshots snapshots)
       snapshots_(std::make_shared<const Snapshots>(std::move(snapshots))) {}
 
 void LogState::apply(const raft::DiskWrite& persist) {
-  const bool begins_anew = persist.cut && persist.cut->replaces_log;
-  if (begins_anew) cut(*persist.cut);
+  const bool replaces_log = persist.compaction && persist.compaction->replaces_log;
+  if (replaces_log) compact(*persist.compaction);
   if (!persist.entries.empty()) append(persist.entries);
-  if (persist.cut && !begins_anew) cut(*persist.cut);
-  forget_loss_when_made_good(extent_);
+  if (persist.compaction && !replaces_log) compact(*persist.compaction);
+  clear_loss_if_repaired(extent_);
 }
 
 LogExtent emptied(const LogExtent& lost, const raft::SnapshotMeta& base) {
@@ -59,7 +59,7 @@ LogExtent emptied(const LogExtent& lost, const raft::SnapshotMeta& base) {
                       .last_term = base.term,
                       .repair_until = end.index,
                       .lost_term = end.term};
-  forget_loss_when_made_good(extent);
+  clear_loss_if_repaired(extent);
   return extent;
 }
 
@@ -73,20 +73,20 @@ raft::Term LogState::term_at(raft::Index index) const {
   return std::prev(behind)->term;
 }
 
-void LogState::cut(const raft::LogCompaction& cut) {
-  const raft::SnapshotMeta& snapshot = cut.snapshot;
-  if (snapshot.index == 0) die("the log was to be cut behind no snapshot");
+void LogState::compact(const raft::LogCompaction& compaction) {
+  const raft::SnapshotMeta& snapshot = compaction.snapshot;
+  if (snapshot.index == 0) die("the log can't be compacted without a snapshot");
   if (snapshot.index < snapshot_index()) {
     die(fmt::format("a snapshot at {} was to follow one at {}", snapshot.index, snapshot_index()));
   }
-  if (cut.first_index > snapshot.index + 1) {
-    die(fmt::format("the log was to begin at {} behind a snapshot at {}", cut.first_index,
+  if (compaction.first_index > snapshot.index + 1) {
+    die(fmt::format("the log was to begin at {} behind a snapshot at {}", compaction.first_index,
                     snapshot.index));
   }
-  if (cut.replaces_log) {
-    if (cut.first_index != snapshot.index + 1) {
+  if (compaction.replaces_log) {
+    if (compaction.first_index != snapshot.index + 1) {
       die(fmt::format("a log that begins anew behind a snapshot at {} was to begin at {}",
-                      snapshot.index, cut.first_index));
+                      snapshot.index, compaction.first_index));
     }
     extent_ = {.first_index = snapshot.index + 1,
                .base_term = snapshot.term,
@@ -104,8 +104,8 @@ void LogState::cut(const raft::LogCompaction& cut) {
       die(fmt::format("a snapshot at {} has term {}, but the entry has term {}", snapshot.index,
                       snapshot.term, term_at(snapshot.index)));
     }
-    // A cut can't undo an earlier one.
-    if (cut.first_index > extent_.first_index) drop_before(cut.first_index);
+    // A compaction can't undo an earlier one.
+    if (compaction.first_index > extent_.first_index) drop_before(compaction.first_index);
   }
   record(snapshot);
 }
@@ -155,12 +155,12 @@ void LogState::append(const std::vector<raft::Entry>& entries) {
   const raft::Entry& back = entries.back();
   const bool same_term =
       front.index == extent_.last_index + 1 && !extent_.empty() && back.term == extent_.last_term;
-  if (!same_term) note_terms(entries);
+  if (!same_term) record_terms(entries);
   extent_.last_index = back.index;
   extent_.last_term = back.term;
 }
 
-void LogState::note_terms(const std::vector<raft::Entry>& entries) {
+void LogState::record_terms(const std::vector<raft::Entry>& entries) {
   Terms terms = *terms_;
   while (!terms.empty() && terms.back().first_index >= entries.front().index) terms.pop_back();
   for (const raft::Entry& entry : entries) {
@@ -171,7 +171,7 @@ void LogState::note_terms(const std::vector<raft::Entry>& entries) {
 }
 
 bool needs_sync(const raft::DiskWrite& persist, const raft::HardState& stored) {
-  if (!persist.entries.empty() || persist.cut) return true;
+  if (!persist.entries.empty() || persist.compaction) return true;
   if (!persist.hard_state) return false;
   return persist.hard_state->term != stored.term || persist.hard_state->vote != stored.vote;
 }

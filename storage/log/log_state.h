@@ -22,8 +22,8 @@ class LogState {
   LogState(const LogExtent& extent, std::vector<raft::TermStart> terms,
            std::vector<raft::SnapshotMeta> snapshots);
 
-  // Changes this state as writing `persist` changes the log. Ends the process if `persist` does not
-  // fit the log: a gap between entries, a falling term, or an impossible cut.
+  // Changes this state as writing `persist` changes the log. Aborts if `persist` does not
+  // fit the log: a gap between entries, a falling term, or an invalid compaction.
   void apply(const raft::DiskWrite& persist);
 
   const LogExtent& extent() const { return extent_; }
@@ -37,11 +37,11 @@ class LogState {
   raft::Term term_at(raft::Index index) const;
 
  private:
-  void cut(const raft::LogCompaction& cut);
+  void compact(const raft::LogCompaction& compaction);
   void drop_before(raft::Index first_index);
   void record(const raft::SnapshotMeta& snapshot);
   void append(const std::vector<raft::Entry>& entries);
-  void note_terms(const std::vector<raft::Entry>& entries);
+  void record_terms(const std::vector<raft::Entry>& entries);
 
   LogExtent extent_;
   std::shared_ptr<const std::vector<raft::TermStart>> terms_;

@@ -16,7 +16,7 @@
 
 namespace raftkv::storage {
 
-// Facts about the disk, for INFO and the metrics.
+// Disk statistics, for INFO and the metrics.
 struct LogStoreStats {
   uint64_t bytes_on_disk = 0;
   raft::Index first_index = 0;  // 0 while the log is empty
@@ -32,16 +32,16 @@ struct LogDamage {
 
 enum class Discard : uint8_t {
   kEntries,  // the log then begins after the newest snapshot
-  kAll,      // as if it had never been cut, with no snapshot recorded
+  kAll,      // as if it had never been compacted, with no snapshot recorded
 };
 
 // Threads: one thread (the log writer's) calls write(). Another one (the replica's) may call read()
-// at the same time, but only for entries whose write() has returned and that no cut was asked to
-// drop. recover() is called once, before both.
+// at the same time, but only for entries whose write() has returned and that no compaction was
+// asked to drop. recover() is called once, before both.
 class LogStore : public raft::LogReader {
  public:
   // Verifies the checksum of every record, and returns what the store has: the hard state, the
-  // extent and terms of the log, and the newest snapshot. If a crash cut off the last write, that
+  // extent and terms of the log, and the newest snapshot. If a crash tore the last write, that
   // write is dropped, because it was never durable.
   //
   // Errors: kCorruption, kUnsupportedFormat, kIo. If only entries are damaged, damage() tells more.
@@ -64,8 +64,8 @@ class LogStore : public raft::LogReader {
 
   // Makes all of `batch` durable, in order, with one sync. Returns only after the sync. After a
   // crash, either all of the DiskWrites are there or the first ones, each complete. (A commit index
-  // that comes alone may wait for the next write: it is a hint.) Entries that a cut drops are never
-  // seen again, and their space is freed in the background.
+  // that comes alone may wait for the next write: it is a hint.) Entries that a compaction drops
+  // are never seen again, and their space is freed in the background.
   //
   // After kDiskFull nothing of the batch is durable, the store is unharmed, and the same batch may
   // be written again once the disk has room. After any other error the store is unusable, and the

@@ -54,7 +54,7 @@ class LogWriter::Impl {
   ~Impl() {
     {
       const std::lock_guard lock(mutex_);
-      ending_ = true;
+      stopping_ = true;
     }
     wake_.notify_one();
     thread_.join();
@@ -109,12 +109,12 @@ class LogWriter::Impl {
     }
   }
 
-  // Takes the whole queue. False if the writer is to end and nothing is left.
+  // Takes the whole queue. False if the writer is shutting down and nothing is left.
   bool wait_for_work(std::vector<raft::DiskWrite>& work) {
     if (options_.spin_us > 0) spin();
     std::unique_lock lock(mutex_);
     asleep_ = true;
-    wake_.wait(lock, [this] { return !queue_.empty() || ending_; });
+    wake_.wait(lock, [this] { return !queue_.empty() || stopping_; });
     asleep_ = false;
     work.swap(queue_);
     work_waits_.store(false, std::memory_order_relaxed);
@@ -137,7 +137,7 @@ class LogWriter::Impl {
     return waiting.size();
   }
 
-  // False if the writer was to end while the disk was full.
+  // False if the writer was shut down while the disk was full.
   bool write_group(std::span<raft::DiskWrite> group) {
     pointers_.clear();
     for (const raft::DiskWrite& persist : group) pointers_.push_back(&persist);
@@ -168,11 +168,11 @@ class LogWriter::Impl {
     return true;
   }
 
-  // False if the writer is to end.
+  // False if the writer is shutting down.
   bool wait_for_room() {
     if (!waits_for_room_.exchange(true)) on_durable_();  // the owner may want to know
     std::unique_lock lock(mutex_);
-    return !wake_.wait_for(lock, kRetryFullDiskEvery, [this] { return ending_; });
+    return !wake_.wait_for(lock, kRetryFullDiskEvery, [this] { return stopping_; });
   }
 
   void count(size_t persists, uint64_t payload_bytes, uint64_t sync_us) {
@@ -195,7 +195,7 @@ class LogWriter::Impl {
   std::vector<raft::DiskWrite> queue_;    // submitted
   std::vector<raft::DiskWrite> durable_;  // not yet taken back
   bool asleep_ = false;
-  bool ending_ = false;
+  bool stopping_ = false;
   LogWriterStats stats_;         // without the histogram
   Histogram<0, 17> sync_times_;  // in units of kFirstBucketUs; the last bucket begins at 6.5 s
   uint64_t longest_sync_us_ = 0;

@@ -38,7 +38,7 @@ class LogWriter {
  public:
   // `store` must outlive the writer. Both functions are called on the writer's thread. `on_durable`
   // is called after each group, and when disk_full() changes, to wake the owner (uv_async_send).
-  // `on_failure` is called after a failed write. It must end the process, and not return.
+  // `on_failure` is called after a failed write. It must terminate the process, and not return.
   LogWriter(LogStore& store, std::function<void()> on_durable,
             std::function<void(const std::string& error)> on_failure,
             const LogWriterOptions& options = {});

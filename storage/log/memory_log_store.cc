@@ -12,10 +12,10 @@ namespace raftkv::storage {
 
 std::expected<raft::RecoveredState, Error> MemoryLogStore::recover() {
   if (recovered_) die("recover() was called twice in one life of the process");
-  if (facts_damaged_) {
+  if (metadata_damaged_) {
     return make_error(
         ErrorCode::kCorruption,
-        "the facts of the log are damaged; remove the node from the cluster (raftkv-cli members "
+        "the metadata of the log is damaged; remove the node from the cluster (raftkv-cli members "
         "replace) and add it with an empty directory");
   }
   may_discard_ = true;
@@ -71,7 +71,7 @@ void MemoryLogStore::stage(const raft::DiskWrite& persist) {
   staged_state_.apply(persist);
   staged_.push_back({.token = persist.token,
                      .hard_state = persist.hard_state,
-                     .cut = persist.cut,
+                     .compaction = persist.compaction,
                      .entries = persist.entries,
                      .send_after_sync = {}});
 }
@@ -103,7 +103,7 @@ void MemoryLogStore::apply(const raft::DiskWrite& persist) {
   if (persist.hard_state) hard_state_ = *persist.hard_state;
   hard_state_.commit = commit_hint_;
 
-  if (persist.cut && persist.cut->replaces_log) {
+  if (persist.compaction && persist.compaction->replaces_log) {
     truncate_from(synced_.extent().first_index);
   }
   if (!persist.entries.empty()) {
@@ -113,7 +113,7 @@ void MemoryLogStore::apply(const raft::DiskWrite& persist) {
       entries_.push_back(entry);
     }
   }
-  if (persist.cut && !persist.cut->replaces_log) drop_to(persist.cut->first_index);
+  if (persist.compaction && !persist.compaction->replaces_log) drop_to(persist.compaction->first_index);
   synced_.apply(persist);
 }
 

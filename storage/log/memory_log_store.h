@@ -2,8 +2,8 @@
 // the simulator and for tests; single-threaded and deterministic.
 //
 // The simulator calls stage() at once, and sync_through() at the simulated time at which the sync
-// completes. If the node dies in between, it calls crash() instead. Tests that need no delay call
-// write(), as with any LogStore.
+// completes. If the node crashes in between, it calls crash() instead. Tests that need no delay
+// call write(), as with any LogStore.
 #pragma once
 
 #include <cstddef>
@@ -37,7 +37,7 @@ class MemoryLogStore : public LogStore {
       std::span<const raft::DiskWrite* const> batch) override;
   bool disk_full() const override { return full_; }
 
-  // Only for synced entries. Ends the process for others.
+  // Only for synced entries. Aborts for others.
   void read(raft::Index first, raft::Index last, size_t bytes_limit,
             std::vector<raft::Entry>& out) const override;
 
@@ -62,7 +62,7 @@ class MemoryLogStore : public LogStore {
   const LogState& staged_log() const { return staged_state_; }
   const raft::HardState& hard_state() const { return hard_state_; }  // synced
 
-  // The process dies, and the disk stays. The first `survivors` of the staged DiskWrites (0 to
+  // Simulates a crash of the process. The first `survivors` of the staged DiskWrites (0 to
   // staged()) have reached the disk. The others are lost, also a torn one, since an incomplete
   // write counts as none. A commit index without a write after it is lost too, unless `keep_hint`.
   // Call recover() again after this.
@@ -77,8 +77,8 @@ class MemoryLogStore : public LogStore {
   // Flips a bit in a durable entry, and recover() notices that. The damage ends when the entry is
   // replaced or dropped.
   void damage(raft::Index index);
-  // Flips a bit in the facts, and recover() fails.
-  void damage_facts() { facts_damaged_ = true; }
+  // Flips a bit in the metadata, and recover() fails.
+  void damage_metadata() { metadata_damaged_ = true; }
 
  private:
   void apply(const raft::DiskWrite& persist);
@@ -91,7 +91,7 @@ class MemoryLogStore : public LogStore {
   LogState synced_;
   raft::HardState hard_state_;
   std::set<raft::Index> damaged_;
-  bool facts_damaged_ = false;
+  bool metadata_damaged_ = false;
   uint64_t bytes_ = 0;
 
   // Handed to the disk, in order, without the sealed messages.

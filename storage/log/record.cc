@@ -18,7 +18,7 @@ namespace {
 constexpr uint8_t kVersion = 1;
 constexpr size_t kChecksumBytes = sizeof(uint64_t);
 
-// The place of each field in an entry's header.
+// The offset of each field in an entry's header.
 constexpr size_t kVersionAt = kChecksumBytes;
 constexpr size_t kKindAt = kVersionAt + 1;
 constexpr size_t kTermAt = kKindAt + 1;
@@ -32,28 +32,28 @@ uint64_t entry_checksum(const char* header, std::string_view payload) {
   return XXH3_64bits_withSeed(payload.data(), payload.size(), seed);
 }
 
-// A fact is: checksum u64 | version u8 | tag u8, which tells the facts apart | numbers u64...
-// In the fact about snapshots, each snapshot follows: length u64 | an encoded SnapshotMeta.
+// A metadata record is: checksum u64 | version u8 | tag u8 (its kind) | numbers u64...
+// In the record of snapshots, each snapshot follows: length u64 | an encoded SnapshotMeta.
 constexpr char kHardStateTag = 'H';
 constexpr char kPositionTag = 'P';
 constexpr char kSnapshotsTag = 'S';
-constexpr size_t kFactNumbersAt = kChecksumBytes + 2;
+constexpr size_t kMetaNumbersAt = kChecksumBytes + 2;
 
-std::string begin_fact(char tag) {
-  std::string record(kFactNumbersAt, '\0');
+std::string begin_meta_record(char tag) {
+  std::string record(kMetaNumbersAt, '\0');
   record[kVersionAt] = static_cast<char>(kVersion);
   record[kVersionAt + 1] = tag;
   return record;
 }
 
-std::string seal_fact(std::string record) {
+std::string seal_meta_record(std::string record) {
   store_fixed<uint64_t>(
       record.data(), XXH3_64bits(record.data() + kChecksumBytes, record.size() - kChecksumBytes));
   return record;
 }
 
-// Fails, and says what is wrong, if the frame of the fact is damaged.
-std::expected<void, std::string> check_fact(char tag, std::string_view record) {
+// Fails, and says what is wrong, if the frame of the record is damaged.
+std::expected<void, std::string> check_meta_record(char tag, std::string_view record) {
   const uint64_t stored = load_fixed<uint64_t>(record.data());
   const uint64_t actual =
       XXH3_64bits(record.data() + kChecksumBytes, record.size() - kChecksumBytes);
@@ -68,31 +68,31 @@ std::expected<void, std::string> check_fact(char tag, std::string_view record) {
   }
   if (record[kVersionAt + 1] != tag) {
     return std::unexpected(
-        fmt::format("it is a fact of kind '{}' where '{}' belongs", record[kVersionAt + 1], tag));
+        fmt::format("it is a record of kind '{}' where '{}' belongs", record[kVersionAt + 1], tag));
   }
   return {};
 }
 
-std::string encode_fact(char tag, std::span<const uint64_t> numbers) {
-  std::string record = begin_fact(tag);
+std::string encode_meta_record(char tag, std::span<const uint64_t> numbers) {
+  std::string record = begin_meta_record(tag);
   for (const uint64_t number : numbers) put_fixed(record, number);
-  return seal_fact(std::move(record));
+  return seal_meta_record(std::move(record));
 }
 
 // The last `kOptional` numbers may be missing. They are 0 then.
 template <size_t kCount, size_t kOptional = 0>
-std::expected<std::array<uint64_t, kCount>, std::string> decode_fact(char tag,
+std::expected<std::array<uint64_t, kCount>, std::string> decode_meta_record(char tag,
                                                                      std::string_view record) {
-  constexpr size_t kSize = kFactNumbersAt + kCount * 8;
+  constexpr size_t kSize = kMetaNumbersAt + kCount * 8;
   if (record.size() > kSize || record.size() < kSize - kOptional * 8 ||
       (kSize - record.size()) % 8 != 0) {
     return std::unexpected(fmt::format("it has {} bytes instead of {}", record.size(), kSize));
   }
-  const auto intact = check_fact(tag, record);
+  const auto intact = check_meta_record(tag, record);
   if (!intact) return std::unexpected(intact.error());
   std::array<uint64_t, kCount> numbers = {};
-  const char* at = record.data() + kFactNumbersAt;
-  for (size_t i = 0; i < (record.size() - kFactNumbersAt) / 8; ++i)
+  const char* at = record.data() + kMetaNumbersAt;
+  for (size_t i = 0; i < (record.size() - kMetaNumbersAt) / 8; ++i)
     numbers[i] = load_fixed<uint64_t>(at + i * 8);
   return numbers;
 }
@@ -175,11 +175,11 @@ bool is_intact_entry_record(std::string_view record) {
 
 std::string encode_hard_state(const raft::HardState& state) {
   const uint64_t numbers[] = {state.term, state.vote, state.commit};
-  return encode_fact(kHardStateTag, numbers);
+  return encode_meta_record(kHardStateTag, numbers);
 }
 
 std::expected<raft::HardState, std::string> decode_hard_state(std::string_view record) {
-  const auto numbers = decode_fact<3>(kHardStateTag, record);
+  const auto numbers = decode_meta_record<3>(kHardStateTag, record);
   if (!numbers) return std::unexpected(numbers.error());
   return raft::HardState{.term = (*numbers)[0], .vote = (*numbers)[1], .commit = (*numbers)[2]};
 }
@@ -189,11 +189,11 @@ std::string encode_position(const Position& position) {
   const uint64_t numbers[] = {position.write_number,   extent.first_index, extent.base_term,
                               extent.last_index,       extent.last_term,   extent.repair_until,
                               position.snapshot_index, extent.lost_term,   position.origin};
-  return encode_fact(kPositionTag, numbers);
+  return encode_meta_record(kPositionTag, numbers);
 }
 
 std::expected<Position, std::string> decode_position(std::string_view record) {
-  const auto numbers = decode_fact<9, 2>(kPositionTag, record);
+  const auto numbers = decode_meta_record<9, 2>(kPositionTag, record);
   if (!numbers) return std::unexpected(numbers.error());
   return Position{.write_number = (*numbers)[0],
                   .extent = {.first_index = (*numbers)[1],
@@ -207,28 +207,28 @@ std::expected<Position, std::string> decode_position(std::string_view record) {
 }
 
 std::string encode_snapshots(const std::vector<raft::SnapshotMeta>& snapshots) {
-  std::string record = begin_fact(kSnapshotsTag);
+  std::string record = begin_meta_record(kSnapshotsTag);
   for (const raft::SnapshotMeta& snapshot : snapshots) {
     std::string encoded;
     raft::encode_snapshot_meta(snapshot, encoded);
     put_fixed<uint64_t>(record, encoded.size());
     record += encoded;
   }
-  return seal_fact(std::move(record));
+  return seal_meta_record(std::move(record));
 }
 
 std::expected<std::vector<raft::SnapshotMeta>, std::string> decode_snapshots(
     std::string_view record) {
-  if (record.size() < kFactNumbersAt) {
+  if (record.size() < kMetaNumbersAt) {
     return std::unexpected(fmt::format("it has {} bytes only", record.size()));
   }
-  const auto intact = check_fact(kSnapshotsTag, record);
+  const auto intact = check_meta_record(kSnapshotsTag, record);
   if (!intact) return std::unexpected(intact.error());
-  record.remove_prefix(kFactNumbersAt);
+  record.remove_prefix(kMetaNumbersAt);
   std::vector<raft::SnapshotMeta> snapshots;
   while (!record.empty()) {
     if (record.size() < 8 || load_fixed<uint64_t>(record.data()) > record.size() - 8) {
-      return std::unexpected("a snapshot's facts are cut off");
+      return std::unexpected("a snapshot's metadata is truncated");
     }
     const uint64_t length = load_fixed<uint64_t>(record.data());
     auto snapshot = raft::decode_snapshot_meta(record.substr(8, length));

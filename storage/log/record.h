@@ -1,4 +1,4 @@
-// The format of log entries, and of facts about the log, on the disk. Every record has a version
+// The format of log entries, and of the log's metadata, on the disk. Every record has a version
 // and a checksum over all of it. So a reader notices damage, a record in the wrong place, and the
 // format of another release. Integers are little-endian, except in keys.
 #pragma once
@@ -31,15 +31,15 @@ inline constexpr size_t kEntryHeaderBytes = 8 + 1 + 1 + 8 + 8 + 8;
 using EntryHeader = std::array<char, kEntryHeaderBytes>;
 EntryHeader entry_header(const raft::Entry& entry);
 
-// `index` is the place where the record was found. Fails with kUnsupportedFormat if the record is
-// intact, but this release does not know its version or kind, and otherwise with kCorruption.
+// `index` is the key under which the record was found. Fails with kUnsupportedFormat if the record
+// is intact, but this release does not know its version or kind, and otherwise with kCorruption.
 std::expected<raft::Entry, Error> decode_entry_record(raft::Index index, std::string_view record);
 // The index in the header, which may be damaged; 0 if `record` is shorter than a header.
 raft::Index claimed_index(std::string_view record);
-// Whether the checksum is right.
+// True if the checksum is right.
 bool is_intact_entry_record(std::string_view record);
 
-// --- facts ---------------------------------------------------------------------------------------
+// --- metadata ----------------------------------------------------------------------------------
 
 // How many writes there were, and where the log begins and ends. It is in every write, so it
 // contradicts a log that misses a write, its beginning or its end.

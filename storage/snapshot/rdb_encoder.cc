@@ -141,24 +141,24 @@ void RdbEncoder::entry(const data::Entry& entry) {
   const bool is_large = text.size() >= data::kLargeStringBytes;
   if (!number && !is_large) return string_entry(key, text, data::expiry_of(entry));
   begin_entry(key, rdb::kTypeString, data::expiry_of(entry));
-  if (is_large) return hold(data::hold(entry), text.size());
+  if (is_large) return defer(data::share(entry), text.size());
   integer(*number, text);
 }
 
 void RdbEncoder::container_entry(const data::Entry& entry) {
-  // Up to this size, encoding a container takes about as long as holding it and copying it for a
+  // Up to this size, encoding a container takes about as long as sharing it and copying it for a
   // write.
   constexpr size_t kEncodedMax = 4096;
-  data::ValueRef value = data::hold(entry);
+  data::ValueRef value = data::share(entry);
   const TypeCodec& codec = codec_of(value.type());
   begin_entry(data::key_of(entry), codec.code(value), data::expiry_of(entry));
   const size_t memory = data::memory_of(entry);
   if (memory <= kEncodedMax) return codec.encode(value, *this);
-  hold(std::move(value), memory);
+  defer(std::move(value), memory);
 }
 
-void RdbEncoder::hold(data::ValueRef value, size_t bytes) {
-  block_.held_values.push_back({block_.bytes.size(), std::move(value)});
+void RdbEncoder::defer(data::ValueRef value, size_t bytes) {
+  block_.shared_values.push_back({block_.bytes.size(), std::move(value)});
   block_.held_bytes += bytes;
 }
 

@@ -18,7 +18,7 @@
 namespace raftkv::storage {
 
 // A piece of a file, with complete records. Strings of more than a few bytes are not compressed
-// yet, and large values are held, not encoded.
+// yet, and large values are shared, not encoded.
 struct RdbBlock {
   // A long string in `bytes`: its length field is at `offset`, its own bytes begin `header` bytes
   // later.
@@ -28,15 +28,15 @@ struct RdbBlock {
     uint32_t length = 0;
   };
 
-  // A value that must still be encoded. Its place is before bytes[offset].
-  struct HeldValue {
+  // A value that must still be encoded. It belongs before bytes[offset].
+  struct SharedValue {
     size_t offset = 0;
     data::ValueRef value;
   };
 
   std::string bytes;
   std::vector<LongString> long_strings;     // in order; only those that may be worth compressing
-  std::vector<HeldValue> held_values = {};  // in order
+  std::vector<SharedValue> shared_values = {};  // in order
   size_t held_bytes = 0;                    // about the size of these values when they are encoded
   data::TimeMs unix_epoch = 0;              // of the dataset, because a file has Unix times
 
@@ -58,9 +58,9 @@ class RdbEncoder {
   void database(uint64_t number);
   // The same, with the number of its keys.
   void database(uint64_t number, uint64_t keys, uint64_t keys_with_expiry);
-  // A key of the dataset, of any type. A large value is held, not encoded.
+  // A key of the dataset, of any type. A large value is shared, and encoded later.
   void entry(const data::Entry& entry);
-  // A key with a string value. `expiry_ms`: data::kNoExpiry if it has no deadline.
+  // A key with a string value. `expiry_ms`: data::kNoExpiry if it has no TTL.
   void string_entry(std::string_view key, std::string_view value, data::TimeMs expiry_ms);
   void library(std::string_view code);  // of functions
   void end_mark();                      // the writer of the file appends the checksum
@@ -83,7 +83,7 @@ class RdbEncoder {
 
  private:
   void container_entry(const data::Entry& entry);
-  void hold(data::ValueRef value, size_t bytes);
+  void defer(data::ValueRef value, size_t bytes);
   void byte(uint8_t value) { block_.bytes.push_back(static_cast<char>(value)); }
   void integer(int64_t value, std::string_view text);
   void raw(std::string_view text);

@@ -14,13 +14,13 @@ namespace raftkv::storage {
 std::expected<RdbFile, Error> RdbFile::open(const std::string& path) {
   const int fd = ::open(path.c_str(), O_RDONLY | O_CLOEXEC);
   if (fd < 0) return make_error(ErrorCode::kIo, std::strerror(errno));
-  struct stat facts = {};
+  struct stat file_stat = {};
   RdbFile file(fd);
-  if (::fstat(fd, &facts) != 0) return make_error(ErrorCode::kIo, std::strerror(errno));
-  if (!S_ISREG(facts.st_mode)) {
+  if (::fstat(fd, &file_stat) != 0) return make_error(ErrorCode::kIo, std::strerror(errno));
+  if (!S_ISREG(file_stat.st_mode)) {
     return make_error(ErrorCode::kRefused, "it is no file; it must be read twice");
   }
-  file.left_ = static_cast<uint64_t>(facts.st_size);
+  file.left_ = static_cast<uint64_t>(file_stat.st_size);
   return file;
 }
 

@@ -2,11 +2,11 @@
 //
 //   "REDIS" and four digits, or "VALKEY" and three: the version
 //   records: AUX fields, and for each database SELECTDB, RESIZEDB and its keys. A key may have its
-//     deadline and its last use first; then come its type, the key itself, and the value
+//     expiry and its LRU or LFU data first; then come its type, the key itself, and the value
 //   EOF, and from version 5 on the CRC-64 of everything before (little-endian; 0: no checksum)
 //
 // Lengths are big-endian, and the two highest bits of the first byte tell their form. A string is a
-// length followed by so many bytes, or has one of the special forms.
+// length followed by that many bytes, or has one of the special forms.
 //
 // A later version adds types and records, but never changes what an existing one means. So the
 // reader accepts any version, and refuses the types and records that it does not know.
@@ -57,7 +57,7 @@ inline constexpr uint8_t kInt32 = 2;
 inline constexpr uint8_t kLzf = 3;  // compressed length, length, bytes
 
 inline constexpr size_t kStringBytesMax = size_t{512} << 20;
-// One byte of LZF becomes at most so many: 3 bytes stand for up to 264.
+// One byte of LZF expands to at most this many: 3 bytes stand for up to 264.
 inline constexpr uint64_t kLzfFactorMax = 88;
 
 }  // namespace raftkv::storage::rdb

@@ -36,7 +36,7 @@ class RdbInput {
   // Reads `bytes`, at most kTakeMax, if they come next. Otherwise reads nothing; that is no
   // failure.
   [[nodiscard]] bool skip_if(std::string_view bytes);
-  // So many bytes without decoding, at most kTakeMax. Valid until the next call.
+  // Reads `bytes` raw bytes, at most kTakeMax. Valid until the next call.
   [[nodiscard]] bool take(std::string_view& value, size_t bytes, const char* what);
   static constexpr size_t kTakeMax = 64;
 

@@ -17,7 +17,7 @@ std::expected<std::vector<std::string>, std::string> restore_libraries(std::stri
                                                                        size_t count_max,
                                                                        size_t bytes_max) {
   const auto wrong = [](const char* text) { return std::unexpected(std::string(text)); };
-  if (!footer_problem(payload).empty()) {
+  if (!validate_footer(payload).empty()) {
     return wrong("ERR DUMP payload version or checksum are wrong");
   }
   ViewSource source(payload.substr(0, payload.size() - kFooterBytes));

@@ -41,9 +41,9 @@ void RdbPacker::pack(const RdbBlock& block, std::string& out, const OnPiece& on_
   out.reserve(out.size() + block.bytes.size());
   Rest rest{.block = block};
   Pieces pieces(on_piece);
-  for (const RdbBlock::HeldValue& held : block.held_values) {
-    pack_up_to(held.offset, rest, out);
-    pack_value(held.value, block.unix_epoch, out, pieces);
+  for (const RdbBlock::SharedValue& shared : block.shared_values) {
+    pack_up_to(shared.offset, rest, out);
+    pack_value(shared.value, block.unix_epoch, out, pieces);
   }
   pieces.end();
   pack_up_to(block.bytes.size(), rest, out);
@@ -110,13 +110,13 @@ bool RdbPacker::pack_compressed(std::string_view text, std::string& out) {
 }
 
 std::string_view RdbPacker::compressed(std::string_view text) {
-  Prospect& prospect = prospects_[static_cast<size_t>(std::bit_width(text.size()))];
-  if (!prospect.next()) return {};
+  CompressionHistory& history = histories_[static_cast<size_t>(std::bit_width(text.size()))];
+  if (!history.next()) return {};
   const size_t room = text.size() - kLongerHeaderBytes;
   if (buffer_.size() < room) buffer_.resize(room);
   const unsigned length = lzf_compress(text.data(), static_cast<unsigned>(text.size()),
                                        buffer_.data(), static_cast<unsigned>(room));
-  prospect.tried(length != 0);
+  history.tried(length != 0);
   return {buffer_.data(), length};
 }
 

@@ -1,4 +1,4 @@
-// Packs the blocks of one file, one after the other. Held values are encoded. Long strings are
+// Packs the blocks of one file, one after the other. Shared values are encoded. Long strings are
 // compressed (LZF) where that makes them shorter.
 //
 // Trying costs as much whether it helps or not. LZF's table of half a MiB is never in the cache
@@ -46,36 +46,36 @@ class RdbPacker {
   void pack_string(std::string_view text, std::string& out, Pieces& pieces);
   bool pack_compressed(std::string_view text, std::string& out);
 
-  // The experience with strings of similar lengths (up to twice as long).
-  class Prospect {
+  // How well compression has worked for strings of similar lengths (up to twice as long).
+  class CompressionHistory {
    public:
-    // Whether the next string should be tried.
-    bool next() { return score_ != 0 || ++left_out_ % kTriedOfHopeless == 0; }
+    // True if the next string should be tried.
+    bool next() { return score_ != 0 || ++skipped_ % kSampleInterval == 0; }
     void tried(bool shorter) {
       if (shorter) {
-        score_ = std::min(score_ + kSuccess, kScoreMost);
+        score_ = std::min(score_ + kSuccess, kScoreMax);
       } else if (score_ != 0) {
         --score_;
       }
     }
 
    private:
-    // One success makes up for so many failures. So as long as one string in five becomes shorter,
-    // all are tried.
+    // One success makes up for this many failures. So as long as one string in five becomes
+    // shorter, all are tried.
     static constexpr unsigned kSuccess = 4;
-    // After so many failures in a row, only a few strings are tried.
-    static constexpr unsigned kScoreMost = 64;
-    static constexpr unsigned kTriedOfHopeless = 16;
+    // After this many failures in a row, only a few strings are tried.
+    static constexpr unsigned kScoreMax = 64;
+    static constexpr unsigned kSampleInterval = 16;
 
-    unsigned score_ = kScoreMost;
-    unsigned left_out_ = 0;
+    unsigned score_ = kScoreMax;
+    unsigned skipped_ = 0;
   };
 
   // The compressed bytes, valid until the next call. Empty if they would not be fewer.
   std::string_view compressed(std::string_view text);
 
   const bool compress_;
-  std::array<Prospect, 32> prospects_;  // by the length's number of bits
+  std::array<CompressionHistory, 32> histories_;  // by the length's number of bits
   std::string buffer_;
 };
 

@@ -47,7 +47,7 @@ bool read_value(RdbInput& input, unsigned version, data::TimeMs unix_epoch, data
 
 }  // namespace
 
-std::string footer_problem(std::string_view payload) {
+std::string validate_footer(std::string_view payload) {
   if (payload.size() < kFooterBytes) return "it is shorter than its version and checksum";
   const size_t summed = payload.size() - kChecksumBytes;
   if (crc64(0, payload.substr(0, summed)) != load_little_endian(payload.substr(summed))) {
@@ -69,7 +69,7 @@ ValueDump dump_value(const data::ValueRef& value, int64_t unix_epoch) {
   if (value.string().size() >= data::kLargeStringBytes) {
     encoder.little_endian(rdb::kTypeString, 1);
     encoder.length(value.string().size());
-    dump.held = value;
+    dump.shared = value;
   } else {
     encoder.type_and_value(value);
   }
@@ -79,7 +79,7 @@ ValueDump dump_value(const data::ValueRef& value, int64_t unix_epoch) {
   put_little_endian(dump.tail,
                     has_field_ttls(value) ? rdb::kVersionWithFieldTtls : rdb::kVersionWritten,
                     kVersionBytes);
-  const uint64_t checksum = crc64(crc64(crc64(0, dump.head), dump.held.string()), dump.tail);
+  const uint64_t checksum = crc64(crc64(crc64(0, dump.head), dump.shared.string()), dump.tail);
   put_little_endian(dump.tail, checksum, kChecksumBytes);
   return dump;
 }
@@ -90,7 +90,7 @@ uint32_t cluster_version_for(const data::ValueRef& value) {
 
 std::expected<data::ValueRef, PayloadError> restore_value(std::string_view payload,
                                                          int64_t unix_epoch) {
-  if (std::string problem = footer_problem(payload); !problem.empty()) {
+  if (std::string problem = validate_footer(payload); !problem.empty()) {
     return std::unexpected(PayloadError{PayloadError::Kind::kFooter, std::move(problem)});
   }
   ViewSource source(payload.substr(0, payload.size() - kFooterBytes));

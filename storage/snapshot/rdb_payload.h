@@ -12,13 +12,13 @@
 
 namespace raftkv::storage {
 
-// A payload in three parts. A long string is held, not copied. Other values are in `head`.
+// A payload in three parts. A long string is shared, not copied. Other values are in `head`.
 struct ValueDump {
   std::string head;
-  data::ValueRef held;
+  data::ValueRef shared;
   std::string tail;
 
-  std::string str() const { return head + std::string(held.string()) + tail; }
+  std::string str() const { return head + std::string(shared.string()) + tail; }
 };
 
 // Depends on the value alone, so the result is the same on every replica.
@@ -28,9 +28,9 @@ ValueDump dump_value(const data::ValueRef& value, int64_t unix_epoch = 0);
 // The first cluster version that can hold the value (data/cluster_version.h).
 uint32_t cluster_version_for(const data::ValueRef& value);
 
-// The footer of such a payload: version and checksum. footer_problem() says what is wrong with it,
+// The footer of such a payload: version and checksum. validate_footer() says what is wrong with it,
 // and returns an empty text if nothing is.
-std::string footer_problem(std::string_view payload);
+std::string validate_footer(std::string_view payload);
 void append_footer(std::string& payload);
 inline constexpr size_t kFooterBytes = 10;
 
@@ -41,7 +41,7 @@ struct PayloadError {
     kUnsupported,  // RaftKV can't hold the value. `text` completes "keys ...": "of the type array"
   };
   Kind kind;
-  std::string text;  // what is wrong, for people
+  std::string text;  // what is wrong, for the operator
 };
 
 // The value in the payload.

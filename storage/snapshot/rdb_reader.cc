@@ -145,7 +145,7 @@ bool RdbReader::select_database() {
 bool RdbReader::resize(std::optional<Item>& found) {
   found = Item::kResize;
   return input_.length(keys_announced_, "the number of keys") &&
-         input_.length(keys_with_expiry_announced_, "the number of keys with a deadline");
+         input_.length(keys_with_expiry_announced_, "the number of keys with a TTL");
 }
 
 bool RdbReader::key_with_metadata(std::optional<Item>& found) {
@@ -182,7 +182,7 @@ bool RdbReader::key_of_type(uint8_t type, std::string unsupported, std::optional
   if (!value.unsupported.empty()) {
     found = Item::kUnsupportedKey;
     value_ = value_memory_ = std::move(value.unsupported);
-    return options_.pass_over || input_.fail(at, fmt::format("key {}: RaftKV can't hold keys {}",
+    return options_.report_unsupported || input_.fail(at, fmt::format("key {}: RaftKV can't hold keys {}",
                                                              printable_key(key_), value_));
   }
   if (is_string || container_.type() != data::Type::kString) {
@@ -206,7 +206,7 @@ bool RdbReader::old_library() {
 bool RdbReader::module_data() {
   const uint64_t at = input_.offset() - 1;
   if (!skip_module_data(input_, key_)) return false;
-  return options_.pass_over ||
+  return options_.report_unsupported ||
          input_.fail(
              at, fmt::format("the file holds data of the module '{}', which does not exist here",
                              key_));

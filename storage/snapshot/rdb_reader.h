@@ -24,7 +24,7 @@ struct RdbReaderOptions {
   // exactly which containers are large.
   bool own = false;
   // Data that RaftKV can't hold is no error, but an item of its own.
-  bool pass_over = false;
+  bool report_unsupported = false;
 };
 
 class RdbReader {
@@ -34,7 +34,7 @@ class RdbReader {
     kResize,   // keys_announced(), keys_with_expiry_announced() of database()
     kKey,      // database(), key(), expiry_ms(), type(), and value() of a string, else container()
     kLibrary,  // value(): the code of a library of functions
-    // These two only with RdbReaderOptions::pass_over:
+    // These two only with RdbReaderOptions::report_unsupported:
     kUnsupportedKey,  // database(), key(), and value(), which completes "keys ...": "of the type
                       // array"
     kModuleData,      // name() of a module that has data apart from keys

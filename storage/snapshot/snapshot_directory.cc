@@ -109,14 +109,14 @@ std::expected<std::shared_ptr<const SnapshotFile>, Error> open_snapshot_file(
     const std::string& path) {
   const int fd = ::open(path.c_str(), O_RDONLY | O_CLOEXEC);
   if (fd < 0) return cannot("open", path);
-  struct stat facts = {};
-  if (::fstat(fd, &facts) != 0) {
+  struct stat file_stat = {};
+  if (::fstat(fd, &file_stat) != 0) {
     const int error = errno;
     ::close(fd);
     return cannot("look at", path, error);
   }
   ::posix_fadvise(fd, 0, 0, POSIX_FADV_SEQUENTIAL);
-  return std::make_shared<const DiskFile>(fd, static_cast<uint64_t>(facts.st_size), path);
+  return std::make_shared<const DiskFile>(fd, static_cast<uint64_t>(file_stat.st_size), path);
 }
 
 std::expected<std::vector<SnapshotInfo>, Error> SnapshotDirectory::list() const {

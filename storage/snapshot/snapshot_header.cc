@@ -66,7 +66,7 @@ std::expected<uint64_t, Error> number(std::string_view name, std::string_view te
                     fmt::format("the field {} is no number: '{}'", name, text.substr(0, 40)));
 }
 
-std::expected<void, Error> take_cluster_version(std::string_view text, SnapshotHeader& facts) {
+std::expected<void, Error> take_cluster_version(std::string_view text, SnapshotHeader& header) {
   const auto version = number(kVersionField, text);
   if (!version) return std::unexpected(version.error());
   if (*version == 0 || *version > data::kNewestClusterVersion) {
@@ -75,7 +75,7 @@ std::expected<void, Error> take_cluster_version(std::string_view text, SnapshotH
         fmt::format("it has cluster version {}, but this release supports only 1 to {}", *version,
                     data::kNewestClusterVersion));
   }
-  facts.cluster_version = static_cast<uint32_t>(*version);
+  header.cluster_version = static_cast<uint32_t>(*version);
   return {};
 }
 
@@ -85,29 +85,29 @@ std::unexpected<Error> not_hexadecimal(std::string_view field) {
 
 }  // namespace
 
-void encode_facts(const SnapshotHeader& facts, size_t memory, RdbEncoder& out) {
+void encode_snapshot_header(const SnapshotHeader& header, size_t memory, RdbEncoder& out) {
   const auto put = [&](std::string_view name, uint64_t value) {
     out.aux(name, fmt::to_string(value));
   };
   out.aux("redis-ver", kRedisVersion);
   put("redis-bits", 64);
-  put("ctime", (facts.meta.time_us / 1000 - static_cast<uint64_t>(facts.unix_epoch)) / 1000);
+  put("ctime", (header.meta.time_us / 1000 - static_cast<uint64_t>(header.unix_epoch)) / 1000);
   put("used-mem", memory);
   put("aof-base", 0);
 
   put(kFormatField, kFormat);
   // Before all that a newer version may add, so that an older release gives the right reason.
-  put(kVersionField, facts.cluster_version);
-  out.aux(kClusterField, facts.cluster_id);
-  put(kIndexField, facts.meta.index);
-  put(kTermField, facts.meta.term);
-  put(kTimeField, facts.meta.time_us);
-  put(kHashSeedField, facts.hash_seed);
-  put(kDatabasesField, facts.databases);
-  if (facts.unix_epoch != 0) out.aux(kUnixEpochField, fmt::to_string(facts.unix_epoch));
-  if (!facts.meta.membership.voters.empty()) {
+  put(kVersionField, header.cluster_version);
+  out.aux(kClusterField, header.cluster_id);
+  put(kIndexField, header.meta.index);
+  put(kTermField, header.meta.term);
+  put(kTimeField, header.meta.time_us);
+  put(kHashSeedField, header.hash_seed);
+  put(kDatabasesField, header.databases);
+  if (header.unix_epoch != 0) out.aux(kUnixEpochField, fmt::to_string(header.unix_epoch));
+  if (!header.meta.membership.voters.empty()) {
     std::string membership;
-    raft::encode_membership(facts.meta.membership, membership);
+    raft::encode_membership(header.meta.membership, membership);
     out.aux(kMembershipField, hex(membership));
   }
 }
@@ -130,13 +130,13 @@ std::expected<void, Error> SnapshotHeaderReader::take(std::string_view name,
     bool has = false;
     return set(format_.emplace(), has);
   }
-  if (name == kVersionField) return take_cluster_version(value, facts_);
-  if (name == kIndexField) return set(facts_.meta.index, has_index_);
-  if (name == kTermField) return set(facts_.meta.term, has_term_);
-  if (name == kTimeField) return set(facts_.meta.time_us, has_time_);
-  if (name == kHashSeedField) return set(facts_.hash_seed, has_hash_seed_);
+  if (name == kVersionField) return take_cluster_version(value, header_);
+  if (name == kIndexField) return set(header_.meta.index, has_index_);
+  if (name == kTermField) return set(header_.meta.term, has_term_);
+  if (name == kTimeField) return set(header_.meta.time_us, has_time_);
+  if (name == kHashSeedField) return set(header_.hash_seed, has_hash_seed_);
   if (name == kClusterField) {
-    facts_.cluster_id = value;
+    header_.cluster_id = value;
     has_cluster_ = true;
     return {};
   }
@@ -148,11 +148,11 @@ std::expected<void, Error> SnapshotHeaderReader::take(std::string_view name,
       return make_error(ErrorCode::kCorruption, fmt::format("the field {} is {}, not from 1 to {}",
                                                             name, *count, data::Databases::kMax));
     }
-    facts_.databases = static_cast<uint32_t>(*count);
+    header_.databases = static_cast<uint32_t>(*count);
     return {};
   }
   if (name == kUnixEpochField) {
-    if (parse_number(value, facts_.unix_epoch)) return {};
+    if (parse_number(value, header_.unix_epoch)) return {};
     return make_error(ErrorCode::kCorruption, fmt::format("the field {} is not a number", name));
   }
   if (name == kMembershipField) {
@@ -163,7 +163,7 @@ std::expected<void, Error> SnapshotHeaderReader::take(std::string_view name,
       return make_error(ErrorCode::kCorruption,
                         fmt::format("the field {}: {}", name, membership.error()));
     }
-    facts_.meta.membership = std::move(*membership);
+    header_.meta.membership = std::move(*membership);
     return {};
   }
   if (name.starts_with(kPartPrefix)) {
@@ -195,7 +195,7 @@ std::expected<SnapshotHeader, Error> SnapshotHeaderReader::finish() {
       return make_error(ErrorCode::kCorruption, fmt::format("the field {} is missing", name));
     }
   }
-  return std::move(facts_);
+  return std::move(header_);
 }
 
 }  // namespace raftkv::storage

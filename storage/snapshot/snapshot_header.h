@@ -1,5 +1,5 @@
-// What a snapshot file has besides the keys: Raft's facts, and replicated state that is not a key.
-// It is written as AUX fields of the RDB file, which other readers skip.
+// What a snapshot file has besides the keys: Raft's metadata, and replicated state that is not a
+// key. It is written as AUX fields of the RDB file, which other readers skip.
 #pragma once
 
 #include <cstddef>
@@ -22,7 +22,7 @@ struct SnapshotHeader {
   raft::SnapshotMeta meta;
   std::string cluster_id;  // 40 hexadecimal characters
   uint64_t hash_seed = 0;  // of the dataset, so that a SCAN can continue on another node
-  uint32_t databases = data::Databases::kUsual;  // the number that clients may select
+  uint32_t databases = data::Databases::kDefaultCount;  // the number that clients may select
   data::TimeMs unix_epoch = 0;                   // see data::Databases
   uint32_t cluster_version = 1;
 
@@ -30,28 +30,28 @@ struct SnapshotHeader {
 };
 
 // Writes the AUX fields: Redis's own ("redis-ver" ...) and ours. `memory`: that of the dataset.
-void encode_facts(const SnapshotHeader& facts, size_t memory, RdbEncoder& out);
+void encode_snapshot_header(const SnapshotHeader& header, size_t memory, RdbEncoder& out);
 
 // A part may be larger than a string of an RDB file can be, so it is written in pieces. There may
 // be keys between them.
 inline constexpr size_t kPartPieceBytes = size_t{64} << 10;
 void encode_part_piece(std::string_view part, std::string_view piece, RdbEncoder& out);
 
-// Collects facts and parts from the AUX fields of a file.
+// Collects the header and the parts from the AUX fields of a file.
 class SnapshotHeaderReader {
  public:
   // Skips fields that are not ours. The error names the field and what is wrong with it.
   [[nodiscard]] std::expected<void, Error> take(std::string_view name, std::string_view value);
   // 0 until their fields were read. In a file of ours, that is before the first key.
-  data::TimeMs unix_epoch() const { return facts_.unix_epoch; }
-  uint64_t hash_seed() const { return facts_.hash_seed; }
+  data::TimeMs unix_epoch() const { return header_.unix_epoch; }
+  uint64_t hash_seed() const { return header_.hash_seed; }
   // After the last field. Fails if one is missing: a dump of a stock Redis is not a snapshot.
   [[nodiscard]] std::expected<SnapshotHeader, Error> finish();
   // The content of each part, with its pieces put together.
   SnapshotParts take_parts() { return std::move(parts_); }
 
  private:
-  SnapshotHeader facts_;
+  SnapshotHeader header_;
   SnapshotParts parts_;
   std::optional<uint64_t> format_;
   bool has_cluster_ = false;

@@ -23,7 +23,7 @@ namespace raftkv::storage {
 struct SnapshotJobOptions {
   // The writer gets the records in blocks of about this size.
   size_t block_bytes = size_t{128} << 10;
-  // One call of advance() ends after it has produced so many bytes, even if few keys were passed:
+  // One call of advance() ends after it has produced this many bytes, even if few keys were passed:
   // large values take longer.
   size_t slice_bytes = size_t{1} << 20;
   // must_stall() is true while more bytes than this wait for the disk.
@@ -36,17 +36,17 @@ struct SnapshotJobOptions {
 class SnapshotJob {
  public:
   enum class State : uint8_t {
-    kCutting,  // there are keys left: call advance()
+    kScanning,  // there are keys left: call advance()
     kWriting,  // all records are handed to the writer, which has not finished yet
     kDone,     // the file is durable, and the store lists it
     kFailed,   // error() says why. No file is left
   };
 
-  // The snapshot holds the state at the time of this call, which `facts` must describe. Only if
+  // The snapshot holds the state at the time of this call, which `header` must describe. Only if
   // databases.can_begin_scan(kSnapshot).
-  SnapshotJob(data::Databases& databases, SnapshotStore& store, const SnapshotHeader& facts,
+  SnapshotJob(data::Databases& databases, SnapshotStore& store, const SnapshotHeader& header,
                  SnapshotJobOptions options = {}, const std::vector<SnapshotPart*>& parts = {});
-  // Abandons an unfinished snapshot, and waits for the writer: see may_end().
+  // Abandons an unfinished snapshot, and waits for the writer: see writer_stopped().
   ~SnapshotJob();
   SnapshotJob(const SnapshotJob&) = delete;
   SnapshotJob& operator=(const SnapshotJob&) = delete;
@@ -71,12 +71,12 @@ class SnapshotJob {
   }
   void set_urgent(bool urgent) { writer_->set_urgent(urgent); }
 
-  // Stops without a file, and sets state() to kFailed. The destructor does not wait once may_end()
-  // is true.
+  // Stops without a file, and sets state() to kFailed. The destructor does not wait once
+  // writer_stopped() is true.
   void abandon();
-  bool may_end() const { return writer_->state() != SnapshotWriter::State::kWriting; }
+  bool writer_stopped() const { return writer_->state() != SnapshotWriter::State::kWriting; }
 
-  // --- how far it is, for people
+  // --- progress, for the operator
   uint64_t keys_total() const { return keys_total_; }
   uint64_t keys_done() const { return keys_done_; }
   uint64_t bytes_written() const { return writer_->bytes_written(); }
@@ -89,15 +89,15 @@ class SnapshotJob {
 
   void begin_databases();
   void take(uint32_t database, const data::Entry& entry);
-  void take(PartScan& cut, std::string_view bytes);
-  void end_piece(PartScan& cut);
+  void take(PartScan& scan, std::string_view bytes);
+  void end_piece(PartScan& scan);
   void walk(size_t entries);
   bool walk_libraries();
   bool walk_parts(size_t steps);
   void abandon_scans();
-  void end_cut();
-  void hand_over();
-  void look_at_writer();
+  void end_scan();
+  void submit_block();
+  void poll_writer();
   void fail(std::string error);
 
   data::Databases& databases_;
@@ -106,7 +106,7 @@ class SnapshotJob {
   const uint64_t keys_total_;
   uint64_t keys_done_ = 0;
   uint64_t bytes_made_ = 0;
-  State state_ = State::kCutting;
+  State state_ = State::kScanning;
   std::string error_;
   RdbBlock block_;
   uint32_t database_ = 0;                      // the database of the last record in the file

@@ -15,33 +15,33 @@
 namespace raftkv::storage {
 namespace {
 
-std::string what_is_wrong(const SnapshotHeader& facts, SnapshotId id, std::string_view cluster_id) {
-  if (facts.meta.index != id.index || facts.meta.term != id.term) {
-    return fmt::format("it says that it is the snapshot of index {} and term {}", facts.meta.index,
-                       facts.meta.term);
+std::string what_is_wrong(const SnapshotHeader& header, SnapshotId id, std::string_view cluster_id) {
+  if (header.meta.index != id.index || header.meta.term != id.term) {
+    return fmt::format("it says that it is the snapshot of index {} and term {}", header.meta.index,
+                       header.meta.term);
   }
-  if (!cluster_id.empty() && facts.cluster_id != cluster_id) {
-    return fmt::format("it belongs to the cluster {}, not to {}", facts.cluster_id, cluster_id);
+  if (!cluster_id.empty() && header.cluster_id != cluster_id) {
+    return fmt::format("it belongs to the cluster {}, not to {}", header.cluster_id, cluster_id);
   }
   return "";
 }
 
 // What a file has besides the keys.
-struct Beside {
+struct NonKeyState {
   SnapshotParts parts;
   std::vector<std::string> libraries;
 };
 
-// Reads the file to its end. Calls on_resize(reader, facts so far) and on_key(reader, keys so far)
+// Reads the file to its end. Calls on_resize(reader, header so far) and on_key(reader, keys so far)
 // for what belongs to the dataset.
 template <typename OnResize, typename OnKey>
 std::expected<SnapshotHeader, Error> read_snapshot(const SnapshotFile& file, SnapshotId id,
-                                                  std::string_view cluster_id, Beside& beside,
+                                                  std::string_view cluster_id, NonKeyState& non_key,
                                                   OnResize on_resize, OnKey on_key) {
   using Item = RdbReader::Item;
   SnapshotFileSource source(file);
   RdbReader reader(source, {.own = true});
-  SnapshotHeaderReader facts_reader;
+  SnapshotHeaderReader header_reader;
   uint64_t keys = 0;
   uint64_t announced = 0;
   while (true) {
@@ -50,30 +50,30 @@ std::expected<SnapshotHeader, Error> read_snapshot(const SnapshotFile& file, Sna
     if (*item == Item::kEnd) break;
     if (*item == Item::kResize) {
       announced += reader.keys_announced();
-      on_resize(reader, facts_reader);
+      on_resize(reader, header_reader);
     }
     if (*item == Item::kKey) {
       ++keys;
       if (auto taken = on_key(reader, keys); !taken) return std::unexpected(taken.error());
     }
-    if (*item == Item::kLibrary) beside.libraries.emplace_back(reader.value());
+    if (*item == Item::kLibrary) non_key.libraries.emplace_back(reader.value());
     if (*item == Item::kAux) {
-      if (auto taken = facts_reader.take(reader.name(), reader.value()); !taken) {
+      if (auto taken = header_reader.take(reader.name(), reader.value()); !taken) {
         return std::unexpected(taken.error());
       }
-      reader.set_unix_epoch(facts_reader.unix_epoch());
+      reader.set_unix_epoch(header_reader.unix_epoch());
     }
   }
-  auto facts = facts_reader.finish();
-  if (!facts) return std::unexpected(facts.error());
-  if (std::string wrong = what_is_wrong(*facts, id, cluster_id); !wrong.empty())
+  auto header = header_reader.finish();
+  if (!header) return std::unexpected(header.error());
+  if (std::string wrong = what_is_wrong(*header, id, cluster_id); !wrong.empty())
     return make_error(ErrorCode::kRefused, std::move(wrong));
   if (keys != announced) {
     return make_error(ErrorCode::kCorruption,
                       fmt::format("it has {} keys, but says that they are {}", keys, announced));
   }
-  beside.parts = facts_reader.take_parts();
-  return facts;
+  non_key.parts = header_reader.take_parts();
+  return header;
 }
 
 std::unexpected<Error> named(SnapshotId id, const Error& error) {
@@ -115,30 +115,30 @@ std::expected<LoadedSnapshot, Error> load_snapshot(const SnapshotFile& file, Sna
     if (shown.cancel) return make_error(ErrorCode::kCancelled, "the load was cancelled");
     return {};
   };
-  Beside beside;
-  auto facts = read_snapshot(file, id, cluster_id, beside, make_room, add);
-  if (!facts) return named(id, facts.error());
-  if (databases.size() == 0) databases.set_hash_seed(facts->hash_seed);
-  if (databases.hash_seed() != facts->hash_seed) {
+  NonKeyState non_key;
+  auto header = read_snapshot(file, id, cluster_id, non_key, make_room, add);
+  if (!header) return named(id, header.error());
+  if (databases.size() == 0) databases.set_hash_seed(header->hash_seed);
+  if (databases.hash_seed() != header->hash_seed) {
     return named(id, {ErrorCode::kCorruption, "its keys come before its facts"});
   }
-  databases.set_count(facts->databases);
-  databases.set_unix_epoch(facts->unix_epoch);
-  databases.set_cluster_version(facts->cluster_version);
+  databases.set_count(header->databases);
+  databases.set_unix_epoch(header->unix_epoch);
+  databases.set_cluster_version(header->cluster_version);
   shown.keys = databases.size();
   shown.bytes = file.size();
-  return LoadedSnapshot{std::move(databases), std::move(*facts), std::move(beside.parts),
-                        std::move(beside.libraries)};
+  return LoadedSnapshot{std::move(databases), std::move(*header), std::move(non_key.parts),
+                        std::move(non_key.libraries)};
 }
 
 std::expected<SnapshotHeader, Error> verify_snapshot(const SnapshotFile& file, SnapshotId id,
                                                     std::string_view cluster_id) {
-  Beside unused;
-  auto facts = read_snapshot(
+  NonKeyState unused;
+  auto header = read_snapshot(
       file, id, cluster_id, unused, [](const RdbReader&, const SnapshotHeaderReader&) {},
       [](const RdbReader&, uint64_t) { return std::expected<void, Error>(); });
-  if (!facts) return named(id, facts.error());
-  return facts;
+  if (!header) return named(id, header.error());
+  return header;
 }
 
 bool is_undamaged(const SnapshotFile& file) {
@@ -159,7 +159,7 @@ bool is_undamaged(const SnapshotFile& file) {
   return load_fixed<uint64_t>(step.data()) == computed;
 }
 
-// --- beside ------------------------------------------------------------------------------------
+// --- in the background -------------------------------------------------------------------------
 
 class SnapshotLoader::Impl {
  public:

@@ -19,7 +19,7 @@ namespace raftkv::storage {
 
 struct LoadedSnapshot {
   data::Databases databases;
-  SnapshotHeader facts;
+  SnapshotHeader header;
   SnapshotParts parts;
   std::vector<std::string> libraries{};  // the code of each (SnapshotPart::library_codes)
 };
@@ -49,14 +49,14 @@ struct LoadProgress {
                                                                   SnapshotId id,
                                                                   std::string_view cluster_id);
 
-// Whether the file's bytes are those that were once written, even if this release can't read them.
+// True if the file's bytes are those that were once written, even if this release can't read them.
 bool is_undamaged(const SnapshotFile& file);
 
 // load_snapshot() in a thread of its own.
 class SnapshotLoader {
  public:
-  // What the owner does with a complete file on that thread already. If it fails, the load fails
-  // with kCorruption.
+  // A callback that runs on the loader's thread once the file is loaded. If it fails, the load
+  // fails with kCorruption.
   using Use = std::function<std::expected<void, std::string>(LoadedSnapshot&)>;
 
   // `on_done` is called once, on that thread, to wake the owner.

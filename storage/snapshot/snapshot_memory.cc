@@ -81,7 +81,7 @@ class SnapshotMemoryWriter final : public SnapshotWriter {
 
  private:
   bool waits() const {
-    return disk_ != nullptr && disk_->finish == SnapshotMemory::Finish::kWhenTold;
+    return disk_ != nullptr && disk_->finish == SnapshotMemory::Finish::kManual;
   }
   void append_checksum() {
     const uint64_t checksum = crc64(0, bytes_);

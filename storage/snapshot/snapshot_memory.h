@@ -1,5 +1,5 @@
 // Snapshot files in memory, for tests and the simulator. There are no threads: what is submitted is
-// written at once. With Finish::kWhenTold, a file is finished only by finish_writers(), and a crash
+// written at once. With Finish::kManual, a file is finished only by finish_writers(), and a crash
 // before that loses it.
 #pragma once
 
@@ -16,7 +16,7 @@ class SnapshotMemory : public SnapshotStore {
  public:
   enum class Finish : uint8_t {
     kAtOnce,
-    kWhenTold,  // by finish_writers()
+    kManual,  // by finish_writers()
   };
   explicit SnapshotMemory(Finish finish = Finish::kAtOnce);
   ~SnapshotMemory() override;
@@ -29,7 +29,7 @@ class SnapshotMemory : public SnapshotStore {
   // The disk has written everything. The backlog becomes empty, and the files of writers that have
   // finished are there.
   void finish_writers();
-  // The process dies. Unfinished files are lost, and earlier writers have no effect any more.
+  // Simulates a crash. Unfinished files are lost, and earlier writers have no effect any more.
   void crash();
   // The next write of any writer fails with this error.
   void fail_next_write(std::string error);

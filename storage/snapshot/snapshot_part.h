@@ -20,12 +20,12 @@ class SnapshotPart {
   virtual ~SnapshotPart() = default;
 
   virtual std::string_view name() const = 0;  // no other part of the snapshot has it
-  // Begins to write the present state. `take` is called with the next bytes of it, in pieces of any
+  // Begins to write the current state. `take` is called with the next bytes of it, in pieces of any
   // size: by advance_scan(), and just before a change to something that is not written yet.
   virtual void begin_scan(Take take) = 0;
   // Writes about `steps` more small records. False when everything is written.
   virtual bool advance_scan(size_t steps) = 0;
-  // Stops writing. Does nothing if no cut was begun.
+  // Stops writing. Does nothing if no scan was begun.
   virtual void abandon_scan() = 0;
   // The code of function libraries. It is not among the bytes of the part, because the file has it
   // where a stock Redis expects it.

@@ -68,7 +68,7 @@ struct SnapshotWriterOptions {
 };
 
 // Writes one file. Its methods are for one thread, the owner's; slow work is done elsewhere. An
-// error does not end the process: the unfinished file is useless, and is removed.
+// error is not fatal: the unfinished file is useless, and is removed.
 class SnapshotWriter {
  public:
   enum class State : uint8_t {
@@ -81,11 +81,11 @@ class SnapshotWriter {
   // Destroy it only when the state is no longer kWriting. Otherwise this waits for the disk.
   virtual ~SnapshotWriter() = default;
 
-  // Whether more may be submitted. If not, the owner should produce no more. What it can't hold
+  // True if more may be submitted. If not, the owner should produce no more. What it can't hold
   // back (old values of keys that are being overwritten) is accepted all the same.
   bool has_room() const { return backlog_bytes() < queue_bytes(); }
   virtual size_t backlog_bytes() const = 0;  // submitted and not yet written
-  // The part of them that takes memory: values that are held in the dataset do not count.
+  // The part of them that takes memory: values shared with the dataset do not count.
   virtual size_t copied_bytes() const = 0;
   virtual size_t queue_bytes() const = 0;
   virtual void submit(RdbBlock block) = 0;

@@ -22,7 +22,7 @@ using Clock = std::chrono::steady_clock;
 using Outcome = std::expected<void, Error>;
 
 // Old values of overwritten keys wait in memory. If they are more than this, the rate has no limit.
-constexpr size_t kCopiedPatientMax = size_t{8} << 20;
+constexpr size_t kThrottledBacklogMax = size_t{8} << 20;
 constexpr int kNiceness = 10;  // a tenth of the share of a thread that competes for the same core
 
 class SnapshotThread final : public SnapshotWriter {
@@ -85,7 +85,7 @@ class SnapshotThread final : public SnapshotWriter {
   enum class Next : uint8_t { kBlock, kCommit, kStop };
 
   void run() {
-    be_patient();
+    lower_priority();
     const Outcome outcome = write_all();
     const bool done = outcome.has_value() && committed_;
     sink_.reset();  // removes an unfinished file
@@ -100,7 +100,7 @@ class SnapshotThread final : public SnapshotWriter {
 
   // On a busy machine, threads that reply to clients go first. On Linux this affects only the
   // calling thread, and a lower priority is always granted.
-  static void be_patient() { ::setpriority(PRIO_PROCESS, 0, kNiceness); }
+  static void lower_priority() { ::setpriority(PRIO_PROCESS, 0, kNiceness); }
 
   Outcome write_all() {
     if (Outcome opened = sink_->open(); !opened) return opened;
@@ -181,7 +181,7 @@ class SnapshotThread final : public SnapshotWriter {
                                     std::chrono::duration<double>(seconds));
     std::unique_lock lock(mutex_);
     wake_.wait_until(lock, until,
-                     [this] { return abandoned_ || urgent_ || copied_ > kCopiedPatientMax; });
+                     [this] { return abandoned_ || urgent_ || copied_ > kThrottledBacklogMax; });
   }
 
   void wake_owner() {

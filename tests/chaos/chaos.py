@@ -21,7 +21,7 @@ from tests.chaos.faults import Arena, Clock, Disk, Kill, Partition, Pause, Rolli
 from tests.chaos.finale import checker_available, compare_digests, compare_replicas, read_everything, run_checker, wait_progress
 from tests.chaos.members import Members
 from tests.chaos.monitor import Monitor
-from tests.chaos.one_address import apart, longest_wait
+from tests.chaos.standalone_port import apart, longest_wait
 from tests.chaos.upgrade import Upgrade
 from tests.chaos import login, schedule
 from tests.harness.archiver import Archiver, Digests, wrong_restores

@@ -11,7 +11,7 @@ from tests.chaos.chaos_cluster import BUILD_DIR, CLOCK, TIME_FACTOR, ChaosCluste
 from tests.chaos.chaos import KINDS
 from tests.chaos.checks import FINAL_CLIENT, ClockShifts, check_all
 from tests.harness.cluster import main
-from tests.chaos.one_address import apart, longest_wait
+from tests.chaos.standalone_port import apart, longest_wait
 from tests.chaos.proxy_test import ProxyRules  # noqa: F401  (its tests belong to this run)
 from tests.chaos.router_test import RouterRules  # noqa: F401  (and these)
 from tests.chaos import schedule

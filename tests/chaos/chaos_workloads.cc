@@ -6,7 +6,7 @@
 #include <thread>
 #include <utility>
 
-#include "client/answer.h"
+#include "client/error_class.h"
 
 namespace raftkv::chaos {
 namespace {
@@ -66,10 +66,10 @@ std::expected<Reply, std::string> LeaderSession::ask(std::vector<std::string> ar
     return reply;
   }
   if (reply->is_error()) {
-    const client::Verdict verdict = client::judge(reply->text);
-    if (verdict != client::Verdict::kFinal) {
+    const client::ErrorClass error_class = client::classify_error(reply->text);
+    if (error_class != client::ErrorClass::kFinal) {
       const std::optional<client::Address> from = std::exchange(target_, std::nullopt);
-      if (verdict == client::Verdict::kMoved) target_ = client::moved_to(reply->text, *from);
+      if (error_class == client::ErrorClass::kMoved) target_ = client::moved_to(reply->text, *from);
       connection_.reset();
     }
   }
@@ -279,7 +279,7 @@ Load::Executed Load::execute(std::vector<std::vector<std::string>> commands) {
   if (!reply) return {Outcome::kUnknown, reply.error(), {}, call};
   if (reply->is_nil()) return {Outcome::kNotDone, "", {}, call};  // a watched key has changed
   if (reply->is_error()) {
-    const bool unknown = client::judge(reply->text) == client::Verdict::kUnknown;
+    const bool unknown = client::classify_error(reply->text) == client::ErrorClass::kUnknown;
     return {unknown ? Outcome::kUnknown : Outcome::kNotDone, reply->text, {}, call};
   }
   for (const Reply& element : reply->elements) {

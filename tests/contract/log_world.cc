@@ -202,13 +202,13 @@ raft::SnapshotMeta snapshot(raft::Index index, raft::Term term) {
 }
 
 Write& Write::cut(raft::Index index, raft::Term term, raft::Index first_index) {
-  persist_.cut = raft::LogCompaction{
+  persist_.compaction = raft::LogCompaction{
       .snapshot = snapshot(index, term), .first_index = first_index, .replaces_log = false};
   return *this;
 }
 
 Write& Write::install(raft::Index index, raft::Term term) {
-  persist_.cut = raft::LogCompaction{
+  persist_.compaction = raft::LogCompaction{
       .snapshot = snapshot(index, term), .first_index = index + 1, .replaces_log = true};
   return *this;
 }

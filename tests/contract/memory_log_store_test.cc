@@ -122,7 +122,7 @@ TEST_F(MemoryStore, AStagedInstallIsLostInACrash) {
 
 TEST_F(MemoryStore, DamagedFactsAreRefused) {
   fill(store_, 3);
-  store_.damage_facts();
+  store_.damage_metadata();
   store_.crash(0);
   const auto restored = store_.recover();
   ASSERT_FALSE(restored);

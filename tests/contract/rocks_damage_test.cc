@@ -394,7 +394,7 @@ TEST_F(DamagedRocks, ALogThatIsGivenUpIsKeptUntilTheOthersHaveFilledItAgain) {
     // The first damaged log must be kept, because it has all entries that the second one had.
     const auto first = RocksDatabase::open(kept, RocksDatabase::Mode::kReadOnly, {});
     ASSERT_TRUE(first) << first.error().ToString();
-    EXPECT_EQ((*first)->read_facts()->position->extent.last_index, 5);
+    EXPECT_EQ((*first)->read_metadata()->position->extent.last_index, 5);
   }
   live([&](LogStore& store) {
     fill(store, 5);

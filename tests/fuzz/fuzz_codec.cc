@@ -57,7 +57,7 @@ void check_entries(std::string_view bytes) {
 
 void check_membership(std::string_view bytes) {
   if (const auto membership = decode_membership(bytes)) {
-    require(membership_fault(*membership).empty(), "only sound memberships are decoded");
+    require(validate_membership(*membership).empty(), "only sound memberships are decoded");
     std::string again;
     encode_membership(*membership, again);
     require(again == bytes, "a membership has one encoding");

@@ -33,7 +33,7 @@ Hello member() {
   hello.cluster_id = "cluster";
   hello.peer_host = "10.0.0.1";
   hello.peer_port = 7101;
-  hello.seat.emplace();
+  hello.claim.emplace();
   return hello;
 }
 

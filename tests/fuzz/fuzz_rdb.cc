@@ -84,7 +84,7 @@ Outcome read_all(std::string_view file, size_t piece, bool tells_size) {
                                 std::string(reader.value()) + " " +
                                 std::to_string(reader.expiry_ms()));
         for (const raftkv::data::BTree& tree : reader.container().trees()) {
-          require(!tree.exists() || tree.problem().empty(), "a container is in order");
+          require(!tree.exists() || tree.check_invariants().empty(), "a container is in order");
         }
         break;
     }

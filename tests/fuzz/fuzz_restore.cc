@@ -133,9 +133,9 @@ class Dataset {
     data::Clock clock = data::Clock::at(kNow);
     const data::Entry* entry = databases_.at(0).find("k", clock);
     if (entry == nullptr) return "";
-    const data::ValueRef value = data::hold(*entry);
+    const data::ValueRef value = data::share(*entry);
     for (const data::BTree& tree : value.trees()) {
-      require(!tree.exists() || tree.problem().empty(), "a container is in order");
+      require(!tree.exists() || tree.check_invariants().empty(), "a container is in order");
     }
     return storage::dump_value(value).str();
   }

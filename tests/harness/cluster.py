@@ -117,6 +117,7 @@ class Node:
             ),
             f"--cluster_secret_file={self.cluster.secret_file}",
             f"--data_dir={self.data_dir}",
+            # The former name of --standalone_listen, which the previous release knows too.
             *([f"--single_listen={self.single_host or self.host}:{self.single_port}"] if self.cluster.single else []),
             *(["--sentinel_listen=%s:%d" % self.sentinel_address] if self.cluster.sentinel else []),
             *PATIENCE,

@@ -142,8 +142,8 @@ server::Registrar NamedCluster::registrar(size_t machine) const {
 }
 
 server::Applicant::Answer NamedCluster::answer(size_t machine, const std::string& inquiry) {
-  const server::NodeCard asker = server::decode_inquiry(inquiry).value();
-  machines_[machine].applicant->hear_of(asker.cluster_id);
+  const server::NodeDescription asker = server::decode_inquiry(inquiry).value();
+  machines_[machine].applicant->on_cluster_seen(asker.cluster_id);
   const auto ruling = registrar(machine).rule(asker);
   if (!ruling.changes.empty()) {
     replica_of(machine)->enqueue([=, this] {

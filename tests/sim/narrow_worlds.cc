@@ -194,7 +194,7 @@ void draw_frequent_snapshots(Random& random, Profile& profile) {
   options.batch_bytes = size_t{1} << 20;
   options.queue_bytes_max = size_t{8} << 20;
   options.entries_inflight_max = 1;
-  options.gathering_us_max = 5'000;
+  options.commit_delay_us_max = 5'000;
   profile.node.disk.snapshot_us_max = random.between(200, 5'000);
   options.snapshots.limits.log_bytes = 0;
   options.snapshots.limits.log_entries = random.between(1, 3);
@@ -292,7 +292,7 @@ void draw_overtaken_snapshots(Random& random, Profile& profile) {
   server::ReplicaOptions& options = profile.node.options;
   options.entries_inflight_max = 32;
   options.batch_bytes = 1;
-  options.gathering_us_max = 0;
+  options.commit_delay_us_max = 0;
   profile.node.disk.snapshot_us_max = random.between(500, 5'000);
   server::SnapshotLimits& limits = options.snapshots.limits;
   limits.log_entries = random.between(2, 6);

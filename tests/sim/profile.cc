@@ -28,10 +28,10 @@ void draw_snapshots(Random& random, NodeProfile& node) {
   snapshots.limits.retry_us = random.between(50'000, 1'000'000);
   snapshots.limits.patience_us = 6'000'000;
   snapshots.slice_us = random.chance(0.5) ? 0 : 500;
-  snapshots.cut.block_bytes = random.between(16, 2000);
-  snapshots.cut.slice_bytes = random.between(1, 1000);
-  snapshots.cut.backlog_bytes_max = random.between(100, 20'000);
-  snapshots.cut.writer.queue_bytes = random.between(16, 5000);
+  snapshots.job.block_bytes = random.between(16, 2000);
+  snapshots.job.slice_bytes = random.between(1, 1000);
+  snapshots.job.backlog_bytes_max = random.between(100, 20'000);
+  snapshots.job.writer.queue_bytes = random.between(16, 5000);
   if (random.chance(0.15)) return;  // then nothing makes a snapshot due
   snapshots.limits.log_bytes = random.chance(0.3) ? random.between(1000, 100'000) : 0;
   snapshots.limits.log_entries = random.between(5, random.chance(0.5) ? 20 : 200);
@@ -46,7 +46,7 @@ void draw_limits(Random& random, NodeProfile& node) {
   };
   server::ReplicaOptions& options = node.options;
   options.entries_inflight_max = random.between(1, 8);
-  options.gathering_us_max = random.chance(0.5) ? 0 : random.between(100, 50'000);
+  options.commit_delay_us_max = random.chance(0.5) ? 0 : random.between(100, 50'000);
   narrow(options.batch_bytes, random.between(1, 200));
   narrow(options.queue_bytes_max, random.between(100, 1000));
   narrow(options.apply_slice_us, 0);

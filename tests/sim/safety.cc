@@ -50,7 +50,7 @@ void Safety::after_turn(SimNode& node) {
 
 void Safety::check_core(SimNode& node) {
   ++states_;
-  if (std::string broken = core_of(node).broken_invariant(); !broken.empty()) {
+  if (std::string broken = core_of(node).check_invariants(); !broken.empty()) {
     fail_(fmt::format("node {}: {}", node.id(), broken));
   }
   Seen& seen = seen_[node.id()];

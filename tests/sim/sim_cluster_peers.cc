@@ -129,7 +129,7 @@ void SimCluster::check_refusal(const server::Hello& hello, const std::string& wh
   ++totals_.refused_peers;
   trace_.say("node {} refuses: {}", hello.target_id, why);
   const SimNode& refuser = *nodes_[hello.target_id - 1];
-  if (hello.seat && hello.seat->committed && hello.seat->index == members_.index &&
+  if (hello.claim && hello.claim->committed && hello.claim->index == members_.index &&
       counts(refuser) && refuser.raft_status().commit < members_.index) {
     fail(fmt::format("node {} is behind and refuses a member: {}", refuser.id(), why));
   }

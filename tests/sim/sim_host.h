@@ -42,10 +42,10 @@ class SimHost final : private server::ReplicaClusterState,
 
   // Settings
   std::vector<server::Setting> all() const override { return {}; }
-  std::expected<void, server::SettingRefusal> change(
+  std::expected<void, server::SettingError> change(
       std::span<const server::SettingChange> changes) override {
     if (changes.empty()) return {};
-    return std::unexpected(server::SettingRefusal{changes.front().name, "no settings here"});
+    return std::unexpected(server::SettingError{changes.front().name, "no settings here"});
   }
 
   // NodeControl
@@ -55,7 +55,7 @@ class SimHost final : private server::ReplicaClusterState,
   uint64_t started_monotonic_us() const override { return 0; }
   server::Stats& stats() override { return stats_; }
   const server::EventLog& events() const override { return events_; }
-  void request_shutdown() override {}
+  void request_shutdown(bool) override {}
 
   const World& world_;
   const std::string& cluster_id_;

@@ -70,7 +70,7 @@ void SimNode::start() {
   if (!recovered) throw std::runtime_error(recovered.error());
   raft::RecoveredState* const restored = &recovered->restored;
   if (std::exchange(discard_, false)) {
-    const auto left = server::leave_to_others(disk_, options.raft, "its data differ", *restored);
+    const auto left = server::discard_log_for_repair(disk_, options.raft, "its data differ", *restored);
     if (!left) throw std::runtime_error(left.error());
     damaged_ = true;
   }
@@ -100,7 +100,7 @@ void SimNode::start() {
   options.read_mode = profile_.read_mode;
   options.follower_reads = profile_.follower_reads;
   options.snapshots.cluster_id = cluster_id_;
-  options.snapshots.cut.writer.on_progress = [this, life = life_] {
+  options.snapshots.job.writer.on_progress = [this, life = life_] {
     if (life == life_ && up()) schedule_turn();
   };
   replica_ = std::make_unique<server::Replica>(options, std::move(*restored), disk_, snapshots_,
@@ -140,7 +140,7 @@ void SimNode::replace() {
   flags_.listed.clear();
   identity_ = {.node_id = id_, .incarnation = incarnation_ + 1};
   disk_ = {};
-  snapshots_ = storage::SnapshotMemory(storage::SnapshotMemory::Finish::kWhenTold);
+  snapshots_ = storage::SnapshotMemory(storage::SnapshotMemory::Finish::kManual);
   damaged_ = discard_ = false;
 }
 
@@ -225,7 +225,7 @@ void SimNode::send(raft::Message message) {
 }
 
 void SimNode::persist(raft::DiskWrite persist) {
-  if (persist.cut) ++counts_.log_cuts;
+  if (persist.compaction) ++counts_.log_cuts;
   disk_.stage(persist);
   if (after_write) after_write(*this, persist);
   if (std::exchange(crash_at_write_, false)) {

@@ -223,7 +223,7 @@ class SimNode final : public server::ReplicaPorts {
   // These need a process that is up.
   raft::Status raft_status() const { return replica_->node().status(); }
   const std::vector<server::Member>& members() const { return replica_->members().all(); }
-  server::MembershipStatus membership() const { return replica_->members().facts(); }
+  server::MembershipStatus membership() const { return replica_->members().status(); }
   uint64_t applied_index() const { return replica_->state().applied_index(); }
   bool loading() const { return replica_->dataset().loading(); }
   // How often the process was started. Code that keeps a pointer into the process checks this
@@ -254,7 +254,7 @@ class SimNode final : public server::ReplicaPorts {
   void membership_changed(const server::MembershipStatus& facts,
                           const std::vector<server::Member>& members) override;
   void send_snapshot(raft::NodeId to, const raft::SnapshotMeta& meta) override;
-  void dataset_differs(const server::DigestDifference& difference) override;
+  void on_divergence(const server::DigestDifference& difference) override;
   void digests_undecided(raft::Index index) override;
   void cluster_is_newer(uint32_t) override { too_old(*this); }
 
@@ -312,7 +312,7 @@ class SimNode final : public server::ReplicaPorts {
   server::Stats stats_;
 
   WatchedLog disk_;
-  storage::SnapshotMemory snapshots_{storage::SnapshotMemory::Finish::kWhenTold};
+  storage::SnapshotMemory snapshots_{storage::SnapshotMemory::Finish::kManual};
   std::unique_ptr<Install> install_;
   // By receiver: the last snapshot that was installed there, and the term in which it was sent.
   std::map<raft::NodeId, std::pair<raft::Term, raft::Index>> transferred_;

@@ -82,7 +82,7 @@ void SimNode::tell_snapshots() {
 
 // --- digests -----------------------------------------------------------------------------------
 
-void SimNode::dataset_differs(const server::DigestDifference& difference) {
+void SimNode::on_divergence(const server::DigestDifference& difference) {
   if (!differences_expected_) {
     throw std::runtime_error("the dataset of node " + std::to_string(id_) +
                              " differs from the majority's at index " +

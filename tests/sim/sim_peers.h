@@ -38,7 +38,7 @@ class SimPeers {
 
  private:
   struct Process {
-    server::PeerRegistry book;
+    server::PeerRegistry registry;
     uint16_t port = 0;
     std::map<uint64_t, uint64_t> leaving_since_us{};  // by peer
   };

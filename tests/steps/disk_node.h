@@ -112,9 +112,9 @@ class DiskNode final : public server::ReplicaPorts {
     options_.raft.bootstrap = server::bootstrap_membership(FakeHost().members());
     options_.snapshots.limits = {.log_bytes = 0, .tail_entries = 0};
     options_.snapshots.cluster_id = std::string(40, 'c');
-    options_.snapshots.cut.block_bytes = 1000;  // a file is several writes, and several steps
-    options_.snapshots.cut.writer.step_bytes = 4096;
-    options_.snapshots.cut.writer.on_progress = [this] { service_.wake(); };
+    options_.snapshots.job.block_bytes = 1000;  // a file is several writes, and several steps
+    options_.snapshots.job.writer.step_bytes = 4096;
+    options_.snapshots.job.writer.on_progress = [this] { service_.wake(); };
   }
   ~DiskNode() override {
     replica_.reset();  // first, because it may wait for a writer that still uses the service
@@ -241,7 +241,7 @@ class DiskNode final : public server::ReplicaPorts {
   void membership_changed(const server::MembershipStatus&,
                           const std::vector<server::Member>&) override {}
   void send_snapshot(raft::NodeId, const raft::SnapshotMeta&) override {}
-  void dataset_differs(const server::DigestDifference&) override { ADD_FAILURE(); }
+  void on_divergence(const server::DigestDifference&) override { ADD_FAILURE(); }
   void digests_undecided(raft::Index) override { ADD_FAILURE(); }
 
  private:

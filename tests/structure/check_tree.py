@@ -91,7 +91,7 @@ STREAM_WORD = re.compile(r"\buv_(?:accept|alloc|buf|connect|listen|read|shutdown
 # A command's declaration says what the command is. Code that compares names would miss a new relative of it.
 BY_NAME = re.compile(r"same_word\([\w.]*args\[0\]|\bspec(?:\.|->)name\)?(?: [!=]= (?:std::string_view\()?\"|\.starts_with)")
 # The same holds for handlers. Also, a linker may give two functions with the same code one address.
-FUNCTION_FIELD = r"(?:\.|->)(?:data|local|session|session_in_exec|only_reads|refusal|wrapped_at|secret|credentials|reads_any_key)"
+FUNCTION_FIELD = r"(?:\.|->)(?:data|local|session|session_in_exec|only_reads|validate|wrapped_at|secret|credentials|reads_any_key)"
 SPEC_FUNCTION = r"\b\w*(?:spec|command)" + FUNCTION_FIELD + r"\b(?!\()"
 BY_HANDLER = re.compile(
     rf"{SPEC_FUNCTION}\s*[!=]=(?!\s*nullptr)"
@@ -101,7 +101,7 @@ BY_HANDLER = re.compile(
 )
 
 PREFETCH_HOME = "base/prefetch.h"
-WALK = "_ZN6raftkv4data3Cut7advanceEm"  # Cut::advance(size_t)
+WALK = "_ZN6raftkv4data12SnapshotScan7advanceEm"  # SnapshotScan::advance(size_t)
 
 GTEST = re.compile(r"^TEST(?:_[FP])?\(\s*(\w+)\s*,\s*(\w+)", re.MULTILINE)
 PYTEST = re.compile(r"^ +def (test_\w+)\(", re.MULTILINE)
@@ -246,7 +246,7 @@ def check_walk(server):
     if shown.returncode != 0 or f"<{WALK}>:" not in shown.stdout:
         yield f"{server}: {WALK} can't be disassembled: {shown.stderr.strip()}"
     elif "prefetch" not in shown.stdout:
-        yield f"{server}: Cut::advance has no prefetch: see {PREFETCH_HOME}"
+        yield f"{server}: SnapshotScan::advance has no prefetch: see {PREFETCH_HOME}"
 
 
 def check_flags(root):

@@ -85,7 +85,7 @@ class Tree(unittest.TestCase):
         self.assertEqual(self.found(), [])
         refused = (
             "spec.local == auth",
-            "call.spec->refusal !=\n    refuse_setting",
+            "call.spec->validate !=\n    validate_setting",
             "auth == spec.local",
             "flush->data == generic::flushall",
             "one.session != &SessionCommands::debug",

@@ -26,7 +26,7 @@ inline std::string state_of(const data::Entry& entry) {
   if (entry.type() == data::Type::kString) add(entry.string(buffer));
   std::string problems;
   for (const data::BTree& tree : entry.trees()) {
-    problems += tree.problem();
+    problems += tree.check_invariants();
     for (data::Cursor at = tree.first(); at; at.next()) {
       const data::Record record = at.record();
       add(record.key);

@@ -114,12 +114,12 @@ class FakeHost : public server::ClusterState,
   }
 
   std::vector<server::Setting> all() const override { return settings_field; }
-  std::expected<void, server::SettingRefusal> change(
+  std::expected<void, server::SettingError> change(
       std::span<const server::SettingChange> changes) override {
     for (const server::SettingChange& change : changes) {
       if (change.value != "bad") continue;
       return std::unexpected(
-          server::SettingRefusal{change.name, "argument couldn't be parsed into an integer"});
+          server::SettingError{change.name, "argument couldn't be parsed into an integer"});
     }
     for (const server::SettingChange& change : changes) {
       for (server::Setting& setting : settings_field) {
@@ -150,7 +150,7 @@ class FakeHost : public server::ClusterState,
     transfers_field.push_back(target);
     return true;
   }
-  void request_shutdown() override { ++shutdowns_field; }
+  void request_shutdown(bool) override { ++shutdowns_field; }
 
   raft::Status status_field;
   std::vector<server::Member> members_field;

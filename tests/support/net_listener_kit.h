@@ -70,7 +70,7 @@ class ScriptedSink final : public RequestSink {
     emit();
   }
 
-  bool may_wait_for_ever() const override { return !waits_for_.empty(); }
+  bool may_wait_forever() const override { return !waits_for_.empty(); }
   bool awaits_element() const override { return waits_for_ == "POP"; }
 
   void release() {

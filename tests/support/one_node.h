@@ -194,7 +194,7 @@ class OneNode final : public server::ReplicaPorts {
     if (std::holds_alternative<raft::TimeoutNow>(message.body)) told_to_lead.push_back(message.to);
     if (std::holds_alternative<raft::ReadRequest>(message.body)) ++read_requests;
     const auto* note = std::get_if<raft::SideMessage>(&message.body);
-    const bool tells_version = note != nullptr && server::VersionNote::decode(note->bytes);
+    const bool tells_version = note != nullptr && server::VersionMessage::decode(note->bytes);
     if (note != nullptr && !tells_version) notes.push_back(message);
     if (!followers_answer_ || silent_.contains(message.to)) return;
     raft::Message answer{.from = message.to,
@@ -226,7 +226,7 @@ class OneNode final : public server::ReplicaPorts {
     } else if (tells_version) {
       const uint32_t supported =
           supported_by.try_emplace(message.to, options_.cluster_version_max).first->second;
-      answer.body = raft::SideMessage{server::VersionNote{.supported = supported}.encode()};
+      answer.body = raft::SideMessage{server::VersionMessage{.supported = supported}.encode()};
     } else {
       return;
     }
@@ -240,7 +240,7 @@ class OneNode final : public server::ReplicaPorts {
   size_t dataset_heap_bytes() const override { return alone_in_process ? data::heap_bytes() : 0; }
   bool alone_in_process = false;
   void fill_disk(bool full) { disk_full_ = full; }
-  std::string refusal_by_members() const override { return refusal; }
+  std::string why_rejected_by_members() const override { return refusal; }
   std::string refusal;
   raft::MonotonicUs now_monotonic_us() override { return monotonic_us_; }
   uint64_t now_wall_us() override { return static_cast<uint64_t>(wall_us_); }
@@ -248,11 +248,11 @@ class OneNode final : public server::ReplicaPorts {
   void send_snapshot(raft::NodeId to, const raft::SnapshotMeta&) override {
     snapshots_wanted.push_back(to);
   }
-  void dataset_differs(const server::DigestDifference& difference) override {
+  void on_divergence(const server::DigestDifference& difference) override {
     differences.push_back(difference);
   }
   void cluster_is_newer(uint32_t version) override { too_new = version; }
-  void tell_skipping(const std::string& what) override { skipping.push_back(what); }
+  void log_poison_recovery(const std::string& what) override { skipping.push_back(what); }
   void digests_undecided(raft::Index index) override { undecided.push_back(index); }
   void membership_changed(const server::MembershipStatus&,
                           const std::vector<server::Member>& members) override {

@@ -104,12 +104,12 @@ void write(Databases& databases, const std::string& path) {
   Beside beside;
   SnapshotJob job(databases, **store, facts, {}, {&beside});
   double longest = 0;
-  while (job.state() == SnapshotJob::State::kCutting ||
+  while (job.state() == SnapshotJob::State::kScanning ||
          job.state() == SnapshotJob::State::kWriting) {
     const auto slice = Clock::now();
     // If there is nothing to do in this thread, only the writer's thread works.
     if (!job.advance(1000)) std::this_thread::sleep_for(std::chrono::milliseconds(1));
-    if (job.state() == SnapshotJob::State::kCutting)
+    if (job.state() == SnapshotJob::State::kScanning)
       longest = std::max(longest, seconds_since(slice));
   }
   if (job.state() == SnapshotJob::State::kFailed) fail(job.error());

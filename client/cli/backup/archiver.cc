@@ -33,42 +33,42 @@ std::unexpected<SourceError> final_error(std::string text) {
   return std::unexpected(SourceError{std::move(text), true});
 }
 
-// Tells an entry from one of another cluster at the same index.
-struct LogPlace {
+// Distinguishes an entry from one of another cluster at the same index.
+struct EntryIdentity {
   raft::Index index = 0;
   raft::Term term = 0;
   uint64_t time_us = 0;
   size_t payload_hash = 0;
 
-  friend bool operator==(const LogPlace&, const LogPlace&) = default;
+  friend bool operator==(const EntryIdentity&, const EntryIdentity&) = default;
 };
 
-LogPlace place_of(const raft::Entry& entry) {
+EntryIdentity identity_of(const raft::Entry& entry) {
   const std::string_view payload = entry.payload ? *entry.payload : std::string_view();
   return {entry.index, entry.term, entry.time_us, std::hash<std::string_view>()(payload)};
 }
 
-// The log is read all the time, also while another thread gets a snapshot. Otherwise the node might
-// cut off the entries after that snapshot before they are read.
+// Keeps reading the log while another thread downloads a snapshot. Otherwise the node might compact
+// the entries after that snapshot before they are read.
 class Archiver {
  public:
   explicit Archiver(const BackupPlan& plan) : plan_(plan), probe_(plan.nodes) {}
 
   std::expected<BackupOutcome, std::string> run() {
-    std::string told;
+    std::string last_message;
     for (auto worked_at = Clock::now(); !done_;) {
       const Step step = advance();
       if (step) {
         worked_at = Clock::now();
-        if (!std::exchange(told, "").empty()) plan_.tell("going on with " + node_.to_string());
+        if (!std::exchange(last_message, "").empty()) plan_.notify("going on with " + node_.to_string());
         continue;
       }
       const SourceError& error = step.error();
-      if (error.final || (!plan_.follow && Clock::now() >= worked_at + plan_.patience)) {
+      if (error.final || (!plan_.follow && Clock::now() >= worked_at + plan_.retry_timeout)) {
         return std::unexpected(error.text);
       }
-      if (plan_.follow && std::exchange(told, error.text) != error.text) {
-        plan_.tell(error.text + "; trying again");
+      if (plan_.follow && std::exchange(last_message, error.text) != error.text) {
+        plan_.notify(error.text + "; trying again");
       }
       source_.reset();
       if (const auto synced = writer_ ? writer_->sync() : storage::ArchiveWriter::Done(); !synced) {
@@ -81,7 +81,7 @@ class Archiver {
   }
 
  private:
-  // What the leader had committed at a time. Once the archive has that, it is that recent.
+  // The leader's commit index at `time`. Once the archive reaches it, it is current as of `time`.
   struct Goal {
     raft::Index index = 0;
     Clock::time_point time;
@@ -92,11 +92,11 @@ class Archiver {
     if (!source_) {
       if (Step connected = connect(); !connected) return connected;
     }
-    if (Step tended = tend_snapshot(); !tended) return tended;
+    if (Step polled = poll_snapshot(); !polled) return polled;
     const auto bytes = fetch();
     if (!bytes) return std::unexpected(bytes.error());
     if (auto stored = make_durable(); !stored) return final_error(stored.error().text);
-    if (Step tended = tend_goal(*bytes != 0); !tended) return tended;
+    if (Step polled = poll_goal(*bytes != 0); !polled) return polled;
     // Caught up. RAFT.BACKUP LOG does not block, so new entries are polled for.
     if (!done_ && next_ > source_last_) std::this_thread::sleep_for(kPollPause);
     return {};
@@ -105,7 +105,7 @@ class Archiver {
   // --- the log ---
 
   Step connect() {
-    const ClusterStatus status = probe_.ask(kPatience);
+    const ClusterStatus status = probe_.ask(kNodeTimeout);
     if (!writer_) {
       const auto any = LogSource::choose(status, 0, false);
       if (!any) return std::unexpected(any.error());
@@ -114,7 +114,7 @@ class Archiver {
     }
     auto source = LogSource::choose(status, next_, std::exchange(source_stalled_, false));
     if (!source) {
-      // The log of a restored cluster is shorter than the archive. To wait would not help then.
+      // The log of a restored cluster is shorter than the archive. Waiting would not help then.
       auto any = LogSource::choose(status, 0, false);
       if (any && any->extent().cluster_id != writer_->archive().cluster_id) source = std::move(any);
     }
@@ -130,7 +130,7 @@ class Archiver {
     // The snapshot that comes now makes earlier entries needless.
     const raft::Index first = std::max(extent.first, extent.last);
     if (next_ != 0 && plan_.follow) {
-      plan_.tell(fmt::format(
+      plan_.notify(fmt::format(
           "gap: no node has entry {} any more; going on at {} with a new snapshot", next_, first));
     }
     next_ = run_first_ = first;
@@ -143,8 +143,8 @@ class Archiver {
     writer_.emplace(*std::move(writer));
     const storage::Archive& archive = writer_->archive();
     if (!archive.snapshots.empty()) {
-      const auto facts = storage::read_snapshot_header(archive.snapshots.back().path);
-      if (facts) snapshot_ = facts->meta;
+      const auto header = storage::read_snapshot_header(archive.snapshots.back().path);
+      if (header) snapshot_ = header->meta;
     }
     if (archive.segments.empty()) return {};
     for (const storage::Segment& segment : archive.segments) {
@@ -153,7 +153,7 @@ class Archiver {
     }
     const auto read =
         storage::read_archived(archive, archive.segments.back(), [this](const auto& entry) {
-          last_ = place_of(entry);
+          last_ = identity_of(entry);
           return true;
         });
     if (!read)
@@ -161,7 +161,7 @@ class Archiver {
     return {};
   }
 
-  // A cluster that was founded again with the same id has other entries at the same indexes.
+  // A cluster that was bootstrapped again with the same id has other entries at the same indexes.
   Step check_continuation() {
     if (last_.index < source_->extent().first) return {};
     const auto part = source_->read(last_.index, 1);
@@ -169,7 +169,7 @@ class Archiver {
     std::string_view records = part->records;
     const auto entry = storage::take_archive_record(records, last_.index);
     if (!entry) return std::unexpected(SourceError{node_.to_string() + ": " + entry.error().text});
-    if (place_of(*entry) == last_) return {};
+    if (identity_of(*entry) == last_) return {};
     return final_error(fmt::format(
         "{} has another entry {} than the archive, so this is another cluster with the same id: "
         "name a new directory",
@@ -181,7 +181,7 @@ class Archiver {
     const auto part = source_->read(next_, kLogPartBytes);
     if (!part) return std::unexpected(part.error());
     if (part->first > next_) {
-      return std::unexpected(SourceError{fmt::format("{} has cut its log", node_.to_string())});
+      return std::unexpected(SourceError{fmt::format("{} has compacted its log", node_.to_string())});
     }
     source_last_ = part->last;
     if (part->records.empty()) return 0;
@@ -196,7 +196,7 @@ class Archiver {
     if (auto added = writer_->append(part->records, next_, last.index); !added) {
       return final_error(added.error().text);
     }
-    last_ = place_of(last);
+    last_ = identity_of(last);
     next_ = index;
     return part->records.size();
   }
@@ -212,7 +212,7 @@ class Archiver {
 
   // --- snapshots ---
 
-  // Whether a snapshot is followed by all entries up to the newest one.
+  // True if the archive has a base snapshot: one that all later entries follow without a gap.
   bool has_base() const { return snapshot_.index != 0 && snapshot_.index + 1 >= run_first_; }
 
   bool needs_snapshot() const {
@@ -222,7 +222,7 @@ class Archiver {
     return last_.time_us >= snapshot_.time_us + static_cast<uint64_t>(every);
   }
 
-  Step tend_snapshot() {
+  Step poll_snapshot() {
     if (export_.valid())
       return export_.wait_for(0s) == std::future_status::ready ? add_snapshot() : Step();
     if (!needs_snapshot() || Clock::now() < snapshot_at_) return {};
@@ -231,7 +231,7 @@ class Archiver {
     const ExportPlan plan{.snapshot = {.nodes = plan_.nodes,
                                        .node = node_.to_string(),
                                        .deadline = Clock::now() + plan_.snapshot_time_max,
-                                       .find_timeout = plan_.patience},
+                                       .find_timeout = plan_.retry_timeout},
                           .file = writer_->incoming_path(),
                           .replace = true};
     export_ =
@@ -243,16 +243,16 @@ class Archiver {
     const auto exported = export_.get();
     if (!exported) {
       if (!plan_.follow) return final_error(exported.error());
-      plan_.tell(fmt::format("the snapshot has failed: {}; trying again in {} s", exported.error(),
+      plan_.notify(fmt::format("the snapshot has failed: {}; trying again in {} s", exported.error(),
                              snapshot_retry_.count()));
       snapshot_at_ = Clock::now() + snapshot_retry_;
       snapshot_retry_ = std::min(2 * snapshot_retry_, kSnapshotRetryMax);
       return {};
     }
     snapshot_retry_ = kSnapshotRetryMin;
-    const auto facts = writer_->add_snapshot();
-    if (!facts) return final_error(facts.error().text);
-    const raft::SnapshotMeta& meta = facts->meta;
+    const auto header = writer_->add_snapshot();
+    if (!header) return final_error(header.error().text);
+    const raft::SnapshotMeta& meta = header->meta;
     snapshot_ = meta;
     outcome_ = {.snapshot_index = meta.index, .keys = exported->keys};
     if (plan_.keep) {
@@ -262,7 +262,7 @@ class Archiver {
       outcome_.removed_files = *removed;
     }
     if (plan_.follow) {
-      plan_.tell(fmt::format("snapshot at index {} with {} keys; {} old files removed", meta.index,
+      plan_.notify(fmt::format("snapshot at index {} with {} keys; {} old files removed", meta.index,
                              outcome_.keys, outcome_.removed_files));
     }
     return {};
@@ -270,13 +270,13 @@ class Archiver {
 
   // --- how recent the archive is ---
 
-  Step tend_goal(bool progressed) {
+  Step poll_goal(bool progressed) {
     const auto now = Clock::now();
     if (progressed) progressed_at_ = now;
     if (!has_base() || (!plan_.follow && outcome_.snapshot_index == 0)) return {};
     if (!goal_) return now >= goal_at_ ? set_goal() : Step();
     if (next_ > goal_->index) return reach_goal();
-    if (now < std::max(progressed_at_, goal_->time) + 2 * kPatience) return {};
+    if (now < std::max(progressed_at_, goal_->time) + 2 * kNodeTimeout) return {};
     goal_.reset();
     source_stalled_ = true;
     return std::unexpected(SourceError{node_.to_string() + " does not get the newest entries"});
@@ -284,7 +284,7 @@ class Archiver {
 
   Step set_goal() {
     const auto now = Clock::now();
-    const ClusterStatus status = probe_.ask(kPatience);
+    const ClusterStatus status = probe_.ask(kNodeTimeout);
     const NodeStatus* leader = status.leader();
     if (leader != nullptr) {
       goal_ = {std::max(leader->commit_index, snapshot_.index), now, leader->address};
@@ -302,7 +302,7 @@ class Archiver {
     const Goal goal = *std::exchange(goal_, std::nullopt);
     const std::string error = report(goal);
     if (std::exchange(report_error_, error) != error && !error.empty()) {
-      plan_.tell("the backup is good, but the cluster can't record its time: " + error);
+      plan_.notify("the backup is good, but the cluster can't record its time: " + error);
     }
     goal_at_ = Clock::now() + kReportEvery;
     outcome_.index = next_ - 1;
@@ -312,7 +312,7 @@ class Archiver {
 
   // Returns the error, or an empty text.
   static std::string report(const Goal& goal) {
-    const Deadline deadline = Clock::now() + 3 * kPatience;
+    const Deadline deadline = Clock::now() + 3 * kNodeTimeout;
     auto leader = Connection::connect(goal.leader, deadline);
     if (!leader) return leader.error();
     const auto age = std::chrono::ceil<std::chrono::milliseconds>(Clock::now() - goal.time);
@@ -332,7 +332,7 @@ class Archiver {
 
   raft::Index next_ = 0;         // the entry to read; 0: the archive has none, and any will do
   raft::Index run_first_ = 0;    // the archive has all entries from this one to next_
-  LogPlace last_;                // the newest entry in the archive
+  EntryIdentity last_;                // the newest entry in the archive
   raft::SnapshotMeta snapshot_;  // the newest snapshot in it
   std::future<std::expected<ExportOutcome, std::string>> export_;
   std::optional<Goal> goal_;

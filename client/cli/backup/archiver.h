@@ -1,4 +1,5 @@
-// Fills an archive (storage/archive/archive.h) from a running cluster.
+// Continuous backup: copies the snapshots and the log of a running cluster into an archive
+// (storage/archive/archive.h), for point-in-time recovery.
 #pragma once
 
 #include <chrono>
@@ -20,10 +21,10 @@ struct BackupPlan {
   bool follow = false;
   std::chrono::seconds snapshot_every{0};    // only with `follow`
   std::optional<std::chrono::seconds> keep;  // nothing: no file is ever removed
-  std::chrono::milliseconds patience{5000};  // without `follow`: for how long nodes may fail
+  std::chrono::milliseconds retry_timeout{5000};  // without `follow`: how long to retry after errors
   std::chrono::seconds snapshot_time_max{0};
   ExportProgress progress;                       // of a snapshot; called in another thread
-  std::function<void(const std::string&)> tell;  // gets what happens, a sentence at a time
+  std::function<void(const std::string&)> notify;  // gets progress messages, a sentence at a time
 };
 
 struct BackupOutcome {
@@ -33,9 +34,9 @@ struct BackupOutcome {
   uint64_t removed_files = 0;
 };
 
-// Without `follow` it adds the entries since the last backup, if a node still has them, and a new
-// snapshot. With `follow` it returns only after an error that no retry can cure; the process may be
-// killed at any time. The error is a sentence for people.
+// Without `follow`, adds the entries since the last backup, if a node still has them, and a new
+// snapshot. With `follow`, returns only after a permanent error; the process may be killed at any
+// time. The error is a human-readable sentence.
 std::expected<BackupOutcome, std::string> run_backup(const BackupPlan& plan);
 
 }  // namespace raftkv::client

@@ -30,7 +30,7 @@ class BackupCommand : public CliCommand {
     flags.required_text("to", &directory_,
                         "the archive: a directory, which is made if it is missing");
     flags.toggle("follow", &follow_,
-                 "go on with every committed write, until the process is ended");
+                 "keep archiving committed writes until the process is stopped");
     flags.text("keep", &keep_,
                "remove what is not needed to restore this much of the past, such as 36h or 7d;\n"
                "      default: remove nothing");
@@ -50,15 +50,15 @@ class BackupCommand : public CliCommand {
       return kExitUsage;
     }
     const auto outcome =
-        carry_out(console, {.nodes = nodes,
+        execute(console, {.nodes = nodes,
                             .directory = directory_,
                             .follow = follow_,
                             .snapshot_every = *every,
                             .keep = keep,
-                            .patience = std::chrono::milliseconds(common.timeout_ms),
+                            .retry_timeout = std::chrono::milliseconds(common.timeout_ms),
                             .snapshot_time_max = std::chrono::seconds(deadline_s_),
                             .progress = {},
-                            .tell = {}});
+                            .notify = {}});
     if (outcome) {
       print(console, common.json, *outcome);
     } else if (common.json) {
@@ -70,12 +70,12 @@ class BackupCommand : public CliCommand {
   }
 
  private:
-  static std::expected<BackupOutcome, std::string> carry_out(const Console& console,
+  static std::expected<BackupOutcome, std::string> execute(const Console& console,
                                                              BackupPlan plan) {
     ProgressLine line(console);
     if (!plan.follow)
       plan.progress = {line.of("keys saved by the node"), line.of("bytes downloaded")};
-    plan.tell = [&console](const std::string& text) { console.err(text + "\n"); };
+    plan.notify = [&console](const std::string& text) { console.err(text + "\n"); };
     return run_backup(plan);
   }
 

@@ -15,8 +15,9 @@ namespace {
 constexpr char kNewest[] = "newest";
 constexpr char kSourceHelp[] = "an archive, or the data directory of a node";
 
-// Returns only if that fails. The program beside this one comes first: it is of the same release.
-int become_server(const Console& console, std::vector<std::string> arguments, bool json) {
+// Execs raftkv-server; returns only on failure. Prefers the binary next to this one, which is of
+// the same release.
+int exec_server(const Console& console, std::vector<std::string> arguments, bool json) {
   constexpr char kProgram[] = "raftkv-server";
   arguments.insert(arguments.begin(), kProgram);
   if (json) arguments.emplace_back("--print_json");
@@ -36,7 +37,7 @@ class BackupListCommand : public CliCommand {
  public:
   void declare(Flags& flags) override { flags.argument("from", &from_, kSourceHelp); }
   int run(const Console& console, const std::vector<Address>&, const CommonFlags& common) override {
-    return become_server(console, {"--list_backup=" + (from_.empty() ? "." : from_)}, common.json);
+    return exec_server(console, {"--list_backup=" + (from_.empty() ? "." : from_)}, common.json);
   }
 
  private:
@@ -61,7 +62,7 @@ class RestoreCommand : public CliCommand {
     // An empty value, as from a shell variable that is not set, must be refused.
     if (until_ != kNewest)
       arguments.push_back("--restore_until=" + (until_.empty() ? " " : until_));
-    return become_server(console, std::move(arguments), common.json);
+    return exec_server(console, std::move(arguments), common.json);
   }
 
  private:

@@ -7,12 +7,12 @@
 #include <optional>
 #include <vector>
 
-#include "client/cli/refusal.h"
+#include "client/cli/known_error.h"
 
 namespace raftkv::client {
 namespace {
 
-// A node that sends nothing for this time is given up. A large entry may take any time.
+// The timeout for a node that sends no byte. A large entry may take any time in total.
 constexpr std::chrono::milliseconds kLogSilenceMax{5000};
 constexpr uint64_t kSourceLagMax = 10'000;  // entries
 
@@ -46,7 +46,7 @@ std::expected<LogSource, SourceError> LogSource::choose(const ClusterStatus& sta
   if (const auto mixed = status.mixed()) return std::unexpected(SourceError{mixed->what, true});
   std::optional<LogSource> after_gap;
   SourceError error =
-      source_error(status.nodes.front().address, status.nodes.front().trouble).error();
+      source_error(status.nodes.front().address, status.nodes.front().error).error();
   for (const NodeStatus* node : ranked_sources(status, leader_first)) {
     auto source = connect(node->address);
     if (!source) {

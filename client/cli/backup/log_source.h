@@ -12,7 +12,7 @@ namespace raftkv::client {
 
 struct SourceError {
   std::string text;
-  bool final = false;  // another attempt, or another node, would not help
+  bool final = false;  // permanent: no retry and no other node would help
 };
 
 // See RAFT.BACKUP LOG.
@@ -31,7 +31,7 @@ class LogSource {
                                                       bool leader_first);
 
   const Address& address() const { return address_; }
-  // What the node had when it was chosen; without records.
+  // The node's log range when it was chosen; without records.
   const LogPart& extent() const { return extent_; }
   std::expected<LogPart, SourceError> read(uint64_t index, uint64_t bytes);
 

@@ -56,7 +56,7 @@ class SharedLoad {
 
 constexpr size_t kVerifiedAtOnce = 500;
 // A connection that waits for its next batch checks this often whether the load was stopped.
-constexpr std::chrono::milliseconds kStopSeen{100};
+constexpr std::chrono::milliseconds kStopPollInterval{100};
 
 // The time between two batches, of all connections together, at the plan's rate. 0 without a rate.
 Clock::duration batch_interval(const BenchPlan& plan) {
@@ -69,11 +69,11 @@ Clock::duration batch_interval(const BenchPlan& plan) {
 // One connection's load.
 class Worker {
  public:
-  // `place`: which of the plan's clients this is, from 0.
-  Worker(const BenchPlan& plan, SharedLoad& load, int64_t place)
+  // `index`: which of the plan's clients this is, from 0.
+  Worker(const BenchPlan& plan, SharedLoad& load, int64_t index)
       : plan_(plan),
         load_(load),
-        place_(place),
+        index_(index),
         first_batch_(load.take(plan.pipeline)),
         client_(plan.nodes, plan.client),
         random_(std::random_device{}()),
@@ -85,7 +85,7 @@ class Worker {
     // The first batches of the connections are spread evenly over the time between two batches of
     // one connection.
     const auto interval = batch_interval(plan_);
-    auto due = last_success_ + interval * place_;
+    auto due = last_success_ + interval * index_;
     co_await wait_until(loop, due);
     for (int64_t size = load_.stopped() ? 0 : first_batch_; size > 0;
          size = load_.take(plan_.pipeline)) {
@@ -93,7 +93,7 @@ class Worker {
       due += interval * plan_.clients;
       co_await wait_until(loop, due);
     }
-    note_gap();
+    record_gap();
     load_.worker_ends();
   }
 
@@ -133,7 +133,7 @@ class Worker {
   // Returns early when the load is stopped.
   Task<void> wait_until(IoLoop& loop, Clock::time_point due) {
     for (auto now = Clock::now(); now < due && !load_.stopped(); now = Clock::now()) {
-      co_await loop.sleep_until(std::min(due, now + kStopSeen));
+      co_await loop.sleep_until(std::min(due, now + kStopPollInterval));
     }
   }
 
@@ -159,7 +159,7 @@ class Worker {
       }
     }
     if (succeeded == 0) co_return;
-    note_gap();
+    record_gap();
     last_success_ = Clock::now();
     if (start >= warm_at_) {
       const int64_t latency_ns = std::chrono::nanoseconds(latency).count();
@@ -206,20 +206,20 @@ class Worker {
             .position = serial};
   }
 
-  void note_gap() {
+  void record_gap() {
     outcome_.longest_gap =
         std::max<std::chrono::nanoseconds>(outcome_.longest_gap, Clock::now() - last_success_);
   }
 
   // A piece of random text. It differs from call to call and is cheap to make.
-  std::string_view text_at(uint64_t place) {
+  std::string_view text_at(uint64_t index) {
     const auto size = static_cast<size_t>(plan_.value_size);
     if (text_.empty()) {
       text_.resize(size + 1024);
       std::uniform_int_distribution<int> letter('a', 'z');
       for (char& c : text_) c = static_cast<char>(letter(random_));
     }
-    return std::string_view(text_).substr(place % 1024, size);
+    return std::string_view(text_).substr(index % 1024, size);
   }
 
   void count_failure(const ClientError& error) {
@@ -230,7 +230,7 @@ class Worker {
 
   const BenchPlan& plan_;
   SharedLoad& load_;
-  const int64_t place_;
+  const int64_t index_;
   // Reserved before any thread runs, or the first threads could do a short load on their own.
   const int64_t first_batch_;
   ClusterClient client_;
@@ -257,11 +257,11 @@ void run_every(const std::vector<std::unique_ptr<Worker>>& workers, size_t first
 }
 
 // Waits for the workers, reports progress, and stops them when the plan says so. True if nothing
-// succeeded for `patience`.
+// succeeded for `stall_timeout`.
 bool watch(const BenchPlan& plan, SharedLoad& load, const std::function<void(uint64_t)>& progress) {
   const auto start = Clock::now();
   const bool timed = plan.duration.count() > 0;
-  const auto patience = plan.patience + batch_interval(plan);
+  const auto stall_timeout = plan.stall_timeout + batch_interval(plan);
   auto last_success = start;
   uint64_t seen = 0;
   auto wake = start;
@@ -271,11 +271,11 @@ bool watch(const BenchPlan& plan, SharedLoad& load, const std::function<void(uin
     if (timed) wake = std::min(wake, std::max(start + plan.duration, Clock::now()));
     if (load.wait_for_end(wake)) return gave_up;
     if (timed && Clock::now() >= start + plan.duration) break;
-    if (plan.ends_early && plan.ends_early()) break;
+    if (plan.should_stop && plan.should_stop()) break;
     if (const uint64_t now = load.succeeded(); now != seen) {
       seen = now;
       last_success = Clock::now();
-    } else if (Clock::now() - last_success >= patience) {
+    } else if (Clock::now() - last_success >= stall_timeout) {
       gave_up = true;
       break;
     }

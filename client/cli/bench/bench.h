@@ -1,5 +1,4 @@
-// Sends many commands to the cluster and measures how it copes: throughput, latency, errors and
-// lost writes.
+// A load generator. Measures throughput, latency, errors and lost writes of a cluster.
 #pragma once
 
 #include <chrono>
@@ -23,24 +22,24 @@ struct BenchPlan {
   // Operations that start within this time are not in the latency figures: at the beginning all
   // connections are opened at once and slow each other down.
   std::chrono::seconds warmup{0};
-  std::chrono::seconds patience{15};  // the load ends if no operation succeeds for this long
+  std::chrono::seconds stall_timeout{15};  // the load ends if no operation succeeds for this long
   int64_t clients = 1;                // connections
   int64_t threads = 1;                // which share the connections; at most one per connection
   int64_t pipeline = 1;               // operations that a connection sends at once: a batch
-  // Operations per second of all connections together; 0: no limit. Each batch has a planned start,
-  // and its latency is measured from then, even if its connection was still busy. So the latency
-  // includes the time that a batch waits while the cluster stalls.
+  // Operations per second of all connections together; 0: no limit. Latency is measured from the
+  // scheduled start of each batch, even if its connection was still busy. This avoids coordinated
+  // omission: time spent waiting while the cluster stalls is counted.
   int64_t rate = 0;
   int64_t value_size = 64;
   double read_share = 0.0;
   int64_t keyspace = 1;
   // Every write gets its own key. At the end each acknowledged write is read back.
   bool verify = false;
-  bool once = false;  // writes are sent in sessions and repeated until they have a reply
+  bool once = false;  // writes are sent with RAFT.ONCE and retried until they have a reply
   const BenchType* type = &bench_types().front();
-  int64_t elements = 1;  // different ones in each key
+  int64_t elements = 1;  // distinct elements in each key
   // If given, it is called about once a second. The load ends when it returns true.
-  std::function<bool()> ends_early;
+  std::function<bool()> should_stop;
 };
 
 struct BenchOutcome {
@@ -56,14 +55,14 @@ struct BenchOutcome {
   uint64_t verified = 0;    // acknowledged writes that were read back with their value
   uint64_t lost = 0;        // acknowledged writes that could not be read back with their value
   std::string first_error;  // the text of the first failed or unknown operation
-  bool gave_up = false;     // ended by `patience`
+  bool gave_up = false;     // ended by `stall_timeout`
 
   uint64_t succeeded() const { return writes + reads; }
   uint64_t failed() const { return errors + unknown; }
   void merge(BenchOutcome&& other);
 };
 
-// Blocks until the load has ended: at the latest about `patience` plus one command timeout after
+// Blocks until the load has ended: at most about `stall_timeout` plus one command timeout after
 // the last success. `progress` (may be empty) is called about once a second with the number of
 // operations that succeeded so far.
 BenchOutcome run_bench(const BenchPlan& plan, const std::function<void(uint64_t)>& progress);

@@ -16,7 +16,7 @@ using BenchPattern = std::vector<std::string_view>;
 
 struct BenchType {
   std::string_view name;
-  std::string_view key_prefix;  // a run must not meet the keys of a run with another type
+  std::string_view key_prefix;  // keeps the keys of runs with different types apart
   BenchPattern write;
   BenchPattern read;
   BenchPattern removal = {};  // half of the writes, if `write` alone would add data without end
@@ -39,7 +39,7 @@ const BenchType& bench_counter();
 void fill_in(const BenchPattern& pattern, const BenchOperands& operands,
              std::vector<std::string>& args);
 
-// Whether `reply` to the type's read shows a write, which was the only one to its key.
+// True if `reply` to the type's read reflects `written`, the only write to its key.
 bool shows_write(const Reply& reply, const BenchOperands& written);
 
 }  // namespace raftkv::client

@@ -79,20 +79,20 @@ std::string json_of(const BenchOutcome& outcome) {
 
 // While an object of this class exists, the first SIGINT (Ctrl-C) or SIGTERM only ends the load, so
 // that the figures are printed. The next one ends the process.
-class EndBySignal {
+class StopOnSignal {
  public:
-  EndBySignal() {
+  StopOnSignal() {
     asked_ = false;
     struct sigaction ask = {};
     ask.sa_handler = [](int) { asked_ = true; };
     ask.sa_flags = static_cast<int>(SA_RESETHAND);
     for (size_t i = 0; i < std::size(kSignals); ++i) sigaction(kSignals[i], &ask, &before_[i]);
   }
-  ~EndBySignal() {
+  ~StopOnSignal() {
     for (size_t i = 0; i < std::size(kSignals); ++i) sigaction(kSignals[i], &before_[i], nullptr);
   }
-  EndBySignal(const EndBySignal&) = delete;
-  EndBySignal& operator=(const EndBySignal&) = delete;
+  StopOnSignal(const StopOnSignal&) = delete;
+  StopOnSignal& operator=(const StopOnSignal&) = delete;
 
   static bool asked() { return asked_; }
 
@@ -122,7 +122,7 @@ class BenchCommand : public CliCommand {
     flags.number("value_size", &value_size_, 0, 64 << 20, "bytes in a value");
     flags.share("read_share", &read_share_, "how many of the operations are reads");
     flags.number("duration_s", &duration_s_, 0, 7 * 24 * 3600,
-                 "stop after so many seconds, even if --n operations are not done; 0: no limit.\n"
+                 "stop after this many seconds, even if --n operations are not done; 0: no limit.\n"
                  "      Ctrl-C stops it, too; the figures so far are printed");
     flags.number("warmup_s", &warmup_s_, 0, 3600,
                  "seconds at the beginning whose latencies are not counted, while connections\n"
@@ -137,13 +137,13 @@ class BenchCommand : public CliCommand {
                  "      once, even if the leader changes");
     flags.toggle("incr", &incr_, "write by INCR, so that the keys count their writes");
     flags.number("patience_s", &patience_s_, 1, 3600,
-                 "stop when nothing has succeeded for so many seconds");
+                 "stop when nothing has succeeded for this many seconds");
   }
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
-    if (const std::string problem = problem_of_flags(); !problem.empty()) {
-      console.err(fmt::format("raftkv-cli bench: {}\n", problem));
+    if (const std::string error = validate_flags(); !error.empty()) {
+      console.err(fmt::format("raftkv-cli bench: {}\n", error));
       return kExitUsage;
     }
     if (operations_ == 0 && duration_s_ == 0) operations_ = 10'000;
@@ -152,7 +152,7 @@ class BenchCommand : public CliCommand {
                       .operations = operations_,
                       .duration = std::chrono::seconds(duration_s_),
                       .warmup = std::chrono::seconds(warmup_s_),
-                      .patience = std::chrono::seconds(patience_s_),
+                      .stall_timeout = std::chrono::seconds(patience_s_),
                       .clients = clients_,
                       .threads = threads_ == 0 ? threads_by_default() : threads_,
                       .pipeline = pipeline_,
@@ -164,8 +164,8 @@ class BenchCommand : public CliCommand {
                       .once = once_,
                       .type = incr_ ? &bench_counter() : named_type(),
                       .elements = elements_,
-                      .ends_early = &EndBySignal::asked};
-    const EndBySignal end_by_signal;
+                      .should_stop = &StopOnSignal::asked};
+    const StopOnSignal stop_on_signal;
     std::function<void(uint64_t)> progress;
     if (console.err_is_terminal) {
       progress = [&console](uint64_t done) { console.err(fmt::format("\r{} done", done)); };
@@ -184,7 +184,7 @@ class BenchCommand : public CliCommand {
   }
 
   // Empty if nothing is wrong.
-  std::string problem_of_flags() const {
+  std::string validate_flags() const {
     if (named_type() == nullptr) {
       return fmt::format("--type takes one of {}, not '{}'", bench_type_names(), type_);
     }

@@ -6,7 +6,7 @@
 #include <thread>
 #include <utility>
 
-#include "client/cli/refusal.h"
+#include "client/cli/known_error.h"
 #include "client/cli/status/node_status.h"
 
 namespace raftkv::client {
@@ -15,42 +15,42 @@ namespace {
 using ChangeFailure = ClusterChange::Failure;
 using Kind = ClientError::Kind;
 
-// The pause between two requests for the members: no message tells a client that a change is done.
+// The polling interval: no message tells a client that a change is done.
 constexpr std::chrono::milliseconds kPause{100};
-// Enough for several elections: a cluster without a leader for this long has no majority.
+// Enough for several elections: a cluster without a leader for this long has no quorum.
 constexpr std::chrono::seconds kLeaderless{10};
 
 std::unexpected<ChangeFailure> failure(Kind kind, std::string text) {
   return std::unexpected(ChangeFailure{kind, std::move(text)});
 }
 
-std::string unfinished(const std::string& told) {
+std::string unfinished(const std::string& last_message) {
   return "it was asked for, but is not finished in time" +
-         (told.empty() ? std::string() : " (" + told + ")");
+         (last_message.empty() ? std::string() : " (" + last_message + ")");
 }
 
-// Finds out why the leader hears nothing from a new node: asks the node itself at its address.
-class Newcomer {
+// Diagnoses a new node that does not reply to the leader, by querying the node directly.
+class NewNodeProbe {
  public:
-  Newcomer(uint64_t id, std::string client) : id_(id), client_(std::move(client)) {}
+  NewNodeProbe(uint64_t id, std::string client) : id_(id), client_(std::move(client)) {}
 
   // What is wrong with the new node. Asks it at most once a second.
-  const std::string& trouble() {
-    if (Clock::now() < ask_again_) return trouble_;
-    trouble_ = ask();
-    ask_again_ = Clock::now() + kPatience;
-    return trouble_;
+  const std::string& error() {
+    if (Clock::now() < ask_again_) return error_;
+    error_ = ask();
+    ask_again_ = Clock::now() + kNodeTimeout;
+    return error_;
   }
 
  private:
-  static constexpr std::chrono::seconds kPatience{1};
+  static constexpr std::chrono::seconds kNodeTimeout{1};
 
   std::string ask() const {
     const auto address = parse_address(client_);
     if (!address) return address.error();
-    const NodeStatus there = query_one(*address, kPatience);
+    const NodeStatus there = query_one(*address, kNodeTimeout);
     if (!there.up())
-      return fmt::format("{} does not answer ({}): start it there", client_, there.trouble);
+      return fmt::format("{} does not answer ({}): start it there", client_, there.error);
     if (there.id != id_) {
       return fmt::format("at {} node {} still runs: stop it, and start node {} there", client_,
                          there.id, id_);
@@ -60,7 +60,7 @@ class Newcomer {
 
   uint64_t id_;
   std::string client_;
-  std::string trouble_;
+  std::string error_;
   Deadline ask_again_;
 };
 
@@ -85,13 +85,13 @@ std::string without_digits(std::string text) {
 }  // namespace
 
 ClusterChange::ClusterChange(std::vector<Address> nodes, Deadline deadline,
-                             std::function<void(const std::string&)> tell)
-    : nodes_(std::move(nodes)), deadline_(deadline), tell_(std::move(tell)) {}
+                             std::function<void(const std::string&)> notify)
+    : nodes_(std::move(nodes)), deadline_(deadline), notify_(std::move(notify)) {}
 
 std::expected<MembersView, ChangeFailure> ClusterChange::view() {
-  const Deadline patient_until = std::min(deadline_, Clock::now() + kLeaderless);
-  auto view = query_members(nodes_, patient_until, [this](const std::string& troubles) {
-    tell_(fmt::format("waiting for a leader ({})", troubles));
+  const Deadline wait_until = std::min(deadline_, Clock::now() + kLeaderless);
+  auto view = query_members(nodes_, wait_until, [this](const std::string& errors) {
+    notify_(fmt::format("waiting for a leader ({})", errors));
   });
   if (!view) {
     return failure(password_advice(view.error()).empty() ? Kind::kDeadline : Kind::kServer,
@@ -105,24 +105,24 @@ std::expected<MembersView, ChangeFailure> ClusterChange::view() {
   return *view;
 }
 
-ClusterChange::Outcome ClusterChange::carry_out(
+ClusterChange::Outcome ClusterChange::execute(
     const std::vector<std::string>& args, const Done& done,
     const std::function<std::string(const MembersView&)>& progress) {
   bool asked = args.empty();
-  std::string doubt;  // if the outcome of the last attempt is unknown: its error
-  std::string told;
-  Deadline tell_again{};
+  std::string unknown_error;  // if the outcome of the last attempt is unknown: its error
+  std::string last_message;
+  Deadline notify_again_at{};
   for (;;) {
     const auto now = view();
     if (!now) {
       if (!asked) return std::unexpected(now.error());
       // The deadline may have left no time to ask.
-      const bool late = Clock::now() >= deadline_ && !told.empty();
-      if (doubt.empty()) doubt = late ? unfinished(told) : now.error().text;
-      return failure(Kind::kOutcomeUnknown, doubt);
+      const bool late = Clock::now() >= deadline_ && !last_message.empty();
+      if (unknown_error.empty()) unknown_error = late ? unfinished(last_message) : now.error().text;
+      return failure(Kind::kOutcomeUnknown, unknown_error);
     }
-    if (now->stable() && (done ? done(*now) : asked && doubt.empty())) return *now;
-    if (!asked || (!doubt.empty() && now->stable())) {
+    if (now->stable() && (done ? done(*now) : asked && unknown_error.empty())) return *now;
+    if (!asked || (!unknown_error.empty() && now->stable())) {
       const auto left = std::chrono::ceil<std::chrono::milliseconds>(deadline_ - Clock::now());
       ClusterClient client(nodes_, {.command_timeout = std::clamp<std::chrono::milliseconds>(
                                         left, kPause, kLeaderless)});
@@ -131,20 +131,20 @@ ClusterChange::Outcome ClusterChange::carry_out(
         return failure(result.error().kind, result.error().text);
       }
       asked = true;
-      doubt = result ? "" : result.error().text;
+      unknown_error = result ? "" : result.error().text;
       continue;
     }
-    if (std::string line = progress(*now); !line.empty() && line != told) {
-      // The distance of a learner differs at each look.
-      if (without_digits(line) != without_digits(told) || Clock::now() >= tell_again) {
-        tell_(line);
-        tell_again = Clock::now() + kProgressInterval;
+    if (std::string line = progress(*now); !line.empty() && line != last_message) {
+      // A learner's lag differs at each poll, so numbers alone are no news.
+      if (without_digits(line) != without_digits(last_message) || Clock::now() >= notify_again_at) {
+        notify_(line);
+        notify_again_at = Clock::now() + kProgressInterval;
       }
-      told = std::move(line);
+      last_message = std::move(line);
     }
     // There is no time to ask again. The error reports the last progress, not a missing answer.
     if (Clock::now() + kPause >= deadline_) {
-      return failure(Kind::kOutcomeUnknown, unfinished(told));
+      return failure(Kind::kOutcomeUnknown, unfinished(last_message));
     }
     std::this_thread::sleep_for(kPause);
   }
@@ -165,22 +165,22 @@ ClusterChange::Outcome ClusterChange::add(uint64_t id, const std::string& client
     if (!known->voter() && promote && !known->promote) return this->promote(id, false);
   }
   if (now->find(id) == nullptr) {
-    tell_(fmt::format("adding node {} as a learner", id));
+    notify_(fmt::format("adding node {} as a learner", id));
     std::vector<std::string> args = {"RAFT.MEMBERS", "ADD", std::to_string(id), client, peer};
     if (!promote) args.emplace_back("NOPROMOTE");
-    auto added = carry_out(
+    auto added = execute(
         args, [id](const MembersView& view) { return view.find(id) != nullptr; }, unchanged);
     if (!added || !promote) return added;
   }
-  const auto progress = [id, newcomer = Newcomer(id, client)](const MembersView& view) mutable {
+  const auto progress = [id, new_node = NewNodeProbe(id, client)](const MembersView& view) mutable {
     const MemberView* member = view.find(id);
     if (member == nullptr || member->voter()) return std::string();
     if (!member->active.value_or(false)) {
-      return fmt::format("node {} is a learner, and silent; {}", id, newcomer.trouble());
+      return fmt::format("node {} is a learner, and silent; {}", id, new_node.error());
     }
     return fmt::format("node {} is a learner, {} entries behind", id, member->lag.value_or(0));
   };
-  return carry_out(
+  return execute(
       {},
       [id, promote](const MembersView& view) {
         const MemberView* member = view.find(id);
@@ -196,10 +196,10 @@ ClusterChange::Outcome ClusterChange::remove(uint64_t id, bool force) {
     return failure(Kind::kServer,
                    fmt::format("node {} is not a member; the members are {}", id, names_of(*now)));
   }
-  tell_(fmt::format("removing node {}{}", id, now->leader == id ? ", which hands over first" : ""));
+  notify_(fmt::format("removing node {}{}", id, now->leader == id ? ", which hands over first" : ""));
   std::vector<std::string> args = {"RAFT.MEMBERS", "REMOVE", std::to_string(id)};
   if (force) args.emplace_back("FORCE");
-  return carry_out(
+  return execute(
       args, [id](const MembersView& view) { return view.find(id) == nullptr; }, unchanged);
 }
 
@@ -212,7 +212,7 @@ ClusterChange::Outcome ClusterChange::promote(uint64_t id, bool force) {
   }
   std::vector<std::string> args = {"RAFT.MEMBERS", "PROMOTE", std::to_string(id)};
   if (force) args.emplace_back("FORCE");
-  return carry_out(
+  return execute(
       args,
       [id](const MembersView& view) {
         const MemberView* member = view.find(id);
@@ -227,17 +227,17 @@ ClusterChange::Outcome ClusterChange::update(uint64_t id, const std::string& cli
   if (force) args.emplace_back("FORCE");
   // The list shows where a member is reached, which may not be in the log yet. So only the reply
   // says that the change is done.
-  return carry_out(args, nullptr, unchanged);
+  return execute(args, nullptr, unchanged);
 }
 
 ClusterChange::Outcome ClusterChange::transfer(uint64_t target) {
   const auto now = view();
   if (!now) return std::unexpected(now.error());
   const uint64_t before = now->leader;
-  if (before != target) tell_(fmt::format("asking node {} to hand over", before));
+  if (before != target) notify_(fmt::format("asking node {} to hand over", before));
   std::vector<std::string> args = {"RAFT.TRANSFER"};
   if (target != 0) args.push_back(std::to_string(target));
-  return carry_out(
+  return execute(
       args,
       [before, target](const MembersView& view) {
         return target == 0 ? view.leader != before : view.leader == target;

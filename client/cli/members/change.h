@@ -1,6 +1,5 @@
-// Changes the members or the leader of a cluster: sends the command and waits until the members
-// list shows the change. Repeating a call does no harm: a change that is already made is not sent
-// again.
+// Drives a membership change or a leadership transfer: sends the command and polls the member list
+// until it shows the change. Idempotent: a change that is already made is not sent again.
 #pragma once
 
 #include <cstdint>
@@ -16,9 +15,9 @@ namespace raftkv::client {
 
 class ClusterChange {
  public:
-  // `tell` is called with lines of progress, without a newline.
+  // `notify` is called with lines of progress, without a newline.
   ClusterChange(std::vector<Address> nodes, Deadline deadline,
-                std::function<void(const std::string&)> tell);
+                std::function<void(const std::string&)> notify);
 
   struct Failure {
     ClientError::Kind kind = ClientError::Kind::kServer;
@@ -32,11 +31,11 @@ class ClusterChange {
   Outcome remove(uint64_t id, bool force);
   Outcome promote(uint64_t id, bool force);
   Outcome update(uint64_t id, const std::string& client, const std::string& peer, bool force);
-  // Makes `target` the leader; 0: the voter that has caught up the furthest.
+  // Transfers leadership to `target`; 0: to the most up-to-date voter.
   Outcome transfer(uint64_t target);
 
-  // The members now. This and the changes fail after some seconds without a leader, even if the
-  // deadline is later.
+  // Returns the current membership. This and the changes fail after some seconds without a leader,
+  // even if the deadline is later.
   std::expected<MembersView, Failure> view();
 
  private:
@@ -44,12 +43,12 @@ class ClusterChange {
   using Done = std::function<bool(const MembersView&)>;
 
   // Sends `args`, unless they are empty or the change is `done` already. Waits until it is `done`.
-  Outcome carry_out(const std::vector<std::string>& args, const Done& done,
+  Outcome execute(const std::vector<std::string>& args, const Done& done,
                     const std::function<std::string(const MembersView&)>& progress);
 
   std::vector<Address> nodes_;
   Deadline deadline_;
-  std::function<void(const std::string&)> tell_;
+  std::function<void(const std::string&)> notify_;
 };
 
 }  // namespace raftkv::client

@@ -65,12 +65,12 @@ class ChangeCommand : public CliCommand {
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
-    const auto tell = [&](const std::string& line) {
+    const auto notify = [&](const std::string& line) {
       if (!common.json) console.err(line + "\n");
     };
-    ClusterChange change(nodes, Clock::now() + std::chrono::seconds(deadline_s_), tell);
+    ClusterChange change(nodes, Clock::now() + std::chrono::seconds(deadline_s_), notify);
     const auto start = Clock::now();
-    const ClusterChange::Outcome outcome = carry_out(change);
+    const ClusterChange::Outcome outcome = execute(change);
     if (!outcome) {
       return report_failure(console, common.json, name(),
                             {outcome.error().kind, outcome.error().text},
@@ -91,8 +91,8 @@ class ChangeCommand : public CliCommand {
  protected:
   virtual void declare_own(Flags& flags) = 0;
   virtual std::string name() const = 0;
-  virtual ClusterChange::Outcome carry_out(ClusterChange& change) = 0;
-  // The result for people. It may say what to do next.
+  virtual ClusterChange::Outcome execute(ClusterChange& change) = 0;
+  // The human-readable result. It may say what to do next.
   virtual std::string conclusion(const MembersView& view, double seconds) const = 0;
 
   static void id_flag(Flags& flags, std::string_view name, int64_t* id, std::string_view help) {
@@ -137,7 +137,7 @@ class ListCommand : public ChangeCommand {
  protected:
   void declare_own(Flags&) override {}
   std::string name() const override { return "members list"; }
-  ClusterChange::Outcome carry_out(ClusterChange& change) override { return change.view(); }
+  ClusterChange::Outcome execute(ClusterChange& change) override { return change.view(); }
   std::string conclusion(const MembersView& view, double) const override { return table_of(view); }
 };
 
@@ -150,7 +150,7 @@ class AddCommand : public ChangeCommand {
                  "leave it a learner: it gets the log, but does not vote");
   }
   std::string name() const override { return "members add"; }
-  ClusterChange::Outcome carry_out(ClusterChange& change) override {
+  ClusterChange::Outcome execute(ClusterChange& change) override {
     return addresses_.with([&](const std::string& client, const std::string& peer) {
       return change.add(static_cast<uint64_t>(id_), client, peer, !no_promote_);
     });
@@ -200,7 +200,7 @@ class RemoveCommand : public ChangeCommand {
     flags.toggle("force", &force_, "also if a majority of the others does not answer");
   }
   std::string name() const override { return "members remove"; }
-  ClusterChange::Outcome carry_out(ClusterChange& change) override {
+  ClusterChange::Outcome execute(ClusterChange& change) override {
     if (node_name_.empty() && !missing_ok_)
       return change.remove(static_cast<uint64_t>(id_), force_);
     const auto now = change.view();
@@ -238,7 +238,7 @@ class PromoteCommand : public ChangeCommand {
     flags.toggle("force", &force_, "also if a majority of the voters with it does not answer");
   }
   std::string name() const override { return "members promote"; }
-  ClusterChange::Outcome carry_out(ClusterChange& change) override {
+  ClusterChange::Outcome execute(ClusterChange& change) override {
     return change.promote(static_cast<uint64_t>(id_), force_);
   }
   std::string conclusion(const MembersView&, double seconds) const override {
@@ -258,7 +258,7 @@ class UpdateCommand : public ChangeCommand {
     flags.toggle("force", &force_, "also if the other nodes are not a majority without it");
   }
   std::string name() const override { return "members update"; }
-  ClusterChange::Outcome carry_out(ClusterChange& change) override {
+  ClusterChange::Outcome execute(ClusterChange& change) override {
     return addresses_.with([&](const std::string& client, const std::string& peer) {
       return change.update(static_cast<uint64_t>(id_), client, peer, force_);
     });
@@ -266,7 +266,7 @@ class UpdateCommand : public ChangeCommand {
   std::string conclusion(const MembersView&, double seconds) const override {
     return fmt::format(
         "node {} is known at its new addresses ({:.1f} s).\nNext: unless it runs there, stop it, "
-        "change its own addresses in its settings (--cluster or --listen, --single_listen, "
+        "change its own addresses in its settings (--cluster or --listen, --standalone_listen, "
         "--http_listen), and start it.\n",
         id_, seconds);
   }
@@ -288,7 +288,7 @@ class ReplaceCommand : public ChangeCommand {
     flags.toggle("force", &force_, "also if a majority of the others does not answer");
   }
   std::string name() const override { return "members replace"; }
-  ClusterChange::Outcome carry_out(ClusterChange& change) override {
+  ClusterChange::Outcome execute(ClusterChange& change) override {
     return addresses_.with([&](const std::string& client, const std::string& peer) {
       return replace(change, client, peer);
     });
@@ -313,9 +313,9 @@ class ReplaceCommand : public ChangeCommand {
           fmt::format("node {} is not a member; to add node {}: raftkv-cli members add", old_id,
                       new_id)});
     }
-    const bool same_place = old != nullptr && (old->client == client || old->peer == peer);
-    old_is_elsewhere_ = old != nullptr && !same_place;
-    if (same_place) {
+    const bool same_address = old != nullptr && (old->client == client || old->peer == peer);
+    old_is_elsewhere_ = old != nullptr && !same_address;
+    if (same_address) {
       if (auto removed = change.remove(old_id, force_); !removed) return removed;
       removed_here_ = true;
       return change.add(new_id, client, peer, true);
@@ -330,7 +330,7 @@ class ReplaceCommand : public ChangeCommand {
   AddressFlags addresses_;
   bool force_ = false;
   bool removed_here_ = false;
-  // If not, the process and the directory at the old node's place may be those of the new node.
+  // If not, the process and the directory at the old address may be those of the new node.
   bool old_is_elsewhere_ = false;
 };
 
@@ -341,7 +341,7 @@ class TransferCommand : public ChangeCommand {
                   "the node that is to lead; default: the one that has caught up the furthest");
   }
   std::string name() const override { return "transfer"; }
-  ClusterChange::Outcome carry_out(ClusterChange& change) override {
+  ClusterChange::Outcome execute(ClusterChange& change) override {
     return change.transfer(static_cast<uint64_t>(target_));
   }
   std::string conclusion(const MembersView& view, double seconds) const override {

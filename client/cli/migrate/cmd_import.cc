@@ -26,8 +26,8 @@ void clear_progress_line(const Console& console) {
   if (console.err_is_terminal) console.err("\r                                        \r");
 }
 
-// A cluster that is a cache accepts all keys, and evicts some of them if they do not fit.
-ImportOutcome minding_evictions(const ImportPlan& plan, const auto& import) {
+// Runs `import`, and fails if the cluster has evicted keys meanwhile, as a cache does when full.
+ImportOutcome fail_on_evictions(const ImportPlan& plan, const auto& import) {
   ClusterClient client(plan.nodes, plan.client);
   const auto evicted = [&client] {
     const Result info = client.command({"INFO", "stats"}, Retry::kRead);
@@ -52,14 +52,14 @@ class ImportCommand : public CliCommand {
                  "leave out keys that RaftKV can't hold, and functions that can't be loaded");
     flags.number("pipeline", &plan_.pipeline, 1, 100'000, "keys sent without waiting in between");
     flags.number("patience_s", &patience_s_, 1, 3600,
-                 "stop when nothing has succeeded for so many seconds");
+                 "stop when nothing has succeeded for this many seconds");
   }
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
     plan_.nodes = fastest_first(nodes, std::chrono::milliseconds(common.timeout_ms));
     plan_.client.command_timeout = std::chrono::milliseconds(common.timeout_ms);
-    plan_.patience = std::chrono::seconds(patience_s_);
+    plan_.stall_timeout = std::chrono::seconds(patience_s_);
     return from_file(console, common.json);
   }
 
@@ -76,7 +76,7 @@ class ImportCommand : public CliCommand {
     if (!check->unsupported.empty() && !json) {
       console.err(fmt::format("raftkv-cli import: left out: {}\n", check->unsupported));
     }
-    const ImportOutcome outcome = minding_evictions(
+    const ImportOutcome outcome = fail_on_evictions(
         plan_, [&] { return import_file(file_, plan_, progress_line(console, check->keys)); });
     clear_progress_line(console);
     return conclude(console, json, outcome, "importing the file again is safe");
@@ -115,8 +115,8 @@ class ImportCommand : public CliCommand {
     if (!outcome.error.empty()) {
       console.err(fmt::format(
           "raftkv-cli import: {}; {} keys were imported; {}{}\n", outcome.error, outcome.imported,
-          outcome.doubt ? "the last keys sent may or may not be there; " : "", advice));
-      return outcome.doubt ? kExitUnknown : kExitFailed;
+          outcome.outcome_unknown ? "the last keys sent may or may not be there; " : "", advice));
+      return outcome.outcome_unknown ? kExitUnknown : kExitFailed;
     }
     if (outcome.existing != 0) {
       console.err(fmt::format(

@@ -28,11 +28,11 @@ class SnapshotCommand : public CliCommand {
     plan_.nodes = nodes;
     plan_.deadline = begun_ + std::chrono::seconds(deadline_s_);
     plan_.find_timeout = std::chrono::milliseconds(common.timeout_ms);
-    return carry_out(console, common.json);
+    return execute(console, common.json);
   }
 
  protected:
-  virtual int carry_out(const Console& console, bool json) const = 0;
+  virtual int execute(const Console& console, bool json) const = 0;
 
   double seconds() const { return std::chrono::duration<double>(Clock::now() - begun_).count(); }
   int fail(const Console& console, bool json, std::string_view command,
@@ -54,26 +54,26 @@ class SnapshotCommand : public CliCommand {
 
 Json json_of(const TakenSnapshot& snapshot, double seconds) {
   return {{"ok", true},
-          {"node", snapshot.facts.node},
+          {"node", snapshot.info.node},
           {"address", snapshot.node.to_string()},
-          {"index", snapshot.facts.index},
-          {"term", snapshot.facts.term},
-          {"time_ms", snapshot.facts.time_ms},
-          {"bytes", snapshot.facts.bytes},
+          {"index", snapshot.info.index},
+          {"term", snapshot.info.term},
+          {"time_ms", snapshot.info.time_ms},
+          {"bytes", snapshot.info.bytes},
           {"seconds", seconds}};
 }
 
 class TakeCommand : public SnapshotCommand {
  protected:
-  int carry_out(const Console& console, bool json) const override {
+  int execute(const Console& console, bool json) const override {
     const auto taken = take(console);
     if (!taken) return fail(console, json, "snapshot", taken.error());
     if (json) {
       console.out(dump(json_of(*taken, seconds())));
     } else {
       console.out(fmt::format("n{} {}: snapshot_index={} bytes={} elapsed={:.2f}s\n",
-                              taken->facts.node, taken->node.to_string(), taken->facts.index,
-                              taken->facts.bytes, seconds()));
+                              taken->info.node, taken->node.to_string(), taken->info.index,
+                              taken->info.bytes, seconds()));
     }
     return kExitOk;
   }
@@ -96,7 +96,7 @@ class ExportCommand : public SnapshotCommand {
   }
 
  protected:
-  int carry_out(const Console& console, bool json) const override {
+  int execute(const Console& console, bool json) const override {
     if (format_ != "redis" && format_ != "valkey") {
       console.err(
           fmt::format("raftkv-cli: export: --format is redis or valkey, not '{}'\n", format_));
@@ -111,8 +111,8 @@ class ExportCommand : public SnapshotCommand {
       console.out(dump(object));
     } else {
       console.out(fmt::format("{}: keys={} bytes={} snapshot_index={} node=n{} elapsed={:.2f}s\n",
-                              file_, outcome->keys, outcome->bytes, snapshot.facts.index,
-                              snapshot.facts.node, seconds()));
+                              file_, outcome->keys, outcome->bytes, snapshot.info.index,
+                              snapshot.info.node, seconds()));
     }
     if (!json) name_needed_server(*outcome, console);
     if (outcome->unportable_streams.count != 0) {

@@ -24,7 +24,7 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr uint64_t kPartBytes = uint64_t{1} << 20;  // per request
-constexpr size_t kPartsAhead = 4;                   // requests on their way at the same time
+constexpr size_t kPartsInFlight = 4;                   // requests in flight
 constexpr int kStartsMax = 3;
 constexpr std::chrono::milliseconds kConnectTimeout{3000};
 // The pause before the client connects again after a lost connection.
@@ -38,26 +38,26 @@ Failure disk_failure(const char* what, const std::string& path) {
 }
 
 // The new file, under a temporary name until commit().
-class FileAside {
+class AtomicFile {
  public:
-  explicit FileAside(std::string path)
-      : path_(std::move(path)), aside_(fmt::format("{}.{}.tmp", path_, ::getpid())) {}
-  ~FileAside() {
+  explicit AtomicFile(std::string path)
+      : path_(std::move(path)), temp_path_(fmt::format("{}.{}.tmp", path_, ::getpid())) {}
+  ~AtomicFile() {
     if (fd_ < 0) return;
     ::close(fd_);
-    if (!named_) ::unlink(aside_.c_str());
+    if (!named_) ::unlink(temp_path_.c_str());
   }
-  FileAside(const FileAside&) = delete;
-  FileAside& operator=(const FileAside&) = delete;
+  AtomicFile(const AtomicFile&) = delete;
+  AtomicFile& operator=(const AtomicFile&) = delete;
 
   std::expected<void, std::string> open() {
-    fd_ = ::open(aside_.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    if (fd_ < 0) return disk_failure("create", aside_);
+    fd_ = ::open(temp_path_.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    if (fd_ < 0) return disk_failure("create", temp_path_);
     return {};
   }
   // Replaces the file by an empty one.
-  std::expected<void, std::string> begin_again() {
-    if (::unlink(aside_.c_str()) != 0) return disk_failure("remove", aside_);
+  std::expected<void, std::string> reset() {
+    if (::unlink(temp_path_.c_str()) != 0) return disk_failure("remove", temp_path_);
     ::close(fd_);
     return open();
   }
@@ -65,16 +65,16 @@ class FileAside {
     while (!bytes.empty()) {
       const ssize_t count = ::write(fd_, bytes.data(), bytes.size());
       if (count < 0 && errno == EINTR) continue;
-      if (count < 0) return disk_failure("write", aside_);
+      if (count < 0) return disk_failure("write", temp_path_);
       bytes.remove_prefix(static_cast<size_t>(count));
     }
     return {};
   }
   // Syncs the file and gives it its final name.
   std::expected<void, std::string> commit(bool replace) {
-    if (::fsync(fd_) != 0) return disk_failure("sync", aside_);
+    if (::fsync(fd_) != 0) return disk_failure("sync", temp_path_);
     const bool renamed =
-        replace ? ::rename(aside_.c_str(), path_.c_str()) == 0 : storage::rename_new(aside_, path_);
+        replace ? ::rename(temp_path_.c_str(), path_.c_str()) == 0 : storage::rename_new(temp_path_, path_);
     if (!renamed) return disk_failure("name", path_);
     named_ = true;
     const std::string folder = fs::path(path_).parent_path();
@@ -85,23 +85,23 @@ class FileAside {
     if (synced != 0) return disk_failure("sync", folder);
     return {};
   }
-  const std::string& aside() const { return aside_; }
+  const std::string& temp_path() const { return temp_path_; }
 
  private:
   const std::string path_;
-  const std::string aside_;
+  const std::string temp_path_;
   int fd_ = -1;
   bool named_ = false;
 };
 
-void note_stream(const storage::RdbReader& reader, ExportOutcome& outcome) {
+void record_stream(const storage::RdbReader& reader, ExportOutcome& outcome) {
   const data::ValueRef& stream = reader.container();
   if (storage::cluster_version_for(stream) > 1) outcome.newer_streams.add(reader.key());
   if (storage::has_released_entries(stream)) outcome.released_streams.add(reader.key());
   if (storage::has_unportable_text(stream)) outcome.unportable_streams.add(reader.key());
 }
 
-// Reads the whole file, which checks it, and notes its facts in `outcome`.
+// Reads the whole file, which checks it, and records its statistics in `outcome`.
 std::expected<void, std::string> verify(const std::string& path, ExportOutcome& outcome) {
   const auto damaged = [](const std::string& why) {
     return Failure("what came is damaged: " + why);
@@ -115,7 +115,7 @@ std::expected<void, std::string> verify(const std::string& path, ExportOutcome& 
     if (*item == storage::RdbReader::Item::kEnd) break;
     if (*item != storage::RdbReader::Item::kKey) continue;
     ++outcome.keys;
-    if (reader.type() == data::Type::kStream) note_stream(reader, outcome);
+    if (reader.type() == data::Type::kStream) record_stream(reader, outcome);
   }
   outcome.bytes = reader.offset();
   outcome.needs_newer_server = reader.version() > storage::rdb::kVersionWritten;
@@ -123,20 +123,20 @@ std::expected<void, std::string> verify(const std::string& path, ExportOutcome& 
 }
 
 // The old content stays readable through its descriptor, and is freed with that.
-std::expected<void, std::string> convert_for_valkey(FileAside& file, ExportOutcome& outcome) {
+std::expected<void, std::string> convert_for_valkey(AtomicFile& file, ExportOutcome& outcome) {
   if (outcome.released_streams.count != 0) {
     return Failure(fmt::format(
         "Valkey can't load pending entries that XNACK has released, which are in {}. XPENDING "
         "shows them without a consumer: XCLAIM or XACK them, and export again",
         outcome.released_streams.text()));
   }
-  auto snapshot = storage::RdbFile::open(file.aside());
+  auto snapshot = storage::RdbFile::open(file.temp_path());
   if (!snapshot) return Failure(snapshot.error().text);
-  if (auto emptied = file.begin_again(); !emptied) return emptied;
+  if (auto emptied = file.reset(); !emptied) return emptied;
   const auto append = [&file](std::string_view piece) { return file.append(piece); };
   if (auto written = storage::rewrite_for_valkey(*snapshot, append); !written) return written;
   ExportOutcome converted;
-  auto verified = verify(file.aside(), converted);
+  auto verified = verify(file.temp_path(), converted);
   outcome.bytes = converted.bytes;
   return verified;
 }
@@ -151,19 +151,19 @@ class Download {
   };
 
   Download(const ExportPlan& plan, const ExportProgress& progress, const TakenSnapshot& snapshot,
-           FileAside& file)
+           AtomicFile& file)
       : plan_(plan), progress_(progress), snapshot_(snapshot), file_(file) {}
 
   End run() {
-    auto patience_ends = Clock::now() + plan_.patience;
+    auto give_up_at = Clock::now() + plan_.stall_timeout;
     while (got_ < size()) {
       const uint64_t before = got_;
-      const Step step = go_on();
+      const Step step = resume();
       if (step == Step::kDone) break;
       if (step == Step::kGone) return End::kGone;
       if (step == Step::kFinal) return End::kFailed;
-      if (got_ > before) patience_ends = Clock::now() + plan_.patience;
-      if (Clock::now() >= std::min(patience_ends, plan_.snapshot.deadline)) return End::kFailed;
+      if (got_ > before) give_up_at = Clock::now() + plan_.stall_timeout;
+      if (Clock::now() >= std::min(give_up_at, plan_.snapshot.deadline)) return End::kFailed;
       std::this_thread::sleep_for(kReconnectPause);
     }
     return End::kWhole;
@@ -178,24 +178,24 @@ class Download {
     kFinal,   // a new connection would not help
   };
 
-  uint64_t size() const { return snapshot_.facts.bytes; }
+  uint64_t size() const { return snapshot_.info.bytes; }
 
   // Downloads over one connection, to the end or until the connection breaks.
-  Step go_on() {
+  Step resume() {
     auto connection = Connection::connect(snapshot_.node, Clock::now() + kConnectTimeout);
     if (!connection) return broken(connection.error());
     uint64_t asked = got_;
     size_t ahead = 0;
     while (got_ < size()) {
-      for (; ahead < kPartsAhead && asked < size(); ++ahead) {
+      for (; ahead < kPartsInFlight && asked < size(); ++ahead) {
         connection->append(
-            std::vector<std::string>{"RAFT.SNAPSHOT", "READ", std::to_string(snapshot_.facts.index),
-                                     std::to_string(snapshot_.facts.term), std::to_string(asked),
+            std::vector<std::string>{"RAFT.SNAPSHOT", "READ", std::to_string(snapshot_.info.index),
+                                     std::to_string(snapshot_.info.term), std::to_string(asked),
                                      std::to_string(kPartBytes)});
         asked += std::min(kPartBytes, size() - asked);
       }
       const auto part =
-          connection->receive(std::min(plan_.snapshot.deadline, Clock::now() + plan_.patience));
+          connection->receive(std::min(plan_.snapshot.deadline, Clock::now() + plan_.stall_timeout));
       if (!part) return broken(part.error());
       --ahead;
       if (const Step step = take(*part); step != Step::kDone) return step;
@@ -232,7 +232,7 @@ class Download {
   const ExportPlan& plan_;
   const ExportProgress& progress_;
   const TakenSnapshot& snapshot_;
-  FileAside& file_;
+  AtomicFile& file_;
   uint64_t got_ = 0;
   std::string error_;
 };
@@ -254,7 +254,7 @@ std::expected<ExportOutcome, std::string> run_export(const ExportPlan& plan,
   if (!plan.replace && fs::exists(plan.file, ignored)) {
     return Failure(plan.file + " is there already; --replace overwrites it");
   }
-  FileAside file(plan.file);
+  AtomicFile file(plan.file);
   // If the file can't be created, no node has to take a snapshot.
   if (auto opened = file.open(); !opened) return Failure(opened.error());
   ExportOutcome outcome;
@@ -270,9 +270,9 @@ std::expected<ExportOutcome, std::string> run_export(const ExportPlan& plan,
       return Failure(fmt::format("{} takes snapshots faster than they can be downloaded",
                                  outcome.snapshot.node.to_string()));
     }
-    if (auto emptied = file.begin_again(); !emptied) return Failure(emptied.error());
+    if (auto emptied = file.reset(); !emptied) return Failure(emptied.error());
   }
-  if (auto verified = verify(file.aside(), outcome); !verified) return Failure(verified.error());
+  if (auto verified = verify(file.temp_path(), outcome); !verified) return Failure(verified.error());
   if (plan.for_valkey && (outcome.needs_newer_server || outcome.newer_streams.count != 0)) {
     if (auto converted = convert_for_valkey(file, outcome); !converted)
       return Failure(converted.error());

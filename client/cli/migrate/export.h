@@ -18,8 +18,8 @@ struct ExportPlan {
   bool replace = false;  // overwrite the file if it exists
   // Matters only if the data need a newer format than that of Redis 7.0.
   bool for_valkey = false;
-  // The download fails if no byte arrives for this long. After a shorter break it goes on.
-  std::chrono::milliseconds patience{10'000};
+  // The download fails if no byte arrives for this long. After a shorter outage it resumes.
+  std::chrono::milliseconds stall_timeout{10'000};
 };
 
 struct NamedStreams {
@@ -47,8 +47,7 @@ struct ExportProgress {
 };
 
 // The file has a temporary name until it is read back, checked and synced. So a file with the final
-// name is always complete. The error is a sentence for people; after it, the temporary file is
-// removed.
+// name is always complete. After an error the temporary file is removed.
 std::expected<ExportOutcome, std::string> run_export(const ExportPlan& plan,
                                                      const ExportProgress& progress);
 

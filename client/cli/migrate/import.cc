@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "client/cli/migrate/import_writer.h"
-#include "client/cli/migrate/left_out.h"
+#include "client/cli/migrate/skipped_data.h"
 #include "storage/snapshot/rdb_file.h"
 #include "storage/snapshot/rdb_reader.h"
 
@@ -22,7 +22,7 @@ template <typename Visit>
 std::expected<void, std::string> read_keys(const std::string& file, Visit visit) {
   auto source = storage::RdbFile::open(file);
   if (!source) return std::unexpected(fmt::format("cannot read {}: {}", file, source.error().text));
-  RdbReader reader(*source, {.pass_over = true});
+  RdbReader reader(*source, {.report_unsupported = true});
   while (true) {
     const auto item = reader.next();
     if (!item) return std::unexpected(fmt::format("{}: {}", file, item.error().text));
@@ -34,16 +34,16 @@ std::expected<void, std::string> read_keys(const std::string& file, Visit visit)
 
 std::expected<ImportCheck, std::string> check_import(const std::string& file) {
   ImportCheck check;
-  LeftOut left_out;
+  SkippedData skipped;
   const auto read = read_keys(file, [&](const RdbReader& reader, Item item) {
     if (item == Item::kKey) ++check.keys;
-    if (item == Item::kModuleData) left_out.add_module(reader.name());
+    if (item == Item::kModuleData) skipped.add_module(reader.name());
     if (item == Item::kUnsupportedKey)
-      left_out.add_key(reader.value(), reader.key(), reader.database());
+      skipped.add_key(reader.value(), reader.key(), reader.database());
     return true;
   });
   if (!read) return std::unexpected(read.error());
-  check.unsupported = left_out.text();
+  check.unsupported = skipped.text();
   return check;
 }
 
@@ -51,7 +51,7 @@ std::expected<ImportCheck, std::string> check_import(const std::string& file) {
 ImportOutcome import_file(const std::string& file, const ImportPlan& plan,
                           const ImportProgress& progress) {
   ImportWriter writer(plan, progress);
-  // A file has its libraries first. They are loaded last, so that a refused one costs no keys.
+  // A file has its libraries first. They are loaded last, so that a rejected one loses no keys.
   std::vector<std::string> libraries;
   bool whole = false;
   const auto read = read_keys(file, [&](const RdbReader& reader, Item item) {

@@ -18,14 +18,14 @@ struct ImportPlan {
   int64_t pipeline = 128;
   bool replace = false;
   bool skip_unsupported = false;  // leave out data that RaftKV can't hold
-  // The import ends if nothing succeeds for this long. It must survive a change of the leader.
-  std::chrono::milliseconds patience{30'000};
+  // The import fails if nothing succeeds for this long. It must be longer than a failover.
+  std::chrono::milliseconds stall_timeout{30'000};
 };
 
 struct ImportOutcome {
   uint64_t keys = 0;                       // that were read
-  uint64_t imported = 0;                   // written, or found there equal (value and deadline)
-  uint64_t expired = 0;                    // not sent, because their deadline had passed
+  uint64_t imported = 0;                   // written, or already there (same value and TTL)
+  uint64_t expired = 0;                    // not sent, because they had expired
   uint64_t existing = 0;                   // not changed, because they have another value there
   uint64_t libraries = 0;                  // function libraries that are there now
   uint64_t bytes = 0;                      // of keys and values sent
@@ -36,12 +36,12 @@ struct ImportOutcome {
   std::vector<std::string> libraries_refused;
   std::chrono::duration<double> elapsed{0};
   std::string error;   // why the import ended early; empty if it did not
-  bool doubt = false;  // with an error: the last keys sent may or may not be there
+  bool outcome_unknown = false;  // with an error: the last keys sent may or may not be there
 };
 
 struct ImportCheck {
   uint64_t keys = 0;
-  std::string unsupported;  // data that RaftKV can't hold, as LeftOut::text(); empty: none
+  std::string unsupported;  // data that RaftKV can't hold, as SkippedData::text(); empty: none
 };
 
 // Reads the whole file and sends nothing. The error names what is wrong with the file.

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "client/cli/migrate/left_out.h"
+#include "client/cli/migrate/skipped_data.h"
 #include "storage/snapshot/rdb_reader.h"
 
 namespace raftkv::client {
@@ -18,8 +18,8 @@ Command set_command(const ImportedKey& key, bool replace) {
     command.args.insert(command.args.end(), {"PXAT", std::to_string(*key.expiry_ms)});
   }
   if (!replace) command.args.emplace_back("NX");
-  // Sending this twice is safe also with NX: look_at() finds the value that the first attempt has
-  // written.
+  // Sending this twice is safe also with NX: compare_existing() finds the value that the first
+  // attempt has written.
   command.retry = Retry::kSafe;
   return command;
 }
@@ -98,11 +98,11 @@ bool ImportWriter::take(const ImportedKey& key) {
 }
 
 bool ImportWriter::take_library(const std::string& code) {
-  if (!send_all()) return false;  // a library that is refused must not cost keys
+  if (!send_all()) return false;  // a rejected library must not prevent the import of keys
   ClusterClient& client = database(0)->client;
   std::vector<std::string> load = {"FUNCTION", "LOAD", code};
   if (plan_.replace) load.insert(load.begin() + 2, "REPLACE");
-  const auto patience_ends = Clock::now() + plan_.patience;
+  const auto give_up_at = Clock::now() + plan_.stall_timeout;
   for (;;) {
     // Sending this twice is safe: the second attempt finds the library of the first one.
     const Result result = client.command(load, Retry::kSafe);
@@ -111,15 +111,15 @@ bool ImportWriter::take_library(const std::string& code) {
       return true;
     }
     const ClientError& error = result.error();
-    if (error.kind == ClientError::Kind::kServer) return look_at_library(client, code, error.text);
-    if (Clock::now() < patience_ends) continue;
+    if (error.kind == ClientError::Kind::kServer) return compare_existing_library(client, code, error.text);
+    if (Clock::now() < give_up_at) continue;
     return fail(error.text, error.kind == ClientError::Kind::kOutcomeUnknown);
   }
 }
 
 // Handles the refusal of a library. If a library with its name exists, the error says so ("ERR
 // Library 'x' already exists"), and it may have the same code.
-bool ImportWriter::look_at_library(ClusterClient& client, const std::string& code,
+bool ImportWriter::compare_existing_library(ClusterClient& client, const std::string& code,
                                    const std::string& refusal) {
   const size_t begin = refusal.find('\'') + 1;
   const size_t end = refusal.find('\'', begin);
@@ -150,7 +150,7 @@ bool ImportWriter::leave_out_library(const std::string& code, const std::string&
   return true;
 }
 
-void ImportWriter::note_existing(const Database& in, std::string_view key) {
+void ImportWriter::record_existing(const Database& in, std::string_view key) {
   constexpr size_t kNamedMax = 5;
   ++outcome_.existing;
   if (outcome_.some_existing.size() < kNamedMax) {
@@ -158,17 +158,17 @@ void ImportWriter::note_existing(const Database& in, std::string_view key) {
   }
 }
 
-// Sends the batch, and repeats the commands that have no reply until patience ends. False if the
-// import must end.
+// Sends the batch, and retries the commands without a reply until the timeout. False if the import
+// must stop.
 bool ImportWriter::send(Database& to) {
-  auto patience_ends = Clock::now() + plan_.patience;
+  auto give_up_at = Clock::now() + plan_.stall_timeout;
   std::vector<Command>& batch = to.batch;
   while (!batch.empty()) {
     const std::vector<Result> results = to.client.pipeline(batch);
     std::vector<Command> open;
     std::vector<Command> refused;  // because the key exists
-    std::string trouble;
-    bool doubt = false;
+    std::string last_error;
+    bool outcome_unknown = false;
     for (size_t i = 0; i < results.size(); ++i) {
       if (results[i]) {
         if (results[i]->is_nil()) {
@@ -178,24 +178,24 @@ bool ImportWriter::send(Database& to) {
         }
         continue;
       }
-      trouble = results[i].error().text;
-      if (trouble.starts_with("BUSYKEY")) {
+      last_error = results[i].error().text;
+      if (last_error.starts_with("BUSYKEY")) {
         refused.push_back(std::move(batch[i]));
         continue;
       }
-      if (trouble.contains("--max_entry_bytes")) {
+      if (last_error.contains("--max_entry_bytes")) {
         if (too_large_++ == 0)
-          first_too_large_ = storage::printable_key(batch[i].args[1]) + ": " + trouble;
+          first_too_large_ = storage::printable_key(batch[i].args[1]) + ": " + last_error;
         continue;
       }
-      if (results[i].error().kind == ClientError::Kind::kServer) return fail(trouble, doubt);
-      doubt = doubt || results[i].error().kind == ClientError::Kind::kOutcomeUnknown;
+      if (results[i].error().kind == ClientError::Kind::kServer) return fail(last_error, outcome_unknown);
+      outcome_unknown = outcome_unknown || results[i].error().kind == ClientError::Kind::kOutcomeUnknown;
       open.push_back(std::move(batch[i]));
     }
-    if (!look_at(to, refused)) return false;
-    if (open.size() < batch.size()) patience_ends = Clock::now() + plan_.patience;
+    if (!compare_existing(to, refused)) return false;
+    if (open.size() < batch.size()) give_up_at = Clock::now() + plan_.stall_timeout;
     batch = std::move(open);
-    if (!batch.empty() && Clock::now() >= patience_ends) return fail(trouble, doubt);
+    if (!batch.empty() && Clock::now() >= give_up_at) return fail(last_error, outcome_unknown);
   }
   to.batch_bytes = 0;
   if (progress_) progress_(outcome_.imported + outcome_.expired + outcome_.existing);
@@ -209,7 +209,7 @@ void ImportWriter::count(const Command& done) {
 
 // Compares keys that exist already with the imported ones. They count as imported if they are
 // equal: an earlier import has written them, or an attempt whose reply was lost.
-bool ImportWriter::look_at(Database& in, const std::vector<Command>& refused) {
+bool ImportWriter::compare_existing(Database& in, const std::vector<Command>& refused) {
   std::vector<Command> questions;
   for (const Command& command : refused) {
     const char* const ask = is_restore(command) ? "DUMP" : "GET";
@@ -229,15 +229,15 @@ bool ImportWriter::look_at(Database& in, const std::vector<Command>& refused) {
         expiry->integer == expiry_in(refused[i])) {
       count(refused[i]);
     } else {
-      note_existing(in, refused[i].args[1]);
+      record_existing(in, refused[i].args[1]);
     }
   }
   return true;
 }
 
-bool ImportWriter::fail(std::string error, bool doubt) {
+bool ImportWriter::fail(std::string error, bool outcome_unknown) {
   outcome_.error = std::move(error);
-  outcome_.doubt = doubt;
+  outcome_.outcome_unknown = outcome_unknown;
   return false;
 }
 

@@ -14,7 +14,7 @@
 
 namespace raftkv::client {
 
-// Each function that returns a bool returns false if the import must end. finish() tells why.
+// Each function that returns a bool returns false if the import must stop. finish() says why.
 class ImportWriter {
  public:
   // A batch is sent when it has this many bytes, or as many keys as the plan says.
@@ -26,8 +26,8 @@ class ImportWriter {
   // Adds the key to a batch, which is sent when it is full.
   bool take(const ImportedKey& key);
   bool take_library(const std::string& code);
-  // `doubt`: the last keys that were sent may or may not be there.
-  bool fail(std::string error, bool doubt);
+  // Fails the import. `outcome_unknown`: the outcome of the last batch is unknown.
+  bool fail(std::string error, bool outcome_unknown);
   // Sends the last batches, unless the import has failed.
   ImportOutcome finish();
 
@@ -44,13 +44,13 @@ class ImportWriter {
   };
 
   Database* database(uint32_t number);
-  bool look_at_library(ClusterClient& client, const std::string& code, const std::string& refusal);
+  bool compare_existing_library(ClusterClient& client, const std::string& code, const std::string& refusal);
   bool leave_out_library(const std::string& code, const std::string& refusal);
-  void note_existing(const Database& in, std::string_view key);
+  void record_existing(const Database& in, std::string_view key);
   bool send_all();
   bool send(Database& to);
   void count(const Command& done);
-  bool look_at(Database& in, const std::vector<Command>& refused);
+  bool compare_existing(Database& in, const std::vector<Command>& refused);
 
   const ImportPlan& plan_;
   const ImportProgress& progress_;

@@ -11,9 +11,9 @@
 #include <thread>
 #include <utility>
 
-#include "client/answer.h"
+#include "client/error_class.h"
 #include "client/cli/info_text.h"
-#include "client/cli/refusal.h"
+#include "client/cli/known_error.h"
 #include "client/cli/status/node_status.h"
 
 namespace raftkv::client {
@@ -23,7 +23,7 @@ using Failure = std::unexpected<std::string>;
 
 // The pause before the nodes are asked again for a leader.
 constexpr std::chrono::milliseconds kLeaderPause{100};
-constexpr std::chrono::milliseconds kLookEvery{200};
+constexpr std::chrono::milliseconds kProgressPollInterval{200};
 
 // Reports the progress of the snapshot, in its own thread, until it is destroyed.
 class Watcher {
@@ -31,18 +31,18 @@ class Watcher {
   Watcher(const Address& node, const SaveProgress& progress) {
     if (!progress) return;
     thread_ = std::jthread([node, &progress](const std::stop_token& stop) {
-      auto connection = Connection::connect(node, Clock::now() + kPatience);
+      auto connection = Connection::connect(node, Clock::now() + kNodeTimeout);
       std::mutex mutex;
       std::condition_variable_any ended;
       while (connection && !stop.stop_requested()) {
         connection->append(std::array<std::string, 2>{"INFO", "persistence"});
-        const auto reply = connection->receive(Clock::now() + kPatience);
+        const auto reply = connection->receive(Clock::now() + kNodeTimeout);
         if (!reply) return;
         const InfoText info(reply->text);
         const uint64_t all = info.number("current_save_keys_total").value_or(0);
         if (all != 0) progress(info.number("current_save_keys_processed").value_or(0), all);
         std::unique_lock lock(mutex);
-        ended.wait_for(lock, stop, kLookEvery, [] { return false; });
+        ended.wait_for(lock, stop, kProgressPollInterval, [] { return false; });
       }
     });
   }
@@ -60,7 +60,7 @@ std::expected<Address, std::string> find_node(const SnapshotPlan& plan, Deadline
     return *std::move(address);
   }
   for (;;) {
-    const ClusterStatus status = query_status(plan.nodes, kPatience);
+    const ClusterStatus status = query_status(plan.nodes, kNodeTimeout);
     for (const NodeStatus& node : status.nodes) {
       if (id && node.up() && node.id == *id) return node.address;
     }
@@ -68,13 +68,13 @@ std::expected<Address, std::string> find_node(const SnapshotPlan& plan, Deadline
     if (leader != nullptr) return leader->address;
     if (std::ranges::none_of(status.nodes, &NodeStatus::up)) {
       for (const NodeStatus& node : status.nodes) {
-        const std::string_view advice = password_advice(node.trouble);
+        const std::string_view advice = password_advice(node.error);
         if (advice.empty()) continue;
-        return Failure(fmt::format("{}: {}; {}", node.address.to_string(), node.trouble, advice));
+        return Failure(fmt::format("{}: {}; {}", node.address.to_string(), node.error, advice));
       }
       return Failure(fmt::format("no node answers ({}: {}); check --nodes, and that the nodes run",
                                  status.nodes.front().address.to_string(),
-                                 status.nodes.front().trouble));
+                                 status.nodes.front().error));
     }
     if (Clock::now() >= until) {
       return Failure(id ? fmt::format("node {} does not answer, or is not a member", *id)
@@ -85,15 +85,15 @@ std::expected<Address, std::string> find_node(const SnapshotPlan& plan, Deadline
 }
 
 // Has `node` take a snapshot, over one connection.
-class Taking {
+class SnapshotRequest {
  public:
-  Taking(const SnapshotPlan& plan, const Address& node, const SaveProgress& progress)
+  SnapshotRequest(const SnapshotPlan& plan, const Address& node, const SaveProgress& progress)
       : plan_(plan), node_(node), progress_(progress) {}
 
   // Nothing if the node was asked as the leader, but does not lead any more.
-  std::expected<std::optional<SnapshotHeader>, std::string> run() {
+  std::expected<std::optional<SnapshotInfo>, std::string> run() {
     auto connected =
-        Connection::connect(node_, std::min(plan_.deadline, Clock::now() + 3 * kPatience));
+        Connection::connect(node_, std::min(plan_.deadline, Clock::now() + 3 * kNodeTimeout));
     if (!connected) return failed("can't be reached", connected.error());
     connection_.emplace(*std::move(connected));
     // A read comes first: when it is answered, the node has applied all writes that were
@@ -102,10 +102,10 @@ class Taking {
     for (const char* command : {"READONLY", "DBSIZE"}) {
       const auto reply = call({command});
       if (!reply) return Failure(reply.error());
-      // The single port refuses READONLY. It is not needed there, because the leader answers.
+      // The standalone port refuses READONLY. It is not needed there, because the leader answers.
       if (reply->text.contains("cluster support disabled")) continue;
       if (reply->is_error() && plan_.node.empty()) {
-        if (judge(reply->text) == Verdict::kFinal) return failed(command, reply->text);
+        if (classify_error(reply->text) == ErrorClass::kFinal) return failed(command, reply->text);
         return std::nullopt;
       }
     }
@@ -133,22 +133,22 @@ class Taking {
     return {};
   }
 
-  std::expected<std::optional<SnapshotHeader>, std::string> newest() {
+  std::expected<std::optional<SnapshotInfo>, std::string> newest() {
     const auto reply = call({"RAFT.SNAPSHOT", "INFO"});
     if (!reply) return Failure(reply.error());
     if (reply->is_error()) return failed("RAFT.SNAPSHOT INFO", reply->text);
-    SnapshotHeader facts;
+    SnapshotInfo info;
     for (size_t i = 0; i + 1 < reply->elements.size(); i += 2) {
       const std::string& name = reply->elements[i].text;
       const auto value = static_cast<uint64_t>(reply->elements[i + 1].integer);
-      if (name == "node") facts.node = value;
-      if (name == "index") facts.index = value;
-      if (name == "term") facts.term = value;
-      if (name == "time_ms") facts.time_ms = value;
-      if (name == "bytes") facts.bytes = value;
+      if (name == "node") info.node = value;
+      if (name == "index") info.index = value;
+      if (name == "term") info.term = value;
+      if (name == "time_ms") info.time_ms = value;
+      if (name == "bytes") info.bytes = value;
     }
-    if (facts.index == 0) return failed("RAFT.SNAPSHOT INFO", "it names no snapshot");
-    return facts;
+    if (info.index == 0) return failed("RAFT.SNAPSHOT INFO", "it names no snapshot");
+    return info;
   }
 
   const SnapshotPlan& plan_;
@@ -165,7 +165,7 @@ std::expected<TakenSnapshot, std::string> take_snapshot(const SnapshotPlan& plan
   for (;;) {
     const auto node = find_node(plan, find_until);
     if (!node) return Failure(node.error());
-    const auto taken = Taking(plan, *node, progress).run();
+    const auto taken = SnapshotRequest(plan, *node, progress).run();
     if (!taken) return Failure(taken.error());
     if (*taken) return TakenSnapshot{*node, **taken};
     if (Clock::now() >= find_until) {

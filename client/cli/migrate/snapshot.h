@@ -13,7 +13,7 @@
 
 namespace raftkv::client {
 
-struct SnapshotHeader {
+struct SnapshotInfo {
   uint64_t node = 0;
   uint64_t index = 0;  // 0: the node has none
   uint64_t term = 0;
@@ -34,17 +34,16 @@ struct SnapshotPlan {
 
 struct TakenSnapshot {
   Address node;
-  SnapshotHeader facts;
+  SnapshotInfo info;
 };
 
 // Has a node take a snapshot and waits until it is durable there. If the node has written nothing
 // since its newest snapshot, that one is returned.
 //
-// The snapshot of the leader has all writes that were acknowledged before the call. So has that of
-// another node, unless the node is cut off or answers stale reads.
+// The leader's snapshot has all writes that were acknowledged before the call. So has that of
+// another node, unless the node is partitioned or serves stale reads.
 //
-// `progress` may be empty. It is called in another thread until this returns. The error is a
-// sentence for people.
+// `progress` may be empty. It is called in another thread until this returns.
 std::expected<TakenSnapshot, std::string> take_snapshot(const SnapshotPlan& plan,
                                                         const SaveProgress& progress);
 

@@ -5,7 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "client/cli/commands.h"
-#include "client/cli/refusal.h"
+#include "client/cli/known_error.h"
 #include "client/cli/status/diagnosis.h"
 
 namespace raftkv::client {
@@ -14,17 +14,17 @@ namespace {
 using Json = nlohmann::json;
 
 constexpr int kExitNotAsked = 2;
-constexpr int64_t kDoctorPatienceMs = 2000;
+constexpr int64_t kDoctorTimeoutMs = 2000;
 
 std::string why_not_asked(const ClusterStatus& status) {
   std::string text;
   std::string advice;
   for (const NodeStatus& node : status.nodes) {
     text += fmt::format("{}{}: {}", text.empty() ? "" : "; ", node.address.to_string(),
-                        node.up() ? "its release does not know RAFT.FINDINGS" : node.trouble);
-    const Refusal* refusal = refusal_in(node.trouble);
-    if (refusal == nullptr || advice.find(refusal->advice) != std::string::npos) continue;
-    advice += fmt::format("\n{}", refusal->advice);
+                        node.up() ? "its release does not know RAFT.FINDINGS" : node.error);
+    const KnownError* known_error = find_known_error(node.error);
+    if (known_error == nullptr || advice.find(known_error->advice) != std::string::npos) continue;
+    advice += fmt::format("\n{}", known_error->advice);
   }
   return text + ")" + advice;
 }
@@ -59,8 +59,8 @@ class DoctorCommand : public CliCommand {
 
   int run(const Console& console, const std::vector<Address>& nodes,
           const CommonFlags& common) override {
-    const auto patience = std::chrono::milliseconds(std::min(kDoctorPatienceMs, common.timeout_ms));
-    const ClusterStatus status = query_status(nodes, patience);
+    const auto timeout = std::chrono::milliseconds(std::min(kDoctorTimeoutMs, common.timeout_ms));
+    const ClusterStatus status = query_status(nodes, timeout);
     const auto diagnosis = diagnose(status);
     if (!diagnosis) {
       console.err(

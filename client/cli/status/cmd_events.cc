@@ -34,7 +34,7 @@ std::string json_of(const Event& event) {
 class EventsCommand : public CliCommand {
  public:
   void declare(Flags& flags) override {
-    flags.toggle("follow", &follow_, "go on with new events as they happen, until Ctrl-C");
+    flags.toggle("follow", &follow_, "keep printing new events as they happen, until Ctrl-C");
   }
 
   int run(const Console& console, const std::vector<Address>& nodes,
@@ -43,9 +43,9 @@ class EventsCommand : public CliCommand {
     ClusterProbe probe(nodes, ClusterProbe::Events::kFollow);
     while (true) {
       const Deadline next = Clock::now() + kAskAgain;
-      const ClusterStatus status = probe.ask(kPatience);
-      name_silent(console, status);
-      print_news(console, status, common.json);
+      const ClusterStatus status = probe.ask(kNodeTimeout);
+      report_unreachable(console, status);
+      print_events(console, status, common.json);
       if (!follow_) return silent_.empty() ? kExitOk : kExitFailed;
       std::this_thread::sleep_until(next);
     }
@@ -53,7 +53,7 @@ class EventsCommand : public CliCommand {
 
  private:
   // Reports the nodes that do not answer, each once until it answers again.
-  void name_silent(const Console& console, const ClusterStatus& status) {
+  void report_unreachable(const Console& console, const ClusterStatus& status) {
     std::set<std::string> silent;
     for (const NodeStatus& node : status.nodes) {
       if (node.up()) continue;
@@ -61,12 +61,12 @@ class EventsCommand : public CliCommand {
       silent.insert(address);
       if (silent_.contains(address)) continue;
       console.err(
-          fmt::format("{} ({}) does not answer: {}\n", name_of(node), address, node.trouble));
+          fmt::format("{} ({}) does not answer: {}\n", name_of(node), address, node.error));
     }
     silent_ = std::move(silent);
   }
 
-  static void print_news(const Console& console, const ClusterStatus& status, bool json) {
+  static void print_events(const Console& console, const ClusterStatus& status, bool json) {
     std::vector<Event> news;
     for (const NodeStatus& node : status.nodes)
       std::ranges::copy(node.events, std::back_inserter(news));

@@ -5,7 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "client/cli/commands.h"
-#include "client/cli/refusal.h"
+#include "client/cli/known_error.h"
 #include "client/cli/status/diagnosis.h"
 #include "client/cli/status/node_status.h"
 #include "client/cli/status/watch.h"
@@ -18,7 +18,7 @@ using Json = nlohmann::json;
 
 // A node that does not answer within this time counts as down, so that a dead node does not delay
 // the output.
-constexpr int64_t kPatienceMs = 1000;
+constexpr int64_t kStatusTimeoutMs = 1000;
 
 std::string leader_name(uint64_t id) {
   return id == 0 ? "none" : fmt::format("n{}", id);
@@ -39,7 +39,7 @@ std::string_view state_of(const ClusterStatus& status, const NodeStatus& node) {
 
 std::string state_text(const ClusterStatus& status, const NodeStatus& node) {
   const std::string_view state = state_of(status, node);
-  return node.up() ? std::string(state) : fmt::format("{} ({})", state, node.trouble);
+  return node.up() ? std::string(state) : fmt::format("{} ({})", state, node.error);
 }
 
 // What an operator has begun and must still finish.
@@ -59,14 +59,14 @@ std::string summary(const ClusterStatus& status) {
                                  status.up, status.members);
   if (status.healthy()) return text + "\n" + unfinished_work(status);
   for (const NodeStatus& node : status.nodes) {
-    const Refusal* refusal = node.refused ? refusal_in(node.trouble) : nullptr;
-    if (refusal != nullptr) {
-      return fmt::format("{}.\n{}: {}\n", text, node.address.to_string(), refusal->advice);
+    const KnownError* known_error = node.refused ? find_known_error(node.error) : nullptr;
+    if (known_error != nullptr) {
+      return fmt::format("{}.\n{}: {}\n", text, node.address.to_string(), known_error->advice);
     }
   }
   const Diagnosis diagnosis = diagnose(status).value_or(Diagnosis{});
   for (const Finding& finding : diagnosis.findings) {
-    // It does not help then that a majority is up.
+    // A quorum of running nodes does not help in these cases.
     if (finding.rule != "founding" && finding.rule != "lost-data") continue;
     return fmt::format("{}.\n{}\n{}\n", text, finding.what, finding.advice);
   }
@@ -131,7 +131,7 @@ Json json_of(const ClusterStatus& status) {
     Json one = {{"node", name_of(node)},
                 {"address", node.address.to_string()},
                 {"state", state_of(status, node)}};
-    if (!node.up()) one["reason"] = node.trouble;
+    if (!node.up()) one["reason"] = node.error;
     if (const auto lag = status.lag_of(node)) one["lag"] = *lag;
     if (node.up()) {
       one.update({{"id", node.id},
@@ -174,8 +174,8 @@ class StatusCommand : public CliCommand {
       return kExitUsage;
     }
     if (watch_) return watch_cluster(console, nodes, std::chrono::seconds(interval_s_));
-    const auto patience = std::chrono::milliseconds(std::min(kPatienceMs, common.timeout_ms));
-    const ClusterStatus status = query_status(nodes, patience);
+    const auto timeout = std::chrono::milliseconds(std::min(kStatusTimeoutMs, common.timeout_ms));
+    const ClusterStatus status = query_status(nodes, timeout);
     if (common.json) {
       console.out(json_of(status).dump(2, ' ', false, Json::error_handler_t::replace) + "\n");
     } else {

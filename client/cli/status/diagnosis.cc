@@ -8,12 +8,12 @@
 #include <map>
 #include <string_view>
 
-#include "client/cli/refusal.h"
+#include "client/cli/known_error.h"
 
 namespace raftkv::client {
 namespace {
 
-int gravity(const Finding& finding) {
+int severity_rank(const Finding& finding) {
   constexpr std::array<std::string_view, 4> kSeverities = {"error", "warning", "note", "good"};
   return static_cast<int>(std::ranges::find(kSeverities, finding.severity) - kSeverities.begin());
 }
@@ -26,27 +26,27 @@ std::optional<Finding> unreachable(const NodeStatus& node, const MembersView& vi
   if (member == nullptr) {
     return Finding{"note", "address", 0,
                    fmt::format("{} does not answer ({}), and no member is known by that address.",
-                               address, node.trouble),
-                   "If it leads to a node that is down (--single_listen, a forwarded port), start "
+                               address, node.error),
+                   "If it leads to a node that is down (--standalone_listen, a forwarded port), start "
                    "that node. Else take it out of --nodes, and out of the settings of clients."};
   }
-  if (const Refusal* refusal = refusal_in(node.trouble)) {
+  if (const KnownError* known_error = find_known_error(node.error)) {
     return Finding{
-        "warning", std::string(refusal->rule), member->id,
-        fmt::format("n{} does not serve this client, as others do: {}", member->id, node.trouble),
-        std::string(refusal->advice)};
+        "warning", std::string(known_error->rule), member->id,
+        fmt::format("n{} does not serve this client, as others do: {}", member->id, node.error),
+        std::string(known_error->advice)};
   }
-  // If the leader does not hear the node either, there is a finding of the leader about that.
+  // If the leader can't reach the node either, the leader reports that itself.
   if (!member->active.value_or(false)) return std::nullopt;
   // A new leader counts all members as active for a moment, also one that has never answered it.
   if (member->match == 0U) {
     return Finding{"warning", "unreachable", member->id,
-                   fmt::format("n{} does not answer: {}: {}", member->id, address, node.trouble),
+                   fmt::format("n{} does not answer: {}: {}", member->id, address, node.error),
                    fmt::format("Start n{} again, if it is down.", member->id)};
   }
   return Finding{"warning", "unreachable", member->id,
                  fmt::format("n{} answers the leader, and not this machine: {}: {}", member->id,
-                             address, node.trouble),
+                             address, node.error),
                  "Clients here miss it, too. Look at the firewall, and whether --listen is an "
                  "address that they reach."};
 }
@@ -62,24 +62,24 @@ std::optional<Finding> cut_off(const NodeStatus& node, const MembersView& view) 
                              member->id, member->peer)};
 }
 
-// The rules that explain why a node is missing. The later one knows more.
+// The rules that explain why a node is missing, from the least to the most specific.
 constexpr std::array<std::string_view, 7> kCauses = {
     "silent", "cut-off", "hangs", "paused", "disk-hangs", "refused", "replacement"};
 
-// Its place in kCauses; -1 if it is not there.
-ptrdiff_t insight(const Finding& finding) {
+// Returns the index of its rule in kCauses; -1 if it is not there.
+ptrdiff_t cause_rank(const Finding& finding) {
   const auto* const at = std::ranges::find(kCauses, finding.rule);
   return at == kCauses.end() ? -1 : at - kCauses.begin();
 }
 
-// Adds a finding unless it is known. A node that is missing keeps one finding, that with the best
-// cause: whatever else is said of it is a symptom, and would come with a contradicting advice.
+// Adds a finding unless it is a duplicate. A missing node keeps only the finding with the most
+// specific cause: the others are symptoms, and their advice would contradict it.
 void add(std::vector<Finding>& all, Finding finding) {
   const auto known = std::ranges::find_if(all, [&finding](const Finding& one) {
-    return one.node == finding.node && (one.rule == finding.rule || insight(one) >= 0);
+    return one.node == finding.node && (one.rule == finding.rule || cause_rank(one) >= 0);
   });
   if (known == all.end()) return all.push_back(std::move(finding));
-  if (insight(finding) <= insight(*known)) return;
+  if (cause_rank(finding) <= cause_rank(*known)) return;
   // The leader's text also says how many nodes are left.
   if (known->rule == "silent") finding.what += " " + known->what;
   *known = std::move(finding);
@@ -102,7 +102,7 @@ void drop_symptom(std::vector<Finding>& all, std::string_view cause, std::string
   std::erase_if(all, [symptom](const Finding& one) { return one.rule == symptom; });
 }
 
-// Founders that wait for the same nodes share one finding.
+// Merges the findings of bootstrapping nodes that wait for the same peers.
 void merge_founders(std::vector<Finding>& all) {
   const auto awaited = [](const Finding& one) {
     const size_t at = one.rule == "founding" ? one.what.find("waits for ") : std::string::npos;
@@ -124,7 +124,7 @@ void merge_founders(std::vector<Finding>& all) {
 
 }  // namespace
 
-const NodeStatus* best_witness(const ClusterStatus& status) {
+const NodeStatus* best_informed_node(const ClusterStatus& status) {
   const NodeStatus* best = status.leader();
   if (best != nullptr && !best->findings.empty()) return best;
   best = nullptr;
@@ -139,19 +139,19 @@ const NodeStatus* best_witness(const ClusterStatus& status) {
 }
 
 std::optional<Diagnosis> diagnose(const ClusterStatus& status) {
-  const NodeStatus* witness = best_witness(status);
-  if (witness == nullptr) return std::nullopt;
-  std::vector<Finding> all = witness->findings;
+  const NodeStatus* informed = best_informed_node(status);
+  if (informed == nullptr) return std::nullopt;
+  std::vector<Finding> all = informed->findings;
   recognize_partition(status, all);
   if (auto mixed = status.mixed()) all.insert(all.begin(), *std::move(mixed));
   for (const NodeStatus& node : status.nodes) {
-    if (witness->membership) {
-      const MembersView& view = *witness->membership;
+    if (informed->membership) {
+      const MembersView& view = *informed->membership;
       if (auto seen = node.up() ? cut_off(node, view) : unreachable(node, view)) {
         add(all, *std::move(seen));
       }
     }
-    // A node knows more about itself than the others do, above all if they can't hear it.
+    // A node knows more about itself than the others do, above all if they can't reach it.
     for (const Finding& finding : node.findings) {
       if (finding.node != 0 && finding.node == node.id) add(all, finding);
     }
@@ -160,7 +160,7 @@ std::optional<Diagnosis> diagnose(const ClusterStatus& status) {
   drop_symptom(all, "lost-data", "no-id");
   drop_symptom(all, "replacement", "waiting");
   merge_founders(all);
-  std::ranges::stable_sort(all, {}, gravity);
+  std::ranges::stable_sort(all, {}, severity_rank);
   Diagnosis diagnosis;
   const auto first =
       std::ranges::find_if(all, [](const Finding& finding) { return finding.severity != "note"; });

@@ -16,13 +16,13 @@ struct Diagnosis {
   std::string summary;            // "All is well: ...", empty unless well()
   std::vector<Finding> findings;  // the most severe first
 
-  // Notes alone do not make a cluster unwell.
+  // True if there are no findings, or only notes.
   bool well() const { return findings.empty() || findings.front().severity == "note"; }
 };
 
-// The node that knows most about the cluster: the leader, else a follower of the newest leader.
-// Null if no node has sent findings.
-const NodeStatus* best_witness(const ClusterStatus& status);
+// Returns the best-informed node: the leader, else a follower of the newest leader. Null if no node
+// has sent findings.
+const NodeStatus* best_informed_node(const ClusterStatus& status);
 
 // Nothing if no node has sent findings.
 std::optional<Diagnosis> diagnose(const ClusterStatus& status);

@@ -11,7 +11,7 @@ namespace raftkv::client {
 
 struct Finding {
   std::string severity;  // good, note, warning, error
-  std::string rule;      // a fixed name for programs: "silent"
+  std::string rule;      // a stable identifier for programs: "silent"
   uint64_t node = 0;     // the member concerned; 0: the whole cluster
   std::string what;
   std::string advice;  // may be empty

@@ -51,21 +51,21 @@ std::set<std::string> own_numbers() {
   return numbers;
 }
 
-bool meet(const std::set<std::string>& some, const std::set<std::string>& others) {
+bool intersect(const std::set<std::string>& some, const std::set<std::string>& others) {
   return std::ranges::any_of(some, [&](const std::string& one) { return others.contains(one); });
 }
 
 }  // namespace
 
-const MemberFinder::Place& MemberFinder::place_of(const std::string& host) {
-  const auto known = places_.find(host);
-  if (known != places_.end()) return known->second;
-  Place place{.numbers = resolve(host)};
-  place.here = meet(place.numbers, own_numbers()) ||
-               std::ranges::any_of(place.numbers, [](const std::string& number) {
+const MemberFinder::Host& MemberFinder::resolve_host(const std::string& host) {
+  const auto known = hosts_.find(host);
+  if (known != hosts_.end()) return known->second;
+  Host resolved{.numbers = resolve(host)};
+  resolved.here = intersect(resolved.numbers, own_numbers()) ||
+               std::ranges::any_of(resolved.numbers, [](const std::string& number) {
                  return number == "::1" || number.starts_with("127.");
                });
-  return places_.emplace(host, std::move(place)).first->second;
+  return hosts_.emplace(host, std::move(resolved)).first->second;
 }
 
 const MemberView* MemberFinder::find(const MembersView& view, const Address& address) {
@@ -80,12 +80,12 @@ const MemberView* MemberFinder::find(const MembersView& view, const Address& add
     return found;
   };
   if (const auto* same = only([&](const Address& at) { return at == address; })) return same;
-  const Place& place = place_of(address.host);
+  const Host& resolved = resolve_host(address.host);
   const auto* meant =
-      only([&](const Address& at) { return meet(place.numbers, place_of(at.host).numbers); });
+      only([&](const Address& at) { return intersect(resolved.numbers, resolve_host(at.host).numbers); });
   // This machine has several addresses, and the cluster may know it by another one.
-  if (meant != nullptr || !place.here) return meant;
-  return only([&](const Address& at) { return place_of(at.host).here; });
+  if (meant != nullptr || !resolved.here) return meant;
+  return only([&](const Address& at) { return resolve_host(at.host).here; });
 }
 
 }  // namespace raftkv::client

@@ -18,13 +18,13 @@ class MemberFinder {
   const MemberView* find(const MembersView& view, const Address& address);
 
  private:
-  struct Place {
+  struct Host {
     std::set<std::string> numbers;  // the IP addresses of the host
     bool here = false;              // one of them belongs to this machine
   };
-  const Place& place_of(const std::string& host);
+  const Host& resolve_host(const std::string& host);
 
-  std::map<std::string, Place> places_;  // by host
+  std::map<std::string, Host> hosts_;  // by host
 };
 
 }  // namespace raftkv::client

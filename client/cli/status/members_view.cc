@@ -9,7 +9,7 @@
 #include <map>
 #include <thread>
 
-#include "client/cli/refusal.h"
+#include "client/cli/known_error.h"
 
 namespace raftkv::client {
 namespace {
@@ -91,17 +91,17 @@ std::expected<MembersView, std::string> parse_members(const Reply& reply) {
 
 std::expected<MembersView, std::string> query_members(
     const std::vector<Address>& nodes, Deadline deadline,
-    const std::function<void(const std::string&)>& tell) {
-  std::map<std::string, std::string> troubles;
-  const auto text_of_troubles = [&troubles] {
+    const std::function<void(const std::string&)>& notify) {
+  std::map<std::string, std::string> errors;
+  const auto errors_text = [&errors] {
     std::string text;
-    for (const auto& [node, trouble] : troubles) {
-      text += fmt::format("{}{}: {}", text.empty() ? "" : "; ", node, trouble);
+    for (const auto& [node, error] : errors) {
+      text += fmt::format("{}{}: {}", text.empty() ? "" : "; ", node, error);
     }
     return text;
   };
-  const Deadline patient_until = Clock::now() + kSilent;
-  bool told = !tell;
+  const Deadline notify_at = Clock::now() + kSilent;
+  bool notified = !notify;
   for (;;) {
     // A leader that a node names is asked next. No node is asked twice in a round.
     std::deque<Address> todo(nodes.begin(), nodes.end());
@@ -113,15 +113,15 @@ std::expected<MembersView, std::string> query_members(
       todo.pop_front();
       if (std::ranges::find(asked, node) != asked.end()) continue;
       asked.push_back(node);
-      auto view = ask(node, std::min(deadline, Clock::now() + kPatience));
+      auto view = ask(node, std::min(deadline, Clock::now() + kNodeTimeout));
       if (view && view->from_leader()) return view;
       if (!view) {
-        troubles[node.to_string()] = view.error();
+        errors[node.to_string()] = view.error();
         if (!password_advice(view.error()).empty()) password_refusal = view.error();
         continue;
       }
       answered = true;
-      troubles[node.to_string()] =
+      errors[node.to_string()] =
           view->leader == 0 ? "knows no leader" : fmt::format("follows node {}", view->leader);
       const MemberView* leader = view->find(view->leader);
       if (leader == nullptr) continue;
@@ -130,13 +130,13 @@ std::expected<MembersView, std::string> query_members(
     // Waiting does not help if each node that runs refuses the password.
     if (!answered && !password_refusal.empty()) return std::unexpected(password_refusal);
     if (Clock::now() >= deadline) break;
-    if (!told && Clock::now() >= patient_until) {
-      tell(text_of_troubles());
-      told = true;
+    if (!notified && Clock::now() >= notify_at) {
+      notify(errors_text());
+      notified = true;
     }
     std::this_thread::sleep_until(std::min(deadline, Clock::now() + kRoundPause));
   }
-  return std::unexpected(fmt::format("no leader answered in time ({})", text_of_troubles()));
+  return std::unexpected(fmt::format("no leader answered in time ({})", errors_text()));
 }
 
 }  // namespace raftkv::client

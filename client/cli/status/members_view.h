@@ -23,7 +23,7 @@ struct MemberView {
   bool leader = false;
   bool promote = false;  // a learner that becomes a voter once it has caught up
   // Only the leader knows these:
-  std::optional<bool> active;     // whether the leader has heard the member lately
+  std::optional<bool> active;     // whether the leader has heard from the member recently
   std::optional<uint64_t> match;  // up to this index the member's log agrees with the leader's
   std::optional<uint64_t> lag;    // how many of the leader's entries the member lacks
 
@@ -48,11 +48,11 @@ struct MembersView {
 std::expected<MembersView, std::string> parse_members(const Reply& reply);
 
 // Asks `nodes`, and the leaders that they name, until a leader itself answers or the deadline
-// passes. The error says for each node why it did not help. `tell`, unless it is empty, is called
-// with the same text once, after a second without a leader. If all nodes that reply refuse the
-// password, the error is such a reply, and comes at once.
+// passes. The error has a reason for each node. `notify`, unless empty, is called once with that
+// text after a second without a leader. If all nodes that reply refuse the password, that reply is
+// returned at once as the error.
 std::expected<MembersView, std::string> query_members(
     const std::vector<Address>& nodes, Deadline deadline,
-    const std::function<void(const std::string&)>& tell = {});
+    const std::function<void(const std::string&)>& notify = {});
 
 }  // namespace raftkv::client

@@ -95,7 +95,7 @@ void read_info(NodeStatus& node) {
   const InfoText& info = node.info;
   const auto id = info.number("raft_node_id");
   if (!id) {
-    node.trouble = "not a RaftKV node: INFO has no raft_node_id";
+    node.error = "not a RaftKV node: INFO has no raft_node_id";
     return;
   }
   node.id = *id;
@@ -116,7 +116,7 @@ void read_info(NodeStatus& node) {
 void summarize(ClusterStatus& status) {
   status.leader_id = 0;
   status.up = 0;
-  // Learners and removed nodes do not count for the majority.
+  // Learners and removed nodes do not count for the quorum.
   const auto votes = [](const NodeStatus& node) {
     const std::string_view membership = node.info.text("raft_membership");
     return membership.empty() || membership == "voter" || membership == "leaving";
@@ -202,7 +202,7 @@ void ClusterProbe::ask_node(NodeStatus& node, Contact& contact, Deadline deadlin
     contact.connection.reset();
     auto made = Connection::connect(node.address, deadline);
     if (!made) {
-      node.trouble = made.error();
+      node.error = made.error();
       return;
     }
     contact.connection.emplace(*std::move(made));
@@ -213,7 +213,7 @@ void ClusterProbe::ask_node(NodeStatus& node, Contact& contact, Deadline deadlin
     questions.push_back({"RAFT.EVENTS", "SINCE", std::to_string(contact.seen_us)});
   }
   if (const auto asked = ask_all(node, questions, *contact.connection, deadline); !asked) {
-    node.trouble = asked.error();
+    node.error = asked.error();
     contact.connection.reset();
     return;
   }
@@ -278,9 +278,9 @@ NodeStatus query_one(const Address& address, std::chrono::milliseconds timeout) 
   const Deadline deadline = Clock::now() + timeout;
   auto connection = Connection::connect(address, deadline);
   if (!connection) {
-    node.trouble = connection.error();
+    node.error = connection.error();
   } else if (const auto asked = ask_all(node, {{"INFO", "raft"}}, *connection, deadline); !asked) {
-    node.trouble = asked.error();
+    node.error = asked.error();
   }
   return node;
 }

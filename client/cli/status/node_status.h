@@ -1,4 +1,4 @@
-// Asks all nodes at the same time about themselves and the cluster.
+// Queries all nodes in parallel for their own status and their view of the cluster.
 #pragma once
 
 #include <chrono>
@@ -23,8 +23,8 @@ struct NodeStatus {
   explicit NodeStatus(Address at) : address(std::move(at)) {}
 
   Address address;
-  std::string trouble;   // why the node gave no answer; empty: it is up
-  bool refused = false;  // `trouble` is an error reply of the node, so its process runs
+  std::string error;   // why the node gave no answer; empty: it is up
+  bool refused = false;  // `error` is an error reply of the node, so its process runs
   uint64_t id = 0;       // 0: unknown. Other nodes tell the id of a node that is not up
 
   // Of a node that is up:
@@ -41,7 +41,7 @@ struct NodeStatus {
   std::vector<Finding> findings;          // as the node sees the cluster; an old release has none
   std::vector<Event> events;              // new ones; only with ClusterProbe::Events::kFollow
 
-  bool up() const { return trouble.empty(); }
+  bool up() const { return error.empty(); }
 };
 
 struct ClusterStatus {
@@ -49,20 +49,20 @@ struct ClusterStatus {
 
   // The leader of the highest term that the nodes know of; 0: none known.
   uint64_t leader_id = 0;
-  uint64_t members = 0;  // the number of voters as the nodes tell it, else the number of `nodes`
-  uint64_t up = 0;       // voters that answer, without those that the leader does not hear
+  uint64_t members = 0;  // the number of voters that the nodes report, else the size of `nodes`
+  uint64_t up = 0;       // voters that answer, except those that the leader can't reach
 
   bool healthy() const { return leader_id != 0 && up > members / 2 && !mixed(); }
-  // Nothing if all nodes that answer belong to one cluster. Else a finding that names two that do
-  // not. The nodes can't know that, and each says that all is well.
+  // Returns a finding if two nodes that answer belong to different clusters. The nodes can't detect
+  // that themselves: each reports that it is healthy.
   std::optional<Finding> mixed() const;
   const NodeStatus* leader() const;  // null if it is not up, or was not asked
-  // The newest membership that a node has told; null if none has.
+  // Returns the newest membership that any node has reported; null if none has.
   const MembersView* membership() const;
-  // The node answers this client, but the leader has not heard it lately.
+  // True if the node answers this client, but is partitioned from the leader.
   bool is_cut_off(const NodeStatus& node) const;
-  // How many entries of the leader's log the node lacks. The leader tells it; if not, the last
-  // indexes of both are compared. Nothing if it is unknown.
+  // Returns how many entries the node is behind the leader: as the leader reports it, or else by
+  // their last indexes. Nothing if it is unknown.
   std::optional<uint64_t> lag_of(const NodeStatus& node) const;
 };
 
@@ -104,7 +104,7 @@ NodeStatus query_one(const Address& address, std::chrono::milliseconds timeout);
 // Asks the cluster once.
 ClusterStatus query_status(const std::vector<Address>& nodes, std::chrono::milliseconds timeout);
 
-// Sets the fields of `node` from its `info`. Sets `trouble` if that is not from a RaftKV node.
+// Sets the fields of `node` from its `info`. Sets `error` if that is not from a RaftKV node.
 void read_info(NodeStatus& node);
 // "n1", or "?" if its id is unknown.
 std::string name_of(const NodeStatus& node);

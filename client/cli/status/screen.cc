@@ -17,10 +17,10 @@ namespace {
 
 constexpr char kCtrlC = '\x03';
 
-// To the terminal's second screen, without a cursor, and back.
+// Switch to the terminal's alternate screen and hide the cursor, and back.
 constexpr std::string_view kBegin = "\x1b[?1049h\x1b[?25l";
 constexpr std::string_view kEnd = "\x1b[?25h\x1b[?1049l";
-// Between these, a terminal that knows them does not show changes.
+// Synchronized output: a terminal that supports it shows no changes between these.
 constexpr std::string_view kHold = "\x1b[?2026h";
 constexpr std::string_view kShow = "\x1b[?2026l";
 constexpr std::string_view kHome = "\x1b[H";
@@ -88,21 +88,21 @@ void Screen::measure() {
 }
 
 void Screen::draw(const std::vector<ScreenLine>& lines) {
-  std::string picture(kHold);
-  picture += kHome;
+  std::string frame(kHold);
+  frame += kHome;
   const size_t shown = std::min(lines.size(), rows_);
   for (size_t i = 0; i < shown; ++i) {
     const std::string_view colour = colours_ ? colour_of(lines[i].severity) : "";
-    picture += colour;
-    picture += fitting(lines[i].text, columns_);
-    if (!colour.empty()) picture += kPlain;
-    picture += kClearLine;
+    frame += colour;
+    frame += clipped(lines[i].text, columns_);
+    if (!colour.empty()) frame += kPlain;
+    frame += kClearLine;
     // A line feed in the last row would scroll the screen.
-    if (i + 1 < rows_) picture += "\r\n";
+    if (i + 1 < rows_) frame += "\r\n";
   }
-  if (shown < rows_) picture += kClearBelow;
-  picture += kShow;
-  write_out(picture);
+  if (shown < rows_) frame += kClearBelow;
+  frame += kShow;
+  write_out(frame);
 }
 
 Screen::Event Screen::wait(Deadline deadline) {
@@ -129,7 +129,7 @@ Screen::Event Screen::wait(Deadline deadline) {
   }
 }
 
-std::string fitting(std::string_view text, size_t columns) {
+std::string clipped(std::string_view text, size_t columns) {
   std::string line;
   size_t characters = 0;
   for (size_t i = 0; i < text.size(); ++i) {

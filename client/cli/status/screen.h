@@ -34,8 +34,7 @@ class Screen {
 
   size_t columns() const { return columns_; }
   size_t rows() const { return rows_; }
-  // Replaces the whole screen in one step, so that no half picture is seen. Cuts off what does not
-  // fit.
+  // Replaces the whole screen in one step, to avoid flicker. Clips what does not fit.
   void draw(const std::vector<ScreenLine>& lines);
   // kEnd: `q`, Ctrl-C, or a signal that ends the process.
   Event wait(Deadline deadline);
@@ -53,7 +52,7 @@ class Screen {
 };
 
 // The first `columns` characters of a line of UTF-8. Control characters are replaced by '?'.
-std::string fitting(std::string_view text, size_t columns);
+std::string clipped(std::string_view text, size_t columns);
 // Breaks `text` between words into lines of at most `columns` characters.
 std::vector<std::string> wrapped(std::string_view text, size_t columns);
 

@@ -17,11 +17,10 @@
 namespace raftkv::client {
 namespace {
 
-// A node that does not answer within this time counts as down.
-// How often the screen looks for new answers.
-constexpr std::chrono::milliseconds kLook{100};
+// How often the screen polls for new answers.
+constexpr std::chrono::milliseconds kScreenPollInterval{100};
 constexpr size_t kAnyWidth = SIZE_MAX;
-// No column is left out for more than this of a long error.
+// At most this width of a long error is kept at the cost of other columns.
 constexpr size_t kStateWidthMax = 30;
 
 std::string or_dash(std::string_view text) {
@@ -38,12 +37,12 @@ std::vector<std::string> row_of(const ClusterStatus& status, const NodeStatus& n
   std::vector<std::string> row = {name_of(node), node.address.to_string()};
   const std::string behind = lag ? std::to_string(*lag) : "-";
   if (!node.up()) {
-    row.insert(row.end(), {"-", "-", "-", behind, "-", "-", "-", node.trouble});
+    row.insert(row.end(), {"-", "-", "-", behind, "-", "-", "-", node.error});
     return row;
   }
-  const std::string_view belonging = node.info.text("raft_membership");
-  const bool votes = belonging.empty() || belonging == "voter";
-  row.insert(row.end(), {votes ? node.role : std::string(belonging), std::to_string(node.term),
+  const std::string_view membership = node.info.text("raft_membership");
+  const bool votes = membership.empty() || membership == "voter";
+  row.insert(row.end(), {votes ? node.role : std::string(membership), std::to_string(node.term),
                          std::to_string(node.applied_index), behind,
                          or_dash(node.info.text("instantaneous_ops_per_sec")),
                          or_dash(node.info.text("used_memory_human")),
@@ -71,68 +70,68 @@ std::string nodes_table(const ClusterStatus& status, size_t columns) {
   state_width = std::min(state_width, kStateWidthMax);
   for (const char* dispensable : {"last sync", "memory", "term", "ops/s", "applied", "address"}) {
     if (format_table(rows).find("state") + state_width <= columns) break;
-    const auto place = std::ranges::find(rows.front(), dispensable) - rows.front().begin();
-    for (auto& row : rows) row.erase(row.begin() + place);
+    const auto column = std::ranges::find(rows.front(), dispensable) - rows.front().begin();
+    for (auto& row : rows) row.erase(row.begin() + column);
   }
   return format_table(rows);
 }
 
 // Asks the nodes in a separate thread, so that the screen reacts to keys and a new size at once.
-class Asker {
+class ProbeThread {
  public:
-  Asker(const std::vector<Address>& nodes, std::chrono::milliseconds interval)
+  ProbeThread(const std::vector<Address>& nodes, std::chrono::milliseconds interval)
       : thread_([this, nodes, interval](const std::stop_token& ending) {
           ClusterProbe probe(nodes, ClusterProbe::Events::kFollow);
           while (!ending.stop_requested()) {
             const Deadline next = Clock::now() + interval;
-            ClusterStatus status = probe.ask(kPatience);
+            ClusterStatus status = probe.ask(kNodeTimeout);
             std::unique_lock lock(mutex_);
-            news_.push_back(std::move(status));
+            updates_.push_back(std::move(status));
             wakeup_.wait_until(lock, ending, next, [] { return false; });
           }
         }) {}
 
   std::vector<ClusterStatus> take() {
     const std::lock_guard lock(mutex_);
-    return std::exchange(news_, {});
+    return std::exchange(updates_, {});
   }
 
  private:
   std::mutex mutex_;
   std::condition_variable_any wakeup_;
-  std::vector<ClusterStatus> news_;
+  std::vector<ClusterStatus> updates_;
   std::jthread thread_;  // the last member, so that it ends before the others are destroyed
 };
 
 int watch_on_screen(const std::vector<Address>& nodes, std::chrono::milliseconds interval) {
   std::optional<Screen> screen(std::in_place);
-  Asker asker(nodes, interval);
+  ProbeThread probe_thread(nodes, interval);
   WatchView view;
   bool known = false;
   for (;;) {
-    const Screen::Event event = screen->wait(Clock::now() + kLook);
+    const Screen::Event event = screen->wait(Clock::now() + kScreenPollInterval);
     if (event == Screen::Event::kEnd) break;
-    std::vector<ClusterStatus> news = asker.take();
-    for (ClusterStatus& status : news) view.update(std::move(status));
-    known = known || !news.empty();
-    if (!news.empty() || (known && event == Screen::Event::kResized)) {
-      screen->draw(view.picture(screen->columns(), screen->rows()));
+    std::vector<ClusterStatus> updates = probe_thread.take();
+    for (ClusterStatus& status : updates) view.update(std::move(status));
+    known = known || !updates.empty();
+    if (!updates.empty() || (known && event == Screen::Event::kResized)) {
+      screen->draw(view.render(screen->columns(), screen->rows()));
     }
   }
-  screen.reset();  // now, because ~Asker() may wait a second for an answer
+  screen.reset();  // now, because ~ProbeThread() may wait a second for an answer
   return kExitOk;
 }
 
 }  // namespace
 
 void WatchView::update(ClusterStatus status) {
-  news_.clear();
+  updates_.clear();
   for (NodeStatus& node : status.nodes) {
-    std::ranges::move(node.events, std::back_inserter(news_));
+    std::ranges::move(node.events, std::back_inserter(updates_));
     node.events.clear();
   }
-  std::ranges::stable_sort(news_, {}, &Event::time_us);
-  events_.insert(events_.end(), news_.begin(), news_.end());
+  std::ranges::stable_sort(updates_, {}, &Event::time_us);
+  events_.insert(events_.end(), updates_.begin(), updates_.end());
   std::ranges::stable_sort(events_, {}, &Event::time_us);
   while (events_.size() > kEventsMax) events_.pop_front();
   status_ = std::move(status);
@@ -143,15 +142,15 @@ std::vector<ScreenLine> WatchView::head(size_t columns) const {
   const auto say = [&](std::string_view text, std::string_view severity) {
     for (std::string& line : wrapped(text, columns)) lines.push_back({std::move(line), severity});
   };
-  const NodeStatus* witness = best_witness(status_);
-  if (witness == nullptr) {
+  const NodeStatus* informed = best_informed_node(status_);
+  if (informed == nullptr) {
     say("No node answers.", "error");
   } else if (const auto mixed = status_.mixed()) {
     say(fmt::format("{} {}", mixed->what, mixed->advice), "error");
   } else {
     // The first finding says whether all is well. Only this one has a colour.
-    for (const Finding& finding : witness->findings) {
-      const bool first = &finding == &witness->findings.front();
+    for (const Finding& finding : informed->findings) {
+      const bool first = &finding == &informed->findings.front();
       say(fmt::format("{}{}{}", finding.what, finding.advice.empty() ? "" : " ", finding.advice),
           first ? std::string_view(finding.severity) : "");
     }
@@ -162,7 +161,7 @@ std::vector<ScreenLine> WatchView::head(size_t columns) const {
   return lines;
 }
 
-std::vector<ScreenLine> WatchView::picture(size_t columns, size_t rows) const {
+std::vector<ScreenLine> WatchView::render(size_t columns, size_t rows) const {
   std::vector<ScreenLine> lines = head(columns);
   lines.push_back({""});
   for (auto event = events_.rbegin(); event != events_.rend() && lines.size() < rows; ++event) {
@@ -174,8 +173,8 @@ std::vector<ScreenLine> WatchView::picture(size_t columns, size_t rows) const {
 std::string WatchView::block() const {
   std::string text = fmt::format("{:%Y-%m-%d %H:%M:%S}\n", fmt::localtime(std::time(nullptr)));
   for (const ScreenLine& line : head(kAnyWidth)) text += line.text + "\n";
-  for (size_t i = news_.size() - std::min(news_.size(), kNewsMax); i < news_.size(); ++i) {
-    text += event_line(news_[i]) + "\n";
+  for (size_t i = updates_.size() - std::min(updates_.size(), kBlockEventsMax); i < updates_.size(); ++i) {
+    text += event_line(updates_[i]) + "\n";
   }
   return text + "\n";
 }
@@ -187,7 +186,7 @@ int watch_cluster(const Console& console, const std::vector<Address>& nodes,
   WatchView view;
   for (;;) {
     const Deadline next = Clock::now() + interval;
-    view.update(probe.ask(kPatience));
+    view.update(probe.ask(kNodeTimeout));
     console.out(view.block());
     std::this_thread::sleep_until(next);
   }

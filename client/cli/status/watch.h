@@ -18,14 +18,14 @@ class WatchView {
  public:
   // More than the rows of any screen.
   static constexpr size_t kEventsMax = 200;
-  // The events in one block(). Nodes remember many more, and the first update has all of them.
-  static constexpr size_t kNewsMax = 20;
+  // The limit for events in one block(). The first update has all that the nodes remember.
+  static constexpr size_t kBlockEventsMax = 20;
 
-  // Takes new answers of the nodes.
+  // Adds the result of a new probe.
   void update(ClusterStatus status);
 
-  // The findings, a table of the nodes, and as many events as there is room for, the newest first.
-  std::vector<ScreenLine> picture(size_t columns, size_t rows) const;
+  // Renders the findings, a table of the nodes, and as many events as fit, the newest first.
+  std::vector<ScreenLine> render(size_t columns, size_t rows) const;
   // The same as text for a file, but only with the events of the last update, the oldest first.
   std::string block() const;
 
@@ -34,7 +34,7 @@ class WatchView {
 
   ClusterStatus status_;
   std::deque<Event> events_;  // the oldest first
-  std::vector<Event> news_;   // those of the last update
+  std::vector<Event> updates_;   // those of the last update
 };
 
 // On a terminal, draws the view until the user ends it, and returns the exit code. Otherwise prints

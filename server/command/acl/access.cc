@@ -41,7 +41,7 @@ const std::shared_ptr<const Accounts>& Access::accounts() const {
 
 // --- logins -------------------------------------------------------------------------------------
 
-void Access::welcome(ClientState& client, std::string_view certificate_name) const {
+void Access::reset_login(ClientState& client, std::string_view certificate_name) const {
   client.login = {};
   client.authenticated = !password_required();
   if (certificate_name.empty()) return;
@@ -94,18 +94,18 @@ std::expected<void, std::string_view> Access::log_in(NodeControl& node, ClientSt
 
 // --- calls --------------------------------------------------------------------------------------
 
-bool Access::is_disproved(const Login& login) const {
+bool Access::has_stale_credentials(const Login& login) const {
   return catching_up_ && login.user_id != kOperatorId && users_.in_force().changes != 0 &&
          accounts()->verify(login, /*from_loopback=*/false) == nullptr;
 }
 
-Denial Access::check_anew(const Login& login, const CommandSpec& spec, Args args) const {
+Denial Access::check_uncached(const Login& login, const CommandSpec& spec, Args args) const {
   if (login.user_id == kOperatorId) return {};
   const auto judge = [&](const User* user) {
     if (user != nullptr && user->id() == login.user_id) return authorize(*user, spec, args);
     return (spec.flags & kNoAuth) != 0 ? Denial() : Denial{Denial::Reason::kCommand, &spec};
   };
-  const User* user = is_disproved(login) ? nullptr : users_.in_force().find(login.user).get();
+  const User* user = has_stale_credentials(login) ? nullptr : users_.in_force().find(login.user).get();
   if (const Denial denial = judge(user)) return denial;
   if (const std::deque<UserRef>* versions = users_.in_flight(login.user)) {
     for (const UserRef& version : *versions) {
@@ -142,7 +142,7 @@ void Access::record(NodeControl& node, const ClientState& client, const Denial& 
 bool Access::is_revoked(const ClientState& client) const {
   if (!client.authenticated) return false;
   const User* user = accounts()->find(client.login);
-  if (user == nullptr || is_disproved(client.login)) return true;
+  if (user == nullptr || has_stale_credentials(client.login)) return true;
   // The events of the Sentinel port are no channels of the cluster.
   if (client.listener == nullptr || client.sentinel || user->is_unrestricted()) return false;
   return !may_keep_subscriptions(*user, *client.listener);

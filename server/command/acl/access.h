@@ -1,5 +1,5 @@
-// Logs the clients of a node in, and checks their calls (docs/internals/network.md, "Users"). Loop
-// thread only.
+// Authenticates the clients of a node, and authorizes their calls (docs/internals/network.md,
+// "Users"). Loop thread only.
 #pragma once
 
 #include <cstdint>
@@ -40,9 +40,9 @@ class Access {
 
   // --- logins
 
-  // Makes the client a new one. It is the user that its certificate names, if there is such a user,
-  // or else `default`, which may need a password.
-  void welcome(ClientState& client, std::string_view certificate_name = {}) const;
+  // Resets the client to the login of a new connection. It is the user that its certificate names,
+  // if there is such a user, or else `default`, which may need a password.
+  void reset_login(ClientState& client, std::string_view certificate_name = {}) const;
   // Checks the password, and counts a wrong one as a guess. The error is one of the two above.
   std::expected<Login, std::string_view> verify(const NodeControl& node, const ClientState& client,
                                                 Credentials credentials);
@@ -56,7 +56,7 @@ class Access {
   // has the call after these changes. For a user that may do everything, this compares two numbers.
   Denial check(const Login& login, const CommandSpec& spec, Args args) const {
     if (login.revision != users_.revision()) [[unlikely]]
-      return check_anew(login, spec, args);
+      return check_uncached(login, spec, args);
     return login.rules == nullptr ? Denial() : authorize(*login.rules, spec, args);
   }
   // True while a change of the user is in flight. A denial may not be final then.
@@ -70,16 +70,16 @@ class Access {
   // True if the connection must be closed: its user is deleted, or has lost a channel to which it
   // subscribes.
   bool is_revoked(const ClientState& client) const;
-  // True while the node may lack changes from before its start. It may then let in clients that
-  // those changes keep out. So after each change, the proof of a login must still hold.
+  // True while the node may lack changes from before its start. It may then admit clients that
+  // those changes reject, so the credentials of each login are verified again after each change.
   void set_catching_up(bool catching_up) { catching_up_ = catching_up; }
 
   DenialLog& denials() { return denials_; }
   Audit& audit() { return audit_; }
 
  private:
-  bool is_disproved(const Login& login) const;
-  Denial check_anew(const Login& login, const CommandSpec& spec, Args args) const;
+  bool has_stale_credentials(const Login& login) const;
+  Denial check_uncached(const Login& login, const CommandSpec& spec, Args args) const;
 
   const Users& users_;
   NodePasswords passwords_;

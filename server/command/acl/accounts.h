@@ -1,5 +1,5 @@
-// Who may log in at this node: the users in force, and the passwords in the node's own files. A
-// value that never changes, for any thread.
+// Who may log in at this node: the users in force, and the passwords in the node's own files.
+// Immutable, so any thread may read it.
 #pragma once
 
 #include <string>
@@ -18,7 +18,7 @@ inline constexpr uint64_t kOperatorId = UINT64_MAX;
 
 // As hashes.
 struct NodePasswords {
-  // `requirepass`. They take the place of `nopass` in the rules of the user `default`.
+  // `requirepass`. They replace `nopass` in the rules of the user `default`.
   std::vector<std::string> of_default{};
   std::vector<std::string> of_operator{};
 };
@@ -28,12 +28,13 @@ class Accounts {
   Accounts(UserSet users, NodePasswords passwords);
 
   const UserSet& users() const { return users_; }
-  // Whether any password is right for this user.
+  // True if this user accepts any password (`nopass`).
   bool takes_any_password(const User& user) const;
   // False: a new connection is the user `default` at once.
   bool password_required() const { return password_required_; }
 
-  // The user that the login claims to be, if its proof holds; else null. Ignores Login::user_id.
+  // The user that the login claims to be, if its credentials are valid; else null. Ignores
+  // Login::user_id.
   const User* verify(const Login& login, bool from_loopback) const;
   // The user of a client that has logged in; null if it does not exist any more.
   const User* find(const Login& login) const;

@@ -22,7 +22,7 @@ std::expected<User, std::string> user_of_line(Args words, uint64_t id) {
 
 }  // namespace
 
-std::string beyond_limits(size_t users, size_t bytes) {
+std::string validate_user_limits(size_t users, size_t bytes) {
   if (users <= kUsersMax && bytes <= kUsersBytesMax) return {};
   return fmt::format("a cluster may have {} users, with {} bytes of rules together", kUsersMax,
                      kUsersBytesMax);
@@ -55,7 +55,7 @@ std::expected<UserSet, std::string> parse_acl_file(
     auto user = user_of_line(words, id_of(words[1]));
     if (!user) return wrong(user.error());
     users.put(words[1], std::make_shared<User>(std::move(*user)));
-    const std::string excess = beyond_limits(users.all().size(), users.bytes());
+    const std::string excess = validate_user_limits(users.all().size(), users.bytes());
     if (!excess.empty()) return wrong(excess);
   }
   return users;

@@ -13,8 +13,8 @@ namespace raftkv::server::acl {
 // Limits for all users together. Each snapshot and each digest encodes them in one step.
 inline constexpr size_t kUsersMax = 10'000;
 inline constexpr size_t kUsersBytesMax = size_t{4} << 20;
-// The error if so many users are beyond these limits; else empty.
-std::string beyond_limits(size_t users, size_t bytes);
+// Returns the error if `users` or `bytes` exceeds its limit; else empty.
+std::string validate_user_limits(size_t users, size_t bytes);
 
 // "user alice on #5e88... ~cache:* resetchannels -@all +get". `flags`: those to show.
 std::string line_of(const User& user, Args flags);

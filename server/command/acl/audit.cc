@@ -56,7 +56,7 @@ std::string Audit::name_of(const ClientState& client) {
 }
 
 void Audit::operator_logged_in(const ClientState& client) const {
-  tell_(Severity::kWarning,
+  sink_(Severity::kWarning,
         fmt::format("The client {} has logged in with the operator's password.", client.address));
 }
 
@@ -69,8 +69,8 @@ void Audit::login_failed(const ClientState& client, const User* user, uint64_t n
 
 void Audit::tick(uint64_t now_us) {
   if (failures_ == 0 || now_us < quiet_until_us_) return;
-  quiet_until_us_ = now_us + kFailuresApartUs;
-  tell_(Severity::kWarning, failures_ == 1
+  quiet_until_us_ = now_us + kFailureIntervalUs;
+  sink_(Severity::kWarning, failures_ == 1
                                 ? last_failure_ + "."
                                 : fmt::format("{}, the last of {} failed logins; see ACL LOG.",
                                               last_failure_, failures_));
@@ -82,14 +82,14 @@ void Audit::users_changed(const UserSet& before, const UserSet& after) const {
   for (const auto& [name, user] : after.all()) {
     const UserRef old = before.find(name);
     if (old == user || (old != nullptr && old->encode() == user->encode())) continue;
-    if (++changed <= kAuditedUsersMax) tell_(Severity::kNote, change_of(old.get(), *user));
+    if (++changed <= kAuditedUsersMax) sink_(Severity::kNote, change_of(old.get(), *user));
   }
   for (const auto& [name, user] : before.all()) {
     if (after.find(name) != nullptr || ++changed > kAuditedUsersMax) continue;
-    tell_(Severity::kNote, fmt::format("The user {} is deleted.", printable(name)));
+    sink_(Severity::kNote, fmt::format("The user {} is deleted.", printable(name)));
   }
   if (changed <= kAuditedUsersMax) return;
-  tell_(Severity::kNote, fmt::format("{} more users have changed.", changed - kAuditedUsersMax));
+  sink_(Severity::kNote, fmt::format("{} more users have changed.", changed - kAuditedUsersMax));
 }
 
 }  // namespace raftkv::server::acl

@@ -16,12 +16,12 @@ namespace raftkv::server::acl {
 
 class Audit {
  public:
-  // Anybody can fail to log in, and must not push the other events out. So such events are at least
+  // Anybody can fail to log in, and that must not flood the event log. So such events are at least
   // this far apart, and each counts the failures since the last one.
-  static constexpr uint64_t kFailuresApartUs = 10'000'000;
+  static constexpr uint64_t kFailureIntervalUs = 10'000'000;
 
-  using Tell = std::function<void(Severity, const std::string&)>;
-  void set_tell(Tell tell) { tell_ = std::move(tell); }
+  using Sink = std::function<void(Severity, const std::string&)>;
+  void set_sink(Sink sink) { sink_ = std::move(sink); }
 
   // The event for a command with CommandSpec::audited, without the arguments that are secret.
   static std::string describe(const ClientState& client, const CommandSpec& spec, Args args);
@@ -29,19 +29,19 @@ class Audit {
   static std::string describe(const ClientState& client, Args words);
   // The address, followed by the user unless that is `default`.
   static std::string name_of(const ClientState& client);
-  void command(const std::string& description) const { tell_(Severity::kNote, description); }
+  void command(const std::string& description) const { sink_(Severity::kNote, description); }
 
   void operator_logged_in(const ClientState& client) const;
   // `user`: null if there is none of that name. Then the name is not shown: it may be a password.
   // The times are monotonic.
   void login_failed(const ClientState& client, const User* user, uint64_t now_us);
-  // Reports the failures that are held back, if that is due.
+  // Reports the suppressed failures once the interval has passed.
   void tick(uint64_t now_us);
   // The users in force have changed.
   void users_changed(const UserSet& before, const UserSet& after) const;
 
  private:
-  Tell tell_ = [](Severity, const std::string&) {};
+  Sink sink_ = [](Severity, const std::string&) {};
   std::string last_failure_;
   uint64_t failures_ = 0;  // that no event has reported
   uint64_t quiet_until_us_ = 0;

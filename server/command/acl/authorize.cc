@@ -13,10 +13,10 @@ namespace {
 
 using Reason = Denial::Reason;
 
-// A Denial, with the place of its object among the arguments.
-struct Objection {
+// A Denial, with the index of its object among the arguments.
+struct IndexedDenial {
   Reason reason = Reason::kNone;
-  size_t place = 0;
+  size_t index = 0;
 };
 
 // Unlike in Redis, PFDEBUG needs the right to write, too: it changes the form of a value.
@@ -26,7 +26,7 @@ uint8_t rights_for(const CommandSpec& spec, uint32_t access) {
   return ((access & kKeyAccess) != 0 ? kMayRead : 0) | (writes ? kMayWrite : 0);
 }
 
-// The place of the first key that is not permitted; 0 if there is none.
+// Returns the index of the first key that is not permitted; 0 if there is none.
 size_t forbidden_key(const Selector& selector, const CommandSpec& spec, Args args) {
   if (selector.permits_all_keys() || spec.keys.empty()) return 0;
   struct {
@@ -35,11 +35,11 @@ size_t forbidden_key(const Selector& selector, const CommandSpec& spec, Args arg
     Args args;
     size_t found = 0;
   } call{selector, spec, args};  // one reference fits into a std::function without an allocation
-  for_each_key_place(spec, args, [&call](size_t place, uint32_t access) {
+  for_each_key_index(spec, args, [&call](size_t index, uint32_t access) {
     if (call.found != 0 || (access & kKeyNotKey) != 0) return;
     const uint8_t rights =
-        rights_for(call.spec, access_by_call(call.spec, access, call.args.subspan(place)));
-    if (!call.selector.permits_key(call.args[place], rights)) call.found = place;
+        rights_for(call.spec, access_by_call(call.spec, access, call.args.subspan(index)));
+    if (!call.selector.permits_key(call.args[index], rights)) call.found = index;
   });
   return call.found;
 }
@@ -48,18 +48,18 @@ size_t forbidden_channel(const Selector& selector, const CommandSpec& spec, Args
   if ((spec.flags & kPubsub) == 0) return 0;
   const bool patterns = (spec.flags & kSubscribesToPatterns) != 0;
   const size_t end = is_publish(spec) ? 2 : is_subscribe(spec) ? args.size() : 0;
-  for (size_t place = 1; place < end; ++place) {
-    if (!selector.permits_channel(args[place], patterns)) return place;
+  for (size_t index = 1; index < end; ++index) {
+    if (!selector.permits_channel(args[index], patterns)) return index;
   }
   return 0;
 }
 
-Objection objection_of(const Selector& selector, const CommandSpec& spec, Args args) {
+IndexedDenial check_selector(const Selector& selector, const CommandSpec& spec, Args args) {
   if (!selector.permits_command(spec, args)) return {Reason::kCommand};
   if (!arity_fits(spec, args.size())) return {};  // it will not run
-  if (const size_t place = forbidden_key(selector, spec, args)) return {Reason::kKey, place};
-  if (const size_t place = forbidden_channel(selector, spec, args)) {
-    return {Reason::kChannel, place};
+  if (const size_t index = forbidden_key(selector, spec, args)) return {Reason::kKey, index};
+  if (const size_t index = forbidden_channel(selector, spec, args)) {
+    return {Reason::kChannel, index};
   }
   if (spec.reads_any_key != nullptr && !selector.reads_all_keys() && spec.reads_any_key(args)) {
     return {Reason::kAllKeys};
@@ -68,7 +68,7 @@ Objection objection_of(const Selector& selector, const CommandSpec& spec, Args a
 }
 
 // CONFIG SET becomes RAFT.SETTING, so both need the same permission.
-const CommandSpec& judged_as(const CommandSpec& spec) {
+const CommandSpec& authorized_as(const CommandSpec& spec) {
   if (spec.operation != StateOperation::kChangeSettings) return spec;
   return *find_named(CommandTable::instance(), "config|set").spec;
 }
@@ -93,16 +93,16 @@ std::string denial_summary(const Denial& denial, std::string_view user) {
 Denial authorize(const User& user, const CommandSpec& spec, Args args) {
   if ((spec.flags & kNoAuth) != 0) return {};
   const WrappedCommand call = unwrap(spec, args);
-  if (call.spec == nullptr) return {};  // CommandSpec::refusal refuses it
-  const CommandSpec& command = judged_as(*call.spec);
-  Objection worst;
+  if (call.spec == nullptr) return {};  // CommandSpec::validate rejects it
+  const CommandSpec& command = authorized_as(*call.spec);
+  IndexedDenial worst;
   for (const Selector& selector : user.selectors()) {
-    const Objection one = objection_of(selector, command, call.args);
+    const IndexedDenial one = check_selector(selector, command, call.args);
     if (one.reason == Reason::kNone) return {};
-    if (std::tie(one.reason, one.place) > std::tie(worst.reason, worst.place)) worst = one;
+    if (std::tie(one.reason, one.index) > std::tie(worst.reason, worst.index)) worst = one;
   }
   const std::string_view object =
-      worst.reason == Reason::kAllKeys ? command.reads_any_key(call.args) : call.args[worst.place];
+      worst.reason == Reason::kAllKeys ? command.reads_any_key(call.args) : call.args[worst.index];
   return {worst.reason, &command, object};
 }
 

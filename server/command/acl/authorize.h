@@ -25,7 +25,7 @@ struct Denial {
   explicit operator bool() const { return reason != Reason::kNone; }
 };
 
-// RAFT.ONCE is judged by the command that it carries. Any thread.
+// RAFT.ONCE is authorized as the command that it wraps. Any thread.
 Denial authorize(const User& user, const CommandSpec& spec, Args args);
 
 // The error for the client, without '-' and CRLF. As in Redis, it does not name a key or a channel.

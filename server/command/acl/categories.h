@@ -14,7 +14,7 @@ std::span<const std::string_view> all_categories();
 // 0 if there is no category of that name, in any case.
 uint32_t category_bit(std::string_view name);
 // True for a category of Redis 8 or its modules that has no command here. Rules may name it, so
-// that the users of such a server can be taken over.
+// that the users of such a server can be imported.
 bool is_foreign_category(std::string_view name);
 
 // The bits of its categories. `spec` must be from the CommandTable. Any thread.

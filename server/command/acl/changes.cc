@@ -38,7 +38,7 @@ Changed set_user(const UserSet& base, std::string_view name, Args rules) {
     return std::unexpected(fmt::format("ERR Error in ACL SETUSER modifier '{}': {}", rule, reason));
   }
   const UserRef made = std::make_shared<User>(std::move(user));
-  const std::string excess = beyond_limits(base.all().size() + (known == nullptr ? 1 : 0),
+  const std::string excess = validate_user_limits(base.all().size() + (known == nullptr ? 1 : 0),
                                            base.bytes() - bytes_of(known) + bytes_of(made));
   if (!excess.empty()) return std::unexpected("ERR " + excess);
   return UserSet::ByName{{std::string(name), made}};
@@ -75,8 +75,8 @@ std::string encoded(const UserRef& user) {
 
 }  // namespace
 
-bool is_secret_of_change(Args, size_t place) {
-  return place > 1;
+bool is_secret_of_change(Args, size_t index) {
+  return index > 1;
 }
 
 std::vector<std::string> plan_change(const Users& users, const Settings& settings, Args args,

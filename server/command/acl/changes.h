@@ -1,4 +1,4 @@
-// ACL SETUSER, DELUSER and LOAD. The leader works out their result, and the log gets that instead
+// ACL SETUSER, DELUSER and LOAD. The leader computes their result, and the log gets that instead
 // of the call: the same two words, and then the name and the encoded rules of each user that
 // changes, with empty rules for a deletion. So the log has no password, and followers need neither
 // the leader's aclfile nor its table of commands.
@@ -16,7 +16,7 @@
 namespace raftkv::server::acl {
 
 // The CommandSpec::secret of these three commands.
-bool is_secret_of_change(Args args, size_t place);
+bool is_secret_of_change(Args args, size_t index);
 
 // Replies to a client's call. Returns the command for the log, or nothing if no user changes.
 std::vector<std::string> plan_change(const Users& users, const Settings& settings, Args args,

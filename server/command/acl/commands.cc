@@ -115,8 +115,8 @@ void cat(LocalContext& context) {
 }
 
 // The optional number after the subcommand. Nothing after an error reply.
-std::optional<int64_t> number_or_reply(LocalContext& context, int64_t usual) {
-  if (context.args.size() == 2) return usual;
+std::optional<int64_t> number_or_reply(LocalContext& context, int64_t default_value) {
+  if (context.args.size() == 2) return default_value;
   if (context.args.size() > 3) {
     reply_too_many_arguments(context);
     return std::nullopt;
@@ -191,7 +191,7 @@ constexpr ArgDoc kLogArguments[] = {
     {.name = "operation", .type = "oneof", .flags = ArgDoc::kOptional, .children = kCountOrReset}};
 
 constexpr CommandFlags kAnybody = kNoScript | kLoading | kStale;
-constexpr CommandFlags kChangesUsers = kAnybody | kAdmin | kStateMachine | kUnshownWrite;
+constexpr CommandFlags kChangesUsers = kAnybody | kAdmin | kStateMachine | kHiddenWrite;
 constexpr char kPerUser[] = "O(N) where N is the number of users";
 constexpr char kPerRule[] = "O(N) where N is the number of the user's rules";
 
@@ -244,7 +244,7 @@ constexpr CommandSpec kSubcommands[] = {
      .summary = "Writes the users into the `aclfile` of this node.",
      .since = "6.0.0",
      .complexity = kPerUser,
-     .remark = "Not needed to keep them. Refused at `--single_listen`."},
+     .remark = "Not needed to keep them. Refused at `--standalone_listen`."},
     {.name = "getuser",
      .arity = 3,
      .flags = kAnybody | kAdmin,

@@ -10,7 +10,7 @@
 namespace raftkv::server::acl {
 namespace {
 
-// As in Redis: a denial is compared with so many entries, if they are at most so old.
+// As in Redis: how many recent entries a denial is compared with, and their maximum age.
 constexpr size_t kGroupedEntries = 10;
 constexpr uint64_t kGroupedMs = 60'000;
 

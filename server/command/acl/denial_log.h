@@ -13,7 +13,7 @@ namespace raftkv::server::acl {
 
 class DenialLog {
  public:
-  // Longer texts are cut, because clients choose them.
+  // Longer texts are truncated, because clients choose them.
   static constexpr size_t kTextBytesMax = 1024;
 
   struct Denied {

@@ -1,7 +1,7 @@
-// Slows down the guessing of passwords. An address may try kBurst wrong passwords for a user at
-// once, and then one in each kIntervalUs. Further attempts are refused without a look at their
-// password. To repeat a wrong password is no guess, so a client with an outdated one does not lock
-// out the others on its machine. Loop thread only.
+// Rate-limits failed logins (a token bucket). An address may try kBurst wrong passwords for a user
+// at once, and then one in each kIntervalUs. Further attempts are refused without checking their
+// password. Repeating a wrong password does not count, so a client with an outdated one does not
+// lock out the others on its machine. Loop thread only.
 #pragma once
 
 #include <array>

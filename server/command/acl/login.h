@@ -1,4 +1,4 @@
-// Who a connection is. Plain data, which Access fills in (access.h).
+// The identity of a connection. Plain data, which Access fills in (access.h).
 #pragma once
 
 #include <cstdint>
@@ -14,7 +14,7 @@ inline constexpr std::string_view kDefaultUser = "default";
 struct Login {
   enum class Proof : uint8_t { kNone, kPassword, kCertificate };
 
-  // A cache, which holds while Users::revision() is `revision`.
+  // A cache, valid while Users::revision() is `revision`.
   mutable uint64_t revision = 0;
   mutable const User* rules = nullptr;  // null: the user may do everything
 

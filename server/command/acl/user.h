@@ -16,7 +16,7 @@ namespace raftkv::server::acl {
 
 // SHA-256, as 64 hexadecimal digits. No password is kept in any other form.
 std::string hash_password(std::string_view password);
-// Takes the same time wherever the hashes differ.
+// True if `hashes` contains `hash`. Compares in constant time.
 bool is_among(std::string_view hash, std::span<const std::string> hashes);
 
 // The parts of a text between separators, without empty ones.
@@ -40,7 +40,7 @@ class User {
   std::expected<void, RuleError> apply(Args rules);
 
   const std::string& name() const { return name_; }
-  // Tells this user from an earlier one of the same name, which was deleted.
+  // Distinguishes this user from an earlier one of the same name, which was deleted.
   uint64_t id() const { return id_; }
   bool enabled() const { return enabled_; }
   bool nopass() const { return nopass_; }

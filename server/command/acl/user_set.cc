@@ -33,10 +33,10 @@ UserRef UserSet::find(std::string_view name) const {
 }
 
 void UserSet::put(std::string_view name, UserRef user) {
-  const auto place = users_.try_emplace(std::string(name)).first;
-  bytes_ = bytes_ - bytes_of(place->second) + bytes_of(user);
-  place->second = std::move(user);
-  if (place->second == nullptr) users_.erase(place);
+  const auto it = users_.try_emplace(std::string(name)).first;
+  bytes_ = bytes_ - bytes_of(it->second) + bytes_of(user);
+  it->second = std::move(user);
+  if (it->second == nullptr) users_.erase(it);
 }
 
 std::string UserSet::encode() const {

@@ -58,29 +58,29 @@ void Users::change(std::string_view name, UserRef user, data::UndoLog& undo) {
 void Users::commit(std::string_view name, UserRef user) {
   committed_.put(name, std::move(user));
   ++committed_.changes;
-  if (!remembered_) note_change_in_force();
+  if (!remembered_) bump_revision_in_force();
 }
 
 void Users::restore(UserSet users) {
   RAFTKV_CHECK(in_flight_.empty(), "a snapshot replaces users with changes in flight");
   executed_ = committed_ = std::move(users);
-  if (!remembered_) note_change_in_force();
+  if (!remembered_) bump_revision_in_force();
 }
 
 void Users::set_initial(UserSet users) {
   initial_ = std::move(users);
-  note_change_in_force();
+  bump_revision_in_force();
 }
 
 void Users::remember(UserSet users, uint64_t index) {
   remembered_ = std::move(users);
   remembered_index_ = index;
-  note_change_in_force();
+  bump_revision_in_force();
 }
 
 void Users::forget_remembered() {
   remembered_.reset();
-  note_change_in_force();
+  bump_revision_in_force();
 }
 
 }  // namespace raftkv::server::acl

@@ -16,11 +16,11 @@ namespace raftkv::server::acl {
 
 class Users {
  public:
-  // The users by which this node judges logins and commands. No change in them can be undone.
+  // The users against which this node checks logins and commands. They are never rolled back.
   const UserSet& in_force() const;
   // Grows when in_force() changes.
   uint64_t revision_in_force() const { return revision_in_force_; }
-  // Grows with any change, also one that is not committed, or is undone.
+  // Grows with any change, also one that is not committed, or is rolled back.
   uint64_t revision() const { return revision_; }
 
   // The state machine's users, with the changes in flight.
@@ -32,7 +32,7 @@ class Users {
   // Sets or deletes (null) a user. While `undo` is recording, the change is in flight until the
   // undo log commits it.
   void change(std::string_view name, UserRef user, data::UndoLog& undo);
-  // Takes the users of a snapshot. No change may be in flight.
+  // Restores the users of a snapshot. No change may be in flight.
   void restore(UserSet users);
 
   // The users of this node's aclfile. They are in force while the cluster has none of its own.
@@ -52,7 +52,7 @@ class Users {
 
   void commit(std::string_view name, UserRef user);
   void forget_remembered();
-  void note_change_in_force() { revision_in_force_ = ++revision_; }
+  void bump_revision_in_force() { revision_in_force_ = ++revision_; }
 
   UserSet executed_;
   UserSet committed_;

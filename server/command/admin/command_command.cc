@@ -63,7 +63,7 @@ void command_docs(LocalContext& context) {
 
 // --- keys of a command ----------------------------------------------------------------------
 
-// The command whose keys the client asks for. If it carries another command (RAFT.ONCE), returns
+// The command whose keys the client asks for. If it wraps another command (RAFT.ONCE), returns
 // that one, and sets `args` to its arguments. Null after an error reply.
 const CommandSpec* keyed_command_or_reply(LocalContext& context, Args& args) {
   const CommandSpec* spec = table().resolve(args);
@@ -95,8 +95,8 @@ std::optional<std::vector<KeyArgument>> keys_or_reply(LocalContext& context) {
   const CommandSpec* spec = keyed_command_or_reply(context, args);
   if (!spec) return std::nullopt;
   std::vector<KeyArgument> keys;
-  for_each_key_place(*spec, args, [&](size_t place, uint32_t access) {
-    keys.push_back({args[place], access_by_call(*spec, access, args.subspan(place))});
+  for_each_key_index(*spec, args, [&](size_t index, uint32_t access) {
+    keys.push_back({args[index], access_by_call(*spec, access, args.subspan(index))});
   });
   if (keys.empty() && !(spec->flags & kNoMandatoryKeys)) {
     context.reply.error("ERR Invalid arguments specified for command");

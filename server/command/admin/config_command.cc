@@ -16,12 +16,12 @@ namespace raftkv::server {
 namespace {
 
 // Settings of Redis that have the same, fixed value on every node.
-struct Fact {
+struct FixedSetting {
   const char* name;
   const char* value;
 };
-constexpr Fact kFacts[] = {
-    // A write is on the disks of a majority before its reply: more than "always" means in Redis.
+constexpr FixedSetting kFixedSettings[] = {
+    // A write is on the disks of a quorum before its reply: more than "always" means in Redis.
     {"appendonly", "yes"},
     {"appendfsync", "always"},
     {"save", ""},
@@ -83,14 +83,14 @@ void config_get(LocalContext& context) {
   if (context.client.standalone) {
     std::ranges::find(settings, "cluster-enabled", &Setting::name)->value = "no";
   }
-  std::map<size_t, const Setting&> found;  // by place in `settings`
+  std::map<size_t, const Setting&> found;  // by index in `settings`
   for (const Glob& glob : *globs) {
     for (size_t i = 0; i < settings.size(); ++i) {
       if (glob.matches(settings[i].name)) found.emplace(i, settings[i]);
     }
   }
   context.reply.map(found.size());
-  for (const auto& [place, setting] : found) {
+  for (const auto& [index, setting] : found) {
     context.reply.bulk(setting.name);
     context.reply.bulk(setting.value);
   }
@@ -145,7 +145,7 @@ std::string change_node_settings(Host& host, Args pairs) {
 
 std::vector<Setting> all_settings(const Host& host) {
   std::map<std::string, Setting> merged;
-  for (const Fact& fact : kFacts) merged[fact.name] = Setting{fact.name, fact.value, false};
+  for (const FixedSetting& fixed : kFixedSettings) merged[fixed.name] = Setting{fixed.name, fixed.value, false};
   merged[std::string(kNotifyEvents)] =
       Setting{std::string(kNotifyEvents), host.dataset.notified_events().letters(), true};
   merged["databases"] = Setting{"databases", std::to_string(host.dataset.database_count()), false};
@@ -203,7 +203,7 @@ std::span<const CommandSpec> config_subcommands() {
                  "`MULTI` they can't share a call with other settings. `requirepass` needs a call "
                  "of its own, which is `ACL SETUSER default resetpass >password`.",
        .tips = "request_policy:all_nodes response_policy:all_succeeded",
-       .refusal = refuse_shared_setting,
+       .validate = validate_shared_setting,
        .secret = is_secret_of_config_set,
        .audited = true},
       {.name = "resetstat",
@@ -226,7 +226,7 @@ std::span<const CommandSpec> config_subcommands() {
        .complexity = "O(1)",
        .remark =
            "Only of a node that was started with `--config`. Lines and comments stay where they "
-           "are. Refused at `--single_listen`: each node has a file of its own.",
+           "are. Refused at `--standalone_listen`: each node has a file of its own.",
        .audited = true},
       {.name = "help",
        .arity = 2,

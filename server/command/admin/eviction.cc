@@ -17,12 +17,12 @@ struct NamedPolicy {
 };
 // In the order in which Redis lists them.
 constexpr NamedPolicy kPolicies[] = {
-    {"volatile-lru", {Keys::kVolatile, Order::kUsedLongestAgo}},
-    {"volatile-lfu", {Keys::kVolatile, Order::kUsedLeastOften}},
+    {"volatile-lru", {Keys::kVolatile, Order::kLru}},
+    {"volatile-lfu", {Keys::kVolatile, Order::kLfu}},
     {"volatile-random", {Keys::kVolatile, Order::kRandom}},
-    {"volatile-ttl", {Keys::kVolatile, Order::kEarliestDeadline}},
-    {"allkeys-lru", {Keys::kAll, Order::kUsedLongestAgo}},
-    {"allkeys-lfu", {Keys::kAll, Order::kUsedLeastOften}},
+    {"volatile-ttl", {Keys::kVolatile, Order::kShortestTtl}},
+    {"allkeys-lru", {Keys::kAll, Order::kLru}},
+    {"allkeys-lfu", {Keys::kAll, Order::kLfu}},
     {"allkeys-random", {Keys::kAll, Order::kRandom}},
     {"noeviction", {}},
 };
@@ -55,7 +55,7 @@ std::string_view eviction_scope(const EvictionPolicy& policy) {
   return policy.keys == Keys::kAll ? kAllKeys : kVolatile;
 }
 
-std::string refuse_eviction(Args args) {
+std::string validate_eviction(Args args) {
   const bool known = same_word(args[1], kAllKeys) || same_word(args[1], kVolatile);
   return known ? "" : kSyntaxError;
 }
@@ -68,7 +68,7 @@ void evict(DataContext& context) {
     return context.reply.error("ERR the key is gone, or has no time to live any more");
   }
   context.keyspace.erase(key);
-  context.tell(EventClass::kEvicted, "evicted", key);
+  context.notify(EventClass::kEvicted, "evicted", key);
   context.reply.ok();
 }
 

@@ -1,5 +1,4 @@
-// Which keys are deleted when memory is short: Redis's settings for this, and the command that
-// deletes them.
+// Eviction under maxmemory: Redis's policies and settings, and the command that evicts a key.
 #pragma once
 
 #include <cstdint>
@@ -12,9 +11,9 @@
 namespace raftkv::server {
 
 struct EvictionPolicy {
-  enum class Keys : uint8_t { kNone, kAll, kVolatile };  // volatile: those with a deadline
+  enum class Keys : uint8_t { kNone, kAll, kVolatile };  // volatile: those with a TTL
   // Which keys are deleted first.
-  enum class Order : uint8_t { kUsedLongestAgo, kUsedLeastOften, kRandom, kEarliestDeadline };
+  enum class Order : uint8_t { kLru, kLfu, kRandom, kShortestTtl };
 
   Keys keys = Keys::kNone;
   Order order = Order::kRandom;
@@ -37,12 +36,12 @@ struct EvictionSettings {
   bool evicts() const { return policy.keys != EvictionPolicy::Keys::kNone; }
 };
 
-// RAFT.EVICT ALLKEYS|VOLATILE key. With VOLATILE, the deadline is checked when the command is
+// RAFT.EVICT ALLKEYS|VOLATILE key. With VOLATILE, the TTL is checked when the command is
 // applied, so an earlier PERSIST saves the key. Each call deletes one key, so the number of evicted
 // keys is that of successful calls.
 inline constexpr char kEvictCommand[] = "raft.evict";
 std::string_view eviction_scope(const EvictionPolicy& policy);
-std::string refuse_eviction(Args args);
+std::string validate_eviction(Args args);
 void evict(DataContext& context);
 
 }  // namespace raftkv::server

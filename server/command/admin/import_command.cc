@@ -14,7 +14,7 @@ constexpr size_t kImportWordBytesMax = 300;
 constexpr size_t kImportProgressBytesMax = size_t{1} << 20;
 
 // Tokens and the source appear in errors and in INFO, and snapshots store them as lines.
-std::string refuse_import_words(Args words) {
+std::string validate_import_words(Args words) {
   const auto fits = [](std::string_view word) {
     return !word.empty() && word.size() <= kImportWordBytesMax &&
            std::ranges::all_of(word, [](char c) { return c > ' ' && c <= '~'; });
@@ -24,12 +24,12 @@ std::string refuse_import_words(Args words) {
                      kImportWordBytesMax);
 }
 
-std::string refuse_import_begin(Args args) {
+std::string validate_import_begin(Args args) {
   if (args.size() > kImportPreviousAt + 1) return kSyntaxError;
-  return refuse_import_words(args.subspan(kImportTokenAt));
+  return validate_import_words(args.subspan(kImportTokenAt));
 }
 
-std::string refuse_import_apply(Args args) {
+std::string validate_import_apply(Args args) {
   if (parse_integer(args[kImportSequenceAt]).value_or(0) < 1) {
     return "ERR the sequence number of a batch must be a number from 1";
   }
@@ -52,7 +52,7 @@ constexpr CommandFlags kImportFlags = kAdmin | kNoScript | kNoMulti | kStateMach
 constexpr CommandSpec kImportSubcommands[] = {
     {.name = "begin",
      .arity = -4,
-     .flags = kImportFlags | kUnshownWrite,
+     .flags = kImportFlags | kHiddenWrite,
      .keys = {},
      .operation = StateOperation::kBeginImport,
      .group = "raft",
@@ -63,11 +63,11 @@ constexpr CommandSpec kImportSubcommands[] = {
      .arguments = kImportBeginArguments,
      .remark = "RaftKV's own. Other writes of keys then get `READONLY`, and no key is deleted for "
                "its TTL or evicted.",
-     .refusal = refuse_import_begin,
+     .validate = validate_import_begin,
      .audited = true},
     {.name = "apply",
      .arity = 6,
-     .flags = kImportFlags | kUnshownWrite | kSkipMonitor | kSkipSlowlog,
+     .flags = kImportFlags | kHiddenWrite | kSkipMonitor | kSkipSlowlog,
      .keys = {},
      .operation = StateOperation::kApplyImport,
      .group = "raft",
@@ -78,10 +78,10 @@ constexpr CommandSpec kImportSubcommands[] = {
      .arguments = kImportApplyArguments,
      .remark = "RaftKV's own. The commands are in RESP. `NOIMPORT`: the token is not that of the "
                "import. `OUTOFORDER`: an earlier batch is missing.",
-     .refusal = refuse_import_apply},
+     .validate = validate_import_apply},
     {.name = "end",
      .arity = 3,
-     .flags = kImportFlags | kUnshownWrite,
+     .flags = kImportFlags | kHiddenWrite,
      .keys = {},
      .operation = StateOperation::kEndImport,
      .group = "raft",

@@ -9,7 +9,7 @@
 
 namespace raftkv::server {
 
-// The places of the arguments. All calls but STATE begin with the token.
+// The indexes of the arguments. All calls but STATE begin with the token.
 inline constexpr size_t kImportTokenAt = 2;
 inline constexpr size_t kImportSourceAt = 3;    // BEGIN
 inline constexpr size_t kImportPreviousAt = 4;  // BEGIN, optional

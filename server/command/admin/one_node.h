@@ -1,5 +1,5 @@
-// SHUTDOWN and CONFIG REWRITE have a lasting effect on one node. A client of --single_listen does
-// not choose the node that it talks to, so they are refused there.
+// SHUTDOWN and CONFIG REWRITE have a lasting effect on one node. A client of --standalone_listen
+// does not choose the node that it talks to, so they are refused there.
 #pragma once
 
 #include <string_view>

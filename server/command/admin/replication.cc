@@ -12,7 +12,7 @@
 namespace raftkv::server {
 namespace {
 
-// Returns the error, if any. Only Valkey tells its version, and only Redis 8 has that capability.
+// Returns the error, if any. Only Valkey sends its version, and only Redis 8 has that capability.
 std::string take_replconf(std::string_view option, std::string_view value,
                           ReplicaHandshake& replica) {
   using Server = ReplicaHandshake::Server;

@@ -1,4 +1,4 @@
-// Commands about the node as a server: its state, its settings, its end.
+// Commands about the node as a server: its state, settings and shutdown.
 
 #include <fmt/format.h>
 
@@ -66,8 +66,8 @@ void replicaof(LocalContext& context) {
                             "leader themselves.");
 }
 
-// There is no reply: the connection ends. Acknowledged writes are on disk already, so SAVE, NOSAVE,
-// NOW and FORCE make no difference.
+// There is no reply: the connection ends. Acknowledged writes are on disk already, so SAVE, NOW
+// and FORCE make no difference.
 void shutdown(LocalContext& context) {
   bool save = false;
   bool nosave = false;
@@ -88,7 +88,7 @@ void shutdown(LocalContext& context) {
   if (abort) return context.reply.error("ERR No shutdown in progress.");
   if (refuse_at_standalone_port(context, "SHUTDOWN")) return;
   context.client.close_after_reply = true;
-  context.host.node.request_shutdown();
+  context.host.node.request_shutdown(/*may_save=*/!nosave);
 }
 
 constexpr ArgDoc kInfoArguments[] = {
@@ -121,7 +121,7 @@ std::span<const CommandSpec> server_commands() {
        .tips = "nondeterministic_output request_policy:all_shards response_policy:special"},
       {.name = "time",
        .arity = 1,
-       .flags = kLoading | kStale | kFast | kTellsTime,
+       .flags = kLoading | kStale | kFast | kReturnsTime,
        .keys = {},
        .local = time,
        .group = "server",
@@ -174,8 +174,8 @@ std::span<const CommandSpec> server_commands() {
        .complexity = "O(1)",
        .arguments = kShutdownArguments,
        .remark =
-           "All options but `ABORT` come to the same: what was acknowledged is on disk already. "
-           "Refused at `--single_listen`, where no client chooses the node."},
+           "What was acknowledged is on disk already. A snapshot is taken only if it shortens the next start, and never with `NOSAVE`. "
+           "Refused at `--standalone_listen`, where no client chooses the node."},
       {.name = "monitor",
        .arity = 1,
        .flags = kAdmin | kNoScript | kLoading | kStale,

@@ -38,7 +38,7 @@ Result set_policy(SharedValues& values, std::string_view text) {
     return std::unexpected("argument(s) must be one of the following: " + eviction_policy_names());
   }
   values.eviction.policy = *policy;
-  values.eviction.access.frequency = policy->order == EvictionPolicy::Order::kUsedLeastOften;
+  values.eviction.access.frequency = policy->order == EvictionPolicy::Order::kLfu;
   return {};
 }
 
@@ -99,14 +99,14 @@ void append_pairs(Args config_set, bool shared, std::vector<std::string_view>& w
 }
 
 // `pairs` are names of shared settings with their values.
-std::optional<SettingRefusal> check_pairs(Args pairs) {
+std::optional<SettingError> check_pairs(Args pairs) {
   std::set<const SharedSetting*> named;
   for (size_t i = 0; i < pairs.size(); i += 2) {
     const SharedSetting* setting = setting_named(pairs[i]);
     SharedValues unused;
     const Result result = named.insert(setting).second ? setting->set(unused, pairs[i + 1])
                                                        : std::unexpected("duplicate parameter");
-    if (!result) return SettingRefusal{std::string(setting->name), result.error()};
+    if (!result) return SettingError{std::string(setting->name), result.error()};
   }
   return std::nullopt;
 }
@@ -134,12 +134,12 @@ Result SharedValues::set(std::string_view name, std::string_view value) {
   return setting_named(name)->set(*this, value);
 }
 
-std::string refuse_shared_setting(Args config_set) {
+std::string validate_shared_setting(Args config_set) {
   const auto setting = shared_setting_of(config_set);
   if (!setting) return {};
   if (config_set.size() % 2 != 0) return kSyntaxError;
-  const auto refusal = check_pairs(Args(*setting).subspan(1));
-  return refusal ? config_set_failure(refusal->name, refusal->reason) : "";
+  const auto error = check_pairs(Args(*setting).subspan(1));
+  return error ? config_set_failure(error->name, error->reason) : "";
 }
 
 std::optional<std::vector<std::string_view>> shared_setting_of(Args config_set) {
@@ -154,15 +154,15 @@ std::vector<std::string_view> node_settings_of(Args config_set) {
   return pairs;
 }
 
-std::string refuse_setting(Args args) {
+std::string validate_setting(Args args) {
   if (args.size() % 2 == 0) return kSyntaxError;
   for (size_t i = 1; i < args.size(); i += 2) {
     if (setting_named(args[i]) != nullptr) continue;
     return fmt::format("ERR the nodes have no setting '{}' in common, only {}", args[i],
                        fmt::join(SharedValues::names(), ", "));
   }
-  const auto refusal = check_pairs(args.subspan(1));
-  return refusal ? "ERR " + refusal->reason : "";
+  const auto error = check_pairs(args.subspan(1));
+  return error ? "ERR " + error->reason : "";
 }
 
 }  // namespace raftkv::server

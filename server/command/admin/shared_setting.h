@@ -1,5 +1,5 @@
-// Settings that all nodes have in common. CONFIG SET of such a setting is a write, RAFT.SETTING.
-// All nodes change it at the same place in the log, and nodes that start or join later get it, too.
+// Cluster-wide settings. CONFIG SET of such a setting is a write, RAFT.SETTING.
+// All nodes change it at the same log index, and nodes that start or join later get it, too.
 #pragma once
 
 #include <expected>
@@ -29,8 +29,8 @@ struct SharedValues {
   std::expected<void, std::string> set(std::string_view name, std::string_view value);
 };
 
-// Why a CONFIG SET that names such a setting is refused; empty if it names none, or may run.
-std::string refuse_shared_setting(Args config_set);
+// Returns the error for a CONFIG SET of such a setting; empty if it names none, or is valid.
+std::string validate_shared_setting(Args config_set);
 inline bool is_config_set(const CommandSpec& spec) {
   return (spec.flags & kSetsConfig) != 0;
 }
@@ -41,6 +41,6 @@ std::optional<std::vector<std::string_view>> shared_setting_of(Args config_set);
 std::vector<std::string_view> node_settings_of(Args config_set);
 
 // RAFT.SETTING name value [name value ...]
-std::string refuse_setting(Args args);
+std::string validate_setting(Args args);
 
 }  // namespace raftkv::server

@@ -11,7 +11,7 @@ inline constexpr char kRaftkvVersion[] = "1.0.0";
 
 // Cluster clients follow MOVED only if the node reports this mode.
 inline constexpr char kClusterMode[] = "cluster";
-// The mode that clients of --single_listen see.
+// The mode that clients of --standalone_listen see.
 inline constexpr char kStandaloneMode[] = "standalone";
 inline constexpr char kSentinelMode[] = "sentinel";
 

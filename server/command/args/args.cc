@@ -22,16 +22,16 @@ bool is_space(char c) {
   return c == ' ' || (c >= '\t' && c <= '\r');
 }
 
-// Whether there could be an entry whose deadline has passed. O(1), and nearly always false: the
+// True if there may be an expired entry. O(1), and nearly always false: the
 // leader deletes such entries soon.
 bool something_is_due(const data::Keyspace& keyspace, const data::Clock& clock) {
   return data::is_due(keyspace.earliest_expiry(), clock.due_until());
 }
 
-// Deletes the key if its deadline has passed.
+// Deletes the key if it has expired.
 bool expire(DataContext& context, uint32_t database, std::string_view key) {
   if (!context.databases.at(database).erase_if_due(key, context.clock.due_until())) return false;
-  context.tell_in(database, EventClass::kExpired, "expired", key);
+  context.notify_in(database, EventClass::kExpired, "expired", key);
   return true;
 }
 
@@ -41,8 +41,8 @@ uint64_t DataContext::random() {
   return next_random(random_state);
 }
 
-uint64_t DataContext::random_state_at(uint64_t seed, uint64_t place) {
-  return mix_bits(mix_bits(seed) + place);
+uint64_t DataContext::random_state_at(uint64_t seed, uint64_t index) {
+  return mix_bits(mix_bits(seed) + index);
 }
 
 std::optional<int64_t> integer_or_reply(DataContext& context, std::string_view text) {
@@ -110,8 +110,8 @@ const data::Entry* lookup_quietly(DataContext& context, std::string_view key) {
 
 const data::Entry* lookup_read(DataContext& context, std::string_view key) {
   const data::Entry* entry = lookup_quietly(context, key);
-  // No event for an unsettled deadline: the read runs again then.
-  if (!entry && !context.clock.unsettled) context.tell(EventClass::kMiss, "keymiss", key);
+  // No event if it is undecided whether the key has expired: the read is retried then.
+  if (!entry && !context.clock.unsettled) context.notify(EventClass::kMiss, "keymiss", key);
   return entry;
 }
 
@@ -135,7 +135,7 @@ bool erase_live(DataContext& context, std::string_view key) {
     return false;
   }
   if (!context.keyspace.erase(key)) return false;
-  context.tell(EventClass::kGeneric, "del", key);
+  context.notify(EventClass::kGeneric, "del", key);
   return true;
 }
 
@@ -147,11 +147,11 @@ bool type_or_reply(DataContext& context, const data::Entry* entry, data::Type ty
 
 void store_string(DataContext& context, std::string_view key, std::string_view value,
                   data::TimeMs expiry, bool given) {
-  tell_value(context, EventClass::kString, "set", key);
-  if (given) context.tell(EventClass::kGeneric, "expire", key);
+  notify_value_set(context, EventClass::kString, "set", key);
+  if (given) context.notify(EventClass::kGeneric, "expire", key);
   if (data::is_due(expiry, context.clock.due_until())) {
     context.keyspace.erase(key);
-    context.tell(EventClass::kExpired, "expired", key);
+    context.notify(EventClass::kExpired, "expired", key);
   } else {
     context.keyspace.set_string(key, value, expiry);
   }

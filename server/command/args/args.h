@@ -1,5 +1,5 @@
-// What handlers of data commands share: error texts, numbers as Redis reads and writes them, and
-// lookups that check deadlines and count hits.
+// Helpers for the handlers of data commands: error texts, numbers as Redis reads and writes them,
+// and lookups that check expiry and count hits.
 #pragma once
 
 #include <cstdint>
@@ -48,7 +48,7 @@ std::string format_long_double(long double value);
 
 // --- lookups -----------------------------------------------------------------------------------
 
-// Whether an entry that a walk over the keyspace has reached is live, by the rule of
+// True if an entry found by iteration has not expired, by the rule of
 // Keyspace::find().
 bool is_live(const data::Entry& entry, data::Clock& clock);
 
@@ -66,19 +66,19 @@ const data::Entry* lookup_write_in(DataContext& context, uint32_t database, std:
 // Deletes the key and sends the event; true if there was a live entry.
 bool erase_live(DataContext& context, std::string_view key);
 
-// Sends the events for a key that gets a new value. To be called before the value changes.
-inline void tell_value(DataContext& context, EventClass event_class, std::string_view event,
+// Emits the events for a key that gets a new value. Call it before the value changes.
+inline void notify_value_set(DataContext& context, EventClass event_class, std::string_view event,
                        std::string_view key) {
   if (context.listener == nullptr) [[likely]]
     return;
-  if (!lookup_write(context, key)) context.tell(EventClass::kNew, "new", key);
-  context.tell(event_class, event, key);
+  if (!lookup_write(context, key)) context.notify(EventClass::kNew, "new", key);
+  context.notify(event_class, event, key);
 }
-// The same for a command that has looked up the present entry, `old`, already.
-inline void tell_value(DataContext& context, EventClass event_class, std::string_view event,
+// The same for a command that has looked up the current entry, `old`, already.
+inline void notify_value_set(DataContext& context, EventClass event_class, std::string_view event,
                        std::string_view key, const data::Entry* old) {
-  if (old == nullptr) context.tell(EventClass::kNew, "new", key);
-  context.tell(event_class, event, key);
+  if (old == nullptr) context.notify(EventClass::kNew, "new", key);
+  context.notify(event_class, event, key);
 }
 
 // True if there is no entry or it is of this type. Else replies with the error.
@@ -87,8 +87,8 @@ inline bool string_or_reply(DataContext& context, const data::Entry* entry) {
   return type_or_reply(context, entry, data::Type::kString);
 }
 
-// Stores a string with a deadline. If the deadline has passed already, removes the key instead.
-// `given`: the deadline comes from the command's arguments, so the event "expire" is sent.
+// Stores a string with an expire time. If that has passed already, removes the key instead.
+// `given`: the time comes from the command's arguments, so the event "expire" is sent.
 void store_string(DataContext& context, std::string_view key, std::string_view value,
                   data::TimeMs expiry, bool given);
 

@@ -7,10 +7,10 @@
 
 namespace raftkv::server {
 
-void tell_removal(DataContext& context, EventClass event_class, std::string_view event,
+void notify_removal(DataContext& context, EventClass event_class, std::string_view event,
                   std::string_view key, uint64_t left) {
-  context.tell(event_class, event, key);
-  if (left == 0) context.tell(EventClass::kGeneric, "del", key);
+  context.notify(event_class, event, key);
+  if (left == 0) context.notify(EventClass::kGeneric, "del", key);
 }
 
 void store_result(DataContext& context, EventClass event_class, std::string_view event,
@@ -18,7 +18,7 @@ void store_result(DataContext& context, EventClass event_class, std::string_view
   if (size == 0) {
     erase_live(context, key);
   } else {
-    tell_value(context, event_class, event, key);
+    notify_value_set(context, event_class, event, key);
     context.keyspace.set_value(key, std::move(result));
   }
   context.reply.integer(static_cast<int64_t>(size));

@@ -1,4 +1,4 @@
-// What handlers of container commands share: lookups that know the type, and random picks.
+// Helpers for the handlers of container commands: typed lookups and random sampling.
 #pragma once
 
 #include <algorithm>
@@ -22,20 +22,20 @@ std::optional<T> container_or_reply(DataContext& context, std::string_view key) 
   return std::optional<T>(data::view_of<T>(entry));
 }
 
-// Whether a command may call Keyspace::edit<T>() for the key, which also creates a missing
+// True if a command may call Keyspace::edit<T>() for the key, which also creates a missing
 // container; sends the event "new" in that case. If the key has another type, replies with the
 // error and returns false.
 template <typename T>
-bool may_make_or_reply(DataContext& context, std::string_view key) {
+bool may_create_or_reply(DataContext& context, std::string_view key) {
   const data::Entry* entry = lookup_write(context, key);
   if (!type_or_reply(context, entry, T::kType)) return false;
-  if (entry == nullptr) context.tell(EventClass::kNew, "new", key);
+  if (entry == nullptr) context.notify(EventClass::kNew, "new", key);
   return true;
 }
 
 // Sends the events after elements were removed from the container of the key. `left`: how many it
 // still has.
-void tell_removal(DataContext& context, EventClass event_class, std::string_view event,
+void notify_removal(DataContext& context, EventClass event_class, std::string_view event,
                   std::string_view key, uint64_t left);
 
 // Replaces the value of the key by a container that a command has made, and replies with its size.

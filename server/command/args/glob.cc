@@ -12,7 +12,7 @@
 namespace raftkv::server {
 namespace {
 
-// The place of a byte in the order of signed bytes, from 0 to 255.
+// The rank of a byte in the order of signed bytes, from 0 to 255.
 uint8_t rank_of(char byte) {
   return static_cast<uint8_t>(byte ^ 0x80);
 }
@@ -192,7 +192,7 @@ bool Glob::matches(std::string_view text) const {
   return matches_folded(folded);
 }
 
-// The first and the last part have fixed places. Each other part takes its first match: a later one
+// The first and the last part are anchored. Each other part takes its first match: a later one
 // would only leave less text for the parts after it. So nothing is tried twice.
 bool Glob::matches_folded(std::string_view text) const {
   const Part& first = parts_.front();
@@ -231,10 +231,10 @@ size_t Glob::search(const Part& part, std::string_view text) const {
   }
   // Shift-And (Baeza-Yates and Gonnet, 1992): bit i says that the text so far ends with a match of
   // the first i + 1 sets. A byte's mask is computed when the text first has that byte.
-  using Places = std::bitset<kSearchedSetsMax>;
-  std::array<Places, 256> masks;
+  using MatchBits = std::bitset<kSearchedSetsMax>;
+  std::array<MatchBits, 256> masks;
   std::bitset<256> seen;
-  Places matched;
+  MatchBits matched;
   for (size_t at = 0; at < text.size(); ++at) {
     const size_t byte = rank_of(text[at]);
     if (!seen[byte]) {

@@ -1,4 +1,4 @@
-// Redis's patterns for keys, channels, commands and settings.
+// Redis's glob-style patterns for keys, channels, commands and settings.
 #pragma once
 
 #include <cstddef>

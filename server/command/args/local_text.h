@@ -1,4 +1,4 @@
-// Small helpers that handlers of local commands share: words in any case, numbers, standard errors.
+// Helpers for the handlers of local commands: case-insensitive words, numbers, standard errors.
 #pragma once
 
 #include <cstdint>
@@ -22,7 +22,7 @@ inline constexpr char kSyntaxError[] = "ERR syntax error";
 inline constexpr char kNoSuchDatabase[] = "ERR DB index is out of range";
 inline constexpr char kNotAnInteger[] = "ERR value is not an integer or out of range";
 
-// ASCII letters without regard to case, as Redis compares options.
+// True if equal, ignoring ASCII case, as Redis compares options.
 bool same_word(std::string_view a, std::string_view b);
 // True if one of `args` is one of `words`, in any case.
 bool has_any_word(std::span<const std::string_view> args,
@@ -41,7 +41,7 @@ std::expected<uint32_t, std::string> parse_database(std::string_view text, uint3
 // Case does not matter.
 std::optional<uint64_t> parse_bytes(std::string_view text);
 
-// "<host>:<port>" cut at its last colon; the port as text. An IPv6 host keeps no brackets.
+// "<host>:<port>" split at its last colon; the port as text. An IPv6 host keeps no brackets.
 struct HostPort {
   std::string_view host;
   std::string_view port;

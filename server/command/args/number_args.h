@@ -1,5 +1,4 @@
-// Arguments that are numbers with error texts of their own, and places that count from the end if
-// they are negative.
+// Numeric arguments with their own error texts, and indexes that count from the end if negative.
 #pragma once
 
 #include <algorithm>
@@ -24,14 +23,14 @@ inline std::optional<int64_t> number_or_reply(DataContext& context, std::string_
   return std::nullopt;
 }
 
-struct PlaceRange {
+struct IndexRange {
   uint64_t first = 0;
   uint64_t count = 0;
 };
 
-// The places from `start` to `stop`, both included, that exist among `size` elements. A negative
-// place counts from the end.
-inline PlaceRange place_range(int64_t start, int64_t stop, uint64_t size) {
+// Returns the indexes from `start` to `stop`, inclusive, that exist among `size` elements. A
+// negative index counts from the end.
+inline IndexRange index_range(int64_t start, int64_t stop, uint64_t size) {
   const auto end = static_cast<int64_t>(size);
   if (start < 0) start = std::max<int64_t>(start + end, 0);
   if (stop < 0) stop += end;

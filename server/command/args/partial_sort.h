@@ -1,7 +1,7 @@
 // Sorts the part of the items that a client asked for, and puts equal items into the same order as
 // Redis does.
 //
-// Clients see that order: if ten places are equally far away, it decides which three COUNT 3
+// Clients see that order: if ten locations are equally far away, it decides which three COUNT 3
 // returns. Redis sorts a whole result stably. For a part of a result it uses the quicksort of
 // Bentley and McIlroy ("Engineering a Sort Function", 1993), which is not stable. PartialSort makes
 // the same comparisons and exchanges.
@@ -131,7 +131,7 @@ class PartialSort {
   Compare compare_;
 };
 
-// Afterwards the `count` items from place `first` on are as in the sorted order. compare(a, b)
+// Afterwards the `count` items from index `first` on are as in the sorted order. compare(a, b)
 // returns a std::partial_ordering.
 template <typename Item, typename Compare>
 void partial_sort(std::vector<Item>& items, size_t first, size_t count, Compare compare) {

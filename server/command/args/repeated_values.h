@@ -14,26 +14,26 @@ class RepeatedValues {
   static constexpr size_t kBytesMax = size_t{32} << 20;
   static constexpr char kError[] = "ERR the reply would have more than 32 MB of repeated values";
 
-  // To be made before anything is written to the reply. `names`: those of the values, or none if
+  // Construct it before anything is written to the reply. `names`: those of the values, or none if
   // the values are drawn.
   explicit RepeatedValues(DataContext& context, Args names = {})
       : reply_(context.reply), before_(reply_.buffer().end()), names_(names) {}
 
-  // To be called after each value. False if the reply became too long: it is an error now.
-  bool go_on() {
+  // Call it after each value. False if the reply became too long: it is an error now.
+  bool within_limit() {
     if (reply_.buffer().text().size() - before_.text <= bytes_max_) return true;
     if (!names_.empty() && !repeats_too_often<std::string_view>({names_.begin(), names_.end()})) {
       bytes_max_ = SIZE_MAX;  // few values are repeated: the dataset limits the reply
       return true;
     }
-    reply_.buffer().cut_back(before_);
+    reply_.buffer().truncate_to(before_);
     reply_.error(kError);
     return false;
   }
 
  private:
   resp::ReplyWriter& reply_;
-  const resp::ReplyBuffer::Place before_;
+  const resp::ReplyBuffer::Position before_;
   const Args names_;
   size_t bytes_max_ = kBytesMax;
 };

@@ -1,4 +1,4 @@
-// Places of bits, as arguments name them.
+// Bit offsets in arguments.
 #pragma once
 
 #include <cstdint>
@@ -12,7 +12,7 @@ namespace raftkv::server::bitmap {
 inline constexpr char kBadBitOffset[] = "ERR bit offset is not an integer or out of range";
 inline constexpr uint64_t kBitsMax = static_cast<uint64_t>(kStringBytesMax) * 8;
 
-// The place that the text names: "17", or, for fields of `width` bits, "#2" for the third field.
+// Parses an offset: "17", or, for fields of `width` bits, "#2" for the third field.
 // Nothing if it is invalid, or beyond the end of the longest string.
 inline std::optional<uint64_t> parse_bit_offset(std::string_view text, uint64_t width = 0) {
   const bool counts_fields = width > 0 && text.starts_with('#');

@@ -12,7 +12,7 @@ uint64_t word_at(const char* bytes) {
   return word;
 }
 
-// The number of set bits in each byte of the word, in the place of that byte.
+// The number of set bits in each byte of the word, stored in that byte.
 uint64_t counts_of_bytes(uint64_t word) {
   word -= word >> 1 & 0x5555555555555555;
   word = (word & 0x3333333333333333) + (word >> 2 & 0x3333333333333333);
@@ -66,8 +66,8 @@ std::optional<uint64_t> find_bit(std::string_view row, BitRange range, bool set)
     found = wanted(byte);
   }
   if (found == 0) return std::nullopt;
-  const uint64_t place = byte * 8 + static_cast<uint64_t>(std::countl_zero(found));
-  return place <= range.last ? std::optional(place) : std::nullopt;
+  const uint64_t position = byte * 8 + static_cast<uint64_t>(std::countl_zero(found));
+  return position <= range.last ? std::optional(position) : std::nullopt;
 }
 
 }  // namespace raftkv::server::bitmap

@@ -1,4 +1,4 @@
-// A string as a row of bits. The first one is the highest bit of the first byte. Long rows are
+// A string as a bit array. The first one is the highest bit of the first byte. Long arrays are
 // processed a word at a time.
 #pragma once
 
@@ -15,7 +15,7 @@ struct BitRange {
   uint64_t last = 0;
 };
 
-// How many bits are set. The range must lie within the row.
+// How many bits are set. The range must lie within `row`.
 uint64_t count_bits(std::string_view row, BitRange range);
 // The first bit of the range that is set, or clear.
 std::optional<uint64_t> find_bit(std::string_view row, BitRange range, bool set);

@@ -40,13 +40,13 @@ std::optional<Unit> unit_or_reply(DataContext& context, std::string_view word) {
 }
 
 // The bits that `start` and `end` of BITCOUNT and BITPOS select in a string of `size` bytes. An end
-// before the string counts as its first place, as in Redis. Nothing if the range is empty.
+// before the string counts as offset 0, as in Redis. Nothing if the range is empty.
 std::optional<BitRange> bit_range(int64_t start, int64_t end, Unit unit, size_t size) {
   const int64_t scale = unit == Unit::kBit ? 8 : 1;
-  const int64_t places = static_cast<int64_t>(size) * scale;
-  if (start < 0) start = std::max<int64_t>(start + places, 0);
-  if (end < 0) end = std::max<int64_t>(end + places, 0);
-  end = std::min(end, places - 1);
+  const int64_t positions = static_cast<int64_t>(size) * scale;
+  if (start < 0) start = std::max<int64_t>(start + positions, 0);
+  if (end < 0) end = std::max<int64_t>(end + positions, 0);
+  end = std::min(end, positions - 1);
   if (start > end) return std::nullopt;
   const auto bits = static_cast<uint64_t>(8 / scale);
   return BitRange{static_cast<uint64_t>(start) * bits,
@@ -67,9 +67,9 @@ void setbit(DataContext& context) {
   const uint8_t mask = mask_of(*offset);
   const char changed = static_cast<char>(*bit != 0 ? old | mask : old & ~mask);
   const bool grows = entry == nullptr || data::string_length(*entry) <= *offset / 8;
-  if (entry == nullptr) context.tell(EventClass::kNew, "new", key);
+  if (entry == nullptr) context.notify(EventClass::kNew, "new", key);
   if (grows || static_cast<uint8_t>(changed) != old) {
-    context.tell(EventClass::kString, "setbit", key);
+    context.notify(EventClass::kString, "setbit", key);
   }
   context.keyspace.write_range(key, *offset / 8, {&changed, 1});
   context.reply.integer((old & mask) != 0 ? 1 : 0);
@@ -134,15 +134,15 @@ void bitpos(DataContext& context) {
     end = *given;
   }
   const data::Entry* entry = lookup_read(context, args[1]);
-  // An absent key counts as an endless row of clear bits.
+  // An absent key counts as an endless string of clear bits.
   if (entry == nullptr) return context.reply.integer(*bit == 1 ? -1 : 0);
   if (!string_or_reply(context, entry)) return;
   data::IntBuffer buffer;
   const std::string_view bytes = data::string_of(*entry, buffer);
   const auto range = bit_range(start, end, unit, bytes.size());
   if (!range) return context.reply.integer(-1);
-  if (const auto place = find_bit(bytes, *range, *bit == 1)) {
-    return context.reply.integer(static_cast<int64_t>(*place));
+  if (const auto position = find_bit(bytes, *range, *bit == 1)) {
+    return context.reply.integer(static_cast<int64_t>(*position));
   }
   // Without a given end, the string counts as if clear bits followed it.
   const bool behind = *bit == 0 && !end_given;

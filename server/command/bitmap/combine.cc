@@ -40,7 +40,7 @@ std::optional<Operation> operation_named(std::string_view word) {
 }
 
 struct Sources {
-  // The longest first. They are held, since the result may replace one of them.
+  // The longest first. They are shared references, since the result may replace one of them.
   std::vector<data::ValueRef> strings;
   data::ValueRef first{""};  // if sets_first_apart(); then it is not among `strings`
   size_t longest = 0;
@@ -57,7 +57,7 @@ std::optional<Sources> sources_or_reply(DataContext& context, Operation operatio
   Sources sources;
   const auto hold = [&](std::string_view key) {
     const data::Entry* entry = context.keyspace.find(key, context.clock);
-    data::ValueRef held = entry != nullptr ? data::hold(*entry) : data::ValueRef("");
+    data::ValueRef held = entry != nullptr ? data::share(*entry) : data::ValueRef("");
     sources.longest = std::max(sources.longest, held.string().size());
     return held;
   };
@@ -82,7 +82,7 @@ std::optional<Sources> sources_or_reply(DataContext& context, Operation operatio
 constexpr size_t kPartBytes = 16 * 1024;
 using Part = std::span<uint64_t>;
 
-// Joins `bytes` into the part. If they are fewer than the part has, zeros take their place.
+// Joins `bytes` into the part. If they are fewer than the part has, it is padded with zeros.
 template <typename Join>
 void join(Part part, std::string_view bytes, Join joined) {
   const size_t whole = std::min(part.size(), bytes.size() / sizeof(uint64_t));
@@ -181,7 +181,7 @@ void bitop(DataContext& context) {
   if (sources->longest == 0) {
     erase_live(context, args[2]);
   } else {
-    tell_value(context, EventClass::kString, "set", args[2]);
+    notify_value_set(context, EventClass::kString, "set", args[2]);
     context.keyspace.erase(args[2]);
     store_result(context.keyspace, args[2], *operation, *sources);
   }

@@ -38,7 +38,7 @@ constexpr ArgDoc kBitopArguments[] = {{.name = "operation", .type = "string"},
                                       {.name = "destkey", .type = "key"},
                                       {.name = "key", .type = "key", .flags = ArgDoc::kMultiple}};
 
-constexpr ArgDoc kFieldPlace[] = {kEncoding, kOffset};
+constexpr ArgDoc kEncodingAndOffset[] = {kEncoding, kOffset};
 constexpr ArgDoc kFieldValue[] = {kEncoding, kOffset, kValue};
 constexpr ArgDoc kFieldIncrement[] = {kEncoding, kOffset, {.name = "increment", .type = "integer"}};
 constexpr ArgDoc kOverflows[] = {{.name = "wrap", .type = "pure-token", .token = "WRAP"},
@@ -58,7 +58,7 @@ constexpr ArgDoc kFieldWrite[] = {
      .children = kOverflows},
     {.name = "write_operation", .type = "oneof", .children = kFieldWrites}};
 constexpr ArgDoc kFieldOperations[] = {
-    {.name = "encoding_offset", .type = "block", .token = "GET", .children = kFieldPlace},
+    {.name = "encoding_offset", .type = "block", .token = "GET", .children = kEncodingAndOffset},
     {.name = "write", .type = "block", .children = kFieldWrite}};
 constexpr ArgDoc kBitfieldArguments[] = {kKey,
                                          {.name = "operation",
@@ -71,7 +71,7 @@ constexpr ArgDoc kBitfieldRoArguments[] = {
      .type = "block",
      .token = "GET",
      .flags = ArgDoc::kOptional | ArgDoc::kMultiple | ArgDoc::kMultipleToken,
-     .children = kFieldPlace}};
+     .children = kEncodingAndOffset}};
 
 bool bitfield_only_reads(Args args) {
   return !has_any_word(args.subspan(2), {"SET", "INCRBY"});

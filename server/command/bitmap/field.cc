@@ -1,4 +1,4 @@
-// BITFIELD: integers of any width at any place of a string.
+// BITFIELD: integers of any width at any bit offset of a string.
 
 #include <algorithm>
 #include <array>
@@ -194,13 +194,13 @@ void run_all(DataContext& context, bool may_write) {
   if (bytes > 0) {
     // The string gets its full length even if no number fits.
     grows = entry == nullptr || data::string_length(*entry) < bytes;
-    if (entry == nullptr) context.tell(EventClass::kNew, "new", key);
+    if (entry == nullptr) context.notify(EventClass::kNew, "new", key);
     context.keyspace.write_range(key, grows ? bytes - 1 : 0, std::string_view("", grows ? 1 : 0));
   }
   context.reply.array(steps->size());
   bool changed = false;
   for (const Step& step : *steps) changed = run(context, key, step, grows) || changed;
-  if (changed) context.tell(EventClass::kString, "setbit", key);
+  if (changed) context.notify(EventClass::kString, "setbit", key);
 }
 
 }  // namespace

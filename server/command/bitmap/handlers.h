@@ -1,4 +1,4 @@
-// Handlers of the commands that use strings as rows of bits; their declarations are in commands.cc.
+// Handlers of the commands that use strings as bitmaps; their declarations are in commands.cc.
 #pragma once
 
 #include "server/command/table/command.h"

@@ -21,7 +21,7 @@ void backup_log(LocalContext& context) {
   context.reply.bulk(part.records);
 }
 
-std::string refuse_backup_done(Args args) {
+std::string validate_backup_done(Args args) {
   const auto age_ms = parse_integer(args[2]);
   return age_ms && *age_ms >= 0 && *age_ms <= kBackupAgeMsMax ? "" : kNotAnInteger;
 }
@@ -48,17 +48,17 @@ constexpr CommandSpec kBackupSubcommands[] = {
      .reads_any_key = [](Args) { return ""; }},
     {.name = "done",
      .arity = 3,
-     .flags = kAdmin | kNoScript | kNoMulti | kFast | kStateMachine | kUnshownWrite,
+     .flags = kAdmin | kNoScript | kNoMulti | kFast | kStateMachine | kHiddenWrite,
      .keys = {},
      .operation = StateOperation::kRecordBackup,
      .group = "raft",
-     .summary = "Records that a backup has all writes up to so many milliseconds ago.",
+     .summary = "Records that a backup has all writes up to age-ms milliseconds ago.",
      .since = "7.0.0",
      .cluster_version = 2,
      .complexity = "O(1)",
      .arguments = kBackupDoneArguments,
      .remark = "For `raft_backup_age_seconds` in `INFO`.",
-     .refusal = refuse_backup_done},
+     .validate = validate_backup_done},
     {.name = "help",
      .arity = 2,
      .flags = kStale | kLoading,

@@ -165,7 +165,7 @@ void cluster_replicate(LocalContext& context) {
 }
 
 // In Redis the replica that gets this command takes over. Here, the client must ask the leader to
-// hand over.
+// transfer leadership.
 void cluster_failover(LocalContext& context) {
   const ClusterView view = view_cluster(context.host, context.client);
   if (!view.has_leader) {

@@ -24,7 +24,7 @@ ViewedNode view_member(const Member& member, const Host& host, const raft::Statu
   node.peer_port = member.peer_port;
   node.leader = member.id == status.leader;
   node.self = member.id == host.cluster.self_id();
-  if (node.self && names_no_host(node.host)) {
+  if (node.self && is_wildcard_host(node.host)) {
     node.host = split_address(client.local_address).host;
   }
   if (node.self) {
@@ -90,7 +90,7 @@ std::string node_flags(const ViewedNode& node) {
 
 }  // namespace
 
-bool names_no_host(std::string_view host) {
+bool is_wildcard_host(std::string_view host) {
   return host.empty() || host == "0.0.0.0" || host == "::" || host == "*";
 }
 

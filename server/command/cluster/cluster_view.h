@@ -43,8 +43,8 @@ struct ClusterView {
 // that this client has connected to.
 ClusterView view_cluster(const Host& host, const ClientState& client);
 
-// True for a host that stands for all interfaces, such as "0.0.0.0".
-bool names_no_host(std::string_view host);
+// True for a wildcard address, such as "0.0.0.0".
+bool is_wildcard_host(std::string_view host);
 
 // "127.0.0.1:7001"
 std::string client_address(const ViewedNode& node);

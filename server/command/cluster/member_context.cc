@@ -189,9 +189,9 @@ std::string address_conflict(const std::vector<Member>& others, const Member& me
   return "";
 }
 
-const char* membership_phase_text(const MembershipStatus& facts) {
-  if (facts.joint) return "joint";
-  return facts.committed ? "stable" : "changing";
+const char* membership_phase_text(const MembershipStatus& membership) {
+  if (membership.joint) return "joint";
+  return membership.committed ? "stable" : "changing";
 }
 
 const char* member_role_text(MemberRole role) {

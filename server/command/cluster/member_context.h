@@ -58,12 +58,13 @@ std::vector<Member> members_of(const raft::Membership& membership);
 // The first membership of a new group, with all `members` as voters.
 raft::Membership bootstrap_membership(const std::vector<Member>& members);
 
-// Why `member` must not join `others`: its addresses are taken, or other nodes can't reach them.
+// Returns why `member` must not join `others`: its addresses are taken, or other nodes can't reach
+// them.
 // Empty if there is no conflict.
 std::string address_conflict(const std::vector<Member>& others, const Member& member);
 
 // "stable", "joint" (from one set of voters to another), "changing" (not committed yet)
-const char* membership_phase_text(const MembershipStatus& facts);
+const char* membership_phase_text(const MembershipStatus& membership);
 // "voter", "learner", "leaving"
 const char* member_role_text(MemberRole role);
 

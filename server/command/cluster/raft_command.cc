@@ -57,15 +57,15 @@ void write_member(const ClusterState& cluster, const raft::Status& status, const
 void members_list(LocalContext& context) {
   const Host& host = context.host;
   const raft::Status status = host.cluster.raft_status();
-  const MembershipStatus facts = host.cluster.membership();
+  const MembershipStatus membership = host.cluster.membership();
   resp::ReplyWriter& reply = context.reply;
   reply.map(7);
   text_field(reply, "cluster_id", host.cluster.cluster_id());
   number_field(reply, "answered_by", host.cluster.self_id());
   number_field(reply, "leader", status.leader);
   number_field(reply, "term", status.term);
-  number_field(reply, "index", facts.index);
-  text_field(reply, "phase", membership_phase_text(facts));
+  number_field(reply, "index", membership.index);
+  text_field(reply, "phase", membership_phase_text(membership));
   reply.bulk("members");
   reply.array(host.cluster.members().size());
   for (const Member& member : host.cluster.members())
@@ -161,7 +161,7 @@ std::span<const CommandSpec> members_subcommands() {
        .keys = {},
        .local = members_list,
        .group = "raft",
-       .summary = "Tells the members with roles, addresses and how far each is.",
+       .summary = "Lists the members with their roles, addresses and replication progress.",
        .since = "7.0.0",
        .complexity = "O(N) where N is the number of members",
        .remark = "Any node answers, by its own log. `active`, `match` and `lag` are known to the "
@@ -192,7 +192,7 @@ std::span<const CommandSpec> members_subcommands() {
        .complexity = "O(N) where N is the number of members",
        .arguments = kVoterArguments,
        .remark = "Refused if a majority of the remaining voters does not answer, unless `FORCE`. A "
-                 "leader that removes itself hands over first.",
+                 "leader that removes itself transfers leadership first.",
        .audited = true},
       {.name = "promote",
        .arity = -3,
@@ -218,7 +218,7 @@ std::span<const CommandSpec> members_subcommands() {
        .complexity = "O(N) where N is the number of members",
        .arguments = kUpdateArguments,
        .remark = "Before the node is started there. Refused if the others are no majority without "
-                 "it, unless `FORCE`. A leader that moves hands over first.",
+                 "it, unless `FORCE`. A leader that moves transfers leadership first.",
        .audited = true},
       {.name = "help",
        .arity = 2,
@@ -241,7 +241,7 @@ std::span<const CommandSpec> upgrade_subcommands() {
        .keys = {},
        .local = upgrade_status,
        .group = "raft",
-       .summary = "Tells the cluster version, and the newest one that each member supports.",
+       .summary = "Returns the cluster version, and the newest one that each member supports.",
        .since = "7.0.0",
        .complexity = "O(N) where N is the number of members",
        .remark = "Any node answers. `supports` is 0 for a member that it has not heard lately.",
@@ -301,7 +301,7 @@ std::span<const CommandSpec> raft_commands() {
        .keys = {},
        .local = events,
        .group = "raft",
-       .summary = "Tells what has happened to the node lately.",
+       .summary = "Returns the recent events of the node.",
        .since = "7.0.0",
        .complexity = "O(N) where N is the number of events, 1000 at most",
        .arguments = kEventsArguments,
@@ -314,7 +314,7 @@ std::span<const CommandSpec> raft_commands() {
        .keys = {},
        .local = findings,
        .group = "raft",
-       .summary = "Tells whether all is well with the cluster, and if not, what to do.",
+       .summary = "Reports the health of the cluster, with advice for each problem.",
        .since = "7.0.0",
        .complexity = "O(N) where N is the number of members",
        .remark =
@@ -324,7 +324,7 @@ std::span<const CommandSpec> raft_commands() {
        .tips = "nondeterministic_output"},
       {.name = "raft.setting",
        .arity = -3,
-       .flags = kAdmin | kNoScript | kFast | kStateMachine | kUnshownWrite,
+       .flags = kAdmin | kNoScript | kFast | kStateMachine | kHiddenWrite,
        .keys = {},
        .operation = StateOperation::kChangeSettings,
        .group = "raft",
@@ -333,11 +333,11 @@ std::span<const CommandSpec> raft_commands() {
        .complexity = "O(1)",
        .arguments = kSettingArguments,
        .remark = "RaftKV's own. What `CONFIG SET` of such a setting becomes in the log.",
-       .refusal = refuse_setting,
+       .validate = validate_setting,
        .audited = true},
       {.name = kEvictCommand,
        .arity = 3,
-       .flags = kAdmin | kNoScript | kUnshownWrite,
+       .flags = kAdmin | kNoScript | kHiddenWrite,
        .keys = key_at(2, kKeyRm | kKeyDelete),
        .data = evict,
        .group = "raft",
@@ -347,7 +347,7 @@ std::span<const CommandSpec> raft_commands() {
        .arguments = kEvictArguments,
        .remark = "RaftKV's own. What a leader writes into the log by `maxmemory-policy`. "
                  "`VOLATILE` spares a key without a time to live.",
-       .refusal = refuse_eviction},
+       .validate = validate_eviction},
       {.name = "raft.resetclock",
        .arity = -1,
        .flags = kChange,
@@ -359,7 +359,7 @@ std::span<const CommandSpec> raft_commands() {
        .complexity = "O(1)",
        .arguments = kResetClockArguments,
        .remark = "RaftKV's own. Remaining TTLs are kept, and expired keys stay expired. Without "
-                 "`CONFIRM` the error tells how far the time would move. Refused unless a quorum "
+                 "`CONFIRM` the error says how far the time would move. Refused unless a quorum "
                  "of the voters' clocks agrees with the leader's.",
        .audited = true},
       {.name = "raft.transfer",
@@ -368,7 +368,7 @@ std::span<const CommandSpec> raft_commands() {
        .keys = {},
        .session = &SessionCommands::transfer_leadership,
        .group = "raft",
-       .summary = "Hands leadership to a node, or to the most caught-up voter.",
+       .summary = "Transfers leadership to a node, or to the most caught-up voter.",
        .since = "7.0.0",
        .complexity = "O(1)",
        .arguments = kTransferArguments,

@@ -51,7 +51,7 @@ std::span<const CommandSpec> snapshot_subcommands() {
        .keys = {},
        .local = snapshot_info,
        .group = "raft",
-       .summary = "Tells which snapshot is the node's newest.",
+       .summary = "Describes the node's newest snapshot.",
        .since = "7.0.0",
        .complexity = "O(1)",
        .remark = "`index` 0: there is none yet; `SAVE` takes one.",

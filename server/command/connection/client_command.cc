@@ -46,7 +46,7 @@ void client_setinfo(LocalContext& context) {
   context.reply.ok();
 }
 
-// Tells what a client understands besides Redis's protocol. The only capability, "redirect", is for
+// Records the capabilities that a client announces. The only capability, "redirect", is for
 // servers without a cluster, so only filters look at it.
 void client_capa(LocalContext& context) {
   for (const std::string_view capability : context.args.subspan(2)) {

@@ -1,4 +1,4 @@
-// The CLIENT command: what a node knows of its connections.
+// The CLIENT command: inspects and changes the connections of this node.
 #pragma once
 
 #include <span>
@@ -35,7 +35,7 @@ void client_caching(LocalContext& context);
 void client_getredir(LocalContext& context);
 void client_trackinginfo(LocalContext& context);
 void stop_tracking(Tracking& tracking, ClientState& client);
-// The client that gets this client's messages about changed keys: 0 if that is itself, -1 if it
+// The client that gets this client's invalidation messages: 0 if that is itself, -1 if it
 // does not track.
 int64_t redirect_of(const ClientState& client);
 

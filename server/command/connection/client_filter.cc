@@ -67,7 +67,7 @@ ParsedTest by_skipme(const FilterCall& call) {
   };
 }
 
-// Passes the clients for which at least so many seconds have gone by since `kSince`.
+// Matches the clients for which at least the given seconds have passed since `kSince`.
 template <uint64_t ClientState::*kSince>
 ParsedTest by_seconds(const FilterCall& call) {
   const std::optional<int64_t> seconds = parse_integer(call.value);
@@ -95,7 +95,7 @@ ParsedTest by_database(const FilterCall& call) {
   return [number](const ClientState& client) { return client.database == *number; };
 }
 
-// Passes the clients that have all of the letters. `what` and `known` are for the error.
+// Matches the clients that have all of the letters. `what` and `known` are for the error.
 ParsedTest by_letters(const FilterCall& call, std::string_view what, std::string_view known,
                       std::string (*letters_of)(const ClientState&)) {
   if (call.value.find_first_not_of(known) != std::string_view::npos) {

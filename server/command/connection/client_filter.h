@@ -29,7 +29,7 @@ class ClientFilter {
   std::vector<const ClientState*> select(const ClientRegistry& clients) const;
 
  private:
-  using Ids = std::unordered_map<uint64_t, size_t>;  // each with its place in the call
+  using Ids = std::unordered_map<uint64_t, size_t>;  // each with its position in the call
 
   static std::expected<void, std::string> take_ids(Args& words, Purpose purpose, Ids& ids);
 

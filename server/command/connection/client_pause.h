@@ -1,5 +1,5 @@
-// CLIENT PAUSE: until when this node holds back commands of its clients. Raft goes on, and so do
-// commands that came before the pause.
+// CLIENT PAUSE: until when this node holds back commands of its clients. Raft and the commands in
+// flight continue.
 #pragma once
 
 #include <algorithm>
@@ -12,7 +12,7 @@ namespace raftkv::server {
 // Times are those of the monotonic clock.
 class ClientPause {
  public:
-  // Neither makes a present pause shorter.
+  // Neither shortens a pause that is in effect.
   void hold_all(uint64_t until_us) { all_until_us_ = std::max(all_until_us_, until_us); }
   void hold_writes(uint64_t until_us) { writes_until_us_ = std::max(writes_until_us_, until_us); }
   void end() { all_until_us_ = writes_until_us_ = 0; }

@@ -70,7 +70,7 @@ bool overlap(std::string_view one, std::string_view other) {
   return one.starts_with(other) || other.starts_with(one);
 }
 
-// The first of the client's present prefixes that overlaps with `prefix`, or null. Apart from the
+// The first of the client's existing prefixes that overlaps with `prefix`, or null. Apart from the
 // empty one they do not overlap with each other, so only the neighbours of `prefix` can.
 const std::string* overlapping_present(std::string_view prefix, const Tracker* before) {
   if (before == nullptr || before->prefixes.empty()) return nullptr;
@@ -100,7 +100,7 @@ std::set<std::string_view> overlapping_among(std::vector<std::string_view> prefi
 
 // The error if two prefixes overlap: the client would get two messages about the same key. Else
 // empty.
-std::string overlap_problem(const std::vector<std::string_view>& prefixes, const Tracker* before) {
+std::string validate_prefixes(const std::vector<std::string_view>& prefixes, const Tracker* before) {
   constexpr char kEnd[] = "Prefixes for a single client must not overlap.";
   const std::set<std::string_view> overlapping = overlapping_among(prefixes);
   for (auto at = prefixes.begin(); at != prefixes.end(); ++at) {
@@ -117,8 +117,8 @@ std::string overlap_problem(const std::vector<std::string_view>& prefixes, const
   return {};
 }
 
-// The error if the options contradict each other, or the present ones of `before`. Else empty.
-std::string problem_of(const TrackingCall& call, const Tracker* before) {
+// The error if the options contradict each other, or the current ones of `before`. Else empty.
+std::string validate_tracking(const TrackingCall& call, const Tracker* before) {
   const TrackingOptions& options = call.options;
   if (!options.broadcast && !call.prefixes.empty()) {
     return "ERR PREFIX option requires BCAST mode to be enabled";
@@ -138,7 +138,7 @@ std::string problem_of(const TrackingCall& call, const Tracker* before) {
     return "ERR You can't switch OPTIN/OPTOUT mode before disabling tracking for this client, and "
            "then re-enabling it with a different mode.";
   }
-  return options.broadcast ? overlap_problem(call.prefixes, before) : std::string();
+  return options.broadcast ? validate_prefixes(call.prefixes, before) : std::string();
 }
 
 }  // namespace
@@ -152,8 +152,8 @@ void client_tracking(LocalContext& context) {
     return context.reply.ok();
   }
   if (!same_word(context.args[2], "on")) return context.reply.error(kSyntaxError);
-  const std::string problem = problem_of(*call, client.tracker);
-  if (!problem.empty()) return context.reply.error(problem);
+  const std::string error = validate_tracking(*call, client.tracker);
+  if (!error.empty()) return context.reply.error(error);
   client.tracker = context.host.services.tracking().start(
       client.id, *client.listener, call->options, call->redirect, call->prefixes);
   context.reply.ok();
@@ -163,7 +163,7 @@ void stop_tracking(Tracking& tracking, ClientState& client) {
   if (client.tracker == nullptr) return;
   tracking.stop(client.id);
   client.tracker = nullptr;
-  client.caching_said = false;
+  client.caching_requested = false;
 }
 
 void client_caching(LocalContext& context) {
@@ -183,7 +183,7 @@ void client_caching(LocalContext& context) {
     return context.reply.error(
         "ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.");
   }
-  client.caching_said = true;
+  client.caching_requested = true;
   context.reply.ok();
 }
 
@@ -202,9 +202,9 @@ void client_trackinginfo(LocalContext& context) {
   std::vector<std::string_view> flags = {client.tracker != nullptr ? "on" : "off"};
   if (tracker.options.broadcast) flags.emplace_back("bcast");
   if (tracker.options.opt_in) flags.emplace_back("optin");
-  if (tracker.options.opt_in && client.caching_said) flags.emplace_back("caching-yes");
+  if (tracker.options.opt_in && client.caching_requested) flags.emplace_back("caching-yes");
   if (tracker.options.opt_out) flags.emplace_back("optout");
-  if (tracker.options.opt_out && client.caching_said) flags.emplace_back("caching-no");
+  if (tracker.options.opt_out && client.caching_requested) flags.emplace_back("caching-no");
   if (tracker.options.no_loop) flags.emplace_back("noloop");
   if (tracker.redirect_broken) flags.emplace_back("broken_redirect");
   context.reply.map(3);

@@ -23,7 +23,7 @@ void ping(LocalContext& context) {
     context.reply.error("ERR wrong number of arguments for 'ping' command");
   } else if (context.client.protocol == resp::Protocol::kResp2 && context.client.listener &&
              context.client.listener->subscribed_to_any()) {
-    // In RESP2, a client that listens to channels expects an array, like a message.
+    // In RESP2, a subscribed client expects an array, like a message.
     context.reply.array(2);
     context.reply.bulk("pong");
     context.reply.bulk(context.args.size() == 2 ? context.args[1] : "");
@@ -38,7 +38,7 @@ void echo(LocalContext& context) {
   context.reply.bulk(context.args[1]);
 }
 
-// False after an error reply. The client then stays who it was.
+// False after an error reply. The client then keeps its user.
 bool log_in(LocalContext& context, acl::Credentials credentials) {
   const auto done = context.host.services.access().log_in(context.host.node, context.client,
                                                           credentials, upper_word(context.args[0]));
@@ -155,7 +155,7 @@ void quit(LocalContext& context) {
 void reset(LocalContext& context) {
   ClientState& client = context.client;
   client.reset_requested = true;
-  context.host.services.access().welcome(client);
+  context.host.services.access().reset_login(client);
   client.name.clear();
   client.database = 0;
   client.protocol = resp::Protocol::kResp2;
@@ -195,7 +195,7 @@ std::span<const CommandSpec> connection_commands() {
   static const CommandSpec kCommands[] = {
       {.name = "ping",
        .arity = -1,
-       .flags = kFast | kWhileListening | kOvertakes,
+       .flags = kFast | kAllowSubscribed | kOvertakes,
        .keys = {},
        .local = ping,
        .group = "connection",
@@ -252,7 +252,7 @@ std::span<const CommandSpec> connection_commands() {
        .remark = "Cluster clients may use it, too, as in Valkey 9."},
       {.name = "quit",
        .arity = -1,
-       .flags = kAnytime | kActsInMulti | kWhileListening,
+       .flags = kAnytime | kNotQueuedInMulti | kAllowSubscribed,
        .keys = {},
        .local = quit,
        .group = "connection",
@@ -261,7 +261,7 @@ std::span<const CommandSpec> connection_commands() {
        .complexity = "O(1)"},
       {.name = "reset",
        .arity = 1,
-       .flags = kAnytime | kActsInMulti | kWhileListening,
+       .flags = kAnytime | kNotQueuedInMulti | kAllowSubscribed,
        .keys = {},
        .local = reset,
        .group = "connection",

@@ -7,7 +7,7 @@
 
 namespace raftkv::server {
 
-// With which a call of AUTH or HELLO logs in. Nothing for other calls.
+// Returns the credentials of an AUTH or HELLO call. Nothing for other calls.
 inline std::optional<acl::Credentials> credentials_in(const CommandSpec& spec, Args args) {
   return spec.credentials != nullptr ? spec.credentials(args) : std::nullopt;
 }

@@ -11,7 +11,7 @@ namespace raftkv::server {
 namespace {
 
 // The average memory that the limit of keys allows for each key. Otherwise long names, and keys
-// that many clients keep, could take any amount of memory.
+// that many clients cache, could take any amount of memory.
 constexpr size_t kBytesPerKey = 256;
 
 size_t bytes_of(std::string_view key, size_t clients) {
@@ -64,7 +64,7 @@ void Tracking::stop(uint64_t id) {
   items_ = bytes_ = 0;
 }
 
-void Tracking::leave(uint64_t id) {
+void Tracking::on_disconnect(uint64_t id) {
   stop(id);
   redirects_.erase(id);
 }
@@ -77,20 +77,20 @@ void Tracking::remember(const Tracker& tracker, std::string_view key) {
     bytes_ += bytes_of(key, 0);
   }
   std::vector<uint64_t>& clients = at->second->clients;
-  const auto place = std::ranges::lower_bound(clients, tracker.id);
-  if (place != clients.end() && *place == tracker.id) return;
-  clients.insert(place, tracker.id);
+  const auto position = std::ranges::lower_bound(clients, tracker.id);
+  if (position != clients.end() && *position == tracker.id) return;
+  clients.insert(position, tracker.id);
   ++items_;
   bytes_ += sizeof(uint64_t);
-  keep_limit();
+  enforce_limit();
 }
 
 void Tracking::set_keys_max(uint64_t keys) {
   keys_max_ = keys;
-  keep_limit();
+  enforce_limit();
 }
 
-void Tracking::keep_limit() {
+void Tracking::enforce_limit() {
   if (keys_max_ == 0) return;
   while (!order_.empty() && (keys_.size() > keys_max_ || bytes_ / kBytesPerKey > keys_max_)) {
     forget(order_.begin(), 0);
@@ -115,12 +115,12 @@ void Tracking::forget(Keys::iterator at, uint64_t by) {
 }
 
 void Tracking::changed(std::string_view key, uint64_t by) {
-  if (!prefixes_.empty()) note_for_prefixes(key, by);
+  if (!prefixes_.empty()) record_for_prefixes(key, by);
   const auto at = keys_.find(key);
   if (at != keys_.end()) forget(at->second, by);
 }
 
-void Tracking::note_for_prefixes(std::string_view key, uint64_t by) {
+void Tracking::record_for_prefixes(std::string_view key, uint64_t by) {
   for (const size_t length : prefix_tree_.lengths_in(key)) {
     const auto at = prefixes_.find(key.substr(0, length));
     at->second.changed.insert_or_assign(std::string(key), by);
@@ -184,7 +184,7 @@ void Tracking::send(Tracker& tracker, const Write& write) {
     const auto at = redirects_.find(redirect);
     if (at == redirects_.end()) {
       tracker.redirect_broken = true;
-      if (to->listens_in() != resp::Protocol::kResp3) return;
+      if (to->push_protocol() != resp::Protocol::kResp3) return;
       resp::ReplyBuffer buffer;
       resp::ReplyWriter message(buffer, resp::Protocol::kResp3);
       message.push(2);
@@ -195,8 +195,8 @@ void Tracking::send(Tracker& tracker, const Write& write) {
     to = at->second;
   }
   resp::ReplyBuffer buffer;
-  resp::ReplyWriter message(buffer, to->listens_in());
-  if (to->listens_in() == resp::Protocol::kResp3) {
+  resp::ReplyWriter message(buffer, to->push_protocol());
+  if (to->push_protocol() == resp::Protocol::kResp3) {
     message.push(2);
     message.bulk("invalidate");
   } else if (redirect != 0 && to->subscribed_to_any()) {

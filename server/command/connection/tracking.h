@@ -1,7 +1,7 @@
-// Client-side caching: which clients keep which keys, and the messages that tell them to forget a
-// key because it has changed.
+// Client-side caching: which clients cache which keys, and their invalidation messages.
 //
-// A node remembers what its own clients have read from it, and tells them when it applies a change.
+// A node remembers what its own clients have read from it, and notifies them when it applies a
+// change.
 // So this state is not replicated, and a client that reads from a follower gets its messages from
 // that follower. Keys with the same name in different databases count as one key, as in Redis. Loop
 // thread only.
@@ -29,19 +29,19 @@ namespace raftkv::server {
 struct TrackingStats {
   size_t clients = 0;
   size_t keys = 0;
-  size_t items = 0;  // pairs of a key and a client that keeps it
+  size_t items = 0;  // pairs of a key and a client that caches it
   size_t prefixes = 0;
 };
 
 struct TrackingOptions {
-  bool broadcast = false;  // BCAST: it is told of all keys with its prefixes, read or not
-  bool opt_in = false;     // OPTIN: it keeps only what it reads after CLIENT CACHING YES
-  bool opt_out = false;    // OPTOUT: it keeps all but what it reads after CLIENT CACHING NO
-  bool no_loop = false;    // NOLOOP: it is not told of its own changes
+  bool broadcast = false;  // BCAST: notified of all keys with its prefixes, read or not
+  bool opt_in = false;     // OPTIN: it caches only what it reads after CLIENT CACHING YES
+  bool opt_out = false;    // OPTOUT: it caches all but what it reads after CLIENT CACHING NO
+  bool no_loop = false;    // NOLOOP: it is not notified of its own changes
   uint64_t redirect = 0;   // REDIRECT: the client that gets the messages instead, 0: none
 };
 
-// A client that keeps keys.
+// A client with tracking on.
 struct Tracker {
   uint64_t id = 0;
   Listener* client = nullptr;
@@ -53,41 +53,40 @@ struct Tracker {
 
 class Tracking {
  public:
-  static constexpr uint64_t kUsualKeysMax = 1'000'000;
+  static constexpr uint64_t kDefaultKeysMax = 1'000'000;
 
   // Turns tracking on for the client. If it is on already, the options are replaced, and the
-  // prefixes added to the present ones. `redirect`: the client that the options name, or null. The
+  // prefixes added to the existing ones. `redirect`: the client that the options name, or null. The
   // result is valid until stop().
   const Tracker* start(uint64_t id, Listener& client, const TrackingOptions& options,
                        Listener* redirect, const std::vector<std::string_view>& prefixes);
   void stop(uint64_t id);
-  // To be called for each connection that ends: it may track, and others may redirect to it.
-  void leave(uint64_t id);
+  // Call it for each connection that closes: it may track, and others may redirect to it.
+  void on_disconnect(uint64_t id);
 
-  // The client has read the key, and may keep it.
+  // Records that the client has read the key, and may cache it.
   void remember(const Tracker& tracker, std::string_view key);
   // `by`: the client of this node that has changed the key, 0 if it was none.
   void changed(std::string_view key, uint64_t by);
-  // Any key may have changed: tells all clients to forget all keys.
+  // Invalidates all keys at all clients.
   void all_changed();
-  // Tells clients with BCAST which keys have changed since the last call.
+  // Notifies BCAST clients of the keys changed since the last call.
   void broadcast();
 
-  // With more keys than this, the node forgets the oldest, and tells their clients to forget them,
-  // too. 0: no limit.
+  // With more keys than this, the node invalidates the oldest. 0: no limit.
   void set_keys_max(uint64_t keys);
   uint64_t keys_max() const { return keys_max_; }
 
   bool active() const { return !trackers_.empty(); }
-  TrackingStats facts() const { return {trackers_.size(), keys_.size(), items_, prefixes_.size()}; }
+  TrackingStats stats() const { return {trackers_.size(), keys_.size(), items_, prefixes_.size()}; }
 
  private:
-  // A key and the clients that keep it, sorted by id. Some may have disconnected.
-  struct Kept {
+  // A key and the clients that cache it, sorted by id. Some may have disconnected.
+  struct TrackedKey {
     std::string key;
     std::vector<uint64_t> clients;
   };
-  using Keys = std::list<Kept>;  // the oldest first
+  using Keys = std::list<TrackedKey>;  // the oldest first
   struct Prefix {
     std::set<uint64_t> clients;
     std::map<std::string, uint64_t, std::less<>> changed;  // keys, and who changed each last
@@ -95,10 +94,10 @@ class Tracking {
   using Write = std::function<void(resp::ReplyWriter&)>;
 
   void remove_prefixes(const Tracker& tracker);
-  void note_for_prefixes(std::string_view key, uint64_t by);
+  void record_for_prefixes(std::string_view key, uint64_t by);
   void broadcast(const Prefix& prefix);
   void forget(Keys::iterator at, uint64_t by);
-  void keep_limit();
+  void enforce_limit();
   // `write` writes the keys of the message.
   void send(Tracker& tracker, const Write& write);
 
@@ -108,7 +107,7 @@ class Tracking {
   std::unordered_map<std::string_view, Keys::iterator> keys_;
   size_t items_ = 0;
   size_t bytes_ = 0;
-  uint64_t keys_max_ = kUsualKeysMax;
+  uint64_t keys_max_ = kDefaultKeysMax;
   std::map<std::string, Prefix, std::less<>> prefixes_;
   PrefixTree prefix_tree_;  // has the names of prefixes_
   std::set<std::string, std::less<>> changed_prefixes_;

@@ -12,8 +12,8 @@ constexpr char kSameObject[] = "ERR source and destination objects are the same"
 
 // An argument of SWAPDB as a number. Whether there is such a database is checked later, once both
 // are known to be numbers, as in Redis.
-std::optional<int64_t> swapped_or_reply(DataContext& context, size_t place, const char* error) {
-  const std::optional<int64_t> number = parse_integer(context.args[place]);
+std::optional<int64_t> swapped_or_reply(DataContext& context, size_t index, const char* error) {
+  const std::optional<int64_t> number = parse_integer(context.args[index]);
   const bool fits = number && *number >= std::numeric_limits<int32_t>::min() &&
                     *number <= std::numeric_limits<int32_t>::max();
   if (fits) return number;
@@ -24,14 +24,14 @@ std::optional<int64_t> swapped_or_reply(DataContext& context, size_t place, cons
 // FLUSHALL and FLUSHDB. With ASYNC and with SYNC, the memory is freed in slices between turns, so
 // that no client has to wait for it.
 template <typename Contents>
-void flush(DataContext& context, Contents& contents, const Reach& reach) {
+void flush(DataContext& context, Contents& contents, const AffectedDatabases& affected) {
   const Args args = context.args;
   const bool known =
       args.size() == 1 ||
       (args.size() == 2 && (same_word(args[1], "SYNC") || same_word(args[1], "ASYNC")));
   if (!known) return context.reply.error(kSyntaxError);
   contents.clear();
-  if (context.listener != nullptr) context.listener->all_changed(reach);
+  if (context.listener != nullptr) context.listener->all_changed(affected);
   context.reply.ok();
 }
 
@@ -56,8 +56,8 @@ void copy(DataContext& context) {
   if (!lookup_read(context, args[1])) return context.reply.integer(0);
   if (lookup_write_in(context, to, args[2]) && !replace) return context.reply.integer(0);
   context.keyspace.copy(args[1], context.databases.at(to), args[2]);
-  context.tell_in(to, EventClass::kNew, "new", args[2]);
-  context.tell_in(to, EventClass::kGeneric, "copy_to", args[2]);
+  context.notify_in(to, EventClass::kNew, "new", args[2]);
+  context.notify_in(to, EventClass::kGeneric, "copy_to", args[2]);
   context.reply.integer(1);
 }
 
@@ -69,9 +69,9 @@ void move(DataContext& context) {
   if (!lookup_write(context, key)) return context.reply.integer(0);
   if (lookup_write_in(context, *to, key)) return context.reply.integer(0);
   context.keyspace.rename(key, context.databases.at(*to), key);
-  context.tell_in(*to, EventClass::kNew, "new", key);
-  context.tell(EventClass::kGeneric, "move_from", key);
-  context.tell_in(*to, EventClass::kGeneric, "move_to", key);
+  context.notify_in(*to, EventClass::kNew, "new", key);
+  context.notify(EventClass::kGeneric, "move_from", key);
+  context.notify_in(*to, EventClass::kGeneric, "move_to", key);
   context.reply.integer(1);
 }
 
@@ -85,7 +85,7 @@ void swapdb(DataContext& context) {
     return context.reply.error(kNoSuchDatabase);
   }
   if (*one == *other) return context.reply.ok();
-  const Reach swapped{.first = static_cast<uint32_t>(*one),
+  const AffectedDatabases swapped{.first = static_cast<uint32_t>(*one),
                       .second = static_cast<uint32_t>(*other)};
   context.databases.swap(swapped.first, swapped.second);
   if (context.listener != nullptr) context.listener->all_changed(swapped);

@@ -17,7 +17,7 @@ using storage::PayloadError;
 
 struct RestoreOptions {
   bool replace = false;
-  bool absolute = false;  // the time to live is a deadline
+  bool absolute = false;  // ABSTTL: the TTL is a Unix time
   std::optional<int64_t> idle_seconds;
   std::optional<int64_t> frequency;
 };
@@ -58,17 +58,17 @@ std::optional<RestoreOptions> options_or_reply(DataContext& context) {
   return options;
 }
 
-// Takes over IDLETIME or FREQ, whichever the present eviction policy uses.
+// Applies IDLETIME or FREQ, whichever the current eviction policy uses.
 void take_over_access(DataContext& context, std::string_view key, const RestoreOptions& options) {
-  const data::AccessMeter* meter = data::AccessScope::present().meter;
+  const data::AccessMeter* meter = data::AccessScope::current().meter;
   if (meter == nullptr) return;
   const bool counts = meter->rules().frequency;
-  const std::optional<int64_t>& told = counts ? options.frequency : options.idle_seconds;
+  const std::optional<int64_t>& given = counts ? options.frequency : options.idle_seconds;
   const data::TimeMs now = context.clock.now;
-  const data::Entry* entry = told ? context.keyspace.find(key, context.clock) : nullptr;
+  const data::Entry* entry = given ? context.keyspace.find(key, context.clock) : nullptr;
   if (entry == nullptr) return;
-  data::set_access(*entry, counts ? meter->of_frequency(static_cast<uint32_t>(*told), now)
-                                  : meter->of_idle(*told, now));
+  data::set_access(*entry, counts ? meter->of_frequency(static_cast<uint32_t>(*given), now)
+                                  : meter->of_idle(*given, now));
 }
 
 std::string error_of(const PayloadError& error) {
@@ -85,9 +85,9 @@ constexpr char kInvalidTtl[] = "ERR Invalid TTL value, must be >= 0";
 void dump(DataContext& context) {
   const data::Entry* entry = lookup_read(context, context.args[1]);
   if (!entry) return context.reply.null();
-  storage::ValueDump dump = storage::dump_value(data::hold(*entry), context.databases.unix_epoch());
-  if (!dump.held) return context.reply.bulk(dump.head + dump.tail);
-  const auto value = std::make_shared<const data::ValueRef>(std::move(dump.held));
+  storage::ValueDump dump = storage::dump_value(data::share(*entry), context.databases.unix_epoch());
+  if (!dump.shared) return context.reply.bulk(dump.head + dump.tail);
+  const auto value = std::make_shared<const data::ValueRef>(std::move(dump.shared));
   context.reply.bulk(dump.head, value, value->string(), dump.tail);
 }
 
@@ -107,7 +107,7 @@ void restore(DataContext& context) {
   if (!context.require_version(storage::cluster_version_for(*value))) return;
   const TimeMs from = options->absolute ? 0 : context.clock.now;
   if (*ttl > std::numeric_limits<TimeMs>::max() - from) return context.reply.error(kInvalidTtl);
-  // If the deadline has passed already, the old value is removed, and the new one is not stored.
+  // If the expire time has passed already, the old value is removed, and the new one is not stored.
   const TimeMs expiry = *ttl == 0           ? data::kNoExpiry
                         : options->absolute ? context.from_unix(*ttl)
                                             : from + *ttl;
@@ -117,8 +117,8 @@ void restore(DataContext& context) {
     context.keyspace.set_value(key, std::move(*value), expiry);
     take_over_access(context, key, *options);
     // Also with REPLACE, Redis sends "new", as if the key had been absent.
-    context.tell(EventClass::kNew, "new", key);
-    context.tell(EventClass::kGeneric, "restore", key);
+    context.notify(EventClass::kNew, "new", key);
+    context.notify(EventClass::kGeneric, "restore", key);
   }
   context.reply.ok();
 }

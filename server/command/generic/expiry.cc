@@ -1,4 +1,4 @@
-// Commands that set, tell and remove deadlines.
+// Commands that set, return and remove the TTLs of keys.
 
 #include <limits>
 
@@ -49,19 +49,19 @@ std::optional<Condition> condition_or_reply(DataContext& context) {
   return condition;
 }
 
-// No deadline counts as an infinite one: no deadline is greater, and all are less.
-bool holds(const Condition& condition, TimeMs old_deadline, TimeMs new_deadline) {
-  const bool had = old_deadline != kNoExpiry;
+// A key without a TTL counts as having an infinite one.
+bool holds(const Condition& condition, TimeMs old_expiry, TimeMs new_expiry) {
+  const bool had = old_expiry != kNoExpiry;
   if (condition.nx && had) return false;
   if (condition.xx && !had) return false;
-  if (condition.gt && (!had || new_deadline <= old_deadline)) return false;
-  if (condition.lt && had && new_deadline >= old_deadline) return false;
+  if (condition.gt && (!had || new_expiry <= old_expiry)) return false;
+  if (condition.lt && had && new_expiry >= old_expiry) return false;
   return true;
 }
 
 // `base` plus `given` units, in milliseconds; nothing if that overflows. A result in the past, also
 // a negative one, is fine.
-std::optional<TimeMs> deadline_of(int64_t given, Unit unit, TimeMs base) {
+std::optional<TimeMs> expire_time_of(int64_t given, Unit unit, TimeMs base) {
   constexpr TimeMs kMax = std::numeric_limits<TimeMs>::max();
   constexpr TimeMs kMin = std::numeric_limits<TimeMs>::min();
   if (unit == Unit::kSeconds) {
@@ -81,19 +81,19 @@ void expire_with(DataContext& context, Unit unit, Since since, std::string_view 
   if (!condition) return;
   const std::optional<int64_t> given = integer_or_reply(context, context.args[2]);
   if (!given) return;
-  std::optional<TimeMs> deadline =
-      deadline_of(*given, unit, since == Since::kNow ? context.clock.now : 0);
-  if (!deadline) return context.reply.error(invalid_expire_time(command));
-  if (since == Since::kUnixEpoch) deadline = context.from_unix(*deadline);
+  std::optional<TimeMs> expire_at =
+      expire_time_of(*given, unit, since == Since::kNow ? context.clock.now : 0);
+  if (!expire_at) return context.reply.error(invalid_expire_time(command));
+  if (since == Since::kUnixEpoch) expire_at = context.from_unix(*expire_at);
   const data::Entry* entry = lookup_write(context, key);
-  if (!entry || !holds(*condition, data::expiry_of(*entry), *deadline)) {
+  if (!entry || !holds(*condition, data::expiry_of(*entry), *expire_at)) {
     return context.reply.integer(0);
   }
-  if (*deadline <= context.clock.due_until()) {
+  if (*expire_at <= context.clock.due_until()) {
     erase_live(context, key);
   } else {
-    context.keyspace.set_expiry(key, *deadline);
-    context.tell(EventClass::kGeneric, "expire", key);
+    context.keyspace.set_expiry(key, *expire_at);
+    context.notify(EventClass::kGeneric, "expire", key);
   }
   context.reply.integer(1);
 }
@@ -103,15 +103,15 @@ int64_t rounded_seconds(TimeMs time) {
   return time / 1000 + (time % 1000 >= 500 ? 1 : 0);
 }
 
-// Replies with the key's expiry; -2 without the key, -1 without a deadline.
-void reply_deadline(DataContext& context, Unit unit, Since since) {
+// Replies with the key's expiry; -2 without the key, -1 without a TTL.
+void reply_expiry(DataContext& context, Unit unit, Since since) {
   const data::AccessScope only_asks(/*lookups=*/false);
   const data::Entry* entry = lookup_read(context, context.args[1]);
   if (!entry) return context.reply.integer(-2);
-  const TimeMs deadline = data::expiry_of(*entry);
-  if (deadline == kNoExpiry) return context.reply.integer(-1);
+  const TimeMs expire_at = data::expiry_of(*entry);
+  if (expire_at == kNoExpiry) return context.reply.integer(-1);
   const TimeMs time =
-      since == Since::kNow ? deadline - context.clock.now : context.to_unix(deadline);
+      since == Since::kNow ? expire_at - context.clock.now : context.to_unix(expire_at);
   context.reply.integer(unit == Unit::kSeconds ? rounded_seconds(time) : time);
 }
 
@@ -133,16 +133,16 @@ void pexpireat(DataContext& context) {
 }
 
 void ttl(DataContext& context) {
-  reply_deadline(context, Unit::kSeconds, Since::kNow);
+  reply_expiry(context, Unit::kSeconds, Since::kNow);
 }
 void pttl(DataContext& context) {
-  reply_deadline(context, Unit::kMilliseconds, Since::kNow);
+  reply_expiry(context, Unit::kMilliseconds, Since::kNow);
 }
 void expiretime(DataContext& context) {
-  reply_deadline(context, Unit::kSeconds, Since::kUnixEpoch);
+  reply_expiry(context, Unit::kSeconds, Since::kUnixEpoch);
 }
 void pexpiretime(DataContext& context) {
-  reply_deadline(context, Unit::kMilliseconds, Since::kUnixEpoch);
+  reply_expiry(context, Unit::kMilliseconds, Since::kUnixEpoch);
 }
 
 void persist(DataContext& context) {
@@ -150,7 +150,7 @@ void persist(DataContext& context) {
   const bool had = entry && data::expiry_of(*entry) != kNoExpiry;
   if (had) {
     context.keyspace.set_expiry(context.args[1], kNoExpiry);
-    context.tell(EventClass::kGeneric, "persist", context.args[1]);
+    context.notify(EventClass::kGeneric, "persist", context.args[1]);
   }
   context.reply.integer(had ? 1 : 0);
 }

@@ -1,4 +1,4 @@
-// Handlers of the commands that work on keys of any type; their declarations are in generic.cc.
+// Handlers of the commands that work on keys of any type; their declarations are in commands.cc.
 #pragma once
 
 #include "server/command/table/command.h"

@@ -1,4 +1,4 @@
-// Commands that delete and rename keys, and tell facts about them.
+// Commands that delete, rename and inspect keys.
 
 #include "server/command/args/args.h"
 #include "server/command/generic/handlers.h"
@@ -15,9 +15,9 @@ void rename_with(DataContext& context, bool only_if_absent) {
   if (lookup_write(context, to) && only_if_absent) return context.reply.integer(0);
   if (from != to) {
     context.keyspace.rename(from, to);
-    context.tell(EventClass::kNew, "new", to);
-    context.tell(EventClass::kGeneric, "rename_from", from);
-    context.tell(EventClass::kGeneric, "rename_to", to);
+    context.notify(EventClass::kNew, "new", to);
+    context.notify(EventClass::kGeneric, "rename_from", from);
+    context.notify(EventClass::kGeneric, "rename_to", to);
   }
   if (only_if_absent) {
     context.reply.integer(1);
@@ -86,7 +86,7 @@ void object_encoding(DataContext& context) {
 void object_freq(DataContext& context) {
   const data::Entry* entry = object_or_reply(context);
   if (!entry) return;
-  const data::AccessMeter* meter = data::AccessScope::present().meter;
+  const data::AccessMeter* meter = data::AccessScope::current().meter;
   if (meter != nullptr && meter->rules().frequency) {
     return context.reply.integer(meter->frequency(data::access_of(*entry), context.clock.now));
   }
@@ -98,7 +98,7 @@ void object_freq(DataContext& context) {
 void object_idletime(DataContext& context) {
   const data::Entry* entry = object_or_reply(context);
   if (!entry) return;
-  const data::AccessMeter* meter = data::AccessScope::present().meter;
+  const data::AccessMeter* meter = data::AccessScope::current().meter;
   if (meter == nullptr) return context.reply.integer(0);
   if (!meter->rules().frequency) {
     return context.reply.integer(meter->idle_seconds(data::access_of(*entry), context.clock.now));

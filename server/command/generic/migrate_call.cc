@@ -6,8 +6,8 @@
 namespace raftkv::server::generic {
 namespace {
 
-constexpr size_t kSingleKeyPlace = 3;
-constexpr size_t kMigrateOptionsPlace = 6;
+constexpr size_t kSingleKeyIndex = 3;
+constexpr size_t kMigrateOptionsIndex = 6;
 constexpr int64_t kDefaultTimeoutMs = 1000;
 
 // The number of arguments that belong to this option.
@@ -18,8 +18,8 @@ size_t credentials_after(std::string_view option) {
 }  // namespace
 
 std::expected<MigrateCall, const char*> read_migrate(Args args) {
-  MigrateCall call{.host = args[1], .database = args[4], .keys = args.subspan(kSingleKeyPlace, 1)};
-  for (size_t i = kMigrateOptionsPlace; i < args.size(); ++i) {
+  MigrateCall call{.host = args[1], .database = args[4], .keys = args.subspan(kSingleKeyIndex, 1)};
+  for (size_t i = kMigrateOptionsIndex; i < args.size(); ++i) {
     const size_t credentials = credentials_after(args[i]);
     if (same_word(args[i], "COPY")) {
       call.copy = true;
@@ -30,7 +30,7 @@ std::expected<MigrateCall, const char*> read_migrate(Args args) {
       i += credentials;
     } else if (!same_word(args[i], "KEYS")) {
       return std::unexpected(kSyntaxError);
-    } else if (!args[kSingleKeyPlace].empty()) {
+    } else if (!args[kSingleKeyIndex].empty()) {
       return std::unexpected(
           "ERR When using MIGRATE KEYS option, the key argument must be set to the empty string");
     } else {
@@ -46,21 +46,21 @@ std::expected<MigrateCall, const char*> read_migrate(Args args) {
 }
 
 size_t first_migrated_key(Args args) {
-  for (size_t i = kMigrateOptionsPlace; i < args.size(); i += 1 + credentials_after(args[i])) {
+  for (size_t i = kMigrateOptionsIndex; i < args.size(); i += 1 + credentials_after(args[i])) {
     if (same_word(args[i], "KEYS")) return i + 1;
   }
   return 0;
 }
 
 size_t single_migrated_key(Args args) {
-  return first_migrated_key(args) == 0 ? kSingleKeyPlace : 0;
+  return first_migrated_key(args) == 0 ? kSingleKeyIndex : 0;
 }
 
 // It may hide a key that follows one named "auth", too.
-bool is_secret_of_migrate(Args args, size_t place) {
+bool is_secret_of_migrate(Args args, size_t index) {
   const auto is_credential = [&](size_t distance) {
-    return place >= kMigrateOptionsPlace + distance &&
-           credentials_after(args[place - distance]) >= distance;
+    return index >= kMigrateOptionsIndex + distance &&
+           credentials_after(args[index - distance]) >= distance;
   };
   return is_credential(1) || is_credential(2);
 }

@@ -29,6 +29,6 @@ std::expected<MigrateCall, const char*> read_migrate(Args args);
 size_t single_migrated_key(Args args);
 size_t first_migrated_key(Args args);
 // For CommandSpec::secret.
-bool is_secret_of_migrate(Args args, size_t place);
+bool is_secret_of_migrate(Args args, size_t index);
 
 }  // namespace raftkv::server::generic

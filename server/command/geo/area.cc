@@ -15,7 +15,7 @@ constexpr double kEarthRadius = 6372797.560856;
 constexpr double kDegree = 3.14159265358979323846 / 180;
 constexpr double kHalfOfEquator = 20037726.37;
 
-// How often the map may be halved so that the nine cells around a place still cover a circle with
+// How often the map may be halved so that the nine cells around a point still cover a circle with
 // the radius `reach`.
 int steps_for(double reach, double latitude) {
   if (reach == 0) return kStepsMax;
@@ -63,7 +63,7 @@ double distance(Point a, Point b) {
   if (along == 0) return kEarthRadius * std::abs(to - from);
   const double up = sine((to - from) / 2);
   const double share = up * up + cosine(from) * cosine(to) * along * along;
-  // For places on opposite sides of the earth, rounding can make the root a little greater than 1.
+  // For points on opposite sides of the earth, rounding can make the root a little greater than 1.
   return 2 * kEarthRadius * arcsine(std::min(std::sqrt(share), 1.0));
 }
 

@@ -1,4 +1,4 @@
-// A circle or a box on the earth, the cells that cover it, and whether a place lies in it.
+// A circle or a box on the earth, the cells that cover it, and whether a point lies in it.
 #pragma once
 
 #include <optional>
@@ -19,7 +19,7 @@ struct Area {
   double height = 0;
 };
 
-// The distance from the center, if the place lies in the area.
+// The distance from the center, if the point lies in the area.
 std::optional<double> distance_within(const Area& area, Point point);
 
 // At most nine cells: the one of the center, and those around it that the area overlaps. They are

@@ -26,14 +26,14 @@ uint32_t gathered(uint64_t bits) {
   return static_cast<uint32_t>(bits | bits >> 16);
 }
 
-uint32_t place_of(double value, double limit, int steps) {
+uint32_t cell_index_of(double value, double limit, int steps) {
   const double share = (value + limit) / (2 * limit);
   return static_cast<uint32_t>(share * static_cast<double>(uint64_t{1} << steps));
 }
 
-double edge(uint64_t place, double limit, int steps) {
+double edge(uint64_t index, double limit, int steps) {
   return -limit +
-         static_cast<double>(place) / static_cast<double>(uint64_t{1} << steps) * (2 * limit);
+         static_cast<double>(index) / static_cast<double>(uint64_t{1} << steps) * (2 * limit);
 }
 
 // The middle between two edges, but not outside of the map.
@@ -76,8 +76,8 @@ double Cell::north() const {
 }
 
 Cell cell_of(Point point, int steps, double latitude_max) {
-  return {steps, place_of(point.longitude, kLongitudeMax, steps),
-          place_of(point.latitude, latitude_max, steps)};
+  return {steps, cell_index_of(point.longitude, kLongitudeMax, steps),
+          cell_index_of(point.latitude, latitude_max, steps)};
 }
 
 uint64_t score_of(Point point) {

@@ -1,6 +1,7 @@
-// Places on the earth as scores of a sorted set, in the form that Redis uses: each coordinate is a
-// number of 26 bits, and the bits of the two numbers alternate in the score. A cell is the part of
-// the map that remains after halving it several times. The scores of its places follow each other.
+// Geohashes: points on the earth as scores of a sorted set, in Redis's format: each coordinate is a
+// number of 26 bits, and the bits of the two numbers are interleaved in the score. A cell is the
+// part of the map that remains after halving it several times. The scores of its points are
+// contiguous.
 #pragma once
 
 #include <cstdint>
@@ -26,9 +27,9 @@ struct Cell {
 
   friend bool operator==(const Cell&, const Cell&) = default;
 
-  // The cell so many columns and rows further (-1 to 1). After the last one comes the first one.
+  // Returns the neighbour at an offset of `columns` and `rows` (-1 to 1), wrapping around.
   Cell moved(int columns, int rows) const;
-  // The scores of its places: from first_score() on, and below end_score().
+  // The scores of its points: from first_score() on, and below end_score().
   double first_score() const;
   double end_score() const;
   // Its edges.
@@ -41,13 +42,13 @@ struct Cell {
   uint64_t bits() const;
 };
 
-// The cell of a place on a map that ends at this latitude.
+// The cell of a point on a map that ends at this latitude.
 Cell cell_of(Point point, int steps, double latitude_max = kLatitudeMax);
 
 uint64_t score_of(Point point);
-// A client may give any score to a member of the sorted set. All machines compute the same place.
+// A client may give any score to a member of the sorted set. All machines compute the same point.
 Point point_of(double score);
-// The place in bits, as WITHHASH shows it.
+// The geohash as an integer, as WITHHASH shows it.
 uint64_t bits_of(double score);
 
 }  // namespace raftkv::server::geo

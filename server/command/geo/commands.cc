@@ -23,7 +23,7 @@ constexpr ArgDoc kUnit = {.name = "unit", .type = "oneof", .children = kUnits};
 
 constexpr ArgDoc kNxOrXx[] = {{.name = "nx", .type = "pure-token", .token = "NX"},
                               {.name = "xx", .type = "pure-token", .token = "XX"}};
-constexpr ArgDoc kPlace[] = {kLongitude, kLatitude, kMember};
+constexpr ArgDoc kGeoMember[] = {kLongitude, kLatitude, kMember};
 constexpr ArgDoc kGeoaddArguments[] = {
     kKey,
     {.name = "condition", .type = "oneof", .flags = kOptional, .children = kNxOrXx},
@@ -31,7 +31,7 @@ constexpr ArgDoc kGeoaddArguments[] = {
     {.name = "longitude_latitude_member",
      .type = "block",
      .flags = ArgDoc::kMultiple,
-     .children = kPlace}};
+     .children = kGeoMember}};
 constexpr ArgDoc kGeodistArguments[] = {
     kKey,
     {.name = "member1", .type = "string"},
@@ -97,22 +97,22 @@ constexpr ArgDoc kByMemberArguments[] = {kKey,      kMember, kRadius, kUnit,  kW
 constexpr ArgDoc kByMemberRoArguments[] = {kKey,      kMember,   kRadius, kUnit, kWithCoord,
                                            kWithDist, kWithHash, kCount,  kOrder};
 
-// The place of the key after the last STORE, or after the last STOREDIST; 0 if there is none.
+// The index of the key after the last STORE, or after the last STOREDIST; 0 if there is none.
 template <size_t kFirstOption, bool kDistance>
-size_t destination_place(Args args) {
-  size_t place = 0;
+size_t destination_index(Args args) {
+  size_t index = 0;
   for (size_t i = kFirstOption; i + 1 < args.size(); ++i) {
     const bool distance = same_word(args[i], "STOREDIST");
     if (!distance && !same_word(args[i], "STORE")) continue;
     ++i;
-    if (distance == kDistance) place = i;
+    if (distance == kDistance) index = i;
   }
-  return place;
+  return index;
 }
 template <size_t kFirstOption, bool kDistance>
 constexpr KeySpec destination() {
-  KeySpec row = key_behind(kDistance ? "STOREDIST" : "STORE", kFirstOption, kKeyOw | kKeyUpdate);
-  row.find = destination_place<kFirstOption, kDistance>;
+  KeySpec row = key_after_keyword(kDistance ? "STOREDIST" : "STORE", kFirstOption, kKeyOw | kKeyUpdate);
+  row.find = destination_index<kFirstOption, kDistance>;
   return row;
 }
 

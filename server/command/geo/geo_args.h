@@ -12,7 +12,7 @@
 
 namespace raftkv::server::geo {
 
-// The place, or the error.
+// The point, or the error.
 std::expected<Point, std::string> parse_point(std::string_view longitude,
                                               std::string_view latitude);
 // How many meters the unit has: M, KM, FT, MI.

@@ -1,4 +1,4 @@
-// Commands that add places, and tell where they are.
+// Commands that add points, and return their positions and distances.
 
 #include <fmt/format.h>
 
@@ -16,7 +16,7 @@ namespace {
 
 using data::SortedSet;
 
-// The standard geohash of a place: 5 bits for each letter, on a map that includes the poles. The 52
+// The standard geohash of a point: 5 bits for each letter, on a map that includes the poles. The 52
 // bits are enough for 10 letters. The 11th is always '0', as in Redis.
 std::string hash_text(Point point) {
   constexpr std::string_view kLetters = "0123456789bcdefghjkmnpqrstuvwxyz";
@@ -69,7 +69,7 @@ void reply_distance(resp::ReplyWriter& reply, double distance) {
   reply.bulk(fmt::format("{:.4f}", distance));
 }
 
-// Like ZADD, with a place instead of each score.
+// Like ZADD, with a point instead of each score.
 void geoadd(DataContext& context) {
   const Args args = context.args;
   size_t first = 2;
@@ -84,20 +84,20 @@ void geoadd(DataContext& context) {
       break;
     }
   }
-  const Args places = args.subspan(first);
-  if (places.size() % 3 != 0 || (only_new && only_existing)) {
+  const Args points = args.subspan(first);
+  if (points.size() % 3 != 0 || (only_new && only_existing)) {
     return context.reply.error(kSyntaxError);
   }
   std::vector<std::string> scores;
-  for (size_t i = 0; i < places.size(); i += 3) {
-    const auto point = parse_point(places[i], places[i + 1]);
+  for (size_t i = 0; i < points.size(); i += 3) {
+    const auto point = parse_point(points[i], points[i + 1]);
     if (!point) return context.reply.error(point.error());
     scores.push_back(std::to_string(score_of(*point)));
   }
   std::vector<std::string_view> words(args.begin(), args.begin() + static_cast<ptrdiff_t>(first));
   for (size_t i = 0; i < scores.size(); ++i) {
     words.emplace_back(scores[i]);
-    words.push_back(places[3 * i + 2]);
+    words.push_back(points[3 * i + 2]);
   }
   context.args = words;
   sorted_set::zadd(context);

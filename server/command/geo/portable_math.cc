@@ -88,7 +88,7 @@ Wide cosine_series(Wide angle) {
 constexpr Wide kQuarter = {0x1.921fb54442d18p+0, 0x1.1a62633145c07p-54};
 constexpr double kQuarterRest = -0x1.f1976b7ed8fbcp-110;
 
-// The sine of the angle plus so many quarters of the circle.
+// The sine of the angle plus `quarters` quarters of the circle.
 double sine_after(double angle, int quarters) {
   const double turned = std::floor(angle / kQuarter.high + 0.5);
   const Wide whole = product(turned, kQuarter.high);

@@ -1,6 +1,6 @@
 // Sine, cosine and arcsine with the same last bit on every machine. Those of the C library differ
 // between its versions, and between processors with and without fused multiplication. Replicas that
-// store a distance, or the places within a distance, would then hold different data.
+// store a distance, or the members within a distance, would then hold different data.
 //
 // These functions use only additions, multiplications, divisions and square roots, whose results
 // IEEE 754 defines to the last bit. They compute with more than 64 bits and round once, so the last

@@ -1,4 +1,4 @@
-// Commands that return or store the places in a circle or a box.
+// Commands that return or store the members in a circle or a box.
 
 #include <algorithm>
 #include <vector>
@@ -26,7 +26,7 @@ std::vector<Found> find_all(const SortedSet& set, const Search& search) {
   for (const Cell& cell : covering_cells(search.area)) {
     const uint64_t first = set.count_before(data::rank_key(cell.first_score()), "");
     const double end = cell.end_score();
-    for (SortedSet::Place at = set.at(first); at && at.score() < end; at.next()) {
+    for (SortedSet::Iterator at = set.at(first); at && at.score() < end; at.next()) {
       if (found.size() >= limit) return found;
       const Point point = point_of(at.score());
       const auto distance = distance_within(search.area, point);

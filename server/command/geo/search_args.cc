@@ -31,7 +31,7 @@ class Reader {
  private:
   bool is_search() const { return form_ == Form::kSearch || form_ == Form::kSearchStore; }
 
-  // If the next word is `name`, with so many arguments after it, moves these to taken_ and returns
+  // If the next word is `name`, with `arguments` words after it, moves these to taken_ and returns
   // true.
   bool take(std::string_view name, size_t arguments = 0) {
     if (words_.size() <= arguments || !same_word(words_[0], name)) return false;

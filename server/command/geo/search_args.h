@@ -19,8 +19,8 @@ struct Search {
   bool with_hash = false;
   bool with_point = false;
   Order order = Order::kNone;
-  uint64_t count = 0;  // at most so many; 0: all
-  bool any = false;    // the first places that are found, not the nearest
+  uint64_t count = 0;  // COUNT; 0: all
+  bool any = false;    // the first members that are found, not the nearest
   std::optional<std::string_view> destination;
   bool store_distance = false;  // as the score
 };

@@ -21,7 +21,7 @@ class TtlCallReader {
   TtlCallReader(DataContext& context, const char* command) : context_(context), command_(command) {}
 
   std::optional<TtlCall> read_hexpire(TimeForm form) {
-    read_deadline(form);
+    read_expire_time(form);
     while (more()) {
       if (take("FIELDS")) {
         if (call_.fields.empty() && left() < 2) {
@@ -111,11 +111,11 @@ class TtlCallReader {
       fail(fmt::format("ERR Only one of EX, PX, EXAT, PXAT or {} arguments can be specified",
                        other));
     }
-    if (form) read_deadline(*form);
+    if (form) read_expire_time(*form);
     return true;
   }
 
-  void read_deadline(TimeForm form) {
+  void read_expire_time(TimeForm form) {
     if (left() == 0) return fail("ERR missing expire time");
     const std::optional<int64_t> time = parse_integer(context_.args[next_++]);
     if (!time) return fail(kNotAnInteger);
@@ -124,8 +124,8 @@ class TtlCallReader {
     if (*time > (Hash::kExpiryUnixMsMax - from) / form.unit_ms)
       return fail(invalid_expire_time(command_));
     const int64_t ms = *time * form.unit_ms;
-    call_.ttl = Ttl::kDeadline;
-    call_.deadline = form.absolute ? context_.from_unix(ms) : context_.clock.now + ms;
+    call_.ttl = Ttl::kExpireAt;
+    call_.expire_at = form.absolute ? context_.from_unix(ms) : context_.clock.now + ms;
   }
 
   void read_fields(size_t step, const char* invalid_count) {
@@ -174,7 +174,7 @@ const data::Entry* expire_named(DataContext& context, const data::Entry* entry, 
       if (data::is_due(hash->expiry(fields.words[i]), now)) hash->erase(fields.words[i]);
     }
     if (hash->size() != before)
-      tell_removal(context, EventClass::kHash, "hexpired", key, hash->size());
+      notify_removal(context, EventClass::kHash, "hexpired", key, hash->size());
   }
   return context.keyspace.find(key, context.clock);
 }
@@ -183,7 +183,7 @@ bool may_set_or_reply(DataContext& context, Fields fields) {
   const data::Entry* entry = lookup_write(context, context.args[1]);
   if (!type_or_reply(context, entry, Hash::kType)) return false;
   if (expire_named(context, entry, fields) == nullptr)
-    context.tell(EventClass::kNew, "new", context.args[1]);
+    context.notify(EventClass::kNew, "new", context.args[1]);
   return true;
 }
 

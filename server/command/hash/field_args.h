@@ -21,10 +21,10 @@ struct Fields {
 // error reply.
 std::optional<data::LiveHash> hash_or_reply(DataContext& context);
 
-// For a write. Deletes those of `fields` that are due, so that the caller need not look at their
-// deadlines. `entry` is the hash of the command's key, or null. Returns the same after the change.
+// For a write. Deletes those of `fields` that have expired, so that the caller need not check their
+// TTLs. `entry` is the hash of the command's key, or null. Returns the same after the change.
 const data::Entry* expire_named(DataContext& context, const data::Entry* entry, Fields fields);
-// may_make_or_reply() for the command's key, with expire_named().
+// may_create_or_reply() for the command's key, with expire_named().
 bool may_set_or_reply(DataContext& context, Fields fields);
 
 // The arguments of a command without options, from FIELDS on. Nothing after an error reply.
@@ -38,12 +38,12 @@ struct TimeForm {
 
 // What HEXPIRE and its relatives, HGETEX or HSETEX ask for.
 struct TtlCall {
-  enum class Ttl : uint8_t { kUnnamed, kDeadline, kKeep, kPersist };
+  enum class Ttl : uint8_t { kUnnamed, kExpireAt, kKeep, kPersist };
   enum class Condition : uint8_t { kNone, kNx, kXx, kGt, kLt };
 
   Args fields;  // HSETEX: with their values
   Ttl ttl = Ttl::kUnnamed;
-  data::TimeMs deadline = data::kNoExpiry;
+  data::TimeMs expire_at = data::kNoExpiry;
   Condition condition = Condition::kNone;      // on each field's TTL; HSETEX: on all fields
   Condition key_condition = Condition::kNone;  // HSETEX NX and XX, as in Valkey
 };

@@ -32,7 +32,7 @@ void hmget(DataContext& context) {
   context.reply.array(fields.size());
   for (const std::string_view field : fields) {
     reply_value(context.reply, hash->find(field));
-    if (!values.go_on()) return;
+    if (!values.within_limit()) return;
   }
 }
 

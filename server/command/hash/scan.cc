@@ -48,38 +48,38 @@ void reply_field(resp::ReplyWriter& reply, const Cursor& at, bool with_value) {
   if (with_value) reply.bulk(field.value);
 }
 
-// Draws among the fields that are not due. There must be one, unless `count` is 0.
+// Samples the fields that have not expired. There must be one, unless `count` is 0.
 class FieldDraws {
  public:
   FieldDraws(DataContext& context, const data::LiveHash& hash, uint64_t count)
       : context_(context), hash_(hash), size_(hash.size()), count_(count) {
-    // To reject due fields takes longer than to list the others, if most of those are needed.
+    // To reject expired fields takes longer than to list the others, if most of those are needed.
     if (size_ == hash.all().size() || count <= size_ / 3) return;
-    uint64_t place = 0;
-    for (Cursor at = hash.all().first(); at; at.next(), ++place) {
-      if (!hash.hides(at.key())) listed_.push_back(place);
+    uint64_t rank = 0;
+    for (Cursor at = hash.all().first(); at; at.next(), ++rank) {
+      if (!hash.hides(at.key())) listed_.push_back(rank);
     }
   }
 
-  // These return places in the whole hash.
+  // These return ranks in the whole hash.
   uint64_t one() {
     if (!listed_.empty()) return listed_[draw_below(context_, size_)];
     const data::Hash& all = hash_.all();
     for (;;) {
-      const uint64_t place = draw_below(context_, all.size());
-      if (size_ == all.size() || !hash_.hides(all.at(place).key())) return place;
+      const uint64_t rank = draw_below(context_, all.size());
+      if (size_ == all.size() || !hash_.hides(all.at(rank).key())) return rank;
     }
   }
   std::vector<uint64_t> different() {
     if (size_ != hash_.all().size() && listed_.empty()) {
-      std::set<uint64_t> places;
-      while (places.size() < count_) places.insert(one());
-      return {places.begin(), places.end()};
+      std::set<uint64_t> ranks;
+      while (ranks.size() < count_) ranks.insert(one());
+      return {ranks.begin(), ranks.end()};
     }
-    std::vector<uint64_t> places = draw_different(context_, size_, count_);
-    if (listed_.empty()) return places;
-    for (uint64_t& place : places) place = listed_[place];
-    return places;
+    std::vector<uint64_t> ranks = draw_different(context_, size_, count_);
+    if (listed_.empty()) return ranks;
+    for (uint64_t& rank : ranks) rank = listed_[rank];
+    return ranks;
   }
 
  private:
@@ -128,15 +128,15 @@ void hrandfield(DataContext& context) {
                          : std::min(size, static_cast<uint64_t>(std::max<int64_t>(draw->count, 0)));
   const bool flat = draw->with_values && context.reply.protocol() == resp::Protocol::kResp2;
   RepeatedValues draws(context);
-  FieldDraws places(context, *hash, count);
+  FieldDraws ranks(context, *hash, count);
   context.reply.array(flat ? 2 * count : count);
   if (again) {
-    for (uint64_t i = 0; i < count && draws.go_on(); ++i) {
-      reply_field(context.reply, hash->all().at(places.one()), draw->with_values);
+    for (uint64_t i = 0; i < count && draws.within_limit(); ++i) {
+      reply_field(context.reply, hash->all().at(ranks.one()), draw->with_values);
     }
   } else {
-    for (const uint64_t place : places.different()) {
-      reply_field(context.reply, hash->all().at(place), draw->with_values);
+    for (const uint64_t rank : ranks.different()) {
+      reply_field(context.reply, hash->all().at(rank), draw->with_values);
     }
   }
 }

@@ -20,36 +20,36 @@ constexpr int64_t kTtlChanged = 1;
 constexpr int64_t kFieldDeleted = 2;
 
 // A field without a TTL counts as one that expires last.
-bool ttl_allows(TtlCall::Condition condition, TimeMs old, TimeMs deadline) {
+bool ttl_allows(TtlCall::Condition condition, TimeMs old, TimeMs expire_at) {
   switch (condition) {
     case TtlCall::Condition::kNx:
       return old == kNoExpiry;
     case TtlCall::Condition::kXx:
       return old != kNoExpiry;
     case TtlCall::Condition::kGt:
-      return old != kNoExpiry && deadline > old;
+      return old != kNoExpiry && expire_at > old;
     case TtlCall::Condition::kLt:
-      return old == kNoExpiry || deadline < old;
+      return old == kNoExpiry || expire_at < old;
     case TtlCall::Condition::kNone:
       break;
   }
   return true;
 }
 
-// A deadline that has passed deletes the field.
-int64_t give_deadline(DataContext& context, Hash::Editor& hash, std::string_view field,
-                      TimeMs deadline) {
-  if (data::is_due(deadline, context.clock.due_until())) {
+// An expire time in the past deletes the field.
+int64_t set_field_expiry(DataContext& context, Hash::Editor& hash, std::string_view field,
+                      TimeMs expire_at) {
+  if (data::is_due(expire_at, context.clock.due_until())) {
     hash.erase(field);
     return kFieldDeleted;
   }
-  hash.set_expiry(field, deadline);
+  hash.set_expiry(field, expire_at);
   return kTtlChanged;
 }
 
-void tell_deadline(DataContext& context, const Hash& hash, TimeMs deadline) {
-  const char* const event = data::is_due(deadline, context.clock.due_until()) ? "hdel" : "hexpire";
-  tell_removal(context, EventClass::kHash, event, context.args[1], hash.size());
+void notify_field_expiry(DataContext& context, const Hash& hash, TimeMs expire_at) {
+  const char* const event = data::is_due(expire_at, context.clock.due_until()) ? "hdel" : "hexpire";
+  notify_removal(context, EventClass::kHash, event, context.args[1], hash.size());
 }
 
 void expire_fields(DataContext& context, const char* command, TimeForm form) {
@@ -65,14 +65,14 @@ void expire_fields(DataContext& context, const char* command, TimeForm form) {
     if (!hash->find(field)) {
       context.reply.integer(kNoField);
     } else if (call->condition != TtlCall::Condition::kNone &&
-               !ttl_allows(call->condition, hash->expiry(field), call->deadline)) {
+               !ttl_allows(call->condition, hash->expiry(field), call->expire_at)) {
       context.reply.integer(kConditionFails);
     } else {
-      context.reply.integer(give_deadline(context, *hash, field, call->deadline));
+      context.reply.integer(set_field_expiry(context, *hash, field, call->expire_at));
       changed = true;
     }
   }
-  if (changed) tell_deadline(context, *hash, call->deadline);
+  if (changed) notify_field_expiry(context, *hash, call->expire_at);
 }
 
 // Seconds are rounded up, as in Redis.
@@ -162,7 +162,7 @@ void hpersist(DataContext& context) {
     context.reply.integer(hash->persist(field) ? kTtlChanged : otherwise);
   }
   if (hash->size_with_expiry() != before)
-    context.tell(EventClass::kHash, "hpersist", context.args[1]);
+    context.notify(EventClass::kHash, "hpersist", context.args[1]);
 }
 
 void hgetex(DataContext& context) {
@@ -185,12 +185,12 @@ void hgetex(DataContext& context) {
     }
     context.reply.bulk(at.value());
     if (call->ttl == TtlCall::Ttl::kPersist) persists |= hash->persist(field);
-    if (call->ttl != TtlCall::Ttl::kDeadline) continue;
-    give_deadline(context, *hash, field, call->deadline);
+    if (call->ttl != TtlCall::Ttl::kExpireAt) continue;
+    set_field_expiry(context, *hash, field, call->expire_at);
     expires = true;
   }
-  if (persists) context.tell(EventClass::kHash, "hpersist", context.args[1]);
-  if (expires) tell_deadline(context, *hash, call->deadline);
+  if (persists) context.notify(EventClass::kHash, "hpersist", context.args[1]);
+  if (expires) notify_field_expiry(context, *hash, call->expire_at);
 }
 
 void hsetex(DataContext& context) {
@@ -201,16 +201,16 @@ void hsetex(DataContext& context) {
   if (!type_or_reply(context, entry, Hash::kType)) return;
   entry = expire_named(context, entry, {call->fields, 2});
   if (!may_set_all(*call, entry)) return context.reply.integer(0);
-  if (entry == nullptr) context.tell(EventClass::kNew, "new", key);
+  if (entry == nullptr) context.notify(EventClass::kNew, "new", key);
   auto hash = context.keyspace.edit<Hash>(key);
   for (size_t i = 0; i < call->fields.size(); i += 2) {
     const std::string_view field = call->fields[i];
     hash->set(field, call->fields[i + 1]);
     if (call->ttl == TtlCall::Ttl::kUnnamed) hash->persist(field);
-    if (call->ttl == TtlCall::Ttl::kDeadline) give_deadline(context, *hash, field, call->deadline);
+    if (call->ttl == TtlCall::Ttl::kExpireAt) set_field_expiry(context, *hash, field, call->expire_at);
   }
-  context.tell(EventClass::kHash, "hset", key);
-  if (call->ttl == TtlCall::Ttl::kDeadline) tell_deadline(context, *hash, call->deadline);
+  context.notify(EventClass::kHash, "hset", key);
+  if (call->ttl == TtlCall::Ttl::kExpireAt) notify_field_expiry(context, *hash, call->expire_at);
   context.reply.integer(1);
 }
 

@@ -30,7 +30,7 @@ std::optional<int64_t> set_fields_or_reply(DataContext& context, const char* com
       hash->persist(args[i]);
     }
   }
-  context.tell(EventClass::kHash, "hset", args[1]);
+  context.notify(EventClass::kHash, "hset", args[1]);
   return added;
 }
 
@@ -52,7 +52,7 @@ void hsetnx(DataContext& context) {
   const bool absent = !hash->find(args[2]);
   if (absent) {
     hash->set(args[2], args[3]);
-    context.tell(EventClass::kHash, "hset", args[1]);
+    context.notify(EventClass::kHash, "hset", args[1]);
   }
   context.reply.integer(absent ? 1 : 0);
 }
@@ -66,7 +66,7 @@ void hdel(DataContext& context) {
   int64_t deleted = 0;
   for (const std::string_view field : context.args.subspan(2))
     deleted += hash->erase(field) ? 1 : 0;
-  if (deleted != 0) tell_removal(context, EventClass::kHash, "hdel", key, hash->size());
+  if (deleted != 0) notify_removal(context, EventClass::kHash, "hdel", key, hash->size());
   context.reply.integer(deleted);
 }
 
@@ -86,7 +86,7 @@ void hgetdel(DataContext& context) {
     hash->erase(field);
   }
   if (hash->size() != before) {
-    tell_removal(context, EventClass::kHash, "hdel", args[1], hash->size());
+    notify_removal(context, EventClass::kHash, "hdel", args[1], hash->size());
   }
 }
 
@@ -105,7 +105,7 @@ void hincrby(DataContext& context) {
   data::IntBuffer digits;
   const char* end = std::to_chars(digits, std::end(digits), sum).ptr;
   hash->set(args[2], {digits, static_cast<size_t>(end - digits)});
-  context.tell(EventClass::kHash, "hincrby", args[1]);
+  context.notify(EventClass::kHash, "hincrby", args[1]);
   context.reply.integer(sum);
 }
 
@@ -125,7 +125,7 @@ void hincrbyfloat(DataContext& context) {
   }
   const std::string text = format_long_double(sum);
   hash->set(args[2], text);
-  context.tell(EventClass::kHash, "hincrbyfloat", args[1]);
+  context.notify(EventClass::kHash, "hincrbyfloat", args[1]);
   context.reply.bulk(text);
 }
 

@@ -61,11 +61,11 @@ void pfadd(DataContext& context) {
   if (!sketch) return context.reply.error(kDamaged);
   bool changed = entry == nullptr;
   for (const std::string_view element : context.args.subspan(2)) {
-    changed = sketch->raise(mark_of(element)) || changed;
+    changed = sketch->raise(register_update_of(element)) || changed;
   }
   if (changed) {
-    tell_value(context, EventClass::kString, "pfadd", key, entry);
-    sketch->forget_count();
+    notify_value_set(context, EventClass::kString, "pfadd", key, entry);
+    sketch->invalidate_count();
     store(context, key, entry, *sketch);
   }
   context.reply.integer(changed ? 1 : 0);
@@ -78,7 +78,7 @@ void pfcount(DataContext& context) {
     const auto bytes = sketch_or_reply(context, lookup_read(context, keys[0]));
     if (!bytes) return;
     if (bytes->empty()) return context.reply.integer(0);
-    if (const auto count = kept_count(*bytes)) {
+    if (const auto count = cached_count(*bytes)) {
       return context.reply.integer(static_cast<int64_t>(*count));
     }
   }
@@ -97,9 +97,9 @@ void pfmerge(DataContext& context) {
   // read() succeeds: merge_or_reply() has checked this key's sketch, too.
   Sketch sketch = bytes->empty() ? Sketch() : *Sketch::read(*bytes);
   if (*any_dense) sketch.make_dense();
-  for (size_t place = 0; place < kRegisters; ++place) sketch.raise({place, registers[place]});
-  sketch.forget_count();
-  tell_value(context, EventClass::kString, "pfadd", key, entry);
+  for (size_t index = 0; index < kRegisters; ++index) sketch.raise({index, registers[index]});
+  sketch.invalidate_count();
+  notify_value_set(context, EventClass::kString, "pfadd", key, entry);
   store(context, key, entry, sketch);
   context.reply.ok();
 }

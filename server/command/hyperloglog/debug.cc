@@ -52,8 +52,8 @@ void pfselftest(LocalContext& context) {
   Sketch dense;
   dense.make_dense();
   for (int i = 0; i < kElements; ++i) {
-    const Mark mark = mark_of(std::to_string(i));
-    if (sparse.raise(mark) != dense.raise(mark)) {
+    const RegisterUpdate update = register_update_of(std::to_string(i));
+    if (sparse.raise(update) != dense.raise(update)) {
       return context.reply.error("ERR TESTFAILED sparse and dense registers differ");
     }
   }

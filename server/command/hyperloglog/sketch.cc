@@ -27,28 +27,28 @@ uint8_t byte_at(std::string_view bytes, size_t at) {
 
 // --- dense registers -------------------------------------------------------------------------
 
-struct DensePlace {
-  explicit DensePlace(size_t place) : byte(kHeaderBytes + place * 6 / 8), shift(place * 6 % 8) {}
+struct DenseOffset {
+  explicit DenseOffset(size_t index) : byte(kHeaderBytes + index * 6 / 8), shift(index * 6 % 8) {}
   bool crosses() const { return shift > 2; }  // into the next byte
 
   size_t byte;
   size_t shift;
 };
 
-uint8_t dense_register(std::string_view bytes, size_t place) {
-  const DensePlace at(place);
+uint8_t dense_register(std::string_view bytes, size_t index) {
+  const DenseOffset at(index);
   unsigned bits = byte_at(bytes, at.byte) >> at.shift;
   if (at.crosses()) bits |= static_cast<unsigned>(byte_at(bytes, at.byte + 1)) << (8 - at.shift);
   return bits & 0x3F;
 }
 
-void set_dense_register(std::string& bytes, Mark mark) {
-  const DensePlace at(mark.place);
+void set_dense_register(std::string& bytes, RegisterUpdate update) {
+  const DenseOffset at(update.index);
   const auto put = [&](size_t byte, unsigned mask, unsigned value) {
     bytes[byte] = static_cast<char>((byte_at(bytes, byte) & ~mask) | (value & mask));
   };
-  put(at.byte, 0x3Fu << at.shift & 0xFF, static_cast<unsigned>(mark.value) << at.shift);
-  if (at.crosses()) put(at.byte + 1, 0x3Fu >> (8 - at.shift), mark.value >> (8 - at.shift));
+  put(at.byte, 0x3Fu << at.shift & 0xFF, static_cast<unsigned>(update.value) << at.shift);
+  if (at.crosses()) put(at.byte + 1, 0x3Fu >> (8 - at.shift), update.value >> (8 - at.shift));
 }
 
 // --- sparse runs -----------------------------------------------------------------------------
@@ -120,31 +120,31 @@ bool is_dense(std::string_view bytes) {
   return bytes[kEncodingAt] == kDense;
 }
 
-std::optional<uint64_t> kept_count(std::string_view bytes) {
+std::optional<uint64_t> cached_count(std::string_view bytes) {
   const uint64_t count = word_at(bytes.substr(kCountAt));
   return count >> 63 ? std::nullopt : std::optional(count);
 }
 
 bool merge(std::string_view bytes, Registers& registers) {
   if (is_dense(bytes)) {
-    for (size_t place = 0; place < kRegisters; ++place) {
-      registers[place] = std::max(registers[place], dense_register(bytes, place));
+    for (size_t index = 0; index < kRegisters; ++index) {
+      registers[index] = std::max(registers[index], dense_register(bytes, index));
     }
     return true;
   }
-  size_t place = 0;
+  size_t index = 0;
   for (size_t at = kHeaderBytes; at < bytes.size();) {
     const Run run = run_at(bytes, at);
-    if (run.bytes == 0 || run.length > kRegisters - place) return false;
+    if (run.bytes == 0 || run.length > kRegisters - index) return false;
     if (run.value > 0) {
-      for (uint8_t& found : std::span(registers).subspan(place, run.length)) {
+      for (uint8_t& found : std::span(registers).subspan(index, run.length)) {
         found = std::max(found, run.value);
       }
     }
-    place += run.length;
+    index += run.length;
     at += run.bytes;
   }
-  return place == kRegisters;
+  return index == kRegisters;
 }
 
 std::string runs_text(std::string_view bytes) {
@@ -163,11 +163,11 @@ std::string runs_text(std::string_view bytes) {
   return text;
 }
 
-Mark mark_of(std::string_view element) {
-  constexpr int kPlaceBits = std::countr_zero(kRegisters);
+RegisterUpdate register_update_of(std::string_view element) {
+  constexpr int kIndexBits = std::countr_zero(kRegisters);
   const uint64_t hash = hash_of(element);
   // Zeros are counted from the lowest bit on. The bit after the hash's last one ends the count.
-  const uint64_t rest = hash >> kPlaceBits | uint64_t{1} << (64 - kPlaceBits);
+  const uint64_t rest = hash >> kIndexBits | uint64_t{1} << (64 - kIndexBits);
   return {hash % kRegisters, static_cast<uint8_t>(std::countr_zero(rest) + 1)};
 }
 
@@ -189,46 +189,46 @@ void Sketch::make_dense() {
   bytes_.resize(kHeaderBytes);
   bytes_[kEncodingAt] = kDense;
   bytes_.resize(kDenseBytes);
-  for (size_t place = 0; place < kRegisters; ++place) {
-    if (registers_[place] > 0) set_dense_register(bytes_, {place, registers_[place]});
+  for (size_t index = 0; index < kRegisters; ++index) {
+    if (registers_[index] > 0) set_dense_register(bytes_, {index, registers_[index]});
   }
 }
 
-void Sketch::forget_count() {
+void Sketch::invalidate_count() {
   char& highest = bytes_[kHeaderBytes - 1];
   highest = static_cast<char>(static_cast<uint8_t>(highest) | kOutdated);
 }
 
-bool Sketch::raise(Mark mark) {
+bool Sketch::raise(RegisterUpdate update) {
   const bool dense = is_dense(bytes_);
-  const uint8_t old = dense ? dense_register(bytes_, mark.place) : registers_[mark.place];
-  if (old >= mark.value) return false;
+  const uint8_t old = dense ? dense_register(bytes_, update.index) : registers_[update.index];
+  if (old >= update.value) return false;
   if (dense) {
-    set_dense_register(bytes_, mark);
+    set_dense_register(bytes_, update);
     return true;
   }
-  registers_[mark.place] = mark.value;
-  if (mark.value > kSparseValueMax || !replace_run(mark)) make_dense();
+  registers_[update.index] = update.value;
+  if (update.value > kSparseValueMax || !replace_run(update)) make_dense();
   return true;
 }
 
 // Splits the run that contains the register. False, without a change, if the sketch would get too
 // long.
-bool Sketch::replace_run(Mark mark) {
+bool Sketch::replace_run(RegisterUpdate update) {
   size_t before = kHeaderBytes;
   size_t at = kHeaderBytes;
   size_t first = 0;
   Run run = run_at(bytes_, at);
-  while (first + run.length <= mark.place) {
+  while (first + run.length <= update.index) {
     first += run.length;
     before = at;
     at += run.bytes;
     run = run_at(bytes_, at);
   }
   std::string parts;
-  append_run(parts, run.value, mark.place - first);
-  append_run(parts, mark.value, 1);
-  append_run(parts, run.value, first + run.length - mark.place - 1);
+  append_run(parts, run.value, update.index - first);
+  append_run(parts, update.value, 1);
+  append_run(parts, run.value, first + run.length - update.index - 1);
   if (parts.size() > run.bytes && bytes_.size() + parts.size() - run.bytes > kSparseBytesMax) {
     return false;
   }

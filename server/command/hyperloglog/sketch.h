@@ -28,12 +28,12 @@ using Registers = std::array<uint8_t, kRegisters>;
 inline constexpr size_t kHeaderBytes = 16;
 inline constexpr size_t kDenseBytes = kHeaderBytes + kRegisters * 6 / 8;
 
-// Whether the bytes claim to be a HyperLogLog. Sparse runs may still be damaged.
+// True if the bytes claim to be a HyperLogLog. Sparse runs may still be damaged.
 bool is_sketch(std::string_view bytes);
 // The functions below need bytes for which is_sketch() is true.
 bool is_dense(std::string_view bytes);
-// The count that Redis has left in the header, unless registers have changed since.
-std::optional<uint64_t> kept_count(std::string_view bytes);
+// The cardinality that Redis has cached in the header, unless registers have changed since.
+std::optional<uint64_t> cached_count(std::string_view bytes);
 // Raises each register to its value in `bytes`, if that is higher. False if the runs are damaged.
 bool merge(std::string_view bytes, Registers& registers);
 
@@ -44,12 +44,12 @@ std::string runs_text(std::string_view bytes);
 // How many distinct elements were added, by the estimate of Otmar Ertl (arXiv:1702.01284).
 uint64_t estimate(const Registers& registers);
 
-// The effect of an element: it raises the register at `place` to `value`.
-struct Mark {
-  size_t place = 0;
+// The effect of an element: it raises the register at `index` to `value`.
+struct RegisterUpdate {
+  size_t index = 0;
   uint8_t value = 0;
 };
-Mark mark_of(std::string_view element);
+RegisterUpdate register_update_of(std::string_view element);
 
 // A sketch that is being changed.
 class Sketch {
@@ -59,15 +59,15 @@ class Sketch {
   static std::optional<Sketch> read(std::string_view bytes);
 
   // True if the register was lower.
-  bool raise(Mark mark);
+  bool raise(RegisterUpdate update);
   void make_dense();
-  // Marks the kept count as outdated. To be called after a change.
-  void forget_count();
+  // Invalidates the cached cardinality. Call it after a change.
+  void invalidate_count();
 
   std::string_view bytes() const { return bytes_; }
 
  private:
-  bool replace_run(Mark mark);
+  bool replace_run(RegisterUpdate update);
   void join_runs(size_t from);
 
   std::string bytes_;

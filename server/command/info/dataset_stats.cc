@@ -2,21 +2,21 @@
 
 namespace raftkv::server {
 
-DatasetStats facts_of(const Host& host) {
+DatasetStats dataset_stats(const Host& host) {
   const data::Databases& databases = host.dataset.databases();
   const data::TimeMs now =
       static_cast<data::TimeMs>(host.node.wall_us() / 1000) + databases.unix_epoch();
-  DatasetStats facts;
-  facts.memory_used = databases.memory_used();
+  DatasetStats sizes;
+  sizes.memory_used = databases.memory_used();
   databases.for_each([&](uint32_t number, const data::Keyspace& keyspace) {
     if (keyspace.size() == 0) return;
-    facts.databases.push_back({.number = number,
+    sizes.databases.push_back({.number = number,
                                .keys = keyspace.size(),
                                .keys_with_expiry = keyspace.size_with_expiry(),
                                .average_ttl_ms = static_cast<uint64_t>(keyspace.average_ttl(now)),
                                .hashes_with_expiry = keyspace.hashes_with_expiry()});
   });
-  return facts;
+  return sizes;
 }
 
 }  // namespace raftkv::server

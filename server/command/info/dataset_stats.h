@@ -1,4 +1,4 @@
-// The sizes of the databases, for INFO and its relatives.
+// The sizes of the databases, for INFO and MEMORY STATS.
 #pragma once
 
 #include <cstddef>
@@ -22,6 +22,6 @@ struct DatasetStats {
   std::vector<DatabaseStats> databases;  // those that hold keys, in order
 };
 
-DatasetStats facts_of(const Host& host);
+DatasetStats dataset_stats(const Host& host);
 
 }  // namespace raftkv::server

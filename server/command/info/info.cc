@@ -68,7 +68,7 @@ std::string human_bytes(uint64_t bytes) {
   return fmt::format("{:.2f}{}", value, units.front());
 }
 
-void InfoText::record(std::string_view name, const InfoThing& thing,
+void InfoText::record(std::string_view name, const InfoSubject& subject,
                       std::initializer_list<InfoPart> parts) {
   const auto out = std::back_inserter(text_);
   fmt::format_to(out, "{}", name);
@@ -88,7 +88,7 @@ void InfoText::record(std::string_view name, const InfoThing& thing,
     if (numbers_ == nullptr) continue;
     const double value =
         ratio != nullptr ? *ratio : static_cast<double>(std::get<uint64_t>(part.value));
-    note(fmt::format("{}.{}", thing.kind, part.name), thing.which, value);
+    add_number(fmt::format("{}.{}", subject.kind, part.name), subject.label, value);
   }
   text_ += "\r\n";
 }

@@ -18,18 +18,18 @@ namespace raftkv::server {
 
 // A number of INFO, for the metrics.
 struct InfoNumber {
-  std::string fact;   // "used_memory", or "raft_peer.lag" for an InfoPart
-  std::string which;  // InfoThing::which, such as "2"; empty for other numbers
+  std::string field;   // "used_memory", or "raft_peer.lag" for an InfoPart
+  std::string label;  // InfoSubject::label, such as "2"; empty for other numbers
   double value = 0;
 };
 
-// One of several things that have a line each, such as peer 2.
-struct InfoThing {
+// What a line with several values describes, such as peer 2.
+struct InfoSubject {
   std::string_view kind;
-  std::string_view which;
+  std::string_view label;
 };
 
-// One value in the line of an InfoThing: "lag=0".
+// One value in the line of an InfoSubject: "lag=0".
 struct InfoPart {
   std::string_view name;
   std::variant<uint64_t, double, std::string> value;
@@ -50,24 +50,24 @@ class InfoText {
   template <typename Value>
   void field(std::string_view name, const Value& value) {
     fmt::format_to(std::back_inserter(text_), "{}:{}\r\n", name, value);
-    if constexpr (std::integral<Value>) note(name, {}, static_cast<double>(value));
+    if constexpr (std::integral<Value>) add_number(name, {}, static_cast<double>(value));
   }
   // With two digits, as Redis prints ratios.
   void ratio(std::string_view name, double value) { decimal(name, value, 2); }
   void decimal(std::string_view name, double value, int digits) {
     fmt::format_to(std::back_inserter(text_), "{}:{:.{}f}\r\n", name, value, digits);
-    note(name, {}, value);
+    add_number(name, {}, value);
   }
   // "raft_peer0:id=2,lag=0"
-  void record(std::string_view name, const InfoThing& thing, std::initializer_list<InfoPart> parts);
-  // A number of bytes, and a second line that people can read ("1.50M").
+  void record(std::string_view name, const InfoSubject& subject, std::initializer_list<InfoPart> parts);
+  // A number of bytes, and a second, human-readable line ("1.50M").
   void bytes(std::string_view name, uint64_t value);
 
   const std::string& text() const { return text_; }
 
  private:
-  void note(std::string_view fact, std::string_view which, double value) {
-    if (numbers_ != nullptr) numbers_->push_back({std::string(fact), std::string(which), value});
+  void add_number(std::string_view name, std::string_view label, double value) {
+    if (numbers_ != nullptr) numbers_->push_back({std::string(name), std::string(label), value});
   }
 
   std::string text_;
@@ -109,7 +109,7 @@ void write_info_raft(const InfoSource& source, InfoText& text);
 std::string digest_text(const data::Keyspace::Digest& digest);
 
 // When the newest snapshot was finished or, before the first one, when the process started: Unix
-// seconds, as LASTSAVE tells it.
+// seconds, as LASTSAVE returns it.
 uint64_t last_save_s(const Host& host);
 
 // The text for INFO with these section names, in any case; none means the default ones. "all" and

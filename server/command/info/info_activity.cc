@@ -6,6 +6,7 @@
 #include "server/command/admin/config_command.h"
 #include "server/command/admin/eviction.h"
 #include "server/command/info/dataset_stats.h"
+#include "server/command/connection/tracking.h"
 #include "server/command/info/info.h"
 #include "server/command/inspection/latency_text.h"
 #include "server/command/pubsub/subscriptions.h"
@@ -30,7 +31,7 @@ void write_info_clients(const InfoSource& source, InfoText& text) {
   text.field("client_recent_max_output_buffer", output_max);
   text.field("blocked_clients", host.services.blocked_client_count());
   text.field("relayed_clients", host.clients.proxied_count());
-  text.field("tracking_clients", host.services.tracking().facts().clients);
+  text.field("tracking_clients", host.services.tracking().stats().clients);
   text.field("pubsub_clients", subscribers);
   text.field("watching_clients", watchers);
   text.field("clients_in_timeout_table", 0);
@@ -106,7 +107,7 @@ void write_info_persistence(const InfoSource& source, InfoText& text) {
   text.field("aof_last_rewrite_time_sec", -1);
   text.field("aof_current_rewrite_time_sec", -1);
   text.field("aof_last_bgrewrite_status", "ok");
-  // A write to disk that fails ends the process, unless the disk is full.
+  // A write to disk that fails crashes the process, unless the disk is full.
   text.field("aof_last_write_status", disk.full ? "err" : "ok");
   text.field("aof_current_size", disk.log_bytes);
   text.field("aof_base_size", 0);
@@ -149,7 +150,7 @@ void write_info_stats(const InfoSource& source, InfoText& text) {
   text.field("latest_fork_usec", 0);
   text.field("total_forks", 0);
   text.field("migrate_cached_sockets", 0);
-  const TrackingStats tracking = source.host.services.tracking().facts();
+  const TrackingStats tracking = source.host.services.tracking().stats();
   text.field("tracking_total_keys", tracking.keys);
   text.field("tracking_total_items", tracking.items);
   text.field("tracking_total_prefixes", tracking.prefixes);
@@ -189,7 +190,7 @@ void write_info_latencystats(const InfoSource& source, InfoText& text) {
   if (!percentiles || percentiles->empty()) return;
   for (const auto& [name, one] : source.host.node.stats().commands) {
     if (one.times.count() == 0) continue;
-    // quantile() takes a part below 1. This part means the slowest call.
+    // quantile() takes a fraction below 1. This one selects the slowest call.
     const double slowest = 1 - 0.5 / static_cast<double>(one.times.count());
     std::vector<std::string> values;
     for (const double percentile : *percentiles) {
@@ -208,7 +209,7 @@ void write_info_errorstats(const InfoSource& source, InfoText& text) {
 }
 
 void write_info_keyspace(const InfoSource& source, InfoText& text) {
-  for (const DatabaseStats& database : facts_of(source.host).databases) {
+  for (const DatabaseStats& database : dataset_stats(source.host).databases) {
     const std::string name = fmt::format("db{}", database.number);
     text.record(name, {"db", name},
                 {{"keys", database.keys},

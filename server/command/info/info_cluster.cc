@@ -87,7 +87,7 @@ std::string histogram_text(const std::vector<uint64_t>& counts) {
   return text;
 }
 
-const char* belonging_text(MembershipState self) {
+const char* membership_state_text(MembershipState self) {
   switch (self) {
     case MembershipState::kVoter:
       return "voter";
@@ -104,13 +104,13 @@ const char* belonging_text(MembershipState self) {
 }
 
 void write_raft_members(const ClusterState& cluster, InfoText& text) {
-  const MembershipStatus facts = cluster.membership();
+  const MembershipStatus membership = cluster.membership();
   const std::vector<Member>& members = cluster.members();
   text.field("raft_members", members.size());
   text.field("raft_voters", std::ranges::count(members, MemberRole::kVoter, &Member::role));
-  text.field("raft_membership", belonging_text(facts.self));
-  text.field("raft_membership_index", facts.index);
-  text.field("raft_membership_phase", membership_phase_text(facts));
+  text.field("raft_membership", membership_state_text(membership.self));
+  text.field("raft_membership_index", membership.index);
+  text.field("raft_membership_phase", membership_phase_text(membership));
   int number = 0;
   for (const Member& member : members) {
     text.field(

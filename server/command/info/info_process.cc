@@ -70,7 +70,7 @@ void write_info_server(const InfoSource& source, InfoText& text) {
 
 void write_info_memory(const InfoSource& source, InfoText& text) {
   const Host& host = source.host;
-  const uint64_t dataset = facts_of(host).memory_used;
+  const uint64_t dataset = dataset_stats(host).memory_used;
   const ProcessMemory memory = process_memory();
   const uint64_t used = std::max<uint64_t>(memory.allocated, dataset);
   const uint64_t resident = memory.resident;
@@ -97,14 +97,14 @@ void write_info_memory(const InfoSource& source, InfoText& text) {
   text.field("number_of_libraries", scripts.libraries);
   text.bytes("maxmemory", number_setting(host, "maxmemory"));
   text.field("maxmemory_policy", setting_value(host, "maxmemory-policy"));
-  const MemoryStats facts = host.dataset.memory();
-  text.bytes("maxmemory_of_members", facts.smallest_limit);
+  const MemoryStats memory_stats = host.dataset.memory();
+  text.bytes("maxmemory_of_members", memory_stats.smallest_limit);
   text.ratio("mem_fragmentation_ratio",
              used == 0 ? 0 : static_cast<double>(resident) / static_cast<double>(used));
   text.field("mem_fragmentation_bytes",
              static_cast<int64_t>(resident) - static_cast<int64_t>(used));
-  text.field("mem_not_counted_for_evict", used - std::min(used, facts.counted));
-  text.field("mem_retained_values", facts.retained);
+  text.field("mem_not_counted_for_evict", used - std::min(used, memory_stats.counted));
+  text.field("mem_retained_values", memory_stats.retained);
   text.field("mem_clients_normal", client_bytes);
   text.field("mem_clients_slaves", 0);
   text.field("mem_allocator", allocator_name());

@@ -40,9 +40,9 @@ uint64_t jemalloc_figure(const char* name) {
 
 void ask_allocator(ProcessMemory& memory) {
   if (!mallctl) {
-    const struct mallinfo2 facts = mallinfo2();
-    memory.allocated = facts.uordblks + facts.hblkhd;
-    memory.active = memory.mapped = facts.arena + facts.hblkhd;
+    const struct mallinfo2 usage = mallinfo2();
+    memory.allocated = usage.uordblks + usage.hblkhd;
+    memory.active = memory.mapped = usage.arena + usage.hblkhd;
     return;
   }
   uint64_t epoch = 1;  // writing "epoch" refreshes jemalloc's figures

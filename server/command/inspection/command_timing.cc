@@ -19,16 +19,16 @@ void CommandTiming::configure(const CommandTimingOptions& options) {
   options_ = options;
   slow_log_.set_length_max(options.slow_log_length);
   latency_.set_threshold_ms(options.latency_threshold_ms);
-  from_ns_ = UINT64_MAX;
+  threshold_ns_ = UINT64_MAX;
   if (options.slower_than_us >= 0) {
-    from_ns_ = in_ns(static_cast<uint64_t>(options.slower_than_us), 1000);
+    threshold_ns_ = in_ns(static_cast<uint64_t>(options.slower_than_us), 1000);
   }
   if (options.latency_threshold_ms != 0) {
-    from_ns_ = std::min(from_ns_, in_ns(options.latency_threshold_ms, 1'000'000));
+    threshold_ns_ = std::min(threshold_ns_, in_ns(options.latency_threshold_ms, 1'000'000));
   }
 }
 
-void CommandTiming::note(const CommandSpec& spec, Args args, uint64_t took_us,
+void CommandTiming::record_slow(const CommandSpec& spec, Args args, uint64_t took_us,
                          const ClientState* client) {
   // Nodes record the scripts of EVAL in the log as SCRIPT LOAD. No client sent that command, so it
   // is not shown.

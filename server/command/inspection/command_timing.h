@@ -11,7 +11,7 @@
 
 namespace raftkv::server {
 
-// Delays whose cause is not a command, by Redis's names. RaftKV's log takes the place of Redis's
+// Delays whose cause is not a command, by Redis's names. RaftKV's log replaces Redis's
 // append-only file, so a sync of the log is an "aof-fsync-always".
 inline constexpr std::string_view kSyncEvent = "aof-fsync-always";
 inline constexpr std::string_view kLoopEvent = "event-loop";
@@ -32,12 +32,12 @@ class CommandTiming {
   const CommandTimingOptions& options() const { return options_; }
   void configure(const CommandTimingOptions& options);
 
-  // Commands that take less time are recorded nowhere.
-  uint64_t from_ns() const { return from_ns_; }
+  // Faster commands are not recorded.
+  uint64_t threshold_ns() const { return threshold_ns_; }
   // `client`: the client that waits for the reply; null if it is not connected to this node.
-  void see(const CommandSpec& spec, Args args, uint64_t took_ns, const ClientState* client) {
-    if (took_ns >= from_ns_) [[unlikely]]
-      note(spec, args, took_ns / 1000, client);
+  void record_command(const CommandSpec& spec, Args args, uint64_t took_ns, const ClientState* client) {
+    if (took_ns >= threshold_ns_) [[unlikely]]
+      record_slow(spec, args, took_ns / 1000, client);
   }
   // A delay whose cause is not a command: `kind` is kSyncEvent or kLoopEvent.
   void record_event(std::string_view kind, uint64_t us);
@@ -47,10 +47,10 @@ class CommandTiming {
   const LatencyMonitor& latency() const { return latency_; }
 
  private:
-  void note(const CommandSpec& spec, Args args, uint64_t took_us, const ClientState* client);
+  void record_slow(const CommandSpec& spec, Args args, uint64_t took_us, const ClientState* client);
 
   CommandTimingOptions options_;
-  uint64_t from_ns_ = UINT64_MAX;
+  uint64_t threshold_ns_ = UINT64_MAX;
   SlowLog slow_log_;
   LatencyMonitor latency_;
 };

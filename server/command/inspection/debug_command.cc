@@ -23,10 +23,10 @@ void describe_object(LocalContext& context) {
       data::Clock::at(static_cast<data::TimeMs>(context.host.dataset.log_time_us() / 1000));
   const data::Entry* entry = keyspace.find(context.args[2], clock);
   if (entry == nullptr) return context.reply.error(kNoSuchKey);
-  const storage::ValueDump dump = storage::dump_value(data::hold(*entry));
+  const storage::ValueDump dump = storage::dump_value(data::share(*entry));
   // The type (1 byte) is before the value, version (2) and checksum (8) are after it.
   constexpr size_t kAround = 1 + 2 + 8;
-  const size_t length = dump.head.size() + dump.held.string().size() + dump.tail.size() - kAround;
+  const size_t length = dump.head.size() + dump.shared.string().size() + dump.tail.size() - kAround;
   context.reply.simple(fmt::format("Value at:{} refcount:1 encoding:{} serializedlength:{}",
                                    static_cast<const void*>(entry), data::encoding_of(*entry),
                                    length));

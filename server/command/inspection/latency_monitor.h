@@ -1,5 +1,5 @@
-// The latest long delays of each kind, as LATENCY shows them. Of the delays in one second only the
-// longest is kept.
+// The latest latency spikes of each event, as LATENCY shows them. Only the longest of each second
+// is kept.
 #pragma once
 
 #include <algorithm>
@@ -33,7 +33,7 @@ class LatencyMonitor {
   // `kind` must be one of a few names: there is no limit on their number.
   void add(std::string_view kind, uint64_t us, uint64_t time_s);
   const Events& events() const { return events_; }
-  // Both return how many kinds they have forgotten. `kind` may be in any case.
+  // Both return how many kinds they have reset. `kind` may be in any case.
   size_t forget(std::string_view kind);
   size_t forget_all();
 

@@ -67,10 +67,10 @@ class StatsReply {
 void stats(LocalContext& context) {
   const Host& host = context.host;
   const ProcessMemory memory = process_memory();
-  const DatasetStats facts = facts_of(host);
-  const uint64_t dataset = facts.memory_used;
+  const DatasetStats sizes = dataset_stats(host);
+  const uint64_t dataset = sizes.memory_used;
   uint64_t keys = 0;
-  for (const DatabaseStats& database : facts.databases) keys += database.keys;
+  for (const DatabaseStats& database : sizes.databases) keys += database.keys;
   const uint64_t beyond_start = memory.allocated - std::min(memory.allocated, memory.at_start);
 
   context.reply.map(21);
@@ -105,13 +105,13 @@ void memory_doctor(LocalContext& context) {
   const Host& host = context.host;
   const ProcessMemory memory = process_memory();
   const uint64_t clients = client_bytes(host.clients);
-  const MemoryStats facts = host.dataset.memory();
+  const MemoryStats sizes = host.dataset.memory();
   std::string report;
-  if (facts.smallest_limit != 0 && facts.counted > facts.smallest_limit / 10 * 9) {
+  if (sizes.smallest_limit != 0 && sizes.counted > sizes.smallest_limit / 10 * 9) {
     report += fmt::format(
         "- The data take {} of {}, the lowest maxmemory of all nodes. Beyond it, writes that need "
         "memory are refused.\n",
-        human_bytes(facts.counted), human_bytes(facts.smallest_limit));
+        human_bytes(sizes.counted), human_bytes(sizes.smallest_limit));
   }
   if (memory.resident > kLittle && ratio(memory.mapped, memory.active) > kMuch) {
     report += fmt::format(

@@ -16,7 +16,7 @@ class Monitors {
  public:
   bool any() const { return !monitors_.empty(); }
   void add(Listener& listener);
-  // To be called before the listener is destroyed.
+  // Call it before the listener is destroyed.
   void remove(const Listener& listener) { std::erase(monitors_, &listener); }
 
   // Sends the line of a command to all monitors. It does not show passwords, nor commands that

@@ -18,7 +18,7 @@ struct SlowCommand {
   uint64_t id = 0;  // counted from 0 since the process started
   uint64_t time_s = 0;
   uint64_t took_us = 0;
-  std::vector<std::string> words{};  // cut short, without passwords
+  std::vector<std::string> words{};  // truncated, without passwords
   std::string address{};             // of its client, "?:0": a script, or a client of another node
   std::string name{};
 };

@@ -31,7 +31,7 @@ void pop_some(DataContext& context, std::string_view key, ListEnd end, uint64_t 
   count = std::min(count, size);
   context.reply.array(count);
   if (count == 0) return;
-  Cursor at = list->at(list->place_of(end));
+  Cursor at = list->at(list->rank_of(end));
   for (uint64_t i = 0; i < count; ++i) {
     context.reply.bulk(at.key());
     if (end == ListEnd::kHead) {
@@ -41,15 +41,15 @@ void pop_some(DataContext& context, std::string_view key, ListEnd end, uint64_t 
     }
   }
   list->erase(end == ListEnd::kHead ? 0 : size - count, count);
-  tell_removal(context, EventClass::kList, pop_event(end), key, list->size());
+  notify_removal(context, EventClass::kList, pop_event(end), key, list->size());
 }
 
 void pop_one(DataContext& context, std::string_view key, ListEnd end) {
   auto list = context.keyspace.edit<List>(key);
-  const Cursor at = list->at(list->place_of(end));
+  const Cursor at = list->at(list->rank_of(end));
   context.reply.bulk(at.key());
   list->erase(at);
-  tell_removal(context, EventClass::kList, pop_event(end), key, list->size());
+  notify_removal(context, EventClass::kList, pop_event(end), key, list->size());
 }
 
 void pop(DataContext& context, ListEnd end, const char* command) {
@@ -72,21 +72,21 @@ void move(DataContext& context, ListEnd from, ListEnd to) {
   const data::Entry* source = lookup_write(context, args[1]);
   if (source == nullptr) return context.reply.null();
   if (!type_or_reply(context, source, List::kType)) return;
-  if (!may_make_or_reply<List>(context, args[2])) return;
-  context.tell(EventClass::kList, push_event(to), args[2]);
+  if (!may_create_or_reply<List>(context, args[2])) return;
+  context.notify(EventClass::kList, push_event(to), args[2]);
   const uint64_t left = data::view_of<List>(source).size() - (args[1] == args[2] ? 0 : 1);
-  tell_removal(context, EventClass::kList, pop_event(from), args[1], left);
+  notify_removal(context, EventClass::kList, pop_event(from), args[1], left);
   std::string element;
   {
     auto list = context.keyspace.edit<List>(args[1]);
-    const Cursor at = list->at(list->place_of(from));
+    const Cursor at = list->at(list->rank_of(from));
     element = at.key();
     // Within one list, the element is pushed before it is removed. Otherwise a list of one element
-    // would become empty, and the key would be deleted with its deadline.
+    // would become empty, and the key would be deleted with its TTL.
     if (args[1] == args[2]) {
-      const uint64_t old_place = at.rank() + (to == ListEnd::kHead ? 1 : 0);
+      const uint64_t old_index = at.rank() + (to == ListEnd::kHead ? 1 : 0);
       list->push(to, element);
-      list->erase(list->at(old_place));
+      list->erase(list->at(old_index));
       return context.reply.bulk(element);
     }
     list->erase(at);

@@ -1,4 +1,4 @@
-// Commands that return elements by their places, and places by their elements.
+// Commands that return elements by index, and the indexes of elements.
 
 #include <algorithm>
 #include <cstdlib>
@@ -67,17 +67,17 @@ std::optional<Search> search_or_reply(DataContext& context) {
   return search;
 }
 
-std::vector<uint64_t> places_of(const List& list, std::string_view element, const Search& search) {
-  std::vector<uint64_t> places;
+std::vector<uint64_t> indexes_of(const List& list, std::string_view element, const Search& search) {
+  std::vector<uint64_t> indexes;
   const uint64_t wanted = search.count.value_or(1);
   const uint64_t size = list.size();
   const uint64_t end = search.look_at_max == 0 ? size : std::min(size, search.look_at_max);
   uint64_t matches = 0;
-  Cursor at = list.at(list.place_of(search.from));
+  Cursor at = list.at(list.rank_of(search.from));
   for (uint64_t seen = 0; seen < end; ++seen) {
     if (at.key() == element && ++matches >= search.rank) {
-      places.push_back(search.from == ListEnd::kHead ? seen : size - 1 - seen);
-      if (places.size() == wanted) break;
+      indexes.push_back(search.from == ListEnd::kHead ? seen : size - 1 - seen);
+      if (indexes.size() == wanted) break;
     }
     if (search.from == ListEnd::kHead) {
       at.next();
@@ -85,7 +85,7 @@ std::vector<uint64_t> places_of(const List& list, std::string_view element, cons
       at.previous();
     }
   }
-  return places;
+  return indexes;
 }
 
 }  // namespace
@@ -101,9 +101,9 @@ void lindex(DataContext& context) {
   if (list->size() == 0) return context.reply.null();
   const auto index = integer_or_reply(context, context.args[2]);
   if (!index) return;
-  const PlaceRange place = place_range(*index, *index, list->size());
-  if (place.count == 0) return context.reply.null();
-  context.reply.bulk(list->at(place.first).key());
+  const IndexRange position = index_range(*index, *index, list->size());
+  if (position.count == 0) return context.reply.null();
+  context.reply.bulk(list->at(position.first).key());
 }
 
 void lrange(DataContext& context) {
@@ -113,7 +113,7 @@ void lrange(DataContext& context) {
   if (!stop) return;
   const auto list = container_or_reply<List>(context, context.args[1]);
   if (!list) return;
-  const PlaceRange range = place_range(*start, *stop, list->size());
+  const IndexRange range = index_range(*start, *stop, list->size());
   context.reply.array(range.count);
   if (range.count == 0) return;
   Cursor at = list->at(range.first);
@@ -125,14 +125,14 @@ void lpos(DataContext& context) {
   if (!search) return;
   const auto list = container_or_reply<List>(context, context.args[1]);
   if (!list) return;
-  const std::vector<uint64_t> places = places_of(*list, context.args[2], *search);
+  const std::vector<uint64_t> indexes = indexes_of(*list, context.args[2], *search);
   if (search->count) {
-    context.reply.array(places.size());
-    for (const uint64_t place : places) context.reply.integer(static_cast<int64_t>(place));
-  } else if (places.empty()) {
+    context.reply.array(indexes.size());
+    for (const uint64_t position : indexes) context.reply.integer(static_cast<int64_t>(position));
+  } else if (indexes.empty()) {
     context.reply.null();
   } else {
-    context.reply.integer(static_cast<int64_t>(places.front()));
+    context.reply.integer(static_cast<int64_t>(indexes.front()));
   }
 }
 

@@ -21,23 +21,23 @@ void push(DataContext& context, ListEnd end, bool only_existing) {
   const data::Entry* entry = lookup_write(context, key);
   if (!type_or_reply(context, entry, List::kType)) return;
   if (entry == nullptr && only_existing) return context.reply.integer(0);
-  if (entry == nullptr) context.tell(EventClass::kNew, "new", key);
+  if (entry == nullptr) context.notify(EventClass::kNew, "new", key);
   auto list = context.keyspace.edit<List>(key);
   for (const std::string_view element : context.args.subspan(2)) list->push(end, element);
-  context.tell(EventClass::kList, push_event(end), key);
+  context.notify(EventClass::kList, push_event(end), key);
   context.reply.integer(static_cast<int64_t>(list->size()));
 }
 
-// The places of the first `count` elements that are equal to `element`, or, with a negative count,
-// of the last ones; 0: of all. The highest place comes first.
-std::vector<uint64_t> equal_places(const List& list, std::string_view element, int64_t count) {
+// The indexes of the first `count` elements that are equal to `element`, or, with a negative count,
+// of the last ones; 0: of all. The highest index comes first.
+std::vector<uint64_t> matching_indexes(const List& list, std::string_view element, int64_t count) {
   const bool backward = count < 0;
   const uint64_t most = backward ? 0 - static_cast<uint64_t>(count) : static_cast<uint64_t>(count);
-  std::vector<uint64_t> places;
+  std::vector<uint64_t> indexes;
   const uint64_t size = list.size();
   Cursor at = list.at(backward ? size - 1 : 0);
-  for (uint64_t seen = 0; seen < size && (most == 0 || places.size() < most); ++seen) {
-    if (at.key() == element) places.push_back(backward ? size - 1 - seen : seen);
+  for (uint64_t seen = 0; seen < size && (most == 0 || indexes.size() < most); ++seen) {
+    if (at.key() == element) indexes.push_back(backward ? size - 1 - seen : seen);
     if (backward) {
       at.previous();
     } else {
@@ -45,8 +45,8 @@ std::vector<uint64_t> equal_places(const List& list, std::string_view element, i
     }
   }
   // The caller can remove elements in this order without moving those that it removes later.
-  if (!backward) std::ranges::reverse(places);
-  return places;
+  if (!backward) std::ranges::reverse(indexes);
+  return indexes;
 }
 
 }  // namespace
@@ -72,10 +72,10 @@ void linsert(DataContext& context) {
   if (!type_or_reply(context, entry, List::kType)) return;
   if (entry == nullptr) return context.reply.integer(0);
   auto list = context.keyspace.edit<List>(args[1]);
-  const std::vector<uint64_t> pivot = equal_places(*list, args[3], 1);
+  const std::vector<uint64_t> pivot = matching_indexes(*list, args[3], 1);
   if (pivot.empty()) return context.reply.integer(-1);
   list->insert(pivot.front() + (after ? 1 : 0), args[4]);
-  context.tell(EventClass::kList, "linsert", args[1]);
+  context.notify(EventClass::kList, "linsert", args[1]);
   context.reply.integer(static_cast<int64_t>(list->size()));
 }
 
@@ -86,11 +86,11 @@ void lset(DataContext& context) {
   if (!type_or_reply(context, entry, List::kType)) return;
   const auto index = integer_or_reply(context, args[2]);
   if (!index) return;
-  const PlaceRange place = place_range(*index, *index, data::view_of<List>(entry).size());
-  if (place.count == 0) return context.reply.error("ERR index out of range");
+  const IndexRange position = index_range(*index, *index, data::view_of<List>(entry).size());
+  if (position.count == 0) return context.reply.error("ERR index out of range");
   auto list = context.keyspace.edit<List>(args[1]);
-  list->replace(list->at(place.first), args[3]);
-  context.tell(EventClass::kList, "lset", args[1]);
+  list->replace(list->at(position.first), args[3]);
+  context.notify(EventClass::kList, "lset", args[1]);
   context.reply.ok();
 }
 
@@ -103,10 +103,10 @@ void lrem(DataContext& context) {
   if (!type_or_reply(context, entry, List::kType)) return;
   if (entry == nullptr) return context.reply.integer(0);
   auto list = context.keyspace.edit<List>(args[1]);
-  const std::vector<uint64_t> places = equal_places(*list, args[3], *count);
-  for (const uint64_t place : places) list->erase(list->at(place));
-  if (!places.empty()) tell_removal(context, EventClass::kList, "lrem", args[1], list->size());
-  context.reply.integer(static_cast<int64_t>(places.size()));
+  const std::vector<uint64_t> indexes = matching_indexes(*list, args[3], *count);
+  for (const uint64_t position : indexes) list->erase(list->at(position));
+  if (!indexes.empty()) notify_removal(context, EventClass::kList, "lrem", args[1], list->size());
+  context.reply.integer(static_cast<int64_t>(indexes.size()));
 }
 
 void ltrim(DataContext& context) {
@@ -120,11 +120,11 @@ void ltrim(DataContext& context) {
   if (entry == nullptr) return context.reply.ok();
   auto list = context.keyspace.edit<List>(args[1]);
   const uint64_t size = list->size();
-  const PlaceRange kept = place_range(*start, *stop, size);
+  const IndexRange kept = index_range(*start, *stop, size);
   const uint64_t end = kept.first + kept.count;
   if (end < size) list->erase(end, size - end);
   if (kept.first > 0) list->erase(0, kept.first);
-  tell_removal(context, EventClass::kList, "ltrim", args[1], list->size());
+  notify_removal(context, EventClass::kList, "ltrim", args[1], list->size());
   context.reply.ok();
 }
 

@@ -30,7 +30,7 @@ constexpr ArgDoc kShardMessage[] = {{.name = "shardchannel", .type = "string"},
                                     {.name = "message", .type = "string"}};
 
 constexpr CommandFlags kAnytime = kPubsub | kLoading | kStale;
-constexpr CommandFlags kListening = kAnytime | kNoScript | kWhileListening;
+constexpr CommandFlags kListening = kAnytime | kNoScript | kAllowSubscribed;
 
 constexpr CommandSpec listening(const char* name, int arity, CommandFlags flags, KeySpecs keys,
                                 LocalHandler handler, const char* summary, const char* since,

@@ -69,7 +69,7 @@ void unsubscribe_in(Subscriptions& subscriptions, LocalContext& context, Channel
   Listener& listener = *context.client.listener;
   std::vector<std::string> names(context.args.begin() + 1, context.args.end());
   if (names.empty()) {
-    for (const auto& [name, place] : listener.names(kind)) names.push_back(name);
+    for (const auto& [name, position] : listener.names(kind)) names.push_back(name);
   }
   const char* word = kEndWord[static_cast<size_t>(kind)];
   for (const std::string& name : names) {

@@ -98,7 +98,7 @@ size_t Subscriptions::deliver(const Publication& publication) const {
     const std::string resp2 = encode_heading(heading, resp::Protocol::kResp2);
     const std::string resp3 = encode_heading(heading, resp::Protocol::kResp3);
     for (Listener* listener : listeners) {
-      listener->push(listener->listens_in() == resp::Protocol::kResp3 ? resp3 : resp2);
+      listener->push(listener->push_protocol() == resp::Protocol::kResp3 ? resp3 : resp2);
       listener->push(body);
     }
     sent += listeners.size();

@@ -1,4 +1,4 @@
-// Which clients of this node listen to which channels, and how they get the messages.
+// Pub/Sub on this node: the subscriptions of its clients, and the delivery of messages.
 //
 // A message is delivered at most once, as in Redis: it does not enter the log, and a client that is
 // not connected misses it. Loop thread only.
@@ -35,20 +35,20 @@ struct Publication {
 // A connection that can get messages between its replies.
 class Listener {
  public:
-  // Each with the listener's place among all listeners of that name.
+  // Each with the listener's position among all listeners of that name.
   using Names = std::map<std::string, std::list<Listener*>::iterator, std::less<>>;
 
   virtual ~Listener() = default;
-  virtual resp::Protocol listens_in() const = 0;
+  virtual resp::Protocol push_protocol() const = 0;
   // Sends a message. A client that leaves too many bytes unread is disconnected.
   virtual void push(std::string_view bytes) = 0;
   // The client has missed a message: closes its connection after what it has got so far.
   virtual void disconnect() = 0;
-  // Whether a command of the client waits, or CLIENT PAUSE holds it back.
+  // True if the client is in a blocking command, or paused by CLIENT PAUSE.
   virtual bool blocked() const { return false; }
-  // Whether a key that the client watches was changed.
+  // True if a key that the client watches was changed.
   virtual bool watch_broken() const { return false; }
-  // CLIENT UNBLOCK: ends the waiting of a blocking command, as if its time were up, or with an
+  // CLIENT UNBLOCK: ends a blocking command as if it had timed out, or with an
   // error. False if the client is not in such a command.
   virtual bool unblock(bool with_error) {
     (void)with_error;
@@ -75,7 +75,7 @@ class Subscriptions {
   void add(Listener& listener, ChannelKind kind, std::string_view name,
            std::optional<Glob> compiled = std::nullopt);
   void remove(Listener& listener, ChannelKind kind, std::string_view name);
-  // To be called before the listener is destroyed.
+  // Call it before the listener is destroyed.
   void remove_all(Listener& listener);
 
   // Sends the message to all listeners on this node, and returns how many times it was sent.

@@ -57,7 +57,7 @@ constexpr CommandSpec evaluating(const char* name, Scripting scripting, CommandF
 constexpr uint32_t kAnyAccess = kKeyRw | kKeyAccess | kKeyUpdate;
 constexpr uint32_t kReadAccess = kKeyRo | kKeyAccess;
 
-std::string refuse_flush_mode(Args args) {
+std::string validate_flush_mode(Args args) {
   if (args.size() == 2 ||
       (args.size() == 3 && (same_word(args[2], "sync") || same_word(args[2], "async")))) {
     return {};
@@ -98,7 +98,7 @@ constexpr CommandSpec kScriptSubcommands[] = {
      .tips = "request_policy:all_shards response_policy:agg_logical_and"},
     {.name = "flush",
      .arity = -2,
-     .flags = kNoScript | kStateMachine | kUnshownWrite,
+     .flags = kNoScript | kStateMachine | kHiddenWrite,
      .keys = {},
      .scripting = Scripting::kFlushScripts,
      .group = "scripting",
@@ -107,7 +107,7 @@ constexpr CommandSpec kScriptSubcommands[] = {
      .complexity = "O(N) with N scripts",
      .arguments = kFlushArguments,
      .tips = "request_policy:all_nodes response_policy:all_succeeded",
-     .refusal = refuse_flush_mode},
+     .validate = validate_flush_mode},
     {.name = "help",
      .arity = 2,
      .flags = kLoading | kStale,
@@ -130,7 +130,7 @@ constexpr CommandSpec kScriptSubcommands[] = {
      .tips = "request_policy:all_shards response_policy:one_succeeded"},
     {.name = "load",
      .arity = 3,
-     .flags = kNoScript | kStale | kStateMachine | kUnshownWrite | kRunsScript,
+     .flags = kNoScript | kStale | kStateMachine | kHiddenWrite | kRunsScript,
      .keys = {},
      .group = "scripting",
      .summary = "Keeps a script for EVALSHA.",

@@ -1,4 +1,4 @@
-// The calls of EVAL and its relatives, and how the log remembers a script that came with one.
+// The arguments of EVAL, EVALSHA and FCALL, and how the log records the script of an EVAL.
 #pragma once
 
 #include <array>
@@ -35,7 +35,7 @@ constexpr std::string_view reply_of_outcome(Args args) {
 }
 
 // How the log records a script that came with EVAL: as SCRIPT LOAD with one more argument.
-constexpr std::array<std::string_view, 4> remembering(std::string_view source) {
+constexpr std::array<std::string_view, 4> script_load_for_eval(std::string_view source) {
   return {"SCRIPT", "LOAD", source, "EVAL"};
 }
 constexpr bool came_by_eval(Args args) {

@@ -25,11 +25,11 @@ constexpr ArgDoc kFunctionRestoreArguments[] = {
     {.name = "serialized-value", .type = "string"},
     {.name = "policy", .type = "oneof", .flags = ArgDoc::kOptional, .children = kRestorePolicies}};
 
-constexpr CommandFlags kTells = kNoScript | kStateMachine;
+constexpr CommandFlags kInspects = kNoScript | kStateMachine;
 constexpr CommandFlags kChanges = kWrite | kNoScript | kStateMachine;
 constexpr char kToAll[] = "request_policy:all_shards response_policy:all_succeeded";
 
-void tell_running(const RunningScript& running, uint64_t now_us, resp::ReplyWriter& reply) {
+void reply_running_script(const RunningScript& running, uint64_t now_us, resp::ReplyWriter& reply) {
   reply.map(3);
   reply.bulk("name");
   reply.bulk(running.command[1]);
@@ -41,8 +41,8 @@ void tell_running(const RunningScript& running, uint64_t now_us, resp::ReplyWrit
 }
 
 // FUNCTION STATS while a script has the dataset, so that the state machine can't answer.
-void tell_numbers_beside(LocalContext& context) {
-  tell_numbers(context.host.dataset.script_stats(), context.host.services.running_script(),
+void function_stats_while_busy(LocalContext& context) {
+  reply_function_stats(context.host.dataset.script_stats(), context.host.services.running_script(),
                context.host.node.monotonic_us(), context.reply);
 }
 
@@ -61,7 +61,7 @@ constexpr CommandSpec kFunctionSubcommands[] = {
      .tips = kToAll},
     {.name = "dump",
      .arity = 2,
-     .flags = kTells,
+     .flags = kInspects,
      .keys = {},
      .scripting = Scripting::kDumpLibraries,
      .group = "scripting",
@@ -102,7 +102,7 @@ constexpr CommandSpec kFunctionSubcommands[] = {
      .tips = "request_policy:all_shards response_policy:one_succeeded"},
     {.name = "list",
      .arity = -2,
-     .flags = kTells,
+     .flags = kInspects,
      .keys = {},
      .scripting = Scripting::kListLibraries,
      .group = "scripting",
@@ -140,9 +140,9 @@ constexpr CommandSpec kFunctionSubcommands[] = {
      .tips = kToAll},
     {.name = "stats",
      .arity = 2,
-     .flags = kTells | kAllowBusy,
+     .flags = kInspects | kAllowBusy,
      .keys = {},
-     .local = tell_numbers_beside,
+     .local = function_stats_while_busy,
      .scripting = Scripting::kCountLibraries,
      .group = "scripting",
      .summary = "Tells how many libraries and functions there are.",
@@ -154,12 +154,12 @@ constexpr CommandSpec kFunctionSubcommands[] = {
 
 }  // namespace
 
-void tell_numbers(const ScriptStats& facts, const RunningScript* running, uint64_t now_us,
+void reply_function_stats(const ScriptStats& stats, const RunningScript* running, uint64_t now_us,
                   resp::ReplyWriter& reply) {
   reply.map(2);
   reply.bulk("running_script");
   if (running != nullptr && running->function) {
-    tell_running(*running, now_us, reply);
+    reply_running_script(*running, now_us, reply);
   } else {
     reply.null();
   }
@@ -168,9 +168,9 @@ void tell_numbers(const ScriptStats& facts, const RunningScript* running, uint64
   reply.bulk("LUA");
   reply.map(2);
   reply.bulk("libraries_count");
-  reply.integer(static_cast<int64_t>(facts.libraries));
+  reply.integer(static_cast<int64_t>(stats.libraries));
   reply.bulk("functions_count");
-  reply.integer(static_cast<int64_t>(facts.functions));
+  reply.integer(static_cast<int64_t>(stats.functions));
 }
 
 std::span<const CommandSpec> function_subcommands() {

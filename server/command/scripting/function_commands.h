@@ -12,7 +12,7 @@ namespace raftkv::server {
 std::span<const CommandSpec> function_subcommands();
 void kill_script(LocalContext& context, bool function);  // SCRIPT KILL, FUNCTION KILL
 // Replies to FUNCTION STATS. `running`: null if no script has been running for long.
-void tell_numbers(const ScriptStats& facts, const RunningScript* running, uint64_t now_us,
+void reply_function_stats(const ScriptStats& stats, const RunningScript* running, uint64_t now_us,
                   resp::ReplyWriter& reply);
 
 }  // namespace raftkv::server

@@ -61,15 +61,15 @@ void srandmember(DataContext& context) {
   if (*count < 0 && size != 0) {
     RepeatedValues draws(context);
     context.reply.array(static_cast<uint64_t>(-*count));
-    for (int64_t i = *count; i < 0 && draws.go_on(); ++i) {
+    for (int64_t i = *count; i < 0 && draws.within_limit(); ++i) {
       context.reply.bulk(set->at(draw_below(context, size)).key());
     }
     return;
   }
   const auto wanted = static_cast<uint64_t>(std::max<int64_t>(*count, 0));
-  const std::vector<uint64_t> places = draw_different(context, size, wanted);
-  context.reply.array(places.size());
-  for (const uint64_t place : places) context.reply.bulk(set->at(place).key());
+  const std::vector<uint64_t> ranks = draw_different(context, size, wanted);
+  context.reply.array(ranks.size());
+  for (const uint64_t rank : ranks) context.reply.bulk(set->at(rank).key());
 }
 
 void sscan(DataContext& context) {

@@ -16,16 +16,16 @@ using data::Set;
 
 void pop_some(DataContext& context, uint64_t count) {
   auto set = context.keyspace.edit<Set>(context.args[1]);
-  const std::vector<uint64_t> places = draw_different(context, set->size(), count);
-  context.reply.set(places.size());
-  // From the last place to the first: removing a member moves only those after it.
-  for (auto place = places.rbegin(); place != places.rend(); ++place) {
-    const data::Cursor at = set->at(*place);
+  const std::vector<uint64_t> ranks = draw_different(context, set->size(), count);
+  context.reply.set(ranks.size());
+  // From the last rank to the first: removing a member moves only those after it.
+  for (auto rank = ranks.rbegin(); rank != ranks.rend(); ++rank) {
+    const data::Cursor at = set->at(*rank);
     context.reply.bulk(at.key());
     set->erase(at);
   }
   if (count != 0) {
-    tell_removal(context, EventClass::kSet, "spop", context.args[1], set->size());
+    notify_removal(context, EventClass::kSet, "spop", context.args[1], set->size());
   }
 }
 
@@ -33,11 +33,11 @@ void pop_some(DataContext& context, uint64_t count) {
 
 void sadd(DataContext& context) {
   const Args args = context.args;
-  if (!may_make_or_reply<Set>(context, args[1])) return;
+  if (!may_create_or_reply<Set>(context, args[1])) return;
   auto set = context.keyspace.edit<Set>(args[1]);
   int64_t added = 0;
   for (const std::string_view member : args.subspan(2)) added += set->add(member) ? 1 : 0;
-  if (added != 0) context.tell(EventClass::kSet, "sadd", args[1]);
+  if (added != 0) context.notify(EventClass::kSet, "sadd", args[1]);
   context.reply.integer(added);
 }
 
@@ -49,7 +49,7 @@ void srem(DataContext& context) {
   auto set = context.keyspace.edit<Set>(args[1]);
   int64_t removed = 0;
   for (const std::string_view member : args.subspan(2)) removed += set->erase(member) ? 1 : 0;
-  if (removed != 0) tell_removal(context, EventClass::kSet, "srem", args[1], set->size());
+  if (removed != 0) notify_removal(context, EventClass::kSet, "srem", args[1], set->size());
   context.reply.integer(removed);
 }
 
@@ -65,10 +65,10 @@ void smove(DataContext& context) {
   if (has && args[1] != args[2]) {
     const uint64_t left = data::view_of<Set>(source).size() - 1;
     context.keyspace.edit<Set>(args[1])->erase(member);
-    tell_removal(context, EventClass::kSet, "srem", args[1], left);
-    if (destination == nullptr) context.tell(EventClass::kNew, "new", args[2]);
+    notify_removal(context, EventClass::kSet, "srem", args[1], left);
+    if (destination == nullptr) context.notify(EventClass::kNew, "new", args[2]);
     const bool added = context.keyspace.edit<Set>(args[2])->add(member);
-    if (added) context.tell(EventClass::kSet, "sadd", args[2]);
+    if (added) context.notify(EventClass::kSet, "sadd", args[2]);
   }
   context.reply.integer(has ? 1 : 0);
 }
@@ -89,7 +89,7 @@ void spop(DataContext& context) {
   const data::Cursor at = set->at(draw_below(context, set->size()));
   context.reply.bulk(at.key());
   set->erase(at);
-  tell_removal(context, EventClass::kSet, "spop", args[1], set->size());
+  notify_removal(context, EventClass::kSet, "spop", args[1], set->size());
 }
 
 }  // namespace raftkv::server::set

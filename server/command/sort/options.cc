@@ -45,18 +45,18 @@ std::expected<Options, const char*> parse_options(Args words, bool may_store) {
   return options;
 }
 
-size_t stored_key_place(Args args) {
-  size_t place = 0;
+size_t stored_key_index(Args args) {
+  size_t index = 0;
   for (size_t i = 2; i + 1 < args.size(); ++i) {
     if (same_word(args[i], "LIMIT")) {
       i += 2;
     } else if (same_word(args[i], "BY") || same_word(args[i], "GET")) {
       i += 1;
     } else if (same_word(args[i], "STORE")) {
-      place = ++i;
+      index = ++i;
     }
   }
-  return place;
+  return index;
 }
 
 const char* option_with_pattern(Args args) {
@@ -66,7 +66,7 @@ const char* option_with_pattern(Args args) {
   return options->get.empty() ? nullptr : "GET";
 }
 
-size_t unknown_key_place(Args) {
+size_t unknown_key_index(Args) {
   return 0;
 }
 

@@ -219,7 +219,7 @@ class Sorter {
 // The reply refers to long strings, and copies all other values. GET could copy the same value any
 // number of times, so the copied bytes are limited.
 void reply(DataContext& context, Sorter& sorter, const Options& options, const Elements& elements) {
-  const resp::ReplyBuffer::Place before = context.reply.buffer().end();
+  const resp::ReplyBuffer::Position before = context.reply.buffer().end();
   uint64_t copied = 0;
   context.reply.array(elements.size() * std::max<size_t>(options.get.size(), 1));
   sorter.for_each_value(elements, [&](const Value& value) {
@@ -230,7 +230,7 @@ void reply(DataContext& context, Sorter& sorter, const Options& options, const E
     strings::reply_value(context, value.entry);
   });
   if (copied <= kCopiedBytesMax) return;
-  context.reply.buffer().cut_back(before);
+  context.reply.buffer().truncate_to(before);
   context.reply.error(kTooLongReply);
 }
 

@@ -69,11 +69,11 @@ uint64_t count_before(const SortedSet& set, RangeBy by, const Bound& bound, bool
 
 }  // namespace
 
-PlaceRange Range::in(const SortedSet& set) const {
-  if (by == RangeBy::kRank) return place_range(start, stop, set.size());
+IndexRange Range::in(const SortedSet& set) const {
+  if (by == RangeBy::kRank) return index_range(start, stop, set.size());
   const uint64_t first = count_before(set, by, low, low.excluded);
   const uint64_t end = count_before(set, by, high, !high.excluded);
-  return first < end ? PlaceRange{first, end - first} : PlaceRange{};
+  return first < end ? IndexRange{first, end - first} : IndexRange{};
 }
 
 std::optional<Range> range_or_reply(DataContext& context, RangeBy by, std::string_view low,

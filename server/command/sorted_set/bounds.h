@@ -29,8 +29,8 @@ struct Range {
   Bound low{};
   Bound high{};
 
-  // The places of the set's members that are in the range.
-  PlaceRange in(const data::SortedSet& set) const;
+  // Returns the ranks of the set's members that are in the range.
+  IndexRange in(const data::SortedSet& set) const;
 };
 
 // Empty after an error reply.

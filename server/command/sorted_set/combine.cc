@@ -46,7 +46,7 @@ class Source {
   // Calls visit() for each member until it returns false.
   void for_each(const std::function<bool(std::string_view member, double score)>& visit) const {
     if (const auto* sorted = std::get_if<SortedSet>(&set_)) {
-      for (SortedSet::Place at = sorted->at(0); at; at.next()) {
+      for (SortedSet::Iterator at = sorted->at(0); at; at.next()) {
         const double product = weight_ * at.score();
         // Infinity times 0 is 0, as in Redis.
         if (!visit(at.member(), std::isnan(product) ? 0.0 : product)) return;
@@ -230,7 +230,7 @@ void reply_result(DataContext& context, Operation operation) {
   SortedSet::Editor result(trees, lazy_free);
   combine(*call, result);
   context.reply.array(scored_size(context.reply, result.size(), call->with_scores));
-  for (SortedSet::Place at = result.at(0); at; at.next()) {
+  for (SortedSet::Iterator at = result.at(0); at; at.next()) {
     reply_scored(context.reply, at.member(), at.score(), call->with_scores);
   }
 }

@@ -26,7 +26,7 @@ void pop_some(DataContext& context, std::string_view key, End end, uint64_t coun
   count = std::min(count, size);
   context.reply.array(pairs ? count : 2 * count);
   if (count == 0) return;
-  SortedSet::Place at = set->at(end == End::kLowest ? 0 : size - 1);
+  SortedSet::Iterator at = set->at(end == End::kLowest ? 0 : size - 1);
   for (uint64_t i = 0; i < count; ++i) {
     if (pairs) context.reply.array(2);
     context.reply.bulk(at.member());
@@ -38,7 +38,7 @@ void pop_some(DataContext& context, std::string_view key, End end, uint64_t coun
     }
   }
   set->erase(end == End::kLowest ? 0 : size - count, count);
-  tell_removal(context, EventClass::kSortedSet, event_of(end), key, set->size());
+  notify_removal(context, EventClass::kSortedSet, event_of(end), key, set->size());
 }
 
 void pop(DataContext& context, End end) {
@@ -94,13 +94,13 @@ void pop_any(DataContext& context, End end) {
     if (!type_or_reply(context, entry, SortedSet::kType)) return;
     auto set = context.keyspace.edit<SortedSet>(key);
     const uint64_t rank = end == End::kLowest ? 0 : set->size() - 1;
-    const SortedSet::Place at = set->at(rank);
+    const SortedSet::Iterator at = set->at(rank);
     context.reply.array(3);
     context.reply.bulk(key);
     context.reply.bulk(at.member());
     context.reply.double_value(at.score());
     set->erase(rank, 1);
-    return tell_removal(context, EventClass::kSortedSet, event_of(end), key, set->size());
+    return notify_removal(context, EventClass::kSortedSet, event_of(end), key, set->size());
   }
   context.reply.null_array();
 }

@@ -65,15 +65,15 @@ std::optional<QueryOptions> options_or_reply(DataContext& context, Args words, P
   }
   // A range of ranks accepts LIMIT with a count of -1, and ignores the offset, as in Redis.
   if (options.by == RangeBy::kRank) options.offset = 0;
-  const char* problem = nullptr;
+  const char* error = nullptr;
   if (options.limited && options.by == RangeBy::kRank) {
-    problem =
+    error =
         "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX";
   } else if (options.with_scores && options.by == RangeBy::kMember) {
-    problem = "ERR syntax error, WITHSCORES not supported in combination with BYLEX";
+    error = "ERR syntax error, WITHSCORES not supported in combination with BYLEX";
   }
-  if (problem == nullptr) return options;
-  context.reply.error(problem);
+  if (error == nullptr) return options;
+  context.reply.error(error);
   return std::nullopt;
 }
 
@@ -94,9 +94,9 @@ std::optional<Query> query_or_reply(DataContext& context, Args args, const Prese
                .limit = options->limit};
 }
 
-// The places that the query selects, counted from the lowest score.
-PlaceRange places_of(const Query& query, const SortedSet& set) {
-  PlaceRange range = query.range.in(set);
+// The ranks that the query selects, counted from the lowest score.
+IndexRange ranks_of(const Query& query, const SortedSet& set) {
+  IndexRange range = query.range.in(set);
   // A range of ranks counts from the end at which the query begins.
   if (query.from_highest && query.range.by == RangeBy::kRank) {
     range.first = set.size() - range.first - range.count;
@@ -110,11 +110,11 @@ PlaceRange places_of(const Query& query, const SortedSet& set) {
   return {range.first + offset, count};
 }
 
-// Calls visit(place) in the order of the query.
+// Calls visit(cursor) in the order of the query.
 template <typename Visit>
-void for_each(const SortedSet& set, const PlaceRange& range, bool from_highest, Visit visit) {
+void for_each(const SortedSet& set, const IndexRange& range, bool from_highest, Visit visit) {
   if (range.count == 0) return;
-  SortedSet::Place at = set.at(from_highest ? range.first + range.count - 1 : range.first);
+  SortedSet::Iterator at = set.at(from_highest ? range.first + range.count - 1 : range.first);
   for (uint64_t i = 0; i < range.count; ++i) {
     visit(at);
     if (from_highest) {
@@ -130,9 +130,9 @@ void reply_range(DataContext& context, const Preset& preset) {
   if (!query) return;
   const auto set = container_or_reply<SortedSet>(context, query->key);
   if (!set) return;
-  const PlaceRange range = places_of(*query, *set);
+  const IndexRange range = ranks_of(*query, *set);
   context.reply.array(scored_size(context.reply, range.count, query->with_scores));
-  for_each(*set, range, query->from_highest, [&](const SortedSet::Place& at) {
+  for_each(*set, range, query->from_highest, [&](const SortedSet::Iterator& at) {
     if (!query->with_scores) return context.reply.bulk(at.member());
     reply_scored(context.reply, at.member(), at.score(), /*with_score=*/true);
   });
@@ -153,12 +153,12 @@ void remove(DataContext& context, RangeBy by, std::string_view event) {
   if (!type_or_reply(context, entry, SortedSet::kType)) return;
   if (entry == nullptr) return context.reply.integer(0);
   auto set = context.keyspace.edit<SortedSet>(key);
-  const PlaceRange places = range->in(*set);
-  if (places.count != 0) {
-    set->erase(places.first, places.count);
-    tell_removal(context, EventClass::kSortedSet, event, key, set->size());
+  const IndexRange ranks = range->in(*set);
+  if (ranks.count != 0) {
+    set->erase(ranks.first, ranks.count);
+    notify_removal(context, EventClass::kSortedSet, event, key, set->size());
   }
-  context.reply.integer(static_cast<int64_t>(places.count));
+  context.reply.integer(static_cast<int64_t>(ranks.count));
 }
 
 }  // namespace
@@ -189,12 +189,12 @@ void zrangestore(DataContext& context) {
   const data::Entry* entry = lookup_read(context, query->key);
   if (!type_or_reply(context, entry, SortedSet::kType)) return;
   const auto source = data::view_of<SortedSet>(entry);
-  const PlaceRange range = places_of(*query, source);
+  const IndexRange range = ranks_of(*query, source);
   data::Trees trees;
   data::LazyFreeQueue lazy_free;
   SortedSet::Editor result(trees, lazy_free);
   for_each(source, range, false,
-           [&](const SortedSet::Place& at) { result.set(at.member(), at.score()); });
+           [&](const SortedSet::Iterator& at) { result.set(at.member(), at.score()); });
   store_result(context, EventClass::kSortedSet, "zrangestore", destination,
                data::ValueRef(SortedSet::kType, std::move(trees)), range.count);
 }

@@ -105,17 +105,17 @@ void zrandmember(DataContext& context) {
   const auto set = container_or_reply<SortedSet>(context, args[1]);
   if (!set) return;
   const uint64_t size = set->size();
-  std::vector<uint64_t> places;
+  std::vector<uint64_t> ranks;
   if (draw->count >= 0) {
-    places = draw_different(context, size, static_cast<uint64_t>(draw->count));
+    ranks = draw_different(context, size, static_cast<uint64_t>(draw->count));
   } else if (size != 0) {
-    for (int64_t i = draw->count; i < 0; ++i) places.push_back(draw_below(context, size));
+    for (int64_t i = draw->count; i < 0; ++i) ranks.push_back(draw_below(context, size));
   }
   RepeatedValues draws(context);
-  context.reply.array(scored_size(context.reply, places.size(), draw->with_scores));
-  for (const uint64_t place : places) {
-    if (draw->count < 0 && !draws.go_on()) return;
-    const SortedSet::Place at = set->at(place);
+  context.reply.array(scored_size(context.reply, ranks.size(), draw->with_scores));
+  for (const uint64_t drawn_rank : ranks) {
+    if (draw->count < 0 && !draws.within_limit()) return;
+    const SortedSet::Iterator at = set->at(drawn_rank);
     reply_scored(context.reply, at.member(), at.score(), draw->with_scores);
   }
 }

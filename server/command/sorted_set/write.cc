@@ -23,7 +23,7 @@ struct AddOptions {
   bool increment = false;
 
   // The error if the options contradict each other, else null.
-  const char* problem(size_t pairs) const {
+  const char* validate(size_t pairs) const {
     if (only_new && only_existing) {
       return "ERR XX and NX options at the same time are not compatible";
     }
@@ -89,7 +89,7 @@ void add(DataContext& context, Args pairs, const AddOptions& options) {
   const std::string_view key = context.args[1];
   const data::Entry* entry = lookup_write(context, key);
   if (!type_or_reply(context, entry, SortedSet::kType)) return;
-  if (entry == nullptr && !options.only_existing) context.tell(EventClass::kNew, "new", key);
+  if (entry == nullptr && !options.only_existing) context.notify(EventClass::kNew, "new", key);
   auto set = context.keyspace.edit<SortedSet>(key);
   int64_t added = 0;
   int64_t changed = 0;
@@ -105,7 +105,7 @@ void add(DataContext& context, Args pairs, const AddOptions& options) {
     set->set(member, *score);
   }
   if (added + changed != 0) {
-    context.tell(EventClass::kSortedSet, options.increment ? "zincr" : "zadd", key);
+    context.notify(EventClass::kSortedSet, options.increment ? "zincr" : "zadd", key);
   }
   if (!options.increment) {
     context.reply.integer(options.count_changed ? added + changed : added);
@@ -122,7 +122,7 @@ void zadd(DataContext& context) {
   Args pairs = context.args.subspan(2);
   const AddOptions options = take_options(pairs);
   if (pairs.empty() || pairs.size() % 2 != 0) return context.reply.error(kSyntaxError);
-  if (const char* problem = options.problem(pairs.size() / 2)) return context.reply.error(problem);
+  if (const char* error = options.validate(pairs.size() / 2)) return context.reply.error(error);
   add(context, pairs, options);
 }
 
@@ -138,7 +138,7 @@ void zrem(DataContext& context) {
   auto set = context.keyspace.edit<SortedSet>(args[1]);
   int64_t removed = 0;
   for (const std::string_view member : args.subspan(2)) removed += set->erase(member) ? 1 : 0;
-  if (removed != 0) tell_removal(context, EventClass::kSortedSet, "zrem", args[1], set->size());
+  if (removed != 0) notify_removal(context, EventClass::kSortedSet, "zrem", args[1], set->size());
   context.reply.integer(removed);
 }
 

@@ -42,30 +42,30 @@ std::optional<int64_t> option_or_reply(DataContext& context, std::string_view na
   return number;
 }
 
-// Reads the option at `place`, which moves to the option's last word. False after an error reply.
-bool take_option(DataContext& context, size_t& place, Claim& claim) {
-  const std::string_view word = context.args[place];
-  const bool more = place + 1 < context.args.size();
+// Reads the option at `index`, which moves to the option's last word. False after an error reply.
+bool take_option(DataContext& context, size_t& index, Claim& claim) {
+  const std::string_view word = context.args[index];
+  const bool more = index + 1 < context.args.size();
   const auto takes_argument = [&](const char* name) { return more && same_word(word, name); };
   if (same_word(word, "FORCE")) {
     claim.terms.force = true;
   } else if (same_word(word, "JUSTID")) {
     claim.terms.only_ids = true;
   } else if (takes_argument("IDLE")) {
-    const auto idle_ms = option_or_reply(context, "IDLE", context.args[++place]);
+    const auto idle_ms = option_or_reply(context, "IDLE", context.args[++index]);
     if (!idle_ms) return false;
     if (__builtin_sub_overflow(context.clock.now, *idle_ms, &claim.terms.time_ms))
       claim.terms.time_ms = -1;
   } else if (takes_argument("TIME")) {
-    const auto time_ms = option_or_reply(context, "TIME", context.args[++place]);
+    const auto time_ms = option_or_reply(context, "TIME", context.args[++index]);
     if (!time_ms) return false;
     claim.terms.time_ms = *time_ms < 0 ? -1 : context.from_unix(*time_ms);
   } else if (takes_argument("RETRYCOUNT")) {
-    const auto count = option_or_reply(context, "RETRYCOUNT", context.args[++place]);
+    const auto count = option_or_reply(context, "RETRYCOUNT", context.args[++index]);
     if (!count) return false;
     if (*count >= 0) claim.terms.count = static_cast<uint64_t>(*count);
   } else if (takes_argument("LASTID")) {
-    const auto id = id_or_reply(context, context.args[++place]);
+    const auto id = id_or_reply(context, context.args[++index]);
     if (!id) return false;
     claim.last_id = *id;
   } else {
@@ -85,9 +85,9 @@ std::optional<Claim> claim_or_reply(DataContext& context) {
   Claim claim;
   claim.terms.min_idle_ms = static_cast<uint64_t>(std::max<int64_t>(*min_idle, 0));
   claim.terms.time_ms = now;
-  size_t place = 5;
-  for (; place < args.size(); ++place) {
-    const auto id = parse_id(args[place]);
+  size_t index = 5;
+  for (; index < args.size(); ++index) {
+    const auto id = parse_id(args[index]);
     if (!id) break;
     claim.ids.push_back(*id);
   }
@@ -95,8 +95,8 @@ std::optional<Claim> claim_or_reply(DataContext& context) {
     context.reply.error("ERR XCLAIM can claim the same entry 16 times at most");
     return std::nullopt;
   }
-  for (; place < args.size(); ++place) {
-    if (!take_option(context, place, claim)) return std::nullopt;
+  for (; index < args.size(); ++index) {
+    if (!take_option(context, index, claim)) return std::nullopt;
   }
   // The time comes from a client, whose clock may be ahead of the log's.
   if (claim.terms.time_ms < 0 || claim.terms.time_ms > now) claim.terms.time_ms = now;
@@ -115,7 +115,7 @@ bool repeats_too_much(const Stream& stream, std::vector<StreamId> ids) {
 // The consumer args[3] is created and counts as seen, also if it gets no entry.
 Outcome begin_claim(DataContext& context, Stream::Editor& stream, uint64_t group) {
   StreamGroups::Editor groups = stream.groups();
-  return {.consumer = see_consumer(context, groups, group, context.args[1], context.args[3])};
+  return {.consumer = touch_consumer(context, groups, group, context.args[1], context.args[3])};
 }
 
 // Gives the entry to the consumer, if the terms allow it.
@@ -156,7 +156,7 @@ void xclaim(DataContext& context) {
   const auto found = group_or_reply(context, args[1], args[2]);
   if (!found) return;
   const auto claim = claim_or_reply(context);
-  if (!claim || !consumer_may_be_told_apart_or_reply(context, *found, args[3])) return;
+  if (!claim || !consumer_name_or_reply(context, *found, args[3])) return;
   if (!claim->terms.only_ids && repeats_too_much(found->stream, claim->ids)) {
     return context.reply.error(Repeats::kError);
   }
@@ -219,7 +219,7 @@ void xautoclaim(DataContext& context) {
   const auto claim = auto_claim_or_reply(context);
   if (!claim) return;
   const auto found = group_or_reply(context, args[1], args[2]);
-  if (!found || !consumer_may_be_told_apart_or_reply(context, *found, args[3])) return;
+  if (!found || !consumer_name_or_reply(context, *found, args[3])) return;
   const uint64_t group = found->group.number;
   auto stream = context.keyspace.edit<Stream>(args[1]);
   Outcome outcome = begin_claim(context, *stream, group);

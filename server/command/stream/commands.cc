@@ -8,8 +8,8 @@
 namespace raftkv::server::stream {
 namespace {
 
-// The place of XREADGROUP's first key. A group or a consumer may be named "streams", too.
-size_t first_stream_place(Args args) {
+// The index of XREADGROUP's first key. A group or a consumer may be named "streams", too.
+size_t first_stream_index(Args args) {
   for (size_t i = 1; i + 1 < args.size(); ++i) {
     if (same_word(args[i], "STREAMS")) return i + 1;
     if (same_word(args[i], "GROUP")) i += 2;
@@ -431,7 +431,7 @@ std::span<const CommandSpec> commands() {
                        .keyword = "STREAMS",
                        .last = -1,
                        .limit = 2,
-                       .find = first_stream_place},
+                       .find = first_stream_index},
        .data = stream::xreadgroup,
        .propagation = Propagation::kElements,
        .group = "stream",

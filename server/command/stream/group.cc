@@ -70,10 +70,10 @@ void xgroup_create(DataContext& context) {
   if (stream.groups().find(args[3])) {
     return context.reply.error("BUSYGROUP Consumer Group name already exists");
   }
-  if (!stream.groups().can_be_told_apart(args[3])) return context.reply.error(kSameNumber);
+  if (!stream.groups().is_collision_free(args[3])) return context.reply.error(kSameNumber);
   auto edited = context.keyspace.edit<Stream>(args[2]);
   edited->groups().create(args[3], *id, options->entries_read);
-  tell_value(context, EventClass::kStream, "xgroup-create", args[2], entry);
+  notify_value_set(context, EventClass::kStream, "xgroup-create", args[2], entry);
   context.reply.ok();
 }
 
@@ -89,7 +89,7 @@ void xgroup_setid(DataContext& context) {
   if (!id) return;
   context.keyspace.edit<Stream>(args[2])->groups().set(
       {found->group.number, *id, options->entries_read});
-  context.tell(EventClass::kStream, "xgroup-setid", args[2]);
+  context.notify(EventClass::kStream, "xgroup-setid", args[2]);
   context.reply.ok();
 }
 
@@ -99,7 +99,7 @@ void xgroup_destroy(DataContext& context) {
   const auto group = stream->groups().find(context.args[3]);
   if (group) {
     context.keyspace.edit<Stream>(context.args[2])->groups().destroy(group->number);
-    context.tell(EventClass::kStream, "xgroup-destroy", context.args[2]);
+    context.notify(EventClass::kStream, "xgroup-destroy", context.args[2]);
   }
   context.reply.integer(group ? 1 : 0);
 }
@@ -107,13 +107,13 @@ void xgroup_destroy(DataContext& context) {
 void xgroup_createconsumer(DataContext& context) {
   const std::string_view name = context.args[4];
   const auto found = present_group_or_reply(context);
-  if (!found || !consumer_may_be_told_apart_or_reply(context, *found, name)) return;
+  if (!found || !consumer_name_or_reply(context, *found, name)) return;
   const uint64_t group = found->group.number;
   const bool there = found->stream.groups().find_consumer(group, name).has_value();
   if (!there) {
     auto stream = context.keyspace.edit<Stream>(context.args[2]);
     StreamGroups::Editor groups = stream->groups();
-    see_consumer(context, groups, group, context.args[2], name);
+    touch_consumer(context, groups, group, context.args[2], name);
   }
   context.reply.integer(there ? 0 : 1);
 }
@@ -127,7 +127,7 @@ void xgroup_delconsumer(DataContext& context) {
   if (consumer) {
     auto stream = context.keyspace.edit<Stream>(context.args[2]);
     lost = stream->groups().erase_consumer(group, consumer->number);
-    context.tell(EventClass::kStream, "xgroup-delconsumer", context.args[2]);
+    context.notify(EventClass::kStream, "xgroup-delconsumer", context.args[2]);
   }
   context.reply.integer(static_cast<int64_t>(lost));
 }

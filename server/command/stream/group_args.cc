@@ -35,19 +35,19 @@ std::string no_group_for_key(std::string_view key, std::string_view name) {
   return fmt::format("NOGROUP No such consumer group '{}' for key name '{}'", name, key);
 }
 
-bool consumer_may_be_told_apart_or_reply(DataContext& context, const FoundGroup& found,
+bool consumer_name_or_reply(DataContext& context, const FoundGroup& found,
                                          std::string_view consumer) {
-  if (found.stream.groups().can_be_told_apart(found.group.number, consumer)) return true;
+  if (found.stream.groups().is_collision_free(found.group.number, consumer)) return true;
   context.reply.error(kSameNumber);
   return false;
 }
 
-uint64_t see_consumer(DataContext& context, StreamGroups::Editor& groups, uint64_t group,
+uint64_t touch_consumer(DataContext& context, StreamGroups::Editor& groups, uint64_t group,
                       std::string_view key, std::string_view name) {
   if (context.listener != nullptr && !groups.find_consumer(group, name)) {
-    context.tell(EventClass::kStream, "xgroup-createconsumer", key);
+    context.notify(EventClass::kStream, "xgroup-createconsumer", key);
   }
-  return groups.see_consumer(group, name, context.clock.now);
+  return groups.touch_consumer(group, name, context.clock.now);
 }
 
 int64_t idle_ms(const DataContext& context, int64_t since_ms) {

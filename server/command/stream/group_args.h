@@ -24,16 +24,16 @@ std::optional<FoundGroup> group_or_reply(DataContext& context, std::string_view 
 // "NOGROUP No such consumer group 'g' for key name 's'".
 std::string no_group_for_key(std::string_view key, std::string_view name);
 
-// Whether the group may have a consumer of this name. Else another consumer has the same number
+// True if the group may have a consumer of this name. Else another consumer has the same number
 // (data::StreamGroups), and the reply is the error.
-bool consumer_may_be_told_apart_or_reply(DataContext& context, const FoundGroup& found,
+bool consumer_name_or_reply(DataContext& context, const FoundGroup& found,
                                          std::string_view consumer);
 inline constexpr char kSameNumber[] =
     "ERR this name can't be told from another one here; choose a different one";
 
-// Notes that the consumer has tried to get entries, and returns its number. Creates it if it does
+// Records that the consumer has tried to get entries, and returns its number. Creates it if it does
 // not exist.
-uint64_t see_consumer(DataContext& context, StreamGroups::Editor& groups, uint64_t group,
+uint64_t touch_consumer(DataContext& context, StreamGroups::Editor& groups, uint64_t group,
                       std::string_view key, std::string_view name);
 
 // The number of deliveries after one more. It stays at the highest that a reply can have.

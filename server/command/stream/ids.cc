@@ -20,7 +20,7 @@ std::optional<uint64_t> parse_part(const std::string& text) {
   return number;
 }
 
-void reply_id_and_fields(DataContext& context, const Stream::Place& entry) {
+void reply_id_and_fields(DataContext& context, const Stream::Iterator& entry) {
   reply_id(context, entry.id());
   Stream::Fields fields = entry.fields();
   context.reply.array(2 * fields.left());
@@ -88,12 +88,12 @@ void reply_id(DataContext& context, StreamId id) {
   context.reply.bulk(id_text(id));
 }
 
-void reply_entry(DataContext& context, const Stream::Place& entry) {
+void reply_entry(DataContext& context, const Stream::Iterator& entry) {
   context.reply.array(2);
   reply_id_and_fields(context, entry);
 }
 
-void reply_entry(DataContext& context, const Stream::Place& entry, int64_t idle_ms,
+void reply_entry(DataContext& context, const Stream::Iterator& entry, int64_t idle_ms,
                  uint64_t deliveries) {
   context.reply.array(4);
   reply_id_and_fields(context, entry);
@@ -103,7 +103,7 @@ void reply_entry(DataContext& context, const Stream::Place& entry, int64_t idle_
 
 void reply_entries(DataContext& context, const Stream& stream, uint64_t rank, uint64_t count) {
   context.reply.array(count);
-  Stream::Place entry = stream.at(rank);
+  Stream::Iterator entry = stream.at(rank);
   for (; count != 0; --count, entry.next()) reply_entry(context, entry);
 }
 

@@ -31,9 +31,9 @@ std::optional<StreamId> bound_or_reply(DataContext& context, std::string_view te
 std::string id_text(StreamId id);
 void reply_id(DataContext& context, StreamId id);
 // The ID, and names and values one after the other.
-void reply_entry(DataContext& context, const Stream::Place& entry);
+void reply_entry(DataContext& context, const Stream::Iterator& entry);
 // The same for XREADGROUP CLAIM, with the entry's state before the call.
-void reply_entry(DataContext& context, const Stream::Place& entry, int64_t idle_ms,
+void reply_entry(DataContext& context, const Stream::Iterator& entry, int64_t idle_ms,
                  uint64_t deliveries);
 // Replies with `count` entries from this rank on.
 void reply_entries(DataContext& context, const Stream& stream, uint64_t rank, uint64_t count);

@@ -1,4 +1,4 @@
-// XINFO: facts about streams, groups and consumers.
+// XINFO: describes streams, groups and consumers.
 
 #include <algorithm>
 
@@ -64,7 +64,7 @@ void reply_producers(DataContext& context, const data::StreamProducers& producer
 // Begins the map, which gets `more` further fields. Those of producers come only if they were used,
 // because clients for Valkey don't expect them.
 void reply_head(DataContext& context, const Stream& stream, size_t more) {
-  // Redis keeps a stream in a radix tree. We don't, and tell the size of a tree with full nodes.
+  // Redis keeps a stream in a radix tree. We don't, and report the size of a tree with full nodes.
   constexpr uint64_t kEntriesOfNode = 100;
   const uint64_t nodes = (stream.size() + kEntriesOfNode - 1) / kEntriesOfNode;
   const Stream::Head head = stream.head();
@@ -156,7 +156,7 @@ void reply_group_in_full(DataContext& context, const Stream& stream, std::string
 }
 
 void reply_in_full(DataContext& context, const Stream& stream, uint64_t count) {
-  const resp::ReplyBuffer::Place before = context.reply.buffer().end();
+  const resp::ReplyBuffer::Position before = context.reply.buffer().end();
   reply_head(context, stream, 2);
   context.reply.bulk("entries");
   reply_entries(context, stream, 0, at_most(count, stream.size()));
@@ -167,7 +167,7 @@ void reply_in_full(DataContext& context, const Stream& stream, uint64_t count) {
   for (const auto& [name, group] : groups) {
     reply_group_in_full(context, stream, name, group, count, repeats);
     if (repeats.too_many()) {
-      context.reply.buffer().cut_back(before);
+      context.reply.buffer().truncate_to(before);
       return context.reply.error(Repeats::kError);
     }
   }

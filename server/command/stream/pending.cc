@@ -83,14 +83,14 @@ void reply_pending_range(DataContext& context, const StreamGroups& groups, uint6
     if (!is_idle(context, delivery, range.min_idle_ms)) continue;
     found.emplace_back(entry.id(), delivery);
   }
-  const resp::ReplyBuffer::Place before = context.reply.buffer().end();
+  const resp::ReplyBuffer::Position before = context.reply.buffer().end();
   Repeats repeats;
   context.reply.array(found.size());
   for (const auto& [id, delivery] : found) {
     const std::string_view consumer = groups.consumer_name(group, delivery.consumer);
     repeats.add_consumer(consumer);
     if (repeats.too_many()) {
-      context.reply.buffer().cut_back(before);
+      context.reply.buffer().truncate_to(before);
       return context.reply.error(Repeats::kError);
     }
     context.reply.array(4);

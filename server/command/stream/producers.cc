@@ -12,7 +12,7 @@ namespace {
 
 using data::StreamProducers;
 
-// The ID of its entry tells the age of a message.
+// The ID of its entry gives the age of a message.
 bool has_expired(const DataContext& context, const StreamProducers::State& state, StreamId id) {
   const auto now_ms = static_cast<uint64_t>(context.to_unix(context.clock.now));
   return id.ms <= now_ms && now_ms - id.ms >= state.duration_s * 1000;
@@ -56,24 +56,24 @@ bool take_setting(DataContext& context, std::string_view text, ProducerSetting& 
 
 }  // namespace
 
-bool take_message_name(DataContext& context, size_t& place, std::optional<MessageName>& message) {
+bool take_message_name(DataContext& context, size_t& index, std::optional<MessageName>& message) {
   const Args args = context.args;
-  const bool named = same_word(args[place], "IDMP");
-  const char* problem = nullptr;
+  const bool named = same_word(args[index], "IDMP");
+  const char* error = nullptr;
   if (message) {
-    problem = "IDMP/IDMPAUTO specified multiple times";
-  } else if (args[place + 1].empty()) {
-    problem = named ? "IDMP requires a non-empty producer ID"
+    error = "IDMP/IDMPAUTO specified multiple times";
+  } else if (args[index + 1].empty()) {
+    error = named ? "IDMP requires a non-empty producer ID"
                     : "IDMPAUTO requires a non-empty producer ID";
-  } else if (named && args[place + 2].empty()) {
-    problem = "IDMP requires a non-empty idempotent ID";
+  } else if (named && args[index + 2].empty()) {
+    error = "IDMP requires a non-empty idempotent ID";
   }
-  if (problem != nullptr) {
-    context.reply.error(fmt::format("ERR syntax error, {}", problem));
+  if (error != nullptr) {
+    context.reply.error(fmt::format("ERR syntax error, {}", error));
     return false;
   }
-  message = {args[place + 1], std::string(named ? args[place + 2] : "")};
-  place += named ? 2 : 1;
+  message = {args[index + 1], std::string(named ? args[index + 2] : "")};
+  index += named ? 2 : 1;
   return true;
 }
 

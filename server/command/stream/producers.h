@@ -1,4 +1,5 @@
-// XADD IDMP: a producer names its messages, so that a retry adds no second entry.
+// XADD IDMP: idempotent producers. A producer gives each message an ID, so that a retry adds no
+// second entry.
 #pragma once
 
 #include <optional>
@@ -14,8 +15,8 @@ struct MessageName {
   std::string name;  // empty for IDMPAUTO, until the fields are known
 };
 
-// Reads IDMP or IDMPAUTO at `place`, which moves to its last argument. False after an error reply.
-bool take_message_name(DataContext& context, size_t& place, std::optional<MessageName>& message);
+// Reads IDMP or IDMPAUTO at `index`, which moves to its last argument. False after an error reply.
+bool take_message_name(DataContext& context, size_t& index, std::optional<MessageName>& message);
 
 // If the stream args[1] remembers the message: counts the duplicate, replies with the ID of its
 // entry, and returns true.

@@ -47,8 +47,8 @@ void range(DataContext& context, bool backward) {
   const uint64_t found = std::min(*count, end - begin);
   if (!backward) return reply_entries(context, stream, begin, found);
   context.reply.array(found);
-  Stream::Place place = stream.at(end - 1);
-  for (uint64_t i = 0; i < found; ++i, place.previous()) reply_entry(context, place);
+  Stream::Iterator cursor = stream.at(end - 1);
+  for (uint64_t i = 0; i < found; ++i, cursor.previous()) reply_entry(context, cursor);
 }
 
 // The ID after which to read. Empty after an error reply.

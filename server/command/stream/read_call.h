@@ -18,12 +18,12 @@ struct ReadCall {
   std::string_view consumer;
   bool in_group = false;
   bool no_ack = false;
-  std::optional<uint64_t> claim_idle_ms;  // CLAIM: also takes what is pending for so long
+  std::optional<uint64_t> claim_idle_ms;  // CLAIM: also takes entries idle for this long
   Args keys;
   Args ids;  // one for each key
 };
 
-// Whether the call has the option CLAIM, even if its arguments are wrong.
+// True if the call has the option CLAIM, even if its arguments are wrong.
 bool has_claim(Args args);
 // The arguments, or the error.
 std::expected<ReadCall, std::string> parse_read_call(Args args);

@@ -100,7 +100,7 @@ std::optional<std::vector<Part>> parts_or_reply(DataContext& context, const Read
   Repeats repeats;
   for (size_t i = 0; i < call.keys.size(); ++i) {
     const auto found = read_group_or_reply(context, call.keys[i], call.group);
-    if (!found || !consumer_may_be_told_apart_or_reply(context, *found, call.consumer))
+    if (!found || !consumer_name_or_reply(context, *found, call.consumer))
       return std::nullopt;
     Part part{call.keys[i], std::nullopt};
     if (call.ids[i] == "$" || call.ids[i] == "+") {
@@ -175,7 +175,7 @@ void read_new(DataContext& context, const ReadCall& call, const Part& part) {
   std::vector<StreamId> ids;
   ids.reserve(count);
   const Stream::Extent extent = stream->extent();
-  Stream::Place entry = stream->at(rank);
+  Stream::Iterator entry = stream->at(rank);
   for (uint64_t i = 0; i < count; ++i, entry.next()) {
     call.claim_idle_ms ? reply_entry(context, entry, 0, 0) : reply_entry(context, entry);
     ids.push_back(entry.id());
@@ -197,7 +197,7 @@ void read_pending(DataContext& context, const ReadCall& call, const Part& part) 
   const std::vector<StreamId> ids = pending_ids(call, groups, group, consumer, *part.pending_after);
   context.reply.array(ids.size());
   for (const StreamId id : ids) {
-    if (const Stream::Place entry = stream->find(id)) {
+    if (const Stream::Iterator entry = stream->find(id)) {
       reply_entry(context, entry);
       const uint64_t deliveries = groups.delivery(group, id)->count;
       groups.deliver(group, id, {consumer, context.clock.now, one_more_delivery(deliveries)});
@@ -221,7 +221,7 @@ void xreadgroup(DataContext& context) {
   for (const std::string_view key : call->keys) {
     auto stream = context.keyspace.edit<Stream>(key);
     StreamGroups::Editor groups = stream->groups();
-    see_consumer(context, groups, groups.find(call->group)->number, key, call->consumer);
+    touch_consumer(context, groups, groups.find(call->group)->number, key, call->consumer);
   }
   if (parts->empty()) return context.reply.null_array();
   begin_streams(context, parts->size());

@@ -16,7 +16,7 @@ namespace {
 
 std::vector<StreamGroups::Group> groups_of(const Stream& stream) {
   std::vector<StreamGroups::Group> groups;
-  for (const auto& group : stream.groups().all()) groups.push_back(group.facts);
+  for (const auto& group : stream.groups().all()) groups.push_back(group.info);
   return groups;
 }
 
@@ -44,7 +44,7 @@ std::vector<StreamId> acknowledged_by_all(const Stream& stream, uint64_t count, 
     seek(group.number, {});
   }
   std::vector<StreamId> ids;
-  for (Stream::Place entry = stream.at(0); end != 0 && ids.size() < count; --end, entry.next()) {
+  for (Stream::Iterator entry = stream.at(0); end != 0 && ids.size() < count; --end, entry.next()) {
     const StreamId id = entry.id();
     while (!next_pending.empty() && next_pending.begin()->first < id) {
       seek(next_pending.extract(next_pending.begin()).value().second, id);
@@ -123,7 +123,7 @@ void delete_entries(DataContext& context, const Deletion& deletion,
     }
     context.reply.integer(static_cast<int64_t>(deleted));
   }
-  if (stream->size() != size) context.tell(EventClass::kStream, "xdel", context.args[1]);
+  if (stream->size() != size) context.notify(EventClass::kStream, "xdel", context.args[1]);
 }
 
 void reply_none_found(DataContext& context, const Deletion& deletion) {

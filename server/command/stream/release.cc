@@ -19,23 +19,23 @@ struct Release {
   Args ids;
 };
 
-// Reads the option at `place`, which moves to the option's last word. Returns the error, if any.
-std::string take_release_option(Args args, size_t& place, Release& release) {
-  const std::string_view word = args[place];
-  const size_t more = args.size() - 1 - place;
+// Reads the option at `index`, which moves to the option's last word. Returns the error, if any.
+std::string take_release_option(Args args, size_t& index, Release& release) {
+  const std::string_view word = args[index];
+  const size_t more = args.size() - 1 - index;
   if (same_word(word, "FORCE")) {
     release.force = true;
   } else if (more != 0 && same_word(word, "RETRYCOUNT")) {
-    const auto count = parse_integer(args[++place]);
+    const auto count = parse_integer(args[++index]);
     if (!count) return kNotAnInteger;
     if (*count < 0) return "ERR Invalid RETRYCOUNT value, must be >= 0";
     release.count = static_cast<uint64_t>(*count);
   } else if (more != 0 && same_word(word, "IDS")) {
-    const auto count = parse_integer(args[++place]);
+    const auto count = parse_integer(args[++index]);
     if (!count || *count < 1) return "ERR numids must be a positive integer";
     if (static_cast<uint64_t>(*count) >= more) return "ERR number of IDs doesn't match numids";
-    release.ids = args.subspan(place + 1, static_cast<size_t>(*count));
-    place += release.ids.size();
+    release.ids = args.subspan(index + 1, static_cast<size_t>(*count));
+    index += release.ids.size();
   } else {
     return fmt::format("ERR Unrecognized XNACK option '{}'", word);
   }
@@ -50,8 +50,8 @@ std::expected<Release, std::string> parse_release(Args args) {
   } else if (!release.silent && !same_word(args[3], "FAIL")) {
     return std::unexpected("ERR mode must be SILENT, FAIL, or FATAL");
   }
-  for (size_t place = 4; place < args.size(); ++place) {
-    std::string error = take_release_option(args, place, release);
+  for (size_t index = 4; index < args.size(); ++index) {
+    std::string error = take_release_option(args, index, release);
     if (!error.empty()) return std::unexpected(std::move(error));
   }
   if (release.ids.empty()) return std::unexpected("ERR syntax error, expected IDS keyword");
@@ -81,7 +81,7 @@ void xnack(DataContext& context) {
                    {StreamGroups::kReleased, context.clock.now, release->count.value_or(count)});
     ++released;
   }
-  if (released != 0) context.tell(kUnpublished, "xgroup-release", key);
+  if (released != 0) context.notify(kUnpublished, "xgroup-release", key);
   context.reply.integer(released);
 }
 

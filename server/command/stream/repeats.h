@@ -16,7 +16,7 @@ class Repeats {
   static constexpr char kError[] = "ERR the reply would have more than 32 MB of repeated values";
 
   // An entry that the call asks for again. It may be one that does not exist.
-  void add_entry(const data::Stream::Place& entry) {
+  void add_entry(const data::Stream::Iterator& entry) {
     bytes_ += kIdBytes;
     if (!entry) return;
     for (data::Stream::Fields fields = entry.fields(); fields.left() != 0;) {
@@ -30,9 +30,9 @@ class Repeats {
       add_entry(entry);
     }
   }
-  // The name of a consumer beside one of its pending entries. A usual name does not count.
+  // The name of a consumer beside one of its pending entries. Short names do not count.
   void add_consumer(std::string_view name) {
-    if (name.size() > kUsualNameBytesMax) bytes_ += name.size();
+    if (name.size() > kShortNameBytesMax) bytes_ += name.size();
   }
 
   bool too_many() const { return bytes_ > kBytesMax; }
@@ -40,7 +40,7 @@ class Repeats {
  private:
   static constexpr uint64_t kBytesMax = uint64_t{32} << 20;
   static constexpr uint64_t kIdBytes = 32;
-  static constexpr uint64_t kUsualNameBytesMax = 256;
+  static constexpr uint64_t kShortNameBytesMax = 256;
 
   uint64_t bytes_ = 0;
 };

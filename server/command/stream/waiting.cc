@@ -43,7 +43,7 @@ std::string_view group_of(Args args) {
   return parse_read_call(args)->group;
 }
 
-bool finds(const data::Keyspace& keyspace, data::TimeMs now, Args args) {
+bool has_entries(const data::Keyspace& keyspace, data::TimeMs now, Args args) {
   const auto call = parse_read_call(args);
   const bool in_group = call->in_group;
   for (size_t i = 0; i < call->keys.size(); ++i) {

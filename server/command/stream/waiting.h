@@ -17,13 +17,13 @@ uint64_t timeout_us(Args args);
 // The consumer group that the call reads for; empty without one.
 std::string_view group_of(Args args);
 
-// Whether the call would return entries now, by the log's time. For XREADGROUP an error counts as
+// True if the call would return entries now, by the log's time. For XREADGROUP an error counts as
 // well. XREAD ignores keys of another type while it waits.
-bool finds(const data::Keyspace& keyspace, data::TimeMs now, Args args);
+bool has_entries(const data::Keyspace& keyspace, data::TimeMs now, Args args);
 // A call with CLAIM may find entries without a change of its keys. This is how long after `now` it
 // should look again; never 0.
 uint64_t claim_delay_us(const data::Keyspace& keyspace, data::TimeMs now, Args args);
-// The arguments with the present last IDs of the streams instead of "$" and "+", which would mean
+// The arguments with the current last IDs of the streams instead of "$" and "+", which would mean
 // other IDs later. For a call that has found nothing.
 std::vector<std::string> with_last_ids(const data::Keyspace& keyspace, data::TimeMs now, Args args);
 

@@ -28,30 +28,30 @@ struct Options {
   bool only_existing = false;
   std::optional<StreamId> id;  // nothing: the next one
   bool any_seq = false;        // "5-*": the next one with this time
-  size_t id_place = 0;
+  size_t id_index = 0;
   std::optional<MessageName> message;
 };
 
-// Reads MAXLEN or MINID at `place`, which moves to its last argument. False after an error reply.
-bool take_threshold(DataContext& context, size_t& place, Trim& trim) {
+// Reads MAXLEN or MINID at `index`, which moves to its last argument. False after an error reply.
+bool take_threshold(DataContext& context, size_t& index, Trim& trim) {
   const Args args = context.args;
-  const bool by_length = same_word(args[place], "MAXLEN");
+  const bool by_length = same_word(args[index], "MAXLEN");
   if (trim.by != Trim::By::kNothing) {
     context.reply.error(
         "ERR syntax error, MAXLEN and MINID options at the same time are not compatible");
     return false;
   }
-  const std::string_view next = args[++place];
-  trim.about = next == "~" && place + 1 < args.size();
-  if (trim.about || (next == "=" && place + 1 < args.size())) ++place;
+  const std::string_view next = args[++index];
+  trim.about = next == "~" && index + 1 < args.size();
+  if (trim.about || (next == "=" && index + 1 < args.size())) ++index;
   if (!by_length) {
-    const auto id = id_or_reply(context, args[place]);
+    const auto id = id_or_reply(context, args[index]);
     if (!id) return false;
     trim.by = Trim::By::kId;
     trim.id = *id;
     return true;
   }
-  const auto length = integer_or_reply(context, args[place]);
+  const auto length = integer_or_reply(context, args[index]);
   if (!length) return false;
   if (*length < 0) {
     context.reply.error("ERR The MAXLEN argument must be >= 0.");
@@ -77,7 +77,7 @@ bool take_id(DataContext& context, std::string_view text, Options& options) {
   const size_t dash = text.find('-');
   options.any_seq = dash != std::string_view::npos && text.substr(dash) == "-*";
   options.id = id_or_reply(context, options.any_seq ? text.substr(0, dash) : text);
-  // Redis tells its replicas the ID that it has generated.
+  // Redis sends its replicas the ID that it has generated.
   if (options.id && options.message && !context.clock.imported) {
     context.reply.error("ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs");
     return false;
@@ -85,19 +85,19 @@ bool take_id(DataContext& context, std::string_view text, Options& options) {
   return options.id.has_value();
 }
 
-// Whether the options for trimming fit together, checked in Redis's order. False after an error
+// True if the trimming options are consistent, checked in Redis's order. False after an error
 // reply.
 bool may_trim(DataContext& context, const Trim& trim, bool add) {
-  const char* problem = nullptr;
+  const char* error = nullptr;
   if (trim.limit.value_or(0) != 0 && trim.by == Trim::By::kNothing) {
-    problem = "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy";
+    error = "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy";
   } else if (!add && trim.by == Trim::By::kNothing) {
-    problem = "ERR syntax error, XTRIM must be called with a trimming strategy";
+    error = "ERR syntax error, XTRIM must be called with a trimming strategy";
   } else if (trim.limit && !trim.about) {
-    problem = "ERR syntax error, LIMIT cannot be used without the special ~ option";
+    error = "ERR syntax error, LIMIT cannot be used without the special ~ option";
   }
-  if (problem != nullptr) context.reply.error(problem);
-  return problem == nullptr;
+  if (error != nullptr) context.reply.error(error);
+  return error == nullptr;
 }
 
 // Reads the options of XADD, up to the ID, or those of XTRIM. Empty after an error reply.
@@ -129,7 +129,7 @@ std::optional<Options> options_or_reply(DataContext& context, bool add) {
       return std::nullopt;
     }
   }
-  options.id_place = i;
+  options.id_index = i;
   return may_trim(context, options.trim, add) ? std::optional(options) : std::nullopt;
 }
 
@@ -154,7 +154,7 @@ uint64_t apply_trim(DataContext& context, Stream::Editor& stream, const Trim& tr
   const uint64_t end = trim.by == Trim::By::kId ? stream.count_before(trim.id) : stream.size();
   const uint64_t removed =
       erase_oldest(stream, surplus(stream, trim), end, trim.references.value_or(References::kKeep));
-  if (removed != 0) context.tell(EventClass::kStream, "xtrim", context.args[1]);
+  if (removed != 0) context.notify(EventClass::kStream, "xtrim", context.args[1]);
   return removed;
 }
 
@@ -176,7 +176,7 @@ constexpr char kLowId[] =
     "ERR The ID specified in XADD is equal or smaller than the target stream top item";
 
 // The error if these fields can't be added with this ID, else null.
-const char* problem_of_add(StreamId last, std::optional<StreamId> id, Args fields) {
+const char* validate_add(StreamId last, std::optional<StreamId> id, Args fields) {
   if (last == data::kStreamIdMax) {
     return "ERR The stream has exhausted the last possible ID, unable to add more items";
   }
@@ -202,7 +202,7 @@ void xadd(DataContext& context) {
   const Args args = context.args;
   auto options = options_or_reply(context, true);
   if (!options) return;
-  const Args fields = args.subspan(std::min(options->id_place + 1, args.size()));
+  const Args fields = args.subspan(std::min(options->id_index + 1, args.size()));
   if (fields.empty() || fields.size() % 2 != 0) {
     return context.reply.error(wrong_number_of_arguments("xadd"));
   }
@@ -218,8 +218,8 @@ void xadd(DataContext& context) {
   }
   const StreamId last = data::view_of<Stream>(entry).head().last_id;
   const auto id = next_id(*options, last, context.to_unix(context.clock.now));
-  if (const char* problem = problem_of_add(last, id, fields)) return context.reply.error(problem);
-  tell_value(context, EventClass::kStream, "xadd", args[1], entry);
+  if (const char* error = validate_add(last, id, fields)) return context.reply.error(error);
+  notify_value_set(context, EventClass::kStream, "xadd", args[1], entry);
   auto stream = context.keyspace.edit<Stream>(args[1]);
   add(*stream, *id, fields);
   if (options->message) remember(context, *stream, *options->message, *id);
@@ -255,7 +255,7 @@ void xdel(DataContext& context) {
   }
   if (deleted != 0) {
     stream->set_head(head);
-    context.tell(EventClass::kStream, "xdel", key);
+    context.notify(EventClass::kStream, "xdel", key);
   }
   context.reply.integer(deleted);
 }
@@ -327,7 +327,7 @@ void xsetid(DataContext& context) {
   if (options->entries_added) head.entries_added = static_cast<uint64_t>(*options->entries_added);
   if (options->max_deleted_id != StreamId{}) head.max_deleted_id = options->max_deleted_id;
   context.keyspace.edit<Stream>(key)->set_head(head);
-  context.tell(EventClass::kStream, "xsetid", key);
+  context.notify(EventClass::kStream, "xsetid", key);
   context.reply.ok();
 }
 

@@ -22,8 +22,8 @@ bool room_or_reply(DataContext& context, int64_t offset, size_t length) {
   return false;
 }
 
-// The part of a string of `size` bytes that GETRANGE start end selects. Negative places count from
-// the end. Places outside of the string are moved to its ends.
+// The part of a string of `size` bytes that GETRANGE start end selects. Negative offsets count from
+// the end. Offsets outside of the string are clamped.
 struct Slice {
   size_t first = 0;
   size_t count = 0;
@@ -45,7 +45,7 @@ void reply_part(DataContext& context, const data::Entry& entry, size_t first, si
   // A small part is copied, or a client that does not read it would keep the whole value alive.
   if (part.size() < data::kLargeStringBytes || part.size() < whole.size() / 4 * 3) [[likely]]
     return context.reply.bulk(part);
-  const auto value = std::make_shared<const data::ValueRef>(data::hold(entry));
+  const auto value = std::make_shared<const data::ValueRef>(data::share(entry));
   context.reply.bulk(value, value->string().substr(first, count));
 }
 
@@ -77,7 +77,7 @@ void mget(DataContext& context) {
     const data::Entry* entry = lookup_read(context, key);
     const bool string = entry && data::type_of(*entry) == data::Type::kString;
     reply_value(context, string ? entry : nullptr);
-    if (!values.go_on()) return;
+    if (!values.within_limit()) return;
   }
 }
 
@@ -113,7 +113,7 @@ void setrange(DataContext& context) {
     return context.reply.integer(entry ? static_cast<int64_t>(data::string_length(*entry)) : 0);
   }
   if (!room_or_reply(context, *offset, bytes.size())) return;
-  tell_value(context, EventClass::kString, "setrange", key, entry);
+  notify_value_set(context, EventClass::kString, "setrange", key, entry);
   const size_t length = context.keyspace.write_range(key, static_cast<size_t>(*offset), bytes);
   context.reply.integer(static_cast<int64_t>(length));
 }
@@ -124,13 +124,13 @@ void append(DataContext& context) {
   const data::Entry* entry = lookup_write(context, key);
   if (!string_or_reply(context, entry)) return;
   if (!entry) {
-    tell_value(context, EventClass::kString, "append", key, entry);
+    notify_value_set(context, EventClass::kString, "append", key, entry);
     context.keyspace.set_string(key, bytes);
     return context.reply.integer(static_cast<int64_t>(bytes.size()));
   }
   const size_t old_length = data::string_length(*entry);
   if (!room_or_reply(context, static_cast<int64_t>(old_length), bytes.size())) return;
-  tell_value(context, EventClass::kString, "append", key, entry);
+  notify_value_set(context, EventClass::kString, "append", key, entry);
   const size_t length = context.keyspace.write_range(key, old_length, bytes);
   context.reply.integer(static_cast<int64_t>(length));
 }

@@ -12,7 +12,7 @@ constexpr KeySpec kSetKey = one_key(kKeyRw | kKeyAccess | kKeyUpdate | kKeyVaria
 
 constexpr ArgDoc kNxOrXx[] = {{.name = "nx", .type = "pure-token", .token = "NX"},
                               {.name = "xx", .type = "pure-token", .token = "XX"}};
-constexpr ArgDoc kSetDeadlines[] = {
+constexpr ArgDoc kSetTtlOptions[] = {
     {.name = "seconds", .type = "integer", .token = "EX"},
     {.name = "milliseconds", .type = "integer", .token = "PX"},
     {.name = "unix-time-seconds", .type = "unix-time", .token = "EXAT"},
@@ -23,9 +23,9 @@ constexpr ArgDoc kSetArguments[] = {
     {.name = "value", .type = "string"},
     {.name = "condition", .type = "oneof", .flags = ArgDoc::kOptional, .children = kNxOrXx},
     {.name = "get", .type = "pure-token", .token = "GET", .flags = ArgDoc::kOptional},
-    {.name = "expiration", .type = "oneof", .flags = ArgDoc::kOptional, .children = kSetDeadlines}};
+    {.name = "expiration", .type = "oneof", .flags = ArgDoc::kOptional, .children = kSetTtlOptions}};
 
-constexpr ArgDoc kGetexDeadlines[] = {
+constexpr ArgDoc kGetexTtlOptions[] = {
     {.name = "seconds", .type = "integer", .token = "EX"},
     {.name = "milliseconds", .type = "integer", .token = "PX"},
     {.name = "unix-time-seconds", .type = "unix-time", .token = "EXAT"},
@@ -35,7 +35,7 @@ constexpr ArgDoc kGetexArguments[] = {{.name = "key", .type = "key"},
                                       {.name = "expiration",
                                        .type = "oneof",
                                        .flags = ArgDoc::kOptional,
-                                       .children = kGetexDeadlines}};
+                                       .children = kGetexTtlOptions}};
 
 constexpr ArgDoc kIncrexAmounts[] = {{.name = "float", .type = "double", .token = "BYFLOAT"},
                                      {.name = "integer", .type = "integer", .token = "BYINT"}};
@@ -48,7 +48,7 @@ constexpr ArgDoc kIncrexArguments[] = {
     {.name = "expiration",
      .type = "oneof",
      .flags = ArgDoc::kOptional,
-     .children = kGetexDeadlines},
+     .children = kGetexTtlOptions},
     {.name = "enx", .type = "pure-token", .token = "ENX", .flags = ArgDoc::kOptional}};
 
 constexpr ArgDoc kSetexArguments[] = {{.name = "key", .type = "key"},
@@ -66,7 +66,7 @@ constexpr ArgDoc kMsetexArguments[] = {
     kNumkeys,
     {.name = "data", .type = "block", .flags = ArgDoc::kMultiple, .children = kKeyValueArguments},
     {.name = "condition", .type = "oneof", .flags = ArgDoc::kOptional, .children = kNxOrXx},
-    {.name = "expiration", .type = "oneof", .flags = ArgDoc::kOptional, .children = kSetDeadlines}};
+    {.name = "expiration", .type = "oneof", .flags = ArgDoc::kOptional, .children = kSetTtlOptions}};
 constexpr ArgDoc kMatches[] = {{.name = "ifeq-value", .type = "string", .token = "IFEQ"},
                                {.name = "ifne-value", .type = "string", .token = "IFNE"},
                                {.name = "ifdeq-digest", .type = "string", .token = "IFDEQ"},

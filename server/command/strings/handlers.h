@@ -1,4 +1,4 @@
-// Handlers of the string commands; their declarations are in strings.cc.
+// Handlers of the string commands; their declarations are in commands.cc.
 #pragma once
 
 #include "server/command/table/command.h"

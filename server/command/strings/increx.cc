@@ -6,7 +6,7 @@
 #include <limits>
 
 #include "server/command/args/args.h"
-#include "server/command/strings/deadline.h"
+#include "server/command/strings/ttl_option.h"
 #include "server/command/strings/handlers.h"
 
 namespace raftkv::server::strings {
@@ -18,7 +18,7 @@ struct IncrexCall {
   std::optional<std::string_view> lower;
   std::optional<std::string_view> upper;
   bool saturate = false;
-  Deadline deadline = Deadline::kNone;
+  TtlOption ttl_option = TtlOption::kNone;
   std::string_view time;
   bool only_first_ttl = false;  // ENX
 };
@@ -29,7 +29,7 @@ std::optional<IncrexCall> parse_increx(Args words) {
   for (size_t i = 0; i < words.size(); ++i) {
     const std::string_view word = words[i];
     const bool more = i + 1 < words.size();
-    const Deadline kind = deadline_named(word);
+    const TtlOption kind = ttl_option_named(word);
     if (more && !call.by && (same_word(word, "BYINT") || same_word(word, "BYFLOAT"))) {
       call.by_float = same_word(word, "BYFLOAT");
       call.by = words[++i];
@@ -41,15 +41,15 @@ std::optional<IncrexCall> parse_increx(Args words) {
       call.saturate = true;
     } else if (!call.only_first_ttl && same_word(word, "ENX")) {
       call.only_first_ttl = true;
-    } else if (call.deadline == Deadline::kNone &&
-               (kind == Deadline::kPersist || (more && takes_time(kind)))) {
-      call.deadline = kind;
+    } else if (call.ttl_option == TtlOption::kNone &&
+               (kind == TtlOption::kPersist || (more && takes_time(kind)))) {
+      call.ttl_option = kind;
       if (takes_time(kind)) call.time = words[++i];
     } else {
       return std::nullopt;
     }
   }
-  if (call.only_first_ttl && call.deadline == Deadline::kPersist) return std::nullopt;
+  if (call.only_first_ttl && call.ttl_option == TtlOption::kPersist) return std::nullopt;
   return call;
 }
 
@@ -127,11 +127,11 @@ class Increx {
     return lower_ <= upper_ || refuse("ERR LBOUND can't be greater than UBOUND");
   }
   bool read_expiry() {
-    if (call_.deadline == Deadline::kPersist) expiry_ = data::kNoExpiry;
-    if (!takes_time(call_.deadline)) {
+    if (call_.ttl_option == TtlOption::kPersist) expiry_ = data::kNoExpiry;
+    if (!takes_time(call_.ttl_option)) {
       return !call_.only_first_ttl || refuse("ERR ENX flag requires an expiration");
     }
-    expiry_ = deadline_or_reply(context_, call_.deadline, call_.time, "increx");
+    expiry_ = expiry_or_reply(context_, call_.ttl_option, call_.time, "increx");
     return expiry_.has_value();
   }
 
@@ -144,10 +144,10 @@ class Increx {
       erase_live(context_, key);
       return;
     }
-    tell_value(context_, EventClass::kString, By::kEvent, key, entry);
+    notify_value_set(context_, EventClass::kString, By::kEvent, key, entry);
     context_.keyspace.set_string(key, text, expiry);
     if (keeps || (expiry == data::kNoExpiry && before == data::kNoExpiry)) return;
-    context_.tell(EventClass::kGeneric, expiry == data::kNoExpiry ? "persist" : "expire", key);
+    context_.notify(EventClass::kGeneric, expiry == data::kNoExpiry ? "persist" : "expire", key);
   }
   void reply(Number value, Number increment) {
     context_.reply.array(2);

@@ -52,11 +52,11 @@ class Table {
   // Without `whole`, the table has only the last row.
   Table(std::string_view rows, std::string_view columns, bool whole)
       : words_((columns.size() + kBits - 1) / kBits) {
-    const std::vector<std::vector<uint64_t>> places = places_of(rows, columns);
+    const std::vector<std::vector<uint64_t>> positions = positions_of(rows, columns);
     grows_.resize((whole ? rows.size() + 1 : 1) * words_);
     std::vector<uint64_t> stays(words_, ~uint64_t{0});
     for (size_t row = 1; row <= rows.size(); ++row) {
-      add_row(stays, places[static_cast<unsigned char>(rows[row - 1])]);
+      add_row(stays, positions[static_cast<unsigned char>(rows[row - 1])]);
       if (whole) store(stays, row);
     }
     if (!whole) store(stays, 0);
@@ -85,27 +85,27 @@ class Table {
  private:
   static constexpr size_t kBits = 64;
 
-  // For each byte in `rows`, its places in `columns`, as bits.
-  std::vector<std::vector<uint64_t>> places_of(std::string_view rows,
+  // For each byte in `rows`, its positions in `columns`, as bits.
+  std::vector<std::vector<uint64_t>> positions_of(std::string_view rows,
                                                std::string_view columns) const {
-    std::vector<std::vector<uint64_t>> places(256);
-    for (const char c : rows) places[static_cast<unsigned char>(c)].resize(words_);
+    std::vector<std::vector<uint64_t>> positions(256);
+    for (const char c : rows) positions[static_cast<unsigned char>(c)].resize(words_);
     for (size_t i = 0; i < columns.size(); ++i) {
-      std::vector<uint64_t>& of_byte = places[static_cast<unsigned char>(columns[i])];
+      std::vector<uint64_t>& of_byte = positions[static_cast<unsigned char>(columns[i])];
       if (!of_byte.empty()) of_byte[i / kBits] |= uint64_t{1} << (i % kBits);
     }
-    return places;
+    return positions;
   }
 
-  static void add_row(std::vector<uint64_t>& stays, const std::vector<uint64_t>& places) {
+  static void add_row(std::vector<uint64_t>& stays, const std::vector<uint64_t>& positions) {
     uint64_t carry = 0;
     for (size_t i = 0; i < stays.size(); ++i) {
       const uint64_t before = stays[i];
       uint64_t sum = 0;
-      const bool first = __builtin_add_overflow(before, before & places[i], &sum);
+      const bool first = __builtin_add_overflow(before, before & positions[i], &sum);
       const bool second = __builtin_add_overflow(sum, carry, &sum);
       carry = first || second ? 1 : 0;
-      stays[i] = sum | (before & ~places[i]);
+      stays[i] = sum | (before & ~positions[i]);
     }
   }
   void store(const std::vector<uint64_t>& stays, size_t row) {
@@ -117,9 +117,9 @@ class Table {
 };
 
 // A cell of the table on the way from the last to the first one.
-class Place {
+class LcsCursor {
  public:
-  Place(const Table& table, size_t row, size_t column)
+  LcsCursor(const Table& table, size_t row, size_t column)
       : table_(table), row_(row), column_(column), here_(table.length(row, column)) {
     look_above();
   }
@@ -136,7 +136,7 @@ class Place {
     above_ -= table_.grows(row_ - 1, column_) ? 1 : 0;
     --column_;
   }
-  // For a place where both strings have the same byte, which belongs to the subsequence.
+  // For a cell where both strings have the same byte, which belongs to the subsequence.
   void take_both() {
     --here_;
     --row_;
@@ -150,7 +150,7 @@ class Place {
   const Table& table_;
   size_t row_;
   size_t column_;
-  size_t here_;       // the length at this place
+  size_t here_;       // the length at this cell
   size_t above_ = 0;  // the length one row above
 };
 
@@ -163,31 +163,31 @@ struct Run {
 
 // The runs that make up the subsequence, from the last to the first. If dropping the last byte of a
 // or that of b gives the same length, b's is dropped, as in Redis. The rows of `table` are a's
-// bytes, or b's if `turned`.
+// bytes, or b's if `transposed`.
 std::vector<Run> find_runs(const Table& table, std::string_view a, std::string_view b,
-                           bool turned) {
+                           bool transposed) {
   std::vector<Run> runs;
   bool open = false;  // the next equal bytes belong to the last run
   size_t i = a.size();
   size_t j = b.size();
-  Place place = turned ? Place(table, j, i) : Place(table, i, j);
+  LcsCursor position = transposed ? LcsCursor(table, j, i) : LcsCursor(table, i, j);
   while (i > 0 && j > 0) {
     if (a[i - 1] == b[j - 1]) {
       if (!open) runs.push_back({i, j, 0});
       open = true;
       --i;
       --j;
-      place.take_both();
+      position.take_both();
       runs.back() = {i, j, runs.back().length + 1};
       continue;
     }
     open = false;
-    const bool shorten_a = turned ? place.left() > place.above() : place.above() > place.left();
+    const bool shorten_a = transposed ? position.left() > position.above() : position.above() > position.left();
     --(shorten_a ? i : j);
-    if (shorten_a == turned) {
-      place.go_left();
+    if (shorten_a == transposed) {
+      position.go_left();
     } else {
-      place.go_up();
+      position.go_up();
     }
   }
   return runs;
@@ -245,11 +245,11 @@ void lcs(DataContext& context) {
         "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len");
   }
   // The shorter string makes the rows: with short rows, most bits of their words would be unused.
-  const bool turned = b.size() < a.size();
-  const Table table(turned ? b : a, turned ? a : b, !options->length_only);
+  const bool transposed = b.size() < a.size();
+  const Table table(transposed ? b : a, transposed ? a : b, !options->length_only);
   const size_t total = table.length();
   if (options->length_only) return context.reply.integer(static_cast<int64_t>(total));
-  const std::vector<Run> runs = find_runs(table, a, b, turned);
+  const std::vector<Run> runs = find_runs(table, a, b, transposed);
   if (options->ranges) return reply_runs(context, runs, total, *options);
   std::string result;
   result.reserve(total);

@@ -16,7 +16,7 @@ std::optional<Match> match_named(std::string_view word) {
   return std::nullopt;
 }
 
-const char* operand_problem(Match match, std::string_view operand) {
+const char* validate_operand(Match match, std::string_view operand) {
   constexpr size_t kDigits = 16;
   const bool is_digest = match == Match::kDigestEqual || match == Match::kDigestDifferent;
   if (!is_digest || operand.size() == kDigits) return nullptr;
@@ -56,7 +56,7 @@ void delex(DataContext& context) {
   if (!match) {
     return context.reply.error("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE");
   }
-  if (const char* problem = operand_problem(*match, args[3])) return context.reply.error(problem);
+  if (const char* error = validate_operand(*match, args[3])) return context.reply.error(error);
   const bool deleted = matches(*entry, *match, args[3]);
   if (deleted) erase_live(context, args[1]);
   context.reply.integer(deleted ? 1 : 0);

@@ -1,4 +1,4 @@
-// Conditions of later releases of Redis on the present string of a key, IFEQ and its relatives.
+// Conditions of later releases of Redis on the current value of a string, such as IFEQ.
 // Clients use them for locks.
 #pragma once
 
@@ -17,7 +17,7 @@ enum class Match : uint8_t { kEqual, kDifferent, kDigestEqual, kDigestDifferent 
 // IFEQ, IFNE, IFDEQ, IFDNE.
 std::optional<Match> match_named(std::string_view word);
 // The error if the operand can't be right for any string, else null.
-const char* operand_problem(Match match, std::string_view operand);
+const char* validate_operand(Match match, std::string_view operand);
 // The entry must hold a string.
 bool matches(const data::Entry& entry, Match match, std::string_view operand);
 

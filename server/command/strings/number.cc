@@ -28,7 +28,7 @@ void add(DataContext& context, int64_t amount) {
   if (__builtin_add_overflow(*value, amount, &sum)) {
     return context.reply.error("ERR increment or decrement would overflow");
   }
-  tell_value(context, EventClass::kString, "incrby", key, entry);
+  notify_value_set(context, EventClass::kString, "incrby", key, entry);
   if (entry) {
     context.keyspace.replace_integer(key, sum);
   } else {
@@ -75,7 +75,7 @@ void incrbyfloat(DataContext& context) {
   }
   const std::string text = format_long_double(sum);
   const data::TimeMs expiry = entry ? data::expiry_of(*entry) : data::kNoExpiry;
-  tell_value(context, EventClass::kString, "incrbyfloat", key, entry);
+  notify_value_set(context, EventClass::kString, "incrbyfloat", key, entry);
   context.keyspace.set_string(key, text, expiry);
   context.reply.bulk(text);
 }

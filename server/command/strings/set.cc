@@ -1,9 +1,9 @@
-// SET and other commands that replace whole values, and GETEX, which changes a deadline.
+// SET and other commands that replace whole values, and GETEX, which changes a TTL.
 
 #include <limits>
 
 #include "server/command/args/args.h"
-#include "server/command/strings/deadline.h"
+#include "server/command/strings/ttl_option.h"
 #include "server/command/strings/handlers.h"
 #include "server/command/strings/match.h"
 
@@ -21,7 +21,7 @@ struct Options {
   bool get = false;
   std::optional<Match> match;  // IFEQ and its relatives
   std::string_view operand;
-  Deadline deadline = Deadline::kNone;
+  TtlOption ttl_option = TtlOption::kNone;
   std::string_view time;
 };
 
@@ -46,11 +46,11 @@ std::optional<Options> parse_options(Args words, Family family) {
     } else if (family == Family::kSet && same_word(word, "GET")) {
       options.get = true;
     } else {
-      const Deadline kind = deadline_named(word);
-      const Deadline foreign = family == Family::kGet ? Deadline::kKeep : Deadline::kPersist;
-      if (kind == Deadline::kNone || kind == foreign) return std::nullopt;
-      if (options.deadline != Deadline::kNone && options.deadline != kind) return std::nullopt;
-      options.deadline = kind;
+      const TtlOption kind = ttl_option_named(word);
+      const TtlOption foreign = family == Family::kGet ? TtlOption::kKeep : TtlOption::kPersist;
+      if (kind == TtlOption::kNone || kind == foreign) return std::nullopt;
+      if (options.ttl_option != TtlOption::kNone && options.ttl_option != kind) return std::nullopt;
+      options.ttl_option = kind;
       if (!takes_time(kind)) continue;
       if (++i == words.size()) return std::nullopt;
       options.time = words[i];
@@ -71,14 +71,14 @@ bool may_set(const Options& options, const data::Entry* old) {
 void set_with(DataContext& context, std::string_view key, std::string_view value,
               const Options& options) {
   TimeMs expiry = kNoExpiry;
-  if (takes_time(options.deadline)) {
-    const auto time = deadline_or_reply(context, options.deadline, options.time, "set");
+  if (takes_time(options.ttl_option)) {
+    const auto time = expiry_or_reply(context, options.ttl_option, options.time, "set");
     if (!time) return;
     expiry = *time;
   }
   if (options.match) {
-    const char* problem = operand_problem(*options.match, options.operand);
-    if (problem != nullptr) return context.reply.error(problem);
+    const char* error = validate_operand(*options.match, options.operand);
+    if (error != nullptr) return context.reply.error(error);
   }
   const data::Entry* old =
       options.get ? lookup_read(context, key) : context.keyspace.find(key, context.clock);
@@ -88,13 +88,13 @@ void set_with(DataContext& context, std::string_view key, std::string_view value
     if (!options.get) context.reply.null();
     return;
   }
-  if (options.deadline == Deadline::kKeep && old) expiry = data::expiry_of(*old);
-  store_string(context, key, value, expiry, takes_time(options.deadline));
+  if (options.ttl_option == TtlOption::kKeep && old) expiry = data::expiry_of(*old);
+  store_string(context, key, value, expiry, takes_time(options.ttl_option));
   if (!options.get) context.reply.ok();
 }
 
-void set_until(DataContext& context, Deadline kind, std::string_view command) {
-  const auto expiry = deadline_or_reply(context, kind, context.args[2], command);
+void set_until(DataContext& context, TtlOption kind, std::string_view command) {
+  const auto expiry = expiry_or_reply(context, kind, context.args[2], command);
   if (!expiry) return;
   store_string(context, context.args[1], context.args[3], *expiry, true);
   context.reply.ok();
@@ -109,7 +109,7 @@ bool pairs_or_reply(DataContext& context, const char* command) {
 
 void set_pairs(DataContext& context) {
   for (size_t i = 1; i < context.args.size(); i += 2) {
-    tell_value(context, EventClass::kString, "set", context.args[i]);
+    notify_value_set(context, EventClass::kString, "set", context.args[i]);
     context.keyspace.set_string(context.args[i], context.args[i + 1]);
   }
 }
@@ -119,7 +119,7 @@ void set_pairs(DataContext& context) {
 void set(DataContext& context) {
   const Args args = context.args;
   if (args.size() == 3) [[likely]] {
-    tell_value(context, EventClass::kString, "set", args[1]);
+    notify_value_set(context, EventClass::kString, "set", args[1]);
     context.keyspace.set_string(args[1], args[2]);
     return context.reply.ok();
   }
@@ -130,16 +130,16 @@ void set(DataContext& context) {
 
 void setnx(DataContext& context) {
   if (lookup_write(context, context.args[1])) return context.reply.integer(0);
-  tell_value(context, EventClass::kString, "set", context.args[1], nullptr);
+  notify_value_set(context, EventClass::kString, "set", context.args[1], nullptr);
   context.keyspace.set_string(context.args[1], context.args[2]);
   context.reply.integer(1);
 }
 
 void setex(DataContext& context) {
-  set_until(context, Deadline::kSeconds, "setex");
+  set_until(context, TtlOption::kSeconds, "setex");
 }
 void psetex(DataContext& context) {
-  set_until(context, Deadline::kMilliseconds, "psetex");
+  set_until(context, TtlOption::kMilliseconds, "psetex");
 }
 
 void getex(DataContext& context) {
@@ -150,20 +150,20 @@ void getex(DataContext& context) {
   if (!entry) return context.reply.null();
   if (!string_or_reply(context, entry)) return;
   std::optional<TimeMs> expiry;
-  if (takes_time(options->deadline)) {
-    expiry = deadline_or_reply(context, options->deadline, options->time, "getex");
+  if (takes_time(options->ttl_option)) {
+    expiry = expiry_or_reply(context, options->ttl_option, options->time, "getex");
     if (!expiry) return;
   }
   reply_value(context, entry);
-  if (options->deadline == Deadline::kPersist) {
+  if (options->ttl_option == TtlOption::kPersist) {
     if (data::expiry_of(*entry) == kNoExpiry) return;
     context.keyspace.set_expiry(key, kNoExpiry);
-    context.tell(EventClass::kGeneric, "persist", key);
+    context.notify(EventClass::kGeneric, "persist", key);
   } else if (expiry && *expiry <= context.clock.due_until()) {
     erase_live(context, key);
   } else if (expiry) {
     context.keyspace.set_expiry(key, *expiry);
-    context.tell(EventClass::kGeneric, "expire", key);
+    context.notify(EventClass::kGeneric, "expire", key);
   }
 }
 
@@ -171,7 +171,7 @@ void getset(DataContext& context) {
   const data::Entry* old = lookup_read(context, context.args[1]);
   if (!string_or_reply(context, old)) return;
   reply_value(context, old);
-  tell_value(context, EventClass::kString, "set", context.args[1]);
+  notify_value_set(context, EventClass::kString, "set", context.args[1]);
   context.keyspace.set_string(context.args[1], context.args[2]);
 }
 
@@ -204,8 +204,8 @@ void msetex(DataContext& context) {
   const auto options = parse_options(args.subspan(2 + words), Family::kSetMany);
   if (!options) return context.reply.error(kSyntaxError);
   TimeMs expiry = kNoExpiry;
-  if (takes_time(options->deadline)) {
-    const auto time = deadline_or_reply(context, options->deadline, options->time, "msetex");
+  if (takes_time(options->ttl_option)) {
+    const auto time = expiry_or_reply(context, options->ttl_option, options->time, "msetex");
     if (!time) return;
     expiry = *time;
   }
@@ -216,9 +216,9 @@ void msetex(DataContext& context) {
   }
   for (size_t i = 0; i < words; i += 2) {
     const data::Entry* old = context.keyspace.find(pairs[i], context.clock);
-    const bool keeps = options->deadline == Deadline::kKeep && old;
+    const bool keeps = options->ttl_option == TtlOption::kKeep && old;
     store_string(context, pairs[i], pairs[i + 1], keeps ? data::expiry_of(*old) : expiry,
-                 takes_time(options->deadline));
+                 takes_time(options->ttl_option));
   }
   context.reply.integer(1);
 }

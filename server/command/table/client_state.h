@@ -16,9 +16,9 @@ struct Tracker;
 
 enum class ReplyMode : uint8_t { kOn, kOff, kSkipNext, kSkipThis };
 
-// What a client has said with REPLCONF.
+// What an external replica has announced with REPLCONF.
 struct ReplicaHandshake {
-  // As far as the handshake tells. Redis before 8, and tools, count as kRedis7.
+  // Inferred from the handshake. Redis before 8, and tools, count as kRedis7.
   enum class Server : uint8_t { kRedis7, kRedis8, kValkey8, kValkey9 };
 
   Server server = Server::kRedis7;
@@ -41,14 +41,14 @@ struct ClientState {
   uint32_t database = 0;  // SELECT
   acl::Login login;
   bool authenticated = true;   // or no password is needed
-  bool from_loopback = false;  // on the same machine as this node, or as the node that relays it
+  bool from_loopback = false;  // on the same machine as this node, or as the node that proxies it
   bool readonly = false;       // READONLY: a follower may answer reads
-  // The client uses the port that looks like one Redis without a cluster (--single_listen). It is
+  // The client uses the standalone port (--standalone_listen). It is
   // never redirected to another node. When this node stops leading, it closes the connection, and
   // the client has to connect again.
   bool standalone = false;
   bool sentinel = false;  // the client uses the Sentinel port
-  // It may stay without a password, but has the limits of a client that has not logged in.
+  // No password is needed, but the limits for unauthenticated clients apply.
   bool password_optional = false;
   bool follows_redirects = false;  // CLIENT CAPA redirect
   bool no_evict = false;
@@ -78,7 +78,7 @@ struct ClientState {
 
   // CLIENT TRACKING: null without.
   const Tracker* tracker = nullptr;
-  bool caching_said = false;  // CLIENT CACHING, for the command or the transaction that comes next
+  bool caching_requested = false;  // CLIENT CACHING, for the command or the transaction that comes next
 };
 
 }  // namespace raftkv::server

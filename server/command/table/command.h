@@ -27,7 +27,7 @@ enum class Execution : uint8_t;
 struct CommandSpec;
 struct LocalContext;
 
-// What a data command runs with, on every replica alike. Nothing else may influence a write.
+// The context of a data command, identical on every replica. Nothing else may influence a write.
 struct DataContext {
   data::Databases& databases;
   uint32_t database = 0;  // the number of the one that the command runs in
@@ -40,12 +40,13 @@ struct DataContext {
   uint64_t keyspace_hits = 0;
   uint64_t keyspace_misses = 0;
   data::Keyspace& keyspace = databases.at(database);  // the keys of `database`
-  KeyListener* listener = nullptr;                    // null: nobody wants events about keys
+  KeyListener* listener = nullptr;                    // null: nobody wants keyspace events
   bool needs_upgrade = false;                         // see require_version()
 
   // For an option or a value that came with this cluster version. False if the cluster has an older
-  // one: then return without a reply. The item is undone, and its client gets an error. Call this
-  // as soon as the new thing is recognized, before any reply that an older release would not give.
+  // one: then return without a reply. The item is rolled back, and its client gets an error. Call
+  // this as soon as the new thing is recognized, before any reply that an older release would not
+  // give.
   [[nodiscard]] bool require_version(uint32_t version) {
     needs_upgrade |= version > databases.cluster_version();
     return !needs_upgrade;
@@ -60,20 +61,20 @@ struct DataContext {
     return by > 0 && time > INT64_MAX - by ? INT64_MAX : std::max(time, -by) + by;
   }
 
-  // Tells the listener what the command does to a key. Several events come in Redis's order.
-  void tell(EventClass event_class, std::string_view event, std::string_view key) {
-    tell_in(database, event_class, event, key);
+  // Emits a keyspace event. A handler must emit its events in Redis's order.
+  void notify(EventClass event_class, std::string_view event, std::string_view key) {
+    notify_in(database, event_class, event, key);
   }
-  void tell_in(uint32_t where, EventClass event_class, std::string_view event,
+  void notify_in(uint32_t where, EventClass event_class, std::string_view event,
                std::string_view key) {
     if (listener != nullptr) [[unlikely]]
-      listener->happened(where, event_class, event, key);
+      listener->on_key_event(where, event_class, event, key);
   }
 
   uint64_t random();
-  // The initial state for the `place`th logged write after `seed`. It is a hash of both: a sum
-  // would be the same for many writes, and so would their numbers.
-  static uint64_t random_state_at(uint64_t seed, uint64_t place);
+  // Returns the initial state for the `index`th logged write after `seed`. It is a hash of both: a
+  // sum would be the same for many writes, and so would their numbers.
+  static uint64_t random_state_at(uint64_t seed, uint64_t index);
 };
 
 using DataHandler = void (*)(DataContext&);
@@ -104,12 +105,12 @@ enum CommandFlag : CommandFlags {
   kAllowBusy = CommandFlags{1} << 15,
   kNoAsyncLoading = CommandFlags{1} << 16,
   kNoMandatoryKeys = CommandFlags{1} << 17,  // a call without keys is valid, too
-  // Ours, not shown: allowed to a RESP2 client that listens to channels.
-  kWhileListening = CommandFlags{1} << 18,
+  // Ours, not shown: allowed for a RESP2 client in subscribed mode.
+  kAllowSubscribed = CommandFlags{1} << 18,
   // Ours, not shown: chooses the database of the commands after it (SELECT).
   kSelectsDatabase = CommandFlags{1} << 19,
   // Ours, not shown: a write, though Redis does not call it one.
-  kUnshownWrite = CommandFlags{1} << 20,
+  kHiddenWrite = CommandFlags{1} << 20,
   // Ours, not shown: the leader runs or compiles a script first, and the log gets its effects
   // instead of the call.
   kRunsScript = CommandFlags{1} << 21,
@@ -121,8 +122,8 @@ enum CommandFlag : CommandFlags {
   // complete, because it neither sees nor changes what they do (PING), or because they may wait for
   // it (SCRIPT KILL). Other local commands wait.
   kOvertakes = CommandFlags{1} << 24,
-  // Ours, not shown: acts at once between MULTI and EXEC, where other commands are queued.
-  kActsInMulti = CommandFlags{1} << 25,
+  // Ours, not shown: runs immediately between MULTI and EXEC, where other commands are queued.
+  kNotQueuedInMulti = CommandFlags{1} << 25,
   // ACL categories that follow neither from the flags above nor from the group. Shown by COMMAND
   // INFO among the categories.
   kKeyspaceCategory = CommandFlags{1} << 26,
@@ -134,7 +135,7 @@ enum CommandFlag : CommandFlags {
   // sessions of RAFT.SESSION and RAFT.ONCE, and the scripts.
   kStateMachine = CommandFlags{1} << 30,
   // Ours, not shown: replies with the time. A script gets the time of its entry instead.
-  kTellsTime = CommandFlags{1} << 31,
+  kReturnsTime = CommandFlags{1} << 31,
   // Ours, not shown: delete all keys of the client's database, or of all databases.
   kFlushesDatabase = CommandFlags{1} << 32,
   kFlushesAllDatabases = CommandFlags{1} << 33,
@@ -200,12 +201,12 @@ enum class StateOperation : uint8_t {
 enum class Propagation : uint8_t {
   kValues,      // the values of the keys that it has changed
   kVerbatim,    // the command itself: Redis 7.0 has it, and each server gets the same result
-  kUnblocked,   // the same without waiting: LPOP for BLPOP
+  kUnblocked,   // its non-blocking form: LPOP for BLPOP
   kTtl,         // the absolute TTL of its key
   kElements,    // the elements that it has changed (data::EditWatcher)
   kLibrary,     // FUNCTION LOAD
   kNothing,     // a replica has no such state
-  kExpiration,  // for no command, but for the deletion of keys and fields that are due
+  kExpiration,  // not a command: the deletion of expired keys and fields
 };
 
 // Numbers all commands and subcommands from 0, as an index for arrays. It differs between releases,
@@ -213,7 +214,7 @@ enum class Propagation : uint8_t {
 using CommandId = uint16_t;
 inline constexpr CommandId kNoCommandId = UINT16_MAX;
 
-// Code that treats a command specially asks a flag or a field. It never compares the name or a
+// Code that treats a command specially checks a flag or a field. It never compares the name or a
 // handler (tests/structure/check_tree.py).
 struct CommandSpec {
   const char* name;  // lower case; of a subcommand the second word only
@@ -253,25 +254,25 @@ struct CommandSpec {
   const char* replaced_by = "";
   // An additional check of the arguments before the call enters the log, so that replicas need not
   // check them again. Returns the error, or an empty text.
-  std::string (*refusal)(Args) = nullptr;
-  // For a command that carries another one (RAFT.ONCE): the place of the carried command's name in
-  // the arguments, or a place beyond their end if there is none.
+  std::string (*validate)(Args) = nullptr;
+  // For a command that wraps another one (RAFT.ONCE): returns the index of the wrapped command's
+  // name, or an index past the last argument if there is none.
   size_t (*wrapped_at)(Args) = nullptr;
-  // Whether the argument at `place` is a password, which SLOWLOG and MONITOR must not show.
-  bool (*secret)(Args, size_t place) = nullptr;
+  // True if the argument at `index` is a password, which SLOWLOG and MONITOR must not show.
+  bool (*secret)(Args, size_t index) = nullptr;
   // For a command that can log in: the credentials of this call, if it has any.
   std::optional<acl::Credentials> (*credentials)(Args) = nullptr;
   // For a command that may read keys which it does not name, so that its user must be allowed to
   // read all keys: the option that makes this call do so ("" if it needs none), or null.
   const char* (*reads_any_key)(Args) = nullptr;
-  // It changes members or settings, so an event says who has called it.
+  // It changes members or settings, so each call is recorded in the audit trail.
   bool audited = false;
 
   // Not declared: the CommandTable sets these in its copy of the declaration.
   CommandId id = kNoCommandId;
   const CommandSpec* container = nullptr;  // of a subcommand
 
-  bool is_write() const { return flags & (kWrite | kUnshownWrite); }
+  bool is_write() const { return flags & (kWrite | kHiddenWrite); }
   bool runs_script() const { return flags & kRunsScript; }
   bool concerns_libraries() const { return scripting >= Scripting::kLoadLibrary; }
   bool is_data() const { return data != nullptr || (flags & kStateMachine); }
@@ -291,7 +292,7 @@ std::span<const CommandSpec> snapshot_commands();    // RAFT.SNAPSHOT
 std::span<const CommandSpec> transaction_commands();  // MULTI EXEC DISCARD WATCH UNWATCH WAIT
 std::span<const CommandSpec> once_commands();         // RAFT.SESSION RAFT.ONCE: kStateMachine
 
-// Every family together; immutable after the first use.
+// The table of all commands; immutable after the first use.
 class CommandTable {
  public:
   static const CommandTable& instance();
@@ -303,11 +304,11 @@ class CommandTable {
   // subcommand. Null if the command or subcommand is unknown.
   const CommandSpec* resolve(Args args) const;
 
-  // The error if the command is unknown or has a wrong number of arguments, in Redis's words,
-  // without '-' and CRLF ("ERR unknown command 'foo', with args beginning with: 'bar' "). Else
-  // empty. Sets `spec` to the result of resolve().
+  // Returns the error if the command is unknown or has a wrong number of arguments, in Redis's
+  // words, without '-' and CRLF ("ERR unknown command 'foo', with args beginning with: 'bar' ").
+  // Else empty. Sets `spec` to the result of resolve().
   std::string lookup_error(Args args, const CommandSpec** spec) const;
-  // The same, and also checks CommandSpec::refusal.
+  // The same, and also checks CommandSpec::validate.
   std::string admission_error(Args args, const CommandSpec** spec) const;
 
   std::span<const CommandSpec* const> all() const;  // top-level, sorted by name
@@ -332,7 +333,7 @@ std::string unknown_subcommand_error(Args args);
 bool arity_fits(const CommandSpec& spec, size_t args);
 // The error for a call that needs a newer version than the cluster's, without '-' and CRLF.
 std::string needs_upgrade_error(const CommandSpec& spec, uint32_t cluster_version);
-// A command may carry another one as its last arguments (RAFT.ONCE). Then this is the carried
+// A command may wrap another one as its last arguments (RAFT.ONCE). Then this is the wrapped
 // command with its arguments, or a null spec if there is no such command. Else it is `spec` and
 // `args` themselves.
 struct WrappedCommand {
@@ -340,22 +341,22 @@ struct WrappedCommand {
   Args args;
 };
 WrappedCommand unwrap(const CommandSpec& spec, Args args);
-// Calls visit(place, access) for each key argument of the command itself, in the order of its
-// KeySpecs. Keys of a carried command do not count. If arguments are missing, some or all keys are
+// Calls visit(index, access) for each key argument of the command itself, in the order of its
+// KeySpecs. Keys of a wrapped command do not count. If arguments are missing, some or all keys are
 // left out.
-void for_each_key_place(const CommandSpec& spec, Args args,
-                        const std::function<void(size_t place, uint32_t access)>& visit);
-// The access to a key by this call, in case it depends on the options (kKeyVariable). `from_key`:
-// the arguments from the key on.
+void for_each_key_index(const CommandSpec& spec, Args args,
+                        const std::function<void(size_t index, uint32_t access)>& visit);
+// Returns how this call accesses a key, in case that depends on the options (kKeyVariable).
+// `from_key`: the arguments from the key on.
 uint32_t access_by_call(const CommandSpec& spec, uint32_t access, Args from_key);
-// Calls visit(key) for each key argument, also of a carried command.
+// Calls visit(key) for each key argument, also of a wrapped command.
 void for_each_key(const CommandSpec& spec, Args args,
                   const std::function<void(std::string_view)>& visit);
 
 // CRC16 (XMODEM) of the key, modulo 16384. If the key has a '{' and a later '}' with at least one
 // byte in between, only the bytes in between count (the hash tag).
 uint16_t key_slot(std::string_view key);
-// The slot of the first key, also of a carried command; 0 if there is none.
+// The slot of the first key, also of a wrapped command; 0 if there is none.
 uint16_t command_slot(const CommandSpec& spec, Args args);
 
 // docs/reference/commands.md, generated (raftkv-server --print_commands_md).

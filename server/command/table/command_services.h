@@ -21,7 +21,7 @@ struct RunningScript;
 // The keys that clients of this node are interested in.
 struct ObservedKeys {
   size_t watched = 0;   // WATCH
-  size_t blocking = 0;  // BLPOP and its relatives
+  size_t blocking = 0;  // blocking commands, such as BLPOP
 };
 
 // A client that has sent SYNC or PSYNC.

@@ -56,15 +56,15 @@ PackedName pack(std::string_view name) {
   return packed;
 }
 
-// A power of two. With 400 names, about one multiplier in 130 gives each name its own place. With
-// 2048 places, no such multiplier would be found for more than 240 names.
-constexpr size_t kPlaces = 16384;
-constexpr int kPlaceBits = std::countr_zero(kPlaces);
+// A power of two. With 400 names, about one multiplier in 130 gives each name its own bucket. With
+// 2048 buckets, no such multiplier would be found for more than 240 names.
+constexpr size_t kNameBuckets = 16384;
+constexpr int kNameBucketBits = std::countr_zero(kNameBuckets);
 
-size_t place_of(const PackedName& name, uint64_t multiplier) {
+size_t bucket_of(const PackedName& name, uint64_t multiplier) {
   const uint64_t mixed =
       name.words[0] ^ std::rotl(name.words[1], 21) ^ std::rotl(name.words[2], 42);
-  return (mixed * multiplier) >> (64 - kPlaceBits);
+  return (mixed * multiplier) >> (64 - kNameBucketBits);
 }
 
 [[noreturn]] void refuse_table(const char* why, const char* name) {
@@ -81,9 +81,9 @@ void check(const CommandSpec& spec, bool has_parent) {
   if (handlers > 1) refuse_table("two handlers", spec.name);
   // In a transaction, PUBLISH is a part of its item.
   const bool queued =
-      spec.session != nullptr && !(spec.flags & (kActsInMulti | kNoMulti | kPubsub));
+      spec.session != nullptr && !(spec.flags & (kNotQueuedInMulti | kNoMulti | kPubsub));
   if (queued != (spec.session_in_exec != nullptr)) refuse_table("EXEC needs a handler", spec.name);
-  // One that a client may send during a long script has a second handler, for that time.
+  // A command that is allowed during a long script has a second handler for that case.
   const bool during_script = spec.local != nullptr && (spec.flags & kAllowBusy) != 0;
   if (handlers > 0 && (spec.flags & kStateMachine) && !during_script) {
     refuse_table("two handlers", spec.name);
@@ -116,7 +116,7 @@ struct CommandTable::Impl {
   std::vector<const CommandSpec*> all;
   std::vector<PackedName> names;  // of `all`, in the same order
   // The number of a command in `all`, from 1 on; 0 where there is none.
-  std::vector<uint16_t> places;
+  std::vector<uint16_t> buckets;
   uint64_t multiplier = 0;
 
   void add(std::span<const CommandSpec> family) {
@@ -145,14 +145,14 @@ struct CommandTable::Impl {
     }
   }
 
-  // True if no two names share a place under this multiplier.
+  // True if no two names share a bucket under this multiplier.
   bool try_multiplier(uint64_t candidate) {
     multiplier = candidate;
-    places.assign(kPlaces, 0);
+    buckets.assign(kNameBuckets, 0);
     for (size_t i = 0; i < names.size(); ++i) {
-      uint16_t& place = places[place_of(names[i], multiplier)];
-      if (place != 0) return false;
-      place = static_cast<uint16_t>(i + 1);
+      uint16_t& bucket = buckets[bucket_of(names[i], multiplier)];
+      if (bucket != 0) return false;
+      bucket = static_cast<uint16_t>(i + 1);
     }
     return true;
   }
@@ -213,7 +213,7 @@ const CommandTable& CommandTable::instance() {
 const CommandSpec* CommandTable::find(std::string_view name) const {
   if (name.size() > kNameBytesMax) return nullptr;
   const PackedName packed = pack(name);
-  const size_t number = impl_->places[place_of(packed, impl_->multiplier)];
+  const size_t number = impl_->buckets[bucket_of(packed, impl_->multiplier)];
   if (number == 0 || impl_->names[number - 1] != packed) return nullptr;
   return impl_->all[number - 1];
 }
@@ -265,7 +265,7 @@ std::string unknown_subcommand_error(Args args) {
 
 std::string CommandTable::admission_error(Args args, const CommandSpec** spec) const {
   std::string error = lookup_error(args, spec);
-  if (error.empty() && (*spec)->refusal != nullptr) error = (*spec)->refusal(args);
+  if (error.empty() && (*spec)->validate != nullptr) error = (*spec)->validate(args);
   return error;
 }
 

@@ -21,7 +21,7 @@ struct MemoryStats {
   uint64_t smallest_limit = 0;  // the smallest `maxmemory` of all members, 0: no member has one
   uint64_t retained = 0;  // bytes of old values that snapshots, digests and unsent replies hold
   uint64_t excess_reply_bytes = 0;     // see MemoryBudget
-  bool replies_take_too_much = false;  // see MemoryBudget
+  bool replies_over_budget = false;  // see MemoryBudget
 };
 
 // The scripts and functions that the node keeps.
@@ -37,7 +37,7 @@ class DatasetView {
  public:
   virtual ~DatasetView() = default;
 
-  // The process ends if this is called while a long command has the dataset.
+  // Aborts the process if an offloaded command owns the dataset.
   virtual const data::Databases& databases() const = 0;
   virtual uint32_t database_count() const = 0;  // may be called at any time
   virtual uint64_t applied_index() const = 0;   // of the last entry that the dataset includes

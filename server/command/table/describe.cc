@@ -90,37 +90,37 @@ void reply_kind(resp::ReplyWriter& reply, std::string_view name, std::string_vie
   reply.bulk("spec");
 }
 
-void reply_beginning(resp::ReplyWriter& reply, const KeySpec& row) {
-  if (row.keyword == nullptr) {
+void reply_beginning(resp::ReplyWriter& reply, const KeySpec& range) {
+  if (range.keyword == nullptr) {
     reply_kind(reply, "begin_search", "index");
-    return reply_integers(reply, {{"index", row.first}});
+    return reply_integers(reply, {{"index", range.first}});
   }
   reply_kind(reply, "begin_search", "keyword");
   reply.map(2);
   reply.bulk("keyword");
-  reply.bulk(row.keyword);
+  reply.bulk(range.keyword);
   reply.bulk("startfrom");
-  reply.integer(row.first);
+  reply.integer(range.first);
 }
 
-void reply_key_row(resp::ReplyWriter& reply, const KeySpec& row) {
+void reply_key_spec(resp::ReplyWriter& reply, const KeySpec& range) {
   reply.map(3);
   reply.bulk("flags");
-  reply_statuses(reply, key_access_names(row.access));
-  if (row.first == 0) {
+  reply_statuses(reply, key_access_names(range.access));
+  if (range.first == 0) {
     for (const char* part : {"begin_search", "find_keys"}) {
       reply_kind(reply, part, "unknown");
       reply.map(0);
     }
     return;
   }
-  reply_beginning(reply, row);
-  if (row.counted) {
+  reply_beginning(reply, range);
+  if (range.counted) {
     reply_kind(reply, "find_keys", "keynum");
-    reply_integers(reply, {{"keynumidx", 0}, {"firstkey", 1}, {"keystep", row.step}});
+    reply_integers(reply, {{"keynumidx", 0}, {"firstkey", 1}, {"keystep", range.step}});
   } else {
     reply_kind(reply, "find_keys", "range");
-    reply_integers(reply, {{"lastkey", row.last}, {"keystep", row.step}, {"limit", row.limit}});
+    reply_integers(reply, {{"lastkey", range.last}, {"keystep", range.step}, {"limit", range.limit}});
   }
 }
 
@@ -159,8 +159,8 @@ std::vector<std::string_view> argument_flags(const ArgDoc& argument) {
 }
 
 // Writes arguments of one level. `keys_seen` counts the keys met so far: the first belongs to the
-// first row of the command's keys, the next one to the next row, the others to the last one.
-void reply_arguments(resp::ReplyWriter& reply, std::span<const ArgDoc> arguments, size_t key_rows,
+// first key spec, the second to the second, and any further ones to the last.
+void reply_arguments(resp::ReplyWriter& reply, std::span<const ArgDoc> arguments, size_t key_spec_count,
                      size_t& keys_seen) {
   reply.array(arguments.size());
   for (const ArgDoc& argument : arguments) {
@@ -168,17 +168,17 @@ void reply_arguments(resp::ReplyWriter& reply, std::span<const ArgDoc> arguments
     pairs.text("name", argument.name);
     pairs.text("type", argument.type);
     const std::string_view type = argument.type;
-    // Both patterns of SORT name keys of the second row.
-    const bool names_keys = type == "pattern" && key_rows > 1;
+    // Both patterns of SORT name keys of the second key spec.
+    const bool names_keys = type == "pattern" && key_spec_count > 1;
     if (type == "key" || names_keys) {
-      const size_t row = std::min(names_keys ? 1 : keys_seen, std::max<size_t>(key_rows, 1) - 1);
-      pairs.value_of("key_spec_index").integer(static_cast<int64_t>(row));
-      keys_seen = row + 1;
+      const size_t range = std::min(names_keys ? 1 : keys_seen, std::max<size_t>(key_spec_count, 1) - 1);
+      pairs.value_of("key_spec_index").integer(static_cast<int64_t>(range));
+      keys_seen = range + 1;
     }
     if (argument.token) pairs.text("token", argument.token);
     if (argument.flags) reply_statuses(pairs.value_of("flags"), argument_flags(argument));
     if (!argument.children.empty()) {
-      reply_arguments(pairs.value_of("arguments"), argument.children, key_rows, keys_seen);
+      reply_arguments(pairs.value_of("arguments"), argument.children, key_spec_count, keys_seen);
     }
     pairs.write_to(reply);
   }
@@ -268,8 +268,8 @@ void reply_info(resp::ReplyWriter& reply, const NamedCommand& command) {
   const std::vector<std::string_view> tips = words_of(spec.tips);
   reply.set(tips.size());
   for (const std::string_view tip : tips) reply.bulk(tip);
-  reply.set(spec.keys.rows().size());
-  for (const KeySpec& row : spec.keys.rows()) reply_key_row(reply, row);
+  reply.set(spec.keys.specs().size());
+  for (const KeySpec& range : spec.keys.specs()) reply_key_spec(reply, range);
   reply.array(spec.subcommands.size());
   for (const CommandSpec& subcommand : spec.subcommands) reply_info(reply, {&spec, &subcommand});
 }
@@ -289,7 +289,7 @@ void reply_docs(resp::ReplyWriter& reply, const NamedCommand& command) {
   }
   if (!spec.arguments.empty()) {
     size_t keys_seen = 0;
-    reply_arguments(pairs.value_of("arguments"), spec.arguments, spec.keys.rows().size(),
+    reply_arguments(pairs.value_of("arguments"), spec.arguments, spec.keys.specs().size(),
                     keys_seen);
   }
   if (!spec.subcommands.empty()) {

@@ -1,4 +1,4 @@
-// The tables of families that only the table of all commands needs (command_table.cc).
+// The declarations of the command families, for command_table.cc.
 #pragma once
 
 #include "server/command/table/command.h"

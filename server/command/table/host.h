@@ -1,4 +1,4 @@
-// What commands without access to the data may ask of their process. The parts are interfaces, so
+// The services of the process that local (non-data) commands use. The parts are interfaces, so
 // that the same commands run in the simulator and in tests. Code that needs one part takes only
 // that part.
 #pragma once
@@ -25,7 +25,7 @@ struct Host {
   NodeControl& node;
 };
 
-// What a local command runs with. If the handler writes nothing to `reply`, the client gets no
+// The context of a local command. If the handler writes nothing to `reply`, the client gets no
 // reply at all. Only CLIENT REPLY OFF and SKIP, and SHUTDOWN, do that.
 struct LocalContext {
   Host& host;

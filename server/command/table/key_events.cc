@@ -52,8 +52,8 @@ std::string EventClasses::letters() const {
   std::string text(all ? "A" : "");
   for (const Letter& one : kEventLetters) {
     // After "A", Redis does not write "n" either, although "A" does not include it.
-    const bool told = all && (one.in_all || one.event_class == EventClass::kNew);
-    if (has(one.event_class) && !told) text += one.letter;
+    const bool covered = all && (one.in_all || one.event_class == EventClass::kNew);
+    if (has(one.event_class) && !covered) text += one.letter;
   }
   return text;
 }

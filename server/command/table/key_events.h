@@ -1,4 +1,4 @@
-// Events about keys, which clients get as keyspace notifications. The names of the events, and
+// Keyspace events, which clients get as keyspace notifications. The names of the events, and
 // their order, are those of Redis.
 #pragma once
 
@@ -44,7 +44,7 @@ class EventClasses {
 };
 
 // The databases that a command has changed as a whole: two at most, or all.
-struct Reach {
+struct AffectedDatabases {
   uint32_t first = 0;
   uint32_t second = 0;  // perhaps the same
   bool all = false;
@@ -55,10 +55,10 @@ struct Reach {
 class KeyListener {
  public:
   // `event` as Redis names it: "lpush".
-  virtual void happened(uint32_t database, EventClass event_class, std::string_view event,
+  virtual void on_key_event(uint32_t database, EventClass event_class, std::string_view event,
                         std::string_view key) = 0;
-  // Called after whole databases were emptied or exchanged. There are no events for their keys.
-  virtual void all_changed(const Reach& databases) = 0;
+  // Called after whole databases were flushed or swapped. There are no events for their keys.
+  virtual void all_changed(const AffectedDatabases& databases) = 0;
 
  protected:
   ~KeyListener() = default;

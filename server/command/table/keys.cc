@@ -62,72 +62,72 @@ bool arity_fits(const CommandSpec& spec, size_t args) {
 
 namespace {
 
-// The place of the row's first key, or of the number of keys if they are counted. 0 if the call has
-// no such row.
-size_t first_place(const KeySpec& row, Args args) {
+// Returns the index of the spec's first key, or of numkeys if the keys are counted. 0 if the call
+// has no such keys.
+size_t first_key_index(const KeySpec& range, Args args) {
   const auto size = static_cast<int64_t>(args.size());
-  if (row.find != nullptr) return row.find(args);
-  if (row.keyword == nullptr) return row.first < size ? static_cast<size_t>(row.first) : 0;
-  const bool forward = row.first > 0;
-  for (int64_t place = forward ? row.first : size + row.first; place > 0 && place + 1 < size;
-       place += forward ? 1 : -1) {
-    if (same_word(row.keyword, args[place])) return static_cast<size_t>(place) + 1;
+  if (range.find != nullptr) return range.find(args);
+  if (range.keyword == nullptr) return range.first < size ? static_cast<size_t>(range.first) : 0;
+  const bool forward = range.first > 0;
+  for (int64_t index = forward ? range.first : size + range.first; index > 0 && index + 1 < size;
+       index += forward ? 1 : -1) {
+    if (same_word(range.keyword, args[index])) return static_cast<size_t>(index) + 1;
   }
   return 0;
 }
 
-struct KeyRow {
+struct KeyIndexRange {
   size_t first = 0;
   size_t count = 0;
   size_t step = 1;
 };
 
-KeyRow counted_row(size_t place, size_t step, Args args) {
-  const std::string_view text = args[place];
+KeyIndexRange counted_key_range(size_t index, size_t step, Args args) {
+  const std::string_view text = args[index];
   size_t count = 0;
   if (!parse_number(text, count)) return {};
-  const size_t left = args.size() - place - 1;
-  return count <= left / step ? KeyRow{place + 1, count, step} : KeyRow{};
+  const size_t left = args.size() - index - 1;
+  return count <= left / step ? KeyIndexRange{index + 1, count, step} : KeyIndexRange{};
 }
 
-KeyRow find_row(const KeySpec& row, Args args) {
-  const size_t first = first_place(row, args);
+KeyIndexRange find_key_range(const KeySpec& range, Args args) {
+  const size_t first = first_key_index(range, args);
   if (first == 0 || first >= args.size()) return {};
-  if (row.counted) return counted_row(first, static_cast<size_t>(row.step), args);
+  if (range.counted) return counted_key_range(first, static_cast<size_t>(range.step), args);
   const auto left = static_cast<int64_t>(args.size() - first);
-  // The place of the last key, relative to the first one.
-  int64_t last = row.last;
-  if (last < 0) last += row.limit > 1 ? left / row.limit : left;
+  // The index of the last key, relative to the first one.
+  int64_t last = range.last;
+  if (last < 0) last += range.limit > 1 ? left / range.limit : left;
   last = std::min(last, left - 1);
   if (last < 0) return {};
-  return {first, static_cast<size_t>(last / row.step + 1), static_cast<size_t>(row.step)};
+  return {first, static_cast<size_t>(last / range.step + 1), static_cast<size_t>(range.step)};
 }
 
 }  // namespace
 
 KeyTriple key_triple(const KeySpecs& keys) {
-  const std::span<const KeySpec> rows = keys.rows();
-  const auto is_simple = [](const KeySpec& row) {
-    return row.keyword == nullptr && !row.counted && row.first != 0;
+  const std::span<const KeySpec> specs = keys.specs();
+  const auto is_simple = [](const KeySpec& range) {
+    return range.keyword == nullptr && !range.counted && range.first != 0;
   };
   KeyTriple triple;
-  for (const KeySpec& row : rows) {
-    if (!is_simple(row)) continue;
-    const int last = row.last < 0 ? row.last : row.first + row.last;
+  for (const KeySpec& range : specs) {
+    if (!is_simple(range)) continue;
+    const int last = range.last < 0 ? range.last : range.first + range.last;
     if (triple.first == 0) {
-      triple = {row.first, last, row.step};
-    } else if (triple.last + 1 == row.first) {
+      triple = {range.first, last, range.step};
+    } else if (triple.last + 1 == range.first) {
       triple.last = last;
     }
   }
   return triple;
 }
 
-void for_each_key_place(const CommandSpec& spec, Args args,
+void for_each_key_index(const CommandSpec& spec, Args args,
                         const std::function<void(size_t, uint32_t)>& visit) {
-  for (const KeySpec& spec_row : spec.keys.rows()) {
-    const KeyRow row = find_row(spec_row, args);
-    for (size_t i = 0; i < row.count; ++i) visit(row.first + i * row.step, spec_row.access);
+  for (const KeySpec& key_spec : spec.keys.specs()) {
+    const KeyIndexRange range = find_key_range(key_spec, args);
+    for (size_t i = 0; i < range.count; ++i) visit(range.first + i * range.step, key_spec.access);
   }
 }
 
@@ -155,8 +155,8 @@ void for_each_key(const CommandSpec& spec, Args args,
                   const std::function<void(std::string_view)>& visit) {
   const WrappedCommand call = unwrap(spec, args);
   if (call.spec == nullptr) return;
-  for_each_key_place(*call.spec, call.args,
-                     [&](size_t place, uint32_t) { visit(call.args[place]); });
+  for_each_key_index(*call.spec, call.args,
+                     [&](size_t index, uint32_t) { visit(call.args[index]); });
 }
 
 uint16_t key_slot(std::string_view key) {
@@ -166,9 +166,9 @@ uint16_t key_slot(std::string_view key) {
 uint16_t command_slot(const CommandSpec& spec, Args args) {
   const WrappedCommand call = unwrap(spec, args);
   if (call.spec == nullptr) return 0;
-  for (const KeySpec& spec_row : call.spec->keys.rows()) {
-    const KeyRow row = find_row(spec_row, call.args);
-    if (row.count > 0) return key_slot(call.args[row.first]);
+  for (const KeySpec& key_spec : call.spec->keys.specs()) {
+    const KeyIndexRange range = find_key_range(key_spec, call.args);
+    if (range.count > 0) return key_slot(call.args[range.first]);
   }
   return 0;
 }

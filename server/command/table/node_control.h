@@ -1,4 +1,4 @@
-// The process of this node: its clocks, what it has recorded, and its shutdown.
+// The process of this node: its clocks, its statistics and events, and its shutdown.
 #pragma once
 
 #include <cstdint>
@@ -25,9 +25,10 @@ class NodeControl {
   virtual const EventLog& events() const = 0;
   virtual std::vector<Finding> cluster_findings() const { return {}; }
 
-  // Returns free memory to the system, in another thread than the loop's.
+  // Returns free memory to the system, on a background thread.
   virtual void release_memory() {}
-  virtual void request_shutdown() = 0;
+  // `may_save`: the node takes a snapshot first if that shortens its next start.
+  virtual void request_shutdown(bool may_save) = 0;
 };
 
 }  // namespace raftkv::server

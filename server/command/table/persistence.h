@@ -70,7 +70,7 @@ struct DigestStatus {
   data::Keyspace::Digest last_value;
   uint64_t last_ok_index = 0;  // of the newest that agreed with a majority's
   uint64_t last_ok_wall_us = 0;
-  std::string last_mismatch{};  // in words
+  std::string last_mismatch{};  // human-readable
 };
 
 struct LogPart {

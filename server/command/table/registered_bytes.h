@@ -6,7 +6,8 @@
 
 namespace raftkv::server {
 
-// About the memory for a channel, key or prefix that is in a table of both a client and the server.
+// Estimates the bytes for a channel, key or prefix that is in a table of both a client and the
+// server.
 constexpr size_t registered_bytes(std::string_view name) {
   return 2 * name.size() + 192;
 }

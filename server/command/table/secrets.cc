@@ -7,25 +7,25 @@
 namespace raftkv::server {
 namespace {
 
-// Whether `word` is one of the `count` arguments before `place`.
-bool follows(Args args, size_t place, std::string_view word, size_t count) {
-  for (size_t before = 1; before <= count && before < place; ++before) {
-    if (same_word(args[place - before], word)) return true;
+// True if `word` is one of the `count` arguments before `index`.
+bool follows(Args args, size_t index, std::string_view word, size_t count) {
+  for (size_t before = 1; before <= count && before < index; ++before) {
+    if (same_word(args[index - before], word)) return true;
   }
   return false;
 }
 
 }  // namespace
 
-bool is_secret_of_auth(Args, size_t place) {
-  return place > 0;
+bool is_secret_of_auth(Args, size_t index) {
+  return index > 0;
 }
 
-bool is_secret_of_hello(Args args, size_t place) {
-  return follows(args, place, "auth", 2);
+bool is_secret_of_hello(Args args, size_t index) {
+  return follows(args, index, "auth", 2);
 }
 
-bool is_secret_of_config_set(Args args, size_t place) {
+bool is_secret_of_config_set(Args args, size_t index) {
   // Also those of Redis and Valkey that are refused here: the slow log has refused calls, too.
   constexpr std::string_view kSecretSettings[] = {"requirepass",
                                                   "masterauth",
@@ -35,7 +35,7 @@ bool is_secret_of_config_set(Args args, size_t place) {
                                                   "tls-key-file-pass",
                                                   "tls-client-key-file-pass"};
   return std::ranges::any_of(kSecretSettings,
-                             [&](auto name) { return follows(args, place, name, 1); });
+                             [&](auto name) { return follows(args, index, name, 1); });
 }
 
 bool may_have_secrets(std::string_view command) {

@@ -10,22 +10,22 @@ namespace raftkv::server {
 
 inline constexpr std::string_view kRedacted = "(redacted)";
 
-inline bool is_secret(const CommandSpec& spec, Args args, size_t place) {
-  return spec.secret != nullptr && spec.secret(args, place);
+inline bool is_secret(const CommandSpec& spec, Args args, size_t index) {
+  return spec.secret != nullptr && spec.secret(args, index);
 }
 
 // For CommandSpec::secret.
-bool is_secret_of_auth(Args args, size_t place);
-bool is_secret_of_hello(Args args, size_t place);
-bool is_secret_of_config_set(Args args, size_t place);
+bool is_secret_of_auth(Args args, size_t index);
+bool is_secret_of_hello(Args args, size_t index);
+bool is_secret_of_config_set(Args args, size_t index);
 
 // True if some call of this command or its subcommands has a password.
 bool may_have_secrets(std::string_view command);
-// For a command whose arguments from kName on are another call. That one may be malformed, so all
+// For a command that embeds another call from argument kName on. That one may be malformed, so all
 // its arguments count.
 template <size_t kName>
-bool is_secret_of_quoted_call(Args args, size_t place) {
-  return place > kName && may_have_secrets(args[kName]);
+bool is_secret_of_quoted_call(Args args, size_t index) {
+  return index > kName && may_have_secrets(args[kName]);
 }
 
 }  // namespace raftkv::server

@@ -27,7 +27,7 @@ struct SettingChange {
 };
 
 // Why a CONFIG SET is refused.
-struct SettingRefusal {
+struct SettingError {
   std::string name;
   std::string reason;  // in Redis's words: "argument must be 'yes' or 'no'"
 };
@@ -39,7 +39,7 @@ class Settings {
 
   virtual std::vector<Setting> all() const = 0;
   // Makes all changes or none. Only the result of all changes must be free of conflicts.
-  virtual std::expected<void, SettingRefusal> change(std::span<const SettingChange> changes) = 0;
+  virtual std::expected<void, SettingError> change(std::span<const SettingChange> changes) = 0;
   // Writes the settings that were changed by change() into the configuration file.
   virtual std::expected<void, std::string> rewrite() {
     return std::unexpected("The server is running without a config file");

@@ -32,13 +32,13 @@ bool has_ack(Args args) {
   return args.size() > kAckAt && same_word(args[kAckAt], "ACK");
 }
 
-size_t once_carries_at(Args args) {
+size_t once_wrapped_at(Args args) {
   return has_ack(args) ? kAckAt + 2 : kAckAt;
 }
 
 // --- admission ------------------------------------------------------------------------------
 
-std::string refusal_of_carried(Args inner) {
+std::string validate_wrapped(Args inner) {
   if (inner.empty()) return "ERR RAFT.ONCE carries no command: add one after the numbers";
   const CommandSpec* spec = CommandTable::instance().resolve(inner);
   // This is checked first: admission_error() of a nested RAFT.ONCE would call this function again,
@@ -62,7 +62,7 @@ std::string refusal_of_carried(Args inner) {
   return fmt::format("ERR RAFT.ONCE refuses '{}': {}", lower_word(inner[0]), why);
 }
 
-std::string once_refusal(Args args) {
+std::string validate_once(Args args) {
   if (!positive(args[1])) return kSessionSyntax;
   const std::optional<uint64_t> sequence = positive(args[kSequenceAt]);
   if (!sequence) return "ERR the sequence number of RAFT.ONCE must be a number from 1";
@@ -73,10 +73,10 @@ std::string once_refusal(Args args) {
       return "ERR ACK of RAFT.ONCE must not be above the command's own sequence number";
     }
   }
-  return refusal_of_carried(args.subspan(std::min(once_carries_at(args), args.size())));
+  return validate_wrapped(args.subspan(std::min(once_wrapped_at(args), args.size())));
 }
 
-std::string open_refusal(Args args) {
+std::string validate_session_open(Args args) {
   if (args.size() == 2) return {};
   if (args.size() != 4 || !same_word(args[2], "TTL")) return kSyntaxError;
   const std::optional<uint64_t> ttl = positive(args[3]);
@@ -84,11 +84,11 @@ std::string open_refusal(Args args) {
   return fmt::format("ERR TTL takes a number of seconds from 1 to {}", kSessionTtlMaxS);
 }
 
-std::string close_refusal(Args args) {
+std::string validate_session_close(Args args) {
   return positive(args[2]) ? std::string() : kSessionSyntax;
 }
 
-std::string list_refusal(Args args) {
+std::string validate_session_list(Args args) {
   if (args.size() == 2) return {};
   if (args.size() != 4 || !same_word(args[2], "FROM")) return kSyntaxError;
   return positive(args[3]) ? std::string() : kSessionSyntax;
@@ -119,7 +119,7 @@ constexpr CommandSpec kSessionSubcommands[] = {
      .keys = {},
      .operation = StateOperation::kOpenSession,
      .group = "raft",
-     .summary = "Opens a session for RAFT.ONCE and tells its number.",
+     .summary = "Opens a session for RAFT.ONCE and returns its ID.",
      .since = kSince,
      .complexity = "O(log N) with N sessions",
      .arguments = kOpenArguments,
@@ -127,7 +127,7 @@ constexpr CommandSpec kSessionSubcommands[] = {
          "RaftKV's own. TTL: seconds without use, by the log's clock, after which the session "
          "is gone; without it `--session_ttl` of the leader. `MAXSESSIONS` if "
          "`--sessions_max` are open, or take `--sessions_bytes_max`.",
-     .refusal = open_refusal},
+     .validate = validate_session_open},
     {.name = "close",
      .arity = 3,
      .flags = kWrite | kNoScript | kNoMulti | kFast | kStateMachine,
@@ -139,20 +139,20 @@ constexpr CommandSpec kSessionSubcommands[] = {
      .complexity = "O(N) with N replies kept",
      .arguments = kCloseArguments,
      .remark = "RaftKV's own. 1 if the session was open, else 0.",
-     .refusal = close_refusal},
+     .validate = validate_session_close},
     {.name = "list",
      .arity = -2,
      .flags = kReadonly | kStateMachine | kDangerousCategory,
      .keys = {},
      .operation = StateOperation::kListSessions,
      .group = "raft",
-     .summary = "Tells of the open sessions, in the order of their numbers.",
+     .summary = "Lists the open sessions, ordered by ID.",
      .since = kSince,
-     .complexity = "O(N) with N sessions told of",
+     .complexity = "O(N) with N sessions listed",
      .arguments = kSessionListArguments,
      .remark = "RaftKV's own. At most 1000; FROM goes on at a number.",
      .tips = "nondeterministic_output",
-     .refusal = list_refusal},
+     .validate = validate_session_list},
     {.name = "help",
      .arity = 2,
      .flags = kLoading | kStale,
@@ -193,8 +193,8 @@ std::span<const CommandSpec> once_commands() {
            "`NOSESSION`: the session is gone, and with it the knowledge of what was executed "
            "in it. `REPLYGONE`: executed, but the reply is no longer kept. `ACKED`: below "
            "what ACK said. `SEQGAPS`: too many numbers left out.",
-       .refusal = once_refusal,
-       .wrapped_at = once_carries_at},
+       .validate = validate_once,
+       .wrapped_at = once_wrapped_at},
   };
   return kCommands;
 }
@@ -204,7 +204,7 @@ OnceCall read_once(Args args) {
   call.session = known_number(args[1]);
   call.sequence = known_number(args[kSequenceAt]);
   if (has_ack(args)) call.lowest_needed = known_number(args[kAckAt + 1]);
-  call.command.args = args.subspan(once_carries_at(args));
+  call.command.args = args.subspan(once_wrapped_at(args));
   call.command.spec = CommandTable::instance().resolve(call.command.args);
   return call;
 }

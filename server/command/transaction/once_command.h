@@ -1,6 +1,5 @@
-// RAFT.SESSION and RAFT.ONCE: writes that are executed only once, even if the client sends them
-// again (Ongaro's thesis, 6.3). The state machine executes them
-// (server/replica/state/once_apply.cc).
+// RAFT.SESSION and RAFT.ONCE: client sessions for exactly-once writes, even if the client retries
+// (Ongaro's thesis, 6.3). The state machine executes them (server/replica/state/once_apply.cc).
 #pragma once
 
 #include <cstdint>

@@ -85,11 +85,11 @@ class Chart {
   describe(sample) {
     return this.series.map((one) => {
       const value = sample && one.of(sample);
-      const told = document.createElement("span");
-      told.textContent = value === null ? "–" : this.format(value);
-      if (one.name) told.dataset.name = one.name;
-      if (one.bad && value > 0) told.className = "bad";
-      return told;
+      const label = document.createElement("span");
+      label.textContent = value === null ? "–" : this.format(value);
+      if (one.name) label.dataset.name = one.name;
+      if (one.bad && value > 0) label.className = "bad";
+      return label;
     });
   }
 }

@@ -3,8 +3,8 @@
 // Asks the node for its status once a second, and shows it.
 
 // Together less than 3 s, so that the page reports a silent node within that time.
-const ASK_MS = 1000;
-const PATIENCE_MS = 1500;
+const POLL_MS = 1000;
+const TIMEOUT_MS = 1500;
 const EVENTS_MAX = 200;
 const EVENT_ROWS = 8; // until the reader asks for more
 
@@ -71,7 +71,7 @@ const charts = [
     10,
   ),
   new Chart(
-    "Time until a reply",
+    "Request latency",
     [
       { name: "p99", of: (s) => measured(s.p99_us) },
       { name: "p50", of: (s) => measured(s.median_us) },
@@ -79,7 +79,7 @@ const charts = [
     duration,
     1000,
   ),
-  new Chart("Sync of the slowest disk", [{ name: "p99", of: (s) => measured(s.sync_p99_us) }], duration, 1000),
+  new Chart("Fsync latency, slowest disk", [{ name: "p99", of: (s) => measured(s.sync_p99_us) }], duration, 1000),
   new Chart(
     "Log entries behind, slowest follower",
     [{ name: "", of: (s) => (s.leader === 0 ? null : s.behind) }],
@@ -250,7 +250,7 @@ const show = (hasNews) => {
   drawCharts();
 };
 
-const complain = () => {
+const showTimeout = () => {
   const silent = Math.round((Date.now() - answered) / 1000);
   const others = (status?.members ?? []).filter((member) => pages.has(member.id) && member.id !== status.self);
   say(
@@ -262,7 +262,7 @@ const complain = () => {
   drawCharts();
 };
 
-const tellRefusal = (why) => {
+const showRefusal = (why) => {
   answered = Date.now();
   say("error", `${status ? `n${status.self}` : "The node"} refuses to answer this page: ${why}`, "Load the page again.");
   drawCharts();
@@ -271,18 +271,18 @@ const tellRefusal = (why) => {
 const ask = async () => {
   STATUS.searchParams.set("since", samples.at(-1)?.second ?? 0);
   try {
-    const response = await fetch(STATUS, { signal: AbortSignal.timeout(PATIENCE_MS) });
+    const response = await fetch(STATUS, { signal: AbortSignal.timeout(TIMEOUT_MS) });
     if (response.status === 403) {
-      tellRefusal(await response.text());
+      showRefusal(await response.text());
     } else if (response.ok) {
       show(learn(await response.json()));
     } else {
       throw new Error(response.statusText);
     }
   } catch {
-    complain();
+    showTimeout();
   }
-  setTimeout(ask, ASK_MS);
+  setTimeout(ask, POLL_MS);
 };
 
 for (const chart of charts) {

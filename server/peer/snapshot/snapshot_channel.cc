@@ -16,11 +16,11 @@ constexpr size_t kReceiversMax = 16;
 
 }  // namespace
 
-SnapshotChannel::SnapshotChannel(uv_loop_t* loop, const PeerOptions& options, PeerRegistry& book,
+SnapshotChannel::SnapshotChannel(uv_loop_t* loop, const PeerOptions& options, PeerRegistry& registry,
                                  Dialer& dialer)
     : loop_(loop),
       options_(options),
-      registry_(book),
+      registry_(registry),
       shared_{.loop = loop,
               .options = options,
               .dialer = dialer,
@@ -95,14 +95,14 @@ void SnapshotChannel::check() {
   if (stopping_) return;
   const uint64_t now_ms = uv_now(loop_);
   std::erase_if(not_before_ms_, [&](const auto& each) { return each.second <= now_ms; });
-  std::vector<std::pair<uint64_t, Done>> hopeless;
+  std::vector<std::pair<uint64_t, Done>> unreachable;
   std::erase_if(outgoing_, [&](Outgoing& each) {
     if (each.sender != nullptr || registry_.reachable_member(each.to) != nullptr) return false;
-    hopeless.emplace_back(each.to, std::move(each.done));
+    unreachable.emplace_back(each.to, std::move(each.done));
     return true;
   });
   schedule();
-  for (auto& [to, done] : hopeless) {
+  for (auto& [to, done] : unreachable) {
     done(std::unexpected(fmt::format("node {} is not a member", to)));
   }
 }

@@ -27,7 +27,7 @@ class SnapshotChannel final : public SnapshotReceiverOwner {
   using Done = std::function<void(SnapshotResult)>;
 
   // The arguments must outlive this object.
-  SnapshotChannel(uv_loop_t* loop, const PeerOptions& options, PeerRegistry& book, Dialer& dialer);
+  SnapshotChannel(uv_loop_t* loop, const PeerOptions& options, PeerRegistry& registry, Dialer& dialer);
   ~SnapshotChannel() override;
   SnapshotChannel(const SnapshotChannel&) = delete;
   SnapshotChannel& operator=(const SnapshotChannel&) = delete;

@@ -93,9 +93,9 @@ void remove_other_partials(const std::string& path) {
 }
 
 std::expected<uint64_t, std::string> size_of(int fd, const std::string& path) {
-  struct stat facts = {};
-  if (::fstat(fd, &facts) != 0) return fault(fmt::format("{}: {}", path, reason(errno)));
-  return static_cast<uint64_t>(facts.st_size);
+  struct stat info = {};
+  if (::fstat(fd, &info) != 0) return fault(fmt::format("{}: {}", path, reason(errno)));
+  return static_cast<uint64_t>(info.st_size);
 }
 
 }  // namespace
@@ -179,7 +179,7 @@ struct FileSnapshotSink::State {
   // Loop only.
   bool busy = false;
   bool ended = false;           // abort() or the destructor: no `done` but abort()'s
-  std::function<void()> abort;  // begins when the operation on its way is over
+  std::function<void()> abort;  // begins when the operation in flight is over
 
   void fail(int number) { error = fmt::format("{}: {}", path, reason(number)); }
   void open();

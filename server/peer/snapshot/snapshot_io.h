@@ -18,7 +18,7 @@ namespace raftkv::server {
 struct SnapshotOffer {
   uint64_t checksum = 0;  // XXH3-64 of the whole file
   uint64_t size = 0;      // bytes of the file, more than 0
-  std::string meta;       // what it stands for: opaque here, at most kSnapshotMetaBytesMax
+  std::string meta;       // raft::SnapshotMeta, opaque here, at most kSnapshotMetaBytesMax
 
   friend bool operator==(const SnapshotOffer&, const SnapshotOffer&) = default;
 };

@@ -30,7 +30,7 @@ std::expected<void, std::string> SnapshotReceiver::on_frame(const Frame& frame) 
     stream_.flush();
     return {};
   }
-  if (frame.type == FrameType::kOffer && state_ == State::kGreeted) {
+  if (frame.type == FrameType::kOffer && state_ == State::kAwaitingOffer) {
     return take_offer(frame.payload);
   }
   if (frame.type == FrameType::kChunk && state_ == State::kReceiving) {
@@ -169,7 +169,7 @@ void SnapshotReceiver::leave(bool keep) {
 void SnapshotReceiver::check() {
   const uint64_t waited_ms = uv_now(loop_) - since_ms_;
   switch (state_) {
-    case State::kGreeted:
+    case State::kAwaitingOffer:
       if (waited_ms >= options_.handshake_timeout_ms) stream_.close("no offer in time");
       return;
     case State::kReceiving:

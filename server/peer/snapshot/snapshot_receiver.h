@@ -53,7 +53,7 @@ class SnapshotReceiver {
 
   // After complete() or wait_for_installation().
   void conclude(const SnapshotResult& result);
-  // Another connection of the same member takes its place.
+  // Closes the connection in favour of a newer one from the same member.
   void replace();
 
   uint64_t from() const { return from_; }
@@ -62,7 +62,7 @@ class SnapshotReceiver {
 
  private:
   enum class State : uint8_t {
-    kGreeted,     // no offer yet
+    kAwaitingOffer,     // no offer yet
     kOffered,     // and not answered
     kOpening,     // the sink
     kReceiving,   // chunks
@@ -87,7 +87,7 @@ class SnapshotReceiver {
   const uint64_t from_;
   SnapshotReceiverOwner& owner_;
 
-  State state_ = State::kGreeted;
+  State state_ = State::kAwaitingOffer;
   SnapshotOffer offer_;
   std::unique_ptr<SnapshotSink> sink_;
   uint64_t since_ms_;  // loop time: the sender's last step

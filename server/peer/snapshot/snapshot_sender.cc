@@ -62,7 +62,7 @@ void SnapshotSender::timer_fired() {
     case State::kSending:
       return tick();
     case State::kDialling:
-    case State::kLosing:
+    case State::kDisconnecting:
     case State::kEnding:
       return;
   }
@@ -201,8 +201,8 @@ void SnapshotSender::tick() {
   const uint64_t now_ms = uv_now(shared_.loop);
   const SnapshotOptions& limits = shared_.options.snapshots;
   const bool theirs = state_ == State::kOffering || all_acknowledged();
-  const uint64_t patience_ms = theirs ? limits.install_timeout_ms : limits.give_up_ms;
-  if (now_ms - progress_ms_ >= patience_ms) {
+  const uint64_t timeout_ms = theirs ? limits.install_timeout_ms : limits.give_up_ms;
+  if (now_ms - progress_ms_ >= timeout_ms) {
     return conclude(fault(fmt::format("no progress for {} ms", now_ms - progress_ms_)));
   }
   // A connection that still takes bytes is alive, even if the ping is queued after those bytes.
@@ -211,7 +211,7 @@ void SnapshotSender::tick() {
     moved_ms_ = now_ms;
   }
   if (now_ms - moved_ms_ >= shared_.options.silence_max_ms) {
-    return lose(fmt::format("it has not answered for {} ms", now_ms - moved_ms_));
+    return disconnect(fmt::format("it has not answered for {} ms", now_ms - moved_ms_));
   }
   // No new ping is queued while bytes are unsent, because the receiver could not answer it yet.
   if (stream_->unsent_bytes() != 0) return stream_->flush();
@@ -225,10 +225,10 @@ void SnapshotSender::tick() {
 
 // --- the end ----------------------------------------------------------------------------------
 
-void SnapshotSender::lose(std::string reason) {
+void SnapshotSender::disconnect(std::string reason) {
   // The receiver goes on loading the snapshot without the connection.
   if (all_acknowledged()) progress_ms_ = uv_now(shared_.loop);
-  state_ = State::kLosing;
+  state_ = State::kDisconnecting;
   uv_timer_stop(&timer_);
   uv_timer_stop(&pace_timer_);
   stream_->close(std::move(reason));

@@ -52,7 +52,7 @@ class SnapshotSender final : public FrameStream::Owner {
     kDialling,
     kOffering,  // offer sent
     kSending,   // or, with all acknowledged, waiting for the result
-    kLosing,    // until on_closed(), then dials again
+    kDisconnecting,    // until on_closed(), then dials again
     kEnding,    // until no handle is left
   };
 
@@ -68,7 +68,7 @@ class SnapshotSender final : public FrameStream::Owner {
   void timer_fired();
   void tick();
   void set_timer(uint64_t delay_ms);
-  void lose(std::string reason);
+  void disconnect(std::string reason);
   void lost(const std::string& reason);
   void conclude(SnapshotResult result);
   void finish_if_closed();

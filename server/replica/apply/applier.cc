@@ -30,7 +30,7 @@ const CommandSpec& spec_of(Args args) {
 }  // namespace
 
 Applier::Applier(Consensus& consensus, StateMachine& state, DatasetLifecycle& dataset, WriteBatches& batches,
-                 KeyObservers& observers, DigestChecks& digests, const PoisonVote& skip,
+                 KeyObservers& observers, DigestChecks& digests, const PoisonVote& poison_vote,
                  raft::Index last_index)
     : consensus_(consensus),
       state_(state),
@@ -38,10 +38,10 @@ Applier::Applier(Consensus& consensus, StateMachine& state, DatasetLifecycle& da
       batches_(batches),
       observers_(observers),
       digests_(digests),
-      skip_(skip),
+      poison_vote_(poison_vote),
       record_until_(last_index + kRecordBeyondLog),
-      share_(consensus.options().apply_slice_us),
-      ahead_(state.databases()) {}
+      budget_(consensus.options().apply_slice_us),
+      prefetcher_(state.databases()) {}
 
 void Applier::take(std::vector<raft::Entry> committed) {
   std::ranges::move(committed, std::back_inserter(unapplied_));
@@ -52,10 +52,10 @@ void Applier::take(std::vector<raft::Entry> committed) {
 }
 
 void Applier::apply_slice() {
-  while (more() && !share_.over()) {
+  while (more() && !budget_.over()) {
     const raft::MonotonicUs began_us = consensus_.ports().now_monotonic_us();
     apply_next();
-    share_.add_step((consensus_.ports().now_monotonic_us() - began_us) * 1000);
+    budget_.add_step((consensus_.ports().now_monotonic_us() - began_us) * 1000);
   }
 }
 
@@ -89,11 +89,11 @@ void Applier::replay(const raft::Entry& entry) {
   RAFTKV_CHECK(batches_.empty(), "an entry is replayed on top of writes in flight");
   const std::string_view payload = entry.payload ? std::string_view(*entry.payload) : "";
   reader_.reset(payload);
-  ahead_.begin(payload);
+  prefetcher_.begin(payload);
   state_.set_stamp({.time_us = entry.time_us, .seed = entry.index});  // unless it has stamps
   // The key events of entries that were committed before the start have been sent already.
   const bool notifies = entry.index > dataset_.load_until();
-  for (CommandPosition place{.index = entry.index}; !reader_.done();) {
+  for (CommandPosition position{.index = entry.index}; !reader_.done();) {
     KeyListener* listener = notifies ? observers_.listener() : nullptr;
     switch (reader_.next()) {
       case PayloadReader::Record::kStamp:
@@ -103,8 +103,8 @@ void Applier::replay(const raft::Entry& entry) {
         state_.expire(reader_.expiry_limit(), listener);
         break;
       case PayloadReader::Record::kCommand:
-        ++place.place;
-        replay_command(place, listener);
+        ++position.ordinal;
+        replay_command(position, listener);
         break;
     }
     observers_.deliver({}, 0);
@@ -112,17 +112,17 @@ void Applier::replay(const raft::Entry& entry) {
   observers_.key_waits().serve_ready();
 }
 
-void Applier::replay_command(CommandPosition place, KeyListener* listener) {
-  ahead_.next();
-  if (skip_.skips(place)) [[unlikely]]
+void Applier::replay_command(CommandPosition position, KeyListener* listener) {
+  prefetcher_.next();
+  if (poison_vote_.skips(position)) [[unlikely]]
     return state_.skip_write();
-  ApplyProgress* record = place.index <= record_until_ ? consensus_.options().progress : nullptr;
+  ApplyProgress* record = position.index <= record_until_ ? consensus_.options().progress : nullptr;
   if (record != nullptr) [[unlikely]]
-    record->tell(place);
+    record->store(position);
   const CommandSpec& spec = spec_of(reader_.args());
   if (spec.is_write()) replay_write(spec, listener);
   if (record != nullptr) [[unlikely]]
-    record->tell({});
+    record->store({});
 }
 
 void Applier::replay_write(const CommandSpec& spec, KeyListener* listener) {
@@ -150,7 +150,7 @@ void Applier::apply_internal(const raft::Entry& entry) {
   } else {
     // A command was skipped. From now on a follower that lacks it gets a snapshot instead. The next
     // digest check finds a member that has applied the command.
-    dataset_.snapshots().cut_log_through(std::get<PoisonDecision>(what).command.index);
+    dataset_.snapshots().compact_log_through(std::get<PoisonDecision>(what).command.index);
     dataset_.request_snapshot();
     digests_.hurry();
   }

@@ -1,13 +1,13 @@
-// Takes the committed entries in their order. An entry that this node has executed as the leader
-// only opens gates. Any other is replayed: as a whole, without replies and without a memory
-// ceiling. Loop thread only.
+// Applies committed entries in log order. An entry that this node has executed as the leader only
+// releases its replies (gates.h). Any other is replayed: atomically, without replies and without a
+// memory ceiling. Loop thread only.
 #pragma once
 
 #include <deque>
 #include <optional>
 #include <vector>
 
-#include "server/replica/apply/keys_ahead.h"
+#include "server/replica/apply/key_prefetcher.h"
 #include "server/replica/apply/poison_vote.h"
 #include "server/replica/consensus.h"
 #include "server/replica/dataset/dataset_lifecycle.h"
@@ -15,7 +15,7 @@
 #include "server/replica/observers/key_observers.h"
 #include "server/replica/payload.h"
 #include "server/replica/state/state_machine.h"
-#include "server/replica/turn_share.h"
+#include "server/replica/turn_budget.h"
 #include "server/replica/write/write_batches.h"
 
 namespace raftkv::server {
@@ -24,20 +24,20 @@ class Applier {
  public:
   // `last_index`: the end of the log when the process started.
   Applier(Consensus& consensus, StateMachine& state, DatasetLifecycle& dataset, WriteBatches& batches,
-          KeyObservers& observers, DigestChecks& digests, const PoisonVote& skip,
+          KeyObservers& observers, DigestChecks& digests, const PoisonVote& poison_vote,
           raft::Index last_index);
 
-  void begin_turn() { share_.begin_turn(); }
+  void begin_turn() { budget_.begin_turn(); }
   // While this is false, committed entries stay in the core.
   bool takes_entries() const { return unapplied_.empty() && dataset_.may_apply(); }
-  // Takes committed entries, and commits the batches among them at once. So their clients get their
-  // replies even if this node was deposed in the meantime.
+  // Queues committed entries, and commits this leader's batches among them at once, so their
+  // clients get their replies even if this node was deposed in the meantime.
   void take(std::vector<raft::Entry> committed);
-  // Applies entries until the time of this turn is used up.
+  // Applies entries until this turn's time budget is used up.
   void apply_slice();
   // True if apply_slice() has left entries that the next turn can apply at once.
   bool more() const { return !unapplied_.empty() && dataset_.may_apply() && !next_waits(); }
-  // Forgets all entries, because a snapshot replaces them.
+  // Drops all queued entries, because a snapshot replaces them.
   void forget() { unapplied_.clear(); }
 
  private:
@@ -49,7 +49,7 @@ class Applier {
   }
   void apply_next();
   void replay(const raft::Entry& entry);
-  void replay_command(CommandPosition place, KeyListener* listener);
+  void replay_command(CommandPosition position, KeyListener* listener);
   void replay_write(const CommandSpec& spec, KeyListener* listener);
   void apply_internal(const raft::Entry& entry);
 
@@ -59,13 +59,13 @@ class Applier {
   WriteBatches& batches_;
   KeyObservers& observers_;
   DigestChecks& digests_;
-  const PoisonVote& skip_;
+  const PoisonVote& poison_vote_;
   const raft::Index record_until_;  // see ReplicaOptions::progress
 
-  TurnShare share_;
+  TurnBudget budget_;
   std::deque<raft::Entry> unapplied_;
   PayloadReader reader_{""};
-  KeysAhead ahead_;
+  KeyPrefetcher prefetcher_;
   std::optional<Flush> flush_;  // in the entry that is being applied
   resp::ReplyBuffer unread_ = resp::ReplyBuffer::unread();
 };

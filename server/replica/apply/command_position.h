@@ -1,5 +1,5 @@
-// The place of a command in the log: the index of its entry, and its number in that entry, from 1
-// on. Each command of a transaction has its own number.
+// The position of a command in the log: the index of its entry, and its 1-based ordinal in that
+// entry. Each command of a transaction has its own ordinal.
 #pragma once
 
 #include <atomic>
@@ -13,7 +13,7 @@ namespace raftkv::server {
 
 struct CommandPosition {
   raft::Index index = 0;
-  uint64_t place = 0;
+  uint64_t ordinal = 0;
 
   friend auto operator<=>(const CommandPosition&, const CommandPosition&) = default;
 };
@@ -24,11 +24,11 @@ inline constexpr size_t kSkippedCommandsMax = 200;
 // The command that a replica is applying, in memory that outlives the process (crash_marker.h).
 struct ApplyProgress {
   std::atomic<uint64_t> index = 0;  // 0: none
-  std::atomic<uint64_t> place = 0;
+  std::atomic<uint64_t> ordinal = 0;
 
-  void tell(CommandPosition command) {
+  void store(CommandPosition command) {
     index.store(command.index, std::memory_order_relaxed);
-    place.store(command.place, std::memory_order_relaxed);
+    ordinal.store(command.ordinal, std::memory_order_relaxed);
   }
 };
 

@@ -8,35 +8,35 @@ namespace raftkv::server {
 void PoisonRecovery::advance() {
   if (!dataset_.waits_to_skip() || dataset_.diverged()) return;
   const raft::Status status = consensus_.node().status();
-  const CommandPosition command = skip_.command();
-  if (skip_.look_ahead(log_reader_, std::min(status.commit, status.durable))) {
+  const CommandPosition command = poison_vote_.command();
+  if (poison_vote_.look_ahead(log_reader_, std::min(status.commit, status.durable))) {
     skip_proposed_in_ = 0;
-    consensus_.ports().tell_skipping(
+    consensus_.ports().log_poison_recovery(
         fmt::format("all members skip command {} of entry {}; this node goes on without it",
-                    command.place, command.index));
+                    command.ordinal, command.index));
     return;
   }
-  if (const auto note = skip_.on_process_message(consensus_.monotonic_us()))
-    members_.tell_all(PoisonVote::encode(*note));
-  const bool on_its_way = skip_proposed_in_ == consensus_.leading_term();
-  if (!consensus_.leading() || on_its_way || consensus_.ports().disk_full()) return;
-  if (!skip_.agreed(members_.in_force(), status, consensus_.monotonic_us())) return;
+  if (const auto message = poison_vote_.take_due_message(consensus_.monotonic_us()))
+    members_.broadcast(PoisonVote::encode(*message));
+  const bool in_flight = skip_proposed_in_ == consensus_.leading_term();
+  if (!consensus_.leading() || in_flight || consensus_.ports().disk_full()) return;
+  if (!poison_vote_.agreed(members_.in_force(), status, consensus_.monotonic_us())) return;
   if (consensus_.propose(PoisonDecision{command}) != 0) skip_proposed_in_ = consensus_.leading_term();
 }
 
-void PoisonRecovery::on_note(raft::NodeId from, const PoisonVote::Note& note) {
-  using Kind = PoisonVote::Note::Kind;
-  const CommandPosition& command = note.command;
-  if (note.kind == Kind::kWaits) return on_waiting(from, command);
-  if (!dataset_.waits_to_skip() || dataset_.diverged() || !(command == skip_.command())) return;
-  if (note.kind == Kind::kApplied) {
+void PoisonRecovery::on_message(raft::NodeId from, const PoisonVote::Message& message) {
+  using Kind = PoisonVote::Message::Kind;
+  const CommandPosition& command = message.command;
+  if (message.kind == Kind::kWaits) return on_waiting(from, command);
+  if (!dataset_.waits_to_skip() || dataset_.diverged() || !(command == poison_vote_.command())) return;
+  if (message.kind == Kind::kApplied) {
     if (std::ranges::binary_search(members_.in_force().learners, from)) return;
     if (consensus_.leading()) leadership_.transfer(from);
-    if (!skip_.heard_applied(from)) return;
-    consensus_.ports().tell_skipping(fmt::format(
+    if (!poison_vote_.record_applied(from)) return;
+    consensus_.ports().log_poison_recovery(fmt::format(
         "node {} has applied command {} of entry {}: it is not skipped, and this node will get "
         "the data of that one",
-        from, command.place, command.index));
+        from, command.ordinal, command.index));
     return;
   }
   dataset_.mark_diverged({.index = command.index,
@@ -44,36 +44,36 @@ void PoisonRecovery::on_note(raft::NodeId from, const PoisonVote::Note& note) {
                           .majority = {},
                           .why = fmt::format("node {} has applied command {} of entry {}, which "
                                              "this node was told to skip",
-                                             from, command.place, command.index)});
+                                             from, command.ordinal, command.index)});
 }
 
 void PoisonRecovery::on_waiting(raft::NodeId from, const CommandPosition& command) {
-  if (skip_.skips(command)) return;  // that node will find the decision in its log, too
+  if (poison_vote_.skips(command)) return;  // that node will find the decision in its log, too
   const bool waits = dataset_.waits_to_skip();
   if (state_.applied_index() >= command.index) {
     // A node that waits before a later entry has complete data up to there.
     if (!dataset_.loading() || (waits && !dataset_.diverged())) offer_own_data(from, command);
-  } else if (waits && skip_.heard_waiting(from, command, consensus_.monotonic_us())) {
-    consensus_.ports().tell_skipping(fmt::format(
+  } else if (waits && poison_vote_.record_waiting(from, command, consensus_.monotonic_us())) {
+    consensus_.ports().log_poison_recovery(fmt::format(
         "node {} waits to skip {}:{}, and this node waits to skip {}:{}; if that lasts, start all "
         "nodes with both commands in --skip_command",
-        from, command.index, command.place, skip_.command().index, skip_.command().place));
+        from, command.index, command.ordinal, poison_vote_.command().index, poison_vote_.command().ordinal));
   }
 }
 
 // This node has applied the command before which `to` waits. Only one voter at a time may discard
 // its data, because it can't vote before it has them again.
 void PoisonRecovery::offer_own_data(raft::NodeId to, const CommandPosition& command) {
-  PoisonVote::Note answer{.kind = PoisonVote::Note::Kind::kApplied, .command = command};
+  PoisonVote::Message answer{.kind = PoisonVote::Message::Kind::kApplied, .command = command};
   if (consensus_.leading()) {
-    dataset_.snapshots().cut_log_through(command.index);
+    dataset_.snapshots().compact_log_through(command.index);
     if (consensus_.node().first_index() <= command.index) {
       dataset_.request_snapshot();
     } else if (std::ranges::all_of(
                    consensus_.node().status().peers, [&](const raft::PeerStatus& peer) {
                      return peer.learner || peer.match + 1 >= consensus_.node().first_index();
                    })) {
-      answer.kind = PoisonVote::Note::Kind::kTakeMine;
+      answer.kind = PoisonVote::Message::Kind::kResync;
     }
   }
   consensus_.send_side_message(to, PoisonVote::encode(answer));

@@ -1,4 +1,5 @@
-// What a replica does about --skip_command (poison_vote.h), its own or that of another member.
+// Drives the poison vote (poison_vote.h), whether this node or another member was started with
+// --skip_command. Loop thread only.
 #pragma once
 
 #include "server/replica/apply/poison_vote.h"
@@ -12,19 +13,19 @@ namespace raftkv::server {
 class PoisonRecovery {
  public:
   PoisonRecovery(Consensus& consensus, StateMachine& state, DatasetLifecycle& dataset, Members& members,
-           Leadership& leadership, PoisonVote& skip, const raft::LogReader& log_reader)
+           Leadership& leadership, PoisonVote& poison_vote, const raft::LogReader& log_reader)
       : consensus_(consensus),
         state_(state),
         dataset_(dataset),
         members_(members),
         leadership_(leadership),
-        skip_(skip),
+        poison_vote_(poison_vote),
         log_reader_(log_reader) {}
 
-  // While this node waits before the command: tells the others, and looks for the decision in the
-  // log. The leader proposes the decision when all wait.
+  // Call this once a turn. While this node waits before the command, it notifies the others and
+  // looks for the decision in the log. The leader proposes the decision when all wait.
   void advance();
-  void on_note(raft::NodeId from, const PoisonVote::Note& note);
+  void on_message(raft::NodeId from, const PoisonVote::Message& message);
 
  private:
   void on_waiting(raft::NodeId from, const CommandPosition& command);
@@ -35,7 +36,7 @@ class PoisonRecovery {
   DatasetLifecycle& dataset_;
   Members& members_;
   Leadership& leadership_;
-  PoisonVote& skip_;
+  PoisonVote& poison_vote_;
   const raft::LogReader& log_reader_;
   raft::Term skip_proposed_in_ = 0;
 };

@@ -13,10 +13,10 @@ namespace {
 
 constexpr raft::MonotonicUs kSecondUs = 1'000'000;
 // After a start, the leader soon says how far the log is committed. If a decision is in there
-// already, this node finds it before it sends any note.
-constexpr raft::MonotonicUs kFirstNoteUs = 2 * kSecondUs;
-constexpr raft::MonotonicUs kAgainUs = kSecondUs;
-constexpr raft::MonotonicUs kHoldsForUs = 4 * kSecondUs;
+// already, this node finds it before it sends any message.
+constexpr raft::MonotonicUs kFirstMessageDelayUs = 2 * kSecondUs;
+constexpr raft::MonotonicUs kResendUs = kSecondUs;
+constexpr raft::MonotonicUs kVoteValidUs = 4 * kSecondUs;
 
 constexpr size_t kReadBytes = size_t{1} << 20;  // of the log, in one turn
 
@@ -27,18 +27,18 @@ bool majority(const std::vector<raft::NodeId>& voters, const auto& agrees) {
 }  // namespace
 
 bool PoisonVote::look_ahead(const raft::LogReader& log, raft::Index committed) {
-  looked_at_ = std::max(looked_at_, command().index);
-  if (undecided_.empty() || looked_at_ >= committed) return false;
+  scanned_to_ = std::max(scanned_to_, command().index);
+  if (undecided_.empty() || scanned_to_ >= committed) return false;
   std::vector<raft::Entry> entries;
-  log.read(looked_at_ + 1, committed, kReadBytes, entries);
-  looked_at_ = entries.back().index;
+  log.read(scanned_to_ + 1, committed, kReadBytes, entries);
+  scanned_to_ = entries.back().index;
   for (const raft::Entry& entry : entries) {
     if (entry.kind != raft::EntryKind::kInternal || !entry.payload) continue;
     const InternalEntry what = decode_internal_entry(*entry.payload);
     const auto* skip = std::get_if<PoisonDecision>(&what);
     if (skip == nullptr || skip->command != command()) continue;
     decided_.insert(undecided_.extract(undecided_.begin()));
-    looked_at_ = 0;
+    scanned_to_ = 0;
     since_us_ = 0;
     applied_.clear();
     waiting_.clear();
@@ -48,43 +48,43 @@ bool PoisonVote::look_ahead(const raft::LogReader& log, raft::Index committed) {
   return false;
 }
 
-// --- notes -------------------------------------------------------------------------------------
+// --- side messages -----------------------------------------------------------------------------
 
-std::string PoisonVote::encode(const Note& note) {
+std::string PoisonVote::encode(const Message& message) {
   std::string bytes;
-  put_byte(bytes, static_cast<uint8_t>(note.kind));
-  put_varint(bytes, note.command.index);
-  put_varint(bytes, note.command.place);
+  put_byte(bytes, static_cast<uint8_t>(message.kind));
+  put_varint(bytes, message.command.index);
+  put_varint(bytes, message.command.ordinal);
   return bytes;
 }
 
-std::optional<PoisonVote::Note> PoisonVote::decode(std::string_view bytes) {
+std::optional<PoisonVote::Message> PoisonVote::decode(std::string_view bytes) {
   WireReader in(bytes);
-  Note note;
-  note.kind = static_cast<Note::Kind>(in.byte("the note's type"));
-  if (note.kind < Note::Kind::kWaits || note.kind > Note::Kind::kTakeMine) return std::nullopt;
-  note.command.index = in.varint("the entry's index");
-  note.command.place = in.varint("the command's place");
+  Message message;
+  message.kind = static_cast<Message::Kind>(in.byte("the message's type"));
+  if (message.kind < Message::Kind::kWaits || message.kind > Message::Kind::kResync) return std::nullopt;
+  message.command.index = in.varint("the entry's index");
+  message.command.ordinal = in.varint("the command's ordinal");
   if (in.failed() || !in.rest().empty()) return std::nullopt;
-  return note;
+  return message;
 }
 
-std::optional<PoisonVote::Note> PoisonVote::on_process_message(raft::MonotonicUs now) {
-  if (since_us_ == 0) since_us_ = again_us_ = now + kFirstNoteUs;
-  if (now < again_us_) return std::nullopt;
-  again_us_ = now + kAgainUs;
-  return Note{.kind = Note::Kind::kWaits, .command = command()};
+std::optional<PoisonVote::Message> PoisonVote::take_due_message(raft::MonotonicUs now) {
+  if (since_us_ == 0) since_us_ = resend_at_us_ = now + kFirstMessageDelayUs;
+  if (now < resend_at_us_) return std::nullopt;
+  resend_at_us_ = now + kResendUs;
+  return Message{.kind = Message::Kind::kWaits, .command = command()};
 }
 
-bool PoisonVote::heard_waiting(raft::NodeId member, CommandPosition place, raft::MonotonicUs now) {
-  if (place != command()) return std::exchange(waiting_elsewhere_[member], place) != place;
+bool PoisonVote::record_waiting(raft::NodeId member, CommandPosition position, raft::MonotonicUs now) {
+  if (position != command()) return std::exchange(waiting_elsewhere_[member], position) != position;
   waiting_[member] = now;
   return false;
 }
 
 bool PoisonVote::waits(raft::NodeId member, raft::MonotonicUs now) const {
   const auto at = waiting_.find(member);
-  return at != waiting_.end() && now < at->second + kHoldsForUs;
+  return at != waiting_.end() && now < at->second + kVoteValidUs;
 }
 
 bool PoisonVote::agreed(const raft::Membership& membership, const raft::Status& leader,

@@ -1,16 +1,16 @@
-// What to do when a committed command ends every node that applies it. It is in all logs, so each
-// start ends there again. With --skip_command a node waits before the entry of that command:
+// The vote to skip a poison command: a committed command that crashes every node that applies it,
+// again at each restart. With --skip_command a node waits before the entry of that command:
 //
 //   1. The node tells all members, once a second, that it waits there.
 //   2. The leader waits as well. When all voters that it hears from wait, and they are a
-//      majority, it writes into the log that the command is skipped.
+//      quorum, it writes into the log that the command is skipped.
 //   3. A node that waits reads its log ahead. When that decision is committed, the node goes on
 //      without the command. So either all nodes skip it or none does, whatever flags they have.
 //
 // A voter that has already applied the command says so, and then nothing is skipped. This voter
-// takes over leadership, and cuts its log after the command. The others discard their data, and get
-// that of this voter. A learner can't lead, so it does not count: the check of digests that follows
-// the decision repairs it.
+// takes over leadership, and compacts its log past it. The others discard their data, and get that
+// of this voter. A learner can't lead, so it does not count: the check of digests that follows the
+// decision repairs it.
 //
 // Several commands are decided one after the other, in the order of the log.
 #pragma once
@@ -37,41 +37,40 @@ class PoisonVote {
 
   // The next command to be decided; index 0: none.
   CommandPosition command() const { return undecided_.empty() ? CommandPosition{} : *undecided_.begin(); }
-  // True while nothing of this entry may be applied.
+  // True while no command of this entry may be applied.
   bool holds(raft::Index index) const { return index == command().index; }
-  bool skips(CommandPosition place) const { return decided_.contains(place); }
+  bool skips(CommandPosition position) const { return decided_.contains(position); }
 
-  // Reads the log after the entry of command(), up to `committed`, a part in each call. True if the
+  // Scans the log after the entry of command(), up to `committed`, one chunk per call. True if the
   // log says that the command is skipped. Then command() is the next one.
   bool look_ahead(const raft::LogReader& log, raft::Index committed);
 
-  // --- what members tell each other ------------------------------------------------------------
-  struct Note {
+  // --- side messages ---------------------------------------------------------------------------
+  struct Message {
     enum class Kind : uint8_t {
       // The sender waits before the command.
-      kWaits = static_cast<uint8_t>(SideMessageType::kSkipWaits),
+      kWaits = static_cast<uint8_t>(SideMessageType::kPoisonWaiting),
       // The sender has applied it.
-      kApplied = static_cast<uint8_t>(SideMessageType::kSkipApplied),
-      // The sender has applied it, and leads with a log that begins after it.
-      kTakeMine = static_cast<uint8_t>(SideMessageType::kSkipTakeMine),
+      kApplied = static_cast<uint8_t>(SideMessageType::kPoisonApplied),
+      // The sender has applied it, leads, and has compacted it away: the receiver must resync.
+      kResync = static_cast<uint8_t>(SideMessageType::kPoisonResync),
     };
     Kind kind = Kind::kWaits;
     CommandPosition command;
 
-    friend bool operator==(const Note&, const Note&) = default;
+    friend bool operator==(const Message&, const Message&) = default;
   };
-  static std::string encode(const Note& note);
-  // `note`: a message of another member. Nothing if it is not about skipping.
-  static std::optional<Note> decode(std::string_view note);
+  static std::string encode(const Message& message);
+  // `message`: a side message. Returns nothing if it is of another type.
+  static std::optional<Message> decode(std::string_view message);
 
-  // What this node, which waits, should tell all others now, if anything.
-  std::optional<Note> on_process_message(raft::MonotonicUs now);
-  // True if this member waits for another command than this node, and that is news.
-  bool heard_waiting(raft::NodeId member, CommandPosition place, raft::MonotonicUs now);
-  // This member says that it has applied the command. True if that is news.
-  bool heard_applied(raft::NodeId member) { return applied_.insert(member).second; }
-  // For a leader that waits: whether all voters that it hears from wait as well, and they are a
-  // majority.
+  // Returns the message that this waiting node should broadcast now, if any.
+  std::optional<Message> take_due_message(raft::MonotonicUs now);
+  // Records that `member` waits. True if it has begun to wait for another command than this node.
+  bool record_waiting(raft::NodeId member, CommandPosition position, raft::MonotonicUs now);
+  // Records that `member` has applied the command. True the first time.
+  bool record_applied(raft::NodeId member) { return applied_.insert(member).second; }
+  // For a waiting leader. True if all reachable voters wait as well, and they are a quorum.
   bool agreed(const raft::Membership& membership, const raft::Status& leader,
               raft::MonotonicUs now) const;
 
@@ -81,9 +80,9 @@ class PoisonVote {
   std::set<CommandPosition> undecided_;
   std::set<CommandPosition> decided_;
   // The rest is about command().
-  raft::Index looked_at_ = 0;
+  raft::Index scanned_to_ = 0;
   raft::MonotonicUs since_us_ = 0;  // when this node first says that it waits
-  raft::MonotonicUs again_us_ = 0;
+  raft::MonotonicUs resend_at_us_ = 0;
   std::set<raft::NodeId> applied_;
   std::map<raft::NodeId, raft::MonotonicUs>
       waiting_;  // for the same command, and when they last said so

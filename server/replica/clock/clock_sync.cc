@@ -11,14 +11,14 @@ namespace raftkv::server {
 namespace {
 
 // The type of the side message. The wall clock follows, in microseconds.
-constexpr auto kWallClockNote = static_cast<uint8_t>(SideMessageType::kWallClock);
+constexpr auto kWallClockMessageType = static_cast<uint8_t>(SideMessageType::kWallClock);
 // Later times count as this one, the year 20,000 or so, which keeps sums of times within 63 bits.
 constexpr uint64_t kWallUsMax = uint64_t{1} << 59;
 
 constexpr uint64_t kReportIntervalUs = 500'000;
 constexpr uint64_t kSteerIntervalUs = 100'000;
 // If the known clocks disagree at a cold start, the leader waits this long for the other voters.
-constexpr uint64_t kStartPatienceUs = 2'000'000;
+constexpr uint64_t kColdStartWaitUs = 2'000'000;
 
 }  // namespace
 
@@ -36,22 +36,22 @@ void ClockSync::report() {
   const raft::Term term = consensus_.node().term();
   if (std::exchange(reported_in_, term) == term && consensus_.monotonic_us() < next_us_) return;
   next_us_ = consensus_.monotonic_us() + kReportIntervalUs;
-  std::string note;
-  put_byte(note, kWallClockNote);
-  put_varint(note, consensus_.ports().now_wall_us());
-  consensus_.send_side_message(consensus_.node().leader(), std::move(note));
+  std::string message;
+  put_byte(message, kWallClockMessageType);
+  put_varint(message, consensus_.ports().now_wall_us());
+  consensus_.send_side_message(consensus_.node().leader(), std::move(message));
 }
 
-void ClockSync::on_side_message(raft::NodeId from, std::string_view note,
+void ClockSync::on_side_message(raft::NodeId from, std::string_view message,
                                 raft::MonotonicUs arrived_us) {
-  WireReader in(note);
-  if (in.byte("the note's type") != kWallClockNote) return;
+  WireReader in(message);
+  if (in.byte("the message's type") != kWallClockMessageType) return;
   const auto wall_us = static_cast<int64_t>(std::min(in.varint("the wall clock"), kWallUsMax));
   if (!in.failed()) clocks_.record(from, wall_us, arrived_us);
 }
 
-std::optional<WallClocks::Verdict> ClockSync::judge() const {
-  return clocks_.judge(consensus_.node().membership().membership.voters, consensus_.id(),
+std::optional<WallClocks::Verdict> ClockSync::estimate() const {
+  return clocks_.estimate(consensus_.node().membership().membership.voters, consensus_.id(),
                        static_cast<int64_t>(consensus_.ports().now_wall_us()),
                        consensus_.monotonic_us());
 }
@@ -63,14 +63,14 @@ void ClockSync::steer() {
   if (clock.known() && consensus_.monotonic_us() < next_us_) return;
   consensus_.tick();  // the wall clock is read now, and the turn may have begun long ago
   next_us_ = consensus_.monotonic_us() + kSteerIntervalUs;
-  const auto verdict = judge();
+  const auto verdict = estimate();
   if (!verdict) return consensus_.steer_clock_by(0);
   const int64_t epoch_us = state_.unix_epoch() * 1000;
   const auto now_us = static_cast<int64_t>(clock.now_us());
   const int64_t right_us =
       std::clamp(now_us, verdict->earliest_us + epoch_us, verdict->latest_us + epoch_us);
   if (clock.known()) return consensus_.steer_clock_by(right_us - now_us);
-  const bool waited = consensus_.monotonic_us() >= leads_since_us_ + kStartPatienceUs;
+  const bool waited = consensus_.monotonic_us() >= leads_since_us_ + kColdStartWaitUs;
   if (verdict->confirmed || verdict->complete || waited) {
     consensus_.start_clock_at(static_cast<uint64_t>(std::max(now_us, right_us)));
   }
@@ -85,7 +85,7 @@ int64_t ClockSync::skew_us() const {
 }
 
 std::optional<ClockReset> ClockSync::reset() const {
-  const auto verdict = judge();
+  const auto verdict = estimate();
   if (!consensus_.clock().known() || !verdict || !verdict->confirmed) return std::nullopt;
   return ClockReset{.unix_epoch = state_.unix_epoch() + skew_us() / 1000};
 }

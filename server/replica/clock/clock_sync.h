@@ -23,18 +23,18 @@ class ClockSync {
   // Call this in each turn, after entries were applied.
   void advance();
   // Takes another member's report of its wall clock.
-  void on_side_message(raft::NodeId from, std::string_view note, raft::MonotonicUs arrived_us);
+  void on_side_message(raft::NodeId from, std::string_view message, raft::MonotonicUs arrived_us);
 
   // How far the cluster's Unix time is ahead of this node's wall clock; 0 while it is unknown.
   int64_t skew_us() const;
-  // The entry that makes the cluster's Unix time equal to this node's wall clock. Nothing unless a
-  // quorum of the voters agrees with that clock.
+  // Returns the entry that sets the cluster's Unix time to this node's wall clock, or nothing
+  // unless a quorum of the voters agrees with that clock.
   std::optional<ClockReset> reset() const;
 
  private:
   void report();
   void steer();
-  std::optional<WallClocks::Verdict> judge() const;
+  std::optional<WallClocks::Verdict> estimate() const;
 
   Consensus& consensus_;
   const StateMachine& state_;

@@ -4,12 +4,10 @@
 // Why not simply the wall clock? Somebody may set that back (then every TTL would freeze until it
 // has caught up) or forward (then locks would expire early). It is least reliable just after a
 // machine has started. The leader's time enters the log, and the log's time never goes back. So:
-// - A leader steers its clock towards the wall clocks of a quorum (clock_sync.h), by at most a
-// tenth
-//   of the time that passes.
-// - A follower uses the leader's time, which each message has, and ignores its own wall clock. So a
+// - A leader steers its clock towards the wall clocks of a quorum (clock_sync.h), by at most 10 %.
+// - A follower uses the leader's time, sent with each message, and ignores its own wall clock. So a
 //   new leader goes on with the time of the last one.
-// - A node that has not heard the time since its start does not know it. If no voter of its quorum
+// - A node that has just started does not know the time until it is told. If no voter of its quorum
 //   does, all nodes were down, and only the wall clocks can tell for how long.
 #pragma once
 
@@ -42,34 +40,34 @@ class LogClock {
     now_us_ = time_us;
   }
 
-  // A message has arrived which was sent when the leader's clock showed `time_us`. `first`: it is
-  // the first message from this leader, or this node does not know the time yet and the sender
-  // does.
-  void hear(uint64_t time_us, bool first) {
+  // Synchronizes with a message that was sent when the leader's clock showed `time_us`. `first`: it
+  // is the first from this leader, or only the sender knows the time.
+  void on_leader_time(uint64_t time_us, bool first) {
     if (first || time_us >= now_us_) {
       start_at(time_us);
-      listen_anew();
+      restart_window();
       return;
     }
-    // The message took some time, or this clock is ahead of the leader's, or both. The quickest
-    // message of a second has the smallest difference, and this clock is set back by that.
+    // The message took some time, or this clock is ahead of the leader's, or both. The fastest
+    // message of a one-second window has the smallest difference, and this clock is set back by
+    // that.
     ahead_us_ = std::min(ahead_us_, now_us_ - time_us);
-    if (monotonic_us_ < listened_since_us_ + kListenUs) return;
+    if (monotonic_us_ < window_start_us_ + kWindowUs) return;
     now_us_ -= ahead_us_;
-    listen_anew();
+    restart_window();
   }
 
   // In microseconds. It is the Unix time unless the clock was reset: see Databases::unix_epoch().
   uint64_t now_us() const { return now_us_; }
-  // Whether the time is that of a leader: of this node, or of one that it has heard.
+  // True if the time comes from a leader, be it this node or another.
   bool known() const { return known_; }
 
  private:
   static constexpr uint64_t kSteerDivisor = 10;
-  static constexpr uint64_t kListenUs = 1'000'000;
+  static constexpr uint64_t kWindowUs = 1'000'000;
 
-  void listen_anew() {
-    listened_since_us_ = monotonic_us_;
+  void restart_window() {
+    window_start_us_ = monotonic_us_;
     ahead_us_ = UINT64_MAX;
   }
 
@@ -77,7 +75,7 @@ class LogClock {
   int64_t steer_us_ = 0;
   uint64_t monotonic_us_ = 0;
   uint64_t now_us_ = 0;
-  uint64_t listened_since_us_ = 0;
+  uint64_t window_start_us_ = 0;
   uint64_t ahead_us_ = UINT64_MAX;  // the smallest difference to the leader's time since then
 };
 

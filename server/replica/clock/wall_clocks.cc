@@ -12,7 +12,7 @@ void WallClocks::record(raft::NodeId node, int64_t wall_us, raft::MonotonicUs no
   readings_[node] = {wall_us, now_us};
 }
 
-std::optional<WallClocks::Verdict> WallClocks::judge(std::span<const raft::NodeId> voters,
+std::optional<WallClocks::Verdict> WallClocks::estimate(std::span<const raft::NodeId> voters,
                                                      raft::NodeId self, int64_t own_wall_us,
                                                      raft::MonotonicUs now_us) const {
   std::vector<int64_t> times;

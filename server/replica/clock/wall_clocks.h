@@ -24,14 +24,14 @@ class WallClocks {
   struct Verdict {
     int64_t earliest_us = 0;
     int64_t latest_us = 0;
-    // A quorum agrees with the judging node. Both times are then its own, which has no delay.
+    // A quorum agrees with the node `self`. Both times are then its own, which has no delay.
     bool confirmed = false;
     bool complete = false;  // every voter's clock is known
   };
 
   void record(raft::NodeId node, int64_t wall_us, raft::MonotonicUs now_us);
   // `own_wall_us` is the clock of the node `self`. Nothing while fewer than a quorum are known.
-  std::optional<Verdict> judge(std::span<const raft::NodeId> voters, raft::NodeId self,
+  std::optional<Verdict> estimate(std::span<const raft::NodeId> voters, raft::NodeId self,
                                int64_t own_wall_us, raft::MonotonicUs now_us) const;
 
  private:

@@ -8,12 +8,12 @@
 namespace raftkv::server {
 
 DatasetLifecycle::DatasetLifecycle(Consensus& consensus, StateMachine& state, const MemoryBudget& memory,
-                 const PoisonVote& skip, storage::SnapshotStore& store,
+                 const PoisonVote& poison_vote, storage::SnapshotStore& store,
                  const raft::RecoveredState& recovered)
     : consensus_(consensus),
       state_(state),
       memory_(memory),
-      skip_(skip),
+      poison_vote_(poison_vote),
       snapshots_(consensus.options().snapshots, store, recovered.snapshot, recovered.lost_snapshot,
                  [&consensus] { return consensus.ports().now_monotonic_us(); }),
       load_until_(std::min(recovered.hard_state.commit, recovered.last_index)),
@@ -25,7 +25,7 @@ void DatasetLifecycle::mark_diverged(const DigestDifference& difference) {
   node.set_electable(false);
   snapshots_.abandon();
   if (node.is_leader()) node.transfer(0);
-  consensus_.ports().dataset_differs(difference);
+  consensus_.ports().on_divergence(difference);
 }
 
 bool DatasetLifecycle::may_be_discarded() const {
@@ -60,11 +60,16 @@ bool DatasetLifecycle::request_snapshot() {
 
 bool DatasetLifecycle::advance_snapshot() {
   if (awaits_snapshot() || diverged_) return false;
-  snapshots_.set_urgent(hurry_ || waits_for_snapshot());
+  constexpr uint64_t kIdleUs = 100'000;
+  const raft::MonotonicUs now = consensus_.monotonic_us();
+  const raft::Index last = consensus_.node().last_index();
+  if (std::exchange(last_seen_index_, last) != last) last_write_us_ = now;
+  const bool awaited = snapshots_.newest().index < expedited_ && now - last_write_us_ >= kIdleUs;
+  snapshots_.set_urgent(hurry_ || limit_lifted_ || awaited || waits_for_snapshot());
   return snapshots_.advance(consensus_.node(), state_, consensus_.ports().now_wall_us());
 }
 
-// An idle group of one node makes no turns, so the next attempt needs a deadline.
+// An idle group of one node runs no turns, so the next attempt needs a deadline.
 raft::MonotonicUs DatasetLifecycle::next_deadline() const {
   const SnapshotStatus& status = snapshots_.status();
   if (status.error.empty() || status.in_progress) return UINT64_MAX;
@@ -77,7 +82,7 @@ void DatasetLifecycle::send_snapshots(const std::vector<raft::SnapshotRequest>& 
   for (const raft::SnapshotRequest& request : requests) {
     const raft::SnapshotMeta& newest = snapshots_.newest();
     RAFTKV_CHECK(newest.index + 1 >= consensus_.node().first_index(),
-                 "the log was cut without a snapshot");
+                 "the log was compacted without a snapshot");
     snapshots_.transfer_began(request.to, newest.index);
     consensus_.ports().send_snapshot(request.to, newest);
   }

@@ -1,8 +1,8 @@
-// Whether a replica may use its dataset, and how the dataset comes from snapshots and goes into
-// them.
+// Tracks whether the dataset is usable, and loads, installs and takes its snapshots. Loop thread
+// only.
 //
-// A dataset is not usable while its snapshot is being loaded, while the node waits before a command
-// that must be skipped, and after it was found to differ from the majority's.
+// A dataset is not usable while its snapshot is being loaded, while the node waits before a poison
+// command, and after it has diverged from the majority's.
 #pragma once
 
 #include <algorithm>
@@ -20,22 +20,22 @@ namespace raftkv::server {
 class DatasetLifecycle {
  public:
   DatasetLifecycle(Consensus& consensus, StateMachine& state, const MemoryBudget& memory,
-          const PoisonVote& skip, storage::SnapshotStore& store,
+          const PoisonVote& poison_vote, storage::SnapshotStore& store,
           const raft::RecoveredState& recovered);
 
   // True until the snapshot from which this process starts is loaded.
   bool awaits_snapshot() const { return awaited_index_ != 0; }
   // The entries up to this index were committed before this process started.
   raft::Index load_until() const { return load_until_; }
-  // Whether clients get LOADING instead of data.
+  // True if clients get LOADING instead of data.
   bool loading() const {
     return awaits_snapshot() || diverged_ || state_.applied_index() < load_until_ ||
            waits_to_skip();
   }
   bool waits_to_skip() const {
-    return !awaits_snapshot() && skip_.holds(state_.applied_index() + 1);
+    return !awaits_snapshot() && poison_vote_.holds(state_.applied_index() + 1);
   }
-  // Whether the next entry of the log may be applied now.
+  // True if the next entry of the log may be applied now.
   bool may_apply() const {
     return !awaits_snapshot() && !diverged_ && !waits_to_skip() &&
            state_.cluster_version() <= consensus_.options().cluster_version_max;
@@ -48,28 +48,34 @@ class DatasetLifecycle {
             std::min(snapshots_.held_bytes(), memory_.retained()) > memory_.retained_max());
   }
 
-  // This node's data are wrong. From here on it answers, applies and proposes nothing. The next
-  // start discards its log as well. The others may count on this node for entries in that log, so
-  // it will vote as if it still had them (RecoveredState::repair_until).
+  // Marks this node's data as wrong. From here on the node answers, applies and proposes nothing.
+  // The next start discards its log as well. The others may count on this node for entries in that
+  // log, so it will vote as if it still had them (RecoveredState::repair_until).
   void mark_diverged(const DigestDifference& difference);
   bool diverged() const { return diverged_; }
-  // True if the data are wrong, and this node either does not lead any more or could not hand over.
+  // True if the data are wrong, and this node either does not lead any more or failed to transfer
+  // leadership.
   bool may_be_discarded() const;
 
-  // Takes the state of the snapshot from which this process starts.
+  // Loads the snapshot from which this process starts.
   void load(LoadedState state);
-  // Whether to accept a snapshot that another member offers. A leader never does: it has all
-  // committed entries, and clients wait for their replies to them.
+  // True if this node should accept a snapshot that another member offers. A leader never does: it
+  // has all committed entries, and clients wait for their replies to them.
   bool wants_snapshot(const raft::SnapshotMeta& meta) const;
-  // Takes the state of another member's snapshot, which the core has accepted.
+  // Installs another member's snapshot, which the core has accepted.
   void install(LoadedState state);
 
   SnapshotManager& snapshots() { return snapshots_; }
   const SnapshotManager& snapshots() const { return snapshots_; }
-  // Takes a snapshot in one of the next turns. False if nothing was applied since the last one.
+  // Requests a snapshot for one of the next turns. False if nothing was applied since the last one.
   bool request_snapshot();
   // While this is set, snapshots are written as fast as the disk allows.
   void hurry_snapshot(bool hurry) { hurry_ = hurry; }
+  // Somebody waits for a snapshot that includes `index`. Until that exists, the rate limit applies
+  // only while there are writes that it protects.
+  void expedite_snapshot(raft::Index index) { expedited_ = std::max(expedited_, index); }
+  // This process is about to exit: from now on no rate limit applies.
+  void lift_snapshot_limit() { limit_lifted_ = true; }
   // Does a slice of the snapshot that is being taken. True if there is more to do at once.
   bool advance_snapshot();
   // When a failed snapshot is tried again; UINT64_MAX if none has failed.
@@ -82,12 +88,16 @@ class DatasetLifecycle {
   Consensus& consensus_;
   StateMachine& state_;
   const MemoryBudget& memory_;
-  const PoisonVote& skip_;
+  const PoisonVote& poison_vote_;
   SnapshotManager snapshots_;
   const raft::Index load_until_;
   raft::Index awaited_index_;  // of the snapshot that is being loaded; 0: none
   bool diverged_ = false;
   bool hurry_ = false;
+  bool limit_lifted_ = false;
+  raft::Index expedited_ = 0;
+  raft::Index last_seen_index_ = 0;  // of the log, and when it last changed
+  raft::MonotonicUs last_write_us_ = 0;
 };
 
 }  // namespace raftkv::server

@@ -8,17 +8,17 @@
 namespace raftkv::server {
 namespace {
 
-constexpr char kNobodyElse[] =
+constexpr char kOnlyVoterHint[] =
     "; this node is the only voter of its cluster, so no other can give that back, and nothing was "
     "changed: put back what is missing, or see what --force_new_cluster can save (with this node's "
     "--node_id and --data_dir; by itself it changes nothing)";
 
-constexpr char kUnlessAdded[] =
+constexpr char kLostVotersHint[] =
     "; if other voters were added, the entries that say so are lost: then replace this node "
     "instead "
     "(raftkv-cli members replace)";
 
-// Whether the membership has another voter. An empty membership counts as if it had: this node
+// True if the membership has another voter. An empty membership counts as if it had: this node
 // waits to be added to a group.
 bool has_others(const raft::Membership& membership, raft::NodeId self) {
   const auto is_other = [self](raft::NodeId id) { return id != self; };
@@ -26,14 +26,14 @@ bool has_others(const raft::Membership& membership, raft::NodeId self) {
          std::ranges::any_of(membership.outgoing_voters, is_other);
 }
 
-std::expected<raft::RecoveredState, std::string> give_up(storage::LogStore& log,
+std::expected<raft::RecoveredState, std::string> discard_and_recover(storage::LogStore& log,
                                                          storage::Discard what,
                                                          const raft::Membership& membership,
                                                          raft::NodeId self,
                                                          const std::string& lost) {
   if (!has_others(membership, self)) {
     const bool log_is_damaged = what == storage::Discard::kEntries;
-    return std::unexpected(lost + kNobodyElse + (log_is_damaged ? kUnlessAdded : ""));
+    return std::unexpected(lost + kOnlyVoterHint + (log_is_damaged ? kLostVotersHint : ""));
   }
   if (auto discarded = log.discard_log(what); !discarded) {
     return std::unexpected(discarded.error().text);
@@ -54,7 +54,7 @@ std::expected<RecoveredLog, std::string> recover_log(storage::LogStore& log,
   const std::vector<raft::SnapshotMeta> snapshots = log.snapshots();
   const raft::Membership& older =
       snapshots.empty() ? options.bootstrap : snapshots.front().membership;
-  auto emptied = give_up(log, storage::Discard::kEntries, damage.membership.value_or(older),
+  auto emptied = discard_and_recover(log, storage::Discard::kEntries, damage.membership.value_or(older),
                          options.id, damage.text);
   if (!emptied) return std::unexpected(emptied.error());
   return RecoveredLog{
@@ -62,13 +62,13 @@ std::expected<RecoveredLog, std::string> recover_log(storage::LogStore& log,
       .notice = damage.text + "; this node can't lead until the others have repaired it"};
 }
 
-std::expected<void, std::string> leave_to_others(storage::LogStore& log,
+std::expected<void, std::string> discard_log_for_repair(storage::LogStore& log,
                                                  const raft::Options& options,
                                                  const std::string& lost,
                                                  raft::RecoveredState& restored) {
   const auto history = raft::MembershipHistory::restored(restored, options.bootstrap);
   auto recovered =
-      give_up(log, storage::Discard::kAll, history.current().membership, options.id, lost);
+      discard_and_recover(log, storage::Discard::kAll, history.current().membership, options.id, lost);
   if (!recovered) return std::unexpected(recovered.error());
   restored = *std::move(recovered);
   return {};

@@ -1,5 +1,5 @@
-// What a node does at its start when its disk has lost log entries or a snapshot. The other voters
-// have them and send them again. The only voter of a group can't get them back, so its log stays
+// Startup recovery for a node whose disk has lost log entries or a snapshot. The other voters have
+// them and send them again. The only voter of a group can't get them back, so its log stays
 // unchanged.
 #pragma once
 
@@ -22,12 +22,12 @@ struct RecoveredLog {
 std::expected<RecoveredLog, std::string> recover_log(storage::LogStore& log,
                                                      const raft::Options& options);
 
-// `restored` is how `log` was recovered, and `lost` says in words what is missing that the log
-// needs. Discards the log, so that the other voters repair this node, and recovers it again. Term
-// and vote stay. Until the repair is done, the node gives no vote that its lost entries would
-// forbid (RecoveredState::repair_until). The error is one line for the operator. If there is no
-// other voter, nothing is changed.
-std::expected<void, std::string> leave_to_others(storage::LogStore& log,
+// `restored` is the result of recovering `log`, and `lost` describes what is missing. Discards the
+// log, so that the other voters repair this node, and recovers it again. Term and vote stay. Until
+// the repair is done, the node grants no vote that its lost entries would forbid
+// (RecoveredState::repair_until). The error is one line for the operator. If there is no other
+// voter, nothing is changed.
+std::expected<void, std::string> discard_log_for_repair(storage::LogStore& log,
                                                  const raft::Options& options,
                                                  const std::string& lost,
                                                  raft::RecoveredState& restored);

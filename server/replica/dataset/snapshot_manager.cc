@@ -9,20 +9,20 @@ namespace raftkv::server {
 
 namespace {
 
-// How many entries are walked between two looks at the clock.
+// How many entries are scanned between two reads of the clock.
 constexpr size_t kStep = 16;
-// The log is kept for a follower that is behind, but only up to a limit. That is so many times the
-// bytes that make a snapshot due, or so many times the size of the snapshot that the follower would
-// get instead. Beyond that, the snapshot is the quicker way. With a lower limit, a follower might
-// never catch up with a large dataset: while a snapshot is sent and loaded, the log goes on, and
-// the entries that the follower needs next would be cut off already.
+// The log is kept for a follower that is behind, but only up to the larger of kLogFactor times the
+// snapshot threshold and kSnapshotFactor times the snapshot's size. Beyond that, the snapshot is
+// the quicker way. With a lower limit, a follower might never catch up with a large dataset: while
+// a snapshot is sent and loaded, the log grows, and the entries that the follower needs next would
+// be compacted already.
 constexpr uint64_t kLogFactor = 4;
 constexpr uint64_t kSnapshotFactor = 2;
 // Writing a snapshot should take about this time, but not be slower than the rate below or faster
 // than the rate that is allowed. Nobody waits for a snapshot, so it should hardly delay clients.
 // But a large one must be finished before the log has grown too much.
-constexpr uint64_t kSecondsWanted = 60;
-constexpr uint64_t kGentleBytesPerSecond = uint64_t{16} << 20;
+constexpr uint64_t kTargetWriteSeconds = 60;
+constexpr uint64_t kWriteRateMin = uint64_t{16} << 20;
 
 storage::SnapshotId id_of(const raft::SnapshotMeta& meta) {
   return {.term = meta.term, .index = meta.index};
@@ -35,7 +35,7 @@ SnapshotManager::SnapshotManager(SnapshotManagerOptions options, storage::Snapsh
     : options_(std::move(options)),
       store_(store),
       clock_(std::move(clock)),
-      pace_(options_.limits, newest.index),
+      trigger_(options_.limits, newest.index),
       slices_(options_.slice_us),
       newest_(newest),
       lost_(lost),
@@ -44,7 +44,7 @@ SnapshotManager::SnapshotManager(SnapshotManagerOptions options, storage::Snapsh
 }
 
 bool SnapshotManager::is_wanted(const StateMachine& state) const {
-  if (job_ != nullptr || !recorded_ || !(status_.requested || pace_.due())) return false;
+  if (job_ != nullptr || !recorded_ || !(status_.requested || trigger_.due())) return false;
   if (!status_.requested && clock_() < retry_at_us_) return false;
   return state.applied_index() > newest_.index && state.applied_index() >= lost_ &&
          state.databases().can_begin_scan(data::ScanKind::kSnapshot);
@@ -56,19 +56,19 @@ bool SnapshotManager::begin(const CoreHandle& node, StateMachine& state, uint64_
   // No node could install a snapshot of that state.
   if (meta.membership.voters.empty()) return false;
   meta_ = std::move(meta);
-  const storage::SnapshotHeader facts{.meta = meta_,
+  const storage::SnapshotHeader header{.meta = meta_,
                                      .cluster_id = options_.cluster_id,
                                      .hash_seed = state.databases().hash_seed(),
                                      .databases = state.databases().count(),
                                      .unix_epoch = state.unix_epoch(),
                                      .cluster_version = state.cluster_version()};
-  storage::SnapshotJobOptions cut = options_.cut;
-  cut.writer.bytes_per_second_max =
-      write_rate(state.databases().memory_used(), options_.cut.writer.bytes_per_second_max);
-  job_ = std::make_unique<storage::SnapshotJob>(state.databases(), store_, facts, cut,
+  storage::SnapshotJobOptions job = options_.job;
+  job.writer.bytes_per_second_max =
+      write_rate(state.databases().memory_used(), options_.job.writer.bytes_per_second_max);
+  job_ = std::make_unique<storage::SnapshotJob>(state.databases(), store_, header, job,
                                                    state.parts());
   status_.requested = false;
-  pace_.begun();
+  trigger_.begun();
   began_us_ = clock_();
   status_.in_progress = true;
   status_.keys_done = 0;
@@ -79,7 +79,7 @@ bool SnapshotManager::begin(const CoreHandle& node, StateMachine& state, uint64_
 
 uint64_t SnapshotManager::write_rate(uint64_t dataset_bytes, uint64_t most) {
   if (most == 0) return 0;
-  return std::min(most, std::max(dataset_bytes / kSecondsWanted, kGentleBytesPerSecond));
+  return std::min(most, std::max(dataset_bytes / kTargetWriteSeconds, kWriteRateMin));
 }
 
 bool SnapshotManager::advance(CoreHandle& node, StateMachine& state, uint64_t wall_us) {
@@ -108,10 +108,10 @@ bool SnapshotManager::advance(CoreHandle& node, StateMachine& state, uint64_t wa
   return more;
 }
 
-// Deletes the job that was given up, once its writer has ended. Before that, the deletion would
+// Deletes the job that was abandoned, once its writer has exited. Before that, the deletion would
 // block.
 void SnapshotManager::delete_abandoned_job() {
-  if (!job_->may_end()) return;
+  if (!job_->writer_stopped()) return;
   job_.reset();
   abandoned_ = false;
 }
@@ -136,7 +136,7 @@ void SnapshotManager::finished(CoreHandle& node, uint64_t wall_us) {
   status_.took_us = clock_() - began_us_;
   ++status_.saves;
   job_.reset();
-  cut_log(node);
+  compact_log(node);
 }
 
 void SnapshotManager::replace_newest(const raft::SnapshotMeta& meta, uint64_t wall_us) {
@@ -153,7 +153,7 @@ void SnapshotManager::recorded(CoreHandle& node, raft::Index index) {
   if (recorded_ || index < newest_.index) return;
   recorded_ = true;
   status_.recorded_index = newest_.index;
-  cut_log(node);
+  compact_log(node);
   remove_old_files();
 }
 
@@ -165,7 +165,7 @@ void SnapshotManager::failed(const std::string& why) {
   ++status_.failures;
   abandoned_ = true;
   delete_abandoned_job();
-  pace_.failed();
+  trigger_.failed();
   retry_at_us_ = clock_() + options_.limits.retry_us;
 }
 
@@ -175,21 +175,21 @@ uint64_t SnapshotManager::bytes_of(const raft::SnapshotMeta& meta) const {
   return file ? (*file)->size() : 0;
 }
 
-void SnapshotManager::cut_log(CoreHandle& node, bool for_followers) {
-  const raft::Index first = pace_.first_kept(newest_.index);
+void SnapshotManager::compact_log(CoreHandle& node, bool for_followers) {
+  const raft::Index first = trigger_.first_kept(newest_.index);
   const raft::Index needed = for_followers ? first_needed(node) : first;
-  held_back_ = needed < first;
-  const raft::Index never_kept = std::min(newest_.index, cut_through_);
+  retains_log_ = needed < first;
+  const raft::Index never_kept = std::min(newest_.index, compact_through_);
   node.compact(newest_.index, std::max(std::min(needed, first), never_kept + 1));
-  pace_.log_begins_at(node.first_index());
+  trigger_.log_begins_at(node.first_index());
 }
 
-void SnapshotManager::tend_log(CoreHandle& node, bool disk_full) {
-  if (!held_back_ || newest_.index == 0) return;
-  // A cut records its snapshot, and the log must not record an older one than the lost one.
+void SnapshotManager::compact_retained_log(CoreHandle& node, bool disk_full) {
+  if (!retains_log_ || newest_.index == 0) return;
+  // A compaction records its snapshot, and the log must not record an older one than the lost one.
   if (newest_.index < lost_) return;
-  if (disk_full || first_needed(node) >= pace_.first_kept(newest_.index)) {
-    cut_log(node, /*for_followers=*/false);
+  if (disk_full || first_needed(node) >= trigger_.first_kept(newest_.index)) {
+    compact_log(node, /*for_followers=*/false);
   }
 }
 
@@ -200,7 +200,7 @@ raft::Index SnapshotManager::first_needed(const CoreHandle& node) const {
   const uint64_t most =
       std::max({kLogFactor * limits.log_bytes, kSnapshotFactor * newest_bytes_, limits.tail_bytes});
   const auto worth_keeping = [&](raft::Index has) {
-    return has + 1 >= node.first_index() && pace_.bytes_behind(has) <= most;
+    return has + 1 >= node.first_index() && trigger_.bytes_behind(has) <= most;
   };
   raft::Index first = newest_.index + 1;
   for (const raft::Index needed : readers_) {
@@ -212,15 +212,15 @@ raft::Index SnapshotManager::first_needed(const CoreHandle& node) const {
     const Transfer transfer = found == transfers_.end() ? Transfer() : found->second;
     // A follower that has acknowledged nothing yet is assumed to have all entries before `next`.
     raft::Index has = std::max(peer.match != 0 ? peer.match : peer.next - 1, transfer.installed);
-    // A follower that can go on from the log may not need the snapshot that is on its way to it.
-    if (!worth_keeping(has) && peer.snapshotting) has = std::max(has, transfer.on_its_way);
+    // A follower that can go on from the log may not need the snapshot that is in flight.
+    if (!worth_keeping(has) && peer.snapshotting) has = std::max(has, transfer.in_flight);
     if (worth_keeping(has)) first = std::min(first, has + 1);
   }
   return first;
 }
 
 void SnapshotManager::transfer_ended(raft::NodeId to, raft::Index index) {
-  // `on_its_way` stays: this may be the end of an earlier term's transfer, while a newer one runs.
+  // `in_flight` stays: this may be the end of an earlier term's transfer, while a newer one runs.
   if (index != 0) transfers_[to].installed = index;
 }
 
@@ -245,11 +245,11 @@ void SnapshotManager::abandon() {
 
 void SnapshotManager::restored(CoreHandle& node, const raft::SnapshotMeta& meta, uint64_t wall_us) {
   status_.requested = false;
-  pace_.restored(meta.index);
+  trigger_.restored(meta.index);
   transfers_.clear();
   replace_newest(meta, wall_us);
   ++status_.installs;
-  cut_log(node);
+  compact_log(node);
 }
 
 }  // namespace raftkv::server

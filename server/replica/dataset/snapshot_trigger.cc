@@ -43,6 +43,14 @@ bool SnapshotTrigger::due() const {
          (limits_.log_bytes != 0 && bytes_since() >= log_bytes());
 }
 
+bool SnapshotTrigger::replay_is_long(uint64_t dataset_bytes) const {
+  constexpr uint64_t kLongBytes = uint64_t{64} << 20;  // about a second
+  constexpr uint64_t kLongUs = 5'000'000;
+  if (limits_.log_entries == 0 && limits_.log_bytes == 0) return false;
+  return bytes_since() >= std::max(kLongBytes, dataset_bytes / 2) ||
+         us_total_ - us_at_snapshot_ >= kLongUs;
+}
+
 void SnapshotTrigger::begun() {
   before_snapshot_ = snapshot_;
   before_first_ = std::exchange(first_, false);

@@ -1,4 +1,4 @@
-// Says when the next snapshot is due, and how much of the log before a snapshot is kept. Both
+// Decides when the next snapshot is due, and how much of the log before a snapshot is kept. Both
 // depend on what was applied since the last one. Single-threaded, no I/O.
 #pragma once
 
@@ -10,12 +10,12 @@
 namespace raftkv::server {
 
 struct SnapshotLimits {
-  // A snapshot is due when the entries since the last one have so many bytes, or when there are so
-  // many of them. 0: this limit does not count. Both 0: snapshots are taken only on request.
+  // A snapshot is due when the entries since the last one reach either limit. 0 disables a limit.
+  // Both 0: snapshots are taken only on request.
   uint64_t log_bytes = uint64_t{1} << 30;
   uint64_t log_entries = 0;
   // It is also due when these entries have taken this long to apply, which bounds the time of a
-  // replay: a short command may take seconds. 0, or both limits above 0: the time does not count.
+  // replay: a short command may take seconds. Disabled if it is 0, or if both limits above are.
   uint64_t apply_us = 30'000'000;
   // The limit for the first snapshot of a node, and for the first after one from another node. If
   // it differs between the nodes, they don't all take their snapshots at the same time. 0: as
@@ -28,7 +28,7 @@ struct SnapshotLimits {
   // A follower that has been silent for this time may be gone for good, so the log is not kept for
   // it.
   uint64_t patience_us = 60'000'000;
-  // The pause after a snapshot that failed.
+  // The delay before a failed snapshot is retried.
   uint64_t retry_us = 10'000'000;
 };
 
@@ -43,14 +43,16 @@ class SnapshotTrigger {
   void restored(raft::Index index);
 
   bool due() const;
+  // True if a restart would be clearly faster from a new snapshot of a dataset of this size.
+  bool replay_is_long(uint64_t dataset_bytes) const;
   raft::Index applied_index() const { return applied_; }
   uint64_t bytes_applied() const { return bytes_total_; }  // since this process began
   uint64_t bytes_since() const { return bytes_total_ - bytes_at_snapshot_; }
   uint64_t entries_since() const { return applied_ - snapshot_; }
 
-  // A snapshot of the present state begins. What is applied from now on counts for the next one.
+  // A snapshot of the current state begins. What is applied from now on counts for the next one.
   void begun();
-  // That snapshot failed. What counted for it counts again.
+  // Undoes begun(), because that snapshot failed.
   void failed();
 
   // The first entry that must stay in the log if there is a snapshot at `snapshot`.

@@ -7,7 +7,7 @@
 namespace raftkv::server {
 namespace {
 
-bool is_there(const storage::SnapshotStore& snapshots, storage::SnapshotId id) {
+bool snapshot_file_exists(const storage::SnapshotStore& snapshots, storage::SnapshotId id) {
   const auto files = snapshots.list();
   return files && std::ranges::find(*files, id, &storage::SnapshotInfo::id) != files->end();
 }
@@ -25,7 +25,7 @@ std::expected<StartPoint, std::string> find_start_point(storage::LogStore& log,
     const bool log_goes_on = restored.first_index <= meta.index + 1;
     if (!log_goes_on) continue;
     if (auto file = snapshots.open(id); !file) {
-      if (!is_there(snapshots, id)) continue;
+      if (!snapshot_file_exists(snapshots, id)) continue;
       // The file exists, but can't be opened. It must not count as lost, or others would have to
       // send its data again.
       return std::unexpected(file.error().text +
@@ -45,7 +45,7 @@ std::expected<StartPoint, std::string> find_start_point(storage::LogStore& log,
   }
   const std::string lost =
       "the log begins after a snapshot, but no recorded snapshot has a whole file";
-  if (auto left = leave_to_others(log, options, lost, restored); !left) {
+  if (auto left = discard_log_for_repair(log, options, lost, restored); !left) {
     return std::unexpected(left.error());
   }
   start.notice = lost + "; this node can't lead until the others have repaired it";

@@ -10,8 +10,8 @@ namespace {
 // sessions are left out of the check.
 constexpr size_t kSessionBytesMax = size_t{16} << 20;
 // A report may be lost, or the leader may change. So the report is repeated, at growing intervals.
-constexpr uint64_t kReportAgainUs = 1'000'000;
-constexpr uint64_t kReportAgainUsMax = 32'000'000;
+constexpr uint64_t kReportResendUs = 1'000'000;
+constexpr uint64_t kReportResendUsMax = 32'000'000;
 
 }  // namespace
 
@@ -25,33 +25,33 @@ DigestChecks::DigestChecks(Consensus& consensus, StateMachine& state, const Memo
       members_(members),
       leadership_(leadership),
       executor_(executor),
-      taker_(consensus.options().digest_slice_us,
+      scanner_(consensus.options().digest_slice_us,
              [&consensus] { return consensus.ports().now_monotonic_us(); }),
       poll_(consensus.options().digest_interval_us, consensus.ports().now_monotonic_us()) {}
 
 void DigestChecks::apply(raft::Index index, const DigestCheck& check) {
-  taker_.begin(index, check, state_);
+  scanner_.begin(index, check, state_);
   poll_.begin(index, consensus_.monotonic_us());
 }
 
 void DigestChecks::apply(const DigestVerdict& verdict) {
-  taker_.decided(verdict, consensus_.ports().now_wall_us());
+  scanner_.decided(verdict, consensus_.ports().now_wall_us());
   poll_.end(verdict.index);
   if (!verdict.digest) consensus_.ports().digests_undecided(verdict.index);
-  leave_if_different();
+  check_divergence();
 }
 
 void DigestChecks::other_entry_applied() {
   poll_.entry_applied();
-  if (taker_.status().in_progress && memory_.retained() > memory_.retained_max()) {
-    taker_.release_values();
+  if (scanner_.status().in_progress && memory_.retained() > memory_.retained_max()) {
+    scanner_.release_values();
   }
 }
 
 bool DigestChecks::advance() {
   const bool more =
-      taker_.status().in_progress && taker_.advance(state_, consensus_.ports().now_wall_us());
-  leave_if_different();
+      scanner_.status().in_progress && scanner_.advance(state_, consensus_.ports().now_wall_us());
+  check_divergence();
   if (dataset_.diverged()) return false;
   if (consensus_.leading()) {
     lead_digests();
@@ -62,21 +62,21 @@ bool DigestChecks::advance() {
 }
 
 void DigestChecks::lead_digests() {
-  if (const auto own = taker_.unjudged(); own && !poll_.knows(consensus_.id(), own->index)) {
+  if (const auto own = scanner_.pending_report(); own && !poll_.knows(consensus_.id(), own->index)) {
     poll_.report(consensus_.id(), *own);
   }
-  if (!poll_.has_news() && !poll_.check_due(consensus_.monotonic_us())) return;
-  // Only one entry at a time. None while the disk is full, and none that a handover would have to
-  // wait for.
-  const bool on_its_way =
+  if (!poll_.has_new_reports() && !poll_.check_due(consensus_.monotonic_us())) return;
+  // Only one entry at a time. None while the disk is full, and none that a leadership transfer
+  // would have to wait for.
+  const bool in_flight =
       proposed_term_ == consensus_.leading_term() && proposed_index_ > state_.applied_index();
-  if (on_its_way || leadership_.transferring() || consensus_.ports().disk_full()) return;
+  if (in_flight || leadership_.transferring() || consensus_.ports().disk_full()) return;
   if (const auto verdict = poll_.verdict(members_.in_force())) {
     propose(*verdict);
     return;
   }
   // A single node has nothing to compare with.
-  if (members_.all().size() < 2 || taker_.status().in_progress) return;
+  if (members_.all().size() < 2 || scanner_.status().in_progress) return;
   if (!poll_.check_due(consensus_.monotonic_us())) return;
   propose(DigestCheck{.with_sessions = state_.once().bytes() <= kSessionBytesMax});
 }
@@ -87,27 +87,27 @@ void DigestChecks::propose(const InternalEntry& entry) {
 }
 
 void DigestChecks::report_digest() {
-  const auto report = taker_.unjudged();
+  const auto report = scanner_.pending_report();
   const raft::NodeId leader = consensus_.node().leader();
   if (!report || leader == 0 || leader == consensus_.id()) return;
   const bool same = report_.leader == leader && report_.term == consensus_.node().term() &&
                     report_.index == report->index;
-  if (same && consensus_.monotonic_us() < report_.again_us) return;
-  const uint64_t wait = same ? std::min(2 * report_.wait_us, kReportAgainUsMax) : kReportAgainUs;
+  if (same && consensus_.monotonic_us() < report_.resend_at_us) return;
+  const uint64_t wait = same ? std::min(2 * report_.wait_us, kReportResendUsMax) : kReportResendUs;
   report_ = {.leader = leader,
              .term = consensus_.node().term(),
              .index = report->index,
              .wait_us = wait,
-             .again_us = consensus_.monotonic_us() + wait};
+             .resend_at_us = consensus_.monotonic_us() + wait};
   consensus_.send_side_message(leader, encode_digest_report(*report));
 }
 
-void DigestChecks::on_side_message(raft::NodeId from, std::string_view note) {
-  if (const auto report = decode_digest_report(note)) poll_.report(from, *report);
+void DigestChecks::on_side_message(raft::NodeId from, std::string_view message) {
+  if (const auto report = decode_digest_report(message)) poll_.report(from, *report);
 }
 
-void DigestChecks::leave_if_different() {
-  if (const auto difference = taker_.take_difference()) dataset_.mark_diverged(*difference);
+void DigestChecks::check_divergence() {
+  if (const auto difference = scanner_.take_difference()) dataset_.mark_diverged(*difference);
 }
 
 }  // namespace raftkv::server

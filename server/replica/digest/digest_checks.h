@@ -1,7 +1,7 @@
 // The background check that all replicas have equal data. From time to time the leader proposes a
 // check. Each replica computes the digest of its dataset at that entry, and reports it. The digest
 // that a majority of the voters has enters the log as the verdict. A replica with another digest
-// takes itself out.
+// stops serving, and is repaired by the others. Loop thread only.
 #pragma once
 
 #include <cstdint>
@@ -11,7 +11,7 @@
 #include "server/replica/dataset/dataset_lifecycle.h"
 #include "server/replica/digest/digest_codec.h"
 #include "server/replica/digest/digest_poll.h"
-#include "server/replica/digest/digest_taker.h"
+#include "server/replica/digest/digest_scanner.h"
 #include "server/replica/execute/executor.h"
 #include "server/replica/group/leadership.h"
 #include "server/replica/group/members.h"
@@ -33,12 +33,12 @@ class DigestChecks {
   // True if there is more to do at once.
   bool advance();
   // Takes another member's report.
-  void on_side_message(raft::NodeId from, std::string_view note);
-  // The next check comes soon, whatever the interval is.
+  void on_side_message(raft::NodeId from, std::string_view message);
+  // Makes the next check due now.
   void hurry() { poll_.hurry(); }
-  // Gives up the digest that is being computed. Call this before the dataset is replaced.
-  void forget() { taker_.forget(state_); }
-  const DigestStatus& status() const { return taker_.status(); }
+  // Abandons the digest that is being computed. Call this before the dataset is replaced.
+  void forget() { scanner_.forget(state_); }
+  const DigestStatus& status() const { return scanner_.status(); }
 
  private:
   // The last report that was sent, and when to repeat it.
@@ -47,13 +47,13 @@ class DigestChecks {
     raft::Term term = 0;
     raft::Index index = 0;
     uint64_t wait_us = 0;
-    raft::MonotonicUs again_us = 0;
+    raft::MonotonicUs resend_at_us = 0;
   };
 
   void lead_digests();
   void propose(const InternalEntry& entry);
   void report_digest();
-  void leave_if_different();
+  void check_divergence();
 
   Consensus& consensus_;
   StateMachine& state_;
@@ -62,7 +62,7 @@ class DigestChecks {
   const Members& members_;
   const Leadership& leadership_;
   Executor& executor_;
-  DigestTaker taker_;
+  DigestScanner scanner_;
   DigestPoll poll_;
   SentReport report_;
   // The last check or verdict that this node proposed.

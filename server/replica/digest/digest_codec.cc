@@ -35,7 +35,7 @@ InternalEntry take_entry(WireReader& in) {
     case EntryType::kSkip: {
       PoisonDecision skip;
       skip.command.index = in.varint("a skipped command's index");
-      skip.command.place = in.varint("its place");
+      skip.command.ordinal = in.varint("its ordinal");
       return skip;
     }
     case EntryType::kClock:
@@ -59,7 +59,7 @@ std::string encode_internal_entry(const InternalEntry& entry) {
   if (const auto* skip = std::get_if<PoisonDecision>(&entry)) {
     put_byte(out, static_cast<uint8_t>(EntryType::kSkip));
     put_varint(out, skip->command.index);
-    put_varint(out, skip->command.place);
+    put_varint(out, skip->command.ordinal);
     return out;
   }
   if (const auto* reset = std::get_if<ClockReset>(&entry)) {
@@ -102,7 +102,7 @@ std::string encode_digest_report(const DigestReport& report) {
 std::expected<DigestReport, std::string> decode_digest_report(std::string_view bytes) {
   WireReader in(bytes);
   DigestReport report;
-  if (in.byte("the note's type") != static_cast<uint8_t>(SideMessageType::kDigestReport)) {
+  if (in.byte("the message's type") != static_cast<uint8_t>(SideMessageType::kDigestReport)) {
     in.fail("is of an unknown ", "type");
   }
   report.index = in.varint("the report's index");

@@ -1,17 +1,15 @@
-// The byte formats of what replicas tell each other about the digests of their datasets. There are
-// entries of kind kInternal, and notes (raft::SideMessage). Numbers are as in raft/codec.h. A
-// digest is 16 bytes, its low half first, little-endian.
+// The byte formats of log entries of kind kInternal, and of the side message with a digest. Numbers
+// are as in raft/codec.h. A digest is 16 bytes, its low half first, little-endian.
 //
 //   entry   1 check     flags (1 with sessions)
 //           2 verdict   index, flags (1 has a digest), digest if it has one
-//           3 skip      index, place: poison_vote.h
+//           3 skip      index, ordinal: poison_vote.h
 //           4 clock     the Unix epoch, 8 bytes
 //           5 upgrade   the cluster version
-//   note    1 report    index, digest
+//   message 1 report    index, digest
 //
-// An entry that can't be parsed, or is of an unknown kind, ends the process: otherwise this node
-// would miss a decision that the others follow. A note like that is an error that the receiver may
-// ignore.
+// An entry that can't be parsed, or is of an unknown kind, aborts the process: otherwise this node
+// would miss a decision that the others follow. The receiver of such a message may ignore it.
 #pragma once
 
 #include <expected>

@@ -8,7 +8,7 @@ namespace raftkv::server {
 void DigestPoll::begin(raft::Index index, raft::MonotonicUs now) {
   index_ = index;
   reports_.clear();
-  news_ = false;
+  new_reports_ = false;
   changed_ = false;
   next_check_us_ = now + interval_us_;
 }
@@ -16,13 +16,13 @@ void DigestPoll::begin(raft::Index index, raft::MonotonicUs now) {
 void DigestPoll::end(raft::Index index) {
   if (index != index_) return;
   index_ = 0;
-  news_ = false;
+  new_reports_ = false;
 }
 
 void DigestPoll::report(raft::NodeId from, const DigestReport& report) {
   if (report.index != index_ || index_ == 0) return;
   reports_[from] = report.digest;
-  news_ = true;
+  new_reports_ = true;
 }
 
 bool DigestPoll::knows(raft::NodeId from, raft::Index index) const {
@@ -30,7 +30,7 @@ bool DigestPoll::knows(raft::NodeId from, raft::Index index) const {
 }
 
 std::optional<DigestVerdict> DigestPoll::verdict(const raft::Membership& membership) {
-  if (!news_) return std::nullopt;
+  if (!new_reports_) return std::nullopt;
   const raft::Configuration config(membership);
   // As in an election: each voter votes for the digest that it reported, and against all others.
   const auto tally_of = [&](const Digest& digest) {
@@ -49,7 +49,7 @@ std::optional<DigestVerdict> DigestPoll::verdict(const raft::Membership& members
     open |= tally != raft::Tally::kLost;
   }
   if (open) {
-    news_ = false;
+    new_reports_ = false;
     return std::nullopt;
   }
   return DigestVerdict{.index = index_, .digest = std::nullopt};

@@ -1,4 +1,4 @@
-// Says when the next check of the digests is due, and collects the replicas' reports for the newest
+// Decides when the next digest check is due, and collects the replicas' reports for the newest
 // check. Every replica keeps this, so that a new leader can go on with a check that another leader
 // began. Only the leader acts on it.
 #pragma once
@@ -20,7 +20,7 @@ class DigestPoll {
 
   // An entry was applied that does not belong to a check, so there is something new to compare.
   void entry_applied() { changed_ = true; }
-  // The next check does not wait until its time has come.
+  // Makes the next check due now.
   void hurry() { next_check_us_ = 0; }
   // The entry of a check was applied. The check before it is over, even if it has no verdict.
   void begin(raft::Index index, raft::MonotonicUs now);
@@ -35,10 +35,10 @@ class DigestPoll {
   void report(raft::NodeId from, const DigestReport& report);
   // False if the check at `index` is the newest one, and this replica has not reported yet.
   bool knows(raft::NodeId from, raft::Index index) const;
-  // Whether verdict() may have a new answer.
-  bool has_news() const { return news_; }
-  // Nothing while the voters that have not reported could still decide the check. Once there is a
-  // verdict, it stays the same until end().
+  // True if verdict() may have a new answer.
+  bool has_new_reports() const { return new_reports_; }
+  // Returns nothing while the voters that have not reported could still decide the check. Once
+  // there is a verdict, it stays the same until end().
   std::optional<DigestVerdict> verdict(const raft::Membership& membership);
 
  private:
@@ -47,7 +47,7 @@ class DigestPoll {
   bool changed_ = false;
   raft::Index index_ = 0;  // of the newest check; 0 if there is none, or it is decided
   std::map<raft::NodeId, Digest> reports_;
-  bool news_ = false;
+  bool new_reports_ = false;
 };
 
 }  // namespace raftkv::server

@@ -35,7 +35,7 @@ std::vector<DatabaseKey> keys_of(std::string_view records) {
 
 void Evictions::make_room(Item& item, size_t used_before) {
   if (!memory_.exhausted() || memory_.used() <= used_before) return;
-  const size_t most = memory_.most_after(item.memory_class());
+  const size_t most = memory_.max_used_after(item.memory_class());
   size_t evicted = 0;
   if (memory_.used() - used_before <= most && evictor_.has_candidates()) {
     const size_t target = std::max<size_t>(memory_.limits().smallest(), used_before);
@@ -43,7 +43,7 @@ void Evictions::make_room(Item& item, size_t used_before) {
   }
   if (memory_.used() <= std::max(most, used_before)) return;
   item.stop(kTooMuchData);
-  for (; evicted > 0; --evicted) state_.counter().take_back_call(evict_command());
+  for (; evicted > 0; --evicted) state_.counter().uncount_call(evict_command());
 }
 
 void Evictions::evict_excess(Item& item) {

@@ -21,8 +21,8 @@ class Evictions {
   // True if the data exceed the limit without a write asking for more, as after it was lowered.
   bool has_excess() const { return memory_.exhausted() && evictor_.has_candidates(); }
 
-  // Evicts keys for what the item's writes have added to `used_before`, as a part of the item.
-  // Stops the item if the data stay too large: then no key is lost for it either.
+  // Evicts keys, as a part of the item, to offset its growth since `used_before`. Aborts the item
+  // if the data stay too large, which also rolls back these evictions.
   void make_room(Item& item, size_t used_before);
   // Evicts a part of the excess, which takes about a millisecond.
   void evict_excess(Item& item);

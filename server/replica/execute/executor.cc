@@ -11,10 +11,10 @@ namespace {
 // have added. This bounds the pause when a million keys expire at once, and yet expiry keeps up
 // with any load. Readers do not see the other keys any more.
 constexpr size_t kExpiredPerTurn = 2000;
-// No turn is planned for later than this. A key may live until the end of 64 bits, and such a time
-// does not fit into microseconds.
+// The longest timer. A key's expire time may be any 64-bit number of milliseconds, which would
+// overflow in microseconds.
 constexpr data::TimeMs kLongestWaitMs = 24 * 3'600'000;
-constexpr uint64_t kLookForRoomUs = 500'000;
+constexpr uint64_t kDiskFullRecheckUs = 500'000;
 
 constexpr std::string_view kTookTooLong =
     "ERR the command ran for longer than --main_thread_busy_ms, so this node has handed over its "
@@ -82,8 +82,8 @@ void Executor::begin(Requester* requester, const View& view) {
   item_.begin(requester, view);
 }
 
-// True if the item has taken so long that the standby thread has handed leadership over.
-bool Executor::has_cost_leadership() {
+// True if the item has taken so long that the standby thread has transferred leadership.
+bool Executor::caused_leadership_loss() {
   // This saves a reading of the clock for nearly all commands.
   if (item_.view() != View::Kind::kExecuted || !consensus_.shared().standby_ran()) return false;
   const uint64_t took_us = consensus_.ports().now_monotonic_us() - consensus_.monotonic_us();
@@ -94,7 +94,7 @@ bool Executor::has_cost_leadership() {
 
 Outcome Executor::end() {
   // Clients repeat a command after a redirect, so it would depose one leader after the other.
-  if (has_cost_leadership()) {
+  if (caused_leadership_loss()) {
     item_.stop(kTookTooLong);
     item_.end();
     return {};
@@ -114,7 +114,7 @@ Outcome Executor::end() {
     data::UndoLog& undo = state_.databases().undo();
     const auto seen =
         std::min(std::max(undo.take_dependency(), item_.dependency()), undo.position());
-    // A new leader with a slower clock could show a due key again, unless the log has this time.
+    // A new leader with a slower clock could revive an expired key, unless the log has this time.
     const BatchNumber batch =
         item_.unsettled() ? batches_.add_time(item_.stamp()) : batches_.batch_of(seen);
     read_batch_ = std::max(read_batch_, batch);
@@ -216,7 +216,7 @@ raft::MonotonicUs Executor::expiry_deadline() const {
   const data::TimeMs earliest = state_.next_expiry();
   if (earliest == data::kNoExpiry) return UINT64_MAX;
   // Readers do not see these keys any more. Their memory can be freed when the disk has room again.
-  if (consensus_.ports().disk_full()) return consensus_.monotonic_us() + kLookForRoomUs;
+  if (consensus_.ports().disk_full()) return consensus_.monotonic_us() + kDiskFullRecheckUs;
   const data::TimeMs now = consensus_.log_now_ms();
   const data::TimeMs wait_ms = earliest > now ? std::min(earliest - now, kLongestWaitMs) : 0;
   return std::max(consensus_.monotonic_us() + static_cast<uint64_t>(wait_ms) * 1000,

@@ -2,7 +2,7 @@
 //
 // A leader runs each item once, on a state that has all its earlier writes, committed or not. What
 // an item has changed joins the open batch, and its output waits behind a gate for the commit. If
-// the leader is deposed, the undo log takes the state back to the last committed entry. Loop thread
+// the leader is deposed, the undo log rolls the state back to the last committed entry. Loop thread
 // only.
 #pragma once
 
@@ -22,7 +22,7 @@
 
 namespace raftkv::server {
 
-// When the reply of an item may leave.
+// Says when the reply of an item may be sent.
 struct Outcome {
   Gate gate{};
   bool logged = false;  // the item is in the gate's batch
@@ -36,16 +36,17 @@ class Executor {
 
   // --- whether an item may run now; if not, its command waits unexecuted
 
-  // No script is paused, and no undo is due. Each item needs this.
+  // True if no script is paused, and no rollback is pending. Each item needs this.
   bool idle() const { return !scripts_.paused() && !deposed(); }
-  // Items may use View::kExecuted: this node leads, and has applied the entries of others.
+  // True if this node leads and has applied all earlier terms, so items may use View::kExecuted.
   bool is_current() const {
     return consensus_.leading() && state_.applied_index() >= replay_until_ &&
            consensus_.clock().known() && !dataset_.diverged();
   }
   // The same, and it has applied the entries of propose_barrier().
   bool is_past_barriers() const { return is_current() && state_.applied_index() >= barrier_index_; }
-  // A linearizable read may run: now if is_current(), or else after a round of the ReadBarrier.
+  // True if a linearizable read may run: now if is_current(), or else after a round of the
+  // ReadBarrier.
   bool may_read() const;
   bool may_write() const;
 
@@ -67,7 +68,7 @@ class Executor {
   bool execute_scripts(Requester& requester, std::function<void(Item&)> run, Answer answer);
   // `then` is called when the paused item is complete. Its requester must live until then.
   void after_scripts(std::function<void()> then) { after_scripts_ = std::move(then); }
-  // The gate for a reply that no item has made, such as a timeout.
+  // The gate for a reply that comes from no item, such as a timeout.
   Gate gate_of_read();
 
   ScriptRunner& scripts() { return scripts_; }
@@ -88,7 +89,7 @@ class Executor {
   void advance(bool may_evict);
   // Call this when the turn has learned all commits, and has begun a snapshot if it could.
   void end_turn();
-  // Undoes all that is not committed, and answers all that wait for it.
+  // Rolls back all uncommitted writes, and answers the clients that wait for them.
   void roll_back();
   // True if advance() has more to do at once.
   bool more() const { return scripts_.paused() || evicting_; }
@@ -96,10 +97,10 @@ class Executor {
 
  private:
   bool may_log() const;  // may_write() without back-pressure
-  // The core has lost the term in which the replica still acts as its leader.
+  // True if the core has lost the term in which the replica still acts as its leader.
   bool deposed() const { return consensus_.leading() && !consensus_.node().is_leader(); }
   void begin(Requester* requester, const View& view);
-  bool has_cost_leadership();
+  bool caused_leadership_loss();
   Outcome end();
   Gate gate_of_read(Gate gate);
   void deliver(Gate gate, uint64_t author);
@@ -123,7 +124,7 @@ class Executor {
   Evictions evictions_;
   ScriptRunner scripts_;
 
-  Requester* requester_ = nullptr;  // of the present item
+  Requester* requester_ = nullptr;  // of the current item
   size_t used_before_ = 0;          // MemoryBudget::used() when it began
   std::function<void(Item&)> run_scripts_;
   Answer answer_scripts_;

@@ -59,7 +59,7 @@ void Item::begin(Requester* requester, const View& view) {
   records_.clear();
   if (records_.capacity() > kKeptBytes) records_.shrink_to_fit();
   if (requester == nullptr) return;
-  ceiling_.emplace(view_ == View::Kind::kCommitted ? memory_.allowance_beside_replay()
+  ceiling_.emplace(view_ == View::Kind::kCommitted ? memory_.allowance_during_replay()
                                                    : memory_.allowance());
 }
 
@@ -88,7 +88,7 @@ void Item::check_memory() {
   if (ceiling_ && ceiling_->exceeded()) stop(kBeyondCeiling);
 }
 
-void Item::note(RunResult result, const CommandSpec& spec, Args args) {
+void Item::on_result(RunResult result, const CommandSpec& spec, Args args) {
   if (result == RunResult::kNeedsUpgrade) [[unlikely]]
     stop(needs_upgrade_error(*unwrap(spec, args).spec, state_.cluster_version()));
   if (result == RunResult::kStopped) stop(kBeyondCeiling);
@@ -102,7 +102,7 @@ void Item::run(const CommandSpec& spec, Args args, uint32_t database, resp::Repl
   used_data_ = true;
   Caller caller{client, observers_.listener(), ceiling_ ? &*ceiling_ : nullptr};
   if (!spec.is_write() || only_reads(spec, args)) {
-    return note(state_.run_read(spec, args, database, clock_, reply, caller), spec, args);
+    return on_result(state_.run_read(spec, args, database, clock_, reply, caller), spec, args);
   }
   RAFTKV_CHECK(view_ == View::Kind::kExecuted, "only a leader executes writes");
   if (state_.import().active() && !imports_ && unwrap(spec, args).spec->data != nullptr) {
@@ -133,7 +133,7 @@ void Item::run_own_write(const CommandSpec& spec, Args args, uint32_t database,
 void Item::change_users(const CommandSpec& spec, Args args, resp::ReplyWriter& reply,
                         const Caller& caller) {
   if (spec.cluster_version > state_.cluster_version()) {
-    return note(RunResult::kNeedsUpgrade, spec, args);
+    return on_result(RunResult::kNeedsUpgrade, spec, args);
   }
   depend_on_all();
   const size_t begin = reply.buffer().text().size();
@@ -194,7 +194,7 @@ void Item::run_write(const CommandSpec& spec, Args args, uint32_t database,
   const size_t used = spec.wrapped_at != nullptr ? state_.databases().live_memory() : 0;
   const CommandSpec* flushes = flush_in(spec, args);
   const size_t keys = flushes != nullptr ? state_.databases().size() : 0;
-  note(state_.run_write(spec, args, database, reply, caller), spec, args);
+  on_result(state_.run_write(spec, args, database, reply, caller), spec, args);
   if (stopped() || state_.stamp().writes == writes) return;
   add_record(args, database);
   // A retry of RAFT.ONCE is logged, but does not run the command that it carries.

@@ -27,7 +27,7 @@
 
 namespace raftkv::server {
 
-// The client for which items run.
+// The client on whose behalf items run.
 struct Requester {
   ClientState& client;
   Host& host;
@@ -69,35 +69,36 @@ class Item {
   // nothing once the item is stopped.
   void run(const CommandSpec& spec, Args args, uint32_t database, resp::ReplyWriter& reply,
            const ClientState* client);
-  // For a call that admission has not judged just now: whether the requester may make it. A denial
-  // is recorded with `context` (acl::DenialLog).
+  // Checks the ACL for a call that has not just passed admission. A denial is recorded with
+  // `context` (acl::DenialLog).
   acl::Denial check_permission(const CommandSpec& spec, Args args, std::string_view context);
   // True after an error reply: the call uses a session of RAFT.ONCE that another user has opened.
-  // Its kept replies may show keys of that user.
+  // Its cached replies may show keys of that user.
   bool refuses_session(const CommandSpec& spec, Args args, resp::ReplyWriter& reply);
   // True if the key is live. The item's reply depends on that.
   bool exists(const DatabaseKeyView& key);
-  // The item's reply depends on all writes so far.
+  // Makes the reply depend on all writes so far.
   void depend_on_all();
-  // It depends on the change before this position of the undo log.
+  // Makes it depend on the change before this position of the undo log.
   void depend_on(data::UndoLog::Position position) {
     used_data_ = true;
     dependency_ = std::max(dependency_, position);
   }
-  // Publishes the message if the item takes effect. Returns its subscribers on this node.
+  // Publishes the message if the item takes effect. Returns the number of its subscribers on this
+  // node.
   size_t publish(Publication publication);
   // CLIENT TRACKING: the client may cache the keys of this call.
   void remember_keys(const CommandSpec& spec, Args args);
-  // Deletes up to `limit` keys that are due.
+  // Deletes up to `limit` expired keys.
   void expire(size_t limit);
 
-  // Ends the item without an effect. The client gets `error`, which has neither '-' nor CRLF.
+  // Aborts the item, so it has no effect. The client gets `error`, which has neither '-' nor CRLF.
   void stop(std::string_view error);
   bool stopped() const { return !error_.empty(); }
   const std::string& error() const { return error_; }
   // Stops the item if its memory is above the ceiling. For work outside of run().
   void check_memory();
-  // Its writes may take memory as this class allows, or a higher one.
+  // Raises the item's memory class to at least `write`.
   void raise_memory_class(MemoryClass write) { memory_class_ = std::max(memory_class_, write); }
 
   Requester& requester() const { return *requester_; }
@@ -115,13 +116,13 @@ class Item {
   void resume() { ceiling_->resume(); }
   // Later commands, such as evictions, run without a ceiling.
   void lift_ceiling() { ceiling_.reset(); }
-  // Undoes a stopped item. In any case no command may run in it afterwards.
+  // Rolls back a stopped item. No command may run in it afterwards.
   void end();
 
   View::Kind view() const { return view_; }
   bool used_data() const { return used_data_; }
   data::UndoLog::Position dependency() const { return dependency_; }
-  // True if it has treated a key as absent that is due, but not by the log's time.
+  // True if it saw a key as expired that has not yet expired at the log's committed time.
   bool unsettled() const { return unsettled_; }
   MemoryClass memory_class() const { return memory_class_; }
   std::string_view records() const { return records_; }
@@ -141,7 +142,7 @@ class Item {
   std::string run_imported(Args args, uint32_t& database);
   uint64_t session_owner() const;
   void audit(std::string description);
-  void note(RunResult result, const CommandSpec& spec, Args args);
+  void on_result(RunResult result, const CommandSpec& spec, Args args);
   void add_record(Args args, uint32_t database);
 
   const Consensus& consensus_;

@@ -14,14 +14,14 @@ namespace raftkv::server {
 
 namespace {
 
-using Wrong = std::unexpected<std::string>;
+using LoadError = std::unexpected<std::string>;
 
-Wrong is_taken(const lua::Function& function) {
-  return Wrong(fmt::format("ERR Function {} already exists", function.name));
+LoadError is_taken(const lua::Function& function) {
+  return LoadError(fmt::format("ERR Function {} already exists", function.name));
 }
 
-Wrong too_many() {
-  return Wrong(fmt::format("ERR there may be {} libraries, and {} MB of them",
+LoadError too_many() {
+  return LoadError(fmt::format("ERR there may be {} libraries, and {} MB of them",
                            LibrarySet::kCountMax, LibrarySet::kBytesMax >> 20));
 }
 
@@ -40,12 +40,12 @@ std::optional<Policy> read_policy(Args args) {
 std::expected<LibraryRef, std::string> LibraryLoader::run(const LibrarySet& now,
                                                           std::string_view code, bool replace) {
   auto head = lua::read_library_head(code);
-  if (!head) return Wrong(head.error());
+  if (!head) return LoadError(head.error());
   if (!replace && now.find(head->name) != nullptr) {
-    return Wrong(fmt::format("ERR Library '{}' already exists", head->name));
+    return LoadError(fmt::format("ERR Library '{}' already exists", head->name));
   }
   auto functions = interpreter_.load(lua::sha1_hex(code), code.substr(head->bytes), caller_);
-  if (!functions) return Wrong(functions.error());
+  if (!functions) return LoadError(functions.error());
   LibraryRef library = make_library(std::move(*head), code, std::move(*functions));
   if (const lua::Function* taken = now.first_taken(*library)) return is_taken(*taken);
   if (!now.has_room_for(*library)) return too_many();
@@ -57,12 +57,12 @@ std::expected<std::vector<LibraryLoader::Command>, std::string> LibraryLoader::l
   const Args options = args.subspan(2, args.size() - 3);
   for (const std::string_view option : options) {
     if (!same_word(option, "replace")) {
-      return Wrong("ERR Unknown option given: " + std::string(option));
+      return LoadError("ERR Unknown option given: " + std::string(option));
     }
   }
   const auto library = run(now, args.back(), !options.empty());
-  if (!library) return Wrong(library.error());
-  return std::vector<Command>{loading(**library)};
+  if (!library) return LoadError(library.error());
+  return std::vector<Command>{load_command_for(**library)};
 }
 
 std::expected<LibrarySet, std::string> LibraryLoader::run_all(
@@ -74,13 +74,13 @@ std::expected<LibrarySet, std::string> LibraryLoader::run_all(
   for (const std::string& code : codes) {
     // Each library has a time limit of its own, but together they are one command.
     if (interpreter_.busy_ns() - busy_before > run_us_max * 1000) {
-      return Wrong(
+      return LoadError(
           fmt::format("ERR the libraries take more than {} ms to load; restore fewer at a "
                       "time",
                       run_us_max / 1000));
     }
     const auto library = run(libraries, code, false);
-    if (!library) return Wrong(library.error());
+    if (!library) return LoadError(library.error());
     libraries.put(*library);
   }
   return libraries;
@@ -88,17 +88,17 @@ std::expected<LibrarySet, std::string> LibraryLoader::run_all(
 
 std::expected<std::vector<LibraryLoader::Command>, std::string> LibraryLoader::restore(
     const LibrarySet& now, Args args) {
-  if (args.size() > 4) return Wrong(unknown_arguments(args));
+  if (args.size() > 4) return LoadError(unknown_arguments(args));
   const std::optional<Policy> policy = read_policy(args);
   if (!policy) {
-    return Wrong(
+    return LoadError(
         "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.");
   }
   const auto codes =
       storage::restore_libraries(args[2], LibrarySet::kCountMax, LibrarySet::kBytesMax);
-  if (!codes) return Wrong(codes.error());
+  if (!codes) return LoadError(codes.error());
   const auto restored = run_all(*codes);
-  if (!restored) return Wrong(restored.error());
+  if (!restored) return LoadError(restored.error());
 
   std::vector<Command> commands;
   LibrarySet libraries;
@@ -110,7 +110,7 @@ std::expected<std::vector<LibraryLoader::Command>, std::string> LibraryLoader::r
   for (const auto& [name, library] : restored->all()) {
     if (!libraries.remove(name)) continue;
     if (*policy == Policy::kAppend) {
-      return Wrong(fmt::format("ERR Library {} already exists", name));
+      return LoadError(fmt::format("ERR Library {} already exists", name));
     }
     commands.push_back({"FUNCTION", "DELETE", name});
   }
@@ -118,7 +118,7 @@ std::expected<std::vector<LibraryLoader::Command>, std::string> LibraryLoader::r
     if (const lua::Function* taken = libraries.first_taken(*library)) return is_taken(*taken);
     if (!libraries.has_room_for(*library)) return too_many();
     libraries.put(library);
-    commands.push_back(loading(*library));
+    commands.push_back(load_command_for(*library));
   }
   return commands;
 }

@@ -18,8 +18,7 @@ class LibraryLoader {
   LibraryLoader(lua::Interpreter& interpreter, lua::Caller& caller)
       : interpreter_(interpreter), caller_(caller) {}
 
-  // Return the commands for the log that change the libraries `now` as the client wants it. The
-  // error is the one that the client gets.
+  // Return the commands to log that apply `args` to the libraries `now`, or the client's error.
   using Command = std::vector<std::string>;
   std::expected<std::vector<Command>, std::string> load(const LibrarySet& now, Args args);
   std::expected<std::vector<Command>, std::string> restore(const LibrarySet& now, Args args);

@@ -15,10 +15,10 @@ constexpr char kReadOnlyScript[] = "ERR Write commands are not allowed from read
 
 void ScriptRunner::call(Args args, resp::ReplyWriter& reply) {
   const CommandSpec* spec = CommandTable::instance().resolve(args);
-  const resp::ReplyBuffer::Place begin = reply.buffer().end();
+  const resp::ReplyBuffer::Position begin = reply.buffer().end();
   const std::string& text = reply.buffer().text();
   CommandCounter& counter = state_.counter();
-  if (const std::string error = refusal(spec, args); !error.empty()) {
+  if (const std::string error = validate_call(spec, args); !error.empty()) {
     reply.error(error);
     if (spec != nullptr) ++counter.of(*spec).rejected;
     counter.count_error(text);
@@ -35,7 +35,7 @@ void ScriptRunner::call(Args args, resp::ReplyWriter& reply) {
   }
   // A script that catches this error ends with its slice.
   if (item_.stopped()) {
-    reply.buffer().cut_back(begin);
+    reply.buffer().truncate_to(begin);
     reply.error(item_.error());
   }
   if (text.starts_with('-')) script_.last_error.assign(text, 0, text.find('\r'));
@@ -50,7 +50,7 @@ bool ScriptRunner::permits(Args args) {
 }
 
 // Empty if the script may call the command.
-std::string ScriptRunner::refusal(const CommandSpec* spec, Args args) {
+std::string ScriptRunner::validate_call(const CommandSpec* spec, Args args) {
   if (spec == nullptr) return "ERR Unknown Redis command called from script";
   if (!arity_fits(*spec, args.size())) {
     return "ERR Wrong number of args calling Redis command from script";
@@ -65,8 +65,8 @@ std::string ScriptRunner::refusal(const CommandSpec* spec, Args args) {
   if (spec->cluster_version > state_.cluster_version()) {
     return needs_upgrade_error(*spec, state_.cluster_version());
   }
-  if (spec->refusal != nullptr) {
-    if (std::string error = spec->refusal(args); !error.empty()) return error;
+  if (spec->validate != nullptr) {
+    if (std::string error = spec->validate(args); !error.empty()) return error;
   }
   if (spec->is_write() && script_.read_only) return kReadOnlyScript;
   if ((spec->flags & kDenyOom) != 0 && lacked_memory_ && !script_.may_exceed_memory) {
@@ -100,7 +100,7 @@ void ScriptRunner::call_without_data(const CommandSpec& spec, Args args, resp::R
     return reply.integer(static_cast<int64_t>(
         item_.publish({!spec.keys.empty(), std::string(args[1]), std::string(args[2])})));
   }
-  if (spec.flags & kTellsTime) {  // stands still, also if the script runs for long
+  if (spec.flags & kReturnsTime) {  // stands still, also if the script runs for long
     const int64_t unix_us = static_cast<int64_t>(script_.time_us) - state_.unix_epoch() * 1000;
     reply.array(2);
     reply.bulk_integer(unix_us / 1'000'000);

@@ -17,8 +17,8 @@ namespace {
 // The time that the code of a library may take to register its functions, as in Redis.
 constexpr uint64_t kLoadUs = 500'000;
 
-// The page and the alarms take the count of the code OOM for a lack of memory. So an error that a
-// script has made up must not count there.
+// The status page and the alerts read the count of OOM errors as memory pressure, so an error that
+// a script has made up must not count there.
 bool imitates_oom(std::string_view error) {
   return (error.starts_with("-OOM ") || error.starts_with("-OOM\r")) &&
          !error.substr(1).starts_with(kOutOfMemoryError);
@@ -52,7 +52,7 @@ void ScriptRunner::resume() {
   if (!paused()) running_.reset();
 }
 
-bool ScriptRunner::goes_on() {
+bool ScriptRunner::should_continue() {
   if (item_.stopped()) return false;
   if (!running_) {
     running_ = RunningScript{.function = calls_function(*script_.spec),
@@ -109,7 +109,7 @@ void ScriptRunner::run_script(Script script, resp::ReplyWriter& reply) {
   script_.time_us = interpreter_.next_time_us(item_.stamp().time_us);
   const CommandSpec& spec = *script_.spec;
   // Each script of a transaction may be short, but there can be a million.
-  if (slice_ns_ > consensus_.options().script_slice_us * 1000 && !goes_on()) return;
+  if (slice_ns_ > consensus_.options().script_slice_us * 1000 && !should_continue()) return;
   const auto clock_ns = consensus_.options().precise_clock_ns;
   const auto now_ns = [&] { return clock_ns != nullptr ? clock_ns() : interpreter_.busy_ns(); };
   const uint64_t began_ns = now_ns();
@@ -130,7 +130,7 @@ void ScriptRunner::count_script(std::string_view reply, uint64_t took_ns) {
   CommandCounter& counter = state_.counter();
   counter.count_call(*script_.spec, item_.stopped() ? "-" : reply);
   counter.of(*script_.spec).add_time(took_ns);
-  state_.timing().see(*script_.spec, script_.args, took_ns, &item_.requester().client);
+  state_.timing().record_command(*script_.spec, script_.args, took_ns, &item_.requester().client);
   // The error of a command that the script has called is counted already.
   const bool passed_on = !script_.last_error.empty() && reply.starts_with(script_.last_error);
   if (reply.starts_with('-') && !passed_on && !item_.stopped()) {
@@ -143,7 +143,7 @@ void ScriptRunner::write_unanswered(Args args) {
   resp::ReplyWriter reply(unread);
   const CommandSpec& spec = *CommandTable::instance().resolve(args);
   item_.run(spec, args, 0, reply, nullptr);
-  if (!item_.stopped()) state_.counter().take_back_call(spec);
+  if (!item_.stopped()) state_.counter().uncount_call(spec);
 }
 
 // --- scripts ------------------------------------------------------------------------------------
@@ -159,7 +159,7 @@ void ScriptRunner::load_script(std::string_view source, resp::ReplyWriter& reply
   reply.bulk(sha);
 }
 
-// Successive EVALs often have the same script, and to compare is faster than to hash.
+// Successive EVALs often have the same script, and comparing is faster than hashing.
 const std::string& ScriptRunner::sha_of(std::string_view source) {
   constexpr size_t kKeptBytesMax = size_t{64} << 10;
   if (source.empty() || source != last_source_) {
@@ -185,7 +185,7 @@ void ScriptRunner::evaluate(resp::ReplyWriter& reply) {
   if (!error.empty()) return reply.error(error);
   script_.read_only = call->read_only;
   // Without free memory EVAL still runs a new script, but EVALSHA will not find it.
-  if (known == nullptr && !lacked_memory_) write_unanswered(remembering(source));
+  if (known == nullptr && !lacked_memory_) write_unanswered(script_load_for_eval(source));
   if (shebang->bytes != 0 && !apply_flags(*call, shebang->no_writes, shebang->allow_oom, reply)) {
     return;
   }

@@ -35,7 +35,7 @@ class ScriptRunner final : private lua::Caller {
   void resume();
   // The script that has paused at least once, and has not ended; null if there is none.
   const RunningScript* running() const { return running_ ? &*running_ : nullptr; }
-  // That script ends in its next slice, without an effect.
+  // Aborts that script in its next slice, without an effect.
   void kill();
 
   // Runs a command with runs_script() in the item, or a RAFT.ONCE that carries one. `tracked`: the
@@ -68,7 +68,7 @@ class ScriptRunner final : private lua::Caller {
   void interpret(const lua::Run& run, resp::ReplyWriter& reply);
   void write_unanswered(Args args);
   const std::string& sha_of(std::string_view source);
-  bool goes_on() override;
+  bool should_continue() override;
 
   // script_calls.cc: the commands that a script calls by redis.call()
   void call(Args args, resp::ReplyWriter& reply) override;
@@ -77,7 +77,7 @@ class ScriptRunner final : private lua::Caller {
   void log(int level, std::string_view text) override {
     consensus_.ports().log_script_message(level, text);
   }
-  std::string refusal(const CommandSpec* spec, Args args);
+  std::string validate_call(const CommandSpec* spec, Args args);
   void show(const CommandSpec& spec, Args args);
   void call_on_data(const CommandSpec& spec, Args args, resp::ReplyWriter& reply);
   void call_without_data(const CommandSpec& spec, Args args, resp::ReplyWriter& reply);
@@ -91,10 +91,10 @@ class ScriptRunner final : private lua::Caller {
   Fiber fiber_;
   Script script_;
   resp::ReplyBuffer script_reply_;
-  // Of the item. As in Redis, its scripts are judged by the memory when it began.
+  // Of the item. As in Redis, the OOM check uses the memory at its start.
   raft::MonotonicUs began_us_ = 0;
   bool lacked_memory_ = false;
-  uint64_t slice_ns_ = 0;  // that the scripts have taken which have ended since the last pause
+  uint64_t slice_ns_ = 0;  // run time of the scripts that have finished since the last pause
   std::optional<RunningScript> running_;
   std::string last_source_;  // of sha_of()
   std::string last_sha_;

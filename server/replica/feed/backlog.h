@@ -24,7 +24,8 @@ class Backlog {
     std::string_view bytes;    // never empty
     const Obstacle& obstacle;  // of each of them
   };
-  // Some bytes from `offset` on, which must be in [begin(), end()). Valid until the next change.
+  // Returns some bytes from `offset` on, which must be in [begin(), end()). Valid until the next
+  // change.
   Slice at(uint64_t offset) const;
 
  private:

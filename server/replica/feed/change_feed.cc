@@ -15,16 +15,16 @@ using LinkPhase = ReplicaLink::Phase;
 
 // Each may have a thread, and some MiB of buffers.
 constexpr size_t kLinksMax = 8;
-// For a replica that has lost its connection, the feed goes on for this time and keeps so much.
+// How long the feed runs, and how much backlog it keeps, for a replica that has disconnected.
 constexpr uint64_t kFeedKeptUs = 60'000'000;
 constexpr size_t kFeedKeptBytes = size_t{16} << 20;
 constexpr uint64_t kPingUs = 1'000'000;
-// While a link waits for its socket, a snapshot or its thread, it is looked at so often.
+// The poll interval of a link that waits for its socket, a snapshot or its thread.
 constexpr uint64_t kLinkPollUs = 2'000;
-// The pause of a dropped replica doubles each time, unless it has followed for the longest pause.
+// The backoff of a dropped replica doubles each time, and resets after kLongestPauseUs.
 constexpr uint64_t kFirstPauseUs = 10'000'000;
 constexpr uint64_t kLongestPauseUs = 3'600'000'000;
-constexpr size_t kRefusalsMax = 256;
+constexpr size_t kBackoffsMax = 256;
 
 // A replica that was upgraded need not wait.
 std::string identity_of(const ReplicaLink& link) {
@@ -66,7 +66,7 @@ std::expected<ReplicaLink*, std::string> ChangeFeed::attach(ReplicaLink::Connect
         "ERR this node serves {} external replicas already; let others follow those", kLinksMax));
   }
   const auto offset = resumable_offset(args, link.handshake().server);
-  if (std::string error = offset ? "" : refusal_of_full_sync(link); !error.empty()) {
+  if (std::string error = offset ? "" : validate_full_sync(link); !error.empty()) {
     return std::unexpected(std::move(error));
   }
   ReplicaLink& attached = links_.emplace_back(std::move(link));
@@ -74,17 +74,17 @@ std::expected<ReplicaLink*, std::string> ChangeFeed::attach(ReplicaLink::Connect
   ++(offset ? stats.partial_syncs : stats.full_syncs);
   if (offset) attached.resume(*offset);
   if (!offset && has_offsets && args[1] != "?") ++stats.refused_partial_syncs;
-  consensus_.ports().tell_of_external_replica(
+  consensus_.ports().log_external_replica(
       false, fmt::format("external replica {} {}", attached.name(),
                          offset ? "resumes at its offset" : "gets a copy of the data"));
   return &attached;
 }
 
-std::string ChangeFeed::refusal_of_full_sync(const ReplicaLink& link) const {
+std::string ChangeFeed::validate_full_sync(const ReplicaLink& link) const {
   if (link.handshake().rdb_only) return "";
   const uint64_t now_us = consensus_.monotonic_us();
-  const auto known = refusals_.find(identity_of(link));
-  if (known != refusals_.end() && now_us < known->second.until_us) {
+  const auto known = backoffs_.find(identity_of(link));
+  if (known != backoffs_.end() && now_us < known->second.until_us) {
     return fmt::format("ERR this replica was dropped, and may try again in {} s: {}",
                        (known->second.until_us - now_us) / 1'000'000 + 1, known->second.reason);
   }
@@ -112,37 +112,37 @@ std::optional<uint64_t> ChangeFeed::resumable_offset(Args args,
 
 void ChangeFeed::detach(const ReplicaLink& link) {
   if (is_open_link(link)) {
-    consensus_.ports().tell_of_external_replica(
+    consensus_.ports().log_external_replica(
         false, fmt::format("external replica {} has disconnected", link.name()));
   }
-  if (link.has_not_loaded()) refuse_for_a_while(link, "it has not loaded its file; see its log");
+  if (link.has_not_loaded()) back_off(link, "it has not loaded its file; see its log");
   links_.remove_if([&link](const ReplicaLink& one) { return &one == &link; });
 }
 
 void ChangeFeed::drop(ReplicaLink& link, const Obstacle& obstacle) {
-  consensus_.ports().tell_of_external_replica(
+  consensus_.ports().log_external_replica(
       true, fmt::format("external replica {} is dropped: {}", link.name(), obstacle.reason));
   link.end("ERR " + obstacle.text_with_key());
-  if (!link.handshake().rdb_only) refuse_for_a_while(link, obstacle.text_with_key());
+  if (!link.handshake().rdb_only) back_off(link, obstacle.text_with_key());
 }
 
-void ChangeFeed::refuse_for_a_while(const ReplicaLink& link, std::string reason) {
-  if (refusals_.size() == kRefusalsMax) {
-    refusals_.erase(std::ranges::min_element(refusals_, {},
+void ChangeFeed::back_off(const ReplicaLink& link, std::string reason) {
+  if (backoffs_.size() == kBackoffsMax) {
+    backoffs_.erase(std::ranges::min_element(backoffs_, {},
                                              [](const auto& one) { return one.second.until_us; }));
   }
   const uint64_t now_us = consensus_.monotonic_us();
-  Refusal& refusal = refusals_[identity_of(link)];
-  if (now_us >= refusal.until_us + kLongestPauseUs) refusal.pause_us = 0;
-  refusal.pause_us = std::clamp(2 * refusal.pause_us, kFirstPauseUs, kLongestPauseUs);
-  refusal.until_us = now_us + refusal.pause_us;
-  refusal.reason = std::move(reason);
+  Backoff& backoff = backoffs_[identity_of(link)];
+  if (now_us >= backoff.until_us + kLongestPauseUs) backoff.pause_us = 0;
+  backoff.pause_us = std::clamp(2 * backoff.pause_us, kFirstPauseUs, kLongestPauseUs);
+  backoff.until_us = now_us + backoff.pause_us;
+  backoff.reason = std::move(reason);
 }
 
 std::vector<ExternalReplicaStatus> ChangeFeed::replicas() const {
   std::vector<ExternalReplicaStatus> all;
   for (const ReplicaLink& link : links_) {
-    if (is_open_link(link)) all.push_back(link.facts(backlog_));
+    if (is_open_link(link)) all.push_back(link.status(backlog_));
   }
   return all;
 }
@@ -164,7 +164,7 @@ void ChangeFeed::start(const NodeControl& node) {
 void ChangeFeed::stop() {
   for (ReplicaLink& link : links_) {
     if (!is_open_link(link)) continue;
-    consensus_.ports().tell_of_external_replica(
+    consensus_.ports().log_external_replica(
         false, fmt::format("external replica {} must synchronize again", link.name()));
     link.end("ERR the leader or its clock has changed; connect again");
   }
@@ -214,7 +214,7 @@ void ChangeFeed::advance(bool current) {
   }
   snapshot_failures_ = dataset_.snapshots().status().failures;
   if (now_us >= keep_until_us_ && std::ranges::none_of(links_, is_open_link)) return stop();
-  trim_and_plan();
+  trim_and_schedule();
 }
 
 std::expected<void, Obstacle> ChangeFeed::advance_link(ReplicaLink& link) {
@@ -252,7 +252,7 @@ std::expected<void, Obstacle> ChangeFeed::find_snapshot(ReplicaLink& link) {
   return {};
 }
 
-void ChangeFeed::trim_and_plan() {
+void ChangeFeed::trim_and_schedule() {
   const uint64_t now_us = consensus_.monotonic_us();
   const uint64_t end = backlog_.end();
   uint64_t needed = end - std::min({end, kFeedKeptBytes, bytes_max()});

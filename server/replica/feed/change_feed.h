@@ -47,7 +47,7 @@ class ChangeFeed {
     if (recorder_.if_on() != nullptr) [[unlikely]]
       record_item(batch);
   }
-  // Ends all links, and forgets the backlog. Call this whenever the state may change other than by
+  // Closes all links, and drops the backlog. Call this whenever the state may change other than by
   // items that are recorded and then committed.
   void stop();
 
@@ -66,15 +66,15 @@ class ChangeFeed {
     BatchNumber batch = 0;
     Recording recording;
   };
-  // A replica that was dropped. It comes back each second, and a full synchronization is costly.
-  struct Refusal {
+  // The backoff of a dropped replica, which retries each second although a full sync is costly.
+  struct Backoff {
     std::string reason;
     uint64_t pause_us = 0;
     uint64_t until_us = 0;
   };
 
   size_t bytes_max() const;
-  std::string refusal_of_full_sync(const ReplicaLink& link) const;
+  std::string validate_full_sync(const ReplicaLink& link) const;
   std::optional<uint64_t> resumable_offset(Args args, ReplicaHandshake::Server server) const;
   void start(const NodeControl& node);
   void record_item(BatchNumber batch);
@@ -83,8 +83,8 @@ class ChangeFeed {
   std::expected<void, Obstacle> advance_link(ReplicaLink& link);
   std::expected<void, Obstacle> find_snapshot(ReplicaLink& link);
   void drop(ReplicaLink& link, const Obstacle& obstacle);
-  void refuse_for_a_while(const ReplicaLink& link, std::string reason);
-  void trim_and_plan();
+  void back_off(const ReplicaLink& link, std::string reason);
+  void trim_and_schedule();
 
   Consensus& consensus_;
   StateMachine& state_;
@@ -96,7 +96,7 @@ class ChangeFeed {
 
   WriteRecorder recorder_;
   std::list<ReplicaLink> links_;
-  std::map<std::string, Refusal> refusals_;  // by the replica's name and kind of server
+  std::map<std::string, Backoff> backoffs_;  // by the replica's name and kind of server
   uint64_t starts_ = 0;
   raft::MonotonicUs deadline_us_ = UINT64_MAX;
 

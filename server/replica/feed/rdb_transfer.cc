@@ -165,7 +165,7 @@ class RdbTransfer::Pass final : private storage::ByteSource {
   const bool sends_;
   const ReplicaHandshake& replica_ = transfer_.replica_;
   std::unique_lock<std::mutex> large_record_{large_record_mutex, std::defer_lock};
-  uint64_t record_bytes_ = 0;  // read since the present record began
+  uint64_t record_bytes_ = 0;  // read since the current record began
   storage::SnapshotFileSource source_{*transfer_.file_};
   storage::RdbReader reader_{*this, {.own = true}};
   uint64_t copied_ = kRdbHeaderBytes;           // of the file

@@ -63,14 +63,14 @@ void RecordingWriter::add(uint32_t database, Args words) {
   ++commands_;
 }
 
-void RecordingWriter::note(Obstacle obstacle) {
+void RecordingWriter::add_obstacle(Obstacle obstacle) {
   if (obstacle.kind > item_.obstacle.kind) item_.obstacle = std::move(obstacle);
 }
 
 bool RecordingWriter::has_room_for(size_t bytes) {
   if (item_.obstacle.kind == Obstacle::Kind::kForAll) return false;
   if (item_.bytes.size() + bytes <= bytes_max_) return true;
-  note(Obstacle::for_all(
+  add_obstacle(Obstacle::for_all(
       "a write is larger than the backlog; client-output-buffer-limit for replicas and maxmemory "
       "set this limit"));
   return false;

@@ -31,21 +31,21 @@ struct Obstacle {
   std::string text_with_key() const;
 };
 
-// Whole items.
+// The commands of one or more complete items.
 struct Recording {
   std::string bytes;
   Obstacle obstacle{};
 };
 
-// Makes the recording of one item after the other.
+// Builds the recordings, one item at a time.
 class RecordingWriter {
  public:
   void add(uint32_t database, Args words);
   void add(uint32_t database, std::initializer_list<std::string_view> words) {
     add(database, Args(words));
   }
-  void note(Obstacle obstacle);
-  // Whether so many more bytes may be added. If not, that is an obstacle for all replicas.
+  void add_obstacle(Obstacle obstacle);
+  // True if `bytes` more fit. Otherwise records an obstacle for all replicas.
   bool has_room_for(size_t bytes);
   void set_bytes_max(size_t bytes) { bytes_max_ = bytes; }
 

@@ -12,7 +12,7 @@ namespace raftkv::server {
 
 namespace {
 
-// The connection has about so many unsent bytes at most.
+// The approximate limit for the connection's unsent bytes.
 constexpr size_t kLinkWindowBytes = size_t{1} << 20;
 // Redis's default for repl-timeout. A replica that loads its file sends newlines.
 constexpr uint64_t kLinkTimeoutUs = 60'000'000;
@@ -30,7 +30,7 @@ std::string ReplicaLink::name() const {
   return fmt::format("{}:{}", split_address(connection_.client.address).host, handshake().port);
 }
 
-ExternalReplicaStatus ReplicaLink::facts(const Backlog& backlog) const {
+ExternalReplicaStatus ReplicaLink::status(const Backlog& backlog) const {
   const char* state = phase_ == Phase::kSending ? "send_bulk" : "wait_bgsave";
   return {.host = std::string(split_address(connection_.client.address).host),
           .port = handshake().port,
@@ -112,7 +112,7 @@ std::expected<void, Obstacle> ReplicaLink::send_backlog(const Backlog& backlog) 
   return {};
 }
 
-void ReplicaLink::hear(Args args) {
+void ReplicaLink::on_command(Args args) {
   const CommandTable& table = CommandTable::instance();
   uint64_t offset = 0;
   if (args.size() >= 3 && table.resolve(args) == table.find("replconf") &&
@@ -127,7 +127,7 @@ void ReplicaLink::end(std::string_view error) {
   transfer_.reset();
   connection_.client.close_after_reply = true;
   connection_.output_ready();
-  // A replica that does not read would keep its connection for ever.
+  // A replica that does not read would keep its connection forever.
   if (!error.empty() && room() == 0) connection_.host.clients.kill(connection_.client.id);
 }
 

@@ -42,12 +42,13 @@ class ReplicaLink {
   const ReplicaHandshake& handshake() const { return connection_.client.replica; }
   // "10.0.0.5:6379", with the port at which the replica listens.
   std::string name() const;
-  ExternalReplicaStatus facts(const Backlog& backlog) const;
-  // Whether it will need the backlog from offset() on.
+  ExternalReplicaStatus status(const Backlog& backlog) const;
+  // True if it will need the backlog from offset() on.
   bool follows() const {
     return phase_ != Phase::kWaiting && phase_ != Phase::kEnded && !handshake().rdb_only;
   }
-  // It has got the whole file, but has never acknowledged an offset, as it would after loading.
+  // True if it has received the whole file, but has never acknowledged an offset, as it would after
+  // loading.
   bool has_not_loaded() const {
     return phase_ == Phase::kOnline && !replication_id_.empty() && !acknowledged_;
   }
@@ -55,16 +56,16 @@ class ReplicaLink {
   storage::SnapshotId snapshot() const { return snapshot_; }
 
   // --- from kWaiting on
-  // A partial resynchronization: the replica has all before `offset`.
+  // Begins a partial resync: the replica has everything before `offset`.
   void resume(uint64_t offset);
-  // A full one: the snapshot has all before `offset`.
+  // Begins a full resync: the snapshot has everything before `offset`.
   void choose(storage::SnapshotId snapshot, uint64_t offset);
   void send_file(std::shared_ptr<const storage::SnapshotFile> file);
 
   // Sends what the connection has room for. Call this in each turn.
   std::expected<void, Obstacle> advance(const Backlog& backlog, uint64_t now_us);
-  // A command of the replica. None gets a reply, because that would be taken for a write.
-  void hear(Args args);
+  // Handles a command from the replica. It never replies: the replica would take that for a write.
+  void on_command(Args args);
   // Closes the connection. The replica gets `error` if it still waits for a reply.
   void end(std::string_view error);
 

@@ -12,15 +12,15 @@ KeyListener* WriteRecorder::begin(Propagation form, KeyListener* next) {
   form_ = form;
   next_ = next;
   if (form == Propagation::kElements || form == Propagation::kExpiration) {
-    EditWatcher::present = this;
+    EditWatcher::current = this;
   }
   return this;
 }
 
-void WriteRecorder::happened(uint32_t database, EventClass event_class, std::string_view event,
+void WriteRecorder::on_key_event(uint32_t database, EventClass event_class, std::string_view event,
                              std::string_view key) {
-  if (next_ != nullptr) next_->happened(database, event_class, event, key);
-  // A replica deletes nothing by its own clock, and its master's commands see keys that are due.
+  if (next_ != nullptr) next_->on_key_event(database, event_class, event, key);
+  // A replica deletes nothing by its own clock, and its master's commands see expired keys.
   if (event_class == EventClass::kExpired) return out_.add(database, {"DEL", key});
   if (event_class == EventClass::kMiss) return;
   if (form_ == Propagation::kExpiration) {
@@ -33,9 +33,9 @@ void WriteRecorder::happened(uint32_t database, EventClass event_class, std::str
   events_.back().trimmed |= event == "xtrim";
 }
 
-void WriteRecorder::all_changed(const Reach& databases) {
+void WriteRecorder::all_changed(const AffectedDatabases& databases) {
   if (form_ != Propagation::kVerbatim) {
-    out_.note(
+    out_.add_obstacle(
         Obstacle::for_all("a write has replaced whole databases, and has no form for replicas"));
   }
   if (next_ != nullptr) next_->all_changed(databases);
@@ -50,7 +50,7 @@ void WriteRecorder::element_changes(std::string_view name) {
   if (elements.empty() || elements.back() != name) elements.emplace_back(name);
 }
 
-// A hash whose fields are all due is deleted without an edit.
+// A hash whose fields have all expired is deleted without an edit.
 void WriteRecorder::send_expired_fields(uint32_t database, std::string_view key) {
   if (edits_.empty()) return;
   std::vector<std::string_view> words = {"HDEL", key};
@@ -62,8 +62,8 @@ void WriteRecorder::send_expired_fields(uint32_t database, std::string_view key)
 // --- afterwards ----------------------------------------------------------------------------------
 
 void WriteRecorder::end(const DataContext* context, bool failed, MemoryCeiling* ceiling) {
-  EditWatcher::present = nullptr;
-  // A write that fails may still have deleted keys or fields that were due. The replica must not
+  EditWatcher::current = nullptr;
+  // A write that fails may still have deleted keys or fields that had expired. The replica must not
   // get the command itself.
   if (context != nullptr && (!failed || form_ == Propagation::kElements)) {
     // The recording has a limit of its own, and must not make the write fail.
@@ -86,7 +86,7 @@ void WriteRecorder::send(const DataContext& context) {
     case Propagation::kUnblocked:
       return send_unblocked(context);
     case Propagation::kTtl:
-      return KeyForms(context, context.database, args[1], out_).send_ttl();
+      return KeyPropagator(context, context.database, args[1], out_).send_ttl();
     case Propagation::kElements:
       return send_elements(context);
     case Propagation::kLibrary:  // the log has the names of its functions after the code
@@ -99,7 +99,7 @@ void WriteRecorder::send(const DataContext& context) {
 
 void WriteRecorder::send_values(const DataContext& context) {
   for (const Event& event : events_) {
-    KeyForms(context, event.database, event.key, out_).send_value();
+    KeyPropagator(context, event.database, event.key, out_).send_value();
   }
 }
 
@@ -122,12 +122,12 @@ void WriteRecorder::send_elements(const DataContext& context) {
   // Only commands with one key delete it, or trim it.
   const Event event = events_.empty() ? Event() : events_.front();
   for (const EditedKey& edited : edits_) {
-    KeyForms forms(context, context.database, edited.key, out_);
+    KeyPropagator propagator(context, context.database, edited.key, out_);
     // The last fields of a hash may expire in the write that adds new ones. Then its TTL is gone.
     if (event.deleted) {
-      forms.send_value();
+      propagator.send_value();
     } else {
-      forms.send_elements(edited, event.trimmed);
+      propagator.send_elements(edited, event.trimmed);
     }
   }
 }

@@ -13,7 +13,7 @@
 
 #include "base/memory_ceiling.h"
 #include "server/command/table/command.h"
-#include "server/replica/feed/key_forms.h"
+#include "server/replica/feed/key_propagator.h"
 #include "server/replica/feed/recording.h"
 #include "storage/data/edit_watcher.h"
 
@@ -21,7 +21,7 @@ namespace raftkv::server {
 
 class WriteRecorder final : private KeyListener, private data::EditWatcher {
  public:
-  // Null unless there is somebody to record for.
+  // Returns null unless recording is on.
   WriteRecorder* if_on() { return on_ ? this : nullptr; }
   void set_on(bool on) { on_ = on; }
   RecordingWriter& out() { return out_; }
@@ -41,9 +41,9 @@ class WriteRecorder final : private KeyListener, private data::EditWatcher {
     bool trimmed = false;
   };
 
-  void happened(uint32_t database, EventClass event_class, std::string_view event,
+  void on_key_event(uint32_t database, EventClass event_class, std::string_view event,
                 std::string_view key) override;
-  void all_changed(const Reach& databases) override;
+  void all_changed(const AffectedDatabases& databases) override;
 
   void edit_begins(std::string_view key) override;
   void element_changes(std::string_view name) override;
@@ -65,7 +65,7 @@ class WriteRecorder final : private KeyListener, private data::EditWatcher {
 
   bool on_ = false;
   RecordingWriter out_;
-  // Of the present write.
+  // Of the current write.
   Propagation form_ = Propagation::kNothing;
   KeyListener* next_ = nullptr;
   std::vector<Event> events_;  // successive events of a key share one

@@ -1,4 +1,4 @@
-// The output commit rule: nothing leaves a leader before all that it depends on is committed in
+// The output commit rule: no output leaves a leader before everything it depends on is committed in
 // this leader's term. A leader executes commands ahead of the log, so its replies, pushes and
 // published messages wait behind gates. Loop thread only.
 #pragma once
@@ -66,8 +66,8 @@ class Gates {
   void confirmed(ReadRound round);
   // Releases the output behind the gates that have opened since the last call.
   void release();
-  // The batches up to `last` are undone, and no round in flight will be confirmed. True if any
-  // output was still held.
+  // Call this when the batches up to `last` are rolled back, and no round in flight will be
+  // confirmed. True if any output was still held.
   bool roll_back(BatchNumber last);
 
   // Calls send(). The pushes that it sends to clients wait behind `gate`.

@@ -17,7 +17,7 @@ class ReadBarrier {
  public:
   ReadBarrier(Consensus& consensus, Gates& gates) : consensus_(consensus), gates_(gates) {}
 
-  // The round for a read that has arrived by now.
+  // Returns the round for a read that has arrived by now.
   ReadRound request() {
     requested_us_ = consensus_.monotonic_us();
     return requested_ = started_ + 1;

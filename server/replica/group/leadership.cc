@@ -6,19 +6,19 @@ namespace raftkv::server {
 
 void Leadership::begin(raft::Term term) {
   consensus_.set_leading_term(term);
-  next_disk_transfer_us_ = consensus_.monotonic_us() + consensus_.options().full_disk_handover_us;
+  next_disk_transfer_us_ = consensus_.monotonic_us() + consensus_.options().full_disk_transfer_us;
 }
 
 void Leadership::end() {
   consensus_.set_leading_term(0);
-  handover_.end(consensus_.monotonic_us());
+  transfer_.end(consensus_.monotonic_us());
   members_.stop_leading();
 }
 
 bool Leadership::transfer(raft::NodeId target) {
   consensus_.begin_turn();
   return consensus_.leading() && consensus_.node().is_leader() &&
-         handover_.begin(consensus_.node(), target, consensus_.monotonic_us(),
+         transfer_.begin(consensus_.node(), target, consensus_.monotonic_us(),
                          consensus_.options().raft.election_timeout_us);
 }
 
@@ -26,7 +26,7 @@ bool Leadership::transfer(raft::NodeId target) {
 // with the most recent log is the best guess, because a follower without space falls behind.
 void Leadership::transfer_if_disk_full() {
   if (consensus_.monotonic_us() < next_disk_transfer_us_ || !consensus_.ports().disk_full()) return;
-  next_disk_transfer_us_ = consensus_.monotonic_us() + consensus_.options().full_disk_handover_us;
+  next_disk_transfer_us_ = consensus_.monotonic_us() + consensus_.options().full_disk_transfer_us;
   transfer(0);
 }
 
@@ -45,7 +45,7 @@ bool Leadership::change_all_members(const std::vector<raft::MemberChange>& chang
 std::string Leadership::redirect(uint16_t slot) {
   switch (members_.self()) {
     case MembershipState::kWaiting:
-      if (const std::string why = consensus_.ports().refusal_by_members(); !why.empty()) {
+      if (const std::string why = consensus_.ports().why_rejected_by_members(); !why.empty()) {
         return "CLUSTERDOWN this node is not a member yet: " + why;
       }
       return fmt::format(
@@ -61,10 +61,10 @@ std::string Leadership::redirect(uint16_t slot) {
     return "CLUSTERDOWN the leader can't commit, because no quorum stores its log; try again";
   }
   raft::NodeId id = consensus_.node().leader();
-  if (id == 0) id = handover_.successor(consensus_.monotonic_us());
+  if (id == 0) id = transfer_.successor(consensus_.monotonic_us());
   const Member* leader = id == consensus_.id() ? nullptr : members_.find(id);
   if (leader == nullptr) {
-    const std::string refusal = consensus_.ports().refusal_by_members();
+    const std::string refusal = consensus_.ports().why_rejected_by_members();
     if (!refusal.empty()) return "CLUSTERDOWN no leader is known, and " + refusal;
     return "CLUSTERDOWN no leader is known at the moment; try again";
   }

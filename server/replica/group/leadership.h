@@ -1,5 +1,5 @@
-// How this node begins, hands over and ends its leadership, and where it sends clients while it
-// does not lead.
+// Begins, transfers and ends this node's leadership, and redirects clients while it does not lead.
+// Loop thread only.
 #pragma once
 
 #include <cstdint>
@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "server/replica/consensus.h"
-#include "server/replica/group/handover.h"
+#include "server/replica/group/leadership_transfer.h"
 #include "server/replica/group/members.h"
 
 namespace raftkv::server {
@@ -21,16 +21,16 @@ class Leadership {
   void begin(raft::Term term);
   void end();
 
-  // Begins to hand leadership to `target`, or to the voter with the most recent log if that is 0.
-  // False if that is not possible now.
+  // Begins to transfer leadership to `target`, or to the voter with the most recent log if that is
+  // 0. False if that is not possible now.
   bool transfer(raft::NodeId target);
   // While this is true, the node executes no write.
-  bool transferring() const { return handover_.active(); }
+  bool transferring() const { return transfer_.active(); }
   // `drained`: all writes of this leader are committed.
   void advance_transfer(bool drained) {
-    handover_.advance(consensus_.node(), drained, consensus_.monotonic_us());
+    transfer_.advance(consensus_.node(), drained, consensus_.monotonic_us());
   }
-  raft::MonotonicUs next_deadline(bool drained) const { return handover_.deadline(drained); }
+  raft::MonotonicUs next_deadline(bool drained) const { return transfer_.deadline(drained); }
   void transfer_if_disk_full();
 
   // Proposes one change. Returns the index of its first entry.
@@ -38,15 +38,15 @@ class Leadership {
   // See Members::change_all(). False if that is not possible now.
   bool change_all_members(const std::vector<raft::MemberChange>& changes);
 
-  // The error that says where a client should send its command: "MOVED 16287 127.0.0.1:7002", or
-  // "CLUSTERDOWN ..." if no leader is known.
+  // Returns the redirect for a client: "MOVED 16287 127.0.0.1:7002", or "CLUSTERDOWN ..." if no
+  // leader is known.
   std::string redirect(uint16_t slot);
 
  private:
   Consensus& consensus_;
   Members& members_;
   Stats& stats_;
-  Handover handover_;
+  LeadershipTransfer transfer_;
   raft::MonotonicUs next_disk_transfer_us_ = 0;  // when a full disk may next cause a transfer
 };
 

@@ -12,67 +12,67 @@ namespace raftkv::server {
 
 namespace {
 
-constexpr auto kVersionNote = static_cast<uint8_t>(SideMessageType::kVersion);
-constexpr raft::MonotonicUs kVersionAgainUs = 1'000'000;
-// A member that is silent for longer may be on its way back to an older release.
+constexpr auto kVersionMessageType = static_cast<uint8_t>(SideMessageType::kVersion);
+constexpr raft::MonotonicUs kVersionResendUs = 1'000'000;
+// A member that is silent for longer may be in the middle of a downgrade.
 constexpr raft::MonotonicUs kVersionValidUs = 2'500'000;
 
 }  // namespace
 
-std::string VersionNote::encode() const {
-  std::string note;
-  put_byte(note, kVersionNote);
-  put_varint(note, supported);
-  put_varint(note, cluster);
-  return note;
+std::string VersionMessage::encode() const {
+  std::string message;
+  put_byte(message, kVersionMessageType);
+  put_varint(message, supported);
+  put_varint(message, cluster);
+  return message;
 }
 
-std::optional<VersionNote> VersionNote::decode(std::string_view note) {
-  WireReader in(note);
-  if (in.byte("the note's type") != kVersionNote) return std::nullopt;
-  const VersionNote told{.supported = static_cast<uint32_t>(in.varint("the supported version")),
+std::optional<VersionMessage> VersionMessage::decode(std::string_view message) {
+  WireReader in(message);
+  if (in.byte("the message's type") != kVersionMessageType) return std::nullopt;
+  const VersionMessage decoded{.supported = static_cast<uint32_t>(in.varint("the supported version")),
                          .cluster = static_cast<uint32_t>(in.varint("the cluster version"))};
   if (in.failed()) return std::nullopt;
-  return told;
+  return decoded;
 }
 
 // A node that joins does not know the members yet, but must learn that it is too old.
-void MemberVersions::hear(raft::NodeId from, const VersionNote& note) {
-  newest_heard_ = std::max(newest_heard_, note.cluster);
-  if (members_.find(from) != nullptr) heard_[from] = {note.supported, consensus_.monotonic_us()};
+void MemberVersions::on_message(raft::NodeId from, const VersionMessage& message) {
+  newest_reported_ = std::max(newest_reported_, message.cluster);
+  if (members_.find(from) != nullptr) reports_[from] = {message.supported, consensus_.monotonic_us()};
 }
 
 void MemberVersions::advance() {
-  if (const uint32_t version = std::max(applied(), newest_heard_); version > own()) {
+  if (const uint32_t version = std::max(applied(), newest_reported_); version > own()) {
     return consensus_.ports().cluster_is_newer(version);
   }
   const raft::NodeId leader = consensus_.node().leader();
-  const raft::Index membership = members_.facts().index;
+  const raft::Index membership = members_.status().index;
   const bool new_leader = std::exchange(leader_, leader) != leader && leader != 0;
   const bool new_members = std::exchange(membership_, membership) != membership;
-  if (!new_leader && !new_members && consensus_.monotonic_us() < again_us_) return;
-  again_us_ = consensus_.monotonic_us() + kVersionAgainUs;
-  members_.tell_all(VersionNote{.supported = own(), .cluster = applied()}.encode());
-  std::erase_if(heard_, [this](const auto& one) { return members_.find(one.first) == nullptr; });
+  if (!new_leader && !new_members && consensus_.monotonic_us() < resend_at_us_) return;
+  resend_at_us_ = consensus_.monotonic_us() + kVersionResendUs;
+  members_.broadcast(VersionMessage{.supported = own(), .cluster = applied()}.encode());
+  std::erase_if(reports_, [this](const auto& one) { return members_.find(one.first) == nullptr; });
 }
 
 // 0 if it is not known.
 uint32_t MemberVersions::supported_by(raft::NodeId id) const {
   if (id == consensus_.id()) return own();
-  const auto heard = heard_.find(id);
+  const auto report = reports_.find(id);
   const bool lately =
-      heard != heard_.end() && consensus_.monotonic_us() < heard->second.at_us + kVersionValidUs;
-  return lately ? heard->second.supported : 0;
+      report != reports_.end() && consensus_.monotonic_us() < report->second.at_us + kVersionValidUs;
+  return lately ? report->second.supported : 0;
 }
 
-VersionStatus MemberVersions::facts() const {
-  VersionStatus facts{.cluster = applied(), .own = own()};
-  for (const Member& member : members_.all()) facts.supported[member.id] = supported_by(member.id);
-  return facts;
+VersionStatus MemberVersions::status() const {
+  VersionStatus status{.cluster = applied(), .own = own()};
+  for (const Member& member : members_.all()) status.supported[member.id] = supported_by(member.id);
+  return status;
 }
 
 std::expected<uint32_t, std::string> MemberVersions::common() const {
-  const VersionStatus all = facts();
+  const VersionStatus all = status();
   const auto [oldest, newest] =
       std::ranges::minmax_element(all.supported, {}, [](const auto& one) { return one.second; });
   if (oldest->second == 0) {

@@ -1,9 +1,9 @@
-// Which cluster versions the members support (docs/operating/upgrades.md). Each node tells the
-// others once a second, and at once when it has news or a new leader. Loop thread only.
+// Which cluster versions the members support (docs/operating/upgrades.md). Each node broadcasts its
+// own once a second, and at once when the members or the leader change. Loop thread only.
 //
-//   note := 10, varint newest supported version, varint cluster version (0: not known yet)
+//   message := 10, varint newest supported version, varint cluster version (0: not known yet)
 //
-// A later release may append to the note.
+// A later release may append to the message.
 #pragma once
 
 #include <cstdint>
@@ -19,13 +19,13 @@
 
 namespace raftkv::server {
 
-struct VersionNote {
+struct VersionMessage {
   uint32_t supported = 0;
   uint32_t cluster = 0;
 
   std::string encode() const;
-  // Nothing if it is a note of another kind.
-  static std::optional<VersionNote> decode(std::string_view note);
+  // Returns nothing for a message of another type.
+  static std::optional<VersionMessage> decode(std::string_view message);
 };
 
 class MemberVersions {
@@ -33,20 +33,20 @@ class MemberVersions {
   MemberVersions(Consensus& consensus, const StateMachine& state, Members& members)
       : consensus_(consensus), state_(state), members_(members) {}
 
-  void hear(raft::NodeId from, const VersionNote& note);
-  // Call this in each turn. Sends this node's note if that is due. Tells the host if the cluster's
-  // version is too new for this node.
+  void on_message(raft::NodeId from, const VersionMessage& message);
+  // Call this in each turn. Broadcasts this node's versions when due. Notifies the host if the
+  // cluster's version is too new for this node.
   void advance();
 
-  VersionStatus facts() const;
-  // Whether the member has said lately that it supports the cluster's version.
+  VersionStatus status() const;
+  // True if the member has recently reported that it supports the cluster's version.
   bool is_up_to_date(raft::NodeId id) const { return supported_by(id) >= state_.cluster_version(); }
   // The newest version that all members support. The error, for a client, names a member that is
   // silent, or that keeps the others from a newer version than the cluster's.
   std::expected<uint32_t, std::string> common() const;
 
  private:
-  struct Heard {
+  struct Report {
     uint32_t supported = 0;
     raft::MonotonicUs at_us = 0;
   };
@@ -58,12 +58,12 @@ class MemberVersions {
   Consensus& consensus_;
   const StateMachine& state_;
   Members& members_;
-  std::map<raft::NodeId, Heard> heard_;  // of members
-  uint32_t newest_heard_ = 0;            // cluster version
-  // What held when the last note was sent.
+  std::map<raft::NodeId, Report> reports_;  // of members
+  uint32_t newest_reported_ = 0;            // cluster version
+  // The state at the last broadcast.
   raft::NodeId leader_ = 0;
   raft::Index membership_ = 0;
-  raft::MonotonicUs again_us_ = 0;
+  raft::MonotonicUs resend_at_us_ = 0;
 };
 
 }  // namespace raftkv::server

@@ -61,7 +61,7 @@ MembershipState Members::self() const {
   return belonged_ ? MembershipState::kRemoved : MembershipState::kWaiting;
 }
 
-MembershipStatus Members::facts() const {
+MembershipStatus Members::status() const {
   return {.index = in_force_.index,
           .joint = in_force_.membership.joint(),
           .committed = in_force_.index <= consensus_.node().commit_index(),
@@ -71,22 +71,22 @@ MembershipStatus Members::facts() const {
 void Members::follow_log() {
   const bool changed = refresh();
   const bool committed = in_force_.index <= consensus_.node().commit_index();
-  if (!changed && membership_told_ && committed == told_committed_) return;
-  if (changed || !membership_told_) limits_.follow(in_force());
-  membership_told_ = true;
-  told_committed_ = committed;
-  consensus_.ports().membership_changed(facts(), members_);
+  if (!changed && host_notified_ && committed == notified_committed_) return;
+  if (changed || !host_notified_) limits_.follow(in_force());
+  host_notified_ = true;
+  notified_committed_ = committed;
+  consensus_.ports().membership_changed(status(), members_);
 }
 
-void Members::tell_all(const std::string& note) {
+void Members::broadcast(const std::string& message) {
   for (const Member& member : all()) {
-    if (member.id != consensus_.id()) consensus_.send_side_message(member.id, note);
+    if (member.id != consensus_.id()) consensus_.send_side_message(member.id, message);
   }
 }
 
-void Members::tell_memory_limit() {
-  const auto note = limits_.on_process_message(consensus_.monotonic_us(), consensus_.node().leader());
-  if (note) tell_all(*note);
+void Members::broadcast_memory_limit() {
+  const auto message = limits_.take_due_message(consensus_.monotonic_us(), consensus_.node().leader());
+  if (message) broadcast(*message);
 }
 
 std::expected<raft::Index, raft::ChangeError> Members::change(const raft::MemberChange& change) {

@@ -1,4 +1,4 @@
-// The members of the group as this node knows them. Follows the membership in the log, tells the
+// The members of the group as this node knows them. Follows the membership in the log, notifies the
 // host of changes, and finds learners that have caught up.
 #pragma once
 
@@ -23,17 +23,17 @@ class Members {
   const Member* find(uint64_t id) const;
   const raft::Membership& in_force() const { return in_force_.membership; }
   MembershipState self() const;
-  // Whether this node is one of the members.
+  // True if this node is one of the members.
   bool belongs() const { return find(consensus_.id()) != nullptr; }
-  MembershipStatus facts() const;
+  MembershipStatus status() const;
 
   // Reads the membership from the core. Call this before anything is sent, because a message may be
   // for a new member.
   void follow_log();
-  // Sends a note to all other members.
-  void tell_all(const std::string& note);
-  // Tells the other members this node's `maxmemory`, if that is due.
-  void tell_memory_limit();
+  // Sends a side message to all other members.
+  void broadcast(const std::string& message);
+  // Broadcasts this node's `maxmemory`, if that is due.
+  void broadcast_memory_limit();
 
   // These are for the leader. change() returns the index of the change's first entry.
   std::expected<raft::Index, raft::ChangeError> change(const raft::MemberChange& change);
@@ -69,8 +69,8 @@ class Members {
   bool promotes_ = false;  // there is a learner that is to be promoted automatically
   std::map<raft::NodeId, Round> rounds_;
   // Whether the host knows the membership, and whether it was committed then.
-  bool membership_told_ = false;
-  bool told_committed_ = false;
+  bool host_notified_ = false;
+  bool notified_committed_ = false;
 };
 
 }  // namespace raftkv::server

@@ -1,6 +1,6 @@
 // The ids of former members, which no new node may get. A new node reads old memberships while it
-// catches up, and would take its predecessor's place in them for its own. If the predecessor was
-// ever the only voter, the new node could elect itself without the later entries.
+// catches up, and would mistake its predecessor in them for itself. If the predecessor was ever the
+// only voter, the new node could elect itself without the later entries.
 //
 // The entry that removes a member writes the ids into the contexts of all members that stay, as the
 // part "used=floor,id,id". So each later membership has them, also in a snapshot. All ids up to
@@ -34,7 +34,7 @@ class UsedIds {
   std::set<raft::NodeId> listed_;  // all above the floor
 };
 
-// The changes that remove the member `id` and record its id, for one entry.
+// Returns the changes that remove the member `id` and record its id, for one entry.
 std::vector<raft::MemberChange> removal_of(raft::NodeId id, const raft::Membership& membership);
 
 }  // namespace raftkv::server

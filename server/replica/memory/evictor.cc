@@ -13,9 +13,9 @@ using Order = EvictionPolicy::Order;
 constexpr size_t kPoolMax = 16;
 // The most samples for one choice. More would delay the loop, and not improve the choice.
 constexpr size_t kSamplesMax = 64;
-// If few keys have a deadline, at most so many keys are looked at to find one sample.
-constexpr size_t kLookedAtPerSample = 16;
-// A key that is drawn may be spared, or due.
+// If few keys have a TTL, this bounds the keys that are visited for one sample.
+constexpr size_t kVisitsPerSample = 16;
+// A key that is drawn may be spared or expired.
 constexpr int kDrawsMax = 16;
 
 size_t weight_of(const Keyspace& keyspace, const EvictionPolicy& policy) {
@@ -41,7 +41,7 @@ uint64_t Evictor::random() {
   return random_;
 }
 
-bool Evictor::may_go(const data::Entry& entry) const {
+bool Evictor::is_evictable(const data::Entry& entry) const {
   return state_.settings().eviction.policy.keys == Keys::kAll ||
          data::expiry_of(entry) != data::kNoExpiry;
 }
@@ -49,11 +49,11 @@ bool Evictor::may_go(const data::Entry& entry) const {
 Evictor::Score Evictor::score_of(const data::Entry& entry, data::TimeMs now) const {
   const data::AccessMeter& meter = state_.access_meter();
   switch (state_.settings().eviction.policy.order) {
-    case Order::kUsedLongestAgo:
+    case Order::kLru:
       return meter.idle_seconds(data::access_of(entry), now);
-    case Order::kUsedLeastOften:
+    case Order::kLfu:
       return -Score{meter.frequency(data::access_of(entry), now)};
-    case Order::kEarliestDeadline:
+    case Order::kShortestTtl:
       return -data::expiry_of(entry);
     case Order::kRandom:
       break;
@@ -68,12 +68,12 @@ std::optional<uint32_t> Evictor::draw_database() {
   state_.databases().for_each(
       [&](uint32_t, const Keyspace& keyspace) { total += weight_of(keyspace, policy); });
   if (total == 0) return std::nullopt;
-  size_t place = random() % total;
+  size_t rank = random() % total;
   std::optional<uint32_t> drawn;
   state_.databases().for_each([&](uint32_t number, const Keyspace& keyspace) {
     const size_t weight = weight_of(keyspace, policy);
-    if (!drawn && place < weight) drawn = number;
-    if (!drawn) place -= weight;
+    if (!drawn && rank < weight) drawn = number;
+    if (!drawn) rank -= weight;
   });
   return drawn;
 }
@@ -84,7 +84,7 @@ bool Evictor::draw(data::TimeMs now) {
   if (!database) return false;
   const Keyspace& keyspace = state_.databases().at(*database);
   const size_t wanted = std::min<size_t>(state_.settings().eviction.samples, kSamplesMax);
-  const size_t looked_at_max = std::min(keyspace.size(), kLookedAtPerSample * wanted);
+  const size_t looked_at_max = std::min(keyspace.size(), kVisitsPerSample * wanted);
   size_t found = 0;
   size_t looked_at = 0;
   uint64_t cursor = random();
@@ -92,7 +92,7 @@ bool Evictor::draw(data::TimeMs now) {
   while (found < wanted && looked_at < looked_at_max) {
     cursor = keyspace.scan(cursor, wanted - found, [&](const data::Entry& entry) {
       ++looked_at;
-      if (!may_go(entry)) return;
+      if (!is_evictable(entry)) return;
       ++found;
       consider(*database, entry, now);
     });
@@ -101,7 +101,7 @@ bool Evictor::draw(data::TimeMs now) {
   return true;
 }
 
-// If hardly any key has a deadline, the keys with the earliest deadlines are considered.
+// If hardly any key has a TTL, samples the keys that expire first.
 void Evictor::consider_earliest(uint32_t database, data::TimeMs now) {
   constexpr int kSteps = 16;
   const Keyspace& keyspace = state_.databases().at(database);
@@ -132,7 +132,7 @@ std::optional<DatabaseKey> Evictor::take_best(data::TimeMs now, std::span<const 
     if (std::binary_search(spared.begin(), spared.end(), best.key, DatabaseKeyLess())) continue;
     data::Clock clock = data::Clock::at(now);
     const data::Entry* entry = state_.databases().at(best.key.database).find(best.key.key, clock);
-    if (entry != nullptr && may_go(*entry) && score_of(*entry, now) >= best.score) {
+    if (entry != nullptr && is_evictable(*entry) && score_of(*entry, now) >= best.score) {
       return std::move(best.key);
     }
   }

@@ -1,5 +1,5 @@
-// Chooses the keys to evict when memory is short. As in Redis, it draws some keys at random, evicts
-// the one that is needed least, and remembers the next best.
+// Chooses the keys to evict when memory is short. As in Redis, it samples random keys, evicts the
+// best candidate (approximated LRU or LFU), and pools the runners-up.
 //
 // Only the leader chooses. Its choice goes into the log (RAFT.EVICT), so that all replicas delete
 // the same keys.
@@ -36,7 +36,7 @@ class Evictor {
     Score score = 0;
   };
 
-  bool may_go(const data::Entry& entry) const;
+  bool is_evictable(const data::Entry& entry) const;
   Score score_of(const data::Entry& entry, data::TimeMs now) const;
   std::optional<uint32_t> draw_database();
   bool draw(data::TimeMs now);

@@ -49,7 +49,7 @@ size_t MemoryBudget::headroom() const {
   return std::max({left, limit / 4, kHeadroomMin});
 }
 
-size_t MemoryBudget::most_after(MemoryClass write) const {
+size_t MemoryBudget::max_used_after(MemoryClass write) const {
   const size_t limit = limits_.smallest();
   if (write == MemoryClass::kAllowOom) return add_saturating(limit, headroom());
   return add_saturating(limit, std::max(limit / 4, write == MemoryClass::kSlack ? kSlackMin : 0));
@@ -61,22 +61,22 @@ size_t MemoryBudget::taken() const {
   const size_t old =
       std::max(databases.undo().bytes(), excess(ports_.dataset_heap_bytes(), stored));
   // The data exceed their bound if the limit was lowered. Reads must go on then.
-  const size_t data = std::min(stored + table_bytes(), most_after(MemoryClass::kLimited));
+  const size_t data = std::min(stored + table_bytes(), max_used_after(MemoryClass::kLimited));
   return data + old + *reply_bytes_;
 }
 
 size_t MemoryBudget::allowance() const {
   if (limits_.smallest() == 0) return SIZE_MAX;
-  return std::max(excess(most_after(MemoryClass::kAllowOom), taken()), kAllowanceMin);
+  return std::max(excess(max_used_after(MemoryClass::kAllowOom), taken()), kAllowanceMin);
 }
 
 size_t MemoryBudget::excess_reply_bytes(bool leads) const {
   if (limits_.smallest() == 0) return 0;
   if (!leads) return excess(*reply_bytes_, headroom() / 4);
-  return std::min(*reply_bytes_, excess(taken(), most_after(MemoryClass::kAllowOom)));
+  return std::min(*reply_bytes_, excess(taken(), max_used_after(MemoryClass::kAllowOom)));
 }
 
-size_t MemoryBudget::allowance_beside_replay() const {
+size_t MemoryBudget::allowance_during_replay() const {
   if (limits_.smallest() == 0) return SIZE_MAX;
   const size_t share = headroom() / 4;
   return std::max(excess(share, *reply_bytes_), kAllowanceMin);
@@ -104,16 +104,16 @@ void MemoryBudget::append_message(std::string_view bytes, resp::ReplyBuffer& to)
     copy.text() = bytes;
     last_message_ = message = std::make_shared<const CountedReply>(std::move(copy), reply_bytes_);
   }
-  to.hold(message, message->reply().text());
+  to.append_shared(message, message->reply().text());
 }
 
 void MemoryBudget::count_large_reply(resp::ReplyBuffer& reply) {
-  // A second list of so many pieces could take more than the reply. It counts for its client then.
+  // Beyond this, a second list of the pieces could outgrow the reply, so its client is charged.
   constexpr size_t kPiecesMax = 1024;
-  if (reply.held_count() > kPiecesMax) return;
+  if (reply.shared_count() > kPiecesMax) return;
   const auto owner = std::make_shared<CountedReply>(std::exchange(reply, {}), reply_bytes_);
   owner->reply().for_each_piece([&](std::string_view piece) {
-    reply.hold(owner, piece);
+    reply.append_shared(owner, piece);
     return true;
   });
 }

@@ -51,23 +51,24 @@ class MemoryBudget {
   // Bytes of the executed state, without garbage that waits to be freed.
   size_t used() const { return state_.databases().live_memory() + table_bytes(); }
   bool exhausted() const { return limits_.smallest() != 0 && used() > limits_.smallest(); }
-  // The most that used() may be after a write that has raised it. There must be a limit.
-  size_t most_after(MemoryClass write) const;
+  // Returns the limit for used() after a write that has raised it. There must be a limit.
+  size_t max_used_after(MemoryClass write) const;
 
   // Bytes that the next command may allocate. SIZE_MAX: no limit.
   size_t allowance() const;
   // The same for a read of committed data. A replay can't be stopped, and may need all that the
   // leader had. So the unsent replies of a node that replays get only a quarter of the headroom.
-  size_t allowance_beside_replay() const;
+  size_t allowance_during_replay() const;
   // True if writes should wait until the undo log has shrunk, so that they don't hit the ceiling
   // only because of earlier writes.
   bool undo_log_is_full() const { return state_.databases().undo().bytes() > headroom() / 4; }
   // Bytes of retained values. Too low if keys share their values, as they do after COPY.
   size_t retained() const;
-  // Above this, snapshots and digests must release their old values before the data change again.
+  // Above this limit, snapshots and digests must release their old values before the data change
+  // again.
   size_t retained_max() const { return limits_.smallest() == 0 ? SIZE_MAX : headroom() / 4; }
   // True if large unsent replies take so much that commands may get OOM because of them.
-  bool replies_take_too_much() const { return *reply_bytes_ > retained_max(); }
+  bool replies_over_budget() const { return *reply_bytes_ > retained_max(); }
   // If the reply is large, counts its memory until the last byte is sent or dropped. Small replies
   // are bounded by the limits of the client port.
   void count_reply(resp::ReplyBuffer& reply) {

@@ -10,14 +10,14 @@ namespace raftkv::server {
 
 namespace {
 
-constexpr auto kLimitNote = static_cast<uint8_t>(SideMessageType::kMemoryLimit);
-constexpr raft::MonotonicUs kLimitAgainUs = 10'000'000;
+constexpr auto kLimitMessageType = static_cast<uint8_t>(SideMessageType::kMemoryLimit);
+constexpr raft::MonotonicUs kLimitResendUs = 10'000'000;
 
 }  // namespace
 
 void MemoryLimits::set_own(uint64_t bytes) {
   if (std::exchange(own_, bytes) == bytes) return;
-  news_ = true;
+  changed_ = true;
   find_smallest();
 }
 
@@ -29,7 +29,7 @@ void MemoryLimits::learn(raft::NodeId member, uint64_t bytes) {
 void MemoryLimits::follow(const raft::Membership& membership) {
   std::erase_if(others_,
                 [&](const auto& other) { return !membership.contexts.contains(other.first); });
-  news_ = true;
+  changed_ = true;
   find_smallest();
 }
 
@@ -40,20 +40,20 @@ void MemoryLimits::find_smallest() {
   }
 }
 
-std::optional<std::string> MemoryLimits::on_process_message(raft::MonotonicUs now, raft::NodeId leader) {
+std::optional<std::string> MemoryLimits::take_due_message(raft::MonotonicUs now, raft::NodeId leader) {
   const bool new_leader = std::exchange(leader_, leader) != leader && leader != 0;
-  if (!news_ && !new_leader && now < again_us_) return std::nullopt;
-  news_ = false;
-  again_us_ = now + kLimitAgainUs;
-  std::string note;
-  put_byte(note, kLimitNote);
-  put_varint(note, own_);
-  return note;
+  if (!changed_ && !new_leader && now < resend_at_us_) return std::nullopt;
+  changed_ = false;
+  resend_at_us_ = now + kLimitResendUs;
+  std::string message;
+  put_byte(message, kLimitMessageType);
+  put_varint(message, own_);
+  return message;
 }
 
-std::optional<uint64_t> MemoryLimits::decode(std::string_view note) {
-  WireReader in(note);
-  if (in.byte("the note's type") != kLimitNote) return std::nullopt;
+std::optional<uint64_t> MemoryLimits::decode(std::string_view message) {
+  WireReader in(message);
+  if (in.byte("the message's type") != kLimitMessageType) return std::nullopt;
   const uint64_t bytes = in.varint("the limit");
   if (in.failed() || !in.rest().empty()) return std::nullopt;
   return bytes;

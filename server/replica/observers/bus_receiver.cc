@@ -44,7 +44,7 @@ void BusReceiver::give_up(raft::NodeId id, Sender& sender) {
 void BusReceiver::acknowledge() {
   for (auto& [id, sender] : senders_) {
     if (std::exchange(sender.ack_due, false)) {
-      consensus_.send_side_message(id, encode_bus_note(BusAck{sender.stream, sender.offset}));
+      consensus_.send_side_message(id, encode_bus_message(BusAck{sender.stream, sender.offset}));
     }
     if (sender.owes_messages() && consensus_.monotonic_us() >= sender.timeout_us) {
       give_up(id, sender);

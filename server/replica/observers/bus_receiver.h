@@ -1,4 +1,4 @@
-// Delivers the messages that were published on other nodes (bus_notes.h). If one is lost, all
+// Delivers the messages that were published on other nodes (bus_messages.h). If one is lost, all
 // subscribers of this node are disconnected: its channel is not known, and a closed connection is
 // the only way in which Redis's protocol tells a subscriber that it has missed something. Loop
 // thread only.
@@ -9,7 +9,7 @@
 #include <string>
 
 #include "server/replica/consensus.h"
-#include "server/replica/observers/bus_notes.h"
+#include "server/replica/observers/bus_messages.h"
 
 namespace raftkv::server {
 

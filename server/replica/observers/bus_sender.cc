@@ -82,28 +82,28 @@ void BusSender::send() {
 }
 
 void BusSender::send_to(raft::NodeId id, Peer& peer) {
-  BusFragment note{.stream = stream_, .acknowledged = peer.acknowledged, .end = end_};
+  BusFragment header{.stream = stream_, .acknowledged = peer.acknowledged, .end = end_};
   auto next = std::ranges::lower_bound(backlog_, peer.sent, {}, &Fragment::offset);
   for (; next != backlog_.end() && peer.sent - peer.acknowledged < kWindowBytes; ++next) {
-    BusFragment fragment = note;
+    BusFragment fragment = header;
     fragment.offset = next->offset;
     fragment.first = next->first;
     fragment.last = next->last;
     fragment.bytes = next->bytes;
-    consensus_.send_side_message(id, encode_bus_note(fragment));
+    consensus_.send_side_message(id, encode_bus_message(fragment));
     peer.sent = fragment.next_offset();
-    peer.told_of_more = peer.sent != end_;
+    peer.announced_backlog = peer.sent != end_;
   }
-  // A member must learn at once that messages wait behind its window. Otherwise it would not miss
-  // them if this process ended.
-  const bool must_tell = peer.sent != end_ && !std::exchange(peer.told_of_more, true);
+  // A member must learn at once that messages wait behind its window. Otherwise it would not notice
+  // their loss if this process crashed.
+  const bool must_announce = peer.sent != end_ && !std::exchange(peer.announced_backlog, true);
   const raft::MonotonicUs now_us = consensus_.monotonic_us();
   // Publishers do not wait for a member that is down. It misses what does not fit into its window.
   if (now_us >= peer.timeout_us) peer.sent = end_;
-  if (now_us < peer.probe_us && !must_tell) return;
+  if (now_us < peer.probe_us && !must_announce) return;
   peer.probe_us = now_us + kProbeIntervalUs;
-  note.offset = peer.sent;
-  consensus_.send_side_message(id, encode_bus_note(note));
+  header.offset = peer.sent;
+  consensus_.send_side_message(id, encode_bus_message(header));
 }
 
 void BusSender::drop_sent() {

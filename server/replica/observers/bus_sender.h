@@ -1,4 +1,4 @@
-// Sends the messages that are published on this node to the other members (bus_notes.h), as fast as
+// Sends the messages published on this node to the other members (bus_messages.h), as fast as
 // each of them acknowledges. Loop thread only.
 #pragma once
 
@@ -9,7 +9,7 @@
 
 #include "server/replica/consensus.h"
 #include "server/replica/group/members.h"
-#include "server/replica/observers/bus_notes.h"
+#include "server/replica/observers/bus_messages.h"
 
 namespace raftkv::server {
 
@@ -17,18 +17,18 @@ class BusSender {
  public:
   // In flight to one member. Raft's messages use the same connection, and wait behind these bytes.
   static constexpr uint64_t kWindowBytes = uint64_t{2} << 20;
-  // While the slowest member has so many bytes left to be sent, publishers wait.
+  // Publishers wait while the backlog of the slowest member is at least this large.
   static constexpr uint64_t kBacklogBytes = uint64_t{8} << 20;
 
   BusSender(Consensus& consensus, const Members& members)
       : consensus_(consensus), members_(members), stream_(consensus.options().raft.random_seed) {}
 
   // Takes the message even if full(), because the transaction or script that has published it is
-  // committed. Only a member whose backlog is two of the largest commands beyond that loses it.
+  // committed. A member loses it only if its backlog exceeds the limit by twice --max_entry_bytes.
   void add(const Publication& publication);
   bool full() const { return !backlog_.empty() && end_ - backlog_.front().offset >= kBacklogBytes; }
 
-  // Whether a member that is not known to be down has yet to acknowledge a message.
+  // True if a member that is not known to be down has yet to acknowledge a message.
   bool awaits_acks() const;
 
   void on_ack(raft::NodeId from, const BusAck& ack);
@@ -48,7 +48,7 @@ class BusSender {
   struct Peer {
     uint64_t acknowledged = 0;
     uint64_t sent = 0;          // or skipped
-    bool told_of_more = false;  // a note has said that more follows the last fragment it was sent
+    bool announced_backlog = false;  // it knows that more follows its last fragment
     raft::MonotonicUs timeout_us = 0;
     raft::MonotonicUs probe_us = 0;
   };

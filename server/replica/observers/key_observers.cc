@@ -16,7 +16,7 @@ bool changes_value(std::string_view event) {
 
 }  // namespace
 
-void KeyObservers::happened(uint32_t database, EventClass event_class, std::string_view event,
+void KeyObservers::on_key_event(uint32_t database, EventClass event_class, std::string_view event,
                             std::string_view name) {
   const DatabaseKeyView key{database, name};
   const bool change = event_class != EventClass::kMiss &&
@@ -55,7 +55,7 @@ void KeyObservers::notify_subscribers(EventClasses wanted, const DatabaseKeyView
   if (wanted.has(EventClass::kToEvent)) send("keyevent", event, key.key);
 }
 
-void KeyObservers::all_changed(const Reach& databases) {
+void KeyObservers::all_changed(const AffectedDatabases& databases) {
   defer([this, databases] {
     tracking_.all_changed();
     key_waits_.mark_ready(databases);
@@ -75,7 +75,7 @@ void KeyObservers::deliver_deferred(Gate gate, uint64_t author) {
 
 void KeyObservers::snapshot_installed() {
   tracking_.all_changed();
-  key_waits_.mark_ready(Reach{.all = true});
+  key_waits_.mark_ready(AffectedDatabases{.all = true});
   key_waits_.serve_ready();
   // Subscribers have missed the notifications of the entries that the snapshot replaces.
   const EventClasses& events = state_.settings().events;
@@ -92,10 +92,10 @@ void KeyObservers::end_turn(Gate newest) {
   const bool knows_leader = consensus_.node().leader() != 0;
   if (std::exchange(knows_leader_, knows_leader) && !knows_leader) {
     tracking_.all_changed();
-    cut_off_at_us_ = now_us + 2 * consensus_.options().raft.election_timeout_us;
+    leaderless_deadline_us_ = now_us + 2 * consensus_.options().raft.election_timeout_us;
   }
-  if (knows_leader || now_us < cut_off_at_us_) return;
-  cut_off_at_us_ = UINT64_MAX;
+  if (knows_leader || now_us < leaderless_deadline_us_) return;
+  leaderless_deadline_us_ = UINT64_MAX;
   key_waits_.redirect_all();
 }
 

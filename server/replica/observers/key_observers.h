@@ -2,8 +2,8 @@
 // TRACKING and keyspace notifications. All of them follow the key events of the handlers.
 //
 // A command may still be undone while it runs. So its effects on other clients are deferred until
-// deliver(). Each node tells its own clients, so the nodes exchange no messages for it. Loop thread
-// only.
+// deliver(). Each node notifies its own clients, so the nodes exchange no messages for it. Loop
+// thread only.
 #pragma once
 
 #include <cstdint>
@@ -56,9 +56,9 @@ class KeyObservers final : private KeyListener {
   void end_turn(Gate newest);
 
  private:
-  void happened(uint32_t database, EventClass event_class, std::string_view event,
+  void on_key_event(uint32_t database, EventClass event_class, std::string_view event,
                 std::string_view key) override;
-  void all_changed(const Reach& databases) override;
+  void all_changed(const AffectedDatabases& databases) override;
 
   void deliver_deferred(Gate gate, uint64_t author);
   void notify_change(const DatabaseKeyView& key, EventClass event_class, std::string_view event);
@@ -74,7 +74,7 @@ class KeyObservers final : private KeyListener {
   std::vector<std::function<void()>> deferred_;
   uint64_t author_ = 0;  // of the effects that are being delivered
   bool knows_leader_ = false;
-  raft::MonotonicUs cut_off_at_us_ = UINT64_MAX;  // if there is still no leader by then
+  raft::MonotonicUs leaderless_deadline_us_ = UINT64_MAX;  // if there is still no leader by then
 };
 
 }  // namespace raftkv::server

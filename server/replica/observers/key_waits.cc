@@ -2,12 +2,12 @@
 
 namespace raftkv::server {
 
-KeyWaits::Ticket KeyWaits::add(KeyWaiter& waiter, uint64_t deadline_us, Line line,
+KeyWaits::Ticket KeyWaits::add(KeyWaiter& waiter, uint64_t deadline_us, Queue queue,
                                std::vector<DatabaseKey> keys) {
   const Ticket ticket = ++last_ticket_;
-  for (const DatabaseKey& key : keys) keys_[key].lines[line].insert(ticket);
+  for (const DatabaseKey& key : keys) keys_[key].queues[queue].insert(ticket);
   deadlines_.emplace(deadline_us, ticket);
-  waits_.emplace(ticket, Wait{&waiter, deadline_us, std::move(line), std::move(keys)});
+  waits_.emplace(ticket, Wait{&waiter, deadline_us, std::move(queue), std::move(keys)});
   return ticket;
 }
 
@@ -17,10 +17,10 @@ void KeyWaits::remove(Ticket ticket) {
   for (const DatabaseKey& key : wait.keys) {
     const auto at = keys_.find(key);
     if (at == keys_.end()) continue;  // the client has named the key twice
-    auto& lines = at->second.lines;
-    lines[wait.line].erase(ticket);
-    if (lines[wait.line].empty()) lines.erase(wait.line);
-    if (lines.empty()) keys_.erase(at);
+    auto& queues = at->second.queues;
+    queues[wait.queue].erase(ticket);
+    if (queues[wait.queue].empty()) queues.erase(wait.queue);
+    if (queues.empty()) keys_.erase(at);
   }
 }
 
@@ -34,7 +34,7 @@ void KeyWaits::mark_ready(const DatabaseKeyView& key) {
   if (at != keys_.end() && !std::exchange(at->second.ready, true)) ready_.push_back(at->first);
 }
 
-void KeyWaits::mark_ready(const Reach& databases) {
+void KeyWaits::mark_ready(const AffectedDatabases& databases) {
   for (const auto& [key, clients] : keys_) {
     if (databases.covers(key.database)) mark_ready(key);
   }
@@ -47,24 +47,24 @@ void KeyWaits::serve_all_ready() {
     const auto at = keys_.find(key);
     if (at == keys_.end()) continue;
     at->second.ready = false;
-    std::vector<Line> lines;
-    for (const auto& [line, tickets] : at->second.lines) lines.push_back(line);
-    for (const Line& line : lines) serve_line(key, line);
+    std::vector<Queue> queues;
+    for (const auto& [queue, tickets] : at->second.queues) queues.push_back(queue);
+    for (const Queue& queue : queues) serve_queue(key, queue);
   }
   serving_ = false;
 }
 
-// A client that is served removes itself, so the line is looked up anew for each.
-void KeyWaits::serve_line(const DatabaseKey& key, const Line& line) {
+// A client that is served removes itself, so the queue is looked up anew for each.
+void KeyWaits::serve_queue(const DatabaseKey& key, const Queue& queue) {
   for (Ticket ticket = 0;;) {
     const auto at = keys_.find(key);
     if (at == keys_.end()) return;
-    const auto tickets = at->second.lines.find(line);
-    if (tickets == at->second.lines.end()) return;
+    const auto tickets = at->second.queues.find(queue);
+    if (tickets == at->second.queues.end()) return;
     const auto next = tickets->second.upper_bound(ticket);
     if (next == tickets->second.end()) return;
     ticket = *next;
-    if (!waits_.at(ticket).waiter->serve(key) && line.competes) return;
+    if (!waits_.at(ticket).waiter->serve(key) && queue.competes) return;
   }
 }
 

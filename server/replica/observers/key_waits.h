@@ -23,7 +23,7 @@ class KeyWaiter {
  public:
   // `key` has changed. Runs the command again if it may find something now. True if it has ended.
   virtual bool serve(const DatabaseKeyView& key) = 0;
-  // Its deadline has come. Ends the command, or sets a later deadline.
+  // Called at its deadline. Ends the command, or sets a later deadline.
   virtual void time_out() = 0;
   // Ends the command.
   virtual void redirect() = 0;
@@ -35,19 +35,19 @@ class KeyWaiter {
 class KeyWaits {
  public:
   // The clients of a key that wait for the same thing.
-  struct Line {
+  struct Queue {
     data::Type type = data::Type::kList;
-    // True if they take elements from each other. Then none is served unless the first one is.
+    // True if they compete for elements. Then none is served unless the first one is.
     bool competes = true;
     std::string group{};  // of XREADGROUP
 
-    friend auto operator<=>(const Line&, const Line&) = default;
+    friend auto operator<=>(const Queue&, const Queue&) = default;
   };
   // Grows with each client that blocks.
   using Ticket = uint64_t;
 
   // `deadline_us` is on the monotonic clock; UINT64_MAX: none.
-  Ticket add(KeyWaiter& waiter, uint64_t deadline_us, Line line, std::vector<DatabaseKey> keys);
+  Ticket add(KeyWaiter& waiter, uint64_t deadline_us, Queue queue, std::vector<DatabaseKey> keys);
   void remove(Ticket ticket);
   void set_deadline(Ticket ticket, uint64_t deadline_us);
 
@@ -60,7 +60,7 @@ class KeyWaits {
   }
 
   void mark_ready(const DatabaseKeyView& key);
-  void mark_ready(const Reach& databases);
+  void mark_ready(const AffectedDatabases& databases);
   // Serves the clients of the ready keys, also of those that become ready by that (BLMOVE).
   void serve_ready() {
     if (!ready_.empty() && !serving_) serve_all_ready();
@@ -72,16 +72,16 @@ class KeyWaits {
   struct Wait {
     KeyWaiter* waiter;
     uint64_t deadline_us;
-    Line line;
+    Queue queue;
     std::vector<DatabaseKey> keys;
   };
   struct Key {
-    std::map<Line, std::set<Ticket>> lines;
+    std::map<Queue, std::set<Ticket>> queues;
     bool ready = false;
   };
 
   void serve_all_ready();
-  void serve_line(const DatabaseKey& key, const Line& line);
+  void serve_queue(const DatabaseKey& key, const Queue& queue);
 
   Ticket last_ticket_ = 0;
   std::map<Ticket, Wait> waits_;

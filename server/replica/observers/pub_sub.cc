@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "server/replica/observers/bus_notes.h"
+#include "server/replica/observers/bus_messages.h"
 
 namespace raftkv::server {
 
@@ -34,12 +34,12 @@ void PubSub::roll_back() {
   held_bytes_ = 0;
 }
 
-void PubSub::on_fragment(raft::NodeId from, std::string_view note) {
-  if (const auto fragment = decode_bus_fragment(note)) receiver_.on_fragment(from, *fragment);
+void PubSub::on_fragment(raft::NodeId from, std::string_view message) {
+  if (const auto fragment = decode_bus_fragment(message)) receiver_.on_fragment(from, *fragment);
 }
 
-void PubSub::on_ack(raft::NodeId from, std::string_view note) {
-  if (const auto ack = decode_bus_ack(note)) sender_.on_ack(from, *ack);
+void PubSub::on_ack(raft::NodeId from, std::string_view message) {
+  if (const auto ack = decode_bus_ack(message)) sender_.on_ack(from, *ack);
 }
 
 void PubSub::end_turn() {

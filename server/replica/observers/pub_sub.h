@@ -35,9 +35,9 @@ class PubSub final : private GatedOutput {
   // True if messages are in flight to a member that is not known to be down.
   bool awaits_acks() const { return sender_.awaits_acks(); }
 
-  // Side messages of the bus (bus_notes.h).
-  void on_fragment(raft::NodeId from, std::string_view note);
-  void on_ack(raft::NodeId from, std::string_view note);
+  // Side messages of the bus (bus_messages.h).
+  void on_fragment(raft::NodeId from, std::string_view message);
+  void on_ack(raft::NodeId from, std::string_view message);
   void end_turn();
   // When a turn is needed even without input, on the monotonic clock.
   raft::MonotonicUs next_deadline() const;

@@ -1,5 +1,5 @@
 // The sessions in WAIT and WAITAOF. Each waits until this node, or enough followers, have synced
-// its last write, or until its time is up. A turn looks only at the sessions whose wait is over,
+// its last write, or until it times out. A turn looks only at the sessions whose wait is over,
 // however many there are.
 #pragma once
 
@@ -19,9 +19,9 @@ class Waiter;
 
 class ReplicationWaits {
  public:
-  // The session waits until so many `followers` have the log up to `index`; 0: until this node has
-  // it. `deadline_us` is on the monotonic clock; UINT64_MAX: none. A session can be added only
-  // once.
+  // Adds a session that waits until `followers` followers have the log up to `index`; 0: until this
+  // node has it. `deadline_us` is on the monotonic clock; UINT64_MAX: none. A session can be added
+  // only once.
   void add(Waiter* session, size_t followers, raft::Index index, uint64_t deadline_us);
   void remove(Waiter* session);
 

@@ -1,6 +1,5 @@
-// The sessions whose commands wait, and that a turn asks whether they can go on. Many waits have a
-// reason that is the same for all clients, such as CLIENT PAUSE. Of these a turn asks only one
-// session, however many wait.
+// The sessions with a waiting command, which each turn polls. If the reason is the same for all
+// clients, such as CLIENT PAUSE, only one session is polled. Loop thread only.
 #pragma once
 
 #include <array>
@@ -33,7 +32,7 @@ class Waiter {
  public:
   // True if the condition for which its command waits has cleared.
   virtual bool can_resume() = 0;
-  // It was taken off its list, and executes its command again.
+  // Called after its removal from the list. Executes its command again.
   virtual void resume() = 0;
   // When can_resume() may become true without any input, on the monotonic clock; UINT64_MAX: never.
   virtual uint64_t deadline_us() const = 0;
@@ -55,7 +54,7 @@ class TurnWaits {
   size_t blocked_count() const;
   // The earliest Waiter::deadline_us().
   uint64_t next_deadline() const;
-  // Removes and returns the sessions that can go on.
+  // Removes and returns the sessions that can resume.
   std::vector<Waiter*> take_ready();
 
  private:

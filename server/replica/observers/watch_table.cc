@@ -20,7 +20,7 @@ void WatchTable::expired(const DatabaseKeyView& key) {
   }
 }
 
-void WatchTable::replaced(const Reach& databases, const Exists& exists) {
+void WatchTable::replaced(const AffectedDatabases& databases, const Exists& exists) {
   for (const auto& [key, watchers] : keys_) {
     if (!databases.covers(key.database)) continue;
     // In both databases, because a transaction may have swapped them back.

@@ -23,10 +23,10 @@ class WatchTable {
   bool contains(const DatabaseKeyView& key) const { return !empty() && keys_.contains(key); }
 
   void changed(const DatabaseKeyView& key);
-  // As in Redis, this is no change for a client that found the key due when it began to watch.
+  // As in Redis, this is no change for a client that found the key expired at WATCH.
   void expired(const DatabaseKeyView& key);
-  // Databases were emptied or exchanged. That does not change a key that was absent and still is.
-  void replaced(const Reach& databases, const Exists& exists);
+  // Databases were flushed or swapped. That does not change a key that was absent and still is.
+  void replaced(const AffectedDatabases& databases, const Exists& exists);
   void break_all();
 
  private:
@@ -58,8 +58,7 @@ class Watches {
   // True if EXEC must fail.
   bool broken() const { return broken_; }
   void set_broken() { broken_ = true; }
-  // True if a key that was live at WATCH is not any more. Its TTL may have ended without an event
-  // so far.
+  // True if a key that was live at WATCH is not any more. It may have expired without an event yet.
   bool any_gone(const WatchTable::Exists& exists) const;
 
  private:

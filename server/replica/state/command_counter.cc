@@ -37,7 +37,7 @@ void CommandCounter::count_call(const CommandSpec& spec, std::string_view reply)
   if (reply.front() == '-') ++stats.failed;
 }
 
-void CommandCounter::take_back_call(const CommandSpec& spec) {
+void CommandCounter::uncount_call(const CommandSpec& spec) {
   CommandStats& stats = of(spec);
   if (stats.calls > 0) --stats.calls;  // CONFIG RESETSTAT may have come meanwhile
 }

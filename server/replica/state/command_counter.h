@@ -20,8 +20,8 @@ class CommandCounter {
   void count_error(std::string_view reply);
   // Counts a call that ran elsewhere, by its reply. An error needs count_error() as well.
   void count_call(const CommandSpec& spec, std::string_view reply);
-  // Undoes the count of a call that was undone, or whose client blocks and will call again.
-  void take_back_call(const CommandSpec& spec);
+  // Reverts the count of a call that was rolled back, or whose client blocks and will call again.
+  void uncount_call(const CommandSpec& spec);
 
  private:
   Stats& stats_;

@@ -16,7 +16,7 @@ void ImportState::run(StateOperation operation, DataContext& context, bool empty
   if (operation == StateOperation::kBeginImport) return begin(context, empty);
   if (operation == StateOperation::kApplyImport) return apply(context);
   if (operation == StateOperation::kEndImport) return end(context);
-  tell(context);
+  reply_status(context);
 }
 
 void ImportState::begin(DataContext& context, bool empty) {
@@ -63,7 +63,7 @@ void ImportState::end(DataContext& context) {
   context.reply.integer(1);
 }
 
-void ImportState::tell(DataContext& context) const {
+void ImportState::reply_status(DataContext& context) const {
   if (!active()) return context.reply.null();
   context.reply.array(4);
   context.reply.bulk(values_.token);

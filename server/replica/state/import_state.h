@@ -1,4 +1,4 @@
-// Import mode (RAFT.IMPORT) as replicated state: who may write keys, and how far that writer is. So
+// Import mode (RAFT.IMPORT) as replicated state: who may write keys, and that writer's progress. So
 // a failover neither loses nor repeats a batch.
 #pragma once
 
@@ -46,7 +46,7 @@ class ImportState final : public storage::SnapshotPart {
   void begin(DataContext& context, bool empty);
   void apply(DataContext& context);
   void end(DataContext& context);
-  void tell(DataContext& context) const;
+  void reply_status(DataContext& context) const;
   bool is_writer_or_reply(DataContext& context, std::string_view token) const;
   void change(DataContext& context, Values values);
   std::string encode() const;

@@ -1,4 +1,4 @@
-// The byte format for the functions of a library. It stands in the log after the library's code,
+// The byte format for the functions of a library. It is stored in the log after the library's code,
 // and in snapshots. So a node knows the functions without running the code.
 #pragma once
 

@@ -74,7 +74,7 @@ std::optional<ListOptions> read_list_options(Args args, resp::ReplyWriter& reply
   return options;
 }
 
-void tell_of_function(const lua::Function& function, resp::ReplyWriter& reply) {
+void reply_function_info(const lua::Function& function, resp::ReplyWriter& reply) {
   reply.map(3);
   reply.bulk("name");
   reply.bulk(function.name);
@@ -92,12 +92,12 @@ void list(const LibrarySet& libraries, Args args, resp::ReplyWriter& reply) {
   if (!options) return;
   const auto pattern = Glob::compile(options->pattern.value_or("*"), Case::kIgnored);
   if (!pattern) return reply.error(pattern.error());
-  std::vector<LibraryRef> told;
+  std::vector<LibraryRef> matching;
   for (const auto& [name, library] : libraries.all()) {
-    if (pattern->matches(name)) told.push_back(library);
+    if (pattern->matches(name)) matching.push_back(library);
   }
-  reply.array(told.size());
-  for (const LibraryRef& library : told) {
+  reply.array(matching.size());
+  for (const LibraryRef& library : matching) {
     reply.map(options->with_code ? 4 : 3);
     reply.bulk("library_name");
     reply.bulk(library->name);
@@ -105,7 +105,7 @@ void list(const LibrarySet& libraries, Args args, resp::ReplyWriter& reply) {
     reply.bulk("LUA");
     reply.bulk("functions");
     reply.array(library->functions.size());
-    for (const auto& [key, function] : library->functions) tell_of_function(function, reply);
+    for (const auto& [key, function] : library->functions) reply_function_info(function, reply);
     if (!options->with_code) continue;
     reply.bulk("library_code");
     reply.bulk(library->code);
@@ -123,7 +123,7 @@ void dump(const LibrarySet& libraries, resp::ReplyWriter& reply) {
 
 }  // namespace
 
-std::vector<std::string> loading(const Library& library) {
+std::vector<std::string> load_command_for(const Library& library) {
   return {"FUNCTION", "LOAD", "REPLACE", library.code, encode_functions(library.functions)};
 }
 
@@ -136,11 +136,11 @@ void change_libraries(LibraryTable& libraries, Scripting what, Args args,
   change(libraries, what, args, reply);
 }
 
-void tell_of_libraries(const LibrarySet& libraries, Scripting what, Args args,
+void reply_library_info(const LibrarySet& libraries, Scripting what, Args args,
                        resp::ReplyWriter& reply) {
   if (what == Scripting::kListLibraries) return list(libraries, args, reply);
   if (what == Scripting::kDumpLibraries) return dump(libraries, reply);
-  tell_numbers({.libraries = libraries.all().size(), .functions = libraries.functions_count()},
+  reply_function_stats({.libraries = libraries.all().size(), .functions = libraries.functions_count()},
                nullptr, 0, reply);
 }
 

@@ -11,16 +11,16 @@
 
 namespace raftkv::server {
 
-// The FUNCTION LOAD that the log gets after the library has run on the leader. It has the functions
-// of the library, so no other node runs the code. It always says REPLACE, because the leader has
-// checked already whether the library may replace another one.
-std::vector<std::string> loading(const Library& library);
+// Returns the FUNCTION LOAD that is logged after the library has run on the leader. It has the
+// functions of the library, so no other node runs the code. It always says REPLACE, because the
+// leader has checked already whether the library may replace another one.
+std::vector<std::string> load_command_for(const Library& library);
 
 // Executes LOAD in that form, DELETE or FLUSH.
 void change_libraries(LibrarySet& libraries, Scripting what, Args args, resp::ReplyWriter& reply);
 void change_libraries(LibraryTable& libraries, Scripting what, Args args, resp::ReplyWriter& reply);
 // Executes LIST, DUMP or STATS.
-void tell_of_libraries(const LibrarySet& libraries, Scripting what, Args args,
+void reply_library_info(const LibrarySet& libraries, Scripting what, Args args,
                        resp::ReplyWriter& reply);
 
 }  // namespace raftkv::server

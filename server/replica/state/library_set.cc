@@ -7,11 +7,11 @@
 namespace raftkv::server {
 
 size_t Library::bytes() const {
-  constexpr size_t kBeside = 512;
-  constexpr size_t kBesideFunction = 256;
-  size_t sum = kBeside + code.size();
+  constexpr size_t kOverhead = 512;
+  constexpr size_t kFunctionOverhead = 256;
+  size_t sum = kOverhead + code.size();
   for (const auto& [key, function] : functions) {
-    sum += kBesideFunction + 3 * key.size() + function.description.value_or("").size();
+    sum += kFunctionOverhead + 3 * key.size() + function.description.value_or("").size();
   }
   return sum;
 }

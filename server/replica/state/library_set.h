@@ -14,7 +14,7 @@
 
 namespace raftkv::server {
 
-// Never changed after it was made.
+// Immutable.
 struct Library {
   std::string name;
   std::string code;  // with its first line
@@ -48,7 +48,7 @@ class LibrarySet {
   // null if there is none. An old library with the name of `library` does not count, because
   // `library` replaces it.
   const lua::Function* first_taken(const Library& library) const;
-  // Whether the limits allow this library as well. It would replace one with the same name.
+  // True if the limits allow this library as well. It would replace one with the same name.
   bool has_room_for(const Library& library) const;
 
   void put(const LibraryRef& library);

@@ -38,27 +38,27 @@ void LibraryTable::clear() {
 }
 
 void LibraryTable::begin_scan(Take take) {
-  RAFTKV_CHECK(take_ == nullptr, "a cut of the libraries begins when the one before it is over");
+  RAFTKV_CHECK(take_ == nullptr, "a scan of the libraries is already running");
   take_ = std::move(take);
   take_(std::string_view(&kLibrariesVersion, 1));
-  for (const auto& [name, library] : libraries_.all()) cut_.push_back(library);
+  for (const auto& [name, library] : libraries_.all()) unscanned_.push_back(library);
 }
 
 bool LibraryTable::advance_scan(size_t steps) {
-  RAFTKV_CHECK(take_ != nullptr, "only a cut that runs goes on");
-  for (; steps > 0 && !cut_.empty(); --steps) {
-    take_(cut_.back()->sha);
-    take_(encode_functions(cut_.back()->functions));
-    cut_.pop_back();
+  RAFTKV_CHECK(take_ != nullptr, "no scan is running");
+  for (; steps > 0 && !unscanned_.empty(); --steps) {
+    take_(unscanned_.back()->sha);
+    take_(encode_functions(unscanned_.back()->functions));
+    unscanned_.pop_back();
   }
-  if (!cut_.empty()) return true;
+  if (!unscanned_.empty()) return true;
   abandon_scan();
   return false;
 }
 
 void LibraryTable::abandon_scan() {
   take_ = nullptr;
-  cut_.clear();
+  unscanned_.clear();
 }
 
 std::vector<storage::SnapshotPart::Code> LibraryTable::library_codes() const {
@@ -94,8 +94,8 @@ std::expected<LibraryTable, std::string> LibraryTable::decode(
 data::Keyspace::Digest LibraryTable::digest() const {
   data::Keyspace::Digest sum;
   for (const auto& [name, library] : libraries_.all()) {
-    const std::string facts = library->sha + encode_functions(library->functions);
-    const XXH128_hash_t hash = XXH3_128bits(facts.data(), facts.size());
+    const std::string bytes = library->sha + encode_functions(library->functions);
+    const XXH128_hash_t hash = XXH3_128bits(bytes.data(), bytes.size());
     sum.low += hash.low64;
     sum.high += hash.high64;
   }

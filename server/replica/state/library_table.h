@@ -47,9 +47,9 @@ class LibraryTable final : public storage::SnapshotPart {
  private:
   LibrarySet libraries_;
   data::UndoLog* undo_ = nullptr;
-  // What a cut still has to write.
+  // What the snapshot scan still has to write.
   Take take_;
-  std::vector<LibraryRef> cut_;
+  std::vector<LibraryRef> unscanned_;
 };
 
 }  // namespace raftkv::server

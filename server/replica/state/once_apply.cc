@@ -38,28 +38,28 @@ void open_session(OnceTable& table, Args args, uint64_t now_us, resp::ReplyWrite
 
 void list_sessions(const OnceTable& table, uint64_t first_id, uint64_t now_us,
                    resp::ReplyWriter& reply) {
-  const std::vector<OnceTable::Facts> all = table.list(first_id, OnceTable::kListedMax, now_us);
+  const std::vector<OnceTable::SessionInfo> all = table.list(first_id, OnceTable::kListedMax, now_us);
   reply.array(all.size());
   const auto field = [&reply](std::string_view name, uint64_t value) {
     reply.bulk(name);
     reply.integer(static_cast<int64_t>(value));
   };
-  for (const OnceTable::Facts& facts : all) {
+  for (const OnceTable::SessionInfo& session : all) {
     reply.map(9);
-    field("session", facts.id);
-    field("ttl", facts.ttl_us / 1'000'000);
-    field("idle_ms", (now_us - facts.used_us) / 1000);
-    field("executed", facts.executed);
-    field("lowest", facts.acked);
-    field("next", facts.next);
-    field("replies", facts.replies);
-    field("reply_bytes", facts.reply_bytes);
-    field("resp", static_cast<uint64_t>(facts.protocol));
+    field("session", session.id);
+    field("ttl", session.ttl_us / 1'000'000);
+    field("idle_ms", (now_us - session.used_us) / 1000);
+    field("executed", session.executed);
+    field("lowest", session.acked);
+    field("next", session.next);
+    field("replies", session.replies);
+    field("reply_bytes", session.reply_bytes);
+    field("resp", static_cast<uint64_t>(session.protocol));
   }
 }
 
 // The error if a command is not executed, or if its first reply can't be repeated.
-std::string refusal_of(const OnceCall& call, const OnceTable::Answer& answer) {
+std::string error_for(const OnceCall& call, const OnceTable::Answer& answer) {
   using Verdict = OnceTable::Verdict;
   switch (answer.verdict) {
     case Verdict::kReplyGone:
@@ -149,13 +149,13 @@ bool StateMachine::run_once(DataContext& context, const Caller& caller) {
     return true;
   }
   if (answer.verdict != OnceTable::Verdict::kFresh) {
-    const std::string refusal = refusal_of(call, answer);
+    const std::string refusal = error_for(call, answer);
     counter_.count_error("-" + refusal);
     context.reply.error(refusal);
     return true;
   }
   // The reply is replicated state, so all replicas write it in the session's protocol, and not in
-  // that of the present client.
+  // that of the current client.
   resp::ReplyWriter reply(once_reply_, answer.protocol);
   const bool awaited = context.reply.buffer().keeps_all();
   once_reply_.keep_at_most(
@@ -177,7 +177,7 @@ bool StateMachine::run_once(DataContext& context, const Caller& caller) {
   return true;
 }
 
-// Of a script the log has only the reply here. Its writes are the commands before this one.
+// For a script, the log has only its reply here. Its writes are the commands before this one.
 bool StateMachine::run_carried(const WrappedCommand& command, DataContext& context,
                                resp::ReplyWriter& reply, const Caller& caller) {
   const CommandSpec* spec = command.spec;

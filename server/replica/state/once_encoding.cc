@@ -94,7 +94,7 @@ void OnceTable::OnceSession::encode(uint64_t id, std::string& out) const {
     put_varint(out, last);
   }
   put_varint(out, replies.size());
-  for (const Kept& kept : replies) {
+  for (const CachedReply& kept : replies) {
     put_varint(out, kept.sequence);
     put_varint(out, kept.reply.size());
     out.append(kept.reply);
@@ -110,33 +110,33 @@ std::string OnceTable::encode() const {
 // --- in slices ------------------------------------------------------------------------------
 
 void OnceTable::begin_scan(Take take) {
-  RAFTKV_CHECK(take_ == nullptr, "a cut of the sessions begins when the one before it is over");
+  RAFTKV_CHECK(take_ == nullptr, "a scan of the sessions is already running");
   take_ = std::move(take);
-  ++cuts_;
-  cut_last_ = last_id_;
-  cut_passed_ = 0;
+  ++scans_;
+  scan_last_id_ = last_id_;
+  scan_cursor_ = 0;
   take_(encode_head());
 }
 
-// Writes the session into the present cut, if that has not passed it yet. Sessions that were opened
-// after the cut began have higher numbers than cut_last_.
+// Writes the session to the running scan, if that has not passed it yet. Sessions that were opened
+// after the scan began have higher numbers than scan_last_id_.
 void OnceTable::before_change(Numbered& session) {
-  if (take_ == nullptr || session.first > cut_last_ || session.first <= cut_passed_) return;
-  if (std::exchange(session.second.in_cut, cuts_) == cuts_) return;
+  if (take_ == nullptr || session.first > scan_last_id_ || session.first <= scan_cursor_) return;
+  if (std::exchange(session.second.last_scan, scans_) == scans_) return;
   std::string bytes;
   session.second.encode(session.first, bytes);
   take_(bytes);
 }
 
 bool OnceTable::advance_scan(size_t steps) {
-  RAFTKV_CHECK(take_ != nullptr, "only a cut that runs goes on");
+  RAFTKV_CHECK(take_ != nullptr, "no scan is running");
   size_t done = 0;
-  for (auto at = sessions_.upper_bound(cut_passed_);
-       at != sessions_.end() && at->first <= cut_last_; ++at) {
+  for (auto at = sessions_.upper_bound(scan_cursor_);
+       at != sessions_.end() && at->first <= scan_last_id_; ++at) {
     if (done >= steps) return true;
     done += 1 + at->second.replies.size();
     before_change(*at);
-    cut_passed_ = at->first;
+    scan_cursor_ = at->first;
   }
   abandon_scan();
   return false;
@@ -212,8 +212,8 @@ std::expected<OnceTable, std::string> OnceTable::decode(std::string_view bytes) 
     if (id == 0 || id > table.last_id_) return damaged("the number of a session");
     const auto [at, added] = table.sessions_.try_emplace(id, *std::move(session));
     if (!added) return damaged("a session comes twice");
-    table.deadlines_.insert(place_of(*at));
-    if (!at->second.replies.empty()) table.keeping_.insert(place_of(*at));
+    table.by_expiry_.insert(expiry_key_of(*at));
+    if (!at->second.replies.empty()) table.with_replies_.insert(expiry_key_of(*at));
     table.bytes_ += at->second.memory();
   }
   if (reader.failed()) return damaged("it is cut off");

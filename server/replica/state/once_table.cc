@@ -9,9 +9,9 @@ namespace raftkv::server {
 
 namespace {
 
-// About what the nodes of maps and lists cost, with the overhead of the allocator. Don't change
-// these numbers. The limit of the table is checked with them, so they decide which replies are
-// kept, and replicas of two releases would differ.
+// The approximate size of the nodes of maps and lists, with the overhead of the allocator. Don't
+// change these numbers. The limit of the table is checked with them, so they decide which replies
+// are kept, and replicas of two releases would differ.
 constexpr size_t kSessionBytes = 320;
 constexpr size_t kReplyBytes = 128;
 constexpr size_t kGapBytes = 64;
@@ -45,7 +45,7 @@ std::optional<uint64_t> OnceTable::open(const SessionOpening& opening, uint64_t 
   session.replies_max = opening.replies_max;
   session.reply_bytes_max = opening.reply_bytes_max;
   session.owner = opening.owner;
-  deadlines_.insert(place_of(added));
+  by_expiry_.insert(expiry_key_of(added));
   bytes_ += session.memory();
   return id;
 }
@@ -63,15 +63,15 @@ bool OnceTable::close(uint64_t id, uint64_t now_us) {
 }
 
 void OnceTable::expire(uint64_t now_us, size_t limit) {
-  for (; limit > 0 && !deadlines_.empty() && deadlines_.begin()->first <= now_us; --limit) {
-    remove(sessions_.find(deadlines_.begin()->second));
+  for (; limit > 0 && !by_expiry_.empty() && by_expiry_.begin()->first <= now_us; --limit) {
+    remove(sessions_.find(by_expiry_.begin()->second));
   }
   make_room(0);
 }
 
 bool OnceTable::has_expired(uint64_t now_us) const {
-  if (!deadlines_.empty() && deadlines_.begin()->first <= now_us) return true;
-  return bytes_max_ != 0 && bytes_ > bytes_max_ && !keeping_.empty();
+  if (!by_expiry_.empty() && by_expiry_.begin()->first <= now_us) return true;
+  return bytes_max_ != 0 && bytes_ > bytes_max_ && !with_replies_.empty();
 }
 
 // A session keeps its address while it is in the undo log, so earlier records may refer to it.
@@ -84,14 +84,14 @@ void OnceTable::remove(Sessions::iterator at) {
 
 void OnceTable::link(Sessions::node_type node) {
   const Numbered& session = *sessions_.insert(std::move(node)).position;
-  deadlines_.insert(place_of(session));
-  if (!session.second.replies.empty()) keeping_.insert(place_of(session));
+  by_expiry_.insert(expiry_key_of(session));
+  if (!session.second.replies.empty()) with_replies_.insert(expiry_key_of(session));
   bytes_ += session.second.memory();
 }
 
 OnceTable::Sessions::node_type OnceTable::unlink(Sessions::iterator at) {
-  deadlines_.erase(place_of(*at));
-  keeping_.erase(place_of(*at));
+  by_expiry_.erase(expiry_key_of(*at));
+  with_replies_.erase(expiry_key_of(*at));
   bytes_ -= at->second.memory();
   return sessions_.extract(at);
 }
@@ -111,18 +111,18 @@ void OnceTable::record_numbers(Numbered& numbered) {
 // An expired session counts as closed, whether or not it has been removed yet.
 OnceTable::Sessions::iterator OnceTable::find_open(uint64_t id, uint64_t now_us) {
   const auto at = sessions_.find(id);
-  return at != sessions_.end() && at->second.deadline_us() <= now_us ? sessions_.end() : at;
+  return at != sessions_.end() && at->second.expiry_us() <= now_us ? sessions_.end() : at;
 }
 
 void OnceTable::use(Numbered& session, uint64_t now_us) {
   if (session.second.used_us == now_us) return;
-  const Place before = place_of(session);
+  const ExpiryKey before = expiry_key_of(session);
   session.second.used_us = now_us;
-  for (std::set<Place>* places : {&deadlines_, &keeping_}) {
-    auto node = places->extract(before);
+  for (std::set<ExpiryKey>* index : {&by_expiry_, &with_replies_}) {
+    auto node = index->extract(before);
     if (node.empty()) continue;
-    node.value() = place_of(session);
-    places->insert(std::move(node));
+    node.value() = expiry_key_of(session);
+    index->insert(std::move(node));
   }
 }
 
@@ -130,14 +130,14 @@ size_t OnceTable::OnceSession::memory() const {
   return kSessionBytes + gaps.size() * kGapBytes + replies.size() * kReplyBytes + reply_bytes;
 }
 
-// Whether the table may grow by `more` bytes. To make room, this drops replies: first those of the
+// True if the table may grow by `more` bytes. To make room, this drops replies: first those of the
 // sessions that expire first, and of each session the oldest ones first.
 bool OnceTable::make_room(size_t more) {
   if (bytes_max_ == 0 || bytes_ + more <= bytes_max_) return true;
   if (more > bytes_max_) return false;
   const size_t before = bytes_;
-  for (size_t dropped = 0; dropped < kDroppedAtOnce && !keeping_.empty(); ++dropped) {
-    Numbered& session = *sessions_.find(keeping_.begin()->second);
+  for (size_t dropped = 0; dropped < kDroppedAtOnce && !with_replies_.empty(); ++dropped) {
+    Numbered& session = *sessions_.find(with_replies_.begin()->second);
     before_change(session);
     drop(session, session.second.replies.begin());
     if (bytes_ + more <= bytes_max_) return true;
@@ -202,7 +202,7 @@ bool OnceTable::OnceSession::was_executed(uint64_t sequence) const {
   return above == gaps.begin() || std::prev(above)->second < sequence;
 }
 
-// Whether one more gap is left when `sequence` is executed now: before it, or because it splits the
+// True if one more gap is left when `sequence` is executed now: before it, or because it splits the
 // gap in which it lies.
 bool OnceTable::OnceSession::leaves_gap(uint64_t sequence) const {
   if (sequence >= next) return sequence > next;
@@ -273,7 +273,7 @@ void OnceTable::keep(Numbered& numbered, uint64_t sequence, std::string reply) {
   });
 }
 
-void OnceTable::drop(Numbered& numbered, std::list<Kept>::iterator reply) {
+void OnceTable::drop(Numbered& numbered, std::list<CachedReply>::iterator reply) {
   const auto behind = std::next(reply);
   const uint64_t next = behind == numbered.second.replies.end() ? 0 : behind->sequence;  // 0: none
   const size_t bytes = reply->reply.size();
@@ -285,33 +285,33 @@ void OnceTable::drop(Numbered& numbered, std::list<Kept>::iterator reply) {
       });
 }
 
-void OnceTable::insert_reply(Numbered& numbered, std::list<Kept>::iterator before, Kept reply) {
+void OnceTable::insert_reply(Numbered& numbered, std::list<CachedReply>::iterator before, CachedReply reply) {
   OnceSession& session = numbered.second;
-  if (session.replies.empty()) keeping_.insert(place_of(numbered));
+  if (session.replies.empty()) with_replies_.insert(expiry_key_of(numbered));
   bytes_ += kReplyBytes + reply.reply.size();
   session.reply_bytes += reply.reply.size();
   const auto at = session.replies.insert(before, std::move(reply));
   session.by_sequence.emplace(at->sequence, at);
 }
 
-OnceTable::Kept OnceTable::take_reply(Numbered& numbered, std::list<Kept>::iterator reply) {
+OnceTable::CachedReply OnceTable::take_reply(Numbered& numbered, std::list<CachedReply>::iterator reply) {
   OnceSession& session = numbered.second;
-  Kept kept = std::move(*reply);
+  CachedReply kept = std::move(*reply);
   bytes_ -= kReplyBytes + kept.reply.size();
   session.reply_bytes -= kept.reply.size();
   session.by_sequence.erase(kept.sequence);
   session.replies.erase(reply);
-  if (session.replies.empty()) keeping_.erase(place_of(numbered));
+  if (session.replies.empty()) with_replies_.erase(expiry_key_of(numbered));
   return kept;
 }
 
-std::vector<OnceTable::Facts> OnceTable::list(uint64_t first_id, size_t limit,
+std::vector<OnceTable::SessionInfo> OnceTable::list(uint64_t first_id, size_t limit,
                                               uint64_t now_us) const {
-  std::vector<Facts> all;
+  std::vector<SessionInfo> all;
   for (auto at = sessions_.lower_bound(first_id); at != sessions_.end() && all.size() < limit;
        ++at) {
     const OnceSession& session = at->second;
-    if (session.deadline_us() <= now_us) continue;
+    if (session.expiry_us() <= now_us) continue;
     all.push_back({.id = at->first,
                    .ttl_us = session.ttl_us,
                    .used_us = session.used_us,

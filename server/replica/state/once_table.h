@@ -1,15 +1,14 @@
-// What the replicas remember of the commands that clients sent in sessions: replicated state beside
-// the keys. It finds duplicates, so that a command is not executed again when its client sends it
-// again after a lost reply (Ongaro's thesis, 6.3).
+// The client sessions of RAFT.ONCE (Ongaro's thesis, 6.3): replicated state beside the keys. It
+// detects duplicates, so that a retry after a lost reply is not executed again. Loop thread only.
 //
 // The result of a call depends only on the earlier calls, so all replicas agree. Times are those of
 // log entries. The call that opens a session sets the limits.
 //
 // For each sequence number from `acked` on, a session knows whether the command was executed: all
-// below `next` were, except those in `gaps`. Commands may overtake each other: some of a pipeline
-// may be refused before a change of leaders, and later ones accepted after it. The earlier ones are
-// then not taken for duplicates. Only the last replies are kept. When the reply of a command is
-// gone, the session still knows that the command was executed.
+// below `next` were, except those in `gaps`. Commands may be reordered: some of a pipeline may be
+// refused before a change of leaders, and later ones accepted after it. The earlier ones are then
+// not taken for duplicates. Only the last replies are kept. When the reply of a command is gone,
+// the session still knows that the command was executed.
 #pragma once
 
 #include <algorithm>
@@ -43,7 +42,7 @@ class OnceTable final : public storage::SnapshotPart {
   // While `undo` is recording, each change adds a record to it, which refers to this object.
   void set_undo_log(data::UndoLog* undo) { undo_ = undo; }
 
-  // How many ranges of numbers a client may leave out in one session. This must be the same on all
+  // How many ranges of numbers a client may skip in one session. This must be the same on all
   // replicas, because it decides what is executed.
   static constexpr size_t kGapsMax = 1024;
 
@@ -51,7 +50,7 @@ class OnceTable final : public storage::SnapshotPart {
 
   // Opens a session and returns its number. Nothing if `sessions_max` are open already, or if the
   // table has no room for it. From now on `table_bytes_max` limits the table. Numbers grow, and are
-  // at least the present time in microseconds. So the number of a session in another cluster, or
+  // at least the current time in microseconds. So the number of a session in another cluster, or
   // from before this cluster's data was wiped, is not taken for one of ours.
   std::optional<uint64_t> open(const SessionOpening& opening, uint64_t now_us);
   // False if the session was not open.
@@ -62,7 +61,7 @@ class OnceTable final : public storage::SnapshotPart {
   // because no client can use them. If the limit of the table was lowered, this also drops some
   // replies.
   void expire(uint64_t now_us, size_t limit);
-  // Whether expire() would change anything.
+  // True if expire() would change anything.
   bool has_expired(uint64_t now_us) const;
 
   // --- commands --------------------------------------------------------------------------------
@@ -91,9 +90,9 @@ class OnceTable final : public storage::SnapshotPart {
   // may be an error. Nothing: the reply is longer than reply_bytes_max.
   void executed(uint64_t id, uint64_t sequence, std::optional<std::string> reply);
 
-  // --- facts -----------------------------------------------------------------------------------
+  // --- statistics ------------------------------------------------------------------------------
 
-  struct Facts {
+  struct SessionInfo {
     uint64_t id = 0;
     uint64_t ttl_us = 0;
     uint64_t used_us = 0;  // when a command last came, by the log's clock
@@ -105,7 +104,7 @@ class OnceTable final : public storage::SnapshotPart {
     resp::Protocol protocol = resp::Protocol::kResp2;
   };
   // The sessions that are open at `now_us`, by number, from `first_id` on; at most `limit`.
-  std::vector<Facts> list(uint64_t first_id, size_t limit, uint64_t now_us) const;
+  std::vector<SessionInfo> list(uint64_t first_id, size_t limit, uint64_t now_us) const;
   static constexpr size_t kListedMax = 1000;
   // Includes expired sessions that are not removed yet.
   size_t count() const { return sessions_.size(); }
@@ -133,7 +132,7 @@ class OnceTable final : public storage::SnapshotPart {
  private:
   class Reader;
 
-  struct Kept {
+  struct CachedReply {
     uint64_t sequence = 0;
     std::string reply;
   };
@@ -149,12 +148,12 @@ class OnceTable final : public storage::SnapshotPart {
     uint64_t acked = 1;
     uint64_t next = 1;
     std::map<uint64_t, uint64_t> gaps;  // first -> last, both included; gaps do not touch
-    std::list<Kept> replies;            // in the order of execution
-    std::map<uint64_t, std::list<Kept>::iterator> by_sequence;
+    std::list<CachedReply> replies;            // in the order of execution
+    std::map<uint64_t, std::list<CachedReply>::iterator> by_sequence;
     size_t reply_bytes = 0;
-    uint64_t in_cut = 0;  // the last cut that has written it
+    uint64_t last_scan = 0;  // the last scan that has written it
 
-    uint64_t deadline_us() const { return used_us + ttl_us; }
+    uint64_t expiry_us() const { return used_us + ttl_us; }
     bool was_executed(uint64_t sequence) const;
     bool leaves_gap(uint64_t sequence) const;
     size_t memory() const;
@@ -164,10 +163,10 @@ class OnceTable final : public storage::SnapshotPart {
   };
   using Sessions = std::map<uint64_t, OnceSession>;
   using Numbered = Sessions::value_type;        // a session with its number
-  using Place = std::pair<uint64_t, uint64_t>;  // deadline and number: in the order of expiry
+  using ExpiryKey = std::pair<uint64_t, uint64_t>;  // expire time and id
 
-  static Place place_of(const Numbered& session) {
-    return {session.second.deadline_us(), session.first};
+  static ExpiryKey expiry_key_of(const Numbered& session) {
+    return {session.second.expiry_us(), session.first};
   }
   Sessions::iterator find_open(uint64_t id, uint64_t now_us);
   void use(Numbered& session, uint64_t now_us);
@@ -175,7 +174,7 @@ class OnceTable final : public storage::SnapshotPart {
   void mark(Numbered& session, uint64_t sequence);
   void acknowledge(Numbered& session, uint64_t lowest_needed);
   void keep(Numbered& session, uint64_t sequence, std::string reply);
-  void drop(Numbered& session, std::list<Kept>::iterator reply);
+  void drop(Numbered& session, std::list<CachedReply>::iterator reply);
   bool make_room(size_t more);
   void add_gap(Numbered& session, uint64_t first, uint64_t last);
   void remove_gap(Numbered& session, uint64_t first);
@@ -183,27 +182,27 @@ class OnceTable final : public storage::SnapshotPart {
   // These leave no record in the undo log.
   void link(Sessions::node_type session);
   Sessions::node_type unlink(Sessions::iterator at);
-  void insert_reply(Numbered& session, std::list<Kept>::iterator before, Kept reply);
-  Kept take_reply(Numbered& session, std::list<Kept>::iterator reply);
+  void insert_reply(Numbered& session, std::list<CachedReply>::iterator before, CachedReply reply);
+  CachedReply take_reply(Numbered& session, std::list<CachedReply>::iterator reply);
 
   // once_encoding.cc
   void before_change(Numbered& session);
   std::string encode_head() const;
 
   Sessions sessions_;
-  std::set<Place> deadlines_;  // of all sessions
-  std::set<Place> keeping_;    // of those that keep replies
+  std::set<ExpiryKey> by_expiry_;  // of all sessions
+  std::set<ExpiryKey> with_replies_;    // of those that keep replies
   uint64_t last_id_ = 0;
   size_t bytes_ = 0;
   size_t bytes_max_ = 0;
   data::UndoLog* undo_ = nullptr;
 
-  // A cut writes the sessions up to cut_last_, in the order of their numbers. Those up to
-  // cut_passed_ are written already.
-  Take take_;  // null: there is no cut
-  uint64_t cuts_ = 0;
-  uint64_t cut_last_ = 0;
-  uint64_t cut_passed_ = 0;
+  // A snapshot scan writes the sessions up to scan_last_id_, in the order of their numbers. Those
+  // up to scan_cursor_ are written already.
+  Take take_;  // null: no scan is running
+  uint64_t scans_ = 0;
+  uint64_t scan_last_id_ = 0;
+  uint64_t scan_cursor_ = 0;
 };
 
 }  // namespace raftkv::server

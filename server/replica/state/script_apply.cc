@@ -19,7 +19,7 @@ void StateMachine::run_on_scripts(const CommandSpec& spec, DataContext& context)
   const Args args = context.args;
   if (spec.concerns_libraries()) {
     if (spec.is_write()) return change_libraries(libraries_, spec.scripting, args, context.reply);
-    return tell_of_libraries(libraries_.libraries(), spec.scripting, args, context.reply);
+    return reply_library_info(libraries_.libraries(), spec.scripting, args, context.reply);
   }
   if (spec.scripting == Scripting::kShowScript) {
     const ScriptTable::Source source = scripts_.find(lower_word(args[2]));

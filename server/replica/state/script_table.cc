@@ -15,7 +15,7 @@ namespace {
 // The bytes: a version, the last order, the number of scripts, then for each one its order, length
 // and source. All numbers but the version have 8 bytes.
 constexpr char kScriptsVersion = 1;
-constexpr size_t kBytesBesideSource = 256;
+constexpr size_t kScriptOverheadBytes = 256;
 
 std::string_view take(std::string_view& bytes, uint64_t size) {
   const std::string_view taken = bytes.substr(0, size);
@@ -52,14 +52,14 @@ std::string ScriptTable::add(std::string_view source, bool kept) {
 }
 
 void ScriptTable::put(std::string sha, Script script) {
-  bytes_ += script.source->size() + kBytesBesideSource;
+  bytes_ += script.source->size() + kScriptOverheadBytes;
   if (script.order != 0) evaluated_.emplace(script.order, sha);
   scripts_.emplace(std::move(sha), std::move(script));
 }
 
 ScriptTable::Script ScriptTable::remove(std::string_view sha) {
   Script script = std::move(scripts_.extract(scripts_.find(sha)).mapped());
-  bytes_ -= script.source->size() + kBytesBesideSource;
+  bytes_ -= script.source->size() + kScriptOverheadBytes;
   evaluated_.erase(script.order);
   return script;
 }
@@ -75,35 +75,35 @@ void ScriptTable::clear() {
 
 // --- snapshots and digests ----------------------------------------------------------------------
 
-// A cut shares the sources, because they never change.
+// A scan shares the sources, because they never change.
 void ScriptTable::begin_scan(Take take) {
-  RAFTKV_CHECK(take_ == nullptr, "a cut of the scripts begins when the one before it is over");
+  RAFTKV_CHECK(take_ == nullptr, "a scan of the scripts is already running");
   take_ = std::move(take);
   std::string head(1, kScriptsVersion);
   put_fixed<uint64_t>(head, last_order_);
   put_fixed<uint64_t>(head, scripts_.size());
   take_(head);
-  for (const auto& [sha, script] : scripts_) cut_.push_back(script);
+  for (const auto& [sha, script] : scripts_) unscanned_.push_back(script);
 }
 
 bool ScriptTable::advance_scan(size_t steps) {
-  RAFTKV_CHECK(take_ != nullptr, "only a cut that runs goes on");
-  for (; steps > 0 && !cut_.empty(); --steps) {
+  RAFTKV_CHECK(take_ != nullptr, "no scan is running");
+  for (; steps > 0 && !unscanned_.empty(); --steps) {
     std::string head;
-    put_fixed<uint64_t>(head, cut_.back().order);
-    put_fixed<uint64_t>(head, cut_.back().source->size());
+    put_fixed<uint64_t>(head, unscanned_.back().order);
+    put_fixed<uint64_t>(head, unscanned_.back().source->size());
     take_(head);
-    take_(*cut_.back().source);
-    cut_.pop_back();
+    take_(*unscanned_.back().source);
+    unscanned_.pop_back();
   }
-  if (!cut_.empty()) return true;
+  if (!unscanned_.empty()) return true;
   abandon_scan();
   return false;
 }
 
 void ScriptTable::abandon_scan() {
   take_ = nullptr;
-  cut_.clear();
+  unscanned_.clear();
 }
 
 std::expected<ScriptTable, std::string> ScriptTable::decode(std::string_view bytes) {

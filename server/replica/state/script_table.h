@@ -35,8 +35,8 @@ class ScriptTable final : public storage::SnapshotPart {
 
   // Finds a script by its SHA-1 in lower case; null if it is not known.
   Source find(std::string_view sha) const;
-  // Returns the SHA-1. `kept`: the script stays until clear(). Else it stays until enough others
-  // have come.
+  // Returns the SHA-1. `kept`: the script stays until clear(). Otherwise the last kEvaluatedMax
+  // stay.
   std::string add(std::string_view source, bool kept);
   void clear();
 
@@ -75,9 +75,9 @@ class ScriptTable final : public storage::SnapshotPart {
   uint64_t evictions_ = 0;
   data::UndoLog* undo_ = nullptr;
 
-  // What a cut still has to write.
+  // What the snapshot scan still has to write.
   Take take_;
-  std::vector<Script> cut_;
+  std::vector<Script> unscanned_;
 };
 
 }  // namespace raftkv::server

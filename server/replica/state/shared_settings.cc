@@ -19,11 +19,11 @@ void SharedSettings::record_change(data::UndoLog& undo, data::AccessMeter& meter
 
 // One line for each setting that does not have its default: name, space, value.
 std::string SharedSettings::encode() const {
-  const SharedValues usual;
+  const SharedValues defaults;
   std::string lines;
   for (const std::string_view name : names()) {
     std::string value = text(name);
-    if (value == usual.text(name)) continue;
+    if (value == defaults.text(name)) continue;
     // The text for CONFIG GET leaves out "n" after "A".
     if (name == kNotifyEvents && events.has(EventClass::kNew)) value += 'n';
     lines.append(name).append(" ").append(value).append("\n");

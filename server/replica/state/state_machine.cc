@@ -35,7 +35,7 @@ void StateMachine::connect_undo_log() {
 
 std::expected<LoadedState, std::string> state_from(storage::LoadedSnapshot snapshot) {
   LoadedState state{.databases = std::move(snapshot.databases),
-                    .meta = snapshot.facts.meta,
+                    .meta = snapshot.header.meta,
                     .once = {},
                     .scripts = {},
                     .libraries = {},
@@ -122,23 +122,23 @@ TermOpening TermOpening::decode(std::string_view bytes) {
 namespace {
 
 // Passes key events on, and notices whether one of them reports a change.
-class ChangeSpotter final : public KeyListener {
+class ChangeDetector final : public KeyListener {
  public:
-  explicit ChangeSpotter(KeyListener* next) : next_(next) {}
+  explicit ChangeDetector(KeyListener* next) : next_(next) {}
 
   KeyListener* listener() { return next_ != nullptr ? this : nullptr; }
-  bool spotted() const { return spotted_; }
+  bool detected() const { return detected_; }
 
  private:
-  void happened(uint32_t database, EventClass event_class, std::string_view event,
+  void on_key_event(uint32_t database, EventClass event_class, std::string_view event,
                 std::string_view key) override {
-    spotted_ |= event_class != EventClass::kMiss;
-    next_->happened(database, event_class, event, key);
+    detected_ |= event_class != EventClass::kMiss;
+    next_->on_key_event(database, event_class, event, key);
   }
-  void all_changed(const Reach& databases) override { next_->all_changed(databases); }
+  void all_changed(const AffectedDatabases& databases) override { next_->all_changed(databases); }
 
   KeyListener* const next_;
-  bool spotted_ = false;
+  bool detected_ = false;
 };
 
 }  // namespace
@@ -167,15 +167,15 @@ size_t StateMachine::expire(size_t limit, KeyListener* listener) {
   if (import_.active()) return 0;
   const size_t keys =
       databases_.expire_due(stamp_.time_ms(), limit, [&](uint32_t database, std::string_view key) {
-        if (listener) listener->happened(database, EventClass::kExpired, "expired", key);
+        if (listener) listener->on_key_event(database, EventClass::kExpired, "expired", key);
       });
   counter_.stats().expired_keys += keys;
   databases_.expire_due_fields(
       stamp_.time_ms(), limit - keys, [&](uint32_t database, const auto& fields) {
         counter_.stats().expired_fields += fields.count;
         if (listener == nullptr) return;
-        listener->happened(database, EventClass::kHash, "hexpired", fields.key);
-        if (fields.key_gone) listener->happened(database, EventClass::kGeneric, "del", fields.key);
+        listener->on_key_event(database, EventClass::kHash, "hexpired", fields.key);
+        if (fields.key_gone) listener->on_key_event(database, EventClass::kGeneric, "del", fields.key);
       });
   return keys;
 }
@@ -222,7 +222,7 @@ bool StateMachine::run(const CommandSpec& spec, DataContext& context, const Call
     const uint64_t took = precise_clock_ns_() - started;
     stats.add_time(took);
     if (spec.data != nullptr && spec.is_write()) apply_ns_ += took;
-    timing_.see(spec, context.args, took, caller.client);
+    timing_.record_command(spec, context.args, took, caller.client);
   }
   ++stats.calls;
   if (!done || context.needs_upgrade) {
@@ -251,14 +251,14 @@ RunResult StateMachine::run_write(const CommandSpec& spec, Args args, uint32_t d
   data::UndoLog& undo = databases_.undo();
   const data::UndoLog::Position before = undo.position();
   bool done = true;
-  ChangeSpotter events(caller.listener);
+  ChangeDetector events(caller.listener);
   databases_.run_write([&] {
     done = run(spec, context, {caller.client, events.listener(), caller.ceiling, caller.recorder});
   });
   if (!done) return result_of(done, context);
   // Some writes send events although they change nothing, such as LTRIM 0 -1. They are logged, so
   // that the subscribers of all nodes get the same events.
-  if (events.spotted() && undo.recording() && undo.position() == before) undo.add([] {}, 0);
+  if (events.detected() && undo.recording() && undo.position() == before) undo.add([] {}, 0);
   if (!undo.recording() || undo.position() != before) {
     ++stamp_.writes;
     ++counter_.stats().commands_applied;

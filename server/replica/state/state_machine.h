@@ -1,6 +1,6 @@
-// The replicated state and its place in the log: the dataset, the sessions of RAFT.ONCE, scripts,
-// libraries, settings, users and import mode. The same code runs a write on the leader, before its
-// entry is in the log, and on followers, after it is committed. Loop thread only.
+// The replicated state and its position in the log: the dataset, the sessions of RAFT.ONCE,
+// scripts, libraries, settings, users and import mode. The same code runs a write on the leader,
+// before its entry is in the log, and on followers, after it is committed. Loop thread only.
 #pragma once
 
 #include <cstdint>
@@ -59,7 +59,7 @@ struct Caller {
 
 enum class RunResult : uint8_t {
   kDone,
-  // It has treated a key as absent that is due, but not by the log's time (data::Clock).
+  // It saw a key as expired that has not yet expired at the log's committed time (data::Clock).
   kUnsettled,
   // The ceiling has stopped it. The reply is incomplete, and its changes must be undone.
   kStopped,
@@ -67,7 +67,7 @@ enum class RunResult : uint8_t {
   kNeedsUpgrade,
 };
 
-// What the entry that opens a leader's term says. Each release must be able to read it.
+// The payload of the no-op entry that begins a leader's term. Each release must be able to read it.
 struct TermOpening {
   // Only the seed of the cluster's first leader counts. So all replicas hash alike, and a SCAN
   // can go on after a change of leaders.
@@ -76,7 +76,7 @@ struct TermOpening {
   uint32_t cluster_version = 0;  // only that of the first leader counts
 
   std::string encode() const;
-  // Ends the process if the bytes have another form.
+  // Aborts the process if the bytes are malformed.
   static TermOpening decode(std::string_view bytes);
 };
 
@@ -94,7 +94,7 @@ class StateMachine {
   // changed nothing.
   const Stamp& stamp() const { return stamp_; }
   void set_stamp(const Stamp& stamp) { stamp_ = stamp; }
-  // Instead of a write that the cluster has decided to skip. Later commands keep the random numbers
+  // Call this instead of run_write() for a poison command. Later commands keep the random numbers
   // with which their clients were answered.
   void skip_write() { ++stamp_.writes; }
 
@@ -102,8 +102,8 @@ class StateMachine {
                       resp::ReplyWriter& reply, const Caller& caller = {});
   RunResult run_read(const CommandSpec& spec, Args args, uint32_t database, data::Clock clock,
                      resp::ReplyWriter& reply, const Caller& caller = {});
-  // Deletes up to `limit` keys and fields that are due at the stamp, and some expired sessions.
-  // Returns the number of keys.
+  // Deletes up to `limit` keys and fields that have expired at the stamp, and some expired
+  // sessions. Returns the number of keys.
   size_t expire(size_t limit, KeyListener* listener = nullptr);
   // True if RAFT.ONCE would execute the command that it carries. The undo log must be recording.
   bool is_fresh(const OnceCall& call);
@@ -118,7 +118,7 @@ class StateMachine {
   const SharedSettings& settings() const { return settings_; }
   const LastBackup& last_backup() const { return last_backup_; }
   const ImportState& import() const { return import_; }
-  // The earliest deadline that expire() acts on; data::kNoExpiry if there is none.
+  // The earliest expire time that expire() acts on; data::kNoExpiry if there is none.
   data::TimeMs next_expiry() const {
     return import_.active() ? data::kNoExpiry : databases_.earliest_expiry();
   }

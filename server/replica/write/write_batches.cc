@@ -25,7 +25,8 @@ WriteBatches::WriteBatches(Consensus& consensus, data::UndoLog& undo, Gates& gat
       undo_(undo),
       gates_(gates),
       barrier_(barrier),
-      gathering_(consensus.options().gathering_us_max) {}
+      delay_(consensus.options().commit_delay_us_max),
+      returning_(consensus.options().commit_delay_us_max) {}
 
 BatchNumber WriteBatches::add(const Stamp& stamp, std::string_view records,
                               data::UndoLog::Position begin, Writer* writer) {
@@ -36,12 +37,18 @@ BatchNumber WriteBatches::add(const Stamp& stamp, std::string_view records,
   batch.payload.append(records);
   batch.end = undo_.savepoint();
   unproposed_bytes_ += batch.payload.size() - before;
-  if (writer != nullptr && std::exchange(writer->last_batch, batch.number) != batch.number) {
-    ++batch.writers;
-    gathering_.client_writes(writer->wrote, consensus_.monotonic_us());
-  }
+  if (writer != nullptr && writer->last_batch != batch.number) record_writer(*writer, batch);
   if (batch.payload.size() >= consensus_.options().batch_bytes) close(batch);
   return batch.number;
+}
+
+void WriteBatches::record_writer(Writer& writer, Batch& batch) {
+  const raft::MonotonicUs now = consensus_.monotonic_us();
+  delay_.record_write(writer.wrote, now);
+  writer.prompt = returning_.record_write(writer.last_batch, writer.prompt, now);
+  writer.last_batch = batch.number;
+  ++batch.writers;
+  if (writer.prompt) ++batch.prompt_writers;
 }
 
 void WriteBatches::begin_flush(Flush flush, data::UndoLog::Position begin) {
@@ -77,23 +84,27 @@ BatchNumber WriteBatches::batch_of(data::UndoLog::Position position) const {
 // --- into the log -------------------------------------------------------------------------------
 
 void WriteBatches::propose() {
-  gathers_until_.reset();
+  delay_until_.reset();
+  if (in_flight_ != 0 && batches_.front().synced_us == 0 &&
+      consensus_.node().durable_index() >= batches_.front().index) {
+    batches_.front().synced_us = consensus_.monotonic_us();
+  }
   const size_t usual = consensus_.options().entries_inflight_max;
   while (in_flight_ < std::min(batches_.size(), usual * kPacedFactor)) {
     if (in_flight_ >= usual) {
       const raft::MonotonicUs next_us = batches_[in_flight_ - 1].proposed_us + kPaceUs;
       if (consensus_.monotonic_us() < next_us) {
-        gathers_until_ = next_us;
+        delay_until_ = next_us;
         return;
       }
     }
-    if (batches_[in_flight_].sealed == nullptr && should_gather()) return;
+    if (batches_[in_flight_].sealed == nullptr && should_delay()) return;
     if (!propose_next()) return;
   }
 }
 
 bool WriteBatches::propose_all() {
-  gathers_until_.reset();
+  delay_until_.reset();
   while (in_flight_ < batches_.size()) {
     if (!propose_next()) return false;
   }
@@ -102,11 +113,18 @@ bool WriteBatches::propose_all() {
 
 // A client with writes in several batches counts once for each, so a client that pipelines waits
 // less.
-bool WriteBatches::should_gather() {
+bool WriteBatches::should_delay() {
   size_t waiting = 0;
   for (const Batch& batch : batches_) waiting += batch.writers;
-  if (!gathering_.waits(consensus_.monotonic_us(), waiting)) return false;
-  gathers_until_ = gathering_.until_us();
+  const raft::MonotonicUs now = consensus_.monotonic_us();
+  raft::MonotonicUs until_us = returning_.expected_until_us();
+  if (delay_.waits(now, waiting)) until_us = std::max(until_us, delay_.until_us());
+  if (in_flight_ != 0 && batches_[in_flight_ - 1].prompt_writers != 0) {
+    until_us = std::max(until_us, batches_[in_flight_ - 1].proposed_us +
+                                      returning_.merge_timeout_us(delay_.writers()));
+  }
+  if (now >= until_us) return false;
+  delay_until_ = until_us;
   return true;
 }
 
@@ -124,7 +142,7 @@ bool WriteBatches::propose_next() {
   batch.round = barrier_.last_started();
   ++in_flight_;
   unproposed_bytes_ -= batch.sealed->size();
-  gathering_.proposed(batch.proposed_us);
+  delay_.proposed(batch.proposed_us);
   gates_.proposed(batch.number);
   return true;
 }
@@ -139,8 +157,14 @@ bool WriteBatches::is_oldest(const raft::Entry& entry) const {
 std::optional<Flush> WriteBatches::commit_oldest() {
   Batch& batch = batches_.front();
   std::optional<Flush> flush = std::move(batch.flush);
-  if (batch.alone) gathering_.committed_in(consensus_.monotonic_us() - batch.proposed_us);
   committed_us_ = consensus_.monotonic_us();
+  if (batch.alone) {
+    const uint64_t commit_us = committed_us_ - batch.proposed_us;
+    delay_.record_commit_latency(commit_us);
+    returning_.record_latency(
+        commit_us, batch.synced_us != 0 ? batch.synced_us - batch.proposed_us : commit_us);
+  }
+  returning_.record_commit(batch.number, batch.prompt_writers, committed_us_);
   undo_.commit(batch.end);
   gates_.confirmed(batch.round);
   gates_.committed(batch.number, batch.index);
@@ -162,7 +186,7 @@ void WriteBatches::roll_back() {
   RAFTKV_CHECK(undo_.empty(), "each change in the undo log belongs to a batch");
   batches_.clear();
   in_flight_ = unproposed_bytes_ = 0;
-  gathers_until_.reset();
+  delay_until_.reset();
 }
 
 }  // namespace raftkv::server

@@ -15,7 +15,8 @@
 #include "server/replica/gate/gates.h"
 #include "server/replica/gate/read_barrier.h"
 #include "server/replica/payload.h"
-#include "server/replica/write/write_gathering.h"
+#include "server/replica/write/group_commit_delay.h"
+#include "server/replica/write/returning_clients.h"
 #include "storage/data/undo_log.h"
 
 namespace raftkv::server {
@@ -23,7 +24,8 @@ namespace raftkv::server {
 // What the batches remember of a client that writes.
 struct Writer {
   BatchNumber last_batch = 0;
-  WriteGathering::Wrote wrote = 0;
+  GroupCommitDelay::LastWritePeriod wrote = 0;
+  bool prompt = false;  // see ReturningClients
 };
 
 class WriteBatches {
@@ -57,7 +59,7 @@ class WriteBatches {
   // Proposes all batches. False if the log has no room for some.
   bool propose_all();
   // When propose() must be called even without input, on the monotonic clock.
-  raft::MonotonicUs next_deadline() const { return gathers_until_.value_or(UINT64_MAX); }
+  raft::MonotonicUs next_deadline() const { return delay_until_.value_or(UINT64_MAX); }
 
   // True if the committed `entry` is the oldest batch.
   bool is_oldest(const raft::Entry& entry) const;
@@ -77,31 +79,35 @@ class WriteBatches {
     std::string payload{};
     raft::Payload sealed{};  // the payload, once the batch is closed
     size_t writers = 0;
+    size_t prompt_writers = 0;
     std::optional<Flush> flush{};
     // Set when it is proposed.
     raft::Index index = 0;
     raft::MonotonicUs proposed_us = 0;
+    raft::MonotonicUs synced_us = 0;  // on this node; 0: not yet
     bool alone = false;   // no other batch was in flight
     ReadRound round = 0;  // its commit proves that this node led after this round was requested
   };
 
   Batch& open_batch(data::UndoLog::Position begin);
   void close(Batch& batch);
-  bool should_gather();
+  void record_writer(Writer& writer, Batch& batch);
+  bool should_delay();
   bool propose_next();
 
   Consensus& consensus_;
   data::UndoLog& undo_;
   Gates& gates_;
   ReadBarrier& barrier_;
-  WriteGathering gathering_;
+  GroupCommitDelay delay_;
+  ReturningClients returning_;
   std::deque<Batch> batches_;  // the first `in_flight_` are in the log
   size_t in_flight_ = 0;
   BatchNumber newest_ = 0;
   raft::MonotonicUs committed_us_ = 0;  // of the last commit
   size_t unproposed_bytes_ = 0;
   size_t last_bytes_ = 0;  // of the last batch that was closed
-  std::optional<raft::MonotonicUs> gathers_until_;
+  std::optional<raft::MonotonicUs> delay_until_;
 };
 
 }  // namespace raftkv::server

@@ -16,20 +16,20 @@ BTree::~BTree() {
 }
 
 BTree& BTree::operator=(BTree&& other) noexcept {
-  if (Journal* journal = Journal::of(*this)) journal->hold_trees();
+  if (Journal* journal = Journal::of(*this)) journal->share_trees();
   swap(*this, other);
   return *this;
 }
 
-BTree BTree::hold() const {
-  return root_ == nullptr ? BTree() : BTree(share(root_));
+BTree BTree::share() const {
+  return root_ == nullptr ? BTree() : BTree(add_ref(root_));
 }
 
-void BTree::throw_away(LazyFreeQueue& lazy_free) {
+void BTree::free_lazily(LazyFreeQueue& lazy_free) {
   if (root_ != nullptr) lazy_free.take(std::exchange(root_, nullptr));
 }
 
-// --- looking -----------------------------------------------------------------------------------
+// --- lookup -----------------------------------------------------------------------------------
 
 Cursor BTree::at(uint64_t rank) const {
   Cursor cursor(root_);
@@ -41,10 +41,10 @@ Cursor BTree::find(std::string_view key) const {
   Cursor cursor(root_);
   if (root_ == nullptr) return cursor;
   const Order order = form().order;
-  RAFTKV_CHECK(order != Order::kPlace, "records of a list have no keys");
+  RAFTKV_CHECK(order != Order::kRank, "records of a list have no keys");
   const Probe probe(order, key);
   if (order == Order::kHash) {
-    // With kHash, the place that a missing key would have does not matter.
+    // With kHash, the position that a missing key would have does not matter.
     cursor.go_to_leaf_of(probe);
     cursor.position_ = cursor.leaf_->find(probe);
     if (cursor.position_.index == cursor.leaf_->count) cursor.leaf_ = nullptr;
@@ -80,7 +80,7 @@ uint64_t BTree::scan(uint64_t cursor, uint64_t count,
   // Keys with the same cursor are visited together.
   for (uint64_t before = cursor; at; at.next()) {
     const Record record = at.record();
-    const uint64_t own = guide_of(Order::kHash, record.key) >> kDroppedBits;
+    const uint64_t own = key_hint_of(Order::kHash, record.key) >> kDroppedBits;
     if (count == 0 && own != before) return own;
     visit(record);
     count -= count == 0 ? 0 : 1;
@@ -93,7 +93,7 @@ uint64_t BTree::scan(uint64_t cursor, uint64_t count,
 
 bool BTree::put(const Record& record) {
   const Order order = form().order;
-  RAFTKV_CHECK(order != Order::kPlace, "records of a list have no keys");
+  RAFTKV_CHECK(order != Order::kRank, "records of a list have no keys");
   const Probe probe(order, record.key);
   Cursor at(root_);
   const bool found = at.go_to_key(probe);
@@ -104,7 +104,7 @@ bool BTree::put(const Record& record) {
 
 void BTree::insert(uint64_t rank, const Record& record) {
   const Order order = form().order;
-  RAFTKV_CHECK(order == Order::kPlace || order == Order::kInserted,
+  RAFTKV_CHECK(order == Order::kRank || order == Order::kInserted,
                "the order follows from the keys");
   RAFTKV_CHECK(rank <= size(), "a record is put behind another one or in front of all");
   Cursor at(root_);
@@ -149,7 +149,7 @@ void BTree::erase(const Cursor& first, uint64_t number, LazyFreeQueue& lazy_free
   if (number == size()) {
     BTree none(form());
     std::swap(root_, none.root_);
-    return none.throw_away(lazy_free);
+    return none.free_lazily(lazy_free);
   }
   erase_records(root_, first.rank(), number, lazy_free);
   lower_root();
@@ -165,7 +165,7 @@ void BTree::order_by_hash() {
 // A root with a single child is not needed.
 void BTree::lower_root() {
   while (root_->level != 0 && root_->count == 1) {
-    Page* only = share(as_inner(*root_).children()[0].page);
+    Page* only = add_ref(as_inner(*root_).children()[0].page);
     release(std::exchange(root_, only));
   }
 }

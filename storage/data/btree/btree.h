@@ -1,8 +1,8 @@
 // The content of a container: a B+ tree of packed pages. Hashes, lists, sets, sorted sets and
 // streams are views over it (storage/data/type/).
 //
-//   - Finding a record by its key or its place, and the place of a key, takes O(log n).
-//   - hold() gives a version of the content that never changes, in O(1). A write to held pages
+//   - Finding a record by key or by rank, and the rank of a key, takes O(log n).
+//   - share() returns an immutable copy-on-write view, in O(1). A write to shared pages
 //     copies only the few pages that it changes.
 //   - What can be seen depends only on the records and their order. How the records are spread over
 //     pages depends on history, and may differ between replicas.
@@ -23,26 +23,26 @@
 namespace raftkv::data {
 
 // Keys and values in arguments must not point into these pages. What a method finds is valid until
-// the next change. Each change begins with a check point of the memory ceiling, and is made as a
+// the next change. Each change begins with a checkpoint of the memory ceiling, and is made as a
 // whole or not at all.
 class BTree {
  public:
-  // No content, and no form yet: must not be changed before another Pages is assigned.
+  // A null tree without a form: assign another BTree before changing it.
   BTree() = default;
   // Empty, with room for this record.
   explicit BTree(Form form, const Record& first = {});
-  // Frees all pages, which takes long if there are many: see throw_away().
+  // Frees all pages, which takes long if there are many: see free_lazily().
   ~BTree();
   BTree(BTree&& other) noexcept : root_(std::exchange(other.root_, nullptr)) {}
   BTree& operator=(BTree&& other) noexcept;
-  // A journal does not see this.
+  // Not recorded by a Journal.
   friend void swap(BTree& a, BTree& b) noexcept { std::swap(a.root_, b.root_); }
 
-  // The same content, in O(1). Changes of this object do not affect it. Any thread may read and
-  // free it.
-  BTree hold() const;
-  // Gives up the content without freeing it now: the trash frees it in steps.
-  void throw_away(LazyFreeQueue& lazy_free);
+  // Returns a copy-on-write copy, in O(1). Changes of this object do not affect it. Any thread may
+  // read and free it.
+  BTree share() const;
+  // Hands the pages to `lazy_free`, which frees them incrementally.
+  void free_lazily(LazyFreeQueue& lazy_free);
 
   bool exists() const { return root_ != nullptr; }
   Form form() const { return root_->form(); }
@@ -50,11 +50,11 @@ class BTree {
   // Bytes requested from the allocator, as if no page was shared.
   size_t memory() const { return root_ == nullptr ? 0 : memory_of(*root_); }
 
-  // --- looking. A cursor is false if there is no such record.
+  // --- lookup. A cursor is false if there is no such record.
   Cursor at(uint64_t rank) const;
   Cursor first() const { return at(0); }
   Cursor last() const { return at(size() - 1); }
-  // Not with Order::kPlace.
+  // Not with Order::kRank.
   Cursor find(std::string_view key) const;
   // The first record with this key or a later one. Only with kHash and kBytes.
   Cursor find_from(std::string_view key) const;
@@ -67,20 +67,20 @@ class BTree {
 
   // --- changes
   // Stores the record under its key, and replaces the one with this key, if any. With kInserted, a
-  // new record comes last. True if the key is new. Not with kPlace.
+  // new record comes last. True if the key is new. Not with kRank.
   bool put(const Record& record);
-  // Inserts the record at `rank`, which may be size(). Only with kPlace, or with kInserted and a
+  // Inserts the record at `rank`, which may be size(). Only with kRank, or with kInserted and a
   // new key.
   void insert(uint64_t rank, const Record& record);
-  // Replaces the record at the cursor. The key must be the same, unless the order is kPlace.
+  // Replaces the record at the cursor. The key must be the same, unless the order is kRank.
   void replace(const Cursor& at, const Record& record);
   void erase(const Cursor& at);
   void erase(uint64_t rank, uint64_t number, LazyFreeQueue& lazy_free);
   // Changes the order from kInserted to kHash: a small container has become a large one.
   void order_by_hash();
 
-  // Describes what is wrong with the structure of the pages, for tests. Empty if nothing is.
-  std::string problem() const;
+  // Returns the violated invariants as text, empty if there are none. For tests.
+  std::string check_invariants() const;
 
  private:
   explicit BTree(Page* root) : root_(root) {}
@@ -92,7 +92,7 @@ class BTree {
 };
 static_assert(sizeof(BTree) == sizeof(void*));
 
-// The trees of pages that a container consists of; facts_of(type).trees of them are used.
+// The B+ trees of a container; traits_of(type).trees of them are used.
 using Trees = std::array<BTree, kTreesMax>;
 
 }  // namespace raftkv::data

@@ -11,7 +11,7 @@ namespace {
 
 // --- splitting ---------------------------------------------------------------------------------
 
-// Moves the records from the place `at` on into a page of their own.
+// Moves the records from index `at` on into a page of their own.
 Page* split_leaf(Page*& page, unsigned at) {
   LeafPage& left = as_leaf(*page);
   const unsigned moved = left.count - at;
@@ -110,11 +110,11 @@ Page* change_inner(Page*& page, const Change& change, Edges edges) {
                             {edges.first && at == 0, edges.last && at + 1u == inner->count});
   inner->child_changed(at, old_memory);
   if (right == nullptr) {
-    child.guide = std::min(child.guide, change.probe.guide);
+    child.key_hint = std::min(child.key_hint, change.probe.key_hint);
     join_if_small(*inner, at);
     return nullptr;
   }
-  child.guide = guide_of(*child.page);
+  child.key_hint = key_hint_of(*child.page);
   page = inner = InnerPage::insert(inner, at + 1, right);
   return inner->count > InnerPage::kChildrenMax ? split_inner(page, edges, at) : nullptr;
 }
@@ -122,14 +122,14 @@ Page* change_inner(Page*& page, const Change& change, Edges edges) {
 }  // namespace
 
 Page* change_page(Page*& page, const Change& change, Edges edges) {
-  make_own(page);
+  unshare(page);
   return page->level == 0 ? change_leaf(page, change, edges) : change_inner(page, change, edges);
 }
 
 // --- erasing -----------------------------------------------------------------------------------
 
 void erase_records(Page*& page, uint64_t rank, uint64_t number, LazyFreeQueue& lazy_free) {
-  make_own(page);
+  unshare(page);
   if (page->level == 0) {
     page = LeafPage::erase(&as_leaf(*page), static_cast<unsigned>(rank),
                            static_cast<unsigned>(number));

@@ -1,5 +1,6 @@
-// Changes a tree of pages, from the root downwards. Each page on the way is copied if it is shared
-// (make_own()), split if it gets too large, and joined with a neighbour if both are small.
+// Inserts into and erases from a B+ tree, from the root downwards. Each page on the way is copied
+// if it is shared (unshare()), split if it gets too large, and joined with a neighbour if both are
+// small.
 #pragma once
 
 #include <array>
@@ -13,7 +14,7 @@ namespace raftkv::data {
 struct Change {
   const Record& record;
   const Probe& probe;
-  // The way to the place: see Cursor.
+  // The child indexes from the root to the leaf: see Cursor.
   const std::array<uint8_t, Cursor::kLevelsMax>& path;
   LeafPage::Position position;
   bool replaces;  // the record there; otherwise the new one is inserted before it

@@ -11,43 +11,43 @@ namespace {
 // Negative if `key` comes before the key of `probe`, 0 if they are equal.
 int compare(Order order, std::string_view key, const Probe& probe) {
   if (order == Order::kHash) {
-    const uint64_t hash = guide_of(order, key);
-    if (hash != probe.guide) return hash < probe.guide ? -1 : 1;
+    const uint64_t hash = key_hint_of(order, key);
+    if (hash != probe.key_hint) return hash < probe.key_hint ? -1 : 1;
   }
   return key.compare(probe.key);
 }
 
-bool begins_behind(const Page& page, const Probe& probe) {
+bool begins_after(const Page& page, const Probe& probe) {
   const Page* first = &page;
   while (first->level != 0) first = as_inner(*first).children()[0].page;
   return compare(page.form().order, as_leaf(*first).record(as_leaf(*first).first()).key, probe) > 0;
 }
 
-// The range of the guides in a page. Hashes are spread evenly, so their values tell their places.
+// The range of the key hints in a page. Hashes are spread evenly, so interpolation search works.
 struct Range {
   uint64_t low = 0;
   uint64_t high = std::numeric_limits<uint64_t>::max();
 
-  // The part of the range that is before `guide`, from 0 to less than 1.
-  double share_before(uint64_t guide) const {
-    return static_cast<double>(guide - low) / (static_cast<double>(high - low) * 1.000001 + 1);
+  // The part of the range that is before `key_hint`, from 0 to less than 1.
+  double share_before(uint64_t key_hint) const {
+    return static_cast<double>(key_hint - low) / (static_cast<double>(high - low) * 1.000001 + 1);
   }
 };
 
-// The last child whose guide is at most `guide`, or else the first one.
-unsigned last_not_above(const InnerPage& page, uint64_t guide, const Range& range) {
+// The last child whose key hint is at most `key_hint`, or else the first one.
+unsigned last_not_above(const InnerPage& page, uint64_t key_hint, const Range& range) {
   const InnerPage::Child* const children = page.children();
   unsigned at = 0;
   if (page.form().order == Order::kHash) {
-    // An estimate waits for one line of memory. A binary search waits for several, one by one.
-    at = static_cast<unsigned>(range.share_before(guide) * page.count);
-    while (at > 0 && children[at].guide > guide) --at;
-    while (at + 1u < page.count && children[at + 1].guide <= guide) ++at;
+    // Interpolation costs one cache miss. A binary search costs several, one after the other.
+    at = static_cast<unsigned>(range.share_before(key_hint) * page.count);
+    while (at > 0 && children[at].key_hint > key_hint) --at;
+    while (at + 1u < page.count && children[at + 1].key_hint <= key_hint) ++at;
     return at;
   }
   for (unsigned left = page.count; left > 1;) {
     const unsigned half = left / 2;
-    at += children[at + half].guide <= guide ? half : 0;  // no branch that may be mispredicted
+    at += children[at + half].key_hint <= key_hint ? half : 0;  // branch-free
     left -= half;
   }
   return at;
@@ -57,25 +57,25 @@ unsigned last_not_above(const InnerPage& page, uint64_t guide, const Range& rang
 // one.
 unsigned child_for(const InnerPage& page, const Probe& probe, Range& range) {
   const InnerPage::Child* const children = page.children();
-  unsigned at = last_not_above(page, probe.guide, range);
-  // Several children may have this guide. Only their keys tell them apart.
+  unsigned at = last_not_above(page, probe.key_hint, range);
+  // Several children may have this key hint. Only their keys tell them apart.
   unsigned first = at;
-  while (first > 0 && children[first].guide == probe.guide) --first;
+  while (first > 0 && children[first].key_hint == probe.key_hint) --first;
   while (first < at) {
     const unsigned middle = first + (at - first + 1) / 2;
-    if (begins_behind(*children[middle].page, probe)) {
+    if (begins_after(*children[middle].page, probe)) {
       at = middle - 1;
     } else {
       first = middle;
     }
   }
-  if (at > 0) range.low = children[at].guide;
-  if (at + 1u < page.count) range.high = children[at + 1].guide;
+  if (at > 0) range.low = children[at].key_hint;
+  if (at + 1u < page.count) range.high = children[at + 1].key_hint;
   return at;
 }
 
 // Fetches all memory of a leaf page that a search will need, in parallel: the bytes of hash, and
-// the estimated place of the record.
+// the estimated offset of the record.
 void fetch_ahead(const InnerPage::Child& leaf, Form form, double share) {
   constexpr size_t kLine = 64;
   const char* const begin = reinterpret_cast<const char*>(leaf.page);
@@ -128,7 +128,7 @@ void Cursor::go_to_leaf_of(const Probe& probe) {
     const unsigned at = child_for(parent, probe, range);
     path_[page->level] = static_cast<uint8_t>(at);
     child = &parent.children()[at];
-    if (page->level == 1) fetch_ahead(*child, parent.form(), range.share_before(probe.guide));
+    if (page->level == 1) fetch_ahead(*child, parent.form(), range.share_before(probe.key_hint));
   }
   leaf_ = &as_leaf(*page);
 }
@@ -158,7 +158,7 @@ bool Cursor::scan_for_key(const Page* page, const Probe& probe) {
   return false;
 }
 
-void Cursor::turn_page(int direction) {
+void Cursor::step_page(int direction) {
   const Page* turning = nullptr;  // the lowest page that has another child in this direction
   for (const Page* page = root_; page->level != 0; page = child_of(*page)) {
     const unsigned next = path_[page->level] + static_cast<unsigned>(direction);

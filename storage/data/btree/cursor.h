@@ -1,4 +1,5 @@
-// A place in pages, and the way to it. Valid until the pages change; held pages never change.
+// A position in a B+ tree, with its path from the root. Valid until the tree changes; shared pages
+// are immutable.
 #pragma once
 
 #include <array>
@@ -21,11 +22,11 @@ class Cursor {
   std::string_view value() const { return record().value; }
   void next() {
     position_.begin += leaf_->length(position_.index);
-    if (++position_.index == leaf_->count) turn_page(1);
+    if (++position_.index == leaf_->count) step_page(1);
   }
   void previous() {
     if (position_.index == 0) {
-      turn_page(-1);
+      step_page(-1);
     } else {
       position_ = leaf_->previous(position_);
     }
@@ -44,9 +45,9 @@ class Cursor {
   bool scan_for_key(const Page* page, const Probe& probe);
   // Moves on to the next record if the cursor is after the last one of its page.
   void settle() {
-    if (position_.index == leaf_->count) turn_page(1);
+    if (position_.index == leaf_->count) step_page(1);
   }
-  void turn_page(int direction);
+  void step_page(int direction);
   const Page* child_of(const Page& page) const;
 
   const Page* root_;

@@ -30,7 +30,7 @@ InnerPage* InnerPage::create(unsigned level, Form form, unsigned children) {
 void InnerPage::add(const Child& child) {
   children()[count++] = child;
   records_ += child.records;
-  memory_ += memory_of(*share(child.page));
+  memory_ += memory_of(*add_ref(child.page));
 }
 
 InnerPage* InnerPage::copy(const InnerPage& from, unsigned first, unsigned count) {
@@ -57,22 +57,22 @@ InnerPage* InnerPage::insert(InnerPage* page, unsigned at, Page* child) {
     page->memory_ += size - page->capacity_;
     page->capacity_ = size;
   }
-  Child* place = page->children() + at;
-  std::memmove(place + 1, place, (page->count - at) * sizeof(Child));
-  *place = {child, records_of(*child), leaf_size_of(*child), guide_of(*child)};
+  Child* slot = page->children() + at;
+  std::memmove(slot + 1, slot, (page->count - at) * sizeof(Child));
+  *slot = {child, records_of(*child), leaf_size_of(*child), key_hint_of(*child)};
   ++page->count;
-  page->records_ += place->records;
+  page->records_ += slot->records;
   page->memory_ += memory_of(*child);
   return page;
 }
 
 void InnerPage::remove(unsigned first, unsigned number) {
-  Child* place = children() + first;
+  Child* slot = children() + first;
   for (unsigned i = 0; i < number; ++i) {
-    records_ -= place[i].records;
-    memory_ -= memory_of(*place[i].page);
+    records_ -= slot[i].records;
+    memory_ -= memory_of(*slot[i].page);
   }
-  std::memmove(place, place + number, (count - first - number) * sizeof(Child));
+  std::memmove(slot, slot + number, (count - first - number) * sizeof(Child));
   count -= number;
 }
 

@@ -1,5 +1,5 @@
-// A page of pointers to pages of the level below, with the number of records in each. So a place is
-// found without looking at records.
+// An inner node of the B+ tree: pointers to its children, with the number of records below each. So
+// a lookup by rank reads no records.
 #pragma once
 
 #include <cstddef>
@@ -17,7 +17,7 @@ class InnerPage : public Page {
     Page* page;
     uint64_t records : 48;
     uint64_t leaf_size : 16;  // LeafPage::size(); 0 for an inner page
-    uint64_t guide;           // guide_of(*page)
+    uint64_t key_hint;           // key_hint_of(*page)
   };
 
   static InnerPage* create(unsigned level, Form form, unsigned children);

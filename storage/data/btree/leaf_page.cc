@@ -98,7 +98,7 @@ Record unpack_record(std::string_view packed, Form form) {
   return {packed.substr(at, key_size), packed.substr(at + key_size)};
 }
 
-// --- making and ending -------------------------------------------------------------------------
+// --- creation and destruction ------------------------------------------------------------------
 
 LeafPage* LeafPage::create(Form form, size_t size) {
   const size_t capacity = good_size(size);
@@ -289,7 +289,7 @@ LeafPage* LeafPage::erase(LeafPage* page, unsigned first, unsigned number) {
   return resize(page, old_size - freed - (end.begin - begin.begin), units);
 }
 
-// --- looking -----------------------------------------------------------------------------------
+// --- lookup -----------------------------------------------------------------------------------
 
 uint32_t LeafPage::length_of(unsigned first, unsigned end) const {
   if (first == end) return 0;

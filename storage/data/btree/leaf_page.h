@@ -1,4 +1,4 @@
-// A page of records, in one allocation:
+// A leaf of the B+ tree, in one allocation:
 //
 //   header 8 | the length of each record, 1 byte each | a byte of hash for each, by Form | records
 //   | footer 8, only if needed
@@ -8,7 +8,7 @@
 // outside of the page, in allocations of their own, so that the page stays small.
 //
 // A record begins where the lengths before it end. Eight lengths are added at a time, which takes a
-// few nanoseconds. An array of places would need another byte for each record.
+// few nanoseconds. An array of offsets would need another byte for each record.
 #pragma once
 
 #include <cstddef>
@@ -79,7 +79,7 @@ class LeafPage : public Page {
     return lengths()[index] == kOutside ? uint32_t{sizeof(OutsideRecord*)} : lengths()[index];
   }
 
-  // --- looking
+  // --- lookup
   Record record(const Position& at) const {
     const uint8_t length = lengths()[at.index];
     const std::string_view packed =
@@ -99,7 +99,7 @@ class LeafPage : public Page {
   }
   // The index that divides the records into two halves of about the same size.
   unsigned middle() const;
-  // Where the records begin in a page with so many records.
+  // Where the records begin in a page with `records` records.
   static size_t begin_of_records(Form form, size_t records) {
     return sizeof(LeafPage) + records * index_bytes(form);
   }
@@ -149,7 +149,7 @@ class LeafPage : public Page {
   uint32_t share_outside(Position first, unsigned number) const;
   uint32_t give_up_outside(Position first, unsigned number);
 
-  // Makes a gap of so many bytes for a new record. The page had `old_size` before resize().
+  // Makes a gap of `bytes` for a new record. The page had `old_size` before resize().
   Position open(Position at, size_t old_size, size_t bytes, uint8_t tag);
   void write(Position at, const Record& record, size_t packed, OutsideRecord* outside);
   // Copies records of another page to the positions from `at` on, which are included in `count`

@@ -30,7 +30,7 @@ class PackedNumber {
       const auto integer = static_cast<int64_t>(scaled + half);
       // The number is packed as an integer only if reading gives exactly the same number.
       if (static_cast<double>(integer) / kPowers[decimals] != number) continue;
-      pack(with_sign_last(integer), decimals);
+      pack(zigzag(integer), decimals);
       return;
     }
     std::memcpy(bytes_, &number, sizeof(number));
@@ -66,8 +66,8 @@ class PackedNumber {
   static uint64_t byte(std::string_view packed, size_t i) {
     return static_cast<uint8_t>(packed[i]);
   }
-  // With the sign in the lowest bit, small negative numbers are short, too.
-  static uint64_t with_sign_last(int64_t integer) {
+  // ZigZag encoding: with the sign in the lowest bit, small negative numbers are short, too.
+  static uint64_t zigzag(int64_t integer) {
     return static_cast<uint64_t>(integer) << 1 ^ static_cast<uint64_t>(integer >> 63);
   }
   static double integer(uint64_t bits) {

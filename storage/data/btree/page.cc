@@ -16,9 +16,9 @@ size_t memory_of(const Page& page) {
   return page.level == 0 ? as_leaf(page).memory() : as_inner(page).memory();
 }
 
-uint64_t guide_of(const Page& page) {
-  if (page.level != 0) return as_inner(page).children()[0].guide;
-  return guide_of(page.form().order, as_leaf(page).record(as_leaf(page).first()).key);
+uint64_t key_hint_of(const Page& page) {
+  if (page.level != 0) return as_inner(page).children()[0].key_hint;
+  return key_hint_of(page.form().order, as_leaf(page).record(as_leaf(page).first()).key);
 }
 
 void release(Page* page) {
@@ -29,14 +29,14 @@ void release(Page* page) {
   InnerPage::destroy(&inner);
 }
 
-void make_own(Page*& page) {
-  if (page->references.sole()) return;
+void unshare(Page*& page) {
+  if (page->references.unique()) return;
   Page* copy = page->level == 0 ? static_cast<Page*>(LeafPage::copy(as_leaf(*page), 0, page->count))
                                 : InnerPage::copy(as_inner(*page), 0, page->count);
   release(std::exchange(page, copy));
 }
 
-// --- trash -------------------------------------------------------------------------------------
+// --- lazy free ---------------------------------------------------------------------------------
 
 LazyFreeQueue::~LazyFreeQueue() {
   while (!empty()) free_some(1);

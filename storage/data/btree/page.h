@@ -1,6 +1,6 @@
-// What leaf pages and inner pages have in common. The references count who points to a page: inner
-// pages and trees. A page with more than one reference never changes. To change it, copy it first;
-// the copy refers to the same pages below.
+// What leaf pages and inner pages have in common. The common header of leaf and inner pages. Pages
+// are reference-counted (by inner pages and trees) and copy-on-write: a page with more than one
+// reference never changes. Its copy shares the children.
 #pragma once
 
 #include <cstddef>
@@ -43,21 +43,21 @@ static_assert(sizeof(Page) == 8);
 uint64_t records_of(const Page& page);
 // Bytes requested from the allocator for these pages, as if none was shared.
 size_t memory_of(const Page& page);
-// The guide of the page's first record, or a lower one that is not below the guide of the record
-// before.
-uint64_t guide_of(const Page& page);
+// The key hint of the page's first record, or a lower one that is not below the key hint of the
+// record before.
+uint64_t key_hint_of(const Page& page);
 
-inline Page* share(Page* page) {
+inline Page* add_ref(Page* page) {
   page->references.add();
   return page;
 }
 // Gives up a reference. The last one frees the page and all pages below it, which may take long:
-// see Trash.
+// see LazyFreeQueue.
 void release(Page* page);
 // Copies the page if it has other references, so that `page` may be changed.
-void make_own(Page*& page);
+void unshare(Page*& page);
 
-// Pages without references, to be freed little by little.
+// Unreferenced pages, freed incrementally so that a large delete does not block the event loop.
 class LazyFreeQueue {
  public:
   LazyFreeQueue() = default;
@@ -68,7 +68,7 @@ class LazyFreeQueue {
   // Gives up a reference. Takes almost no time. Returns the bytes that were freed at once.
   size_t take(Page* page);
   bool empty() const { return pages_.empty(); }
-  // Frees up to so many inner pages with their leaf pages, about 60 each. Returns the bytes of
+  // Frees up to `pages` inner pages with their leaf pages, about 60 each. Returns the bytes of
   // these leaf pages.
   size_t free_some(size_t pages);
 

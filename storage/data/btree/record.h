@@ -19,7 +19,7 @@ struct Record {
 };
 
 enum class Order : uint8_t {
-  kPlace,     // as inserted; a record is found only by its place
+  kRank,     // as inserted; a record is found only by its rank
   kInserted,  // as inserted, and a record is found by its key, too: for small containers
   kHash,      // by the hash of the key, then by its bytes
   kBytes,     // by the bytes of the key, as memcmp() compares them
@@ -33,12 +33,12 @@ enum class ValueForm : uint8_t {
 };
 inline constexpr size_t kScoreBytes = 8;
 
-// How the records of some pages are stored. The same in all pages of a container.
+// The record format of a tree. The same in all pages of a container.
 struct Form {
   Order order;
   ValueForm value;
 
-  // Whether pages keep a byte of hash for each record.
+  // True if pages keep a byte of hash for each record.
   constexpr bool has_tags() const { return order == Order::kInserted || order == Order::kHash; }
   constexpr bool has_values() const {
     return value == ValueForm::kNumber || value == ValueForm::kAny;
@@ -52,12 +52,12 @@ struct Form {
 // tree has no bad case that chosen keys could cause.
 inline constexpr uint64_t kHashSeed = 0x52616674'4b56'0001;
 
-// A number that sorts as the keys do: the hash, or the first eight bytes. Different keys may have
-// the same number.
-inline uint64_t guide_of(Order order, std::string_view key) {
+// Returns the key hint, a number that sorts as the keys do: the hash, or the first eight bytes.
+// Different keys may have the same number.
+inline uint64_t key_hint_of(Order order, std::string_view key) {
   static_assert(std::endian::native == std::endian::little);
   switch (order) {
-    case Order::kPlace:
+    case Order::kRank:
       return 0;
     case Order::kInserted:
     case Order::kHash:
@@ -71,14 +71,14 @@ inline uint64_t guide_of(Order order, std::string_view key) {
   return 0;
 }
 
-// A key to look for, with its guide.
+// A key to look for, with its key hint.
 struct Probe {
-  Probe(Order order, std::string_view k) : Probe(k, guide_of(order, k)) {}
-  Probe(std::string_view k, uint64_t g) : key(k), guide(g) {}
-  uint8_t tag() const { return static_cast<uint8_t>(guide); }
+  Probe(Order order, std::string_view k) : Probe(k, key_hint_of(order, k)) {}
+  Probe(std::string_view k, uint64_t g) : key(k), key_hint(g) {}
+  uint8_t tag() const { return static_cast<uint8_t>(key_hint); }
 
   std::string_view key;
-  uint64_t guide;
+  uint64_t key_hint;
 };
 
 }  // namespace raftkv::data

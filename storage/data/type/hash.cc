@@ -12,34 +12,34 @@ namespace {
 constexpr Form kSmallHash{Order::kInserted, ValueForm::kAny};
 constexpr Form kFieldTtls{Order::kBytes, ValueForm::kAny};
 
-// The keys in the tree of TTLs. A deadline has its highest byte first.
+// The keys in the tree of TTLs. An expiry has its highest byte first.
 //
-//   0, deadline, field                 without a value
-//   1, two bytes of its hash, field    the value is the deadline
-constexpr char kByDeadline = 0;
+//   0, expiry, field                   without a value
+//   1, two bytes of its hash, field    the value is the expiry
+constexpr char kByExpiry = 0;
 constexpr char kByField = 1;
-constexpr size_t kDeadlineBytes = sizeof(TimeMs);
+constexpr size_t kExpiryBytes = sizeof(TimeMs);
 
-std::string key_by_deadline(TimeMs expiry, std::string_view field) {
+std::string key_by_expiry(TimeMs expiry, std::string_view field) {
   const uint64_t big_endian = __builtin_bswap64(static_cast<uint64_t>(expiry));
   std::string key;
-  key.reserve(1 + kDeadlineBytes + field.size());
-  key.push_back(kByDeadline);
-  key.append(reinterpret_cast<const char*>(&big_endian), kDeadlineBytes).append(field);
+  key.reserve(1 + kExpiryBytes + field.size());
+  key.push_back(kByExpiry);
+  key.append(reinterpret_cast<const char*>(&big_endian), kExpiryBytes).append(field);
   return key;
 }
 
 std::string key_by_field(std::string_view field) {
   // The tree compares the first eight bytes of keys fastest, and fields often begin alike.
-  const uint64_t hash = guide_of(Order::kHash, field);
+  const uint64_t hash = key_hint_of(Order::kHash, field);
   std::string key{kByField, static_cast<char>(hash >> 56), static_cast<char>(hash >> 48)};
   key.append(field);
   return key;
 }
 
-TimeMs deadline_in(std::string_view bytes) {
+TimeMs expiry_in(std::string_view bytes) {
   uint64_t big_endian = 0;
-  std::memcpy(&big_endian, bytes.data(), kDeadlineBytes);
+  std::memcpy(&big_endian, bytes.data(), kExpiryBytes);
   return static_cast<TimeMs>(__builtin_bswap64(big_endian));
 }
 
@@ -49,18 +49,18 @@ constinit const BTree Hash::kNoTtls;
 
 TimeMs Hash::find_expiry(std::string_view field) const {
   const Cursor at = ttls_.find(key_by_field(field));
-  return at ? deadline_in(at.value()) : kNoExpiry;
+  return at ? expiry_in(at.value()) : kNoExpiry;
 }
 
 // The keyspace also asks after an edit that was stopped halfway.
 TimeMs Hash::first_expiry() const {
   const Cursor at = ttls_.first();
-  return at && at.key().front() == kByDeadline ? deadline_in(at.key().substr(1)) : kNoExpiry;
+  return at && at.key().front() == kByExpiry ? expiry_in(at.key().substr(1)) : kNoExpiry;
 }
 
 uint64_t Hash::count_due(TimeMs time) const {
   if (!is_due(earliest_expiry(), time)) return 0;
-  return ttls_.find_from(key_by_deadline(time + 1, "")).rank();
+  return ttls_.find_from(key_by_expiry(time + 1, "")).rank();
 }
 
 bool LiveHash::is_hidden(std::string_view field) const {
@@ -77,7 +77,7 @@ uint64_t LiveHash::count_hidden() const {
 }
 
 bool Hash::Editor::set(std::string_view field, std::string_view value) {
-  tell_watcher<&EditWatcher::element_changes>(field);
+  notify_watcher<&EditWatcher::element_changes>(field);
   if (!fields_.exists()) fields_ = BTree(kSmallHash, {field, value});
   if (field.size() > kSmallBytesMax || value.size() > kSmallBytesMax) make_large();
   const bool added = fields_.put({field, value});
@@ -93,7 +93,7 @@ void Hash::Editor::make_large() {
 bool Hash::Editor::erase(std::string_view field) {
   const Cursor at = find(field);
   if (!at) return false;
-  tell_watcher<&EditWatcher::element_changes>(field);
+  notify_watcher<&EditWatcher::element_changes>(field);
   fields_.erase(at);
   persist(field);
   return true;
@@ -103,31 +103,31 @@ bool Hash::Editor::erase(std::string_view field) {
 void Hash::Editor::set_expiry(std::string_view field, TimeMs expiry) {
   const TimeMs old = this->expiry(field);
   if (old == expiry) return;
-  tell_watcher<&EditWatcher::element_changes>(field);
+  notify_watcher<&EditWatcher::element_changes>(field);
   make_large();
-  const std::string key = key_by_deadline(expiry, field);
+  const std::string key = key_by_expiry(expiry, field);
   if (!ttls_.exists()) ttls_ = BTree(kFieldTtls, {key});
-  if (old != kNoExpiry) ttls_.erase(ttls_.find(key_by_deadline(old, field)));
+  if (old != kNoExpiry) ttls_.erase(ttls_.find(key_by_expiry(old, field)));
   ttls_.put({key});
-  ttls_.put({key_by_field(field), std::string_view(key).substr(1, kDeadlineBytes)});
+  ttls_.put({key_by_field(field), std::string_view(key).substr(1, kExpiryBytes)});
 }
 
 bool Hash::Editor::erase_expiry(std::string_view field) {
   const Cursor at = ttls_.find(key_by_field(field));
   if (!at) return false;
-  tell_watcher<&EditWatcher::element_changes>(field);
+  notify_watcher<&EditWatcher::element_changes>(field);
   if (size_with_expiry() == 1) {
     ttls_ = BTree();
     return true;
   }
-  const TimeMs old = deadline_in(at.value());
+  const TimeMs old = expiry_in(at.value());
   ttls_.erase(at);
-  ttls_.erase(ttls_.find(key_by_deadline(old, field)));
+  ttls_.erase(ttls_.find(key_by_expiry(old, field)));
   return true;
 }
 
 void Hash::Editor::erase_earliest() {
-  erase(std::string(ttls_.first().key().substr(1 + kDeadlineBytes)));
+  erase(std::string(ttls_.first().key().substr(1 + kExpiryBytes)));
 }
 
 }  // namespace raftkv::data

@@ -1,9 +1,9 @@
-// Fields with their values. Few and short fields keep the order of insertion, as in Redis. After a
+// A Redis hash. Few and short fields keep the order of insertion, as in Redis. After a
 // hash has had more or longer fields once, or a field with a TTL, they are in the order of their
 // hashes for ever.
 //
 // A second tree exists while a field has a TTL. It has two records for each such field: one that is
-// sorted by the deadline, and one that is found by the field.
+// sorted by the expiry, and one that is found by the field.
 #pragma once
 
 #include <cstddef>
@@ -22,7 +22,7 @@ class Hash {
   // Redis's defaults for hash-max-listpack-entries and hash-max-listpack-value.
   static constexpr uint64_t kSmallFieldsMax = 512;
   static constexpr size_t kSmallBytesMax = 64;
-  // The latest deadline of a field that Redis accepts, in the year 4199.
+  // The latest expiry of a field that Redis accepts, in the year 4199.
   static constexpr int64_t kExpiryUnixMsMax = (int64_t{1} << 46) - 1;
   class Editor;
 
@@ -102,7 +102,7 @@ class Hash::Editor : public Hash {
   void set_expiry(std::string_view field, TimeMs expiry);
   // Removes the field's TTL. True if it had one.
   bool persist(std::string_view field) { return ttls_.exists() && erase_expiry(field); }
-  // Erases the field with the earliest deadline. There must be one.
+  // Erases the field with the earliest expiry. There must be one.
   void erase_earliest();
   // Permanent, as if the hash had once had too many fields.
   void make_large();

@@ -1,4 +1,4 @@
-// Elements at their places, from the head to the tail.
+// A Redis list: elements by rank, from the head to the tail.
 #pragma once
 
 #include <cstdint>
@@ -20,8 +20,8 @@ class List {
 
   uint64_t size() const { return elements_.size(); }
   // The keys of the records are elements. False beyond the tail.
-  Cursor at(uint64_t place) const { return elements_.at(place); }
-  uint64_t place_of(ListEnd end) const { return end == ListEnd::kHead ? 0 : size() - 1; }
+  Cursor at(uint64_t rank) const { return elements_.at(rank); }
+  uint64_t rank_of(ListEnd end) const { return end == ListEnd::kHead ? 0 : size() - 1; }
 
  private:
   const BTree& elements_;
@@ -35,11 +35,11 @@ class List::Editor : public List {
   void push(ListEnd end, std::string_view element) {
     insert(end == ListEnd::kHead ? 0 : size(), element);
   }
-  // The element at `place` and those after it move by one place.
-  void insert(uint64_t place, std::string_view element);
+  // The element at `rank` and those after it move by one.
+  void insert(uint64_t rank, std::string_view element);
   void replace(const Cursor& at, std::string_view element) { elements_.replace(at, {element}); }
   void erase(const Cursor& at) { elements_.erase(at); }
-  void erase(uint64_t place, uint64_t number) { elements_.erase(place, number, lazy_free_); }
+  void erase(uint64_t rank, uint64_t number) { elements_.erase(rank, number, lazy_free_); }
 
  private:
   BTree& elements_;

@@ -10,7 +10,7 @@
 
 namespace raftkv::data {
 
-// Seven bits a byte, the lowest first.
+// A varint (LEB128).
 inline void append_number(std::string& out, uint64_t number) {
   for (; number >= 0x80; number >>= 7) out.push_back(static_cast<char>(number | 0x80));
   out.push_back(static_cast<char>(number));

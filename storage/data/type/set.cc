@@ -20,7 +20,7 @@ Set::Encoding Set::encoding() const {
   return members_.form() == kListpackForm ? Encoding::kListpack : Encoding::kHashtable;
 }
 
-// The place of the number among the members of an intset.
+// Returns the rank of the number among the members of an intset.
 uint64_t Set::Editor::rank_of(int64_t number) const {
   uint64_t low = 0;
   uint64_t high = size();
@@ -34,7 +34,7 @@ uint64_t Set::Editor::rank_of(int64_t number) const {
 }
 
 bool Set::Editor::add(std::string_view member) {
-  tell_watcher<&EditWatcher::element_changes>(member);
+  notify_watcher<&EditWatcher::element_changes>(member);
   if (encoding() == Encoding::kHashtable) return members_.put({member});
   const auto number = encoding() == Encoding::kIntset ? canonical_integer(member) : std::nullopt;
   if (!members_.exists()) members_ = BTree(number ? kIntsetForm : kListpackForm, {member});
@@ -62,8 +62,8 @@ bool Set::Editor::erase(std::string_view member) {
 }
 
 void Set::Editor::erase(const Cursor& at) {
-  if (EditWatcher::present != nullptr) [[unlikely]]
-    EditWatcher::present->element_changes(at.key());
+  if (EditWatcher::current != nullptr) [[unlikely]]
+    EditWatcher::current->element_changes(at.key());
   members_.erase(at);
 }
 

@@ -1,4 +1,4 @@
-// Distinct members. A set has one of Redis's three encodings, and never returns to an earlier one:
+// A Redis set. It has one of Redis's three encodings, and never returns to an earlier one:
 //
 //   intset     a few integers, ascending
 //   listpack   a few short members of any kind, in the order of insertion

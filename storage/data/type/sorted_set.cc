@@ -25,11 +25,11 @@ std::string order_key(uint64_t rank_key, std::string_view member) {
 
 constinit const BTree SortedSet::kNoTree;
 
-std::string_view SortedSet::Place::member() const {
+std::string_view SortedSet::Iterator::member() const {
   return small_ ? at_.key() : at_.key().substr(kScoreBytes);
 }
 
-double SortedSet::Place::score() const {
+double SortedSet::Iterator::score() const {
   if (small_) return PackedNumber::read(at_.value());
   uint64_t big_endian = 0;
   std::memcpy(&big_endian, at_.key().data(), sizeof(big_endian));
@@ -47,7 +47,7 @@ std::optional<uint64_t> SortedSet::rank(std::string_view member) const {
   return is_small() ? at.rank() : count_before(rank_key(PackedNumber::read(at.value())), member);
 }
 
-SortedSet::Place SortedSet::at(uint64_t rank) const {
+SortedSet::Iterator SortedSet::at(uint64_t rank) const {
   return {(is_small() ? members_ : order_).at(rank), is_small()};
 }
 
@@ -60,9 +60,9 @@ uint64_t SortedSet::count_before(uint64_t wanted, std::string_view member) const
   uint64_t high = size();
   while (low < high) {
     const uint64_t middle = low + (high - low) / 2;
-    const Place place = at(middle);
-    const uint64_t key = rank_key(place.score());
-    if (key < wanted || (key == wanted && place.member() < member)) {
+    const Iterator it = at(middle);
+    const uint64_t key = rank_key(it.score());
+    if (key < wanted || (key == wanted && it.member() < member)) {
       low = middle + 1;
     } else {
       high = middle;
@@ -84,12 +84,12 @@ void SortedSet::Editor::put(std::string_view member, double score) {
 
 void SortedSet::Editor::set(std::string_view member, double score) {
   RAFTKV_CHECK(!std::isnan(score), "a score is a number");
-  tell_watcher<&EditWatcher::element_changes>(member);
+  notify_watcher<&EditWatcher::element_changes>(member);
   score += 0.0;  // turns -0 into 0
   if (!members_.exists()) members_ = BTree(kSmallSortedSet, {member, PackedNumber(score).view()});
   if (const auto old = this->score(member)) {
     if (*old == score) return;
-    leave_place(member, *old);
+    erase_from_order(member, *old);
   }
   const bool grown = size() == kSmallMembersMax || member.size() > kSmallBytesMax;
   if (is_small() && grown) make_large();
@@ -101,37 +101,37 @@ void SortedSet::Editor::make_large() {
   if (!is_small()) return;
   BTree by_member(kByMember);
   BTree by_score(kByScore);
-  for (Place place = at(0); place; place.next()) {
-    by_member.put({place.member(), PackedNumber(place.score()).view()});
-    by_score.put({order_key(rank_key(place.score()), place.member())});
+  for (Iterator it = at(0); it; it.next()) {
+    by_member.put({it.member(), PackedNumber(it.score()).view()});
+    by_score.put({order_key(rank_key(it.score()), it.member())});
   }
   members_ = std::move(by_member);
   order_ = std::move(by_score);
 }
 
 // Removes the member from the tree by score. In a small set this deletes the member.
-void SortedSet::Editor::leave_place(std::string_view member, double score) {
+void SortedSet::Editor::erase_from_order(std::string_view member, double score) {
   BTree& order = is_small() ? members_ : order_;
-  const Cursor place =
+  const Cursor it =
       is_small() ? order.find(member) : order.find(order_key(rank_key(score), member));
-  RAFTKV_CHECK(static_cast<bool>(place), "each member has its place in the order");
-  order.erase(place);
+  RAFTKV_CHECK(static_cast<bool>(it), "each member is in the tree by score");
+  order.erase(it);
 }
 
 bool SortedSet::Editor::erase(std::string_view member) {
   const auto old = score(member);
   if (!old) return false;
-  tell_watcher<&EditWatcher::element_changes>(member);
-  leave_place(member, *old);
+  notify_watcher<&EditWatcher::element_changes>(member);
+  erase_from_order(member, *old);
   if (!is_small()) members_.erase(members_.find(member));
   return true;
 }
 
 void SortedSet::Editor::erase(uint64_t rank, uint64_t number) {
-  if (EditWatcher::present != nullptr) [[unlikely]] {
-    Place place = at(rank);
-    for (uint64_t i = 0; i < number; ++i, place.next()) {
-      EditWatcher::present->element_changes(place.member());
+  if (EditWatcher::current != nullptr) [[unlikely]] {
+    Iterator it = at(rank);
+    for (uint64_t i = 0; i < number; ++i, it.next()) {
+      EditWatcher::current->element_changes(it.member());
     }
   }
   if (is_small()) return members_.erase(rank, number, lazy_free_);
@@ -140,9 +140,9 @@ void SortedSet::Editor::erase(uint64_t rank, uint64_t number) {
     members_.erase(0, number, lazy_free_);
     return order_.erase(0, number, lazy_free_);
   }
-  Place place = at(rank);
-  for (uint64_t i = 0; i < number; ++i, place.next()) {
-    members_.erase(members_.find(place.member()));
+  Iterator it = at(rank);
+  for (uint64_t i = 0; i < number; ++i, it.next()) {
+    members_.erase(members_.find(it.member()));
   }
   order_.erase(rank, number, lazy_free_);
 }

@@ -1,4 +1,4 @@
-// Members with scores, in the order of the scores, and of the members where scores are equal.
+// A Redis sorted set: members ordered by score, then by name.
 //
 // A small set is one tree in that order, as in Redis. After a set has had more or longer members
 // once, it has two trees for ever: from members to scores, and from scores to members.
@@ -24,8 +24,8 @@ class SortedSet {
   static constexpr size_t kSmallBytesMax = 64;
   class Editor;
 
-  // A place in the order. Valid until the set changes.
-  class Place {
+  // A position in that order. Valid until the set changes.
+  class Iterator {
    public:
     explicit operator bool() const { return static_cast<bool>(at_); }
     std::string_view member() const;
@@ -35,7 +35,7 @@ class SortedSet {
 
    private:
     friend class SortedSet;
-    Place(Cursor at, bool small) : at_(at), small_(small) {}
+    Iterator(Cursor at, bool small) : at_(at), small_(small) {}
 
     Cursor at_;
     bool small_;
@@ -48,7 +48,7 @@ class SortedSet {
   std::optional<double> score(std::string_view member) const;
   // The number of members before this one.
   std::optional<uint64_t> rank(std::string_view member) const;
-  Place at(uint64_t rank) const;
+  Iterator at(uint64_t rank) const;
   // How many members have a lower rank_key(), or the same one and a lower name than `member`.
   uint64_t count_before(uint64_t rank_key, std::string_view member) const;
   // As BTree::scan(), with visit(member, score).
@@ -82,7 +82,7 @@ class SortedSet::Editor : public SortedSet {
 
  private:
   void put(std::string_view member, double score);
-  void leave_place(std::string_view member, double score);
+  void erase_from_order(std::string_view member, double score);
 
   BTree& members_;
   BTree& order_;

@@ -22,7 +22,7 @@ Stream::Field Stream::Fields::next() {
   return {name, take_text(packed_)};
 }
 
-StreamId Stream::Place::id() const {
+StreamId Stream::Iterator::id() const {
   std::string_view key = at_.key();
   return take_id(key);
 }
@@ -39,7 +39,7 @@ std::string_view Stream::names() const {
   return at ? at.value() : std::string_view();
 }
 
-Stream::Place Stream::find(StreamId id) const {
+Stream::Iterator Stream::find(StreamId id) const {
   return {entries_.find(id_key(id)), names()};
 }
 
@@ -133,7 +133,7 @@ void Stream::Editor::set_head(const Head& head) {
 void Stream::Editor::add(StreamId id, const NewEntry& entry) {
   const std::string key = id_key(id);
   RAFTKV_CHECK(size() == 0 || entries_.last().key() < key, "a new entry has the highest ID");
-  tell_watcher<&EditWatcher::entry_added>(id);
+  notify_watcher<&EditWatcher::entry_added>(id);
   if (size() == 0) rest_.put({record_key(StreamRecord::kNames), entry.names()});
   entries_.put({key, entry.packed()});
 }
@@ -141,7 +141,7 @@ void Stream::Editor::add(StreamId id, const NewEntry& entry) {
 bool Stream::Editor::erase(StreamId id) {
   const Cursor at = entries_.find(id_key(id));
   if (!at) return false;
-  tell_watcher<&EditWatcher::entry_erased>(id);
+  notify_watcher<&EditWatcher::entry_erased>(id);
   entries_.erase(at);
   forget_names_if_empty();
   return true;

@@ -42,7 +42,7 @@ class Stream {
     std::string_view name;
     std::string_view value;
   };
-  // The facts that tell how many entries had been added before a certain one.
+  // What is needed to compute how many entries had been added before a certain one.
   struct Extent {
     Head head;
     uint64_t size;
@@ -51,7 +51,7 @@ class Stream {
     // How many entries had been added when `id` was the last ID. -1 if that is not known, because
     // entries were deleted, or because `id` is neither the first nor the last one.
     int64_t entries_added_at(StreamId id) const;
-    // Whether an entry from this ID on was deleted by itself. False for an empty stream.
+    // True if an entry from this ID on was deleted by itself. False for an empty stream.
     bool is_fragmented_from(StreamId id) const;
   };
   // The fields of an entry, one after the other.
@@ -70,8 +70,8 @@ class Stream {
     uint64_t shared_;  // how many of the remaining fields have their names in names_
   };
 
-  // A place among the entries. Valid until the stream changes.
-  class Place {
+  // A position among the entries. Valid until the stream changes.
+  class Iterator {
    public:
     explicit operator bool() const { return static_cast<bool>(at_); }
     StreamId id() const;
@@ -81,7 +81,7 @@ class Stream {
 
    private:
     friend class Stream;
-    Place(Cursor at, std::string_view names) : at_(at), names_(names) {}
+    Iterator(Cursor at, std::string_view names) : at_(at), names_(names) {}
 
     Cursor at_;
     std::string_view names_;
@@ -92,8 +92,8 @@ class Stream {
   uint64_t size() const { return entries_.size(); }
   Head head() const;
   StreamId first_id() const { return size() == 0 ? StreamId{} : at(0).id(); }
-  Place at(uint64_t rank) const { return {entries_.at(rank), names()}; }
-  Place find(StreamId id) const;
+  Iterator at(uint64_t rank) const { return {entries_.at(rank), names()}; }
+  Iterator find(StreamId id) const;
   // How many entries have a lower ID.
   uint64_t count_before(StreamId id) const;
   // How many entries have a higher ID.

@@ -14,7 +14,7 @@ using Kind = StreamRecord;
 
 // Never StreamGroups::kReleased.
 uint64_t number_of(std::string_view name) {
-  return guide_of(Order::kHash, name) | 1;
+  return key_hint_of(Order::kHash, name) | 1;
 }
 
 // What the record of a group has before the name.
@@ -95,10 +95,10 @@ StreamGroups::Pending::Pending(const BTree& rest, uint64_t group, std::string pr
       group_(group),
       prefix_(std::move(prefix)),
       at_(rest.find_from(id_key(from, prefix_))) {
-  stop_behind_prefix();
+  stop_after_prefix();
 }
 
-void StreamGroups::Pending::stop_behind_prefix() {
+void StreamGroups::Pending::stop_after_prefix() {
   if (at_ && !at_.key().starts_with(prefix_)) at_ = rest_->at(rest_->size());
 }
 
@@ -119,7 +119,7 @@ StreamGroups::Delivery StreamGroups::Pending::delivery() const {
 
 void StreamGroups::Pending::next() {
   at_.next();
-  stop_behind_prefix();
+  stop_after_prefix();
 }
 
 // --- reading -----------------------------------------------------------------------------------
@@ -143,11 +143,11 @@ std::optional<StreamGroups::Consumer> StreamGroups::find_consumer(uint64_t group
   return value == name ? std::optional(consumer) : std::nullopt;
 }
 
-bool StreamGroups::can_be_told_apart(std::string_view name) const {
+bool StreamGroups::is_collision_free(std::string_view name) const {
   return !rest_.find(record_key(Kind::kGroup, number_of(name))) || find(name);
 }
 
-bool StreamGroups::can_be_told_apart(uint64_t group, std::string_view consumer) const {
+bool StreamGroups::is_collision_free(uint64_t group, std::string_view consumer) const {
   return !rest_.find(record_key(Kind::kConsumer, group, number_of(consumer))) ||
          find_consumer(group, consumer);
 }
@@ -239,7 +239,7 @@ uint64_t StreamGroups::Editor::create(std::string_view name, StreamId last_id,
 }
 
 void StreamGroups::Editor::set(const Group& group) {
-  tell_watcher<&EditWatcher::group_moves>(group.number);
+  notify_watcher<&EditWatcher::group_moves>(group.number);
   const Cursor at = rest_.find(record_key(Kind::kGroup, group.number));
   std::string value;
   append_plain(value, GroupState{group.last_id, group.entries_read});
@@ -259,9 +259,9 @@ void StreamGroups::Editor::destroy(uint64_t group) {
   }
 }
 
-uint64_t StreamGroups::Editor::see_consumer(uint64_t group, std::string_view name, int64_t now_ms) {
+uint64_t StreamGroups::Editor::touch_consumer(uint64_t group, std::string_view name, int64_t now_ms) {
   const std::optional<Consumer> known = find_consumer(group, name);
-  if (!known) tell_watcher<&EditWatcher::consumer_added>(group, name);
+  if (!known) notify_watcher<&EditWatcher::consumer_added>(group, name);
   Consumer consumer = known.value_or(Consumer{.number = number_of(name)});
   consumer.seen_ms = now_ms;
   put_consumer(rest_, group, consumer, name);
@@ -286,7 +286,7 @@ uint64_t StreamGroups::Editor::erase_consumer(uint64_t group, uint64_t consumer)
 }
 
 void StreamGroups::Editor::deliver(uint64_t group, StreamId id, const Delivery& delivery) {
-  tell_watcher<&EditWatcher::pending_changes>(group, id);
+  notify_watcher<&EditWatcher::pending_changes>(group, id);
   if (const auto before = this->delivery(group, id)) unlink(rest_, group, id, *before);
   std::string value;
   append_plain(value, delivery.consumer);
@@ -300,7 +300,7 @@ void StreamGroups::Editor::deliver(uint64_t group, StreamId id, const Delivery& 
 bool StreamGroups::Editor::acknowledge(uint64_t group, StreamId id) {
   const Cursor at = rest_.find(id_key(id, record_key(Kind::kPending, group)));
   if (!at) return false;
-  tell_watcher<&EditWatcher::pending_changes>(group, id);
+  notify_watcher<&EditWatcher::pending_changes>(group, id);
   const Delivery delivery = delivery_in(at.value());
   rest_.erase(at);
   unlink(rest_, group, id, delivery);

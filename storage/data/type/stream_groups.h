@@ -48,10 +48,11 @@ class StreamGroups {
   template <typename T>
   struct Named {
     std::string_view name;
-    T facts;
+    T info;
   };
 
-  // A place among the pending entries of a group or of a consumer. Valid until the groups change.
+  // A position among the pending entries of a group or of a consumer. Valid until the groups
+  // change.
   class Pending {
    public:
     explicit operator bool() const { return static_cast<bool>(at_); }
@@ -62,7 +63,7 @@ class StreamGroups {
    private:
     friend class StreamGroups;
     Pending(const BTree& rest, uint64_t group, std::string prefix, StreamId from);
-    void stop_behind_prefix();
+    void stop_after_prefix();
 
     const BTree* rest_;
     uint64_t group_;
@@ -75,9 +76,9 @@ class StreamGroups {
   // Nothing is found if another name has the same number.
   std::optional<Group> find(std::string_view name) const;
   std::optional<Consumer> find_consumer(uint64_t group, std::string_view name) const;
-  // Whether the name may be used: no other name has its number.
-  bool can_be_told_apart(std::string_view name) const;
-  bool can_be_told_apart(uint64_t group, std::string_view consumer) const;
+  // True if no other name has the same hash, so that this one may be used.
+  bool is_collision_free(std::string_view name) const;
+  bool is_collision_free(uint64_t group, std::string_view consumer) const;
 
   uint64_t size() const;
   uint64_t consumer_count(uint64_t group) const;
@@ -106,13 +107,13 @@ class StreamGroups::Editor : public StreamGroups {
   Editor(BTree& rest, LazyFreeQueue& lazy_free) : StreamGroups(rest), rest_(rest), lazy_free_(lazy_free) {}
 
   // Returns the group's number, which all other methods take. The name must be new, and
-  // can_be_told_apart().
+  // is_collision_free().
   uint64_t create(std::string_view name, StreamId last_id, int64_t entries_read);
   void set(const Group& group);
   void destroy(uint64_t group);
 
   // Sets seen_ms of the consumer, and creates it if it is absent. Returns its number.
-  uint64_t see_consumer(uint64_t group, std::string_view name, int64_t now_ms);
+  uint64_t touch_consumer(uint64_t group, std::string_view name, int64_t now_ms);
   void set_active(uint64_t group, uint64_t consumer, int64_t active_ms);
   // Returns how many pending entries the consumer had. They are not pending any more.
   uint64_t erase_consumer(uint64_t group, uint64_t consumer);

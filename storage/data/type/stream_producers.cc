@@ -32,7 +32,7 @@ StreamProducers::Message message_in(std::string_view key) {
 std::string StreamProducers::name_by_content(std::span<const std::string_view> fields) {
   XXH128_hash_t sum{};
   for (size_t i = 0; i + 1 < fields.size(); i += 2) {
-    const uint64_t seed = guide_of(Order::kHash, fields[i]);
+    const uint64_t seed = key_hint_of(Order::kHash, fields[i]);
     const XXH128_hash_t hash =
         XXH3_128bits_withSeed(fields[i + 1].data(), fields[i + 1].size(), seed);
     sum.low64 += hash.low64;

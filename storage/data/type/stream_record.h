@@ -45,7 +45,7 @@ struct RecordSpan {
   uint64_t size;
 };
 
-// The place of the records whose keys begin with `prefix`.
+// Returns the range of the records whose keys begin with `prefix`.
 inline RecordSpan records_of(const BTree& pages, std::string_view prefix) {
   const auto rank = [&](std::string_view key) {
     const Cursor at = pages.find_from(key);

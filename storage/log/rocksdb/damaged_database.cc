@@ -78,11 +78,11 @@ std::expected<void, Error> DamagedDatabase::open_links(By by) {
          {kMetaFamily, meta_family_options(kRepairMemtableBytes)}});
     if (!repaired.ok()) return status_error(repaired);
   }
-  auto opened = RocksDatabase::open(directory_, RocksDatabase::Mode::kWreck, {});
+  auto opened = RocksDatabase::open(directory_, RocksDatabase::Mode::kDamaged, {});
   if (!opened) return status_error(opened.error());
   database_ = *std::move(opened);
-  const auto facts = database_->read_facts();
-  last_ = facts ? facts->position : std::nullopt;
+  const auto metadata = database_->read_metadata();
+  last_ = metadata ? metadata->position : std::nullopt;
   return {};
 }
 
@@ -108,7 +108,7 @@ std::expected<void, Error> DamagedDatabase::replay(const fs::path& log) {
   }
 }
 
-std::expected<LogDamage, Error> assess_wreck(const std::string& path, const LogExtent& extent,
+std::expected<LogDamage, Error> assess_damaged_database(const std::string& path, const LogExtent& extent,
                                              const std::string& what) {
   DamagedDatabase wreck(path + ".wreck");
   auto opened = wreck.open(path, DamagedDatabase::By::kManifest);

@@ -20,8 +20,8 @@ namespace raftkv::storage {
 // Works on links to the database's files, in a separate directory.
 class DamagedDatabase {
  public:
-  // What tells which files count. A damaged manifest may not name all of them. Without the
-  // manifest, entries that were cut off may be there again.
+  // How the database's files are found. A damaged manifest may not name all of them. Without the
+  // manifest, entries that were compacted or truncated may reappear.
   enum class By : uint8_t { kManifest, kAllFiles };
 
   // Creates `directory`, and removes it at the end.
@@ -50,7 +50,7 @@ class DamagedDatabase {
 
 // assess_damage() (log_survey.h) for the database at `path`, which can't be opened as it is. The
 // error is one line.
-std::expected<LogDamage, Error> assess_wreck(const std::string& path, const LogExtent& extent,
+std::expected<LogDamage, Error> assess_damaged_database(const std::string& path, const LogExtent& extent,
                                              const std::string& what);
 
 }  // namespace raftkv::storage

@@ -15,8 +15,8 @@ std::expected<std::unique_ptr<RocksLogStore>, Error> open_log(const std::string&
   auto store = RocksLogStore::open(data_dir + "/log", options);
   if (!store) return store;
   // If the disk is full, a log that is older than the mark is used without it until the next start.
-  if (auto noted = note_log_was_made(data_dir); !noted && !existed) {
-    return std::unexpected(noted.error());
+  if (auto marked = mark_log_created(data_dir); !marked && !existed) {
+    return std::unexpected(marked.error());
   }
   return store;
 }

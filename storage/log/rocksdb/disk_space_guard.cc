@@ -8,8 +8,8 @@
 namespace raftkv::storage {
 namespace {
 
-constexpr uint64_t kLookAfterBytes = uint64_t{1} << 20;
-constexpr uint64_t kLookAfterMs = 200;
+constexpr uint64_t kRefreshAfterBytes = uint64_t{1} << 20;
+constexpr uint64_t kRefreshAfterMs = 200;
 constexpr size_t kSmallWriteBytes = size_t{64} << 10;
 // Each byte is written to the write-ahead log and to a table file.
 constexpr uint64_t kCopies = 2;
@@ -26,21 +26,21 @@ DiskSpaceGuard::DiskSpaceGuard(rocksdb::Env* env, std::string path, const DiskRo
 
 bool DiskSpaceGuard::allows(size_t bytes) {
   const uint64_t now = now_ms();
-  written_since_look_ += kCopies * bytes;
+  written_since_refresh_ += kCopies * bytes;
   const bool small = bytes <= kSmallWriteBytes;
   const uint64_t floor = small ? limits_.reserve_bytes / 2 : limits_.reserve_bytes;
-  const bool look_again = !looked_ || written_since_look_ >= kLookAfterBytes ||
-                          now - looked_at_ms_ >= kLookAfterMs || running_out();
+  const bool look_again = !refreshed_ || written_since_refresh_ >= kRefreshAfterBytes ||
+                          now - refreshed_at_ms_ >= kRefreshAfterMs || running_out();
   if (look_again) {
-    look();
-    looked_ = true;
-    looked_at_ms_ = now;
-    written_since_look_ = kCopies * bytes;
+    refresh();
+    refreshed_ = true;
+    refreshed_at_ms_ = now;
+    written_since_refresh_ = kCopies * bytes;
   }
-  return free_.load(std::memory_order_relaxed) >= floor + written_since_look_;
+  return free_.load(std::memory_order_relaxed) >= floor + written_since_refresh_;
 }
 
-void DiskSpaceGuard::look() {
+void DiskSpaceGuard::refresh() {
   const uint64_t free = free_bytes();
   free_.store(free, std::memory_order_relaxed);
   const uint64_t low = limits_.reserve_bytes + limits_.slack_bytes;

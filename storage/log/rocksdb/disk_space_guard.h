@@ -1,5 +1,5 @@
-// Watches the room on the log's disk, so that writes stop before the disk is full. RocksDB must
-// still be able to flush what it has accepted, or it refuses to go on.
+// Monitors the free space on the log's disk, so that writes stop before the disk is full. RocksDB
+// must still be able to flush what it has accepted, or it refuses to go on.
 #pragma once
 
 #include <atomic>
@@ -26,11 +26,10 @@ class DiskSpaceGuard {
   // `env` must outlive this.
   DiskSpaceGuard(rocksdb::Env* env, std::string path, const DiskRoomLimits& limits);
 
-  // The writing thread: whether so many bytes may be written now. Only now and then asks the
-  // system.
+  // True if `bytes` may be written now. Mostly uses a cached value. For the writing thread.
   bool allows(size_t bytes);
-  // Any thread: asks the system.
-  void look();
+  // Queries the free space. Any thread.
+  void refresh();
   // Any thread.
   bool running_out() const { return running_out_.load(std::memory_order_relaxed); }
 
@@ -45,9 +44,9 @@ class DiskSpaceGuard {
   std::atomic<bool> running_out_ = false;
 
   // For the writing thread only.
-  uint64_t written_since_look_ = 0;
-  uint64_t looked_at_ms_ = 0;
-  bool looked_ = false;
+  uint64_t written_since_refresh_ = 0;
+  uint64_t refreshed_at_ms_ = 0;
+  bool refreshed_ = false;
 };
 
 }  // namespace raftkv::storage

@@ -28,11 +28,11 @@ struct Survey {
 };
 
 // Calls `visit` with each entry of `extent` that is intact, in order. Only table files are read:
-// they have all entries of a Wreck, and of a database that was just opened for writing.
+// they have all entries of a DamagedDatabase, and of a database that was just opened for writing.
 Survey survey_log(const RocksDatabase& database, const LogExtent& extent,
                   const std::function<void(const raft::Entry&)>& visit);
 
-// "entry 3, entries 7 to 9"; long lists are cut short.
+// "entry 3, entries 7 to 9"; long lists are abbreviated.
 std::string describe(const std::vector<LostEntries>& lost);
 
 // `what` says what is wrong with the log. The result also says which entries are lost.

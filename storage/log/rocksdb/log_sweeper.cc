@@ -8,12 +8,12 @@
 namespace raftkv::storage {
 namespace {
 
-constexpr std::chrono::milliseconds kLookEvery{1000};
+constexpr std::chrono::milliseconds kRefreshInterval{1000};
 
 }  // namespace
 
-LogSweeper::LogSweeper(std::function<void()> sweep, std::function<void()> look)
-    : sweep_(std::move(sweep)), look_(std::move(look)) {}
+LogSweeper::LogSweeper(std::function<void()> sweep, std::function<void()> refresh)
+    : sweep_(std::move(sweep)), refresh_(std::move(refresh)) {}
 
 LogSweeper::~LogSweeper() {
   stop();
@@ -21,7 +21,7 @@ LogSweeper::~LogSweeper() {
 
 void LogSweeper::start() {
   if (thread_.joinable()) return;
-  ending_ = false;
+  stopping_ = false;
   thread_ = std::thread([this] { run(); });
   pthread_setname_np(thread_.native_handle(), "log-sweeper");
 }
@@ -30,7 +30,7 @@ void LogSweeper::stop() {
   if (!thread_.joinable()) return;
   {
     const std::lock_guard lock(mutex_);
-    ending_ = true;
+    stopping_ = true;
   }
   wake_.notify_one();
   thread_.join();
@@ -47,13 +47,13 @@ void LogSweeper::request() {
 
 void LogSweeper::run() {
   std::unique_lock lock(mutex_);
-  while (!ending_) {
+  while (!stopping_) {
     const bool asked = std::exchange(requested_, false);
     lock.unlock();
     if (asked) sweep_();
-    look_();
+    refresh_();
     lock.lock();
-    wake_.wait_for(lock, kLookEvery, [this] { return ending_ || requested_; });
+    wake_.wait_for(lock, kRefreshInterval, [this] { return stopping_ || requested_; });
   }
 }
 

@@ -1,11 +1,11 @@
-// The log's housekeeping thread: frees the space of entries that a cut dropped, and watches the
-// room on the disk. Neither may delay a sync.
+// The log's housekeeping thread: frees the space of entries that log compaction dropped, and
+// monitors the free disk space. Neither may delay a sync.
 //
-// How does a cut free space? RocksDB deletes a table file whose keys are all before the cut,
+// To free space, RocksDB deletes a table file whose keys are all before the log's first index,
 // without reading or rewriting anything. That costs an entry in its manifest. No tombstone is
 // written that later reads would pay for. Some dropped entries remain, in the file that contains
-// the cut and in memory. Reads never see them, because they begin at the log's first index, and a
-// later sweep removes them. The blocks of a deleted table are freed little by little
+// that index and in memory. Reads never see them, because they begin at the log's first index, and
+// a later sweep removes them. The blocks of a deleted table are freed incrementally
 // (slow_unlink.h).
 #pragma once
 
@@ -22,8 +22,8 @@ namespace raftkv::storage {
 
 class LogSweeper {
  public:
-  // The thread calls `sweep` after each request(), and `look` about once a second.
-  LogSweeper(std::function<void()> sweep, std::function<void()> look);
+  // The thread calls `sweep` after each request(), and `refresh` about once a second.
+  LogSweeper(std::function<void()> sweep, std::function<void()> refresh);
   ~LogSweeper();
 
   void start();
@@ -36,11 +36,11 @@ class LogSweeper {
   void run();
 
   const std::function<void()> sweep_;
-  const std::function<void()> look_;
+  const std::function<void()> refresh_;
   std::mutex mutex_;
   std::condition_variable wake_;
   bool requested_ = false;
-  bool ending_ = false;
+  bool stopping_ = false;
   std::thread thread_;
 };
 

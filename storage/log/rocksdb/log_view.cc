@@ -43,15 +43,15 @@ std::expected<std::unique_ptr<LogView>, Error> LogView::open(const std::string& 
   };
   auto database = open_unchanged(path);
   if (!database) return fail(database.error());
-  const auto facts = (*database)->read_facts();
-  if (!facts) return fail(facts.error());
+  const auto metadata = (*database)->read_metadata();
+  if (!metadata) return fail(metadata.error());
   std::unique_ptr<LogView> view(new LogView());
   view->path_ = path;
   view->database_ = *std::move(database);
-  view->committed_ = facts->hard_state.commit;
-  if (facts->position) {
-    view->first_ = facts->position->extent.first_index;
-    view->last_ = facts->position->extent.last_index;
+  view->committed_ = metadata->hard_state.commit;
+  if (metadata->position) {
+    view->first_ = metadata->position->extent.first_index;
+    view->last_ = metadata->position->extent.last_index;
   }
   return view;
 }
@@ -67,7 +67,7 @@ std::expected<void, Error> LogView::read(
   for (raft::Index index = from; index <= last_; ++index, it->Next()) {
     const auto fail = [&](const Error& error) {
       return make_error(error.code, fmt::format("entry {} in {} can't be read: {}. If the node "
-                                                "runs, it may just have cut its log: try again",
+                                                "runs, it may just have compacted its log: try again",
                                                 index, path_, error.text));
     };
     if (!it->Valid()) {

@@ -28,11 +28,11 @@ std::expected<std::unique_ptr<RocksDatabase>, rocksdb::Status> RocksDatabase::op
   std::vector<rocksdb::ColumnFamilyDescriptor> families = {
       {rocksdb::kDefaultColumnFamilyName, meta_family_options(options.memtable_bytes)},
       {kMetaFamily, meta_family_options(options.memtable_bytes)}};
-  if (mode != Mode::kReadOnlyFacts) {
+  if (mode != Mode::kReadOnlyMetadata) {
     families.emplace_back(kLogFamily, log_family_options(options.memtable_bytes));
   }
 
-  if (mode == Mode::kWreck) {
+  if (mode == Mode::kDamaged) {
     db_options.paranoid_checks = false;
     db_options.create_if_missing = false;
     for (auto& family : families) family.options.disable_auto_compactions = true;
@@ -44,13 +44,13 @@ std::expected<std::unique_ptr<RocksDatabase>, rocksdb::Status> RocksDatabase::op
   db_options.env = opened->guarded_env_.get();
   rocksdb::DB* db = nullptr;
   const rocksdb::Status status =
-      mode == Mode::kReadWrite || mode == Mode::kWreck
+      mode == Mode::kReadWrite || mode == Mode::kDamaged
           ? rocksdb::DB::Open(db_options, path, families, &opened->handles_, &db)
           : rocksdb::DB::OpenForReadOnly(db_options, path, families, &opened->handles_, &db);
   if (!status.ok()) return std::unexpected(status);
   opened->db_.reset(db);
   opened->meta_ = opened->handles_[1];
-  if (mode != Mode::kReadOnlyFacts) opened->log_ = opened->handles_[2];
+  if (mode != Mode::kReadOnlyMetadata) opened->log_ = opened->handles_[2];
   return opened;
 }
 
@@ -59,7 +59,7 @@ RocksDatabase::~RocksDatabase() {
   for (rocksdb::ColumnFamilyHandle* handle : handles_) db_->DestroyColumnFamilyHandle(handle);
 }
 
-std::expected<std::optional<std::string>, Error> RocksDatabase::read_fact(const char* key) const {
+std::expected<std::optional<std::string>, Error> RocksDatabase::read_meta_record(const char* key) const {
   std::string value;
   const rocksdb::Status status = db_->Get(rocksdb::ReadOptions(), meta_, key, &value);
   if (status.IsNotFound()) return std::nullopt;
@@ -70,17 +70,17 @@ std::expected<std::optional<std::string>, Error> RocksDatabase::read_fact(const 
   return value;
 }
 
-std::expected<LogMetadata, Error> RocksDatabase::read_facts() const {
-  LogMetadata facts;
-  const auto position = read_fact(kPositionKey);
+std::expected<LogMetadata, Error> RocksDatabase::read_metadata() const {
+  LogMetadata metadata;
+  const auto position = read_meta_record(kPositionKey);
   if (!position) return std::unexpected(position.error());
   if (*position) {
     const auto decoded = decode_position(**position);
     if (!decoded)
       return make_error(ErrorCode::kCorruption, "the position is damaged: " + decoded.error());
-    facts.position = *decoded;
+    metadata.position = *decoded;
   }
-  const auto state = read_fact(kHardStateKey);
+  const auto state = read_meta_record(kHardStateKey);
   if (!state) return std::unexpected(state.error());
   if (*state) {
     const auto decoded = decode_hard_state(**state);
@@ -88,9 +88,9 @@ std::expected<LogMetadata, Error> RocksDatabase::read_facts() const {
       return make_error(ErrorCode::kCorruption,
                         "the hard state (term and vote) is damaged: " + decoded.error());
     }
-    facts.hard_state = *decoded;
+    metadata.hard_state = *decoded;
   }
-  const auto snapshots = read_fact(kSnapshotsKey);
+  const auto snapshots = read_meta_record(kSnapshotsKey);
   if (!snapshots) return std::unexpected(snapshots.error());
   if (*snapshots) {
     auto decoded = decode_snapshots(**snapshots);
@@ -98,29 +98,29 @@ std::expected<LogMetadata, Error> RocksDatabase::read_facts() const {
       return make_error(ErrorCode::kCorruption,
                         "the record of snapshots is damaged: " + decoded.error());
     }
-    facts.snapshots = *std::move(decoded);
+    metadata.snapshots = *std::move(decoded);
   }
 
-  const raft::Index newest = facts.snapshots.empty() ? 0 : facts.snapshots.front().index;
-  if (!facts.position && (*state || *snapshots)) {
+  const raft::Index newest = metadata.snapshots.empty() ? 0 : metadata.snapshots.front().index;
+  if (!metadata.position && (*state || *snapshots)) {
     return make_error(ErrorCode::kCorruption,
-                      "the position is missing, though other facts are there");
+                      "the position is missing, though other metadata is there");
   }
-  if (facts.position && facts.position->snapshot_index != newest) {
+  if (metadata.position && metadata.position->snapshot_index != newest) {
     return make_error(
         ErrorCode::kCorruption,
         fmt::format("the newest recorded snapshot is at {}, but one at {} was recorded last",
-                    newest, facts.position->snapshot_index));
+                    newest, metadata.position->snapshot_index));
   }
-  return facts;
+  return metadata;
 }
 
-rocksdb::Status RocksDatabase::write_facts(const LogMetadata& facts) {
+rocksdb::Status RocksDatabase::write_metadata(const LogMetadata& metadata) {
   rocksdb::WriteBatch updates;
-  rocksdb::Status status = updates.Put(meta_, kHardStateKey, encode_hard_state(facts.hard_state));
-  if (status.ok()) status = updates.Put(meta_, kSnapshotsKey, encode_snapshots(facts.snapshots));
-  if (status.ok() && facts.position) {
-    status = updates.Put(meta_, kPositionKey, encode_position(*facts.position));
+  rocksdb::Status status = updates.Put(meta_, kHardStateKey, encode_hard_state(metadata.hard_state));
+  if (status.ok()) status = updates.Put(meta_, kSnapshotsKey, encode_snapshots(metadata.snapshots));
+  if (status.ok() && metadata.position) {
+    status = updates.Put(meta_, kPositionKey, encode_position(*metadata.position));
   }
   rocksdb::WriteOptions write_options;
   write_options.sync = true;

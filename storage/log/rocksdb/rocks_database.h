@@ -1,4 +1,4 @@
-// An open RocksDB database with our column families, and the facts in it.
+// An open RocksDB database with our column families, and the log's metadata in it.
 #pragma once
 
 #include <rocksdb/db.h>
@@ -35,8 +35,8 @@ class RocksDatabase {
   enum class Mode {
     kReadWrite,      // created if it is missing
     kReadOnly,       // needs no room on the disk
-    kReadOnlyFacts,  // without the family `log`, which may be damaged
-    kWreck,          // opens as many files as possible, and does not change them
+    kReadOnlyMetadata,  // without the family `log`, which may be damaged
+    kDamaged,          // opens as many files as possible, and does not change them
   };
   struct Options {
     size_t memtable_bytes = size_t{1} << 20;
@@ -53,18 +53,18 @@ class RocksDatabase {
   rocksdb::DB& db() const { return *db_; }
   // Opens damaged table files, too, unlike the environment of db(): see table_guard.h.
   rocksdb::Env& plain_env() const { return *plain_env_; }
-  rocksdb::ColumnFamilyHandle* log() const { return log_; }  // null in kReadOnlyFacts
+  rocksdb::ColumnFamilyHandle* log() const { return log_; }  // null in kReadOnlyMetadata
   rocksdb::ColumnFamilyHandle* meta() const { return meta_; }
   const std::vector<rocksdb::ColumnFamilyHandle*>& families() const { return handles_; }
 
-  // The error is one line: which fact is damaged, and how.
-  std::expected<LogMetadata, Error> read_facts() const;
+  // The error is one line: which record is damaged, and how.
+  std::expected<LogMetadata, Error> read_metadata() const;
   // Durable when this returns.
-  rocksdb::Status write_facts(const LogMetadata& facts);
+  rocksdb::Status write_metadata(const LogMetadata& metadata);
 
  private:
   RocksDatabase() = default;
-  std::expected<std::optional<std::string>, Error> read_fact(const char* key) const;
+  std::expected<std::optional<std::string>, Error> read_meta_record(const char* key) const;
 
   rocksdb::Env* plain_env_ = nullptr;
   std::unique_ptr<rocksdb::Env> guarded_env_;  // must outlive db_

@@ -105,14 +105,14 @@ class RocksLogStore::Impl {
   std::expected<void, Error> reopen();
 
   // Recovery.
-  std::expected<LogMetadata, Error> recover_facts() const;
+  std::expected<LogMetadata, Error> recover_metadata() const;
 
   // Writing.
   Draft begin_draft() const;
   void stage(const raft::DiskWrite& persist, Draft& draft) const;
   void stage_entries(const std::vector<raft::Entry>& entries, Draft& draft) const;
   void stage_deletions(raft::Index first, raft::Index last, Draft& draft) const;
-  void stage_facts(uint64_t write_number, Draft& draft) const;
+  void stage_metadata(uint64_t write_number, Draft& draft) const;
   std::expected<void, Error> commit(Draft& draft, bool sync);
   void take_over(Draft& draft);
 
@@ -135,7 +135,7 @@ class RocksLogStore::Impl {
   bool read_only_ = false;  // because the disk has no room
 
   WalAudit audit_;
-  std::string unreadable_;  // why there is no database, although its facts can be read
+  std::string unreadable_;  // why there is no database, although its metadata can be read
   std::optional<LogDamage> damage_;
   std::optional<LogMetadata> found_;  // the result of recover(), until something is written
   bool recovered_ = false;
@@ -145,8 +145,8 @@ class RocksLogStore::Impl {
   raft::HardState hard_state_;
   uint64_t write_number_ = 0;
   uint64_t origin_ = 0;       // see Position
-  bool hint_waits_ = false;   // hard_state_.commit is ahead of the disk
-  bool ran_full_ = false;     // RocksDB met a full disk, and refuses to go on
+  bool commit_hint_dirty_ = false;   // hard_state_.commit is ahead of the disk
+  bool hit_disk_full_ = false;     // RocksDB met a full disk, and refuses to go on
   size_t first_flush_after_;  // bytes to write before the first flush; 0: it was begun
   std::string failure_;       // of the first write that failed; nothing is written after it
 
@@ -165,7 +165,7 @@ RocksLogStore::Impl::Impl(std::string path, RocksLogOptions options)
             {.reserve_bytes = options_.disk_reserve_bytes != 0 ? options_.disk_reserve_bytes
                                                                : 7 * options_.memtable_bytes,
              .slack_bytes = options_.disk_slack_bytes}),
-      sweeper_([this] { sweep(); }, [this] { room_.look(); }),
+      sweeper_([this] { sweep(); }, [this] { room_.refresh(); }),
       listener_(std::make_shared<LogListener>(sweeper_)),
       first_flush_after_(options_.first_flush_bytes) {}
 
@@ -225,11 +225,11 @@ rocksdb::Status RocksLogStore::Impl::open_database(RocksDatabase::Mode mode) {
   return rocksdb::Status::OK();
 }
 
-// Whether the database can be opened without its entries, but not with them.
+// True if the database can be opened without its entries, but not with them.
 bool RocksLogStore::Impl::only_the_log_is_damaged() const {
   const RocksDatabase::Options options = {.memtable_bytes = options_.memtable_bytes,
                                           .env = base_env_};
-  return RocksDatabase::open(path_, RocksDatabase::Mode::kReadOnlyFacts, options).has_value() &&
+  return RocksDatabase::open(path_, RocksDatabase::Mode::kReadOnlyMetadata, options).has_value() &&
          !RocksDatabase::open(path_, RocksDatabase::Mode::kReadOnly, options).has_value();
 }
 
@@ -239,7 +239,7 @@ void RocksLogStore::Impl::close() {
   // The commit index is worth keeping, but if that fails, nothing is lost. It is synced, because
   // the next start puts it into a table file, which must not be ahead of the write-ahead log
   // (wal_audit.h).
-  if (hint_waits_ && failure_.empty() && !read_only_ && !ran_full_) {
+  if (commit_hint_dirty_ && failure_.empty() && !read_only_ && !hit_disk_full_) {
     Draft draft = begin_draft();
     const auto kept = commit(draft, /*sync=*/true);
     if (!kept) failure_ = kept.error().text;
@@ -269,7 +269,7 @@ std::expected<void, Error> RocksLogStore::Impl::reopen() {
   const rocksdb::Status status = open_database(RocksDatabase::Mode::kReadWrite);
   if (status.ok()) {
     write_number_ = found;
-    ran_full_ = false;
+    hit_disk_full_ = false;
     return {};
   }
   if (!status.IsNoSpace() || wal_preallocator_->sync_failed()) return fail(status.ToString());
@@ -301,20 +301,20 @@ void RocksLogStore::Impl::sweep() {
 std::expected<raft::RecoveredState, Error> RocksLogStore::Impl::recover() {
   if (recovered_) die("recover() was called twice");
   damage_.reset();
-  auto facts = recover_facts();
-  if (!facts) {
-    return make_error(facts.error().code,
-                      fmt::format("{} in {}{}", facts.error().text, path_, kWhatToDo));
+  auto metadata = recover_metadata();
+  if (!metadata) {
+    return make_error(metadata.error().code,
+                      fmt::format("{} in {}{}", metadata.error().text, path_, kWhatToDo));
   }
-  const std::optional<Position>& position = facts->position;
+  const std::optional<Position>& position = metadata->position;
   LogExtent extent = position ? position->extent : LogExtent{};
   // Earlier releases did not store the lost term. No entry has a later term than its node.
   if (extent.repair_until != 0 && extent.lost_term == 0) {
-    extent.lost_term = facts->hard_state.term;
+    extent.lost_term = metadata->hard_state.term;
   }
   RestoredLog log(extent);
   if (!database_) {
-    auto assessed = assess_wreck(path_, extent, unreadable_);
+    auto assessed = assess_damaged_database(path_, extent, unreadable_);
     if (!assessed) return make_error(assessed.error().code, assessed.error().text + kWhatToDo);
     damage_ = *std::move(assessed);
   } else if (auto walked = walk_log(*database_, extent, options_.progress, log); !walked) {
@@ -326,13 +326,13 @@ std::expected<raft::RecoveredState, Error> RocksLogStore::Impl::recover() {
     const std::string what = std::exchange(damage_, {})->text + ", and no position is there";
     return make_error(ErrorCode::kCorruption, what + kWhatToDo);
   }
-  found_ = *facts;
+  found_ = *metadata;
   if (position) found_->position->extent = extent;
   if (damage_) return make_error(ErrorCode::kCorruption, damage_->text);
   write_number_ = position ? position->write_number : 0;
   origin_ = position && position->origin != 0 ? position->origin : random_origin();
-  hard_state_ = facts->hard_state;
-  state_ = LogState(extent, log.terms(), std::move(facts->snapshots));
+  hard_state_ = metadata->hard_state;
+  state_ = LogState(extent, log.terms(), std::move(metadata->snapshots));
   first_index_ = extent.first_index;
   last_index_ = extent.last_index;
   may_drop_kept_ = extent.repair_until == 0;
@@ -342,38 +342,38 @@ std::expected<raft::RecoveredState, Error> RocksLogStore::Impl::recover() {
   return std::move(log).finish(hard_state_, state_);
 }
 
-std::expected<LogMetadata, Error> RocksLogStore::Impl::recover_facts() const {
-  std::unique_ptr<RocksDatabase> facts_only;
+std::expected<LogMetadata, Error> RocksLogStore::Impl::recover_metadata() const {
+  std::unique_ptr<RocksDatabase> metadata_only;
   if (!database_) {
     auto opened = RocksDatabase::open(
-        path_, RocksDatabase::Mode::kReadOnlyFacts,
+        path_, RocksDatabase::Mode::kReadOnlyMetadata,
         {.memtable_bytes = options_.memtable_bytes, .env = base_env_, .listener = nullptr});
     if (!opened) return status_error(opened.error());
-    facts_only = *std::move(opened);
+    metadata_only = *std::move(opened);
   }
-  auto facts = (database_ ? database_ : facts_only)->read_facts();
+  auto metadata = (database_ ? database_ : metadata_only)->read_metadata();
   const auto write_of = [](const std::optional<Position>& position) {
     return position ? position->write_number : 0;
   };
-  if (facts && facts->position != audit_.last) {
+  if (metadata && metadata->position != audit_.last) {
     return make_error(
         ErrorCode::kCorruption,
         fmt::format("the database ends with write {}, but its files were seen to end with write {}",
-                    write_of(facts->position), write_of(audit_.last)));
+                    write_of(metadata->position), write_of(audit_.last)));
   }
-  return facts;
+  return metadata;
 }
 
 std::expected<void, Error> RocksLogStore::Impl::discard_log(Discard what) {
   if (!found_) die("discard_log() belongs between recover() and the first write");
-  LogMetadata facts = *std::exchange(found_, std::nullopt);
-  if (what == Discard::kAll) facts.snapshots.clear();
-  const LogExtent lost = facts.position ? facts.position->extent : LogExtent{};
+  LogMetadata metadata = *std::exchange(found_, std::nullopt);
+  if (what == Discard::kAll) metadata.snapshots.clear();
+  const LogExtent lost = metadata.position ? metadata.position->extent : LogExtent{};
   const raft::SnapshotMeta base =
-      facts.snapshots.empty() ? raft::SnapshotMeta{} : facts.snapshots.front();
+      metadata.snapshots.empty() ? raft::SnapshotMeta{} : metadata.snapshots.front();
   const LogExtent extent = emptied(lost, base);
-  facts.position = Position{.write_number = 1, .extent = extent, .snapshot_index = base.index};
-  facts.hard_state.commit = std::min(facts.hard_state.commit, extent.last_index);
+  metadata.position = Position{.write_number = 1, .extent = extent, .snapshot_index = base.index};
+  metadata.hard_state.commit = std::min(metadata.hard_state.commit, extent.last_index);
 
   recovered_ = false;
   sweeper_.stop();
@@ -383,10 +383,10 @@ std::expected<void, Error> RocksLogStore::Impl::discard_log(Discard what) {
   env_.reset();
   // An earlier repair was complete, so the old log that it kept aside is not needed any more.
   if (lost.repair_until == 0) remove_kept(path_, base_env_).PermitUncheckedError();
-  auto done = replace_database(path_, facts, options_.memtable_bytes, base_env_);
+  auto done = replace_database(path_, metadata, options_.memtable_bytes, base_env_);
   if (done) done = make_wal_preallocator();
   if (!done) return done;
-  audit_ = {.flushed = std::nullopt, .last = facts.position};
+  audit_ = {.flushed = std::nullopt, .last = metadata.position};
   const rocksdb::Status status = open_database(RocksDatabase::Mode::kReadWrite);
   if (status.ok()) return {};
   return make_error(code_of_status(status), fmt::format("the emptied log in {} can't be opened: {}",
@@ -405,7 +405,7 @@ std::expected<void, Error> RocksLogStore::Impl::write(
   Draft draft = begin_draft();
   for (const raft::DiskWrite* persist : batch) stage(*persist, draft);
   if (draft.needs_sync) return commit(draft, /*sync=*/true);
-  hint_waits_ = hint_waits_ || draft.hard_state != hard_state_;
+  commit_hint_dirty_ = commit_hint_dirty_ || draft.hard_state != hard_state_;
   hard_state_ = draft.hard_state;
   return {};
 }
@@ -425,7 +425,7 @@ void RocksLogStore::Impl::stage(const raft::DiskWrite& persist, Draft& draft) co
   // Entries before the log's first index are not deleted here: no read looks there, see LogSweeper.
   const LogExtent& extent = draft.state.extent();
   stage_entries(persist.entries, draft);
-  if (!persist.entries.empty() || (persist.cut && persist.cut->replaces_log)) {
+  if (!persist.entries.empty() || (persist.compaction && persist.compaction->replaces_log)) {
     const raft::Index begin =
         persist.entries.empty() ? extent.first_index : persist.entries.back().index + 1;
     stage_deletions(begin, last_before, draft);
@@ -455,9 +455,9 @@ void RocksLogStore::Impl::stage_deletions(raft::Index first, raft::Index last, D
   }
 }
 
-void RocksLogStore::Impl::stage_facts(uint64_t write_number, Draft& draft) const {
+void RocksLogStore::Impl::stage_metadata(uint64_t write_number, Draft& draft) const {
   rocksdb::ColumnFamilyHandle* meta = database_->meta();
-  if (hint_waits_ || draft.hard_state != hard_state_) {
+  if (commit_hint_dirty_ || draft.hard_state != hard_state_) {
     check_put(draft.updates.Put(meta, kHardStateKey, encode_hard_state(draft.hard_state)),
               "the hard state");
   }
@@ -476,12 +476,12 @@ std::expected<void, Error> RocksLogStore::Impl::commit(Draft& draft, bool sync) 
   if (!room_.allows(draft.updates.GetDataSize())) {
     return make_error(ErrorCode::kDiskFull, fmt::format("the disk of {} is full", path_));
   }
-  if (ran_full_ || listener_->background_full()) {
-    ran_full_ = true;
+  if (hit_disk_full_ || listener_->background_full()) {
+    hit_disk_full_ = true;
     if (auto reopened = reopen(); !reopened) return reopened;
   }
   const uint64_t write_number = write_number_ + 1;
-  stage_facts(write_number, draft);
+  stage_metadata(write_number, draft);
   rocksdb::WriteOptions write_options;
   write_options.sync = sync;
   const rocksdb::Status status = database_->db().Write(write_options, &draft.updates);
@@ -489,7 +489,7 @@ std::expected<void, Error> RocksLogStore::Impl::commit(Draft& draft, bool sync) 
     std::string text = fmt::format("the log in {} can't be written: {}", path_, status.ToString());
     // After a failed sync nothing is certain, whatever the reason was.
     if (status.IsNoSpace() && !wal_preallocator_->sync_failed()) {
-      ran_full_ = true;
+      hit_disk_full_ = true;
       return make_error(ErrorCode::kDiskFull, std::move(text));
     }
     failure_ = std::move(text);
@@ -512,15 +512,15 @@ void RocksLogStore::Impl::flush_first(size_t bytes) {
 }
 
 void RocksLogStore::Impl::take_over(Draft& draft) {
-  const bool cut = draft.state.extent().first_index != state_.extent().first_index;
+  const bool compacted = draft.state.extent().first_index != state_.extent().first_index;
   const bool repaired = draft.state.extent().repair_until == 0 && state_.extent().repair_until != 0;
   state_ = std::move(draft.state);
   hard_state_ = draft.hard_state;
-  hint_waits_ = false;
+  commit_hint_dirty_ = false;
   first_index_ = state_.extent().first_index;
   last_index_ = state_.extent().last_index;
   if (repaired) may_drop_kept_ = true;
-  if (cut || repaired) sweeper_.request();
+  if (compacted || repaired) sweeper_.request();
 }
 
 // --- reading ----------------------------------------------------------------------------------
@@ -574,15 +574,15 @@ LogStoreStats RocksLogStore::Impl::stats() const {
   stats.first_index = first_index > stats.last_index ? 0 : first_index;
   std::error_code ignored;  // a file may be deleted in the meantime
   for (const auto& file : std::filesystem::directory_iterator(path_, ignored)) {
-    struct stat facts = {};
-    if (::stat(file.path().c_str(), &facts) == 0) {
-      stats.bytes_on_disk += static_cast<uint64_t>(facts.st_blocks) * 512;
+    struct stat metadata = {};
+    if (::stat(file.path().c_str(), &metadata) == 0) {
+      stats.bytes_on_disk += static_cast<uint64_t>(metadata.st_blocks) * 512;
     }
   }
   return stats;
 }
 
-// --- the public face --------------------------------------------------------------------------
+// --- the public interface ----------------------------------------------------------------------
 
 RocksLogStore::RocksLogStore(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
 RocksLogStore::~RocksLogStore() = default;

@@ -29,9 +29,9 @@ struct RocksLogOptions {
   // RocksDB gathers this much in memory before it writes a table file. Up to three times as much
   // may be in memory. About as much is in the write-ahead log, and is replayed at the next start.
   size_t memtable_bytes = size_t{32} << 20;
-  // The first flush after opening comes after so many bytes; 0: after memtable_bytes, like the
+  // The first flush after opening comes after this many bytes; 0: after memtable_bytes, like the
   // others. The nodes of a cluster write the same log. If they all flushed at the same moment, no
-  // majority would be fast then. So each node should have its own value, below memtable_bytes.
+  // quorum would be fast then. So each node should have its own value, below memtable_bytes.
   size_t first_flush_bytes = 0;
   // This many files of 1.25 * memtable_bytes are kept ready for the write-ahead log
   // (wal_preallocator.h), besides the one or two in use. 0: none.
@@ -41,7 +41,7 @@ struct RocksLogOptions {
   uint64_t disk_reserve_bytes = 0;
   // disk_full() is true this much earlier, so that accepted entries still have room.
   uint64_t disk_slack_bytes = uint64_t{128} << 20;
-  // recover() calls this after every so many entries, with the index it has reached. May be empty.
+  // recover() calls this periodically, with the index it has reached. May be empty.
   std::function<void(raft::Index)> progress = {};
   // Where the files are, for tests of failing disks. Null: on the machine. Must outlive the store.
   rocksdb::Env* env = nullptr;
@@ -69,7 +69,7 @@ class RocksLogStore : public LogStore {
       std::span<const raft::DiskWrite* const> batch) override;
   bool disk_full() const override;
 
-  // Ends the process if an entry is missing or damaged. The next recover() reports the damage.
+  // Aborts if an entry is missing or damaged. The next recover() reports the damage.
   void read(raft::Index first, raft::Index last, size_t bytes_limit,
             std::vector<raft::Entry>& out) const override;
 

@@ -36,9 +36,9 @@ rocksdb::BlockBasedTableOptions table_options() {
   return table;
 }
 
-// Sends RocksDB's warnings and errors to this process's log. RocksDB's own log file would end
-// the process when the disk is full: after a line that found no room, the next line fails an
-// assertion (release 7.8, as Debian builds it).
+// Sends RocksDB's warnings and errors to this process's log. RocksDB's own log file would crash the
+// process when the disk is full: after a line that found no room, the next line fails an assertion
+// (release 7.8, as Debian builds it).
 class WarningsToLog : public rocksdb::Logger {
  public:
   WarningsToLog() : Logger(rocksdb::InfoLogLevel::WARN_LEVEL) {}
@@ -73,7 +73,7 @@ rocksdb::DBOptions log_db_options(rocksdb::Env* env) {
   // stop at the first damage, and silently drop all acknowledged writes after it.
   options.wal_recovery_mode = rocksdb::WALRecoveryMode::kSkipAnyCorruptedRecords;
 
-  // A write-ahead log file is kept until every family that wrote to it has flushed. The facts in
+  // A write-ahead log file is kept until every family that wrote to it has flushed. The records in
   // `meta` are in every write. So all families flush together, and none keeps old files alive.
   options.atomic_flush = true;
   // The write-ahead log has everything, and is synced: no flush is needed at the end.
@@ -117,8 +117,8 @@ rocksdb::ColumnFamilyOptions log_family_options(size_t memtable_bytes) {
   // rewriting them, except around a truncation.
   options.compaction_style = rocksdb::kCompactionStyleLevel;
   options.target_file_size_base = 64 * kMiB;
-  // A file whose entries were all cut off is deleted as a whole. RocksDB can't do that on level 0,
-  // so flushed files are moved on at once. That costs an entry in the manifest, no data.
+  // A file whose entries were all compacted is deleted as a whole. RocksDB can't do that on level
+  // 0, so flushed files are moved on at once. That costs an entry in the manifest, no data.
   options.level0_file_num_compaction_trigger = 1;
   options.max_bytes_for_level_base = 1024 * kMiB;
   options.force_consistency_checks = true;

@@ -7,7 +7,7 @@
 namespace raftkv::storage {
 
 inline constexpr char kLogFamily[] = "log";    // entry_key(index) -> header and payload
-inline constexpr char kMetaFamily[] = "meta";  // the keys below -> a fact
+inline constexpr char kMetaFamily[] = "meta";  // the keys below -> a metadata record
 
 inline constexpr char kHardStateKey[] = "hard_state";
 inline constexpr char kPositionKey[] = "position";

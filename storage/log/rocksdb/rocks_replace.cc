@@ -54,15 +54,15 @@ rocksdb::Status move_into_place(const std::string& path, rocksdb::Env* env) {
   return status;
 }
 
-rocksdb::Status make_fresh(const std::string& path, const LogMetadata& facts, size_t memtable_bytes,
+rocksdb::Status make_fresh(const std::string& path, const LogMetadata& metadata, size_t memtable_bytes,
                            rocksdb::Env* env) {
   const auto database = RocksDatabase::open(fresh_path(path), RocksDatabase::Mode::kReadWrite,
                                             {.memtable_bytes = memtable_bytes, .env = env});
   if (!database) return database.error();
-  return (*database)->write_facts(facts);
+  return (*database)->write_metadata(metadata);
 }
 
-std::expected<void, Error> told(const std::string& path, const rocksdb::Status& status) {
+std::expected<void, Error> to_result(const std::string& path, const rocksdb::Status& status) {
   if (status.ok()) return {};
   return make_error(
       code_of_status(status),
@@ -82,16 +82,16 @@ rocksdb::Status remove_kept(const std::string& path, rocksdb::Env* env) {
   return exists(env, kept_path(path)) ? remove_directory(kept_path(path), env) : rocksdb::Status();
 }
 
-std::expected<void, Error> replace_database(const std::string& path, const LogMetadata& facts,
+std::expected<void, Error> replace_database(const std::string& path, const LogMetadata& metadata,
                                             size_t memtable_bytes, rocksdb::Env* env) {
-  const rocksdb::Status status = make_fresh(path, facts, memtable_bytes, env);
-  return status.ok() ? put_in_place(path, env) : told(path, status);
+  const rocksdb::Status status = make_fresh(path, metadata, memtable_bytes, env);
+  return status.ok() ? put_in_place(path, env) : to_result(path, status);
 }
 
 std::expected<void, Error> put_in_place(const std::string& path, rocksdb::Env* env) {
   rocksdb::Status status = sync_parent(path, env);
   if (status.ok()) status = move_into_place(path, env);
-  return told(path, status);
+  return to_result(path, status);
 }
 
 std::expected<void, Error> finish_replacement(const std::string& path, rocksdb::Env* env) {
@@ -100,7 +100,7 @@ std::expected<void, Error> finish_replacement(const std::string& path, rocksdb::
     // The old one is moved away only when the new one is complete.
     status = exists(env, fresh_path(path)) ? move_into_place(path, env)
                                            : env->RenameFile(replaced_path(path), path);
-    return told(path, status);
+    return to_result(path, status);
   }
   for (const std::string& other : {fresh_path(path), kept_path(path)}) {
     if (exists(env, path) || !exists(env, other)) continue;
@@ -112,7 +112,7 @@ std::expected<void, Error> finish_replacement(const std::string& path, rocksdb::
   }
   if (exists(env, fresh_path(path))) status = remove_directory(fresh_path(path), env);
   if (status.ok()) status = keep_replaced(path, env);
-  return told(path, status);
+  return to_result(path, status);
 }
 
 }  // namespace raftkv::storage

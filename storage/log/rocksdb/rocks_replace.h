@@ -1,4 +1,4 @@
-// Puts a new database in the place of one whose log is damaged or given up. A damaged database
+// Replaces a database whose log is damaged or given up. A damaged database
 // can't be repaired in place: RocksDB can't compact a table file that it can't read.
 //
 // The old database is kept beside the new one. It may have entries that no other node has, and the
@@ -18,11 +18,11 @@ class Env;
 
 namespace raftkv::storage {
 
-// Makes a database with `facts` and no entries, and moves it to `path`, where no database may be
+// Makes a database with `metadata` and no entries, and moves it to `path`, where no database may be
 // open. The old one is kept as kept_path(). If one is kept there already, the old one is deleted:
 // it was damaged during a repair, and has only entries that other nodes have sent again. After a
 // crash in between, finish_replacement() finishes or reverts this.
-std::expected<void, Error> replace_database(const std::string& path, const LogMetadata& facts,
+std::expected<void, Error> replace_database(const std::string& path, const LogMetadata& metadata,
                                             size_t memtable_bytes, rocksdb::Env* env);
 
 // The second half: moves a database from fresh_path() to `path`, in the same way.

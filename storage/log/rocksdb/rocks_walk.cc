@@ -44,7 +44,7 @@ std::expected<void, Error> walk_log(const RocksDatabase& database, const LogExte
   options.fill_cache = false;
   options.readahead_size = 4 << 20;
   const std::unique_ptr<rocksdb::Iterator> it(database.db().NewIterator(options, database.log()));
-  // The entries before were dropped by a cut, whether they are deleted already or not.
+  // The entries before were dropped by log compaction, whether they are deleted already or not.
   const EntryKey first = entry_key(extent.first_index);
   for (it->Seek(rocksdb::Slice(first.data(), first.size())); it->Valid(); it->Next()) {
     auto added = add_record({it->key().data(), it->key().size()},

@@ -12,7 +12,7 @@
 namespace raftkv::storage {
 
 // Verifies the checksum of every entry of `extent` and adds the entry to `log`. `progress`, which
-// may be empty, is called now and then with the index that was reached. Only kCorruption means
+// may be empty, is called periodically with the index that was reached. Only kCorruption means
 // that entries are lost. After other errors they may still be there.
 std::expected<void, Error> walk_log(const RocksDatabase& database, const LogExtent& extent,
                                     const std::function<void(raft::Index)>& progress,

@@ -59,16 +59,16 @@ class NewLog {
     if (status_.ok()) {
       status_ = database_.db().Flush(rocksdb::FlushOptions(), database_.families());
     }
-    LogMetadata facts;
-    facts.position = Position{.write_number = 1,
+    LogMetadata metadata;
+    metadata.position = Position{.write_number = 1,
                               .extent = {.first_index = base_.index + 1,
                                          .base_term = base_.term,
                                          .last_index = last_.index,
                                          .last_term = last_.term},
                               .snapshot_index = base_.index};
-    facts.hard_state = {.term = std::max(term, last_.term), .vote = 0, .commit = last_.index};
-    if (base_.index != 0) facts.snapshots = {base_};
-    if (status_.ok()) status_ = database_.write_facts(facts);
+    metadata.hard_state = {.term = std::max(term, last_.term), .vote = 0, .commit = last_.index};
+    if (base_.index != 0) metadata.snapshots = {base_};
+    if (status_.ok()) status_ = database_.write_metadata(metadata);
     if (!status_.ok()) return status_error(status_);
     if (known_end > last_.index) lost_.push_back({.first = last_.index + 1, .last = known_end});
     return Salvaged{.lost = std::move(lost_), .open_end = known_end == 0 ? last_.index : 0};
@@ -124,19 +124,19 @@ class PartReader {
 
   std::expected<void, Error> read() {
     if (auto opened = source_.open(part_.path, DamagedDatabase::By::kManifest); !opened) {
-      looked_at_all_ = true;
+      tried_all_files_ = true;
       if (opened = source_.open(part_.path, DamagedDatabase::By::kAllFiles); !opened) return opened;
     }
     LogExtent extent = {.first_index = std::max(part_.first, log_.last_index() + 1),
                         .base_term = log_.last_term(),
                         .last_index = part_.last};
-    // The facts may be damaged, too: then only the entries tell.
-    const auto facts = source_.database().read_facts();
-    if (facts && facts->position) {
-      const LogExtent& whole = facts->position->extent;
+    // The metadata may be damaged, too: then rely on the entries alone.
+    const auto metadata = source_.database().read_metadata();
+    if (metadata && metadata->position) {
+      const LogExtent& whole = metadata->position->extent;
       extent.last_index = std::min(extent.last_index, whole.last_index);
       known_end_ = std::max(whole.last_index, whole.repair_until);
-      term_ = facts->hard_state.term;
+      term_ = metadata->hard_state.term;
     }
     survey(source_, extent, [this](const raft::Entry& entry) {
       if (entry.index > log_.last_index() + 1) fill_gap(entry.index - 1, entry.term);
@@ -164,7 +164,7 @@ class PartReader {
   // Entries up to `last` are missing. They may be in a file that the manifest does not name.
   // `term`: that of the entry after them.
   void fill_gap(raft::Index last, raft::Term term) {
-    if (!std::exchange(looked_at_all_, true)) {
+    if (!std::exchange(tried_all_files_, true)) {
       has_all_ = all_files_.open(part_.path, DamagedDatabase::By::kAllFiles).has_value();
     }
     if (!has_all_) return;
@@ -180,7 +180,7 @@ class PartReader {
   NewLog& log_;
   DamagedDatabase source_;
   DamagedDatabase all_files_;             // opened when something is missing
-  bool looked_at_all_ = false;  // opening all_files_ was tried, or source_ has all files
+  bool tried_all_files_ = false;  // opening all_files_ was tried, or source_ has all files
   bool has_all_ = false;
   raft::Index known_end_ = 0;
   raft::Term term_ = 0;

@@ -16,7 +16,7 @@ namespace raftkv::storage {
 struct LogPart {
   std::string path;
   raft::Index first = 1;
-  raft::Index last = std::numeric_limits<raft::Index>::max() - 1;  // if there are so many
+  raft::Index last = std::numeric_limits<raft::Index>::max() - 1;  // or the last one that exists
 };
 
 struct Salvaged {

@@ -12,10 +12,10 @@ namespace {
 // -1 if there is no such file.
 int open_if_large(const std::string& path) {
   const int fd = ::open(path.c_str(), O_WRONLY | O_CLOEXEC | O_NOFOLLOW);
-  struct stat facts = {};
+  struct stat metadata = {};
   if (fd < 0) return -1;
-  if (::fstat(fd, &facts) == 0 && S_ISREG(facts.st_mode) &&
-      static_cast<uint64_t>(facts.st_size) > FileRemover::kStepBytes) {
+  if (::fstat(fd, &metadata) == 0 && S_ISREG(metadata.st_mode) &&
+      static_cast<uint64_t>(metadata.st_size) > FileRemover::kStepBytes) {
     return fd;
   }
   ::close(fd);

@@ -1,5 +1,5 @@
 // Deletes RocksDB's large files step by step: the name is removed at once, and the blocks are freed
-// little by little. Most of them are table files of a part of the log that was cut off.
+// incrementally. Most of them are table files of the compacted prefix of the log.
 // disk/file_remover.h says why.
 //
 // RocksDB's own SstFileManager renames such a file first, in the same directory, and deletes it

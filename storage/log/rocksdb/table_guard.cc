@@ -12,9 +12,9 @@
 
 // The end of a table file:
 //   properties | directory of such blocks | footer
-//   footer: kind of checksums u8 | place of the directory | place of the index | zeros |
+//   footer: kind of checksums u8 | handle of the directory | handle of the index | zeros |
 //           version u32 | magic u64
-// A place is two varints. After each block come its type u8 and its checksum u32.
+// A block handle is two varints. After each block come its type u8 and its checksum u32.
 namespace raftkv::storage {
 namespace {
 
@@ -25,12 +25,12 @@ constexpr size_t kTypeAndChecksumBytes = 5;
 constexpr size_t kTableEndBytes = 16 << 10;
 constexpr std::string_view kPropertiesName = "rocksdb.properties";
 
-// `end` is the end of a file, from the offset `from` on. Reads a place, and returns the block there
-// if it is intact.
-std::optional<std::string_view> take_block(WireReader& place, std::string_view end, uint64_t from) {
-  const uint64_t offset = place.varint("the offset");
-  const uint64_t size = place.varint("the size");
-  if (place.failed() || offset < from || offset - from > end.size()) return std::nullopt;
+// `end` is the end of a file, from the offset `from` on. Reads a block handle, and returns the
+// block there if it is intact.
+std::optional<std::string_view> take_block(WireReader& handle, std::string_view end, uint64_t from) {
+  const uint64_t offset = handle.varint("the offset");
+  const uint64_t size = handle.varint("the size");
+  if (handle.failed() || offset < from || offset - from > end.size()) return std::nullopt;
   end.remove_prefix(offset - from);
   if (size > end.size() || end.size() - size < kTypeAndChecksumBytes) return std::nullopt;
   const auto checksum = static_cast<uint32_t>(XXH3_64bits(end.data(), size));
@@ -46,14 +46,14 @@ bool is_safe_to_open(std::string_view end, uint64_t from) {
   if (footer[0] != rocksdb::kXXH3 ||
       load_fixed<uint32_t>(&footer[kFooterVersionAt]) != kTableFormatVersion)
     return false;
-  WireReader places(footer.substr(1));
-  const auto directory = take_block(places, end, from);
-  places.varint("the offset of the index");
-  if (!directory || places.varint("the size of the index") > from + end.size()) return false;
+  WireReader handles(footer.substr(1));
+  const auto directory = take_block(handles, end, from);
+  handles.varint("the offset of the index");
+  if (!directory || handles.varint("the size of the index") > from + end.size()) return false;
   const size_t name_at = directory->find(kPropertiesName);
   if (name_at == std::string_view::npos) return false;
-  WireReader place(directory->substr(name_at + kPropertiesName.size()));
-  return take_block(place, end, from).has_value();
+  WireReader handle(directory->substr(name_at + kPropertiesName.size()));
+  return take_block(handle, end, from).has_value();
 }
 
 class TableGuard : public rocksdb::FileSystemWrapper {

@@ -1,5 +1,5 @@
 // When RocksDB opens a table file, it trusts the sizes in the footer, and parses the block of
-// properties before it compares that block's checksum. Damage there can end the process.
+// properties before it compares that block's checksum. Damage there can crash the process.
 #pragma once
 
 #include <rocksdb/env.h>

@@ -87,7 +87,7 @@ struct TableFiles {
   std::optional<Position> flushed;
 };
 
-std::expected<TableFiles, Error> look_at_table_files(const std::string& path, rocksdb::Env* env) {
+std::expected<TableFiles, Error> inspect_table_files(const std::string& path, rocksdb::Env* env) {
   TableFilesOnly filter;
   rocksdb::DBOptions options = log_db_options(env);
   options.create_if_missing = false;
@@ -102,7 +102,7 @@ std::expected<TableFiles, Error> look_at_table_files(const std::string& path, ro
   // written.
   if (std::ranges::find(families, kMetaFamily) == families.end()) return TableFiles{};
 
-  // Opened without the entries: even if they are damaged, the facts can be read.
+  // Opened without the entries: even if they are damaged, the metadata can be read.
   const std::vector<rocksdb::ColumnFamilyDescriptor> descriptors = {
       {rocksdb::kDefaultColumnFamilyName, meta_family_options(kMemtableBytes)},
       {kMetaFamily, meta_family_options(kMemtableBytes)}};
@@ -121,14 +121,14 @@ std::expected<TableFiles, Error> look_at_table_files(const std::string& path, ro
   return found;
 }
 
-// Paths of the files with this ending, oldest first.
+// Paths of the files with this suffix, oldest first.
 std::expected<std::vector<std::string>, Error> find_files(const std::string& path,
-                                                          std::string_view ending,
+                                                          std::string_view suffix,
                                                           rocksdb::Env* env) {
   std::vector<std::string> names;
   const rocksdb::Status status = env->GetChildren(path, &names);
   if (!status.ok()) return status_error(status);
-  std::erase_if(names, [&](const std::string& name) { return !name.ends_with(ending); });
+  std::erase_if(names, [&](const std::string& name) { return !name.ends_with(suffix); });
   std::ranges::sort(names);  // numbers have six digits or more, and longer ones are later
   std::ranges::stable_sort(names, {}, &std::string::size);
   for (std::string& name : names) name.insert(0, path + "/");
@@ -213,7 +213,7 @@ std::expected<void, Error> check_no_table_file_is_later(const std::string& path,
 }
 
 std::expected<WalAudit, Error> audit_wal(const std::string& path, rocksdb::Env* env) {
-  const auto tables = look_at_table_files(path, guard_tables(*env).get());
+  const auto tables = inspect_table_files(path, guard_tables(*env).get());
   if (!tables) return std::unexpected(tables.error());
   if (!tables->complete) return WalAudit{};
 

@@ -1,16 +1,16 @@
 // Checks that no write is missing from RocksDB's write-ahead log, before RocksDB may touch it.
 //
-// RocksDB skips damaged writes in the write-ahead log. Such a write may be the last one, which a
-// crash cut off before it was acknowledged. Or it may be one in the middle that was acknowledged
-// long ago. Every write carries its number (Position::write_number). So the numbers of the intact
-// writes must have no gap, and must follow what was flushed to table files. A missing hard state (a
-// vote that was cast) is noticed just like an entry.
+// RocksDB skips damaged writes in the write-ahead log. Such a write may be the last one, torn by a
+// crash before it was acknowledged. Or it may be one in the middle that was acknowledged long ago.
+// Every write carries its number (Position::write_number). So the numbers of the intact writes must
+// have no gap, and must follow what was flushed to table files. A missing hard state (a vote that
+// was cast) is noticed just like an entry.
 //
-// Only damage to the very last write can't be distinguished from a write that a crash cut off.
+// Only damage to the very last write can't be distinguished from a torn write.
 //
-// RocksDB also takes a damaged end of the manifest (the list of table files) for one that a crash
-// cut off, and goes back to older table files. So no existing table file may have a later write
-// than the last one found.
+// RocksDB also takes a damaged end of the manifest (the list of table files) for a torn write, and
+// goes back to older table files. So no existing table file may have a later write than the last
+// one found.
 #pragma once
 
 #include <cstdint>
@@ -40,7 +40,7 @@ std::expected<WalAudit, Error> audit_wal(const std::string& path, rocksdb::Env* 
 std::expected<Position, std::string> position_in(const std::string& record,
                                                  uint32_t meta_family_id);
 
-// Whether a write that was found by searching after damage may belong to the store whose last write
+// True if a write that was found by searching after damage may belong to the store whose last write
 // so far is `last`. Otherwise it is a part of a client's data that another store has written.
 bool may_follow(const Position& position, const std::optional<Position>& last);
 

@@ -15,10 +15,10 @@ using rocksdb::IOOptions;
 using rocksdb::IOStatus;
 
 constexpr char kReadySuffix[] = ".spare";
-constexpr char kWornSuffix[] = ".worn";
+constexpr char kRecycledSuffix[] = ".worn";
 // Zeros are written in steps, so that no log sync waits behind a long queue. After each step the
-// disk is left to others for so many times as long as the step took. There is time: a spare is
-// wanted when the present file is full, which takes seconds.
+// thread pauses for this multiple of the step's duration. There is time: a spare is wanted when the
+// current file is full, which takes seconds.
 constexpr size_t kStepBytes = size_t{256} << 10;
 constexpr int kPausePerStep = 3;
 
@@ -61,21 +61,21 @@ class PreparedFile : public rocksdb::FSWritableFile {
   uint64_t end_ = 0;
 };
 
-// Notes whether a sync has failed.
+// Records whether a sync has failed.
 class WatchedFile : public rocksdb::FSWritableFileOwnerWrapper {
  public:
   WatchedFile(std::unique_ptr<rocksdb::FSWritableFile> file, std::atomic<bool>& sync_failed)
       : FSWritableFileOwnerWrapper(std::move(file)), sync_failed_(sync_failed) {}
 
   IOStatus Sync(const IOOptions& options, IODebugContext* debug) override {
-    return note(FSWritableFileOwnerWrapper::Sync(options, debug));
+    return record_result(FSWritableFileOwnerWrapper::Sync(options, debug));
   }
   IOStatus Fsync(const IOOptions& options, IODebugContext* debug) override {
-    return note(FSWritableFileOwnerWrapper::Fsync(options, debug));
+    return record_result(FSWritableFileOwnerWrapper::Fsync(options, debug));
   }
 
  private:
-  IOStatus note(IOStatus status) {
+  IOStatus record_result(IOStatus status) {
     if (!status.ok()) sync_failed_ = true;
     return status;
   }
@@ -87,17 +87,17 @@ class WatchedFile : public rocksdb::FSWritableFileOwnerWrapper {
 
 WalPreallocator::WalPreallocator(const std::shared_ptr<rocksdb::FileSystem>& base,
                                  std::string directory, size_t files_max, size_t file_bytes,
-                                 std::chrono::milliseconds comes_back_within)
+                                 std::chrono::milliseconds recycle_wait)
     : FileSystemWrapper(base),
       directory_(std::move(directory)),
       files_max_(files_max),
       file_bytes_(file_bytes),
-      comes_back_within_(comes_back_within) {}
+      recycle_wait_(recycle_wait) {}
 
 WalPreallocator::~WalPreallocator() {
   {
     const std::lock_guard lock(mutex_);
-    ending_ = true;
+    stopping_ = true;
   }
   wake_.notify_one();
   if (thread_.joinable()) thread_.join();
@@ -134,7 +134,7 @@ void WalPreallocator::adopt_leftovers() {
   if (!target()->GetChildren(directory_, IOOptions(), &names, nullptr).ok()) return;
   const std::lock_guard lock(mutex_);
   for (const std::string& name : names) {
-    if (!name.ends_with(kReadySuffix) && !name.ends_with(kWornSuffix)) continue;
+    if (!name.ends_with(kReadySuffix) && !name.ends_with(kRecycledSuffix)) continue;
     const std::string path = directory_ + "/" + name;
     // A name that exists must not be given again.
     next_number_ = std::max<uint64_t>(next_number_, std::strtoull(name.c_str(), nullptr, 10) + 1);
@@ -160,7 +160,7 @@ IOStatus WalPreallocator::NewWritableFile(const std::string& name,
     if (!ready_.empty()) {
       spare = std::move(ready_.back());
       ready_.pop_back();
-      comes_back_by_ = Clock::now() + comes_back_within_;
+      recycle_deadline_ = Clock::now() + recycle_wait_;
     }
   }
   std::unique_ptr<rocksdb::FSWritableFile> file;
@@ -195,14 +195,14 @@ IOStatus WalPreallocator::DeleteFile(const std::string& name, const IOOptions& o
     const std::lock_guard lock(mutex_);
     uint64_t bytes = 0;
     const bool wanted =
-        thread_.joinable() && !ending_ && ready_.size() + worn_.size() + preparing_ < files_max_ &&
+        thread_.joinable() && !stopping_ && ready_.size() + recycled_.size() + preparing_ < files_max_ &&
         target()->GetFileSize(name, options, &bytes, debug).ok() && is_right_size(bytes);
-    const std::string worn = spare_name(next_number_);
-    if (!wanted || !target()->RenameFile(name, worn + kWornSuffix, options, debug).ok()) {
+    const std::string recycled = spare_name(next_number_);
+    if (!wanted || !target()->RenameFile(name, recycled + kRecycledSuffix, options, debug).ok()) {
       return FileSystemWrapper::DeleteFile(name, options, debug);
     }
     ++next_number_;
-    worn_.push_back(worn);
+    recycled_.push_back(recycled);
     no_room_ = false;
   }
   wake_.notify_one();
@@ -213,13 +213,13 @@ void WalPreallocator::run() {
   std::unique_lock lock(mutex_);
   while (true) {
     wait_for_work(lock);
-    if (ending_) return;
+    if (stopping_) return;
     std::string name;
-    if (worn_.empty()) {
+    if (recycled_.empty()) {
       name = spare_name(next_number_++);
     } else {
-      name = std::move(worn_.back());
-      worn_.pop_back();
+      name = std::move(recycled_.back());
+      recycled_.pop_back();
     }
     preparing_ = 1;
     lock.unlock();
@@ -231,34 +231,34 @@ void WalPreallocator::run() {
   }
 }
 
-// Returns when a spare should be made, or when this object is to end.
+// Returns when a spare should be made, or when this object is shutting down.
 void WalPreallocator::wait_for_work(std::unique_lock<std::mutex>& lock) {
-  while (!ending_ && worn_.empty()) {
+  while (!stopping_ && recycled_.empty()) {
     const bool wanted = ready_.size() < files_max_ && !no_room_;
-    if (wanted && (ready_.empty() || Clock::now() >= comes_back_by_)) return;
+    if (wanted && (ready_.empty() || Clock::now() >= recycle_deadline_)) return;
     if (wanted) {
-      wake_.wait_until(lock, comes_back_by_);
+      wake_.wait_until(lock, recycle_deadline_);
     } else {
       wake_.wait(lock);
     }
   }
 }
 
-// False if this object is to end.
+// False if this object is shutting down.
 bool WalPreallocator::pause(Clock::duration length) {
   std::unique_lock lock(mutex_);
-  return !wake_.wait_for(lock, length, [this] { return ending_; });
+  return !wake_.wait_for(lock, length, [this] { return stopping_; });
 }
 
-// Makes a spare of a new or a worn file. The file gets the name of a spare when it is complete.
+// Makes a spare of a new or a recycled file. The file gets the name of a spare when it is complete.
 bool WalPreallocator::make_spare(const std::string& name, Pace pace) {
-  const std::string worn = name + kWornSuffix;
-  IOStatus status = prepare(worn, pace);
+  const std::string recycled = name + kRecycledSuffix;
+  IOStatus status = prepare(recycled, pace);
   if (status.ok()) {
-    status = target()->RenameFile(worn, name + kReadySuffix, IOOptions(), nullptr);
+    status = target()->RenameFile(recycled, name + kReadySuffix, IOOptions(), nullptr);
   }
   if (status.ok()) return true;
-  target()->DeleteFile(worn, IOOptions(), nullptr).PermitUncheckedError();
+  target()->DeleteFile(recycled, IOOptions(), nullptr).PermitUncheckedError();
   return false;
 }
 

@@ -34,12 +34,12 @@ class WalPreallocator : public rocksdb::FileSystemWrapper {
   // `base`. Keeps `files_max` spares of `file_bytes` each.
   //
   // RocksDB gives a file back when its content has been flushed, some time after the next file was
-  // begun. For the time `comes_back_within` no new spare is made if there is one left. To write
+  // begun. For the time `recycle_wait` no new spare is made if there is one left. To write
   // zeros over an old file costs the disk less than to allocate new blocks and to free the old
   // ones.
   WalPreallocator(const std::shared_ptr<rocksdb::FileSystem>& base, std::string directory,
                   size_t files_max, size_t file_bytes,
-                  std::chrono::milliseconds comes_back_within = std::chrono::seconds(2));
+                  std::chrono::milliseconds recycle_wait = std::chrono::seconds(2));
   ~WalPreallocator() override;
 
   // Any thread. Whether a sync of a write-ahead log has ever failed: then nothing may be written
@@ -78,18 +78,18 @@ class WalPreallocator : public rocksdb::FileSystemWrapper {
   const std::string directory_;
   const size_t files_max_;
   const size_t file_bytes_;
-  const std::chrono::milliseconds comes_back_within_;
+  const std::chrono::milliseconds recycle_wait_;
 
   std::atomic<bool> sync_failed_ = false;
 
   std::mutex mutex_;
   std::condition_variable wake_;
   std::vector<std::string> ready_;   // paths: zeroed and synced
-  std::vector<std::string> worn_;    // given back by RocksDB: paths without their suffix
+  std::vector<std::string> recycled_;    // given back by RocksDB: paths without their suffix
   size_t preparing_ = 0;             // 1 while the thread works on a file
-  Clock::time_point comes_back_by_;  // until then a file may be given back
+  Clock::time_point recycle_deadline_;  // until then a file may be given back
   uint64_t next_number_ = 1;
-  bool ending_ = false;
+  bool stopping_ = false;
   bool no_room_ = false;  // the last attempt failed; wait until a file comes back
 
   std::thread thread_;

@@ -14,7 +14,7 @@ namespace {
 constexpr size_t kBlockBytes = 32 << 10;
 constexpr size_t kHeaderBytes = 7;  // masked crc u32, length u16, type u8; little-endian
 
-// A record that does not fit into the rest of a block is cut into fragments.
+// A record that does not fit into the rest of a block is split into fragments.
 enum FragmentType : uint8_t { kFull = 1, kFirst = 2, kMiddle = 3, kLast = 4 };
 
 }  // namespace
@@ -28,7 +28,7 @@ uint32_t masked_crc32c(std::string_view bytes) {
 
 struct WalReader::Fragment {
   uint8_t type = 0;
-  bool behind_gap = false;  // the bytes before it were not a fragment
+  bool after_gap = false;  // the bytes before it were not a fragment
   bool searched = false;
   std::string_view data;
 };
@@ -58,7 +58,7 @@ std::expected<bool, Error> WalReader::next(std::string& record) {
     }
     const bool begins = fragment.type == kFull || fragment.type == kFirst;
     // A record that began before the gap has lost its end, and an end after the gap its beginning.
-    if (fragment.behind_gap) in_record = false;
+    if (fragment.after_gap) in_record = false;
     if (!begins && !in_record) continue;  // its beginning was damaged
     if (begins) {
       record.clear();  // the end of the record before was damaged
@@ -91,7 +91,7 @@ bool WalReader::take_fragment(Fragment& fragment) {
     // The checksum covers the type and the data.
     if (stored != masked_crc32c(block_.substr(6, 1 + length))) continue;
     fragment = {.type = type,
-                .behind_gap = std::exchange(in_gap_, false),
+                .after_gap = std::exchange(in_gap_, false),
                 .searched = searching_,
                 .data = block_.substr(kHeaderBytes, length)};
     block_.remove_prefix(kHeaderBytes + length);

@@ -2,8 +2,8 @@
 // damage, RocksDB gives up the rest of a 32 KiB block, with every write in it. This reader looks
 // for the next intact record byte by byte. So it sees whether a damaged write was the last one.
 //
-// A record that does not fit into a block is cut into fragments. After a power failure any page may
-// be missing, not only those at the end: the file had its length and its zeros before
+// A record that does not fit into a block is split into fragments. After a power failure any page
+// may be missing, not only those at the end: the file had its length and its zeros before
 // (wal_preallocator.h). Fragments make a record only if nothing is missing between them.
 #pragma once
 
@@ -36,7 +36,7 @@ class WalReader {
   // Stores the next intact record in `record`. False at the end of the file. An error means that
   // the file can't be read, and not that its content is damaged.
   std::expected<bool, Error> next(std::string& record);
-  // Whether the last record was found by searching, after damage or a gap. It may be a part of a
+  // True if the last record was found by searching, after damage or a gap. It may be a part of a
   // client's data that only looks like a record.
   bool searched() const { return searched_; }
 

@@ -45,7 +45,7 @@ struct TypeCodec {
   std::span<const uint8_t> codes;  // all that decode() takes
   // The code of the form that encode() writes.
   uint8_t (*code)(const data::ValueRef& value);
-  // Calls RdbEncoder::pause() now and then.
+  // Calls RdbEncoder::pause() periodically.
   void (*encode)(const data::ValueRef& value, RdbEncoder& out);
   // Reads the value. False if the input has failed. An accepted empty container does not set
   // `value`.
@@ -57,7 +57,7 @@ const TypeCodec& codec_of(data::Type type);
 // The codec that can decode `code`, null if there is none.
 const TypeCodec* codec_for(uint8_t code);
 
-// Whether `code` is a type that decode_value() knows, in a file or payload of this version.
+// True if `code` is a type that decode_value() knows, in a file or payload of this version.
 bool is_known_type(uint8_t code, unsigned version);
 // Reads a value of a known type other than a string, as TypeCodec::decode() does. `value` must not
 // be used if that sets `input.unsupported`.

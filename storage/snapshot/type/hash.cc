@@ -62,7 +62,7 @@ struct DecodedField {
   std::optional<uint64_t> expiry_unix_ms;
 };
 
-// Our own files give each deadline back exactly. Valkey accepts later deadlines than Redis, which
+// Our own files give each expiry back exactly. Valkey accepts later expiry times than Redis, which
 // could not load them from an export.
 data::TimeMs field_expiry(const ValueInput& input, uint64_t unix_ms) {
   if (!input.exact) unix_ms = std::min<uint64_t>(unix_ms, Hash::kExpiryUnixMsMax);

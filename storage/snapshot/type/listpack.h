@@ -47,7 +47,7 @@ class ListpackReader {
   // Integers are returned as text. `element` is valid until the next call. False at the end, and if
   // the bytes are not a listpack.
   [[nodiscard]] bool next(std::string_view& element);
-  // Whether next() has reached the end without finding damage.
+  // True if next() has reached the end without finding damage.
   bool is_whole() const;
 
  private:

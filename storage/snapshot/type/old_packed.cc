@@ -48,7 +48,7 @@ bool visit_integer(int64_t value, const PackedVisitor& visit) {
   return visit({digits, static_cast<size_t>(end - digits)});
 }
 
-// --- ziplists: size, 4 | place of the last element, 4 | number, 2 | elements | 0xff ------------
+// --- ziplists: size, 4 | offset of the last element, 4 | number, 2 | elements | 0xff ------------
 
 // Reads an element; the length of the element before it was read already.
 bool ziplist_element(PackedBytes& bytes, const PackedVisitor& visit) {

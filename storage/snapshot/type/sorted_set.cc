@@ -41,14 +41,14 @@ void encode_sorted_set(const data::ValueRef& value, RdbEncoder& out) {
   const auto set = data::view_of<SortedSet>(value);
   if (set.is_small()) {
     ListpackWriter packed;
-    for (SortedSet::Place at = set.at(0); at; at.next()) {
+    for (SortedSet::Iterator at = set.at(0); at; at.next()) {
       packed.append(at.member());
       append_score(at.score(), packed);
     }
     return out.string(packed.finish());
   }
   out.length(set.size());
-  for (SortedSet::Place at = set.at(set.size() - 1); at; at.previous()) {
+  for (SortedSet::Iterator at = set.at(set.size() - 1); at; at.previous()) {
     const double score = at.score();
     uint64_t bits = 0;
     std::memcpy(&bits, &score, sizeof(bits));

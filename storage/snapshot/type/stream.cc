@@ -1,4 +1,4 @@
-// Streams: nodes of entries (stream_node.h), the facts about the stream, and the groups. Redis 5,
+// Streams: nodes of entries (stream_node.h), the stream's metadata, and the groups. Redis 5,
 // 7.0, 7.2, 8.6 and 8.8 each have a format of their own, which adds to the one before.
 //
 // We write the format of 7.0, which lacks the time when a consumer was last active. Those times
@@ -70,7 +70,7 @@ std::string names_of(Stream::Fields fields) {
 template <typename Visit>
 void for_each_node(const Stream& stream, Visit visit) {
   std::string names(stream.names());
-  for (Stream::Place entry = stream.at(0); entry;) {
+  for (Stream::Iterator entry = stream.at(0); entry;) {
     const StreamId id = entry.id();
     StreamNodeWriter node(id, names);
     do {
@@ -133,7 +133,7 @@ void write_active_times(const StreamGroups& groups, RdbEncoder& out) {
   std::vector<int64_t> times;
   bool needed = false;
   for (const auto& group : groups.all()) {
-    for (const auto& [name, consumer] : groups.consumers(group.facts.number)) {
+    for (const auto& [name, consumer] : groups.consumers(group.info.number)) {
       times.push_back(consumer.active_ms);
       needed |= consumer.active_ms != consumer.seen_ms;
     }
@@ -316,10 +316,10 @@ bool read_consumers(ValueInput& input, uint64_t group, StreamGroups::Editor& gro
     if (input.code >= kWithActiveTimes && !in.integer(active_ms, 8, "the time of a consumer")) {
       return false;
     }
-    if (groups.find_consumer(group, name) || !groups.can_be_told_apart(group, name)) {
+    if (groups.find_consumer(group, name) || !groups.is_collision_free(group, name)) {
       return input.refuse("a consumer comes twice");
     }
-    const uint64_t consumer = groups.see_consumer(group, name, input.time(seen_ms));
+    const uint64_t consumer = groups.touch_consumer(group, name, input.time(seen_ms));
     groups.set_active(group, consumer, active_time(input, active_ms));
     const auto deliver = [&](PendingEntry& entry) {
       entry.delivery.consumer = consumer;
@@ -345,7 +345,7 @@ bool read_groups(ValueInput& input, Stream::Editor& stream) {
   for (; left != 0; --left) {
     if (!in.string(text, memory, "a group")) return false;
     const std::string name(text);
-    if (groups.find(name) || !groups.can_be_told_apart(name)) {
+    if (groups.find(name) || !groups.is_collision_free(name)) {
       return input.refuse("a group comes twice");
     }
     StreamId last_id;
@@ -368,8 +368,8 @@ bool read_active_times(ValueInput& input, StreamGroups::Editor groups) {
   if (!in.skip_if(kActiveTimesField)) return !in.failed();
   std::vector<std::pair<uint64_t, uint64_t>> consumers;  // the numbers of group and consumer
   for (const auto& group : groups.all()) {
-    for (const auto& consumer : groups.consumers(group.facts.number)) {
-      consumers.emplace_back(group.facts.number, consumer.facts.number);
+    for (const auto& consumer : groups.consumers(group.info.number)) {
+      consumers.emplace_back(group.info.number, consumer.info.number);
     }
   }
   size_t done = 0;
@@ -452,12 +452,12 @@ bool decode_stream(ValueInput& input, data::ValueRef& value) {
 bool has_released_entries(const data::ValueRef& value) {
   const StreamGroups groups = data::view_of<Stream>(value).groups();
   return std::ranges::any_of(groups.all(), [&groups](const auto& group) {
-    return static_cast<bool>(groups.pending(group.facts.number, StreamGroups::kReleased, {}));
+    return static_cast<bool>(groups.pending(group.info.number, StreamGroups::kReleased, {}));
   });
 }
 
 bool has_unportable_text(const data::ValueRef& value) {
-  for (Stream::Place entry = data::view_of<Stream>(value).at(0); entry; entry.next()) {
+  for (Stream::Iterator entry = data::view_of<Stream>(value).at(0); entry; entry.next()) {
     for (Stream::Fields fields = entry.fields(); fields.left() != 0;) {
       const auto field = fields.next();
       if (!is_portable(field.name) || !is_portable(field.value)) return true;

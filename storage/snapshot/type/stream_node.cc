@@ -68,7 +68,7 @@ void StreamNodeWriter::append(uint64_t number) {
   elements_.append({digits, static_cast<size_t>(end - digits)});
 }
 
-bool StreamNodeWriter::is_full_for(const Stream::Place& entry) const {
+bool StreamNodeWriter::is_full_for(const Stream::Iterator& entry) const {
   if (entries_ == kNodeEntriesMax) return true;
   size_t bytes = elements_.size();
   for (Stream::Fields fields = entry.fields(); fields.left() != 0;) {
@@ -78,7 +78,7 @@ bool StreamNodeWriter::is_full_for(const Stream::Place& entry) const {
   return bytes >= kNodeBytesMax;
 }
 
-void StreamNodeWriter::add(const Stream::Place& entry) {
+void StreamNodeWriter::add(const Stream::Iterator& entry) {
   const StreamId id = entry.id();
   Stream::Fields fields = entry.fields();
   const uint64_t count = fields.left();

@@ -21,9 +21,9 @@ class StreamNodeWriter {
   // `names`: the field names of the node, one after the other (Stream::names()).
   StreamNodeWriter(data::StreamId id, std::string_view names);
 
-  // Whether Redis would begin another node for this entry.
-  bool is_full_for(const data::Stream::Place& entry) const;
-  void add(const data::Stream::Place& entry);
+  // True if Redis would begin another node for this entry.
+  bool is_full_for(const data::Stream::Iterator& entry) const;
+  void add(const data::Stream::Iterator& entry);
   std::string finish();
 
  private:

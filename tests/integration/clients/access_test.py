@@ -125,11 +125,11 @@ class Password(ClusterTestCase):
     def test_the_password_changes_while_everybody_is_served(self):
         with self.leader.connect() as connected:
             self.cluster.write_passwords("the new one", self.PASSWORD)
-            self.hang_up("count from now on")
+            self.hang_up("take effect now")
             self.assertEqual(self.stranger().call("AUTH", "the new one"), "OK")
             self.assertEqual(self.stranger().call("AUTH", self.PASSWORD), "OK")
             self.cluster.write_passwords("the new one")
-            self.hang_up("count from now on")
+            self.hang_up("take effect now")
             self.assertEqual(self.stranger().call("AUTH", self.PASSWORD), WRONGPASS)
             self.assertEqual(connected.call("SET", "x", "1"), "OK")
             # A file that is not valid changes nothing.
@@ -138,7 +138,7 @@ class Password(ClusterTestCase):
             self.assertEqual(self.stranger().call("PING"), NOAUTH)
             self.assertEqual(self.stranger().call("AUTH", "the new one"), "OK")
             self.cluster.write_passwords(self.PASSWORD)
-            self.hang_up("count from now on")
+            self.hang_up("take effect now")
 
     def test_the_command_line_client_logs_in(self):
         self.assertEqual(self.cluster.run_cli("put", "--key", "cli", "--value", "1").stdout, "OK\n")

@@ -189,7 +189,7 @@ class Access(unittest.TestCase):
             self.assertEqual(cluster.nodes[0].terminate(), 0)
 
     def test_settings_choose_name_address_and_password(self):
-        flags = ["--sentinel_requirepass", "--sentinel_name=cache", "--single_announce=kv.example:6380"]
+        flags = ["--sentinel_requirepass", "--sentinel_name=cache", "--standalone_announce=kv.example:6380"]
         with Cluster(1, flags, password=PASSWORD, sentinel=True) as cluster, connect(cluster.nodes[0]) as client:
             question = ("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "cache")
             self.assertRegex(client.call(*question), "^NOAUTH")

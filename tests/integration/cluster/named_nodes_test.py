@@ -12,7 +12,7 @@ from tests.harness.certificates import Authority
 from tests.harness.cluster import HOST, PATIENCE, SERVER, Node, main, until
 from tests.harness.wire import ConnectionLost
 from tests.integration.cluster.founding_test import PASSWORD, Unstarted
-from tests.integration.cluster.names_test import UNSHARE
+from tests.integration.cluster.host_names_test import UNSHARE
 
 
 class NamedNode(Node):

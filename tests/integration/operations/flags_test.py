@@ -368,7 +368,7 @@ class SettingsFile(unittest.TestCase):
             process.send_signal(signal.SIGHUP)
             until(lambda: "maxmemory has changed" in said(), 10, "the file is read again")
             self.assertEqual(settings(), [b"78", b"200", b"68157440"])
-            self.assertIn(f"heartbeat_ms has changed in {self.path}, which counts from the next start on", said())
+            self.assertIn(f"heartbeat_ms has changed in {self.path}, which takes effect at the next start", said())
             for mistake, words in (("maxclient = 5", "did you mean maxclients"), ("maxclients = 0", "out of range")):
                 self.write(mistake)
                 process.send_signal(signal.SIGHUP)

@@ -170,7 +170,7 @@ class Http(ClusterTestCase):
             node.kill()
         until(lambda: get(self.leader, "/readyz")[0] == 503, 10, "the node is not ready")
         self.assertEqual(get(self.leader, "/livez")[0], 200)
-        until(lambda: sentence(self.leader).startswith("No majority"), 5, "the sentence tells it")
+        until(lambda: sentence(self.leader).startswith("No quorum"), 5, "the sentence tells it")
         self.assertIn("[-] leader: it knows no leader", get(self.leader, "/readyz?verbose")[1])
 
     def test_it_only_tells_and_changes_nothing(self):

@@ -17,7 +17,7 @@ namespace raftkv::sim {
 namespace {
 
 using server::Applicant;
-using server::NodeCard;
+using server::NodeDescription;
 using testing::HasSubstr;
 
 constexpr uint64_t kSecondUs = 1'000'000;
@@ -104,9 +104,9 @@ Applicant empty_node(uint16_t port, uint64_t incarnation, std::vector<server::En
   return node;
 }
 
-Applicant::Decision round_of(Applicant& node, const std::vector<NodeCard>& cards) {
+Applicant::Decision round_of(Applicant& node, const std::vector<NodeDescription>& cards) {
   std::vector<Applicant::Answer> answers;
-  for (const NodeCard& card : cards) answers.push_back(server::InquiryAnswer{.from = card});
+  for (const NodeDescription& card : cards) answers.push_back(server::InquiryAnswer{.from = card});
   node.begin_round("");
   return node.end_round(answers, true);
 }
@@ -114,8 +114,8 @@ Applicant::Decision round_of(Applicant& node, const std::vector<NodeCard>& cards
 TEST(Applicants, AFoundingNeedsTwoEqualRounds) {
   const std::vector<server::Endpoint> peers = {{"peer", 1}, {"peer", 2}};
   Applicant node = empty_node(1, 10, peers);
-  const NodeCard other = empty_node(2, 20, peers).card();
-  const NodeCard wiped = empty_node(2, 21, peers).card();
+  const NodeDescription other = empty_node(2, 20, peers).card();
+  const NodeDescription wiped = empty_node(2, 21, peers).card();
   EXPECT_FALSE(round_of(node, {node.card(), other}).identity.has_cluster());
   EXPECT_FALSE(round_of(node, {node.card(), wiped}).identity.has_cluster());
   EXPECT_TRUE(round_of(node, {node.card(), wiped}).identity.has_cluster());
@@ -130,7 +130,7 @@ TEST(Applicants, AnAddressOfSeveralNodesFoundsNothing) {
 TEST(Applicants, FoundersNeedTheSameFileAndDifferentNames) {
   const std::vector<server::Endpoint> peers = {{"peer", 1}, {"peer", 2}};
   Applicant node = empty_node(1, 10, peers);
-  NodeCard other = empty_node(2, 20, peers).card();
+  NodeDescription other = empty_node(2, 20, peers).card();
   other.import_digest = "A";
   EXPECT_THAT(round_of(node, {node.card(), other}).what, HasSubstr("--import_rdb is A"));
   other.import_digest.clear();
@@ -153,8 +153,8 @@ TEST(Registrars, AMemberIsReplacedOnlyIfItIsSilentAndNoOtherCatchesUp) {
     if (id != 1) leader.status.peers.push_back({.id = id});
   }
   leader.membership = bootstrap_membership(members);
-  const NodeCard two = empty_node(2, 20, {}).card();
-  const NodeCard three = empty_node(3, 30, {}).card();
+  const NodeDescription two = empty_node(2, 20, {}).card();
+  const NodeDescription three = empty_node(3, 30, {}).card();
   EXPECT_THAT(leader.rule(two).answer.text, HasSubstr("node 2 has this name, and still answers"));
   EXPECT_TRUE(leader.rule(two).changes.empty());
 

@@ -3,7 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "client/answer.h"
+#include "client/error_class.h"
 
 namespace raftkv::client {
 namespace {
@@ -47,13 +47,13 @@ TEST(Address, AListIsSeparatedByCommas) {
 }
 
 TEST(Answer, SaysWhatAnErrorMeans) {
-  EXPECT_EQ(judge("MOVED 1 a:1"), Verdict::kMoved);
-  EXPECT_EQ(judge("CLUSTERDOWN"), Verdict::kNotNow);
-  EXPECT_EQ(judge("UNKNOWN x"), Verdict::kUnknown);
-  EXPECT_EQ(judge("ERR x"), Verdict::kFinal);
-  EXPECT_EQ(judge("MOVEDX"), Verdict::kFinal);
-  EXPECT_EQ(judge("UNKNOWNCMD x"), Verdict::kFinal);
-  EXPECT_EQ(judge(""), Verdict::kFinal);
+  EXPECT_EQ(classify_error("MOVED 1 a:1"), ErrorClass::kMoved);
+  EXPECT_EQ(classify_error("CLUSTERDOWN"), ErrorClass::kTransient);
+  EXPECT_EQ(classify_error("UNKNOWN x"), ErrorClass::kUnknown);
+  EXPECT_EQ(classify_error("ERR x"), ErrorClass::kFinal);
+  EXPECT_EQ(classify_error("MOVEDX"), ErrorClass::kFinal);
+  EXPECT_EQ(classify_error("UNKNOWNCMD x"), ErrorClass::kFinal);
+  EXPECT_EQ(classify_error(""), ErrorClass::kFinal);
 }
 
 TEST(Answer, FindsTheAddressOfARedirect) {

@@ -27,7 +27,7 @@ TEST(Compaction, GoesOutWithThePersistThatRecordsTheSnapshot) {
   EXPECT_TRUE(host->has_ready());
   host.pump();
   ASSERT_THAT(host.disk().pending(), SizeIs(1));
-  const auto& cut = host.disk().pending().front().cut;
+  const auto& cut = host.disk().pending().front().compaction;
   ASSERT_TRUE(cut);
   EXPECT_EQ(cut->snapshot.index, 5U);
   EXPECT_EQ(cut->snapshot.term, 3U);

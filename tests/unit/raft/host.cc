@@ -96,8 +96,8 @@ std::optional<DiskWrite> FakeDisk::sync_one() {
   DiskWrite persist = std::move(pending_.front());
   pending_.pop_front();
   if (persist.hard_state) state_ = *persist.hard_state;
-  if (persist.cut) {
-    const LogCompaction& cut = *persist.cut;
+  if (persist.compaction) {
+    const LogCompaction& cut = *persist.compaction;
     EXPECT_LE(cut.first_index, cut.snapshot.index + 1);
     EXPECT_GT(cut.snapshot.index, 0U);
     if (cut.replaces_log) {
@@ -206,7 +206,7 @@ void Host::pump() {
     if (autosync_) {
       while (auto persist = disk_.sync_one()) release(*persist);
     }
-    EXPECT_EQ(node_->broken_invariant(), "");
+    EXPECT_EQ(node_->check_invariants(), "");
   }
 }
 
@@ -222,14 +222,14 @@ void Host::sync(size_t count) {
 void Host::tick_to(MonotonicUs now) {
   now_ = now;
   node_->tick(now);
-  EXPECT_EQ(node_->broken_invariant(), "");
+  EXPECT_EQ(node_->check_invariants(), "");
   pump();
 }
 
 void Host::hears(NodeId from, Term term, decltype(Message::body) body) {
   node_->tick(now_);
   node_->step({.from = from, .to = id(), .term = term, .body = std::move(body)});
-  EXPECT_EQ(node_->broken_invariant(), "");
+  EXPECT_EQ(node_->check_invariants(), "");
   pump();
 }
 
@@ -247,21 +247,21 @@ uint64_t Host::read() {
 
 std::expected<Index, ChangeError> Host::change(const std::vector<MemberChange>& changes) {
   auto index = node_->change_members(changes);
-  EXPECT_EQ(node_->broken_invariant(), "");
+  EXPECT_EQ(node_->check_invariants(), "");
   pump();
   return index;
 }
 
 void Host::compact(Index first) {
   node_->compact(applied_index_, first == 0 ? applied_index_ + 1 : first);
-  EXPECT_EQ(node_->broken_invariant(), "");
+  EXPECT_EQ(node_->check_invariants(), "");
   pump();
 }
 
 bool Host::restore(const SnapshotMeta& meta) {
   const bool restored = node_->restore(meta);
   if (restored) applied_index_ = meta.index;
-  EXPECT_EQ(node_->broken_invariant(), "");
+  EXPECT_EQ(node_->check_invariants(), "");
   pump();
   return restored;
 }

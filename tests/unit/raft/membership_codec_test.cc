@@ -110,7 +110,7 @@ TEST(MembershipCodec, DamagedOnesAreErrorsOrSound) {
     if (!decoded) {
       errors++;
     } else {
-      ASSERT_EQ(membership_fault(*decoded), "");
+      ASSERT_EQ(validate_membership(*decoded), "");
       ASSERT_EQ(encoded(*decoded), bytes);
     }
   }

@@ -80,7 +80,7 @@ TEST(Progress, OneAnswerMayFreeManyMessages) {
     for (Index i = 1; i <= 3; i++) peer.append_sent(round * 3 + i, 10);
     EXPECT_TRUE(peer.accepted(round * 3 + 3));
     EXPECT_EQ(peer.inflight_messages(), 0U);
-    EXPECT_EQ(peer.broken_invariant(round * 3 + 3), "");
+    EXPECT_EQ(peer.check_invariants(round * 3 + 3), "");
   }
 }
 
@@ -161,26 +161,26 @@ TEST(Progress, ALostAnswerIsMadeUpForByTheNext) {
 
 TEST(Progress, AsksAfterAnIntervalInWhichNothingWasAcknowledged) {
   Progress peer = replicating(4);
-  EXPECT_FALSE(peer.wants_check());
+  EXPECT_FALSE(peer.needs_empty_append());
   peer.append_sent(8, 10);
-  EXPECT_FALSE(peer.wants_check()) << "it may have left just now";
-  EXPECT_TRUE(peer.wants_check());
+  EXPECT_FALSE(peer.needs_empty_append()) << "it may have left just now";
+  EXPECT_TRUE(peer.needs_empty_append());
   peer.append_sent(8, 0);
-  EXPECT_TRUE(peer.wants_check());
+  EXPECT_TRUE(peer.needs_empty_append());
   peer.accepted(6);
   peer.append_sent(9, 10);
-  EXPECT_FALSE(peer.wants_check());
+  EXPECT_FALSE(peer.needs_empty_append());
   peer.accepted(9);
-  EXPECT_FALSE(peer.wants_check());
-  EXPECT_FALSE(peer.wants_check());
+  EXPECT_FALSE(peer.needs_empty_append());
+  EXPECT_FALSE(peer.needs_empty_append());
 }
 
 TEST(Progress, TheInvariantsNoticeWhatIsWrong) {
   Progress peer = replicating(4);
-  EXPECT_EQ(peer.broken_invariant(4), "");
-  EXPECT_NE(peer.broken_invariant(3), "") << "it matches behind the end of the log";
+  EXPECT_EQ(peer.check_invariants(4), "");
+  EXPECT_NE(peer.check_invariants(3), "") << "it matches behind the end of the log";
   peer.append_sent(8, 10);
-  EXPECT_NE(peer.broken_invariant(7), "");
+  EXPECT_NE(peer.check_invariants(7), "");
 }
 
 }  // namespace

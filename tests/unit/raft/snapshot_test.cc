@@ -28,9 +28,9 @@ TEST(Restore, ReplacesALogThatDoesNotReachIt) {
   ASSERT_TRUE(host.restore(snapshot_of(10, 3, members(kThree))));
   ASSERT_THAT(host.disk().pending(), SizeIs(1));
   const DiskWrite& persist = host.disk().pending().front();
-  ASSERT_TRUE(persist.cut);
-  EXPECT_TRUE(persist.cut->replaces_log);
-  EXPECT_EQ(persist.cut->first_index, 11U);
+  ASSERT_TRUE(persist.compaction);
+  EXPECT_TRUE(persist.compaction->replaces_log);
+  EXPECT_EQ(persist.compaction->first_index, 11U);
   EXPECT_EQ(persist.hard_state->commit, 10U);
   EXPECT_THAT(persist.entries, IsEmpty());
   EXPECT_EQ(host->first_index(), 11U);
@@ -67,7 +67,7 @@ TEST(Restore, MayStandForWhatHasJustBeenHeard) {
   host->step({.from = 2, .to = 1, .term = 3, .body = append(2, 1, {3, 3, 3})});
   ASSERT_TRUE(host.restore(snapshot_of(4, 3, members(kThree))));
   ASSERT_THAT(host.disk().pending(), SizeIs(1));
-  EXPECT_FALSE(host.disk().pending().front().cut->replaces_log);
+  EXPECT_FALSE(host.disk().pending().front().compaction->replaces_log);
   EXPECT_THAT(host.disk().pending().front().entries, SizeIs(3));
   host.sync();
   EXPECT_EQ(host.take<AppendReply>(2).back().match, 5U);
@@ -85,8 +85,8 @@ TEST(Restore, KeepsWhatFollowsInTheLog) {
   EXPECT_EQ(host->last_index(), 5U);
   EXPECT_EQ(host->status().durable, 5U);
   EXPECT_EQ(host->commit_index(), 3U);
-  ASSERT_TRUE(host.disk().pending().front().cut);
-  EXPECT_FALSE(host.disk().pending().front().cut->replaces_log);
+  ASSERT_TRUE(host.disk().pending().front().compaction);
+  EXPECT_FALSE(host.disk().pending().front().compaction->replaces_log);
   host.sync();
   host.restart();
   EXPECT_EQ(host->last_index(), 5U);
@@ -134,7 +134,7 @@ TEST(Restore, TwiceInOneTurnLeavesTheNewerSnapshot) {
   host->step({.from = 2, .to = 1, .term = 3, .body = append(10, 3, {3, 3, 3})});
   ASSERT_TRUE(host.restore(snapshot_of(12, 3, members(kThree))));
   ASSERT_THAT(host.disk().pending(), SizeIs(1));
-  EXPECT_EQ(host.disk().pending().front().cut->first_index, 13U);
+  EXPECT_EQ(host.disk().pending().front().compaction->first_index, 13U);
   EXPECT_THAT(host.disk().pending().front().entries, SizeIs(1));
   host.sync();
   EXPECT_EQ(host.disk().last_index(), 13U);

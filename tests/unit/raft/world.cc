@@ -326,10 +326,10 @@ World::Image World::log_of(const Member& member) const {
   const FakeDisk& disk = member.disk;
   Image log{disk.first_index() - 1, disk.term_at(disk.first_index() - 1), disk.entries()};
   for (const DiskWrite& persist : disk.pending()) {
-    if (persist.cut) {
-      const Index base = persist.cut->first_index - 1;
-      if (persist.cut->replaces_log) {
-        log = {base, persist.cut->snapshot.term, {}};
+    if (persist.compaction) {
+      const Index base = persist.compaction->first_index - 1;
+      if (persist.compaction->replaces_log) {
+        log = {base, persist.compaction->snapshot.term, {}};
       } else {
         const Term term = log.term_at(base);
         const auto dropped = static_cast<std::ptrdiff_t>(base - log.base);
@@ -346,7 +346,7 @@ World::Image World::log_of(const Member& member) const {
 }
 
 void World::check(Member& member) {
-  if (auto broken = member.node->broken_invariant(); !broken.empty()) {
+  if (auto broken = member.node->check_invariants(); !broken.empty()) {
     fail("node " + std::to_string(member.options.id) + ": " + broken);
   }
   check_leader(member);

@@ -43,10 +43,10 @@ TEST(ReplyBuffer, GivesTextAndHeldStringsInTheirOrder) {
     for (const size_t pieces : {1, 2, 3, 10}) {
       ReplyBuffer buffer;
       buffer.text() += "one";
-      buffer.hold(a, *a);
-      buffer.hold(b, std::string_view(*b).substr(1, 2));
+      buffer.append_shared(a, *a);
+      buffer.append_shared(b, std::string_view(*b).substr(1, 2));
       buffer.text() += "two";
-      buffer.hold(a, *a);
+      buffer.append_shared(a, *a);
       EXPECT_EQ(buffer.size(), 16U);
       EXPECT_EQ(buffer.str(), "oneaaaabbtwoaaaa");
       EXPECT_EQ(taken(buffer, step, pieces), "oneaaaabbtwoaaaa");
@@ -59,8 +59,8 @@ TEST(ReplyBuffer, ReleasesWhatItHeldAsSoonAsThatIsTaken) {
   const Value value = value_of("value");
   ReplyBuffer buffer;
   buffer.text() += "x";
-  buffer.hold(value, *value);
-  buffer.hold(value, *value);
+  buffer.append_shared(value, *value);
+  buffer.append_shared(value, *value);
   buffer.text() += "y";
   buffer.drop_front(5);
   EXPECT_EQ(value.use_count(), 3);
@@ -74,11 +74,11 @@ TEST(ReplyBuffer, CutBackUndoesWhatWasAppended) {
   const Value value = value_of("value");
   ReplyBuffer buffer;
   buffer.text() += "kept";
-  buffer.hold(value, *value);
-  const ReplyBuffer::Place end = buffer.end();
+  buffer.append_shared(value, *value);
+  const ReplyBuffer::Position end = buffer.end();
   buffer.text() += "dropped";
-  buffer.hold(value, *value);
-  buffer.cut_back(end);
+  buffer.append_shared(value, *value);
+  buffer.truncate_to(end);
   EXPECT_EQ(buffer.str(), "keptvalue");
   EXPECT_EQ(buffer.size(), 9U);
   EXPECT_EQ(value.use_count(), 2);
@@ -93,7 +93,7 @@ TEST(ReplyBuffer, MovesAnyPartToTheEndOfAnother) {
       if (random() % 2 == 0) {
         from.text() += *value;
       } else {
-        from.hold(value, *value);
+        from.append_shared(value, *value);
       }
     }
     const std::string all = from.str();

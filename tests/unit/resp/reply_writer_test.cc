@@ -150,7 +150,7 @@ TEST(UnreadReplies, AreCountedButTakeNoMemory) {
   EXPECT_TRUE(unread.truncated());
   EXPECT_EQ(unread.size(), all.size());
   EXPECT_LT(unread.text().capacity(), 2000u);
-  unread.cut_back({});
+  unread.truncate_to({});
   ReplyWriter(unread).error("ERR no");
   EXPECT_EQ(unread.str(), "-ERR no\r\n");
 }

@@ -33,8 +33,8 @@ class BatchWriter {
   OrError<> drain();
 
   OrError<> status() const;
-  bool is_idle() const;        // no batch is in flight
-  Progress committed() const;  // with the last batch
+  bool is_idle() const;        // true if no batch is in flight
+  Progress committed() const;  // as of the last committed batch
 
  private:
   struct Batch {
@@ -46,13 +46,13 @@ class BatchWriter {
   void run(const std::stop_token& stop);
   OrError<> commit(std::span<const Command> commands);
 
-  Target target_;  // for the thread
+  Target target_;  // used only by the thread
   const std::string token_;
   uint64_t sequence_ = 0;
   std::string commands_;
   uint32_t database_ = 0;  // that commands_ has selected
 
-  mutable std::mutex mutex_;  // for the following
+  mutable std::mutex mutex_;  // guards the members below
   std::condition_variable_any changed_;
   std::deque<Batch> queue_;
   bool sending_ = false;

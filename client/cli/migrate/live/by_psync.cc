@@ -6,7 +6,7 @@
 #include <thread>
 #include <utility>
 
-#include "client/cli/migrate/left_out.h"
+#include "client/cli/migrate/skipped_data.h"
 #include "client/cli/migrate/live/migration.h"
 #include "client/cli/migrate/live/slices.h"
 #include "client/cli/migrate/live/stream_applier.h"
@@ -24,11 +24,11 @@ class PsyncRun {
     const auto is_known = [this](const Shard& one) {
       return progress_.positions.contains(one.name());
     };
-    const bool goes_on = std::ranges::all_of(shards, is_known);
+    const bool resumes = std::ranges::all_of(shards, is_known);
     for (const Shard& shard : shards) {
       const Progress::Position from =
-          goes_on ? progress_.positions[shard.name()] : Progress::Position();
-      feeds_.emplace_back(shard, ReplicationLink::Place{from.id, from.offset}, spool_dir);
+          resumes ? progress_.positions[shard.name()] : Progress::Position();
+      feeds_.emplace_back(shard, ReplicationLink::Position{from.id, from.offset}, spool_dir);
     }
   }
 
@@ -52,7 +52,7 @@ class PsyncRun {
           "--from, or run raftkv-cli migrate abort");
     }
     if (progress_.following) {
-      migration_.reporter().note(
+      migration_.reporter().warn(
           "the source can't continue where the migration has stopped, so all keys are copied "
           "again (a larger repl-backlog-size there bridges longer interruptions)");
     }
@@ -62,7 +62,7 @@ class PsyncRun {
 
  private:
   struct Feed {
-    Feed(const Shard& shard, ReplicationLink::Place from, const std::string& spool_dir)
+    Feed(const Shard& shard, ReplicationLink::Position from, const std::string& spool_dir)
         : name(shard.name()), link(shard.server.options(), std::move(from), spool_dir) {}
 
     std::string name;
@@ -86,7 +86,7 @@ class PsyncRun {
   OrError<Interruption> copy_and_follow() {
     const auto begun = migration_.begin_copy(false, keys_in(shards_));
     if (!begun) return std::unexpected(begun.error());
-    // A needless flush would still be an event that alarms the operator.
+    // A needless flush would still record an event that alarms the operator.
     if (std::exchange(progress_.has_written, true)) migration_.add(0, {{"FLUSHALL"}});
     for (Feed& feed : feeds_) {
       const auto loaded = load(feed.link.rdb());
@@ -96,8 +96,8 @@ class PsyncRun {
       return std::unexpected(loaded.error());
     }
     for (const Feed& feed : feeds_) {
-      const ReplicationLink::Place place = feed.link.place();
-      progress_.positions[feed.name] = {.id = place.id, .offset = place.offset};
+      const ReplicationLink::Position position = feed.link.position();
+      progress_.positions[feed.name] = {.id = position.id, .offset = position.offset};
     }
     if (const auto ended = migration_.end_copy(); !ended) return std::unexpected(ended.error());
     return follow();
@@ -105,7 +105,7 @@ class PsyncRun {
 
   // Also loads expired keys: a PERSIST for them may be in the stream.
   OrError<> load(Spool& rdb) {
-    storage::RdbReader reader(rdb, {.pass_over = true});
+    storage::RdbReader reader(rdb, {.report_unsupported = true});
     const Emit emit = [&](Words command) { migration_.add_and_send(reader.database(), command); };
     for (;;) {
       const auto item = reader.next();
@@ -117,7 +117,7 @@ class PsyncRun {
                                            reader.value()));
       }
       if (*item == storage::RdbReader::Item::kModuleData) {
-        migration_.reporter().note(
+        migration_.reporter().warn(
             fmt::format("left out: data of the module {} that belongs to no key", reader.name()));
       }
       if (*item != storage::RdbReader::Item::kKey) continue;
@@ -137,7 +137,7 @@ class PsyncRun {
         const bool ended = feed.link.end().has_value();
         const auto read = read_some(feed);
         if (!read) return std::unexpected(read.error());
-        if (const std::string& name = feed.applier->obstacle(); !name.empty()) {
+        if (const std::string& name = feed.applier->unsupported_command(); !name.empty()) {
           return start_over(name + " at one primary needs a new copy");
         }
         if (ended && !*read) return end_of(feed);
@@ -148,7 +148,7 @@ class PsyncRun {
       migration_.keep_alive();
       if (auto status = migration_.writer().status(); !status)
         return std::unexpected(status.error());
-      note_commits();
+      acknowledge_commits();
       // Polls, because a spool file has no event for new bytes. Short: a cutover waits for it.
       if (!moved) std::this_thread::sleep_for(std::chrono::milliseconds(1));
     }
@@ -157,7 +157,7 @@ class PsyncRun {
   // False if nothing has arrived.
   OrError<bool> read_some(Feed& feed) {
     // After a failover the new id stands for the earlier offsets, too.
-    progress_.positions[feed.name].id = feed.link.place().id;
+    progress_.positions[feed.name].id = feed.link.position().id;
     if (feed.link.stream().unread() == 0) return false;
     const auto bytes = feed.link.stream().read(buffer_.data(), buffer_.size());
     if (!bytes) return std::unexpected(bytes.error().text);
@@ -167,7 +167,7 @@ class PsyncRun {
   }
 
   // Acknowledges what is committed. The lag is the time from receiving an offset to its commit.
-  void note_commits() {
+  void acknowledge_commits() {
     Progress committed = migration_.writer().committed();
     bool reached = true;
     for (Feed& feed : feeds_) {

@@ -18,7 +18,7 @@ class CompareCommand : public CliCommand {
     Reporter reporter(console, "compare");
     const auto source = source_flags_.options();
     if (!source) return reporter.fail(source.error(), kExitUsage);
-    Target target(nodes, source->patience);
+    Target target(nodes, source->timeout);
     auto shards = open_shards(*source);
     if (!shards) return reporter.fail(shards.error());
     const auto found = verify(*shards, target, reporter);

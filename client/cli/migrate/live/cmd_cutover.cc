@@ -32,7 +32,7 @@ class Cutover {
     const Clock::time_point begun = Clock::now();
     const int exit_code = switch_over();
     const auto took_ms = (Clock::now() - begun) / std::chrono::milliseconds(1);
-    if (paused_) tell_all({"CLIENT", "UNPAUSE"});
+    if (paused_) send_to_all({"CLIENT", "UNPAUSE"});
     if (exit_code != kExitOk) return exit_code;
     reporter_.result(fmt::format("RaftKV has all writes of {}, and takes writes now ({} ms).",
                                  import_.source, took_ms));
@@ -114,7 +114,7 @@ class Cutover {
     if (plan_.writers_stopped) return {};
     if (!import_.progress.by_scan) {
       paused_ = true;
-      tell_all({"CLIENT", "PAUSE", std::to_string(2 * plan_.wait_ms), "WRITE"});
+      send_to_all({"CLIENT", "PAUSE", std::to_string(2 * plan_.wait_ms), "WRITE"});
       if (auto caught = catch_up(); !caught) return caught;
     }
     fenced_ = true;
@@ -151,13 +151,13 @@ class Cutover {
   }
 
   // For commands that the cutover can do without.
-  void tell_all(const std::vector<std::string>& command) {
+  void send_to_all(const std::vector<std::string>& command) {
     for (Shard& shard : shards_) static_cast<void>(shard.server.call(command));
   }
 
   void persist() {
     if (const auto done = fence_.persist(); !done) {
-      reporter_.note(done.error() + "\nSo it takes writes again after a restart.");
+      reporter_.warn(done.error() + "\nSo it takes writes again after a restart.");
     }
   }
 
@@ -192,7 +192,7 @@ class CutoverCommand : public CliCommand {
   void declare(Flags& flags) override {
     source_flags_.declare(flags, /*required=*/false);
     flags.number("wait_ms", &plan_.wait_ms, 1, 600'000,
-                 "give up if the migration does not catch up within so many milliseconds");
+                 "give up if the migration does not catch up within this many milliseconds");
     flags.toggle("writers_stopped", &plan_.writers_stopped,
                  "do not fence the source: all programs that write to it have been stopped");
     plan_.reverse.declare(flags);
@@ -211,7 +211,7 @@ class CutoverCommand : public CliCommand {
     }
     auto shards = open_primaries(*source);
     if (!shards) return reporter.fail(shards.error());
-    Target target(nodes, source->patience);
+    Target target(nodes, source->timeout);
     return Cutover(plan_, *shards, target, *std::move(import), reporter).run(common);
   }
 

@@ -30,10 +30,10 @@ class MigrateCommand : public CliCommand {
     if (!source) return reporter.fail(source.error(), kExitUsage);
     auto shards = open_primaries(*source);
     if (!shards) return reporter.fail(shards.error());
-    Target target(nodes, source->patience);
+    Target target(nodes, source->timeout);
     const auto running = target.import();
     if (!running) return reporter.fail(running.error());
-    // Another address is welcome if it continues the same history, as after a failover.
+    // Another address is accepted if it continues the same history, as after a failover.
     may_copy_ = !*running || (*running)->source == source_name(*source);
     Migration migration(target, reporter);
     const auto begun =
@@ -45,7 +45,7 @@ class MigrateCommand : public CliCommand {
   }
 
  private:
-  // What can be refused early comes before the keys.
+  // Runs the steps that can fail early, before the keys are copied.
   OrError<> prepare(Migration& migration, Shards& shards) const {
     Progress& progress = migration.progress();
     Target& target = migration.target();
@@ -67,7 +67,7 @@ class MigrateCommand : public CliCommand {
   // Returns only with an error, which is also how it learns of a cutover.
   OrError<> follow(Migration& migration, Shards shards) const {
     Reporter& reporter = migration.reporter();
-    // Each copy costs the source a fork, so copies that keep failing are not repeated for ever.
+    // Each full sync makes the source fork, so the retries are limited.
     constexpr int kFailedCopiesMax = 5;
     int failed_copies = 0;
     for (bool by_scan = false;;) {
@@ -77,7 +77,7 @@ class MigrateCommand : public CliCommand {
       if (ended->psync_forbidden && !may_copy_) return std::unexpected(ended->reason);
       if (ended->psync_forbidden) {
         by_scan = true;
-        reporter.note(ended->reason +
+        reporter.warn(ended->reason +
                       "\nSo the keys are copied by SCAN and keyspace notifications. That can miss "
                       "changes, so writes will stop while the cutover compares all keys.");
         continue;
@@ -87,7 +87,7 @@ class MigrateCommand : public CliCommand {
         return std::unexpected(ended->reason +
                                ", again and again during the copy. Its log says why");
       }
-      reporter.note(ended->reason + "; connecting again");
+      reporter.warn(ended->reason + "; connecting again");
 
       if (auto found = reconnect(migration, shards); !found) return found;
     }
@@ -104,7 +104,7 @@ class MigrateCommand : public CliCommand {
         shards = *std::move(found);
         return {};
       }
-      migration.reporter().note(found.error());
+      migration.reporter().warn(found.error());
     }
   }
 

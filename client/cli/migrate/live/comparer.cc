@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "client/cli/migrate/imported_key.h"
-#include "client/cli/migrate/left_out.h"
+#include "client/cli/migrate/skipped_data.h"
 #include "client/cli/migrate/live/same_value.h"
 
 namespace raftkv::client {
@@ -37,7 +37,7 @@ OrError<std::vector<Dump>> dump_here(Target& target, uint32_t database, RedisSou
 OrError<> compare_database(RedisSource& server, Target& target, uint32_t database,
                            const OnCompared& visit) {
   // A client for a missing database would repeat its SELECT until the timeout.
-  if (const auto there = target.twin().call({"SELECT", std::to_string(database)}); !there) {
+  if (const auto there = target.clone().call({"SELECT", std::to_string(database)}); !there) {
     return server.error(fmt::format("has keys in database {}: {} (raise --databases of the nodes)",
                                     database, there.error()));
   }
@@ -88,12 +88,12 @@ class Verifier {
   Verifier(Shards& shards, Target& target, bool migrating)
       : shards_(shards), target_(target), migrating_(migrating) {}
 
-  // A busy key may return to an earlier value between two looks, but hardly between all of them.
-  OrError<> judge(Compared compared) {
-    constexpr int kLooks = 6;
+  // A hot key may return to an earlier value between two comparisons, but hardly between all.
+  OrError<> check_differences(Compared compared) {
+    constexpr int kAttempts = 6;
     result.keys += compared.count;
-    for (int look = 1; migrating_ && look < kLooks && !compared.differences.empty(); ++look) {
-      if (auto done = look_again(compared); !done) return done;
+    for (int attempt = 1; migrating_ && attempt < kAttempts && !compared.differences.empty(); ++attempt) {
+      if (auto done = compare_again(compared); !done) return done;
     }
     // Redis 6 sends relative TTLs, so they are late by the lag, as on its own replicas.
     if (!compared.server.is_at_least(7, 0)) {
@@ -111,8 +111,8 @@ class Verifier {
 
  private:
   // Keeps the differences that last, of keys that the source has not changed.
-  OrError<> look_again(Compared& compared) {
-    if (auto caught = target_.catch_up(shards_, compared.server.options().patience); !caught) {
+  OrError<> compare_again(Compared& compared) {
+    if (auto caught = target_.catch_up(shards_, compared.server.options().timeout); !caught) {
       return std::unexpected(caught.error());
     }
     std::map<std::string, Dump> before;
@@ -208,9 +208,9 @@ OrError<Verification> verify(Shards& shards, Target& target, Reporter& reporter)
   Verifier verifier(shards, target, import->has_value());
   const auto has_enough = [&] { return verifier.result.differences.size() == Verifier::kNamedMax; };
   const auto done = compare_all(shards, target, [&](Compared compared) -> OrError<> {
-    auto judged = verifier.judge(std::move(compared));
+    auto checked = verifier.check_differences(std::move(compared));
     reporter.progress(fmt::format("comparing  {} keys", verifier.result.keys));
-    return has_enough() ? std::unexpected("") : judged;
+    return has_enough() ? std::unexpected("") : checked;
   });
   if (!done && !has_enough()) return std::unexpected(done.error());
   return verifier.result;

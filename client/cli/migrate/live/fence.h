@@ -1,5 +1,5 @@
-// Makes the source refuse writes, by a min-replicas-to-write that it can never reach. Unlike a
-// pause this does not end by itself. Unlike REPLICAOF it works in a cluster, and keeps the
+// Fences the source: makes it refuse writes, by a min-replicas-to-write that it can never reach.
+// Unlike a pause this does not expire. Unlike REPLICAOF it works in a cluster, and keeps the
 // replication link alive.
 #pragma once
 
@@ -14,7 +14,7 @@ class Fence {
  public:
   explicit Fence(Shards& shards);
 
-  // Reads the present settings, and tries whether they may be changed. Call this first.
+  // Reads the current settings, and checks that they may be changed. Call this first.
   OrError<> prepare();
   // After an error, some shards may be fenced.
   OrError<> raise();
@@ -22,11 +22,11 @@ class Fence {
   OrError<> check();
   // Fails, and leaves a shard alone, if another cutover has fenced it.
   OrError<> lower();
-  // Whether prepare() has found the fence of another cutover.
+  // True if prepare() has found the fence of another cutover.
   bool was_up() const { return was_up_; }
   // Writes the settings to the configuration files, so that they survive a restart.
   OrError<> persist();
-  // The command that lowers the fence at a primary.
+  // Returns the command that removes the fence from a primary.
   std::string undo_command() const;
 
  private:

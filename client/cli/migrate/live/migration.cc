@@ -20,7 +20,7 @@ OrError<> Migration::take_token() {
   const auto token = target_.begin(source_, token_);
   if (!token) return std::unexpected(token.error());
   token_ = *token;
-  writer_ = std::make_unique<BatchWriter>(target_.twin(), token_);
+  writer_ = std::make_unique<BatchWriter>(target_.clone(), token_);
   return {};
 }
 

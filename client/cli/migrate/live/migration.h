@@ -1,4 +1,5 @@
-// The writer of a migration: holds the cluster's import mode, and knows the progress.
+// The writing side of a live migration: owns the token of the cluster's import mode, and tracks the
+// progress.
 #pragma once
 
 #include <memory>
@@ -22,7 +23,7 @@ class Migration {
  public:
   Migration(Target& target, Reporter& reporter) : target_(target), reporter_(reporter) {}
 
-  // Takes the running import over, or begins one. An earlier writer can't write any more.
+  // Takes over the running import, or begins one. The new token fences off any earlier writer.
   OrError<> begin(const std::string& source, const std::optional<Import>& running);
   // Call this before the cluster's keys stop being a complete copy. It changes the token, so that a
   // cutover that has seen the complete copy fails.
@@ -34,11 +35,11 @@ class Migration {
   void add_and_send(uint32_t database, Words command);
   // Copies the keys that differ.
   OrError<> repair(const Compared& compared);
-  // Sends the batch with the present progress, and shows that.
+  // Sends the batch with the current progress, and prints the progress.
   void send();
   // The same, and waits for the commit.
   OrError<> commit();
-  // Commits what has arrived, and the reason why nothing more does.
+  // Commits what has arrived, and `reason` as the cause of the interruption.
   OrError<Interruption> interrupt(std::string reason);
   // Sends the batch if none has been sent for a second.
   void keep_alive();
@@ -67,8 +68,8 @@ class Migration {
   bool shows_progress_ = true;
 };
 
-// Both copy the keys unless the progress lets them go on, and then follow the source's changes.
-// `may_copy`: the cluster's keys may be replaced by a new copy.
+// Both resume from the stored progress or else make a full copy, and then follow the source's
+// changes. `may_copy`: the cluster's keys may be replaced by a new copy.
 OrError<Interruption> follow_by_psync(Migration& migration, Shards& shards,
                                       const std::string& spool_dir, bool may_copy);
 OrError<Interruption> follow_by_scan(Migration& migration, Shards& shards);

@@ -1,4 +1,4 @@
-// How far a migration is. The cluster stores this with each batch, so the two always agree.
+// The checkpoint of a migration. The cluster stores it atomically with each batch.
 #pragma once
 
 #include <cstdint>
@@ -17,7 +17,7 @@ struct Progress {
     std::string id;
     uint64_t offset = 0;
     uint32_t database = 0;  // that the stream has selected there
-    // If the next write is too large for one batch: so many of its commands are applied, too.
+    // If the next write is too large for one batch: how many of its commands are applied, too.
     uint64_t commands_done = 0;
   };
 

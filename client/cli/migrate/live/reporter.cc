@@ -15,10 +15,10 @@ void Reporter::progress(const std::string& text, bool at_once) {
   console_.err(line_open_ ? text : text + "\n");
 }
 
-void Reporter::note(const std::string& text) {
-  constexpr size_t kNotedMax = 10'000;
-  if (noted_.size() == kNotedMax) noted_.clear();
-  if (!noted_.insert(text).second) return;
+void Reporter::warn(const std::string& text) {
+  constexpr size_t kWarnedMax = 10'000;
+  if (warned_.size() == kWarnedMax) warned_.clear();
+  if (!warned_.insert(text).second) return;
   clear_line();
   console_.err(fmt::format("raftkv-cli {}: {}\n", command_, text));
 }
@@ -29,8 +29,8 @@ void Reporter::result(const std::string& text) {
 }
 
 int Reporter::fail(const std::string& error, int exit_code) {
-  noted_.clear();
-  note(error);
+  warned_.clear();
+  warn(error);
   return exit_code;
 }
 

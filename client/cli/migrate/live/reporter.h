@@ -1,4 +1,4 @@
-// Tells the user what a long command is doing.
+// Prints the progress, warnings and result of a long-running command.
 #pragma once
 
 #include <set>
@@ -17,7 +17,7 @@ class Reporter {
   // A terminal shows only the newest text. A file gets one every few seconds, or `at_once`.
   void progress(const std::string& text, bool at_once = false);
   // A line on the standard error, unless it has been printed before.
-  void note(const std::string& text);
+  void warn(const std::string& text);
   // A line on the standard output.
   void result(const std::string& text);
   // Prints the error, and returns the exit code.
@@ -30,7 +30,7 @@ class Reporter {
   const std::string command_;
   Clock::time_point shown_ = Clock::now();
   bool line_open_ = false;
-  std::set<std::string> noted_;
+  std::set<std::string> warned_;
 };
 
 }  // namespace raftkv::client

@@ -38,7 +38,7 @@ OrError<> Reverse::prepare(Shards& shards, Target& target, const CommonFlags& co
                                         .tls = *tls,
                                         .user = user_,
                                         .password = password_,
-                                        .patience = shards[0].server.options().patience});
+                                        .timeout = shards[0].server.options().timeout});
   if (login || login.error().contains("NOPERM")) return {};
   return std::unexpected(
       "--reverse: the cluster refuses the login of the replica; give it with --reverse_user and "
@@ -61,7 +61,7 @@ OrError<> Reverse::start(RedisSource& server) const {
 }
 
 OrError<> Reverse::wait_for_link(RedisSource& server) const {
-  for (Deadline deadline = Clock::now() + server.options().patience; Clock::now() < deadline;) {
+  for (Deadline deadline = Clock::now() + server.options().timeout; Clock::now() < deadline;) {
     const auto reply = server.call({"INFO", "replication"});
     if (!reply) return std::unexpected(reply.error());
     const InfoText info(reply->text);

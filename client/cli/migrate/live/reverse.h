@@ -1,5 +1,4 @@
-// cutover --reverse: makes the old server a replica of the cluster, so that the way back stays
-// open.
+// cutover --reverse: makes the old server a replica of the cluster, so that a rollback is possible.
 #pragma once
 
 #include <string>
@@ -13,11 +12,11 @@ class Reverse {
  public:
   void declare(Flags& flags);
   bool wanted() const { return wanted_; }
-  // Finds before the cutover what would make start() fail.
+  // Checks before the cutover for anything that would make start() fail.
   OrError<> prepare(Shards& shards, Target& target, const CommonFlags& common);
   // Returns when the server has become a replica.
   OrError<> start(RedisSource& server) const;
-  // Waits until its link is up, for at most the patience of `server`.
+  // Waits until its replication link is up, for at most the timeout of `server`.
   OrError<> wait_for_link(RedisSource& server) const;
   const Address& primary() const { return primary_; }
 

@@ -17,8 +17,8 @@ namespace raftkv::client {
 namespace {
 
 // Walks two sequences side by side.
-template <typename Place, typename Same>
-bool same_sequence(Place a, Place b, Same same) {
+template <typename It, typename Same>
+bool same_sequence(It a, It b, Same same) {
   for (; a && b; a.next(), b.next()) {
     if (!same(a, b)) return false;
   }
@@ -49,7 +49,7 @@ bool same_hash(const data::Hash& a, const data::Hash& b, int64_t now_ms) {
   return a.size() - a.count_due(now_ms) == b.size() - b.count_due(now_ms);
 }
 
-bool same_entry(const data::Stream::Place& a, const data::Stream::Place& b) {
+bool same_entry(const data::Stream::Iterator& a, const data::Stream::Iterator& b) {
   data::Stream::Fields of_a = a.fields();
   data::Stream::Fields of_b = b.fields();
   if (a.id() != b.id() || of_a.left() != of_b.left()) return false;
@@ -67,9 +67,9 @@ bool same_stream(const data::Stream& a, const data::Stream& b) {
     return one.id() == other.id() && one.delivery().consumer == other.delivery().consumer;
   };
   const auto same_group = [&](const auto& one, const auto& other) {
-    return one.name == other.name && one.facts.last_id == other.facts.last_id &&
-           same_sequence(a.groups().pending(one.facts.number, data::StreamId{}),
-                         b.groups().pending(other.facts.number, data::StreamId{}), same_owner);
+    return one.name == other.name && one.info.last_id == other.info.last_id &&
+           same_sequence(a.groups().pending(one.info.number, data::StreamId{}),
+                         b.groups().pending(other.info.number, data::StreamId{}), same_owner);
   };
   return a.head().last_id == b.head().last_id && same_sequence(a.at(0), b.at(0), same_entry) &&
          std::ranges::equal(a.groups().all(), b.groups().all(), same_group);
@@ -98,7 +98,7 @@ bool same_value(const data::ValueRef& a, const data::ValueRef& b, int64_t now_ms
   }
 }
 
-// An empty version if the key is absent or has expired.
+// Returns an empty ValueRef if the key is absent or has expired.
 std::expected<data::ValueRef, storage::PayloadError> live_value(const RedisSource::Dump& dump,
                                                                int64_t now_ms) {
   if (dump.payload.empty() || (dump.expiry_ms && *dump.expiry_ms <= now_ms)) return data::ValueRef();

@@ -1,4 +1,4 @@
-// Whether a key is the same at the source and in the cluster.
+// Compares a key of the source with the same key in the cluster.
 #pragma once
 
 #include <cstdint>
@@ -8,14 +8,14 @@
 
 namespace raftkv::client {
 
-// What differs: "is missing here", "has another value" ... Empty if nothing does.
+// Describes the difference: "is missing here", "has another value" ... Empty if there is none.
 //
-// These do not count, because they differ between a Redis and its own replica, too: encodings, the
+// These are ignored, because they differ between a Redis and its own replica, too: encodings, the
 // cached count of a HyperLogLog, idle consumers, and the times and counts of deliveries. Keys and
-// fields count as absent if their deadline is `now_ms` or earlier.
+// fields count as absent if their expire time is `now_ms` or earlier.
 std::string difference_of(const RedisSource::Dump& theirs, const RedisSource::Dump& ours,
                           int64_t now_ms, int64_t expiry_slack_ms);
-// Whether that text says only that the key expires later here.
+// True if that text says only that the key expires later here.
 bool is_late_ttl(std::string_view difference);
 
 }  // namespace raftkv::client

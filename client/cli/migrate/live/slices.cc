@@ -98,7 +98,7 @@ void emit_stream(const data::ValueRef& value, std::string_view key, const Emit& 
     groups_only->set_head({});
   }
   data::Clock clock;
-  const data::ValueRef groups = data::hold(*scratch.find(key, clock));
+  const data::ValueRef groups = data::share(*scratch.find(key, clock));
   emit({{"RESTORE", key, "0", storage::dump_value(groups).str()}});
   for (auto at = stream.at(0); at; at.next()) {
     const std::string id = stream_id_text(at.id());
@@ -148,7 +148,7 @@ bool is_word(std::string_view given, std::string_view capitals) {
 }
 
 void emit_key(const ImportedKey& key, const Emit& emit) {
-  // For RESTORE, 0 means no deadline.
+  // For RESTORE, 0 means no TTL.
   const std::string expiry =
       std::to_string(key.expiry_ms ? std::max<int64_t>(*key.expiry_ms, 1) : 0);
   if (key.container == nullptr) {

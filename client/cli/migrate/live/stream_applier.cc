@@ -15,7 +15,7 @@ bool is_any_of(std::string_view name, std::initializer_list<std::string_view> na
   return std::ranges::any_of(names, [name](std::string_view one) { return is_word(name, one); });
 }
 
-// Functions are copied apart from the stream.
+// Functions are copied separately, not from the stream.
 bool changes_no_key(std::string_view name) {
   return is_any_of(
       name, {"MULTI", "EXEC", "PING", "REPLCONF", "PUBLISH", "SPUBLISH", "SCRIPT", "FUNCTION"});
@@ -32,7 +32,7 @@ bool concerns_other_shards(std::string_view name) {
 OrError<> StreamApplier::take(std::string_view bytes) {
   input_ += bytes;
   std::string_view rest = input_;
-  while (obstacle_.empty()) {
+  while (unsupported_command_.empty()) {
     const resp::ParseStatus status = parser_.parse(rest);
     if (status == resp::ParseStatus::kNeedMore) break;
     if (status == resp::ParseStatus::kError) {
@@ -43,11 +43,11 @@ OrError<> StreamApplier::take(std::string_view bytes) {
     if (status == resp::ParseStatus::kRequest) {
       const std::vector<std::string_view>& args = parser_.args();
       unit_.emplace_back(args.begin(), args.end());
-      if (of_several_ && concerns_other_shards(args[0])) obstacle_ = args[0];
+      if (of_several_ && concerns_other_shards(args[0])) unsupported_command_ = args[0];
     }
     const bool open =
         !unit_.empty() && is_word(unit_.front()[0], "MULTI") && !is_word(unit_.back()[0], "EXEC");
-    if (open || !obstacle_.empty()) continue;
+    if (open || !unsupported_command_.empty()) continue;
     if (auto applied = apply_unit(); !applied) return applied;
   }
   input_.erase(0, input_.size() - rest.size());

@@ -1,4 +1,4 @@
-// Turns the replication stream of one shard into batches, and moves the shard's position.
+// Turns the replication stream of one shard into batches, and advances the shard's position.
 #pragma once
 
 #include <cstddef>
@@ -19,9 +19,9 @@ class StreamApplier {
 
   // Takes the next bytes of the stream. A transaction is applied when it is complete.
   OrError<> take(std::string_view bytes);
-  // Not empty: the stream has a write that can't be applied beside the streams of other shards, and
-  // this is its name. Only a new copy helps.
-  const std::string& obstacle() const { return obstacle_; }
+  // The name of a command that can't be applied alongside the streams of other shards, so that a
+  // new full copy is needed; empty if there was none.
+  const std::string& unsupported_command() const { return unsupported_command_; }
 
  private:
   OrError<> apply_unit();
@@ -34,7 +34,7 @@ class StreamApplier {
   // A single command or a transaction, as far as it has arrived.
   std::vector<std::vector<std::string>> unit_;
   size_t unit_bytes_ = 0;
-  std::string obstacle_;
+  std::string unsupported_command_;
 };
 
 }  // namespace raftkv::client

@@ -11,7 +11,7 @@ namespace {
 
 using Positions = std::map<std::string, Progress::Position>;
 
-OrError<Positions> present_positions(Shards& shards) {
+OrError<Positions> current_positions(Shards& shards) {
   Positions positions;
   for (Shard& shard : shards) {
     const auto reply = shard.server.call({"INFO", "replication"});
@@ -43,13 +43,13 @@ std::string what_is_missing(const Progress& progress, const Positions& goal, uin
 
 }  // namespace
 
-Target::Target(std::vector<Address> nodes, std::chrono::milliseconds patience)
-    : nodes_(std::move(nodes)), patience_(patience) {}
+Target::Target(std::vector<Address> nodes, std::chrono::milliseconds timeout)
+    : nodes_(std::move(nodes)), timeout_(timeout) {}
 
 ClusterClient& Target::client(uint32_t database) {
   // A node is silent while it dumps a large value.
   const ClientOptions options{
-      .command_timeout = patience_, .attempt_timeout = patience_ / 4, .database = database};
+      .command_timeout = timeout_, .attempt_timeout = timeout_ / 4, .database = database};
   return clients_.try_emplace(database, nodes_, options).first->second;
 }
 
@@ -92,7 +92,7 @@ OrError<Import> Target::catch_up(Shards& shards, std::chrono::milliseconds limit
   const Deadline deadline = Clock::now() + limit;
   const auto first = running_import();
   if (!first) return first;
-  const auto goal = first->progress.by_scan ? Positions() : present_positions(shards);
+  const auto goal = first->progress.by_scan ? Positions() : current_positions(shards);
   if (!goal) return std::unexpected(goal.error());
   // The next round may have begun before this call.
   const uint64_t rounds = first->progress.rounds + 2;

@@ -27,18 +27,18 @@ struct Import {
 // Not thread-safe.
 class Target {
  public:
-  // A call is repeated for up to `patience`, so it survives a failover.
-  Target(std::vector<Address> nodes, std::chrono::milliseconds patience);
-  // For another thread.
-  Target twin() const { return {nodes_, patience_}; }
+  // Each call is retried for up to `timeout`, so it survives a failover.
+  Target(std::vector<Address> nodes, std::chrono::milliseconds timeout);
+  // Returns a Target with its own connections, for another thread.
+  Target clone() const { return {nodes_, timeout_}; }
 
   ClusterClient& client(uint32_t database = 0);
-  // For a command that may be executed twice.
+  // Only for idempotent commands.
   OrError<Reply> call(std::vector<std::string> args, uint32_t database = 0);
 
   // Nothing if the cluster is not in import mode.
   OrError<std::optional<Import>> import();
-  // The same, but that is an error.
+  // The same, but it is an error if no import runs.
   OrError<Import> running_import();
   // Returns the new token. `previous`: that of the import to take over; empty to begin one.
   OrError<std::string> begin(const std::string& source, const std::string& previous);
@@ -48,7 +48,7 @@ class Target {
 
  private:
   std::vector<Address> nodes_;
-  std::chrono::milliseconds patience_;
+  std::chrono::milliseconds timeout_;
   std::map<uint32_t, ClusterClient> clients_;  // by database
 };
 

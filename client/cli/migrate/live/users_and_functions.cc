@@ -131,11 +131,11 @@ OrError<> copy_users(Shards& shards, Target& target, const std::set<std::string>
   for (const auto& [name, rules] : *theirs) {
     if ((*ours)[name] == rules) continue;
     if (!may_change(name)) {
-      reporter.note(fmt::format(
+      reporter.warn(fmt::format(
           "the user {} is not copied, because the cluster has its own; compare ACL GETUSER on both",
           storage::printable_key(name)));
       if (name == "default" && !rules.contains("nopass") && (*ours)[name].contains("nopass")) {
-        reporter.note(
+        reporter.warn(
             "WARNING: the source requires a password, and the cluster does not. Before the "
             "cutover: ACL SETUSER default >PASSWORD");
       }

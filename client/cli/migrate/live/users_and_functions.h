@@ -1,5 +1,5 @@
-// Copies what a migration brings besides the keys. Redis does not replicate its users, so both are
-// read by commands: when the migration starts, and again at the cutover.
+// Copies ACL users and function libraries. Redis does not replicate its users, so both are read by
+// commands: when the migration starts, and again at the cutover.
 #pragma once
 
 #include <set>

@@ -35,7 +35,7 @@ RedisSource::RedisSource(Options options, Connection connection)
 
 OrError<RedisSource> RedisSource::open(Options options) {
   auto connection = Connection::connect_without_login(options.address, options.tls,
-                                                      Clock::now() + options.patience);
+                                                      Clock::now() + options.timeout);
   if (!connection) {
     return std::unexpected(fmt::format("cannot connect to the source {}: {} (check --from{})",
                                        options.address.to_string(), connection.error(),
@@ -140,17 +140,17 @@ OrError<RedisSource::Dump> RedisSource::receive_dump() {
   }
   const auto time_ms = replies.size() == 3 ? source_time_ms(replies[2]) : std::nullopt;
   if (!time_ms) return error("does not answer EXEC as Redis does");
-  constexpr int64_t kNoDeadline = -1;
+  constexpr int64_t kNoTtl = -1;
   constexpr int64_t kNoKey = -2;
   const int64_t expiry = replies[1].integer;
   if (expiry == kNoKey) return Dump();
   Dump result{.payload = std::move(replies[0].text), .expiry_ms = {}};
-  if (expiry != kNoDeadline) result.expiry_ms = is_at_least(7, 0) ? expiry : *time_ms + expiry;
+  if (expiry != kNoTtl) result.expiry_ms = is_at_least(7, 0) ? expiry : *time_ms + expiry;
   return result;
 }
 
 OrError<Reply> RedisSource::receive() {
-  auto reply = connection_.receive(Clock::now() + options_.patience);
+  auto reply = connection_.receive(Clock::now() + options_.timeout);
   if (!reply) return error("does not answer: " + reply.error());
   return reply;
 }

@@ -31,7 +31,7 @@ class RedisSource {
     TlsOptions tls{};
     std::string user;                       // empty: the default user
     std::string password;                   // empty: no login
-    std::chrono::milliseconds patience{0};  // for each reply
+    std::chrono::milliseconds timeout{0};  // for each reply
   };
   struct Page {
     std::string cursor;  // of the next page; "0" after the last one
@@ -50,7 +50,7 @@ class RedisSource {
   // As it was at open().
   const InfoText& info() const { return info_; }
   bool is_at_least(uint64_t major, uint64_t minor) const;
-  // By how much two readings of the same deadline may differ.
+  // How much two readings of the same expire time may differ.
   int64_t expiry_slack_ms() const { return is_at_least(7, 0) ? 0 : 1000; }
 
   // An error reply becomes an error, too.
@@ -61,11 +61,11 @@ class RedisSource {
   OrError<> select(uint32_t database);
   // The first cursor is "0".
   OrError<Page> scan(uint32_t database, const std::string& cursor);
-  // The dumps of the first keys: at least one, and only as many as take a few megabytes. The value
-  // and the deadline of a key are of the same moment.
+  // Dumps a prefix of `keys`: at least one key, and at most a few megabytes. The value and the
+  // expire time of a key are read atomically.
   OrError<std::vector<Dump>> dump_some(Keys keys);
 
-  // For replies that nobody has asked for.
+  // For unsolicited data: Pub/Sub messages and the replication stream.
   Connection& connection() { return connection_; }
   std::unexpected<std::string> error(std::string_view predicate) const;
 

@@ -16,12 +16,12 @@ constexpr size_t kLinkLineBytesMax = 4096;
 
 }  // namespace
 
-ReplicationLink::ReplicationLink(RedisSource::Options source, Place from, std::string spool_dir)
+ReplicationLink::ReplicationLink(RedisSource::Options source, Position from, std::string spool_dir)
     : options_(std::move(source)),
       spool_dir_(std::move(spool_dir)),
       received_(from.offset),
       acknowledged_(from.offset),
-      place_(std::move(from)),
+      position_(std::move(from)),
       thread_([this](std::stop_token stop) {
         stop_ = std::move(stop);
         run();
@@ -33,9 +33,9 @@ ReplicationLink::Start ReplicationLink::start() {
   return *start_;
 }
 
-ReplicationLink::Place ReplicationLink::place() const {
+ReplicationLink::Position ReplicationLink::position() const {
   const std::lock_guard lock(mutex_);
-  return place_;
+  return position_;
 }
 
 std::optional<ReplicationLink::End> ReplicationLink::end() const {
@@ -84,26 +84,26 @@ OrError<ReplicationLink::Start> ReplicationLink::ask() {
   static_cast<void>(server_->call({"REPLCONF", "capa", "eof", "capa", "psync2"}));
   // Valkey sends only what the version of a replica can load. Redis does not know the option.
   static_cast<void>(server_->call({"REPLCONF", "version", "9.1.0"}));
-  const std::string id = place().id;
+  const std::string id = position().id;
   server_->connection().bypass_parser();
   server_->connection().append(std::vector<std::string>{
       "PSYNC", id.empty() ? "?" : id, id.empty() ? "-1" : std::to_string(received_ + 1)});
   input_.clear();
-  heard_ = Clock::now();
+  last_received_ = Clock::now();
   const auto line = receive_line();
   if (!line) return std::unexpected(line.error());
   std::string word;
-  Place told;
-  std::istringstream(*line) >> word >> told.id >> told.offset;
+  Position offered;
+  std::istringstream(*line) >> word >> offered.id >> offered.offset;
   const std::lock_guard lock(mutex_);
   if (word == "+CONTINUE") {
-    if (!told.id.empty()) place_.id = told.id;
+    if (!offered.id.empty()) position_.id = offered.id;
     return Start::kContinue;
   }
-  if (word == "+FULLRESYNC" && !told.id.empty()) {
-    if (start_) return Start::kCopy;  // the bytes in the spool still belong to the old place
-    place_ = told;
-    received_ = told.offset;
+  if (word == "+FULLRESYNC" && !offered.id.empty()) {
+    if (start_) return Start::kCopy;  // the spool still belongs to the old position
+    position_ = offered;
+    received_ = offered.offset;
     acknowledged_ = 0;
     return Start::kCopy;
   }
@@ -166,10 +166,10 @@ OrError<> ReplicationLink::receive_some() {
   const std::string bytes = connection.take_bytes();
   input_ += bytes;
   if (!bytes.empty()) {
-    heard_ = Clock::now();
+    last_received_ = Clock::now();
   } else if (!waited) {
     return server_->error("has ended the replication link: " + waited.error());
-  } else if (Clock::now() - heard_ > options_.patience) {
+  } else if (Clock::now() - last_received_ > options_.timeout) {
     return server_->error("is silent on the replication link");
   }
   return {};

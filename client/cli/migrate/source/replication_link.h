@@ -16,14 +16,14 @@ namespace raftkv::client {
 
 class ReplicationLink {
  public:
-  // A place in a server's replication stream.
-  struct Place {
+  // A position in a server's replication stream.
+  struct Position {
     std::string id{};  // the replication id; empty: none, so a full copy is needed
     uint64_t offset = 0;
   };
   enum class Start : uint8_t {
-    kCopy,       // rdb() has the data up to place(), and stream() has what follows
-    kContinue,   // stream() goes on at the place that was asked for
+    kCopy,       // full resync: rdb() has the data up to position(), stream() what follows
+    kContinue,   // partial resync: stream() resumes at the requested position
     kForbidden,  // the server does not allow PSYNC
     kFailed,
   };
@@ -32,16 +32,16 @@ class ReplicationLink {
     bool fatal = false;  // another link would fail, too
   };
 
-  ReplicationLink(RedisSource::Options source, Place from, std::string spool_dir);
+  ReplicationLink(RedisSource::Options source, Position from, std::string spool_dir);
 
   // Waits for the server's answer. After kForbidden and kFailed, end() has the reason.
   Start start();
   Spool& rdb() { return rdb_; }
   Spool& stream() { return stream_; }
-  // The present id, and the offset at which stream() begins.
-  Place place() const;
+  // Returns the current replication id, and the offset at which stream() begins.
+  Position position() const;
   uint64_t received_offset() const { return received_; }
-  // The server learns that the stream is stored up to here, for example for WAIT.
+  // Sets the offset for the next REPLCONF ACK, which WAIT at the server relies on.
   void acknowledge(uint64_t offset) { acknowledged_ = offset; }
   // Set when no more bytes will come. The link itself reconnects after short interruptions.
   std::optional<End> end() const;
@@ -64,17 +64,17 @@ class ReplicationLink {
   std::atomic<uint64_t> received_;
   std::atomic<uint64_t> acknowledged_;
 
-  // Only for the thread.
+  // Used only by the thread.
   std::stop_token stop_;
   std::optional<RedisSource> server_;
   std::string input_;
-  Clock::time_point heard_;
+  Clock::time_point last_received_;
   std::string refusal_;
   bool spool_failed_ = false;
 
-  mutable std::mutex mutex_;  // for the following
+  mutable std::mutex mutex_;  // guards the members below
   std::condition_variable started_;
-  Place place_;
+  Position position_;
   std::optional<Start> start_;
   std::optional<End> end_;
 

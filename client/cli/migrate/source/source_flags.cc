@@ -17,14 +17,14 @@ void SourceFlags::declare(Flags& flags, bool required) {
   flags.text("from_user", &user_, "the ACL user for that Redis");
   flags.text("from_password_file", &password_file_,
              "a file whose first line is the password of that Redis. Without it the environment\n"
-             "      variable RAFTKV_FROM_PASSWORD counts");
+             "      variable RAFTKV_FROM_PASSWORD is used");
   tls_.declare(flags);
   flags.number("patience_s", &patience_s_, 1, 3600,
                "for how many seconds that Redis or the cluster may be silent");
 }
 
-OrError<RedisSource::Options> SourceFlags::options(const std::string& usual) {
-  const auto url = tls_.read_urls(from_.empty() ? usual : from_);
+OrError<RedisSource::Options> SourceFlags::options(const std::string& default_from) {
+  const auto url = tls_.read_urls(from_.empty() ? default_from : from_);
   const auto address = url ? parse_address(url->addresses) : std::unexpected(url.error());
   if (!address) return std::unexpected("--from: " + address.error());
   const auto password = find_password(password_file_, {"RAFTKV_FROM_PASSWORD"});
@@ -38,7 +38,7 @@ OrError<RedisSource::Options> SourceFlags::options(const std::string& usual) {
                               .tls = *std::move(tls),
                               .user = url->user.empty() ? user_ : url->user,
                               .password = url->password.empty() ? *password : url->password,
-                              .patience = std::chrono::seconds(patience_s_)};
+                              .timeout = std::chrono::seconds(patience_s_)};
 }
 
 std::string source_name(const RedisSource::Options& options) {

@@ -13,8 +13,8 @@ class SourceFlags {
  public:
   // `required`: the command has no default for --from.
   void declare(Flags& flags, bool required);
-  // Reads the files that the flags name. `usual` stands for a missing --from.
-  OrError<RedisSource::Options> options(const std::string& usual = "");
+  // Reads the files that the flags name. `default_from` is used if --from is missing.
+  OrError<RedisSource::Options> options(const std::string& default_from = "");
 
  private:
   std::string from_;

@@ -1,5 +1,5 @@
-// A queue of bytes in a file without a name. One thread writes, another one reads. Its limit is the
-// free space of the disk, and the space of bytes that were read is given back.
+// A byte queue in an unlinked temporary file. One thread writes, another one reads. It is limited
+// by the free disk space; the space of bytes that were read is released by punching holes.
 #pragma once
 
 #include <condition_variable>

@@ -3,7 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "client/check/report.h"
-#include "client/check/words.h"
+#include "client/check/describe.h"
 #include "tests/unit/client/check/generator.h"
 #include "tests/unit/client/check/kit.h"
 

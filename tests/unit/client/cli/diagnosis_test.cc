@@ -51,7 +51,7 @@ struct DiagnosisTest : testing::Test {
   MemberView& seen(size_t id) { return status.nodes[0].membership->members[id - 1]; }
   void lose(size_t id, const std::string& why) {
     NodeStatus lost(node(id).address);
-    lost.trouble = why;
+    lost.error = why;
     lost.id = id;  // which the other nodes tell
     node(id) = std::move(lost);
   }
@@ -83,7 +83,7 @@ TEST_F(DiagnosisTest, WithoutALeaderWhoeverFollowsOneKnowsMost) {
   node(2).leader_id = 0;
   node(2).findings = {kEven};
   node(3).findings = {kFull};
-  EXPECT_EQ(best_witness(status), &node(3));
+  EXPECT_EQ(best_informed_node(status), &node(3));
 }
 
 TEST_F(DiagnosisTest, ANodeThatOnlyThisMachineMissesIsNamed) {
@@ -158,14 +158,14 @@ TEST_F(DiagnosisTest, FoundersThatWaitForTheSameNodeShareAFinding) {
 TEST_F(DiagnosisTest, AnotherPasswordAndAWrongAddressAreNamed) {
   lose(2, "WRONGPASS invalid username-password pair or user is disabled.");
   NodeStatus stranger({"10.0.0.9", 7001});
-  stranger.trouble = "timed out";
+  stranger.error = "timed out";
   status.nodes.push_back(stranger);
   EXPECT_THAT(rules(), ElementsAre("password", "address"));
 }
 
 TEST_F(DiagnosisTest, TheAdviceFollowsTheReasonOfARefusal) {
-  const auto advice = [this](const std::string& trouble) {
-    lose(2, trouble);
+  const auto advice = [this](const std::string& error) {
+    lose(2, error);
     return diagnose(status)->findings.at(0).advice;
   };
   EXPECT_THAT(advice("ERR max number of clients reached"), HasSubstr("raise maxclients"));

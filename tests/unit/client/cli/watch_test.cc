@@ -29,14 +29,14 @@ ClusterStatus cluster(std::vector<Event> events = {}) {
   leader.findings = {{"warning", "silent", 2, "n2 has not answered for 12 s.", "Start n2 again."},
                      {"note", "even-voters", 0, "2 voters.", "Add one."}};
   leader.events = std::move(events);
-  status.nodes.emplace_back(Address{"10.0.0.2", 7001}).trouble = "Connection refused";
+  status.nodes.emplace_back(Address{"10.0.0.2", 7001}).error = "Connection refused";
   return status;
 }
 
 TEST(WatchView, BeginsWithTheSentenceAndHasARowForEachMember) {
   WatchView view;
   view.update(cluster());
-  const std::vector<ScreenLine> lines = view.picture(120, 24);
+  const std::vector<ScreenLine> lines = view.render(120, 24);
   EXPECT_EQ(lines[0].text, "n2 has not answered for 12 s. Start n2 again.");
   EXPECT_EQ(lines[0].severity, "warning");
   EXPECT_EQ(lines[1].text, "2 voters. Add one.");
@@ -50,17 +50,17 @@ TEST(WatchView, BeginsWithTheSentenceAndHasARowForEachMember) {
 TEST(WatchView, ANarrowScreenLosesOtherColumnsThanTheState) {
   WatchView view;
   view.update(cluster());
-  const std::vector<ScreenLine> lines = view.picture(80, 24);
+  const std::vector<ScreenLine> lines = view.render(80, 24);
   EXPECT_THAT(lines[3].text, Not(HasSubstr("last sync")));
   EXPECT_THAT(lines[3].text, HasSubstr("applied"));
-  EXPECT_THAT(fitting(lines[5].text, 80), HasSubstr("Connection refused"));
+  EXPECT_THAT(clipped(lines[5].text, 80), HasSubstr("Connection refused"));
 }
 
 TEST(WatchView, ShowsAsManyEventsAsThereIsRoomForTheNewestFirst) {
   WatchView view;
   view.update(cluster({event(1, "one"), event(2, "two")}));
   view.update(cluster({event(3, "three")}));
-  const std::vector<ScreenLine> lines = view.picture(120, 9);
+  const std::vector<ScreenLine> lines = view.render(120, 9);
   ASSERT_THAT(lines, SizeIs(9));
   EXPECT_THAT(lines[7].text, HasSubstr("three"));
   EXPECT_THAT(lines[8].text, HasSubstr("two"));
@@ -77,10 +77,10 @@ TEST(WatchView, ABlockHasOnlyWhatIsNew) {
 
 TEST(WatchView, SaysSoIfNobodyAnswers) {
   ClusterStatus status;
-  status.nodes.emplace_back(Address{"10.0.0.1", 7001}).trouble = "timed out";
+  status.nodes.emplace_back(Address{"10.0.0.1", 7001}).error = "timed out";
   WatchView view;
   view.update(std::move(status));
-  EXPECT_EQ(view.picture(80, 24)[0].text, "No node answers.");
+  EXPECT_EQ(view.render(80, 24)[0].text, "No node answers.");
 }
 
 TEST(Screen, BreaksSentencesBetweenWords) {
@@ -92,12 +92,12 @@ TEST(Screen, BreaksSentencesBetweenWords) {
 
 // The text of an event may contain a name that a client has chosen.
 TEST(Screen, LetsNoTextMoveTheCursor) {
-  EXPECT_EQ(fitting("a\x1b[2Jb\r\n", 80), "a?[2Jb??");
-  EXPECT_EQ(fitting("a\xC2\x9B"
+  EXPECT_EQ(clipped("a\x1b[2Jb\r\n", 80), "a?[2Jb??");
+  EXPECT_EQ(clipped("a\xC2\x9B"
                     "2Jb",
                     80),
             "a?2Jb");
-  EXPECT_EQ(fitting("µµµ", 2), "µµ");
+  EXPECT_EQ(clipped("µµµ", 2), "µµ");
 }
 
 }  // namespace

@@ -57,7 +57,7 @@ TEST_F(Logins, TheOperatorNeedsItsFileAndTheLoopbackInterface) {
 }
 
 TEST_F(Logins, OneThatCameBeforeTheNodeKnewItsUsersIsJudgedAgain) {
-  access.welcome(world.client);
+  access.reset_login(world.client);
   set_user("default", "on >own +@all");
   EXPECT_FALSE(access.is_revoked(world.client)) << "as in Redis";
   access.set_catching_up(true);
@@ -73,7 +73,7 @@ TEST_F(Logins, ACertificateNamesOnlyAUserThatIsOn) {
   set_user("app", "on");
   set_user("old", "off");
   for (const char* name : {"app", "old", "default", "operator", "unknown"}) {
-    access.welcome(world.client, name);
+    access.reset_login(world.client, name);
     EXPECT_EQ(world.client.authenticated, name == std::string("app")) << name;
   }
 }
@@ -107,11 +107,11 @@ TEST_F(Logins, AnOutdatedPasswordLocksNobodyOut) {
 
 TEST_F(Logins, FailuresAreFewEventsWithoutWhatWasTyped) {
   std::vector<std::string> events;
-  access.audit().set_tell([&](Severity, const std::string& text) { events.push_back(text); });
+  access.audit().set_sink([&](Severity, const std::string& text) { events.push_back(text); });
   set_user("app", "on >right");
   logs_in("a password in the wrong place", "x");
   for (int i = 0; i < 5; ++i) logs_in("app", "wrong");
-  access.audit().tick(world.host.monotonic_us_field + Audit::kFailuresApartUs);
+  access.audit().tick(world.host.monotonic_us_field + Audit::kFailureIntervalUs);
   EXPECT_THAT(events,
               ElementsAre("The client 127.0.0.1:50007 has failed to log in as an unknown user.",
                           HasSubstr("as app, the last of 5 failed logins")));

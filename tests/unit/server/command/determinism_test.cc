@@ -115,7 +115,7 @@ class Generator {
     while (words.size() < size) words.push_back(word());
     const std::vector<std::string_view> args(words.begin(), words.end());
     std::vector<size_t> places;
-    server::for_each_key_place(*command.spec, args,
+    server::for_each_key_index(*command.spec, args,
                                [&](size_t place, uint32_t) { places.push_back(place); });
     for (const size_t place : places) words[place] = key();
     if (below(20) == 0) words.pop_back();
@@ -229,11 +229,11 @@ TEST(EveryWrite, HasTheSameEffectAndReplyOnEveryReplica) {
 
 class ToldKeys final : public server::KeyListener {
  public:
-  void happened(uint32_t, server::EventClass event_class, std::string_view,
+  void on_key_event(uint32_t, server::EventClass event_class, std::string_view,
                 std::string_view key) override {
     if (event_class != server::EventClass::kMiss) keys.emplace(key);
   }
-  void all_changed(const server::Reach&) override {}
+  void all_changed(const server::AffectedDatabases&) override {}
   std::set<std::string, std::less<>> keys;
 };
 

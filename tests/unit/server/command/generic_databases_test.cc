@@ -114,8 +114,8 @@ class WholeChanges final : public server::KeyListener {
  public:
   explicit WholeChanges(const data::Databases& databases) : databases_(databases) {}
 
-  void happened(uint32_t, server::EventClass, std::string_view, std::string_view) override {}
-  void all_changed(const server::Reach& reach) override {
+  void on_key_event(uint32_t, server::EventClass, std::string_view, std::string_view) override {}
+  void all_changed(const server::AffectedDatabases& reach) override {
     for (const uint32_t database : {0, 1, 2, 3}) {
       if (!reach.covers(database)) continue;
       told_ +=

@@ -39,10 +39,10 @@ class FieldTtl : public testing::Test, public KeyListener {
   test::DataWorld world;
 
  private:
-  void happened(uint32_t, EventClass, std::string_view event, std::string_view) override {
+  void on_key_event(uint32_t, EventClass, std::string_view event, std::string_view) override {
     events_.append(" ").append(event);
   }
-  void all_changed(const Reach&) override {}
+  void all_changed(const AffectedDatabases&) override {}
 
   std::string events_;
 };

@@ -79,7 +79,7 @@ TEST(Keys, StandBehindAWord) {
             Keys({"a", "b"}));
   EXPECT_EQ(keys_by(streams, {"any", "streams", "a"}), Keys());
   EXPECT_EQ(keys_by(streams, {"any", "a", "0"}), Keys());
-  const KeySpecs store(key_at(1, kKeyRo), key_behind("STORE", 3, kKeyOw));
+  const KeySpecs store(key_at(1, kKeyRo), key_after_keyword("STORE", 3, kKeyOw));
   EXPECT_EQ(keys_by(store, {"any", "STORE", "x", "STORE", "to"}), Keys({"STORE", "to"}));
   EXPECT_EQ(keys_by(store, {"any", "a", "x", "STORE"}), Keys({"a"}));
 }

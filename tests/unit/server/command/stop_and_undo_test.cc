@@ -174,10 +174,10 @@ class StoppedWorld final : public KeyListener {
   size_t memory() const { return world_.databases.at(0).live_memory(); }
 
   // Like the real listener, these allocate, so they have check points.
-  void happened(uint32_t, EventClass, std::string_view, std::string_view) override {
+  void on_key_event(uint32_t, EventClass, std::string_view, std::string_view) override {
     all_changed({});
   }
-  void all_changed(const Reach&) override { event_ = std::make_unique<int>(); }
+  void all_changed(const AffectedDatabases&) override { event_ = std::make_unique<int>(); }
 
  private:
   void fill(int size, std::string_view calls) {

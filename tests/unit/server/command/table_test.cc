@@ -185,7 +185,7 @@ TEST(Declarations, KeepClientCachingForMultiAndAllSubcommandsOfClient) {
 
 TEST(Declarations, SayWhereEachRowOfKeysBegins) {
   visit_all([](const CommandSpec& spec) {
-    for (const KeySpec& row : spec.keys.rows()) {
+    for (const KeySpec& row : spec.keys.specs()) {
       EXPECT_TRUE(row.first != 0 || row.find != nullptr) << spec.name;
     }
   });

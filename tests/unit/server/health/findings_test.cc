@@ -16,7 +16,7 @@ using testing::StartsWith;
 // The facts about a cluster of so many voters, as its leader, node 1, sees them.
 ClusterStatus cluster_of(uint64_t nodes) {
   ClusterStatus facts{.self = 1, .leader = 1};
-  for (uint64_t id = 1; id <= nodes; ++id) facts.members.push_back({.id = id, .told = NodeReport{}});
+  for (uint64_t id = 1; id <= nodes; ++id) facts.members.push_back({.id = id, .report = NodeReport{}});
   return facts;
 }
 
@@ -68,13 +68,13 @@ TEST(Findings, WithoutAMajorityItSaysWhomToStart) {
   silence(facts, {2, 3});
   EXPECT_EQ(first(facts).severity, Severity::kError);
   EXPECT_EQ(first(facts).what,
-            "No majority: n2 and n3 have not answered for 12 s. Nothing can be read or written "
+            "No quorum: n2 and n3 have not answered for 12 s. Nothing can be read or written "
             "through n1.");
   EXPECT_THAT(first(facts).advice, StartsWith("Start one of n2 and n3"));
   EXPECT_THAT(first(facts).advice, HasSubstr("--force_new_cluster"));
   // A leader that has not noticed this yet can't write either.
   facts.leader = 1;
-  EXPECT_THAT(first(facts).what, HasSubstr("No majority"));
+  EXPECT_THAT(first(facts).what, HasSubstr("No quorum"));
   facts = cluster_of(2);
   silence(facts, {2});
   EXPECT_THAT(first(facts).advice, HasSubstr("Start n2,"));
@@ -96,11 +96,11 @@ TEST(Findings, ANodeThatAloneHearsNoLeaderDoesNotSpeakForTheOthers) {
   facts.leader = 0;
   facts.leaderless_us = 7'000'000;
   silence(facts, {2}, 7);
-  facts.members[2].told->leader = 2;
+  facts.members[2].report->leader = 2;
   EXPECT_EQ(first(facts).severity, Severity::kWarning);
   EXPECT_EQ(first(facts).what,
             "n1 has not heard the leader, n2, for 7 s. Nothing can be read or written through n1.");
-  facts.members[2].told->leader = 0;
+  facts.members[2].report->leader = 0;
   EXPECT_THAT(first(facts).what, HasSubstr("No leader for 7 s"));
 }
 
@@ -116,31 +116,31 @@ TEST(Findings, ANodeThatOnlyTheLeaderMissesIsMissing) {
 
 TEST(Findings, AllIsNotWellWhileWritesWait) {
   ClusterStatus facts = cluster_of(3);
-  NodeReport& leader = *facts.members[0].told;
+  NodeReport& leader = *facts.members[0].report;
   leader.leader = 1;
   leader.write_wait_us = 2'900'000;
   EXPECT_EQ(first(facts).severity, Severity::kGood);
   leader.write_wait_us = 22'000'000;
   EXPECT_EQ(first(facts).severity, Severity::kError);
-  EXPECT_EQ(first(facts).what, "Writes do not get through: the oldest has waited for 22 s.");
+  EXPECT_EQ(first(facts).what, "Writes are stalled: the oldest has waited for 22 s.");
   EXPECT_THAT(first(facts).advice, HasSubstr("a long command"));
   facts.members[1].behind = facts.members[2].behind = 1;
   EXPECT_THAT(first(facts).advice, HasSubstr("n2 and n3 have not stored it"));
   leader.pauses_writes = true;
-  EXPECT_THAT(first(facts).what, HasSubstr("n1 holds all writes back"));
+  EXPECT_THAT(first(facts).what, HasSubstr("n1 has paused all writes"));
   leader.long_script = true;
   EXPECT_THAT(first(facts).advice, HasSubstr("SCRIPT KILL"));
   // What a node said of its writes before another one led.
-  facts.members[0].told->leader = 2;
+  facts.members[0].report->leader = 2;
   EXPECT_EQ(first(facts).severity, Severity::kGood);
 }
 
 TEST(Findings, AllIsNotWellIfVotersDoNotHearEachOther) {
   ClusterStatus facts = cluster_of(3);
-  facts.members[1].told->unheard = {3};
-  facts.members[2].told->unheard = {2};
+  facts.members[1].report->unreachable_peers = {3};
+  facts.members[2].report->unreachable_peers = {2};
   EXPECT_EQ(first(facts).severity, Severity::kWarning);
-  EXPECT_THAT(first(facts).what, HasSubstr("n2 does not hear n3; n3 does not hear n2."));
+  EXPECT_THAT(first(facts).what, HasSubstr("n2 can't reach n3; n3 can't reach n2."));
   facts.members[2].role = MemberRole::kLearner;
   EXPECT_EQ(first(facts).severity, Severity::kGood) << "no election needs a learner";
   facts.members[2].role = MemberRole::kVoter;
@@ -150,7 +150,7 @@ TEST(Findings, AllIsNotWellIfVotersDoNotHearEachOther) {
 
 TEST(Findings, ANodeWithAFullDiskDoesNotMakeUpForAnother) {
   ClusterStatus facts = cluster_of(5);
-  facts.members[2].told->disk_full = true;
+  facts.members[2].report->disk_full = true;
   EXPECT_THAT(first(facts).what, HasSubstr("One may be taken down."));
   silence(facts, {2});
   EXPECT_THAT(first(facts).what, HasSubstr("No other node may be taken down."));
@@ -158,13 +158,13 @@ TEST(Findings, ANodeWithAFullDiskDoesNotMakeUpForAnother) {
 
 TEST(Findings, AWarningAlsoSaysWhoLeadsAndWhetherANodeMayBeTakenDown) {
   ClusterStatus facts = cluster_of(3);
-  facts.members[1].told->open_to_network = true;
+  facts.members[1].report->open_to_network = true;
   EXPECT_THAT(first(facts).what,
               HasSubstr("mode is off. n1 leads, 3 of 3 nodes answer. One may be taken down."));
-  facts.members[1].told->unheard = {3};
+  facts.members[1].report->unreachable_peers = {3};
   EXPECT_THAT(first(facts).what, HasSubstr("None may be taken down."));
   facts = cluster_of(4);
-  facts.members[3].told->loading = true;
+  facts.members[3].report->loading = true;
   EXPECT_THAT(first(facts).what, HasSubstr("None may be taken down."));
   facts.members[3].role = MemberRole::kLearner;
   EXPECT_THAT(first(facts).what, HasSubstr("One may be taken down."));
@@ -203,7 +203,7 @@ TEST(Findings, OnlyANodeThatIsKnownToBeDownIsSimplyStarted) {
 
 TEST(Findings, ADiskThatHangsIsTheCauseWhateverFollowsFromIt) {
   ClusterStatus facts = cluster_of(3);
-  facts.members[2].told->disk_wait_us = 6'000'000;
+  facts.members[2].report->disk_wait_us = 6'000'000;
   const auto only_the_disk = ElementsAre(
       Field(&Finding::what, HasSubstr("The disk of n3 hangs: it has finished no write for 6 s.")));
   facts.members[2].behind_s = 42;
@@ -230,7 +230,7 @@ TEST(Findings, AFailedHandshakeHasItsOwnAdvice) {
   EXPECT_THAT(first(facts).advice, StartsWith("Correct that"));
   facts.members[2].last_error = "it refuses us: another secret; give both the same";
   silence(facts, {2});
-  EXPECT_THAT(first(facts).what, StartsWith("No majority: n3 runs, but"));
+  EXPECT_THAT(first(facts).what, StartsWith("No quorum: n3 runs, but"));
   EXPECT_EQ(first(facts).advice, "Give both the same.");
 }
 
@@ -239,12 +239,12 @@ TEST(Findings, WithoutAMajorityALostDirectoryCannotBeReplaced) {
   facts.leader = 0;
   silence(facts, {2, 3});
   facts.members[1].last_error = "it refuses us: node 2 is not the one that it was. Replace it";
-  EXPECT_THAT(first(facts).what, StartsWith("No majority: n2 has lost its data directory, and n3 "
+  EXPECT_THAT(first(facts).what, StartsWith("No quorum: n2 has lost its data directory, and n3 "
                                             "has not answered for 12 s."));
   EXPECT_THAT(first(facts).advice, StartsWith("Start n3. If the original directory of n2"));
   facts.members[2].last_error = "it refuses us: node 3 is not the one that it was. Replace it";
   EXPECT_THAT(first(facts).what,
-              StartsWith("No majority: n2 and n3 have lost their data directories."));
+              StartsWith("No quorum: n2 and n3 have lost their data directories."));
   EXPECT_THAT(first(facts).advice, HasSubstr("--force_new_cluster on n1"));
   facts.members[2].last_error = "it refuses us: another secret; give both the same";
   EXPECT_EQ(first(facts).advice, "Give both the same.") << "that brings the majority back";
@@ -292,7 +292,7 @@ TEST(Findings, AFounderSaysWhichNodeToStart) {
 TEST(Findings, ANodeThatLoadsIsNotElecting) {
   ClusterStatus facts = cluster_of(1);
   facts.leader = 0;
-  facts.members[0].told->loading = true;
+  facts.members[0].report->loading = true;
   for (const uint64_t seconds : {0, 40}) {
     facts.leaderless_us = seconds * 1'000'000;
     EXPECT_THAT(findings(facts), SizeIs(1));
@@ -302,23 +302,23 @@ TEST(Findings, ANodeThatLoadsIsNotElecting) {
   }
   facts = cluster_of(3);
   facts.leader = 0;
-  facts.members[0].told->loading = true;
+  facts.members[0].report->loading = true;
   EXPECT_EQ(first(facts).rule, "leader") << "the others can be elected";
 }
 
 TEST(Findings, WhoeverIsNoMemberHearsOnlyThat) {
   ClusterStatus facts = cluster_of(0);
-  facts.belonging = MembershipState::kWaiting;
+  facts.own_state = MembershipState::kWaiting;
   EXPECT_THAT(findings(facts), ElementsAre(Field(&Finding::what, HasSubstr("waits to be added"))));
-  facts.belonging = MembershipState::kRemoved;
+  facts.own_state = MembershipState::kRemoved;
   EXPECT_THAT(findings(facts), ElementsAre(Field(&Finding::severity, Severity::kError)));
 }
 
 TEST(Findings, TheGravestComesFirst) {
   ClusterStatus facts = cluster_of(3);
   silence(facts, {2});
-  facts.members[2].told->loading = true;
-  facts.members[0].told->disk_full = true;
+  facts.members[2].report->loading = true;
+  facts.members[0].report->disk_full = true;
   const auto all = findings(facts);
   ASSERT_THAT(all, SizeIs(3));
   EXPECT_THAT(all[0].what, HasSubstr("The disk of n1 is full or nearly so: writes are refused."));
@@ -328,8 +328,8 @@ TEST(Findings, TheGravestComesFirst) {
 
 TEST(Findings, NotesDoNotDisturbThePeace) {
   ClusterStatus facts = cluster_of(4);
-  facts.members[0].told->release = "0.1.0";
-  facts.members[1].told->release = "0.2.0";
+  facts.members[0].report->release = "0.1.0";
+  facts.members[1].report->release = "0.2.0";
   const auto all = findings(facts);
   ASSERT_THAT(all, SizeIs(3));
   EXPECT_EQ(all[0].severity, Severity::kGood);
@@ -340,7 +340,7 @@ TEST(Findings, NotesDoNotDisturbThePeace) {
 // The findings about a cluster of three, without those that say that all is well.
 struct FindingsOfThree : testing::Test {
   FindingsOfThree() { facts.now_s = 1'700'000'000; }
-  NodeReport& told(uint64_t id) { return *facts.members[id - 1].told; }
+  NodeReport& told(uint64_t id) { return *facts.members[id - 1].report; }
   // The only finding, without the words on who leads.
   Finding only() {
     std::vector<Finding> all = findings(facts);
@@ -362,7 +362,7 @@ TEST_F(FindingsOfThree, ANodeThatStaysBehindIsNamedHoweverFewTheEntriesAre) {
   EXPECT_EQ(only().what, "n2 is 3 log entries and 42 s behind.");
   EXPECT_EQ(only().rule, "behind");
   EXPECT_EQ(only().node, 2);
-  facts.members[1] = {.id = 2, .behind = 200'000, .told = NodeReport{}};
+  facts.members[1] = {.id = 2, .behind = 200'000, .report = NodeReport{}};
   EXPECT_EQ(only().what, "n2 is 200000 log entries behind.");
 }
 
@@ -399,10 +399,10 @@ TEST_F(FindingsOfThree, SettingsThatDifferAreToldWithTheirValues) {
   EXPECT_EQ(only().what,
             "The setting maxclients is not the same on all nodes: 10000 on n1 and n3, 500 on n2.");
   EXPECT_EQ(only().severity, Severity::kNote);
-  EXPECT_THAT(only().advice, HasSubstr("each node goes by its own"));
+  EXPECT_THAT(only().advice, HasSubstr("each node uses its own"));
   told(2).settings = {{"maxclients", "10000"}, {"max_entry_bytes", "1"}};
   told(3).settings["max_entry_bytes"] = "2";
-  EXPECT_THAT(only().advice, HasSubstr("the one of the node that leads counts"));
+  EXPECT_THAT(only().advice, HasSubstr("the leader's value takes precedence"));
   told(3).settings.erase("max_entry_bytes");
   // A release that does not know a setting does not count as different.
   told(2).settings.clear();
@@ -466,16 +466,16 @@ TEST_F(FindingsOfThree, NodesThatAreOpenToTheirNetworkAreToldInOneSentence) {
 
 TEST_F(FindingsOfThree, NodesWithTheSameLimitOnOpenFilesShareANote) {
   for (uint64_t id = 1; id <= 3; ++id) {
-    told(id).clients_fit = 768;
+    told(id).clients_max_by_fd_limit = 768;
     told(id).settings["maxclients"] = "10000";
   }
   EXPECT_EQ(only().what,
-            "n1, n2 and n3 may open files for only 768 of 10000 clients (maxclients).");
+            "The open-file limit of n1, n2 and n3 allows only 768 of 10000 clients (maxclients).");
 }
 
 TEST_F(FindingsOfThree, EachTroubleOfANodeHasARule) {
   const auto rule_of = [this](auto set) {
-    facts.members[1].told = NodeReport{};
+    facts.members[1].report = NodeReport{};
     set(told(2));
     const Finding finding = only();
     EXPECT_EQ(finding.node, 2);
@@ -504,7 +504,7 @@ TEST_F(FindingsOfThree, EachTroubleOfANodeHasARule) {
             "clients");
   EXPECT_EQ(rule_of([](NodeReport& n2) { n2.open_to_network = true; }), "open");
   EXPECT_EQ(rule_of([](NodeReport& n2) {
-              n2.clients_fit = 768;
+              n2.clients_max_by_fd_limit = 768;
               n2.settings["maxclients"] = "10000";
             }),
             "open-files");
@@ -552,14 +552,14 @@ TEST(NodeReport, SurviveTheirJourney) {
                         .machine = "0f8d",
                         .snapshot_error = "no room",
                         .proxy_error = "it refuses us",
-                        .clients_fit = 21,
+                        .clients_max_by_fd_limit = 21,
                         .settings = {{"read_mode", "lease"}, {"timeout", "0"}},
                         .leader = 22,
                         .write_wait_us = 23,
                         .pauses_writes = true,
                         .lacks_memory = true,
                         .long_script = true,
-                        .unheard = {24, 25},
+                        .unreachable_peers = {24, 25},
                         .disk_wait_us = 26,
                         .keys = 27,
                         .errors = 0};

@@ -23,7 +23,7 @@ struct MonitorTest : testing::Test {
     monitor.tick(host.monotonic_us_field);
   }
   // Gives the monitor the facts that node `from` sends.
-  void hear(uint64_t from, const NodeReport& facts) { monitor.hear(from, encode_node_report(facts)); }
+  void hear(uint64_t from, const NodeReport& facts) { monitor.on_side_message(from, encode_node_report(facts)); }
 
   test::FakeHost host;
   ProcessStatus process;
@@ -207,7 +207,7 @@ TEST_F(MonitorTest, AMemberThatOnlyThisNodeMissesAnswersAndIsNamedToTheOthers) {
       hear(2, {.followers = {{1, 0}, {3, 0}}, .leader = 2});
       pass(kSecond);
     }
-    return decode_node_report(sent.back().second)->unheard;
+    return decode_node_report(sent.back().second)->unreachable_peers;
   };
   // n3 was down for long, and has reached the leader first.
   pass(60 * kSecond);
@@ -268,7 +268,7 @@ TEST_F(MonitorTest, StrangersAreNotBelieved) {
   hear(9, {.commands = 5});
   pass(kSecond);
   EXPECT_EQ(monitor.history().samples().back().commands, 0);
-  EXPECT_FALSE(monitor.hear(2, "\x01"));
+  EXPECT_FALSE(monitor.on_side_message(2, "\x01"));
 }
 
 struct EventWatchTest : testing::Test {
@@ -276,7 +276,7 @@ struct EventWatchTest : testing::Test {
     host.lead(leader);
     host.status_field.term = term;
     now_us += kSecond;
-    if (watch.led_otherwise(term, leader)) watch.see_leadership(host.status_field, now_us);
+    if (watch.leader_changed(term, leader)) watch.on_leadership(host.status_field, now_us);
   }
 
   test::FakeHost host;
@@ -298,7 +298,7 @@ TEST_F(EventWatchTest, TellsWhoLeadsAndWhyNot) {
   told.clear();
   host.status_field.last = host.status_field.durable = 7;
   lead(0, 6);
-  EXPECT_THAT(told, ElementsAre(HasSubstr("no majority of the voters answered")));
+  EXPECT_THAT(told, ElementsAre(HasSubstr("no quorum answered")));
   lead(1, 7);
   told.clear();
   host.status_field.last = 8;
@@ -319,74 +319,74 @@ TEST_F(EventWatchTest, TellsThatAnElectionIsAHandover) {
     return told.at(0);
   };
   lead(1, 5);
-  watch.see_message({.from = 2, .to = 1, .term = 6, .body = raft::VoteRequest{.transfer = true}});
+  watch.on_message({.from = 2, .to = 1, .term = 6, .body = raft::VoteRequest{.transfer = true}});
   EXPECT_THAT(told_in(6, 2), HasSubstr("n1, this node, hands over its leadership"));
-  watch.see_message({.from = 2, .to = 1, .term = 6, .body = raft::TimeoutNow{}});
+  watch.on_message({.from = 2, .to = 1, .term = 6, .body = raft::TimeoutNow{}});
   EXPECT_THAT(told_in(7, 3), HasSubstr("n2 hands over its leadership"));
   // This node declines, and later the leader fails.
-  watch.see_message({.from = 3, .to = 1, .term = 7, .body = raft::TimeoutNow{}});
-  watch.see_message({.from = 2, .to = 1, .term = 8, .body = raft::VoteRequest{}});
+  watch.on_message({.from = 3, .to = 1, .term = 7, .body = raft::TimeoutNow{}});
+  watch.on_message({.from = 2, .to = 1, .term = 8, .body = raft::VoteRequest{}});
   EXPECT_THAT(told_in(8, 2), HasSubstr("A node stands for election in term 8"));
 }
 
 TEST_F(EventWatchTest, ComplainsOfSlownessNowAndThen) {
   host.disk_field.sync_histogram = std::vector<uint64_t>(18);
-  watch.see(host, now_us);
+  watch.tick(host, now_us);
   host.disk_field.sync_histogram[10] = 5;  // up to 102 ms
-  watch.see(host, now_us += kSecond);
+  watch.tick(host, now_us += kSecond);
   EXPECT_THAT(told, IsEmpty());
   host.disk_field.sync_histogram[11] = 1;
-  watch.see(host, now_us += kSecond);
+  watch.tick(host, now_us += kSecond);
   EXPECT_THAT(told, IsEmpty()) << "its duration is not known yet";
   watch.record_slowest_sync(190'000);
-  watch.see(host, now_us += kSecond);
+  watch.tick(host, now_us += kSecond);
   EXPECT_THAT(told, ElementsAre("The slowest sync of the log took 190 ms; 1 took over 100 ms."));
   told.clear();
   host.disk_field.sync_histogram[11] = 4;
   watch.record_slowest_sync(150'000);
-  watch.see(host, now_us += kSecond);
+  watch.tick(host, now_us += kSecond);
   EXPECT_THAT(told, IsEmpty());
   watch.record_slowest_sync(300);
-  watch.see(host, now_us += 10 * kSecond);
+  watch.tick(host, now_us += 10 * kSecond);
   EXPECT_THAT(told, ElementsAre("The slowest sync of the log took 150 ms; 3 took over 100 ms."));
   told.clear();
-  watch.see_turn(99'999, now_us);
-  watch.see_turn(250'000, now_us);
-  watch.see_turn(250'000, now_us + kSecond);
+  watch.on_turn(99'999, now_us);
+  watch.on_turn(250'000, now_us);
+  watch.on_turn(250'000, now_us + kSecond);
   EXPECT_THAT(told, ElementsAre(HasSubstr("For 250 ms")));
 }
 
 TEST_F(EventWatchTest, TellsOnceWhoseDataDiffered) {
   ClusterStatus cluster{.self = 1};
   for (uint64_t id = 1; id <= 3; ++id) cluster.members.push_back({.id = id});
-  watch.see_members(cluster);
-  cluster.members[0].told = {.differed_s = 0};
-  cluster.members[1].told = {.differed_s = 1'600'000'000};
-  cluster.members[2].told = {.differed_s = 0};
-  watch.see_members(cluster);
+  watch.on_members(cluster);
+  cluster.members[0].report = {.differed_s = 0};
+  cluster.members[1].report = {.differed_s = 1'600'000'000};
+  cluster.members[2].report = {.differed_s = 0};
+  watch.on_members(cluster);
   EXPECT_THAT(told, IsEmpty()) << "that of n2 is older than what this node knows of it";
-  cluster.members[0].told->differed_s = 1'700'000'000;
-  cluster.members[2].told->differed_s = 1'700'000'000;
-  watch.see_members(cluster);
+  cluster.members[0].report->differed_s = 1'700'000'000;
+  cluster.members[2].report->differed_s = 1'700'000'000;
+  watch.on_members(cluster);
   EXPECT_THAT(told, ElementsAre(HasSubstr("The data of n3 differed from the others'")));
-  watch.see_members(cluster);
+  watch.on_members(cluster);
   EXPECT_THAT(told, SizeIs(1));
-  cluster.members[2].told->differed_s += 60;
-  watch.see_members(cluster);
+  cluster.members[2].report->differed_s += 60;
+  watch.on_members(cluster);
   EXPECT_THAT(told, SizeIs(2)) << "it has happened again";
 }
 
 TEST_F(EventWatchTest, TellsWhoHasDeletedAllKeys) {
-  watch.see_emptied("FLUSHALL", "10.0.0.7:51234", 17, now_us);
+  watch.on_flush("FLUSHALL", "10.0.0.7:51234", 17, now_us);
   EXPECT_THAT(
       told,
       ElementsAre("All keys were deleted: FLUSHALL by the client 10.0.0.7:51234 at log index 17."));
   told.clear();
   for (uint64_t i = 20; i < 23; ++i)
-    watch.see_emptied("FLUSHDB", "10.0.0.8:1", i, now_us += kSecond);
-  watch.see(host, now_us);
+    watch.on_flush("FLUSHDB", "10.0.0.8:1", i, now_us += kSecond);
+  watch.tick(host, now_us);
   EXPECT_THAT(told, IsEmpty());
-  watch.see(host, now_us += 10 * kSecond);
+  watch.tick(host, now_us += 10 * kSecond);
   EXPECT_THAT(told, ElementsAre("All keys of one database were deleted: FLUSHDB by the client "
                                 "10.0.0.8:1 at log index 20, the first of 3."));
 }

@@ -14,7 +14,7 @@ class LeaderPriority : public testing::Test {
   LeaderPriority() {
     for (const uint64_t priority : {50, 60, 70}) {
       facts_.members.push_back(
-          {.id = facts_.members.size() + 1, .told = NodeReport{.leader_priority = priority}});
+          {.id = facts_.members.size() + 1, .report = NodeReport{.leader_priority = priority}});
     }
   }
 
@@ -39,7 +39,7 @@ TEST_F(LeaderPriority, TheHighestTakesOverAfterTenSeconds) {
 }
 
 TEST_F(LeaderPriority, ALeaderStaysAmongEquals) {
-  facts_.members[0].told->leader_priority = 70;
+  facts_.members[0].report->leader_priority = 70;
   EXPECT_EQ(next_choice(), Choice());
 }
 
@@ -50,12 +50,12 @@ TEST_F(LeaderPriority, AnUnhealthyVoterIsPassedOver) {
       [](MemberStatus& n3) { n3.answers = false; },
       [](MemberStatus& n3) { n3.silent_us = 2'000'000; },
       [](MemberStatus& n3) { n3.behind_s = 2; },
-      [](MemberStatus& n3) { n3.told.reset(); },
-      [](MemberStatus& n3) { n3.told->loading = true; },
-      [](MemberStatus& n3) { n3.told->repairing = true; },
-      [](MemberStatus& n3) { n3.told->disk_full = true; },
-      [](MemberStatus& n3) { n3.told->disk_wait_us = 400'000; },
-      [](MemberStatus& n3) { n3.told->unheard = {2}; }};
+      [](MemberStatus& n3) { n3.report.reset(); },
+      [](MemberStatus& n3) { n3.report->loading = true; },
+      [](MemberStatus& n3) { n3.report->repairing = true; },
+      [](MemberStatus& n3) { n3.report->disk_full = true; },
+      [](MemberStatus& n3) { n3.report->disk_wait_us = 400'000; },
+      [](MemberStatus& n3) { n3.report->unreachable_peers = {2}; }};
   for (const auto& trouble : troubles) {
     trouble(facts_.members[2] = healthy);
     EXPECT_EQ(next_choice().first, 2u) << &trouble - troubles;
@@ -76,7 +76,7 @@ TEST_F(LeaderPriority, OnlyAnUndisturbedLeaderHandsOver) {
   facts_.changing = true;
   EXPECT_EQ(next_choice(), Choice());
   facts_.changing = false;
-  facts_.members[0].told->pauses_writes = true;
+  facts_.members[0].report->pauses_writes = true;
   EXPECT_EQ(next_choice(), Choice());
 }
 

@@ -36,7 +36,7 @@ struct BusyHost : test::FakeHost {
 std::set<std::string> known_facts() {
   std::set<std::string> known;
   for (const MetricSpec& spec : metric_specs()) known.emplace(spec.fact);
-  for (std::string_view fact : facts_without_metric()) {
+  for (std::string_view fact : info_fields_without_metric()) {
     EXPECT_TRUE(known.emplace(fact).second) << fact << " is in both lists, or twice";
   }
   return known;
@@ -51,7 +51,7 @@ TEST(Metrics, EachNumberOfInfoIsAMetricOrLeftOut) {
   for (uint64_t leader : {1, 2, 0}) {
     host.lead(leader);
     std::set<std::string> numbers;
-    for (const InfoNumber& number : info_numbers({host, nobody})) numbers.insert(number.fact);
+    for (const InfoNumber& number : info_numbers({host, nobody})) numbers.insert(number.field);
     EXPECT_THAT(known, IsSupersetOf(numbers));
     // Numbers that INFO writes as text would be missed above.
     constexpr std::array<std::string_view, 1> kAll = {"all"};

@@ -79,8 +79,8 @@ TEST_F(RoutesTest, TheStatusHasWhatThePageShows) {
 }
 
 TEST_F(RoutesTest, TheStatusHasTheUsageOfEachNode) {
-  monitor.hear(2, encode_node_report({.memory_max_bytes = 1, .clients = 2, .keys = 3, .errors = 4}));
-  monitor.hear(3, encode_node_report({}));
+  monitor.on_side_message(2, encode_node_report({.memory_max_bytes = 1, .clients = 2, .keys = 3, .errors = 4}));
+  monitor.on_side_message(3, encode_node_report({}));
   const Json members = Json::parse(get("/api/status").body)["members"];
   EXPECT_EQ(members[1].at("memory_max_bytes"), 1);
   EXPECT_EQ(members[1].at("clients"), 2);
@@ -103,7 +103,7 @@ TEST_F(RoutesTest, AClusterIsNamedByItsIdUnlessItHasASentinelName) {
 TEST_F(RoutesTest, LinksLeadToOtherNodesThroughForwardedPorts) {
   host.members_field[1].client_host = "n2";
   host.settings_field = {{"protected-mode", "no"}};
-  monitor.hear(2, encode_node_report({.http = "0.0.0.0:8002"}));
+  monitor.on_side_message(2, encode_node_report({.http = "0.0.0.0:8002"}));
   const auto link_in = [this](const std::string& url_host) {
     const HttpResponse status = routes.answer({.path = "/api/status", .host = url_host});
     return Json::parse(status.body)["members"][1]["page"];

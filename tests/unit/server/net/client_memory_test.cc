@@ -111,11 +111,11 @@ TEST_F(ClientMemoryTest, BuffersThatAreKeptForLaterEvictNobody) {
 
 TEST_F(ClientMemoryTest, WhileMemoryIsShortAClientMustReadEvenBelowTheHardLimit) {
   options_.buffer_bytes_max = 16 << 20;
-  options_.output_patience_ms = 100;
+  options_.output_stall_ms = 100;
   start();
   connect(64 << 10).reading = false;
   const auto value = std::make_shared<const std::string>(32 << 20, 'v');
-  world_.sinks.at(0)->output().hold(value, *value);
+  world_.sinks.at(0)->output().append_shared(value, *value);
   world_.sinks.at(0)->produce(1);
   EXPECT_TRUE(until([&] { return world_.sinks.empty(); }));
   EXPECT_EQ(stats_.evicted_clients, 0u) << "a value that the dataset has, too, evicts nobody";

@@ -125,7 +125,7 @@ TEST_F(ListenerLimitsTest, APipelineIsReadAheadUpToTheQueryBufferOnly) {
 
 TEST_F(ListenerLimitsTest, AClientThatLeavesMuchUnreadIsClosedWhenItsTimeIsOver) {
   options_.output_bytes_hard = 8 << 20;
-  options_.output_patience_ms = 300;
+  options_.output_stall_ms = 300;
   start();
   Socket& slow = connect(64 << 10);
   slow.reading = false;
@@ -133,14 +133,14 @@ TEST_F(ListenerLimitsTest, AClientThatLeavesMuchUnreadIsClosedWhenItsTimeIsOver)
   world_.sinks.at(0)->produce(32 << 20);
   const uint64_t begin = now_ms();
   ASSERT_TRUE(until([&] { return listener_->size() == 1; }));
-  EXPECT_GE(now_ms() - begin, options_.output_patience_ms);
+  EXPECT_GE(now_ms() - begin, options_.output_stall_ms);
   other.send(request({"ECHO", "x"}));
   EXPECT_TRUE(answers(other, bulk("x")));
 }
 
 TEST_F(ListenerLimitsTest, AClientThatReadsSlowlyGetsEverythingHoweverMuch) {
   options_.output_bytes_hard = 1 << 20;
-  options_.output_patience_ms = 1500;  // a busy machine may stop this process for a second
+  options_.output_stall_ms = 1500;  // a busy machine may stop this process for a second
   start();
   Socket& slow = connect(64 << 10);
   slow.reading = false;
@@ -383,8 +383,8 @@ TEST_F(ListenerLimitsTest, AnOccupiedPortIsOneClearLine) {
 TEST(DescriptorLimit, SaysHowManyClientsFit) {
   rlimit before{};
   ASSERT_EQ(getrlimit(RLIMIT_NOFILE, &before), 0);
-  EXPECT_EQ(provide_descriptors(10), 10u);
-  EXPECT_LT(provide_descriptors(size_t{1} << 40), size_t{1} << 40);
+  EXPECT_EQ(raise_fd_limit(10), 10u);
+  EXPECT_LT(raise_fd_limit(size_t{1} << 40), size_t{1} << 40);
   rlimit after{};
   ASSERT_EQ(getrlimit(RLIMIT_NOFILE, &after), 0);
   EXPECT_GE(after.rlim_cur, before.rlim_cur);
@@ -481,7 +481,7 @@ TEST_F(ListenerLimitsTest, AClientThatIsGoneIsNoticedWhileItsCommandWaitsForEver
   start();
   Socket& client = connect();
   client.send(request({"WAIT"}) + request({"ECHO", "a"}));
-  ASSERT_TRUE(until([&] { return world_.sinks.at(0)->may_wait_for_ever(); }));
+  ASSERT_TRUE(until([&] { return world_.sinks.at(0)->may_wait_forever(); }));
   some_turns();
   client.close();
   EXPECT_TRUE(until([&] { return listener_->size() == 0; }));

@@ -38,7 +38,7 @@ class TlsStream : public testing::Test {
   std::string client_hello() const {
     const auto session = client_session();
     const Descriptor silent(::socket(AF_INET, SOCK_DGRAM, 0));
-    EXPECT_EQ(session->shake_hands(silent.get()), false);
+    EXPECT_EQ(session->step_handshake(silent.get()), false);
     return session->output();
   }
   // The client's end, and the server's.
@@ -47,7 +47,7 @@ class TlsStream : public testing::Test {
     EXPECT_EQ(client.stream.connect(*numeric_address("127.0.0.1", port_.port())), 0);
     EXPECT_TRUE(loop_.until([&] { return client.connected == 0; }));
     client.stream.start_tls(client_session());
-    EXPECT_TRUE(loop_.until([&] { return client.stream.shake_hands().value(); }));
+    EXPECT_TRUE(loop_.until([&] { return client.stream.step_handshake().value(); }));
     EXPECT_TRUE(loop_.until([&] { return accepted_.size() == dialled_.size(); }));
     return {client, accepted_.back()};
   }
@@ -178,11 +178,11 @@ TEST_F(TlsStream, StrangersLoseTheirPlacesAndNobodyElse) {
   policy_.handshakes_max = [] { return 0; };
   Socket slow = Socket::connect(port_.port(), 0, 2);
   std::deque<Socket> strangers;
-  while (strangers.size() < 3 * TlsAcceptor::kPlacesMin) {
+  while (strangers.size() < 3 * TlsAcceptor::kHandshakesMin) {
     strangers.push_back(Socket::connect(port_.port(), 0, 3));
   }
   connect();
-  EXPECT_LE(policy_.handshakes, TlsAcceptor::kPlacesMin);
+  EXPECT_LE(policy_.handshakes, TlsAcceptor::kHandshakesMin);
   EXPECT_TRUE(loop_.until([&] { return strangers.front().step(), strangers.front().ended; }));
   slow.step();
   EXPECT_FALSE(slow.ended);

@@ -35,7 +35,7 @@ class StandbyTest : public testing::Test {
 
   void start(uint64_t deadline_us) {
     const std::lock_guard lock(lock_);
-    standby_.emplace(*peers_, Standby::Options{.look_us = 1000,
+    standby_.emplace(*peers_, Standby::Options{.wait_us_max = 1000,
                                                .now_us = [] { return uv_hrtime() / 1000; },
                                                .turn =
                                                    [this](uint64_t) {
@@ -43,7 +43,7 @@ class StandbyTest : public testing::Test {
                                                      turns_.notify_all();
                                                      return UINT64_MAX;
                                                    }});
-    standby_->visited(deadline_us);
+    standby_->on_main_turn(deadline_us);
   }
 
   uv_loop_t main_loop_{};
@@ -57,7 +57,7 @@ class StandbyTest : public testing::Test {
 
 TEST_F(StandbyTest, MakesNoTurnWhileThereIsNoWork) {
   start(UINT64_MAX);
-  // No event shows that nothing happens, so watch for many times look_us. A slow machine can't
+  // No event shows that nothing happens, so watch for many times wait_us_max. A slow machine can't
   // make this fail.
   std::this_thread::sleep_for(100ms);
   EXPECT_EQ(turns_, 0);

@@ -20,9 +20,9 @@ class TurnLoops : public testing::Test {
   ~TurnLoops() override { EXPECT_EQ(uv_loop_close(&loop_), 0) << "a handle was left open"; }
 
   static uint64_t now_us() { return uv_hrtime() / 1000; }
-  void run(std::function<TurnLoop::Rest()> turn) {
+  void run(std::function<TurnLoop::NextTurn()> turn) {
     turns_.emplace(&loop_, now_us, std::move(turn));
-    turns_->hurry();
+    turns_->request_turn();
     uv_run(&loop_, UV_RUN_DEFAULT);
   }
   // Ends the loop from a callback.
@@ -48,7 +48,7 @@ TEST_F(TurnLoops, SocketsAreLookedAtThoughADeadlineHasLongPassed) {
     if (++turns == 3 && write(ends[1], "x", 1) != 1) std::abort();
     // The loop never looks at the pipe.
     if (turns == 1000) std::abort();
-    return TurnLoop::Rest{.more = false, .deadline_us = 0};
+    return TurnLoop::NextTurn{.more = false, .deadline_us = 0};
   });
   EXPECT_LE(turns, 5);
   close(ends[0]);
@@ -62,7 +62,7 @@ TEST_F(TurnLoops, ATurnComesAtItsDeadlineAndNotBefore) {
     const uint64_t now = now_us();
     if (++turns == 1) deadline = now + 20'000;
     if (now >= deadline) turns_->close();
-    return TurnLoop::Rest{.deadline_us = deadline};
+    return TurnLoop::NextTurn{.deadline_us = deadline};
   });
   EXPECT_GE(now_us(), deadline);
   EXPECT_LE(turns, 4) << "it should sleep in between";
@@ -77,7 +77,7 @@ TEST_F(TurnLoops, ADeadlineThatNeverComesIsNone) {
       &other, [](uv_timer_t* timer) { end(timer); }, 20, 0);
   run([&] {
     ++turns;
-    return TurnLoop::Rest{.deadline_us = UINT64_MAX - (turns % 2)};
+    return TurnLoop::NextTurn{.deadline_us = UINT64_MAX - (turns % 2)};
   });
   EXPECT_LE(turns, 4);
 }

@@ -42,7 +42,7 @@ class Machine {
   void restart(ClusterFlags flags) {
     static uint64_t runs = 0;
     stored = identity_at_start(stored, flags).value();
-    book.emplace(PeerRegistry::Options{
+    registry.emplace(PeerRegistry::Options{
         .cluster_id = flags.cluster_id,
         .self = {.id = id(), .client_port = listen_port},
         .members = {},
@@ -56,35 +56,35 @@ class Machine {
             },
         .on_joined = [this](const Founders& founders) { stored = as_joined(stored, founders); },
         .on_claimed = [this](uint64_t by) { claimed_by = by; }});
-    book->restore(stored);
+    registry->restore(stored);
   }
 
   uint64_t id() const { return stored.node_id; }
-  Hello hello_to(const Machine& other) const { return book->hello(other.id(), Purpose::kMessages); }
+  Hello hello_to(const Machine& other) const { return registry->hello(other.id(), Purpose::kMessages); }
   std::string dialled_host(const Machine& other) const {
-    return book->peers().at(other.id()).where.peer_host;
+    return registry->peers().at(other.id()).where.peer_host;
   }
   std::string client_host_of(const Machine& other) const {
-    return book->reached(first_members(stored, {}).at(other.id() - 1)).client_host;
+    return registry->reached(first_members(stored, {}).at(other.id() - 1)).client_host;
   }
 
   // The refusal, or empty.
   std::string dials(Machine& other) {
     const Hello hello = hello_to(other);
-    if (const auto verdict = other.book->judge(hello); !verdict) return verdict.error();
+    if (const auto verdict = other.registry->validate(hello); !verdict) return verdict.error();
     const Hello welcome = other.hello_to(*this);
-    other.book->arrived(hello);
-    if (const auto verdict = book->judge_answer(welcome, other.id()); !verdict) {
+    other.registry->on_connected(hello);
+    if (const auto verdict = registry->validate_welcome(welcome, other.id()); !verdict) {
       return verdict.error();
     }
-    book->answered(welcome, book->peers().at(other.id()).where);
+    registry->answered(welcome, registry->peers().at(other.id()).where);
     return "";
   }
 
   uint16_t listen_port = 0;
   uint64_t claimed_by = 0;
   storage::Identity stored;
-  std::optional<PeerRegistry> book;
+  std::optional<PeerRegistry> registry;
 };
 
 void connect(Machine& one, Machine& other) {
@@ -109,14 +109,14 @@ class Founding : public testing::Test {
 TEST_F(Founding, AQuorumIsNotEnough) {
   connect(one_, two_);
   EXPECT_FALSE(one_.stored.has_cluster());
-  EXPECT_FALSE(one_.book->awaits(2));
-  EXPECT_TRUE(one_.book->awaits(3));
+  EXPECT_FALSE(one_.registry->awaits(2));
+  EXPECT_TRUE(one_.registry->awaits(3));
 }
 
 TEST_F(Founding, AllStoreTheSameIdAndMembers) {
   found();
   for (const Machine* machine : {&one_, &two_, &three_}) {
-    EXPECT_FALSE(machine->book->founding());
+    EXPECT_FALSE(machine->registry->founding());
     EXPECT_EQ(machine->stored.cluster_id, one_.stored.cluster_id);
     EXPECT_EQ(machine->stored.founders, one_.stored.founders);
     EXPECT_EQ(first_members(machine->stored, {}), flags_.listed);
@@ -136,7 +136,7 @@ TEST_F(Founding, AllFoundersNeedTheSameFile) {
   connect(one_, three_);
   ASSERT_TRUE(one_.stored.import_pending);
   // It was counted as a founder, but has not stored that.
-  one_.book->left(2);
+  one_.registry->left(2);
   give(two_, "B");
   EXPECT_THAT(two_.dials(one_), HasSubstr("node 2 has B, and node 1 has A"));
   EXPECT_FALSE(two_.stored.has_cluster());
@@ -166,9 +166,9 @@ TEST_F(Founding, ANodeThatCrashedInTheMiddleLearnsTheResultFromAnyFounder) {
 
 TEST_F(Founding, ANodeThatHasLeftMustAnswerAgain) {
   connect(one_, two_);
-  one_.book->left(2);
+  one_.registry->left(2);
   connect(one_, three_);
-  EXPECT_TRUE(one_.book->awaits(2));
+  EXPECT_TRUE(one_.registry->awaits(2));
   Machine wiped(2, flags_);
   connect(one_, wiped);
   EXPECT_EQ(founders_of(one_.stored).at(2), wiped.stored.incarnation);
@@ -192,7 +192,7 @@ TEST_F(Founding, AWipedFounderIsRefusedEvenByANodeThatHasNeverMetIt) {
   EXPECT_THAT(two_.dials(wiped), HasSubstr("its data directory was replaced"));
   EXPECT_FALSE(wiped.stored.has_cluster());
   wiped.restart({.cluster_id = one_.stored.cluster_id});
-  EXPECT_THAT(two_.book->judge(wiped.hello_to(two_)).error(), HasSubstr("was replaced"));
+  EXPECT_THAT(two_.registry->validate(wiped.hello_to(two_)).error(), HasSubstr("was replaced"));
 }
 
 TEST_F(Founding, ALongerListNeitherChangesAClusterNorFoundsAnother) {
@@ -204,7 +204,7 @@ TEST_F(Founding, ALongerListNeitherChangesAClusterNorFoundsAnother) {
   three_.restart(longer);
   connect(two_, three_);
   EXPECT_THAT(two_.dials(old), AllOf(HasSubstr("already belongs to cluster"), HasSubstr("--join")));
-  EXPECT_TRUE(two_.book->founding());
+  EXPECT_TRUE(two_.registry->founding());
 }
 
 TEST_F(Founding, AGivenIdDoesNotMakeTwoClustersOne) {
@@ -231,11 +231,11 @@ TEST_F(Founding, AJoinedNodeKnowsTheFoundersAndAWipedLoneFounderIsToldToStop) {
   const ClusterFlags alone{list_of({1}), kGivenId};
   Machine founder(1, alone);
   Machine joined(2, {.cluster_id = kGivenId});
-  founder.book->set_members(list_of({1, 2}), {.index = 5});
+  founder.registry->set_members(list_of({1, 2}), {.index = 5});
   ASSERT_EQ(founder.dials(joined), "");
   joined.restart({.cluster_id = kGivenId});
   EXPECT_TRUE(first_members(joined.stored, {}).empty());
-  joined.book->set_members(list_of({1, 2}), {.index = 5});
+  joined.registry->set_members(list_of({1, 2}), {.index = 5});
   EXPECT_EQ(joined.dials(founder), "");
   EXPECT_EQ(founder.claimed_by, 0U);
 
@@ -256,7 +256,7 @@ TEST_F(AddressHints, TheLogAndTheListTakeTurnsAndAnAddressCountsOnceItAnswers) {
   for (Machine* each : {&one_, &two_}) each->restart({.listed = list_of({1, 2, 3}, "new")});
   EXPECT_EQ(one_.dialled_host(two_), "old2");
   for (const char* host : {"new2", "old2", "new2"}) {
-    one_.book->try_other_address(2);
+    one_.registry->try_other_address(2);
     EXPECT_EQ(one_.dialled_host(two_), host);
   }
   EXPECT_EQ(one_.client_host_of(two_), "old2");
@@ -267,10 +267,10 @@ TEST_F(AddressHints, TheLogAndTheListTakeTurnsAndAnAddressCountsOnceItAnswers) {
 
 TEST_F(AddressHints, ANodeThatHasMovedAloneTellsTheOthers) {
   found();
-  one_.book->left(2);
+  one_.registry->left(2);
   two_.restart({.listed = {flags_.listed[0], list_of({2}, "new")[0]}});
   ASSERT_EQ(two_.dials(one_), "");
-  one_.book->try_other_address(2);
+  one_.registry->try_other_address(2);
   EXPECT_EQ(one_.dialled_host(two_), "new2");
 }
 
@@ -279,8 +279,8 @@ TEST_F(AddressHints, TheOnlyMemberIsWhereItsFlagsSay) {
   alone.restart({.listed = list_of({1}, "new")});
   EXPECT_EQ(alone.client_host_of(alone), "new1");
   const Member updated = list_of({1}, "updated")[0];
-  alone.book->set_members({updated}, {.index = 5});
-  EXPECT_EQ(alone.book->reached(updated), updated);
+  alone.registry->set_members({updated}, {.index = 5});
+  EXPECT_EQ(alone.registry->reached(updated), updated);
 }
 
 TEST_F(AddressHints, AListedClientPortCountsOnlyIfTheNodeListensOnIt) {
@@ -288,12 +288,12 @@ TEST_F(AddressHints, AListedClientPortCountsOnlyIfTheNodeListensOnIt) {
   ClusterFlags edited = flags_;
   edited.listed[1].client_port = 7002;
   for (const uint16_t port : {uint16_t{7002}, uint16_t{7001}}) {
-    one_.book->left(2);
+    one_.registry->left(2);
     two_.listen_port = port;
     two_.restart(edited);
     connect(one_, two_);
-    EXPECT_EQ(one_.book->reached(flags_.listed[1]).client_port, port);
-    EXPECT_EQ(two_.book->reached(flags_.listed[1]).client_port, port);
+    EXPECT_EQ(one_.registry->reached(flags_.listed[1]).client_port, port);
+    EXPECT_EQ(two_.registry->reached(flags_.listed[1]).client_port, port);
   }
 }
 
@@ -304,15 +304,15 @@ using Copies = Founding;
 TEST_F(Copies, ASecondProcessIsToldToExitOnceTheFirstHasProvedToBeAlive) {
   found();
   Machine copy(two_.stored, flags_);
-  EXPECT_THAT(one_.book->judge_answer(copy.hello_to(one_), 2).error(),
+  EXPECT_THAT(one_.registry->validate_welcome(copy.hello_to(one_), 2).error(),
               HasSubstr("connected already"));
   for (int pongs = 0; pongs < 2; ++pongs) {
     EXPECT_THAT(copy.dials(one_),
                 AllOf(HasSubstr("connected already"), Not(HasSubstr(kDuplicateRefusal))));
-    one_.book->heard_pong(two_.hello_to(one_));
+    one_.registry->on_pong(two_.hello_to(one_));
   }
   EXPECT_THAT(copy.dials(one_), StartsWith(kDuplicateRefusal));
-  one_.book->left(2);
+  one_.registry->left(2);
   EXPECT_THAT(copy.dials(one_), StartsWith(kDuplicateRefusal)) << "its log is out of date";
   two_.restart(flags_);
   EXPECT_EQ(two_.dials(one_), "");
@@ -321,18 +321,18 @@ TEST_F(Copies, ASecondProcessIsToldToExitOnceTheFirstHasProvedToBeAlive) {
 TEST_F(Copies, TheProcessAtTheStoredAddressIsPreferredToOneThatComesFirst) {
   found();
   one_.restart(flags_);
-  two_.book->left(1);
+  two_.registry->left(1);
   Machine copy(two_.stored, {.listed = list_of({1, 2, 3}, "new")});
   const Hello hello = copy.hello_to(one_);
   const Hello original = two_.hello_to(one_);
-  EXPECT_TRUE(one_.book->judge(hello, {})) << "nobody is at the stored address";
-  EXPECT_TRUE(one_.book->judge(hello, {.welcome = &hello})) << "both addresses lead to it";
-  EXPECT_TRUE(one_.book->judge(original, {.pending = true}));
-  EXPECT_THAT(one_.book->judge(hello, {.pending = true}).error(), HasSubstr(kProbeRefusal));
+  EXPECT_TRUE(one_.registry->validate(hello, {})) << "nobody is at the stored address";
+  EXPECT_TRUE(one_.registry->validate(hello, {.welcome = &hello})) << "both addresses lead to it";
+  EXPECT_TRUE(one_.registry->validate(original, {.pending = true}));
+  EXPECT_THAT(one_.registry->validate(hello, {.pending = true}).error(), HasSubstr(kProbeRefusal));
   for (int pongs = 0; pongs < 2; ++pongs) {
-    EXPECT_THAT(one_.book->judge(hello, {.welcome = &original}).error(),
+    EXPECT_THAT(one_.registry->validate(hello, {.welcome = &original}).error(),
                 HasSubstr(kSecondProcessRefusal));
-    one_.book->heard_pong(original);
+    one_.registry->on_pong(original);
   }
   EXPECT_THAT(copy.dials(one_), StartsWith(kDuplicateRefusal));
   EXPECT_EQ(two_.dials(one_), "");
@@ -343,9 +343,9 @@ TEST_F(Copies, ARestartOnlyWaitsForTheOldConnectionToEnd) {
   const Hello before_crash = two_.hello_to(one_);
   two_.restart(flags_);
   EXPECT_THAT(two_.dials(one_), HasSubstr("connected already"));
-  one_.book->heard_pong(before_crash);
-  one_.book->left(2);
-  for (int pongs = 0; pongs < 2; ++pongs) one_.book->heard_pong(two_.hello_to(one_));
+  one_.registry->on_pong(before_crash);
+  one_.registry->left(2);
+  for (int pongs = 0; pongs < 2; ++pongs) one_.registry->on_pong(two_.hello_to(one_));
   EXPECT_EQ(two_.dials(one_), "");
 }
 

@@ -23,7 +23,7 @@ Hello full_hello() {
           .cluster_id = "alpha",
           .purpose = Purpose::kSnapshot,
           .float_digits = 53,
-          .seat = Seat{.index = 10, .committed = true, .mark = "5.9"},
+          .claim = MembershipClaim{.index = 10, .committed = true, .mark = "5.9"},
           .client_host = "client.example",
           .client_port = 7001,
           .peer_host = "peer.example",
@@ -48,10 +48,10 @@ TEST(Hello, IsReadBackAsItWasSaid) {
   EXPECT_EQ(read->cluster_id, "alpha");
   EXPECT_EQ(read->purpose, Purpose::kSnapshot);
   EXPECT_EQ(read->float_digits, 53);
-  ASSERT_TRUE(read->seat);
-  EXPECT_EQ(read->seat->index, 10u);
-  EXPECT_TRUE(read->seat->committed);
-  EXPECT_EQ(read->seat->mark, "5.9");
+  ASSERT_TRUE(read->claim);
+  EXPECT_EQ(read->claim->index, 10u);
+  EXPECT_TRUE(read->claim->committed);
+  EXPECT_EQ(read->claim->mark, "5.9");
   EXPECT_EQ(read->client_host, "client.example");
   EXPECT_EQ(read->client_port, 7001);
   EXPECT_EQ(read->peer_host, "peer.example");
@@ -73,10 +73,10 @@ TEST(Hello, TellsWhoseBytesFollow) {
 
 TEST(Hello, WhoIsNoMemberHasNoSeat) {
   Hello hello = full_hello();
-  hello.seat.reset();
+  hello.claim.reset();
   const auto read = decode_hello(bytes_of(hello));
   ASSERT_TRUE(read) << read.error();
-  EXPECT_FALSE(read->seat);
+  EXPECT_FALSE(read->claim);
 }
 
 TEST(Hello, ANodeMayUseLeasesUnlessItDeclaresOtherwise) {
@@ -134,7 +134,7 @@ TEST(Hello, TheRequiredFieldsTakeHalfOfTheFrameAtMost) {
   hello.cluster_id.assign(kClusterIdBytesMax, 'c');
   hello.client_host = hello.peer_host = std::string(kHostBytesMax, 'h');
   hello.nonce.assign(kNonceBytes, 'n');
-  hello.seat->mark.assign(kMarkBytesMax, 'm');
+  hello.claim->mark.assign(kMarkBytesMax, 'm');
   EXPECT_LE(bytes_of(hello).size(), kHandshakeBytesMax / 2);
   EXPECT_EQ(decode_hello(bytes_of(hello))->peer_host, hello.peer_host);
 }

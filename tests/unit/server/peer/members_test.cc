@@ -43,7 +43,7 @@ class PeerMembersTest : public PeerTransportTest {
   // A hello of a node that claims to belong to a newer membership.
   Hello newer_hello(uint64_t id, uint64_t target, uint64_t membership_index) const {
     Hello hello = hello_from(id, target);
-    hello.seat = Seat{.index = membership_index, .committed = true};
+    hello.claim = MembershipClaim{.index = membership_index, .committed = true};
     hello.peer_host = "127.0.0.1";
     hello.peer_port = port(id > 5 ? 5 : id);
     return hello;

@@ -54,7 +54,7 @@ TEST_F(PeerTlsTest, AManInTheMiddleIsRefused) {
   ASSERT_EQ(back.stream.connect(*numeric_address("127.0.0.1", port(4))), 0);
   ASSERT_TRUE(until([&] { return back.connected == 0; }));
   back.stream.start_tls(tls::Session::connect(policy.terms.context, "a", tls::Verify::kNo));
-  ASSERT_TRUE(until([&] { return back.stream.shake_hands().value(); }));
+  ASSERT_TRUE(until([&] { return back.stream.step_handshake().value(); }));
   back.stream.set_reading(true);
   ListeningSocket middle;
   const ListenRequest request{

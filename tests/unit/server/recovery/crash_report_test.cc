@@ -12,7 +12,7 @@ namespace {
 #if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)
 TEST(CrashReportDeathTest, NamesTheRunningCommandAndKeepsTheSignal) {
   const auto crash = [] {
-    name_command_at_crash();
+    install_crash_handler();
     const RunningCommand running("lpop");
     raise(SIGSEGV);
   };

@@ -97,7 +97,7 @@ TEST_F(DifferenceRecordTest, AFileThatCannotBeWrittenIsAnError) {
 TEST_F(DifferenceRecordTest, AStartThatHasNothingToDiscardLeavesTheLogAlone) {
   raft::RecoveredState restored = make_log();
   ASSERT_TRUE(write_differences(folder, {.discard = false, .count = 1, .last = "x"}));
-  const auto record = discard_what_differs(folder, log, options, restored);
+  const auto record = discard_diverged_data(folder, log, options, restored);
   ASSERT_TRUE(record) << record.error();
   EXPECT_EQ(record->count, 1U);
   EXPECT_EQ(restored.last_index, 5U);
@@ -107,7 +107,7 @@ TEST_F(DifferenceRecordTest, AStartThatHasNothingToDiscardLeavesTheLogAlone) {
 TEST_F(DifferenceRecordTest, WhatDiffersIsDiscardedAndTheVoteIsKept) {
   raft::RecoveredState restored = make_log();
   ASSERT_TRUE(write_differences(folder, different));
-  const auto record = discard_what_differs(folder, log, options, restored);
+  const auto record = discard_diverged_data(folder, log, options, restored);
   ASSERT_TRUE(record) << record.error();
   EXPECT_FALSE(record->discard);
   EXPECT_EQ(record->count, 3U);
@@ -122,7 +122,7 @@ TEST_F(DifferenceRecordTest, WhoHasNobodyToGetOtherDataFromKeepsWhatItHas) {
   raft::RecoveredState restored = make_log();
   ASSERT_TRUE(write_differences(folder, different));
   const raft::Options alone{.id = 1, .bootstrap = membership_of({1}), .opening = {}};
-  const auto record = discard_what_differs(folder, log, alone, restored);
+  const auto record = discard_diverged_data(folder, log, alone, restored);
   ASSERT_FALSE(record);
   EXPECT_THAT(record.error(), HasSubstr("at index 5; this node is the only voter"));
   log.crash(0);
@@ -133,11 +133,11 @@ TEST_F(DifferenceRecordTest, WhoHasNobodyToGetOtherDataFromKeepsWhatItHas) {
 TEST_F(DifferenceRecordTest, ACrashBeforeItIsNotedDiscardsOnceMore) {
   raft::RecoveredState restored = make_log();
   ASSERT_TRUE(write_differences(folder, different));
-  ASSERT_TRUE(discard_what_differs(folder, log, options, restored));
+  ASSERT_TRUE(discard_diverged_data(folder, log, options, restored));
   ASSERT_TRUE(write_differences(folder, different));  // as if the second write had been lost
   log.crash(0);
   restored = *log.recover();
-  ASSERT_TRUE(discard_what_differs(folder, log, options, restored));
+  ASSERT_TRUE(discard_diverged_data(folder, log, options, restored));
   EXPECT_EQ(restored.repair_until, 5U);
 }
 

@@ -124,8 +124,8 @@ TEST_F(ImportRdb, TheFileBecomesTheFirstStateOfAClusterOfOneNode) {
   ASSERT_EQ(started.recorded.size(), 1u);
   EXPECT_EQ(started.recorded[0].membership, bootstrap_membership({kSelf}));
   const storage::LoadedSnapshot loaded = load(started.snapshot);
-  EXPECT_EQ(loaded.facts.meta, started.recorded[0]);
-  EXPECT_EQ(loaded.facts.meta.time_us, 0u);
+  EXPECT_EQ(loaded.header.meta, started.recorded[0]);
+  EXPECT_EQ(loaded.header.meta.time_us, 0u);
   data::Clock clock = data::Clock::at(1);
   EXPECT_EQ(loaded.databases.size(), 2u);
   EXPECT_NE(loaded.databases.at(0).find("a", clock), nullptr);
@@ -143,8 +143,8 @@ TEST_F(ImportRdb, FoundersMakeTheSameSnapshotWheneverTheyImport) {
     made.push_back(load(start().snapshot));
     EXPECT_EQ(made.back().databases.size(), 2u);
   }
-  EXPECT_EQ(made[0].facts, made[1].facts);
-  EXPECT_EQ(made[0].facts.meta.membership, bootstrap_membership({kSelf, kOther}));
+  EXPECT_EQ(made[0].header, made[1].header);
+  EXPECT_EQ(made[0].header.meta.membership, bootstrap_membership({kSelf, kOther}));
 }
 
 TEST_F(ImportRdb, AFounderNeedsItsFileUntilItHasStoredIt) {

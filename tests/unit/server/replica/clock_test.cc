@@ -49,34 +49,34 @@ TEST(LogClock, IsNeverBehindTheLog) {
 
 TEST(LogClock, OfAFollowerIsItsLeadersWhateverItsOwnWallClockSays) {
   server::LogClock clock;
-  clock.hear(3 * kHourUs, true);
+  clock.on_leader_time(3 * kHourUs, true);
   clock.advance(10'000, 0);
   EXPECT_EQ(clock.now_us(), 3 * kHourUs + 10'000);
   // New leaders: one whose clock is ahead, and one whose clock is behind.
-  clock.hear(4 * kHourUs, true);
+  clock.on_leader_time(4 * kHourUs, true);
   EXPECT_EQ(clock.now_us(), 4 * kHourUs);
-  clock.hear(2 * kHourUs, true);
+  clock.on_leader_time(2 * kHourUs, true);
   EXPECT_EQ(clock.now_us(), 2 * kHourUs);
 }
 
 TEST(LogClock, IsNotSetBackByAMessageThatWasLongOnItsWay) {
   server::LogClock clock;
-  clock.hear(kHourUs, true);
+  clock.on_leader_time(kHourUs, true);
   for (uint64_t i = 1; i <= 100; ++i) {
     const uint64_t now = i * 50'000;
     const uint64_t late = i % 10 == 3 ? 100 : 700'000;
     clock.advance(now, 0);
-    clock.hear(kHourUs + now - std::min(now, late), false);
+    clock.on_leader_time(kHourUs + now - std::min(now, late), false);
     EXPECT_NEAR(static_cast<double>(clock.now_us()), static_cast<double>(kHourUs + now), 100) << i;
   }
 }
 
 TEST(LogClock, OfAFollowerThatRunsFasterThanItsLeadersIsSetBack) {
   server::LogClock clock;
-  clock.hear(kHourUs, true);
+  clock.on_leader_time(kHourUs, true);
   for (uint64_t i = 1; i <= 1000; ++i) {
     clock.advance(i * 51'000, 0);
-    clock.hear(kHourUs + i * 50'000, false);
+    clock.on_leader_time(kHourUs + i * 50'000, false);
     // It runs 2 % faster, and is never ahead by more than it gains in two seconds.
     EXPECT_LT(clock.now_us(), kHourUs + i * 50'000 + 41'000) << i;
   }
@@ -87,7 +87,7 @@ std::optional<server::WallClocks::Verdict> verdict_of(int64_t own, std::vector<i
   constexpr auto kHour = static_cast<int64_t>(kHourUs);
   server::WallClocks clocks;
   for (size_t i = 0; i < others.size(); ++i) clocks.record(i + 2, others[i] * kHour, 0);
-  auto verdict = clocks.judge(std::vector<raft::NodeId>{1, 2, 3}, 1, own * kHour, 0);
+  auto verdict = clocks.estimate(std::vector<raft::NodeId>{1, 2, 3}, 1, own * kHour, 0);
   if (verdict) verdict->earliest_us /= kHour, verdict->latest_us /= kHour;
   return verdict;
 }
@@ -105,10 +105,10 @@ TEST(WallClocks, OldReadingsAndThoseOfLearnersDoNotCount) {
   server::WallClocks clocks;
   const std::vector<raft::NodeId> voters{1, 2, 3};
   clocks.record(4, 0, 0);
-  EXPECT_EQ(clocks.judge(voters, 1, 0, 0), std::nullopt);
+  EXPECT_EQ(clocks.estimate(voters, 1, 0, 0), std::nullopt);
   clocks.record(2, 0, 0);
-  EXPECT_TRUE(clocks.judge(voters, 1, 4'000'000, 4'000'000)->confirmed);
-  EXPECT_EQ(clocks.judge(voters, 1, 6'000'000, 6'000'000), std::nullopt);
+  EXPECT_TRUE(clocks.estimate(voters, 1, 4'000'000, 4'000'000)->confirmed);
+  EXPECT_EQ(clocks.estimate(voters, 1, 6'000'000, 6'000'000), std::nullopt);
 }
 
 // Node 1 of three. The wall clocks of the others are right.

@@ -74,7 +74,7 @@ TEST_F(DigestPollTest, AReportOfAnotherCheckCountsForNothing) {
 
 TEST_F(DigestPollTest, WithoutACheckNothingIsReported) {
   for (const raft::NodeId id : {1, 2, 3}) report(id, kRight, 0);
-  EXPECT_FALSE(poll.has_news());
+  EXPECT_FALSE(poll.has_new_reports());
   EXPECT_EQ(poll.verdict(members({1, 2, 3})), std::nullopt);
 }
 
@@ -82,9 +82,9 @@ TEST_F(DigestPollTest, NobodyWinsOnlyWhenNobodyCanAnyMore) {
   poll.begin(7, 0);
   report(1, kRight);
   report(2, kWrong);
-  EXPECT_TRUE(poll.has_news());
+  EXPECT_TRUE(poll.has_new_reports());
   EXPECT_EQ(poll.verdict(members({1, 2, 3})), std::nullopt) << "the third one decides";
-  EXPECT_FALSE(poll.has_news());
+  EXPECT_FALSE(poll.has_new_reports());
   report(3, kOther);
   EXPECT_EQ(poll.verdict(members({1, 2, 3})), (DigestVerdict{.index = 7, .digest = std::nullopt}));
 }

@@ -21,7 +21,7 @@ class InFlight : public testing::Test {
  protected:
   static server::ReplicaOptions options() {
     server::ReplicaOptions options;
-    options.gathering_us_max = 0;
+    options.commit_delay_us_max = 0;
     options.snapshots.slice_us = options.digest_slice_us = 0;  // one small step in each turn
     options.digest_interval_us = 100'000'000;
     options.queue_bytes_max = 10'000;

@@ -104,7 +104,7 @@ class Member final : public server::ReplicaPorts, public server::SessionOwner {
   uint64_t now_wall_us() override { return now_us_; }
   void leadership_changed(const raft::Status&) override {}
   void send_snapshot(raft::NodeId, const raft::SnapshotMeta&) override {}
-  void dataset_differs(const server::DigestDifference&) override {}
+  void on_divergence(const server::DigestDifference&) override {}
   void digests_undecided(raft::Index) override {}
   void membership_changed(const server::MembershipStatus&,
                           const std::vector<server::Member>&) override {}
@@ -266,8 +266,8 @@ TEST(Absence, SideMessagesWaitInABoundedQueue) {
   for (int i = 0; i < 40; ++i) {
     member.core().step({.from = 2, .to = 1, .body = raft::SideMessage{std::string(kMiB, 'x')}});
   }
-  EXPECT_EQ(member.core().visit().notes.size(), server::SharedCore::kWaitingNoteBytesMax / kMiB);
-  EXPECT_TRUE(member.core().visit().notes.empty());
+  EXPECT_EQ(member.core().visit().side_messages.size(), server::SharedCore::kQueuedSideMessageBytesMax / kMiB);
+  EXPECT_TRUE(member.core().visit().side_messages.empty());
 }
 
 TEST(Absence, NoElectionStartsUntilTheMainThreadIsBack) {

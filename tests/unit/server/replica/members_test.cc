@@ -209,7 +209,7 @@ TEST(Members, RefusesWhatMakesNoSense) {
   EXPECT_THAT(refused("RAFT.MEMBERS PROMOTE 2"), StartsWith("-ERR node 2 (voter"));
   EXPECT_THAT(refused("RAFT.TRANSFER 9"), StartsWith("-ERR node 9 is not a member"));
   EXPECT_THAT(refused("RAFT.TRANSFER 2 3"), StartsWith("-ERR syntax error"));
-  EXPECT_EQ(node.replica().members().facts().index, 0U);
+  EXPECT_EQ(node.replica().members().status().index, 0U);
 }
 
 TEST(Members, TheLastVoterStays) {
@@ -233,7 +233,7 @@ TEST(Members, ARemovalThatLeavesNoMajorityNeedsForce) {
                         "heard from 4, 5"));
   EXPECT_EQ(client.call("RAFT.MEMBERS REMOVE 5"), "+OK\r\n");
   EXPECT_FALSE(client.send("RAFT.MEMBERS REMOVE 2 FORCE"));
-  EXPECT_EQ(node.replica().members().facts().joint, true);
+  EXPECT_EQ(node.replica().members().status().joint, true);
 }
 
 TEST(Members, AddressesCanBeChanged) {
@@ -241,9 +241,9 @@ TEST(Members, AddressesCanBeChanged) {
   test::Client client(node);
   EXPECT_EQ(client.call("RAFT.MEMBERS UPDATE 3 127.0.0.1:8003 127.0.0.1:18003"), "+OK\r\n");
   EXPECT_EQ(node.told_members[2].client_port, 8003);
-  const raft::Index index = node.replica().members().facts().index;
+  const raft::Index index = node.replica().members().status().index;
   EXPECT_EQ(client.call("RAFT.MEMBERS UPDATE 3 127.0.0.1:8003 127.0.0.1:18003"), "+OK\r\n");
-  EXPECT_EQ(node.replica().members().facts().index, index);
+  EXPECT_EQ(node.replica().members().status().index, index);
   EXPECT_THAT(client.call("RAFT.MEMBERS UPDATE 3 127.0.0.1:7002 127.0.0.1:18003"),
               StartsWith("-ERR 127.0.0.1:7002 is an address of node 2"));
 }
@@ -259,7 +259,7 @@ TEST(Members, AMoveThatTakesTheMajorityAwayNeedsForce) {
   const std::string move = "RAFT.MEMBERS UPDATE 2 127.0.0.1:8002 127.0.0.1:18002";
   EXPECT_THAT(client.call(move), HasSubstr("until node 2 answers at that address, "
                                            "because nothing is heard from 3"));
-  EXPECT_EQ(node.replica().members().facts().index, 0U);
+  EXPECT_EQ(node.replica().members().status().index, 0U);
   EXPECT_THAT(client.call(move + " PERHAPS"), StartsWith("-ERR syntax error"));
   EXPECT_EQ(client.call(move + " FORCE"), "+OK\r\n");
   // Node 3 is silent, so the majority does not depend on it: it may move.
@@ -310,7 +310,7 @@ TEST(Members, NothingOfThisGoesIntoATransaction) {
 TEST(Members, ANodeWithoutAGroupWaitsToBeAdded) {
   test::OneNode node(test::OneNode::Waiting{});
   test::Client client(node);
-  EXPECT_EQ(node.replica().members().facts().self, server::MembershipState::kWaiting);
+  EXPECT_EQ(node.replica().members().status().self, server::MembershipState::kWaiting);
   EXPECT_THAT(client.call("SET a b"), StartsWith("-CLUSTERDOWN node 1 waits to be added"));
   client.call("READONLY");
   EXPECT_THAT(client.call("GET a"), StartsWith("-CLUSTERDOWN node 1 waits to be added"));
@@ -420,7 +420,7 @@ TEST(Transfer, ALeaderThatIsToRemoveOrMoveItselfHandsOverFirst) {
     EXPECT_FALSE(client.send(change));
     node.settle();
     EXPECT_EQ(node.told_to_lead.size(), 1U);
-    EXPECT_EQ(node.replica().members().facts().index, 0U);
+    EXPECT_EQ(node.replica().members().status().index, 0U);
     node.depose();
     node.settle();
     EXPECT_TRUE(client.send(change));

@@ -124,7 +124,7 @@ TEST_F(Memory, SmallRepliesBeyondTheCeilingCountAsExcess) {
 TEST_F(RetainedValues, WritesWaitWhileASnapshotHoldsTooMany) {
   using storage::SnapshotMemory;
   node.replica().memory().limits().set_own(30'000'000);
-  node.snapshot_files() = SnapshotMemory(SnapshotMemory::Finish::kWhenTold);
+  node.snapshot_files() = SnapshotMemory(SnapshotMemory::Finish::kManual);
   set("k", 20'000'000);
   ASSERT_TRUE(node.replica().dataset().request_snapshot());
   node.settle();
@@ -578,27 +578,27 @@ TEST(MemoryLimits, TheSmallestOfAllMembersCounts) {
 
 TEST(MemoryLimits, AreToldAtOnceAndAgain) {
   MemoryLimits limits(500);
-  const auto note = limits.on_process_message(1000, 1);
+  const auto note = limits.take_due_message(1000, 1);
   ASSERT_TRUE(note);
   EXPECT_EQ(MemoryLimits::decode(*note), 500u);
-  EXPECT_FALSE(limits.on_process_message(2000, 1));
-  EXPECT_TRUE(limits.on_process_message(11'000'000, 1)) << "the first may have been lost";
+  EXPECT_FALSE(limits.take_due_message(2000, 1));
+  EXPECT_TRUE(limits.take_due_message(11'000'000, 1)) << "the first may have been lost";
   limits.set_own(600);
-  EXPECT_EQ(MemoryLimits::decode(limits.on_process_message(11'000'001, 1).value()), 600u);
+  EXPECT_EQ(MemoryLimits::decode(limits.take_due_message(11'000'001, 1).value()), 600u);
   limits.follow(members({1, 2}));
-  EXPECT_TRUE(limits.on_process_message(11'000'002, 1)) << "somebody may be new";
+  EXPECT_TRUE(limits.take_due_message(11'000'002, 1)) << "somebody may be new";
   limits.set_own(0);
-  EXPECT_EQ(MemoryLimits::decode(limits.on_process_message(11'000'003, 1).value()), 0u);
-  EXPECT_EQ(MemoryLimits::decode(limits.on_process_message(22'000'000, 1).value()), 0u)
+  EXPECT_EQ(MemoryLimits::decode(limits.take_due_message(11'000'003, 1).value()), 0u);
+  EXPECT_EQ(MemoryLimits::decode(limits.take_due_message(22'000'000, 1).value()), 0u)
       << "somebody may still count the old limit";
-  EXPECT_FALSE(limits.on_process_message(22'000'001, 0));
-  EXPECT_TRUE(limits.on_process_message(22'000'002, 2)) << "the new leader may have just started";
+  EXPECT_FALSE(limits.take_due_message(22'000'001, 0));
+  EXPECT_TRUE(limits.take_due_message(22'000'002, 2)) << "the new leader may have just started";
 }
 
 // The process had a limit before it was started again, and the others remember that.
 TEST(MemoryLimits, AreToldAfterAStartEvenIfThereIsNone) {
   MemoryLimits limits(0);
-  EXPECT_EQ(MemoryLimits::decode(limits.on_process_message(1000, 0).value()), 0u);
+  EXPECT_EQ(MemoryLimits::decode(limits.take_due_message(1000, 0).value()), 0u);
 }
 
 TEST(MemoryLimits, OtherNotesAndDamagedOnesAreNone) {
@@ -623,7 +623,7 @@ TEST(MemoryOfMembers, TheLeaderKeepsToTheSmallestAndTellsItsOwn) {
   node.replica().step({.from = 2,
                        .to = 1,
                        .term = node.replica().node().term(),
-                       .body = raft::SideMessage{.bytes = small.on_process_message(0, 1).value()}});
+                       .body = raft::SideMessage{.bytes = small.take_due_message(0, 1).value()}});
   EXPECT_EQ(client.call("SETRANGE k 2000000 x"), test::kTooMuchData);
   EXPECT_EQ(node.replica().memory().limits().smallest(), 1'000'000u);
   EXPECT_EQ(node.replica().memory().limits().own(), 10'000'000u);

@@ -224,7 +224,7 @@ TEST_F(Once, ListTellsOfSessionsFromANumberOn) {
   execute(two, 3);
   ASSERT_EQ(table.list(0, 10, now).size(), 2u);
   EXPECT_EQ(table.list(0, 1, now)[0].id, one);
-  const OnceTable::Facts facts = table.list(one + 1, 10, now)[0];
+  const OnceTable::SessionInfo facts = table.list(one + 1, 10, now)[0];
   EXPECT_EQ(facts.id, two);
   EXPECT_EQ(facts.executed, 1u);
   EXPECT_EQ(facts.next, 4u);

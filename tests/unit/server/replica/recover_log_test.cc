@@ -50,7 +50,7 @@ class RecoverLog : public testing::Test {
   }
   void snapshot(raft::Index index, const raft::Membership& membership) {
     raft::DiskWrite persist;
-    persist.cut = raft::LogCompaction{
+    persist.compaction = raft::LogCompaction{
         .snapshot = {.index = index, .term = 1, .time_us = index, .membership = membership},
         .first_index = index + 1};
     write(std::move(persist));

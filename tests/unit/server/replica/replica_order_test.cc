@@ -108,7 +108,7 @@ TEST(Order, WhatAClientOfOneAddressHasBegunIsAnsweredBeforeItMustLeave) {
   node.turn();  // the command enters the log
   node.depose();
   node.turn();
-  client.session().send_off();
+  client.session().force_reconnect();
   EXPECT_TRUE(client.take().starts_with("-UNKNOWN "));
   EXPECT_TRUE(client.session().finished());
 }

@@ -49,9 +49,9 @@ class TablesUndo : public testing::Test {
 };
 
 void change_sessions(OnceTable& table, std::minstd_rand random) {
-  const std::vector<OnceTable::Facts> open = table.list(0, 10, 0);
+  const std::vector<OnceTable::SessionInfo> open = table.list(0, 10, 0);
   uint64_t now = 1;
-  for (const OnceTable::Facts& session : open) now = std::max(now, session.used_us);
+  for (const OnceTable::SessionInfo& session : open) now = std::max(now, session.used_us);
   now += random() % 3 * 100'000;
   if (open.empty() || random() % 10 == 0) {
     table.open({.ttl_s = 2,
@@ -63,7 +63,7 @@ void change_sessions(OnceTable& table, std::minstd_rand random) {
                now);
     return;
   }
-  const OnceTable::Facts& session = open[random() % open.size()];
+  const OnceTable::SessionInfo& session = open[random() % open.size()];
   if (random() % 40 == 0) return (void)table.close(session.id, now);
   if (random() % 10 == 0) {
     const std::string before = table.encode();

@@ -215,7 +215,7 @@ class CallWriter {
       stream->groups().create("g", {}, 0);
     }
     data::Clock clock;
-    return storage::dump_value(data::hold(*keyspace.find("k", clock))).str();
+    return storage::dump_value(data::share(*keyspace.find("k", clock))).str();
   }
 
   std::mt19937_64 random_;

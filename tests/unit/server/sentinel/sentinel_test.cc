@@ -63,7 +63,7 @@ class SentinelTest : public testing::Test {
       member.client_host = "h" + std::to_string(member.id);
     }
     const SentinelOptions options{.name = "m",
-                                  .single = {host, static_cast<uint16_t>(6000 + id)},
+                                  .standalone = {host, static_cast<uint16_t>(6000 + id)},
                                   .sentinel = {host, 26379},
                                   .on_loopback = host == "127.0.0.1",
                                   .down_after_ms = kDownAfterMs};
@@ -86,7 +86,7 @@ class SentinelTest : public testing::Test {
     for (; !notes_.empty(); notes_.pop_front()) {
       const Note& note = notes_.front();
       if (up_.contains(note.to)) {
-        EXPECT_TRUE(nodes_[note.to]->hear(note.from, note.bytes));
+        EXPECT_TRUE(nodes_[note.to]->on_side_message(note.from, note.bytes));
       }
     }
   }

@@ -73,7 +73,7 @@ TEST(BlockingPop, StillAwaitsItsElementWhileAScriptThatHasPushedIsPaused) {
                 "EVAL", "redis.call('RPUSH', 'q', 'job') for i = 1, 3000000 do end", "0"}),
             server::Execution::kWait);
   EXPECT_TRUE(waiter.session().awaits_element());
-  EXPECT_TRUE(waiter.session().may_wait_for_ever());
+  EXPECT_TRUE(waiter.session().may_wait_forever());
   waiter.session().stop_blocking();
   node.settle();
   EXPECT_EQ(Client(node).call("LLEN q"), ":1\r\n");

@@ -141,7 +141,7 @@ TEST(TrackingPrefixes, TheTreeAgreesWithASet) {
 
 TEST(TrackingBroadcast, EncodesTheKeysOnceForAllClients) {
   struct Sink final : server::Listener {
-    resp::Protocol listens_in() const override { return resp::Protocol::kResp3; }
+    resp::Protocol push_protocol() const override { return resp::Protocol::kResp3; }
     void push(std::string_view bytes) override { last = bytes; }
     void disconnect() override {}
     std::string last;
@@ -256,7 +256,7 @@ TEST_F(ClientTracking, RemembersTheKeysThatAScriptReadsAndNotThoseThatItDeclares
 TEST_F(ClientTracking, CountsForWhatCachingSaysWithOptIn) {
   track(reader, 2, {.opt_in = true});
   reader.call("GET k");
-  reader.session().state().caching_said = true;
+  reader.session().state().caching_requested = true;
   reader.call("GET l");
   reader.call("GET m");
   writer.call("MSET k 1 l 1 m 1");
@@ -265,7 +265,7 @@ TEST_F(ClientTracking, CountsForWhatCachingSaysWithOptIn) {
 
 TEST_F(ClientTracking, LeavesOutWhatCachingSaysWithOptOut) {
   track(reader, 2, {.opt_out = true});
-  reader.session().state().caching_said = true;
+  reader.session().state().caching_requested = true;
   for (const char* command : {"MULTI", "GET k", "GET l", "EXEC", "GET m"}) reader.call(command);
   writer.call("MSET k 1 l 1 m 1");
   EXPECT_EQ(reader.take(), changed({"m"}));
@@ -340,7 +340,7 @@ TEST_F(ClientTracking, TellsOfTheOldestKeysBeyondTheLimit) {
   reader.call("GET a");
   reader.call("GET b");
   EXPECT_EQ(reader.call("GET c"), "_\r\n" + changed({"a"}));
-  EXPECT_EQ(node.replica().observers().tracking().facts().keys, 2u);
+  EXPECT_EQ(node.replica().observers().tracking().stats().keys, 2u);
   const std::string longer(2000, 'x');
   EXPECT_THAT(reader.call("GET " + longer), testing::HasSubstr(changed({"b"}) + changed({"c"})));
 }
@@ -355,7 +355,7 @@ TEST_F(ClientTracking, TellsToForgetAllWhenNobodyLeads) {
     node.settle();
   }
   EXPECT_EQ(settled(reader), kForgetAll);
-  EXPECT_EQ(node.replica().observers().tracking().facts().keys, 0u);
+  EXPECT_EQ(node.replica().observers().tracking().stats().keys, 0u);
 }
 
 TEST_F(ClientTracking, TellsOnFollowersWhatTheyApply) {
@@ -424,7 +424,7 @@ TEST_F(ClientTracking, TellsToForgetAllIfAnUndoDropsAnInvalidation) {
   writer.call("SET k 1");
   node.depose();
   EXPECT_EQ(settled(reader), kForgetAll);
-  EXPECT_EQ(node.replica().observers().tracking().facts().keys, 0u);
+  EXPECT_EQ(node.replica().observers().tracking().stats().keys, 0u);
 }
 
 TEST(TrackingOnFollowers, AReadDoesNotMakeItsClientTheAuthorOfTheNextWrite) {
@@ -450,9 +450,9 @@ TEST_F(ClientTracking, TheProtocolChangesOnlyWithTheReplyToALongTransaction) {
   writer.call("HELLO 3");
   writer.session().execute(std::vector<std::string_view>{"EVAL", "for i = 1, 3000000 do end", "0"});
   ASSERT_FALSE(writer.send("EXEC"));
-  EXPECT_EQ(writer.session().listens_in(), resp::Protocol::kResp2);
+  EXPECT_EQ(writer.session().push_protocol(), resp::Protocol::kResp2);
   writer.call("EXEC");
-  EXPECT_EQ(writer.session().listens_in(), resp::Protocol::kResp3);
+  EXPECT_EQ(writer.session().push_protocol(), resp::Protocol::kResp3);
 }
 
 }  // namespace

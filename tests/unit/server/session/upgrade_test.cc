@@ -77,7 +77,7 @@ TEST(ClusterVersion, ANodeAppliesNothingAfterAVersionThatItDoesNotSupport) {
 TEST(ClusterVersion, ANodeThatJoinsLearnsFromANoteThatItIsTooOld) {
   constexpr uint32_t kFuture = data::kNewestClusterVersion + 1;
   test::OneNode node{test::OneNode::Waiting{}};
-  const auto hear = [&](server::VersionNote note) {
+  const auto hear = [&](server::VersionMessage note) {
     node.replica().step({.from = 2, .to = 1, .term = 1, .body = raft::SideMessage{note.encode()}});
     node.settle();
     return node.too_new;
@@ -117,7 +117,7 @@ TEST(ClusterVersion, OfAStreamWithProducersIsTwo) {
   data::Keyspace keyspace(1);
   const auto version = [&] {
     data::Clock clock;
-    return storage::cluster_version_for(data::hold(*keyspace.find("s", clock)));
+    return storage::cluster_version_for(data::share(*keyspace.find("s", clock)));
   };
   keyspace.edit<data::Stream>("s")->groups().create("g", {}, 0);
   EXPECT_EQ(version(), 1u);
@@ -130,7 +130,7 @@ TEST_F(UnfinishedUpgrade, AValueOfTheNewVersionIsRefusedAndUsesUpNoNumber) {
   elsewhere.edit<data::Hash>("k")->set("a", "1");
   elsewhere.edit<data::Hash>("k")->set_expiry("a", data::Hash::kExpiryUnixMsMax);
   data::Clock clock;
-  const std::string payload = storage::dump_value(data::hold(*elsewhere.find("k", clock))).str();
+  const std::string payload = storage::dump_value(data::share(*elsewhere.find("k", clock))).str();
   const std::string session =
       std::to_string(std::stoll(client.call("RAFT.SESSION OPEN").substr(1)));
   const auto restore = [&] {

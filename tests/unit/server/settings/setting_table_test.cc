@@ -26,7 +26,7 @@ TEST(SettingTable, EachUsualValueIsOneThatMayBeGiven) {
   for (const SettingSpec& spec : setting_table()) {
     EXPECT_TRUE(names.insert(spec.name).second) << spec.name;
     EXPECT_FALSE(spec.meaning.empty()) << spec.name;
-    const auto value = parse_setting(spec, spec.usual);
+    const auto value = parse_setting(spec, spec.default_value);
     ASSERT_TRUE(value) << spec.name;
     EXPECT_TRUE(within_limits(spec, *value)) << spec.name;
   }
@@ -48,7 +48,7 @@ TEST(SettingTable, NoValueIsSoLargeThatItsProductsOverflow) {
 TEST(SettingTable, AValueComesBackAsItWasGiven) {
   for (const SettingSpec& spec : setting_table()) {
     Config config;
-    const SettingValue value = *parse_setting(spec, spec.usual);
+    const SettingValue value = *parse_setting(spec, spec.default_value);
     set_setting(spec, value, config);
     EXPECT_EQ(current_value(spec, config), value) << spec.name;
     EXPECT_EQ(parse_setting(spec, setting_text(spec, value)), value) << spec.name;

@@ -85,7 +85,7 @@ TEST(Container, ASortedSetMayBecomeLargeUnderAnyKey) {
     const size_t empty = keyspace.live_memory();
     add(0, 100);
     if (length % 2 == 0) keyspace.set_expiry(key, 1'000);
-    const ValueRef before = data::hold(*find_entry(keyspace, key));
+    const ValueRef before = data::share(*find_entry(keyspace, key));
     undo.set_recording(true);
     const UndoLog::Position savepoint = undo.savepoint();
     add(100, 200);
@@ -103,7 +103,7 @@ TEST(Container, ASortedSetMayBecomeLargeUnderAnyKey) {
       expect_members(view_of<SortedSet>(entry), 200);
     }
     expect_members(view_of<SortedSet>(before), 100);
-    const ValueRef large = data::hold(*find_entry(keyspace, key));
+    const ValueRef large = data::share(*find_entry(keyspace, key));
     keyspace.set_value(key, before);
     keyspace.set_value(key, large);
     expect_members(view_of<SortedSet>(find_entry(keyspace, key)), 200);
@@ -135,7 +135,7 @@ TEST(Container, ACutSeesAnEditedOneAsItWas) {
   fill(keyspace, "small", 3, "old");
   std::vector<ValueRef> seen;
   keyspace.begin_scan(ScanKind::kSnapshot,
-                     [&](const Entry& entry) { seen.push_back(data::hold(entry)); });
+                     [&](const Entry& entry) { seen.push_back(data::share(entry)); });
   fill(keyspace, "h", 6'000, "new");
   fill(keyspace, "small", 4, "new");
   fill(keyspace, "fresh", 1);

@@ -226,7 +226,7 @@ class Comparison {
   void hold(const Entry& entry, const std::string& value) {
     Held& held = held_[draw(held_.size())];
     ASSERT_EQ(held.version.string(), held.value);
-    held = {data::hold(entry), value};
+    held = {data::share(entry), value};
   }
 
   void compare_all() {

@@ -41,7 +41,7 @@ class StreamWorld {
   }
 
   void expect_in_order() const {
-    for (const BTree& tree : trees) ASSERT_EQ(tree.problem(), "");
+    for (const BTree& tree : trees) ASSERT_EQ(tree.check_invariants(), "");
   }
 
  private:
@@ -53,7 +53,7 @@ class StreamWorld {
   Stream::Editor editor;
 };
 
-FieldList fields_of(const Stream::Place& entry) {
+FieldList fields_of(const Stream::Iterator& entry) {
   FieldList list;
   for (Stream::Fields fields = entry.fields(); fields.left() != 0;) {
     const Stream::Field field = fields.next();
@@ -66,7 +66,7 @@ using StreamModel = std::map<StreamId, FieldList>;
 
 void expect_same(const Stream& stream, const StreamModel& model) {
   ASSERT_EQ(stream.size(), model.size());
-  Stream::Place at = stream.at(0);
+  Stream::Iterator at = stream.at(0);
   for (const auto& [id, fields] : model) {
     ASSERT_EQ(at.id(), id);
     ASSERT_EQ(fields_of(at), fields);
@@ -165,7 +165,7 @@ void expect_same(const StreamGroups& groups, const std::map<std::string, GroupMo
   auto at = all.begin();
   for (const auto& [name, expected] : model) {
     ASSERT_EQ(at->name, name);
-    const uint64_t group = (at++)->facts.number;
+    const uint64_t group = (at++)->info.number;
     ASSERT_EQ(groups.pending_count(group), expected.pending.size());
     auto entry = groups.pending(group, {});
     for (const auto& [id, delivery] : expected.pending) {
@@ -185,8 +185,8 @@ void expect_same(const StreamGroups& groups, const std::map<std::string, GroupMo
     auto consumer = consumers.begin();
     for (const auto& [consumer_name, seen_ms] : expected.consumers) {
       ASSERT_EQ(consumer->name, consumer_name);
-      ASSERT_EQ(consumer->facts.seen_ms, seen_ms);
-      const uint64_t number = (consumer++)->facts.number;
+      ASSERT_EQ(consumer->info.seen_ms, seen_ms);
+      const uint64_t number = (consumer++)->info.number;
       uint64_t owned = 0;
       auto own = groups.pending(group, number, {});
       for (const auto& [id, delivery] : expected.pending) {
@@ -232,7 +232,7 @@ TEST(StreamGroupsType, DoWhatMapsDo) {
       ASSERT_EQ(groups.erase_consumer(group->number, consumer->number), lost);
       expected.consumers.erase(consumer_name);
     } else if (kind < 1400) {
-      const uint64_t number = groups.see_consumer(group->number, consumer_name, step);
+      const uint64_t number = groups.touch_consumer(group->number, consumer_name, step);
       groups.deliver(group->number, id, {number, step, kind});
       expected.consumers[consumer_name] = step;
       expected.pending[id] = {consumer_name, kind};

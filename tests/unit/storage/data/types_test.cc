@@ -206,7 +206,7 @@ class ScoreModel {
 
 void expect_same(const SortedSet& set, const ScoreModel& model) {
   ASSERT_EQ(set.size(), model.order().size());
-  SortedSet::Place at = set.at(0);
+  SortedSet::Iterator at = set.at(0);
   uint64_t rank = 0;
   for (const auto& [score, member] : model.order()) {
     ASSERT_EQ(at.member(), member);

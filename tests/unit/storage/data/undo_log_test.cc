@@ -301,10 +301,10 @@ TEST_F(Undoing, LeavesAStringAloneThatAReaderHolds) {
   keyspace.set_string("k", std::string(1000, 'v'));
   const UndoLog::Position savepoint = begin();
   keyspace.write_range("k", 0, "new");
-  const ValueRef held = data::hold(*find("k"));
+  const ValueRef held = data::share(*find("k"));
   undo.roll_back(savepoint);
   EXPECT_EQ(held.string(), "new" + std::string(997, 'v'));
-  EXPECT_EQ(data::hold(*find("k")).string(), std::string(1000, 'v'));
+  EXPECT_EQ(data::share(*find("k")).string(), std::string(1000, 'v'));
 }
 
 TEST_F(Undoing, CopiesNoPagesForAFewElementsOrADeadline) {

@@ -130,7 +130,7 @@ std::string dump(const std::string& value) {
   Keyspace keyspace(1);
   keyspace.set_string("key", value);
   data::Clock clock = data::Clock::at(1);
-  return storage::dump_value(data::hold(*keyspace.find("key", clock))).str();
+  return storage::dump_value(data::share(*keyspace.find("key", clock))).str();
 }
 
 TEST(RdbPayload, ADumpIsRestored) {

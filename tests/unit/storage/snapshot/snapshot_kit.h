@@ -72,11 +72,11 @@ class Rows final : public storage::SnapshotPart {
     return false;
   }
   void abandon_scan() override { take_ = nullptr; }
-  bool cut_runs() const { return take_ != nullptr; }
+  bool scan_active() const { return take_ != nullptr; }
   // A row must be handed over before it changes. For simplicity, this hands over all rows that are
   // left.
   void replace(std::vector<std::string> rows) {
-    while (cut_runs()) advance_scan(rows_.size() + 1);
+    while (scan_active()) advance_scan(rows_.size() + 1);
     rows_ = std::move(rows);
   }
   std::string joined() const {

@@ -346,7 +346,7 @@ TEST(SnapshotDirectory, AFileOfWholeStepsIsWholeAndSoIsOneOfAByteMoreOrLess) {
 // --- memory ------------------------------------------------------------------------------------
 
 TEST(SnapshotMemory, ACrashLosesWhatIsNotFinished) {
-  SnapshotMemory store(SnapshotMemory::Finish::kWhenTold);
+  SnapshotMemory store(SnapshotMemory::Finish::kManual);
   const auto done = store.write(id_of(4, 1), {});
   done->submit(block("x"));
   done->finish();

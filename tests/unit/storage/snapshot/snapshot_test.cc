@@ -60,7 +60,7 @@ TEST(Snapshot, WhatWasSavedIsLoadedWithItsFacts) {
     EXPECT_EQ(dataset_of(loaded->databases.at(0)), dataset_of(keyspace));
     EXPECT_EQ(loaded->databases.at(0).digest(0), keyspace.digest(0));
     EXPECT_EQ(loaded->databases.at(0).earliest_expiry(), keyspace.earliest_expiry());
-    EXPECT_EQ(loaded->facts, of);
+    EXPECT_EQ(loaded->header, of);
     const auto verified = verify_snapshot(*file, id_of(100 + count, 7), kCluster);
     ASSERT_TRUE(verified.has_value()) << verified.error();
     EXPECT_EQ(*verified, of);
@@ -103,7 +103,7 @@ TEST(Snapshot, HoldsEachKeyInItsDatabaseAlsoOnesThatAreWrittenToMeanwhile) {
   EXPECT_EQ(loaded->databases.digest(0), before);
   EXPECT_EQ(loaded->databases.size(), 3000u);
   EXPECT_EQ(loaded->databases.count(), 1001u);
-  EXPECT_EQ(loaded->facts, of);
+  EXPECT_EQ(loaded->header, of);
 }
 
 TEST(Snapshot, WritesDuringItAreNotInIt) {
@@ -181,7 +181,7 @@ TEST(Snapshot, APartIsWrittenInSlicesAndIsWhatItWasWhenItBegan) {
   const Dataset keys_before = dataset_of(keyspace);
   SnapshotJob job(databases, store, facts(10, 1), {}, {&part});
   EXPECT_TRUE(job.advance(100));
-  EXPECT_TRUE(part.cut_runs());
+  EXPECT_TRUE(part.scan_active());
   EXPECT_EQ(job.keys_done(), 0u);
   // Pieces of the part may be between the keys.
   for (int i = 0; i < 500; ++i) keyspace.set_string("key:" + std::to_string(i), "changed");
@@ -202,16 +202,16 @@ TEST(Snapshot, OneThatFailsEndsTheCutsOfItsParts) {
     SnapshotJob job(databases, store, facts(10, 1), {}, {&part});
     job.advance(1);
     job.abandon();
-    EXPECT_FALSE(part.cut_runs());
+    EXPECT_FALSE(part.scan_active());
   }
   while (databases.work_slice(100)) {
   }
   { const SnapshotJob ended_with_its_owner(databases, store, facts(11, 1), {}, {&part}); }
-  EXPECT_FALSE(part.cut_runs());
+  EXPECT_FALSE(part.scan_active());
 }
 
 TEST(Snapshot, WaitsForTheDiskAndStallsWhenOldValuesPileUp) {
-  SnapshotMemory store(SnapshotMemory::Finish::kWhenTold);
+  SnapshotMemory store(SnapshotMemory::Finish::kManual);
   Databases databases(1);
   Keyspace& keyspace = databases.at(0);
   fill(keyspace, 5000);
@@ -222,7 +222,7 @@ TEST(Snapshot, WaitsForTheDiskAndStallsWhenOldValuesPileUp) {
   while (job.advance(100)) {
   }
   // The walk stops by itself when the writer has no room.
-  EXPECT_EQ(job.state(), State::kCutting);
+  EXPECT_EQ(job.state(), State::kScanning);
   EXPECT_LT(job.keys_done(), 1000u);
   EXPECT_LT(job.backlog_bytes(), 15'000u);
   EXPECT_FALSE(job.must_stall());
@@ -246,7 +246,7 @@ TEST(Snapshot, WaitsForTheDiskAndStallsWhenOldValuesPileUp) {
 // Otherwise each small write to a large value would copy the value, and many of them would make all
 // clients wait.
 TEST(Snapshot, LargeValuesAreHeldAndNotCopiedWhenTheyAreWrittenTo) {
-  SnapshotMemory store(SnapshotMemory::Finish::kWhenTold);
+  SnapshotMemory store(SnapshotMemory::Finish::kManual);
   Databases databases(1);
   Keyspace& keyspace = databases.at(0);
   for (size_t i = 0; i < 20; ++i) {
@@ -317,7 +317,7 @@ TEST(Snapshot, ADiskThatFailsEndsItAndTheNextOneIsWhole) {
     EXPECT_EQ(job.state(), State::kFailed);
     EXPECT_EQ(job.error(), "disk full");
   }
-  EXPECT_FALSE(keyspace.cut_runs(data::ScanKind::kSnapshot));
+  EXPECT_FALSE(keyspace.scan_active(data::ScanKind::kSnapshot));
   while (databases.work_slice(100)) {
   }
   take_snapshot(databases, store, facts(11, 1));
@@ -336,7 +336,7 @@ TEST(Snapshot, AnAbandonedOneLeavesNothing) {
     job.advance(100);
     job.abandon();
     EXPECT_EQ(job.state(), State::kFailed);
-    wait_until([&] { return job.may_end(); });
+    wait_until([&] { return job.writer_stopped(); });
     keyspace.set_string("key:1", "changed");
     EXPECT_FALSE(job.advance(100));
   }
@@ -345,7 +345,7 @@ TEST(Snapshot, AnAbandonedOneLeavesNothing) {
     }
     const SnapshotJob ended_with_its_owner(databases, *store, facts(11, 1));
   }
-  EXPECT_FALSE(keyspace.cut_runs(data::ScanKind::kSnapshot));
+  EXPECT_FALSE(keyspace.scan_active(data::ScanKind::kSnapshot));
   EXPECT_TRUE(std::filesystem::is_empty(dir / "snapshots"));
 }
 

@@ -69,7 +69,7 @@ TEST(StreamCodec, PassesOverDeletedEntriesHoweverManyNamesThereAre) {
 
 std::string text_of(const Stream& stream) {
   std::string text;
-  for (Stream::Place entry = stream.at(0); entry; entry.next()) {
+  for (Stream::Iterator entry = stream.at(0); entry; entry.next()) {
     text += std::to_string(entry.id().ms) + "-" + std::to_string(entry.id().seq) + ":";
     for (Stream::Fields fields = entry.fields(); fields.left() != 0;) {
       const Stream::Field field = fields.next();
@@ -140,7 +140,7 @@ TEST(StreamCodec, SurvivesEveryChangedByte) {
       const auto value = restore(changed);
       if (!value) continue;
       ++accepted;
-      for (const data::BTree& tree : value->trees()) ASSERT_EQ(tree.problem(), "");
+      for (const data::BTree& tree : value->trees()) ASSERT_EQ(tree.check_invariants(), "");
       const auto again = storage::restore_value(storage::dump_value(*value).str());
       ASSERT_TRUE(again.has_value()) << at << ": " << again.error().text;
       ASSERT_EQ(text_of(data::view_of<Stream>(*again)), text_of(data::view_of<Stream>(*value)));
@@ -167,12 +167,12 @@ TEST(StreamCodec, ASnapshotHoldsAllThatCanBeSeen) {
     for (const char* name : {"1", "b", "a"}) {
       const uint64_t group = groups.create(name, {1'700'000'000'100, 0}, 7);
       for (uint64_t i = 0; i < 300; ++i) {
-        const uint64_t consumer = groups.see_consumer(group, std::to_string(i % 3), 5);
+        const uint64_t consumer = groups.touch_consumer(group, std::to_string(i % 3), 5);
         groups.deliver(group, {1'700'000'000'000 + i, 0}, {consumer, 1'700'000'000'000, i});
       }
       // More than fit into one field of active times. The first three were never active.
       for (int i = 3; i < 500; ++i) {
-        groups.set_active(group, groups.see_consumer(group, std::to_string(i), 1000), i);
+        groups.set_active(group, groups.touch_consumer(group, std::to_string(i), 1000), i);
       }
     }
     keyspace.edit<Stream>("empty")->set_head({{5, 0}, {}, 1});

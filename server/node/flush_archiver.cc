@@ -1,0 +1,235 @@
+#include "server/node/flush_archiver.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <fstream>
+#include <utility>
+
+#include "server/net/on_pool.h"
+#include "server/node/log_reads.h"
+#include "storage/archive/archive_writer.h"
+#include "storage/disk/file_error.h"
+#include "storage/disk/replace_file.h"
+#include "storage/disk/sync_directory.h"
+
+namespace raftkv::server {
+namespace {
+
+namespace fs = std::filesystem;
+
+// Has the fields of KeptFlushes. It is written last, so an archive without it is unfinished.
+constexpr char kFlushFile[] = "/FLUSH";
+
+std::optional<KeptFlushes> read_kept_flushes(const std::string& directory) {
+  KeptFlushes kept;
+  std::ifstream file(directory + kFlushFile);
+  file >> kept.index >> kept.keys >> kept.time_us >> kept.last_index >> kept.last_time_us;
+  return file ? std::optional(kept) : std::nullopt;
+}
+
+std::vector<std::string> paths_in(const std::string& directory) {
+  std::vector<std::string> paths;
+  std::error_code error;
+  for (fs::directory_iterator it(directory, error), end; !error && it != end; it.increment(error)) {
+    paths.push_back(it->path());
+  }
+  return paths;
+}
+
+}  // namespace
+
+struct FlushArchiver::Copy {
+  Done open(const std::string& data_dir, std::string cluster_id) {
+    const std::string snapshot = data_dir + "/snapshots/" + storage::snapshot_name(base);
+    if (base.index != 0) {
+      // After --force_new_cluster the snapshot has the old id, and an archive has only one.
+      const auto header = storage::read_snapshot_header(snapshot);
+      if (!header) return std::unexpected(header.error());
+      cluster_id = header->cluster_id;
+    }
+    std::error_code error;
+    fs::create_directories(fs::path(path).parent_path(), error);
+    if (auto synced = storage::sync_directory(data_dir); !synced) return synced;
+    auto opened = storage::ArchiveWriter::open(path, cluster_id);
+    if (!opened) return std::unexpected(opened.error());
+    writer.emplace(*std::move(opened));
+    if (base.index == 0) return {};
+    fs::create_hard_link(snapshot, writer->incoming_path(), error);
+    if (error) return storage::cannot("link", snapshot, error.value());
+    const auto added = writer->add_snapshot();
+    return added ? Done() : std::unexpected(added.error());
+  }
+
+  // Each part is synced, so that no sync of the log has to wait for much.
+  Done append(const std::vector<raft::Entry>& entries) {
+    std::string records;
+    for (const raft::Entry& entry : entries) storage::append_archive_record(entry, records);
+    if (auto done = writer->append(records, next, entries.back().index); !done) return done;
+    next = entries.back().index + 1;
+    if (!is_complete()) return writer->sync();
+    if (auto closed = writer->close_segment(); !closed) return closed;
+    return storage::replace_file(
+        path + kFlushFile, fmt::format("{} {} {} {} {}\n", flushes.index, flushes.keys,
+                                       flushes.time_us, flushes.last_index, flushes.last_time_us));
+  }
+
+  bool is_complete() const { return next > flushes.last_index; }
+
+  const KeptFlushes flushes;
+  const std::string path;
+  const storage::SnapshotId base;
+  raft::Index next = base.index + 1;
+  std::optional<storage::ArchiveWriter> writer{};
+  std::string failure{};
+};
+
+FlushArchiver::FlushArchiver(uv_loop_t* loop, Replica& replica, const raft::LogReader& log,
+                         std::string data_dir, Ports ports)
+    : loop_(loop),
+      replica_(replica),
+      log_(log),
+      data_dir_(std::move(data_dir)),
+      ports_(std::move(ports)) {
+  for (const std::string& path : paths_in(fs::path(data_dir_) / kFlushesDirectory)) {
+    if (const auto kept = read_kept_flushes(path)) {
+      kept_.push_back(*kept);
+    } else {
+      remove(path);
+    }
+  }
+}
+
+std::string FlushArchiver::path_of(const KeptFlushes& flushes) const {
+  return fmt::format("{}/{}/{}", data_dir_, kFlushesDirectory, flushes.index);
+}
+
+void FlushArchiver::on_flush(const Flush& flush) {
+  const auto has_it = [&](const KeptFlushes& kept) { return kept.last_index >= flush.index; };
+  if (keep_us_ == 0 || flush.keys == 0 || std::ranges::any_of(kept_, has_it)) return;
+  if (would_starve_snapshot(flush)) return;
+  if (!pending_ || flush.keys > pending_->keys || has_expired(*pending_)) {
+    pending_ = {.index = flush.index, .keys = flush.keys, .time_us = flush.time_us};
+  }
+  pending_->last_index = flush.index;
+  pending_->last_time_us = flush.time_us;
+  replica_.dataset().snapshots().set_suspended(true);
+}
+
+// A leader begins a snapshot only after the writes in flight are applied. If there is always a
+// flush among those, the log would never be compacted.
+bool FlushArchiver::would_starve_snapshot(const Flush& flush) const {
+  const SnapshotManager& snapshots = replica_.dataset().snapshots();
+  return delays_.base == snapshots.newest().index && delays_.count >= kArchivesMax &&
+         flush.keys <= delays_.keys_max && snapshots.is_wanted(replica_.state());
+}
+
+void FlushArchiver::count_delay() {
+  const raft::Index base = replica_.dataset().snapshots().newest().index;
+  if (delays_.base != base) delays_ = {.base = base};
+  ++delays_.count;
+  delays_.keys_max = std::max(delays_.keys_max, pending_->keys);
+}
+
+bool FlushArchiver::has_expired(const KeptFlushes& flushes) const {
+  return keep_us_ == 0 || flushes.last_time_us + keep_us_ <= replica_.consensus().log_now_us();
+}
+
+bool FlushArchiver::is_worth_keeping(const KeptFlushes& flushes) const {
+  return kept_.size() < kArchivesMax ||
+         flushes.keys > std::ranges::min(kept_, {}, &KeptFlushes::keys).keys;
+}
+
+std::optional<KeptFlushes> FlushArchiver::largest() const {
+  std::vector<KeptFlushes> all = kept_;
+  if (copy_ != nullptr) all.push_back(copy_->flushes);
+  if (pending_) all.push_back(*pending_);
+  if (all.empty()) return std::nullopt;
+  return std::ranges::max(all, {}, [](const auto& one) { return std::pair(one.keys, one.index); });
+}
+
+bool FlushArchiver::advance(const std::string& cluster_id) {
+  std::erase_if(kept_, [this](const KeptFlushes& kept) {
+    if (has_expired(kept)) remove(path_of(kept));
+    return has_expired(kept);
+  });
+  SnapshotManager& snapshots = replica_.dataset().snapshots();
+  if (!snapshots.is_suspended() || busy_ || stopped_) return false;
+  if (copy_ != nullptr) continue_copy();
+  if (copy_ != nullptr) return false;
+  // A snapshot of the leader may have replaced the log.
+  if (pending_ && (has_expired(*pending_) || snapshots.newest().index >= pending_->index)) {
+    pending_.reset();
+  }
+  if (pending_) {
+    if (!snapshots.is_wanted(replica_.state())) return false;
+    count_delay();
+    if (is_worth_keeping(*pending_)) begin_copy(cluster_id);
+    pending_.reset();
+  }
+  snapshots.set_suspended(copy_ != nullptr);
+  return copy_ == nullptr;
+}
+
+void FlushArchiver::begin_copy(const std::string& cluster_id) {
+  const raft::SnapshotMeta& base = replica_.dataset().snapshots().newest();
+  copy_ = std::make_shared<Copy>(Copy{.flushes = *pending_,
+                                      .path = path_of(*pending_),
+                                      .base = {.term = base.term, .index = base.index}});
+  run_step(
+      [data_dir = data_dir_, cluster_id](Copy& copy) { return copy.open(data_dir, cluster_id); });
+}
+
+void FlushArchiver::continue_copy() {
+  Copy& copy = *copy_;
+  if (!copy.failure.empty() || copy.is_complete()) return end_copy();
+  // Without the snapshot the log can't be compacted, and the node would refuse writes permanently.
+  if (replica_.consensus().ports().disk_full()) copy.failure = "the disk is full";
+  if (replica_.node().first_index() > copy.next) copy.failure = "a snapshot has replaced the log";
+  if (!copy.failure.empty()) return end_copy();
+  const raft::Index last = std::min(copy.flushes.last_index, last_readable(replica_));
+  if (last < copy.next) return;
+  std::vector<raft::Entry> entries;
+  log_.read(copy.next, last, LogReads::kReadBytesMax, entries);
+  run_step([entries = std::move(entries)](Copy& same) { return same.append(entries); });
+}
+
+void FlushArchiver::run_step(std::function<Done(Copy&)> step) {
+  busy_ = true;
+  on_pool(
+      loop_,
+      [copy = copy_, step = std::move(step)] {
+        if (const Done done = step(*copy); !done) copy->failure = done.error().text;
+      },
+      [this] {
+        busy_ = false;
+        if (!stopped_) ports_.wake();
+      });
+}
+
+void FlushArchiver::end_copy() {
+  const std::shared_ptr<Copy> copy = std::exchange(copy_, nullptr);
+  if (!copy->failure.empty()) {
+    remove(copy->path);
+    return ports_.report(
+        Severity::kWarning,
+        fmt::format("This node can't keep the state before the flush at index {}: {}.",
+                    copy->flushes.index, copy->failure));
+  }
+  kept_.push_back(copy->flushes);
+  if (kept_.size() <= kArchivesMax) return;
+  const auto smallest = std::ranges::min_element(kept_, {}, &KeptFlushes::keys);
+  remove(path_of(*smallest));
+  kept_.erase(smallest);
+}
+
+// What can't be removed now is unfinished at the next start.
+void FlushArchiver::remove(const std::string& path) {
+  (void)remover_.remove(path + kFlushFile);
+  for (const std::string& file : paths_in(path)) (void)remover_.remove(file);
+  std::error_code ignored;
+  fs::remove(path, ignored);
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,110 @@
+// Keeps the state before a FLUSHALL or FLUSHDB on this node's disk, so that a mistake can be undone
+// without a backup.
+//
+// Until the next snapshot, the newest snapshot and the log have that state anyway. So nothing is
+// done before a snapshot is due. That snapshot then waits until an archive is complete: a hard link
+// to the newest snapshot, and a copy of the log up to the last flush. After a crash in between, the
+// replay finds the flush again. Simply not compacting the log would need no copy, but the log would
+// grow with all later writes.
+//
+// Loop thread only. The disk is written on the thread pool.
+#pragma once
+
+#include <uv.h>
+
+#include <cstdint>
+#include <expected>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/error.h"
+#include "raft/log_reader.h"
+#include "server/replica/flush.h"
+#include "server/replica/replica.h"
+#include "server/stats/event_log.h"
+#include "storage/disk/file_remover.h"
+
+namespace raftkv::server {
+
+// The directory in a data directory that has these archives.
+inline constexpr std::string_view kFlushesDirectory = "flushes";
+
+// The flushes between two snapshots. Times are those of the log.
+struct KeptFlushes {
+  // The one that has deleted the most keys.
+  raft::Index index = 0;
+  uint64_t keys = 0;
+  uint64_t time_us = 0;
+  // The last one.
+  raft::Index last_index = 0;
+  uint64_t last_time_us = 0;
+};
+
+class FlushArchiver {
+ public:
+  // Beyond this number of archives, those with the most deleted keys stay. So an application that
+  // flushes again and again does not displace the flush that has deleted the real data.
+  static constexpr size_t kArchivesMax = 3;
+
+  struct Ports {
+    std::function<void(Severity, const std::string&)> report;
+    std::function<void()> wake;  // asks for a turn
+  };
+
+  // Finds the archives in `data_dir`, and removes unfinished ones. The references must outlive this
+  // object, and so must the work that it has given to the loop.
+  FlushArchiver(uv_loop_t* loop, Replica& replica, const raft::LogReader& log, std::string data_dir,
+              Ports ports);
+
+  // Sets the retention time. 0: keep nothing.
+  void set_keep_us(uint64_t keep_us) { keep_us_ = keep_us; }
+  // Call this when a flush has been applied.
+  void on_flush(const Flush& flush);
+  // Call this after each turn. True if a snapshot may begin now.
+  bool advance(const std::string& cluster_id);
+  // Returns the undoable flush that deleted the most keys.
+  std::optional<KeptFlushes> largest() const;
+  // After this, Ports::wake is not called any more.
+  void stop() { stopped_ = true; }
+
+ private:
+  struct Copy;
+  using Done = std::expected<void, Error>;
+
+  // How flushes have held up the snapshot that follows the one at `base`.
+  struct Delays {
+    raft::Index base = 0;
+    size_t count = 0;
+    uint64_t keys_max = 0;
+  };
+
+  bool would_starve_snapshot(const Flush& flush) const;
+  void count_delay();
+  std::string path_of(const KeptFlushes& flushes) const;
+  bool has_expired(const KeptFlushes& flushes) const;
+  bool is_worth_keeping(const KeptFlushes& flushes) const;
+  void begin_copy(const std::string& cluster_id);
+  void continue_copy();
+  void end_copy();
+  void run_step(std::function<Done(Copy&)> step);
+  void remove(const std::string& path);
+
+  uv_loop_t* const loop_;
+  Replica& replica_;
+  const raft::LogReader& log_;
+  const std::string data_dir_;
+  const Ports ports_;
+  uint64_t keep_us_ = 0;
+  std::optional<KeptFlushes> pending_;  // since the newest snapshot, and not being copied
+  std::shared_ptr<Copy> copy_;
+  std::vector<KeptFlushes> kept_;
+  Delays delays_;
+  storage::FileRemover remover_;
+  bool busy_ = false;  // the pool uses copy_
+  bool stopped_ = false;
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,44 @@
+#include "server/replica/group/leadership_transfer.h"
+
+#include <algorithm>
+
+namespace raftkv::server {
+
+bool LeadershipTransfer::begin(const CoreHandle& node, raft::NodeId target, raft::MonotonicUs now,
+                     uint64_t timeout_us) {
+  const raft::Status status = node.status();
+  if (status.role != raft::Role::kLeader) return false;
+  if (active_) return target == 0 || target == target_;
+  const bool possible = std::ranges::any_of(status.peers, [target](const raft::PeerStatus& peer) {
+    return peer.active && !peer.learner && (target == 0 || peer.id == target);
+  });
+  if (!possible) return false;
+  active_ = true;
+  started_in_core_ = false;
+  target_ = target;
+  timeout_us_ = timeout_us;
+  deadline_ = now + timeout_us;
+  return true;
+}
+
+void LeadershipTransfer::advance(CoreHandle& node, bool drained, raft::MonotonicUs now) {
+  if (!active_) return;
+  if (started_in_core_) {
+    // The core gives up by itself after some time.
+    active_ = node.status().transfer_target != 0;
+    return;
+  }
+  if (drained) {
+    started_in_core_ = active_ = node.transfer(target_);
+    successor_ = active_ ? node.status().transfer_target : 0;
+  } else if (now >= deadline_) {
+    active_ = false;
+  }
+}
+
+void LeadershipTransfer::end(raft::MonotonicUs now) {
+  if (active_ && started_in_core_) successor_until_ = now + timeout_us_;
+  active_ = false;
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,46 @@
+// Transfers leadership without errors for clients. First the writes in flight drain, while new ones
+// wait. Then the core starts the transfer (Ongaro's thesis, 3.10). Otherwise this node would step
+// down with writes whose outcome it could not report. Loop thread only.
+#pragma once
+
+#include <cstdint>
+
+#include "server/replica/core_handle.h"
+
+namespace raftkv::server {
+
+class LeadershipTransfer {
+ public:
+  // Begins a transfer to `target`, or to the voter with the most recent log if that is 0. False if
+  // no such voter answers, or if a transfer to another node is in progress. The transfer is
+  // abandoned if the writes do not drain within `timeout_us`.
+  bool begin(const CoreHandle& node, raft::NodeId target, raft::MonotonicUs now,
+             uint64_t timeout_us);
+  // While this is true, this node executes no write.
+  bool active() const { return active_; }
+  // Call this once a turn while this node leads. `drained`: all its entries are applied.
+  void advance(CoreHandle& node, bool drained, raft::MonotonicUs now);
+  // When advance() must be called even if nothing else happens (0: now). UINT64_MAX: never.
+  raft::MonotonicUs deadline(bool drained) const {
+    if (!active_ || started_in_core_) return UINT64_MAX;
+    return drained ? 0 : deadline_;
+  }
+
+  // Call this when the node has stepped down.
+  void end(raft::MonotonicUs now);
+  // From a transfer until a new leader is known: the node that will most likely lead. Else 0.
+  raft::NodeId successor(raft::MonotonicUs now) const {
+    return (active_ && started_in_core_) || now < successor_until_ ? successor_ : 0;
+  }
+
+ private:
+  bool active_ = false;
+  bool started_in_core_ = false;  // raft::Node::transfer() has succeeded
+  raft::NodeId target_ = 0;
+  uint64_t timeout_us_ = 0;
+  raft::MonotonicUs deadline_ = 0;
+  raft::NodeId successor_ = 0;
+  raft::MonotonicUs successor_until_ = 0;
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,88 @@
+// Group commit for clients that write at their own pace (for the others see returning_clients.h).
+// Decides when the next batch waits for more writes. Each entry costs a sync on every node,
+// and a sync costs the same for one write as for a hundred: time of the disk, and on a virtual
+// machine processor time of its host. If each batch were proposed as early as possible, evenly
+// spaced writes would cause more syncs than necessary. That time would be missing when the machine
+// has to catch up.
+//
+// So the next batch waits until twice the usual time of a commit has passed since the last batch
+// was proposed. It waits only while less than a third of the writing clients wait for a reply, and
+// enough writes are expected from the others. If clients write only after each reply, soon a third
+// of them wait. A single client never has to wait, because it is all of them. (PostgreSQL's
+// commit_delay and commit_siblings have the same aim, with fixed numbers.)
+#pragma once
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+
+namespace raftkv::server {
+
+// Times in microseconds on the monotonic clock. Loop thread.
+class GroupCommitDelay {
+ public:
+  // The period in which a client wrote last. The client's session keeps it. 0: the client never
+  // wrote.
+  using LastWritePeriod = uint64_t;
+
+  // `longest_us`: no batch waits longer. 0: no batch waits.
+  explicit GroupCommitDelay(uint64_t longest_us) : longest_us_(longest_us) {}
+
+  // A client has sent its first write in a batch.
+  void record_write(LastWritePeriod& wrote, uint64_t now) {
+    roll(now);
+    ++writes_;
+    if (wrote != period_) ++writers_;
+    wrote = period_;
+  }
+
+  void proposed(uint64_t now) { proposed_us_ = now; }
+  // Records the latency of a batch that was alone in flight.
+  void record_commit_latency(uint64_t us) {
+    us = std::min(us, longest_us_);  // a stall says nothing about the next commit
+    commit_us_ = commit_us_ == 0 ? us : (commit_us_ * (kWeight - 1) + us) / kWeight;
+  }
+
+  // Whether the batch should wait now, for the next write or until_us(). `waiting`: how many
+  // clients have writes that are not answered.
+  bool waits(uint64_t now, size_t waiting) {
+    roll(now);
+    return now < until_us() && waiting * kShareThatWaits < writers() &&
+           writes_before_ * pause_us() >= kWorthwhile * kPeriodUs;
+  }
+  uint64_t until_us() const { return proposed_us_ + pause_us(); }
+  // How many clients have written lately.
+  uint64_t writers() const { return std::max(writers_, writers_before_); }
+
+ private:
+  static constexpr uint64_t kPeriodUs = 10'000;   // clients that wrote in one will soon write again
+  static constexpr uint64_t kShareThatWaits = 3;  // a third
+  static constexpr uint64_t kWeight = 8;          // of the past, compared with one commit
+  static constexpr uint64_t kWorthwhile = 4;      // writes that a pause must bring
+
+  uint64_t pause_us() const { return std::min(longest_us_, 2 * commit_us_); }
+
+  void roll(uint64_t now) {
+    const uint64_t period = now / kPeriodUs + 1;
+    if (period == period_) return;
+    if (period != period_ + 1) writers_ = writes_ = 0;  // the counts are from an older period
+    writers_before_ = writers_;
+    writes_before_ = writes_;
+    writers_ = writes_ = 0;
+    period_ = period;
+  }
+
+  const uint64_t longest_us_;
+  uint64_t period_ = 0;  // counted from 1
+  // For this period and the one before it: how many clients wrote, and the sum over all batches of
+  // the clients that wrote to each.
+  uint64_t writers_ = 0;
+  uint64_t writes_ = 0;
+  uint64_t writers_before_ = 0;
+  uint64_t writes_before_ = 0;
+
+  uint64_t proposed_us_ = 0;
+  uint64_t commit_us_ = 0;  // average of the last commits
+};
+
+}  // namespace raftkv::server

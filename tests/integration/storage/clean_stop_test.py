@@ -1,0 +1,45 @@
+"""A restart after a clean stop replays no long log, and SAVE on an idle node has no rate limit."""
+
+import os
+import unittest
+
+from tests.harness.cluster import TIME_FACTOR, Cluster, main, until
+
+MIB = 1 << 20
+
+
+class CleanStop(unittest.TestCase):
+    def snapshot_index_after_restart(self, mib_written, stop):
+        with Cluster(nodes=1) as cluster:
+            node = cluster.wait_leader()
+            for _ in range(mib_written):
+                self.assertEqual(node.call("SET", "key", "x" * MIB), "OK")
+            stop(node)
+            node.start()
+            until(lambda: node.answers() and cluster.call("STRLEN", "key") == MIB, 20, "the key is back")
+            return int(node.raft()["raft_snapshot_index"])
+
+    def test_a_long_log_is_replaced_by_a_snapshot(self):
+        self.assertGreater(self.snapshot_index_after_restart(70, lambda node: node.terminate(20)), 70)
+
+    def test_a_short_log_stays(self):
+        self.assertEqual(self.snapshot_index_after_restart(2, lambda node: node.terminate()), 0)
+
+    def test_shutdown_nosave_takes_no_snapshot(self):
+        def shut_down(node):
+            with self.assertRaises(ConnectionError):
+                node.call("SHUTDOWN", "NOSAVE")
+            until(lambda: not node.alive(), 20, "the node has exited")
+
+        self.assertEqual(self.snapshot_index_after_restart(70, shut_down), 0)
+
+    def test_save_on_an_idle_node_ignores_the_rate_limit(self):
+        with Cluster(nodes=1, flags=["--snapshot_write_bytes=65536"]) as cluster:
+            node = cluster.wait_leader()
+            for i in range(16):  # four minutes at that rate
+                self.assertEqual(node.call("SET", f"key:{i}", os.urandom(MIB)), "OK")
+            self.assertEqual(node.call("SAVE", timeout=30 * TIME_FACTOR), "OK")
+
+
+if __name__ == "__main__":
+    main()

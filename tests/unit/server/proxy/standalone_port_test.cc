@@ -1,0 +1,312 @@
+// The single port. Each node has scripted sessions, and the tests say which node leads.
+#include "server/proxy/standalone_port.h"
+
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+
+#include <fstream>
+#include <map>
+#include <memory>
+
+#include "tests/support/net_listener_kit.h"
+#include "tests/support/peer_kit.h"
+
+namespace raftkv::server::test {
+namespace {
+
+// The parts of a server that matter here: its client port, its peers, and the single port.
+struct Place {
+  ScriptedSink::World world;
+  Stats stats;
+  ::raftkv::test::FakeHost host;
+  std::vector<std::string> secrets = kSecrets;
+  std::unique_ptr<ClientListener> clients;
+  std::unique_ptr<Node> node;
+  std::unique_ptr<StandalonePort> single;
+};
+
+class RelayTest : public PeerTransportTest {
+ protected:
+  RelayTest() {
+    loop_.end_of_turn = [this] {
+      for (Node* node : nodes_) node->transport.flush();
+      for (auto& [id, place] : places_) place.clients->flush();
+    };
+    for (const uint64_t id : {1, 2, 3}) open(id);
+    EXPECT_TRUE(until([&] {
+      return places_[2].node->status(1).connected && places_[2].node->status(3).connected;
+    }));
+  }
+  ~RelayTest() override {
+    sockets_.clear();
+    for (auto& [id, place] : places_) {
+      int open = 2;
+      place.single->stop(0, [&] { --open; });
+      place.clients->stop(0, [&] { --open; });
+      EXPECT_TRUE(until([&] { return open == 0; }));
+      place.node->stop();
+    }
+  }
+
+  void open(uint64_t id) {
+    Place& place = places_[id];
+    ClientOptions clients;
+    clients.listen_host = "127.0.0.1";
+    place.clients = std::make_unique<ClientListener>(
+        loop_.get(), clients, place.stats,
+        ClientListener::Views{place.host, place.host, place.host},
+        [&place](SessionOwner& owner, ClientState state) {
+          return new ScriptedSink(place.world, owner, std::move(state));
+        });
+    EXPECT_TRUE(place.clients->start());
+    PeerOptions peers = options(id);
+    peers.tls = PeerTls::kRequire;
+    peers.secrets = [&place] { return place.secrets; };
+    peers.serves_clients = [&place]() -> std::expected<void, std::string> {
+      if (place.single->serves_clients()) return {};
+      return std::unexpected("this node does not lead");
+    };
+    peers.on_client = [&place](OpenSocket socket, const ClientSource& source) {
+      place.single->serve(std::move(socket), source);
+    };
+    place.node = start(std::move(peers));
+    place.single = std::make_unique<StandalonePort>(loop_.get(), *place.clients, place.node->transport,
+                                                /*election_timeout_ms=*/400);
+    EXPECT_TRUE(place.single->start("127.0.0.1", 0));
+  }
+  // Tells all nodes that `leader` leads. 0: no node leads.
+  void lead(uint64_t leader, uint64_t term) {
+    for (auto& [id, place] : places_) learns(id, leader, term);
+  }
+  void learns(uint64_t id, uint64_t leader, uint64_t term) {
+    places_[id].single->follow({.id = leader, .term = term, .here = leader == id});
+  }
+  Socket& connect(uint64_t id) {
+    sockets_.push_back(std::make_unique<Socket>(Socket::connect(places_[id].single->port())));
+    return *sockets_.back();
+  }
+  bool until(const std::function<bool()>& condition) {
+    return loop_.until([&] {
+      for (const auto& socket : sockets_) socket->step();
+      return condition();
+    });
+  }
+  bool answers(Socket& socket, const std::string& bytes) {
+    return until([&] { return socket.incoming.size() >= bytes.size(); }) &&
+           std::exchange(socket.incoming, {}) == bytes;
+  }
+
+  std::map<uint64_t, Place> places_;
+  std::vector<std::unique_ptr<Socket>> sockets_;
+};
+
+TEST_F(RelayTest, AClientOfAnyNodeIsOneOfTheLeader) {
+  lead(1, 5);
+  for (const uint64_t id : {1, 2, 3}) {
+    Socket& client = connect(id);
+    client.send(request({"ECHO", "hello"}));
+    EXPECT_TRUE(answers(client, bulk("hello")));
+    const ClientState& state = places_[1].world.sinks.back()->state();
+    EXPECT_TRUE(state.standalone);
+    EXPECT_EQ(state.local_address, "127.0.0.1:" + std::to_string(places_[id].single->port()));
+  }
+  EXPECT_EQ(places_[1].world.sinks.size(), 3u);
+}
+
+TEST_F(RelayTest, ANodeFindsOutWithoutClientsWhetherTheLeaderWouldTakeThem) {
+  lead(1, 5);
+  const auto error = [this] { return places_[2].single->proxy_error(); };
+  places_[1].secrets = {std::string(32, 'x')};
+  ASSERT_TRUE(until([&] { return error().contains("no secret in common"); }));
+  EXPECT_TRUE(places_[2].node->status(1).connected) << "the existing link shows nothing";
+  places_[1].secrets = kSecrets;
+  EXPECT_TRUE(until([&] { return error().empty(); }));
+  EXPECT_EQ(places_[1].stats.connections_received, 0u) << "a probe is not a client";
+}
+
+TEST_F(RelayTest, ALeaderWithoutALinkIsReportedUntilAnotherLeads) {
+  lead(1, 5);
+  places_[1].node->stop();
+  ASSERT_TRUE(until([&] { return !places_[2].single->proxy_error().empty(); }));
+  lead(3, 6);
+  EXPECT_EQ(places_[2].single->proxy_error(), "");
+}
+
+TEST_F(RelayTest, RepliesThatNobodyTakesStayWithTheLeader) {
+  constexpr size_t kBytes = size_t{64} << 20;
+  lead(1, 5);
+  Socket& client = connect(2);
+  client.reading = false;
+  client.send(request({"BIG", std::to_string(kBytes)}));
+  ASSERT_TRUE(until([&] { return places_[1].world.executed.size() == 1; }));
+  loop_.turns(200);
+  EXPECT_GT(places_[1].world.sinks.at(0)->state().output_bytes, kBytes / 2);
+  client.reading = true;
+  EXPECT_TRUE(until([&] { return client.incoming.size() > kBytes; }));
+}
+
+TEST_F(RelayTest, ALeaderThatIsReplacedAnswersBeforeItEndsTheConversation) {
+  lead(1, 5);
+  Socket& client = connect(2);
+  client.send(request({"HOLD", "late"}));
+  ASSERT_TRUE(until([&] { return places_[1].world.executed.size() == 1; }));
+  learns(1, 3, 6);
+  loop_.turns(20);
+  client.step();
+  EXPECT_FALSE(client.ended);
+  places_[1].world.sinks.at(0)->release();
+  EXPECT_TRUE(until([&] { return client.ended; }));
+  EXPECT_EQ(client.incoming, bulk("late"));
+  EXPECT_FALSE(client.was_reset);
+}
+
+TEST_F(RelayTest, ASilentLeaderIsNotWaitedForWhenThereIsAnother) {
+  lead(1, 5);
+  Socket& client = connect(2);
+  client.send(request({"HOLD", "never"}));
+  ASSERT_TRUE(until([&] { return places_[1].world.executed.size() == 1; }));
+  learns(2, 3, 6);
+  learns(3, 3, 6);
+  EXPECT_TRUE(until([&] { return client.ended; }));
+  EXPECT_EQ(client.incoming, "");
+  Socket& again = connect(2);
+  again.send(request({"ECHO", "hello"}));
+  EXPECT_TRUE(answers(again, bulk("hello")));
+  EXPECT_EQ(places_[3].world.executed.size(), 1u);
+}
+
+TEST_F(RelayTest, WhoComesWithoutALeaderWaitsForTheNext) {
+  Socket& elsewhere = connect(2);
+  Socket& here = connect(3);
+  for (Socket* client : {&elsewhere, &here}) client->send(request({"ECHO", "hello"}));
+  loop_.turns(50);
+  lead(3, 6);
+  EXPECT_TRUE(answers(elsewhere, bulk("hello")));
+  EXPECT_TRUE(answers(here, bulk("hello")));
+  EXPECT_EQ(places_[2].single->proxied(), 1u);
+}
+
+TEST_F(RelayTest, WithoutAnyLeaderTheConnectionEndsWithoutWords) {
+  Socket& client = connect(2);
+  client.send(request({"ECHO", "hello"}));
+  EXPECT_TRUE(until([&] { return client.ended; }));
+  EXPECT_EQ(client.incoming, "");
+  EXPECT_FALSE(client.was_reset);
+}
+
+TEST_F(RelayTest, WhoStaysWhenTheLeaderHasClosedIsLeftAfterAWhile) {
+  lead(1, 5);
+  Socket& client = connect(2);
+  client.send(request({"ECHO", "hello"}));
+  ASSERT_TRUE(answers(client, bulk("hello")));
+  loop_.turns(50);  // gives the connection time to do all that it wants to do
+  places_[1].clients->kill(places_[1].world.sinks.back()->state().id);
+  EXPECT_TRUE(until([&] { return client.ended; }));
+  EXPECT_TRUE(until([&] { return places_[2].single->proxied() == 0; }));
+}
+
+TEST_F(RelayTest, AClientThatDoesNotReadKeepsNoPlaceOnceTheLeaderHasClosed) {
+  lead(1, 5);
+  Socket& client = connect(2);
+  client.reading = false;
+  client.send(request({"BIG", "64000000"}));
+  ASSERT_TRUE(until([&] { return places_[1].world.executed.size() == 1; }));
+  loop_.turns(200);  // fills the sockets
+  places_[1].clients->kill(places_[1].world.sinks.back()->state().id);
+  EXPECT_TRUE(until([&] { return places_[2].single->proxied() == 0; }));
+}
+
+// A leader gives a client that sends no more one second. This reply takes longer.
+TEST_F(RelayTest, ANodeThatStopsPassesOnTheReplyThatAClientWaitsFor) {
+  lead(1, 5);
+  Socket& client = connect(2);
+  client.send(request({"HOLD", "late"}));
+  ASSERT_TRUE(until([&] { return places_[1].world.executed.size() == 1; }));
+  Place& place = places_[2];
+  bool stopped = false;
+  place.single->stop(kPatienceMs, [&stopped] { stopped = true; });
+  const uint64_t later = uv_now(loop_.get()) + 2500;
+  ASSERT_TRUE(until([&] { return uv_now(loop_.get()) >= later; }));
+  ASSERT_FALSE(places_[1].world.sinks.empty());
+  places_[1].world.sinks.at(0)->release();
+  EXPECT_TRUE(until([&] { return client.ended && stopped; }));
+  EXPECT_EQ(client.incoming, bulk("late"));
+  place.single = std::make_unique<StandalonePort>(loop_.get(), *place.clients, place.node->transport,
+                                              /*election_timeout_ms=*/400);
+  EXPECT_TRUE(place.single->start("127.0.0.1", 0));
+}
+
+TEST_F(RelayTest, AClientThatIsPassedOnCountsOnceForMaxclients) {
+  lead(1, 5);
+  places_[2].clients->options().clients_max = 3;
+  for (int i = 0; i < 3; ++i) {
+    Socket& client = connect(2);
+    client.send(request({"ECHO", "hello"}));
+    EXPECT_TRUE(answers(client, bulk("hello")));
+  }
+  Socket& fourth = connect(2);
+  EXPECT_TRUE(until([&] { return fourth.ended; }));
+  EXPECT_EQ(fourth.incoming, "-ERR max number of clients reached\r\n");
+  EXPECT_EQ(places_[2].stats.connections_rejected, 1u);
+}
+
+// The connections of this machine to that port, in any state.
+size_t connections_to(uint16_t port) {
+  std::ifstream table("/proc/net/tcp");
+  const std::string end = fmt::format(":{:04X}", port);
+  size_t count = 0;
+  for (std::string slot, local, remote, rest; table >> slot >> local >> remote;) {
+    if (remote.ends_with(end)) ++count;
+    std::getline(table, rest);
+  }
+  return count;
+}
+
+TEST_F(RelayTest, AClientThatHasLeftKeepsNoPortOfTheNode) {
+  constexpr size_t kClients = 40;
+  lead(1, 5);
+  const size_t before = connections_to(port(1));
+  for (size_t i = 0; i < kClients; ++i) {
+    Socket& client = connect(2);
+    client.send(request({"ECHO", "hello"}));
+    ASSERT_TRUE(answers(client, bulk("hello")));
+    client.close();
+  }
+  ASSERT_TRUE(until([&] { return places_[2].single->proxied() == 0; }));
+  EXPECT_LT(connections_to(port(1)), before + kClients / 2);
+}
+
+// The leader closes its connection while the end of the reply waits in the socket of the node, or
+// in its own. Which one depends on the size.
+TEST_F(RelayTest, WhoSendsNoMoreAndReadsLateGetsAllReplies) {
+  lead(1, 5);
+  for (size_t bytes = 1'000'000; bytes < 16'000'000; bytes += bytes / 5) {
+    sockets_.clear();
+    Socket& client = connect(2);
+    client.reading = false;
+    client.send(request({"BIG", std::to_string(bytes)}));
+    const size_t executed = places_[1].world.executed.size();
+    ASSERT_TRUE(until([&] { return places_[1].world.executed.size() > executed; }));
+    loop_.turns(30);  // fills the sockets
+    client.shutdown_sending();
+    loop_.turns(10);
+    client.reading = true;
+    ASSERT_TRUE(until([&] { return client.ended; }));
+    EXPECT_EQ(client.incoming.size(), bulk(std::string(bytes, 'b')).size());
+    EXPECT_FALSE(client.was_reset);
+  }
+}
+
+TEST_F(RelayTest, WhoSendsNoMoreGetsAllReplies) {
+  lead(1, 5);
+  Socket& client = connect(2);
+  client.send(request({"BIG", "3000000"}) + request({"ECHO", "last"}));
+  ASSERT_TRUE(until([&] { return client.all_sent(); }));
+  client.shutdown_sending();
+  EXPECT_TRUE(until([&] { return client.ended; }));
+  EXPECT_TRUE(client.incoming.ends_with(bulk("last")));
+  EXPECT_GT(client.incoming.size(), 3'000'000u);
+}
+
+}  // namespace
+}  // namespace raftkv::server::test
