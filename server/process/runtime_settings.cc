@@ -176,9 +176,10 @@ void RuntimeSettings::apply_settings() {
   replica_->observers().tracking().set_keys_max(config_.clients.tracked_keys_max);
   replica_->memory().limits().set_own(config_.replica.maxmemory);
   replica_->state().timing().configure(config_.replica.timing);
-  replica_->set_busy_reply_ms(config_.replica.busy_reply_ms);
-  replica_->set_unread_push_bytes_max(config_.clients.output_limits.pubsub->hard_bytes);
-  replica_->set_backlog_bytes_max(config_.clients.output_limits.replica->hard_bytes);
+  replica_->set_client_limits(
+      {.busy_reply_ms = config_.replica.busy_reply_ms,
+       .unread_push_bytes_max = config_.clients.output_limits.pubsub->hard_bytes,
+       .backlog_bytes_max = config_.clients.output_limits.replica->hard_bytes});
   persistence_.flushes().set_keep_us(config_.flush_keep_us);
   replica_->access().denials().set_length_max(config_.acl_log_length);
   apply_log_level();

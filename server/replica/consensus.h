@@ -33,7 +33,7 @@ class Consensus {
   ReplicaPorts& ports() const { return ports_; }
 
   // The term in which the parts of the replica act as a leader; 0 if they do not. The value follows
-  // the core only in Replica::follow_core(), because a change answers all waiting commands.
+  // the core only in Turn::follow_core(), because a change answers all waiting commands.
   raft::Term leading_term() const { return leading_term_; }
   bool leading() const { return leading_term_ != 0; }
   void set_leading_term(raft::Term term);

@@ -30,7 +30,10 @@ Replica::Replica(ReplicaOptions options, const raft::RecoveredState& recovered,
       digests_(consensus_, state_, memory_, dataset_, members_, leadership_, executor_),
       poison_recovery_(consensus_, state_, dataset_, members_, leadership_, poison_vote_, reader),
       applier_(consensus_, state_, dataset_, batches_, observers_, digests_, poison_vote_,
-               recovered.last_index) {
+               recovered.last_index),
+      turn_(pause_, consensus_, state_, clock_sync_, dataset_, members_, versions_, leadership_,
+            gates_, read_barrier_, batches_, pub_sub_, observers_, feed_, executor_, digests_,
+            poison_recovery_, applier_, turn_waits_, replication_waits_) {
   state_.databases().set_count(options_.databases);
   state_.databases().set_cluster_version(options_.cluster_version_max);  // until the log says
   state_.timing().configure(options_.timing);
@@ -38,7 +41,7 @@ Replica::Replica(ReplicaOptions options, const raft::RecoveredState& recovered,
 
 // Ends a paused script, which keeps its session alive.
 Replica::~Replica() {
-  if (consensus_.leading()) stop_leading();
+  if (consensus_.leading()) turn_.stop_leading();
 }
 
 void Replica::step(raft::Message message) {
@@ -55,7 +58,7 @@ void Replica::visit_core() {
   const SharedCore::Inbox inbox = consensus_.visit();
   stats().standby_turns += inbox.standby_turns;
   // A new leader takes the commands that come in the rest of this turn. It could not redirect them.
-  if (node().is_leader() && node().term() != consensus_.leading_term()) follow_core();
+  if (node().is_leader() && node().term() != consensus_.leading_term()) turn_.follow_core();
   if (inbox.recorded_snapshot != 0) {
     dataset_.snapshots().recorded(consensus_.node(), inbox.recorded_snapshot);
   }
@@ -96,19 +99,19 @@ void Replica::on_side_message(const SharedCore::ReceivedSideMessage& arrived) {
 }
 
 void Replica::loaded(LoadedState state) {
-  begin_turn();
+  consensus_.begin_turn();
   if (!dataset_.awaits_snapshot()) return;
   dataset_.load(std::move(state));
   observers_.tracking().all_changed();
 }
 
 bool Replica::install(LoadedState state) {
-  begin_turn();
+  consensus_.begin_turn();
   if (!dataset_.wants_snapshot(state.meta)) return false;
   dataset_.snapshots().abandon();
   if (!consensus_.node().restore(state.meta)) return false;
   // Leadership may have been lost in this turn.
-  follow_core();
+  turn_.follow_core();
   digests_.forget();
   applier_.forget();
   dataset_.install(std::move(state));
@@ -120,8 +123,14 @@ size_t Replica::blocked_count() const {
   return observers_.key_waits().size() + replication_waits_.size() + turn_waits_.blocked_count();
 }
 
+void Replica::set_client_limits(const ClientLimits& limits) {
+  options_.busy_reply_ms = limits.busy_reply_ms;
+  options_.unread_push_bytes_max = limits.unread_push_bytes_max;
+  options_.backlog_bytes_max = limits.backlog_bytes_max;
+}
+
 raft::MonotonicUs Replica::next_deadline() const {
-  return std::min({node().next_deadline(), leadership_.next_deadline(is_drained()),
+  return std::min({node().next_deadline(), leadership_.next_deadline(turn_.is_drained()),
                    read_barrier_.next_deadline(), dataset_.next_deadline(),
                    batches_.next_deadline(), executor_.next_deadline(), pub_sub_.next_deadline(),
                    observers_.key_waits().next_deadline(), replication_waits_.next_deadline(),

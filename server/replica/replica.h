@@ -22,6 +22,7 @@
 #include "server/replica/group/member_versions.h"
 #include "server/replica/observers/replication_waits.h"
 #include "server/replica/observers/turn_waits.h"
+#include "server/replica/turn.h"
 
 namespace raftkv::server {
 
@@ -36,8 +37,6 @@ class Replica {
 
   // --- inputs -------------------------------------------------------------------------------
 
-  // Reads the clocks, unless a turn has begun already. The other inputs call this.
-  void begin_turn() { consensus_.begin_turn(); }
   // Handles what the host or the standby thread has passed to Consensus::shared() since the last
   // visit. A host that has a standby calls this in each turn.
   void visit_core();
@@ -52,7 +51,7 @@ class Replica {
   // must not remove the file: it may be one of the replica's own, and old files are removed later.
   bool install(LoadedState state);
   // Proposes, sends, persists, applies and answers. True: call it again at once.
-  bool end_turn();
+  bool end_turn() { return turn_.end(); }
   // When end_turn() must be called even if no input comes, on the monotonic clock.
   raft::MonotonicUs next_deadline() const;
 
@@ -60,18 +59,15 @@ class Replica {
 
   // True if this node leads, as far as it knows, and takes commands.
   bool is_leader() const { return consensus_.leading() && node().is_leader(); }
-  // For the leader: whether the member is known to support the version that the cluster has at the
-  // end of the log.
-  bool may_vote(raft::NodeId id) const {
-    return executor_.is_past_barriers() && versions_.is_up_to_date(id);
-  }
-  // Bytes of the executed writes that wait to be proposed.
-  size_t queued_bytes() const { return batches_.unproposed_bytes(); }
   // How many sessions have a command that waits for other clients, or for the end of a pause.
   size_t blocked_count() const;
-  void set_busy_reply_ms(uint64_t ms) { options_.busy_reply_ms = ms; }
-  void set_unread_push_bytes_max(uint64_t bytes) { options_.unread_push_bytes_max = bytes; }
-  void set_backlog_bytes_max(uint64_t bytes) { options_.backlog_bytes_max = bytes; }
+  // Changes the options of these names while the replica runs.
+  struct ClientLimits {
+    uint64_t busy_reply_ms;
+    uint64_t unread_push_bytes_max;
+    uint64_t backlog_bytes_max;
+  };
+  void set_client_limits(const ClientLimits& limits);
 
   // --- the parts ----------------------------------------------------------------------------
 
@@ -111,24 +107,7 @@ class Replica {
   Stats& stats() { return counter().stats(); }
 
  private:
-  // True if no write is being executed or in flight. Batches that only carry a time for reads don't
-  // count: there may always be one.
-  bool is_drained() const {
-    return state_.databases().undo().empty() && !executor_.scripts().paused();
-  }
   void on_side_message(const SharedCore::ReceivedSideMessage& arrived);
-
-  // The phases of end_turn(), in turn.cc.
-  void follow_core();
-  void begin_leading(raft::Term term);
-  void stop_leading();
-  void lead();
-  void promote_learner();
-  void propose();
-  bool work_in_background();
-  bool process_ready();
-  void resume_waiting();
-  std::vector<Waiter*> end_replication_waits();
 
   // Each part uses only parts that are declared before it.
   ReplicaOptions options_;
@@ -156,6 +135,7 @@ class Replica {
   Applier applier_;
   TurnWaits turn_waits_;
   ReplicationWaits replication_waits_;
+  Turn turn_;
 };
 
 }  // namespace raftkv::server

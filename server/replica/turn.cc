@@ -1,4 +1,6 @@
 // What a replica does at the end of each turn, phase by phase.
+#include "server/replica/turn.h"
+
 #include <algorithm>
 #include <cstddef>
 #include <functional>
@@ -6,12 +8,11 @@
 #include <vector>
 
 #include "base/check.h"
-#include "server/replica/replica.h"
 
 namespace raftkv::server {
 
-bool Replica::end_turn() {
-  begin_turn();
+bool Turn::end() {
+  consensus_.begin_turn();
   // Messages that were read in this turn may have waited while the process was stopped. Leases must
   // be checked against a later time than theirs, so the clock is read again.
   consensus_.tick();
@@ -46,7 +47,7 @@ bool Replica::end_turn() {
 }
 
 // Adopts the core's membership and role.
-void Replica::follow_core() {
+void Turn::follow_core() {
   members_.follow_log();
   const raft::Term term = node().is_leader() ? node().term() : 0;
   if (term == consensus_.leading_term()) return;
@@ -55,40 +56,40 @@ void Replica::follow_core() {
   consensus_.ports().leadership_changed(node().status());
 }
 
-void Replica::begin_leading(raft::Term term) {
+void Turn::begin_leading(raft::Term term) {
   leadership_.begin(term);
   clock_sync_.begin_leading();
   executor_.begin_leading();
 }
 
-void Replica::stop_leading() {
+void Turn::stop_leading() {
   leadership_.end();
   executor_.roll_back();
 }
 
 // Runs the leader's periodic work.
-void Replica::lead() {
+void Turn::lead() {
   leadership_.transfer_if_disk_full();
   if (!leadership_.transferring()) promote_learner();
   executor_.advance(/*may_evict=*/!pause_.holds_writes(monotonic_us()));
 }
 
 // A voter that stops at an entry of a newer version would count for the quorum, but never answer.
-void Replica::promote_learner() {
+void Turn::promote_learner() {
   const raft::NodeId learner = members_.promotable();
-  if (learner == 0 || !may_vote(learner)) return;
+  if (learner == 0 || !may_vote(learner, executor_, versions_)) return;
   // If another change is in progress, a later turn tries again.
   (void)members_.change({.kind = raft::MemberChange::Kind::kPromote, .id = learner});
 }
 
-void Replica::propose() {
+void Turn::propose() {
   if (!dataset_.diverged()) batches_.propose();
   leadership_.advance_transfer(is_drained());
 }
 
 // Does a slice of the snapshot, of the digest and of freeing memory, and compacts the log. True if
 // there is more to do at once.
-bool Replica::work_in_background() {
+bool Turn::work_in_background() {
   // These steps free some hundred of the keys that FLUSHALL and installed snapshots have left.
   constexpr size_t kFreeingSteps = 32;
   bool more = dataset_.advance_snapshot();
@@ -99,7 +100,7 @@ bool Replica::work_in_background() {
 }
 
 // Processes the core's raft::Ready. False if there is none.
-bool Replica::process_ready() {
+bool Turn::process_ready() {
   if (!consensus_.node().has_ready(applier_.takes_entries())) return false;
   raft::Ready ready = consensus_.node().take_ready(applier_.takes_entries());
   applier_.take(std::move(ready.apply));
@@ -112,13 +113,13 @@ bool Replica::process_ready() {
   return true;
 }
 
-void Replica::resume_waiting() {
+void Turn::resume_waiting() {
   for (Waiter* waiter : end_replication_waits()) waiter->resume();
   if (turn_waits_.empty()) return;
   for (Waiter* waiter : turn_waits_.take_ready()) waiter->resume();
 }
 
-std::vector<Waiter*> Replica::end_replication_waits() {
+std::vector<Waiter*> Turn::end_replication_waits() {
   if (replication_waits_.empty()) return {};
   if (!consensus_.node().is_leader()) return replication_waits_.take_all();
   std::vector<raft::Index> matches;

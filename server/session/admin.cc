@@ -246,7 +246,7 @@ static BegunAdmin change_voters(Replica& replica, raft::MemberChange::Kind kind,
           fmt::format("ERR with node {} {} {}", *id, promote ? "promoted" : "removed", why));
     }
   }
-  if (promote && !force && !replica.may_vote(*id)) {
+  if (promote && !force && !may_vote(*id, replica.executor(), replica.versions())) {
     return admin_error(
         fmt::format("TRYAGAIN node {} has not said lately that it supports cluster version {}; "
                     "start it with a release that does",

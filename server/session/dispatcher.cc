@@ -18,7 +18,7 @@ namespace raftkv::server {
 
 Execution Dispatcher::execute(Args args) {
   Replica& replica = context_.replica;
-  replica.begin_turn();
+  replica.consensus().begin_turn();
   if (data_commands_.deferred() || handlers_.begun() != nullptr) return continue_command(args);
   if (ReplicaLink* link = handlers_.link()) [[unlikely]] {
     link->on_command(args);

@@ -18,7 +18,7 @@ Session::Session(Replica& replica, Host& host, SessionOwner& owner, ClientState 
 }
 
 Session* Session::open(Replica& replica, Host& host, SessionOwner& owner, ClientState state) {
-  replica.begin_turn();
+  replica.consensus().begin_turn();
   state.created_us = state.last_command_us = replica.monotonic_us();
   auto* session = new Session(replica, host, owner, std::move(state));
   session->self_.reset(session, [](Session* unused) { delete unused; });
@@ -41,7 +41,7 @@ void Session::stop_listening() {
 }
 
 void Session::protocol_error(std::string_view error) {
-  context_.replica.begin_turn();
+  context_.replica.consensus().begin_turn();
   context_.replies.set_silent(false);
   context_.replies.add_error(error);
   state_.close_after_reply = true;

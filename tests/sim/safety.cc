@@ -387,7 +387,7 @@ void Safety::check_state(SimNode& node, Seen& seen) {
   const server::Replica& replica = node.replica();
   if (replica.executor().scripts().paused()) return;
   const bool ahead = !replica.batches().empty();
-  if (ahead && (replica.queued_bytes() != 0 || !replica.is_leader())) return;
+  if (ahead && (replica.batches().unproposed_bytes() != 0 || !replica.is_leader())) return;
   const StateVersion now{.ahead = ahead,
                          .index = ahead ? replica.node().last_index() : node.applied_index(),
                          .batch = replica.batches().newest(),
@@ -432,7 +432,7 @@ void Safety::check_applied(SimNode& node) {
 
 void Safety::check_queues(SimNode& node, const Seen& seen) {
   const server::Replica& replica = node.replica();
-  const size_t queued = replica.queued_bytes();
+  const size_t queued = replica.batches().unproposed_bytes();
   if (queued > 2 * (replica.options().queue_bytes_max + kQueueSlackBytes)) {
     fail_(fmt::format("node {} has {} bytes in its queues", node.id(), queued));
   }

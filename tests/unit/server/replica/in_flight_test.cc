@@ -317,10 +317,10 @@ TEST_F(InFlight, BatchesAreBoundedInNumberAndBytes) {
     if (writes % 50 == 0) node.settle();
   }
   EXPECT_EQ(last() - before, options().entries_inflight_max);
-  EXPECT_LT(replica().queued_bytes(), options().queue_bytes_max + 100);
+  EXPECT_LT(replica().batches().unproposed_bytes(), options().queue_bytes_max + 100);
   node.wake_followers();
   test::run_for_ms(node, 500);
-  EXPECT_EQ(replica().queued_bytes(), 0u);
+  EXPECT_EQ(replica().batches().unproposed_bytes(), 0u);
   for (const raft::Entry& entry : test::entries_after(node, before)) {
     EXPECT_LT(entry.payload->size(), options().batch_bytes + 100);
   }

@@ -162,7 +162,9 @@ TEST(Lease, EndsForReadsThatCameInATurnDuringWhichTheProcessWasStopped) {
   leader.settle();
   leader.replies();
   leader.silence_others();
-  leader.replica().begin_turn();  // the turn begins; then the process is stopped for five seconds
+  leader.replica()
+      .consensus()
+      .begin_turn();  // the turn begins; then the process is stopped for five seconds
   leader.pass_ms(5000);
   leader.send_command({"GET", "x"});
   leader.replica().end_turn();
@@ -178,7 +180,7 @@ TEST(Lease, IsKeptByAFollowerThatHeardOfItAfterItsProcessWasStoppedInATurn) {
   Member follower;
   follower.replica().step(heartbeat(1));
   follower.replica().end_turn();
-  follower.replica().begin_turn();  // the turn begins; then the process is stopped
+  follower.replica().consensus().begin_turn();  // the turn begins; then the process is stopped
   follower.pass_ms(kTimeoutMs * 3 / 4);
   follower.replica().step(heartbeat(2));
   follower.replica().end_turn();

@@ -44,7 +44,7 @@ TEST(Order, ALeaseIsJudgedByTheTimeAtWhichItsReadsHadCome) {
   ASSERT_TRUE(node.replica().consensus().shared().node().lease_valid());
   // A turn has begun. Then the process is stopped for ten seconds before it reads what its clients
   // have sent meanwhile.
-  node.replica().begin_turn();
+  node.replica().consensus().begin_turn();
   node.silence_followers();
   node.pass_ms(10'000);
   ASSERT_TRUE(client.send("GET x"));
