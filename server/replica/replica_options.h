@@ -3,16 +3,18 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <string>
 #include <vector>
 
 #include "raft/node.h"
 #include "server/command/inspection/command_timing.h"
 #include "server/command/table/host.h"
 #include "server/replica/apply/command_position.h"
-#include "server/replica/dataset/snapshot_manager.h"
+#include "server/replica/dataset/snapshot_trigger.h"
 #include "server/replica/state/once_table.h"
 #include "storage/data/cluster_version.h"
 #include "storage/data/databases.h"
+#include "storage/snapshot/snapshot_job.h"
 
 namespace raftkv::server {
 
@@ -27,6 +29,14 @@ enum class FollowerReads : uint8_t {
   kOff,           // the client is redirected to the leader
   kLinearizable,  // the leader says up to which index this node must have applied, then it answers
   kStale,         // it answers from what it has
+};
+
+struct SnapshotManagerOptions {
+  SnapshotLimits limits;
+  storage::SnapshotJobOptions job;
+  std::string cluster_id;
+  // The most time that a turn may spend on scanning the dataset.
+  uint64_t slice_us = 500;
 };
 
 struct ReplicaOptions {

@@ -13,7 +13,7 @@
 #include "raft/node.h"
 #include "server/command/table/command.h"
 #include "server/command/table/host.h"
-#include "server/replica/digest/digest_scanner.h"
+#include "server/replica/digest/digest_codec.h"
 #include "server/replica/flush.h"
 #include "server/replica/remote_server.h"
 

@@ -53,10 +53,8 @@ endforeach()
 
 # All types of values, and their forms in RDB files.
 add_library(fuzzed_values STATIC)
-raftkv_fuzz_sources(fuzzed_values base/*.cc storage/data/*.cc storage/data/*/*.cc storage/snapshot/type/*.cc
-  storage/snapshot/crc64.cc storage/snapshot/rdb_encoder.cc
-  storage/snapshot/rdb_input.cc storage/snapshot/rdb_packer.cc storage/snapshot/rdb_payload.cc
-  storage/snapshot/rdb_reader.cc)
+raftkv_fuzz_sources(fuzzed_values base/*.cc storage/data/*.cc storage/data/*/*.cc
+  storage/snapshot/format/*.cc storage/snapshot/rdb/*.cc)
 target_link_libraries(fuzzed_values PUBLIC PkgConfig::isal PkgConfig::lzf PkgConfig::xxhash absl::btree)
 
 raftkv_fuzz_target(fuzz_rdb)
@@ -65,7 +63,7 @@ target_link_libraries(fuzz_rdb PRIVATE fuzzed_values)
 raftkv_fuzz_target(fuzz_restore resp/reply_*.cc resp/double_text.cc server/command/args/*.cc
   server/command/hash/*.cc server/command/hyperloglog/*.cc server/command/list/*.cc
   server/command/set/*.cc server/command/sorted_set/*.cc server/command/stream/*.cc
-  server/command/table/keys.cc)
+  server/command/core/keys.cc server/command/core/local_text.cc)
 target_link_libraries(fuzz_restore PRIVATE fuzzed_values)
 
 add_library(fuzzed_lua STATIC)

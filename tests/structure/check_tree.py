@@ -10,6 +10,7 @@ contain prefetches.
 
 import argparse
 import collections
+import graphlib
 import os
 import platform
 import re
@@ -44,7 +45,7 @@ MAY_INCLUDE = {
     "server/command": (
         *("server/command/", "server/stats/", "server/membership/", "raft/node.h", "raft/types.h", "resp/"),
         # DUMP and RESTORE use the format of Redis's files.
-        *("storage/data/", "storage/snapshot/rdb_"),
+        *("storage/data/", "storage/snapshot/format/rdb_", "storage/snapshot/rdb/rdb_"),
     ),
     # Runs the scripts that it is given, and asks its caller for everything else.
     "server/lua": ("server/lua/", "resp/"),
@@ -65,6 +66,11 @@ MAY_INCLUDE = {
 SERVER_LAYERS = (
     *("stats", "membership", "lua", "command", "replica", "session", "cluster", "net", "auth", "peer", "proxy"),
     *("sentinel", "health", "http", "node", "recovery", "restore", "settings", "process"),
+)
+# The same holds for the folders of server/replica/. The files in server/replica/ itself are above all of them.
+REPLICA_LAYERS = (
+    *("format", "effects", "state", "core", "clock", "memory", "gate", "group", "dataset", "write", "observers"),
+    *("feed", "execute", "digest", "apply"),
 )
 # By prefix of a library's header: the only folders that may include it. Other headers may be included everywhere.
 LIBRARY_HOMES = {
@@ -148,7 +154,8 @@ def wrong_include(path, quoted, included):
         home = home_of(path, MAY_INCLUDE)
         if not included.startswith(("base/", *MAY_INCLUDE[home])):
             return f'{home} may not include "{included}"'
-        return wrong_layer(path, included)
+        in_server = wrong_layer(path, included, "server", SERVER_LAYERS)
+        return in_server or wrong_layer(path, included, "server/replica", REPLICA_LAYERS)
     pure = home_of(path, PURE)
     if pure and included.startswith(PURE[pure]):
         return f"{pure} runs in the simulator and may not include <{included}>"
@@ -158,18 +165,34 @@ def wrong_include(path, quoted, included):
     return None
 
 
-def wrong_layer(path, included):
-    """Returns what is wrong if a folder of server/ includes one above it, or None."""
-    layers = [re.match(r"server/(\w+)/", name) for name in (path, included)]
+def wrong_layer(path, included, parent, order):
+    """Returns what is wrong if a folder of `parent` includes one above it, or None."""
+    layers = [re.match(parent + r"/(\w+)/", name) for name in (path, included)]
     if not all(layers):
         return None
     own, other = (layer.group(1) for layer in layers)
     for layer in (own, other):
-        if layer not in SERVER_LAYERS:
-            return f"server/{layer} has no place in SERVER_LAYERS"
-    if SERVER_LAYERS.index(other) > SERVER_LAYERS.index(own):
-        return f'server/{own} may not include "{included}", which is in a higher layer'
+        if layer not in order:
+            return f"{parent}/{layer} has no place in the list of layers"
+    if order.index(other) > order.index(own):
+        return f'{parent}/{own} may not include "{included}", which is in a higher layer'
     return None
+
+
+def check_cycles(root):
+    """No folder may include itself by way of others. A subfolder counts as a folder of its own."""
+    includes = collections.defaultdict(dict)  # by folder, then by included folder: one line that does it
+    for path in files_under(root, PRODUCT_FOLDERS, CODE):
+        folder = os.path.dirname(path)
+        for match in filter(None, map(INCLUDE.match, read(root, path).splitlines())):
+            other = os.path.dirname(match.group(2))
+            if match.group(1) == '"' and other != folder:
+                includes[folder].setdefault(other, f"{path} includes {match.group(2)}")
+    try:
+        graphlib.TopologicalSorter(includes).prepare()
+    except graphlib.CycleError as error:
+        cycle = error.args[1][::-1]
+        yield "include cycle between folders: " + "; ".join(includes[a][b] for a, b in zip(cycle, cycle[1:]))
 
 
 def check_folder_sizes(root):
@@ -288,6 +311,7 @@ def check_printed(root, server, what):
 
 def problems(root, server=None, optimized=False):
     yield from check_includes(root)
+    yield from check_cycles(root)
     yield from check_lengths(root)
     yield from check_folder_sizes(root)
     yield from check_words(root)

@@ -42,6 +42,22 @@ class Tree(unittest.TestCase):
         self.write("server/net/sockets.h", '#include "server/novel/thing.h"\n')
         self.assertIn("server/novel has no place", self.found()[0])
 
+    def test_a_folder_of_the_replica_includes_only_lower_layers(self):
+        self.write("server/replica/apply/high.h", '#include "server/replica/state/low.h"\n')
+        self.assertEqual(self.found(), [])
+        self.write("server/replica/state/low.h", '#include "server/replica/write/middle.h"\n')
+        self.assertIn("higher layer", self.found()[0])
+
+    def test_an_include_cycle_between_folders_is_found(self):
+        self.write("raft/top.h", '#include "raft/other.h"\n#include "raft/middle/b.h"\n')
+        self.write("raft/middle/b.h", '#include "raft/low/c.h"\n')
+        self.assertEqual(self.found(), [])
+        self.write("raft/low/c.cc", '#include "raft/other.h"\n')
+        (problem,) = self.found()
+        self.assertIn("include cycle", problem)
+        self.assertIn("raft/top.h includes raft/middle/b.h", problem)
+        self.assertIn("raft/low/c.cc includes raft/other.h", problem)
+
     def test_a_folder_with_too_many_units_is_found(self):
         for number in range(check_tree.UNITS_MAX):
             self.write(f"raft/part{number}.h", "")

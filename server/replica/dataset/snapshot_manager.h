@@ -21,6 +21,7 @@
 #include "server/command/table/host.h"
 #include "server/replica/background_budget.h"
 #include "server/replica/dataset/snapshot_trigger.h"
+#include "server/replica/replica_options.h"
 #include "server/replica/state/state_machine.h"
 #include "storage/snapshot/snapshot_job.h"
 #include "storage/snapshot/snapshot_store.h"
@@ -28,14 +29,6 @@
 namespace raftkv::server {
 
 class CoreHandle;
-
-struct SnapshotManagerOptions {
-  SnapshotLimits limits;
-  storage::SnapshotJobOptions job;
-  std::string cluster_id;
-  // The most time that a turn may spend on scanning the dataset.
-  uint64_t slice_us = 500;
-};
 
 class SnapshotManager {
  public:

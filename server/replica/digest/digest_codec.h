@@ -76,6 +76,14 @@ struct DigestReport {
   friend bool operator==(const DigestReport&, const DigestReport&) = default;
 };
 
+// This replica's data differ from those of a majority of the voters.
+struct DigestDifference {
+  raft::Index index = 0;
+  Digest own;
+  Digest majority;
+  std::string why{};  // the reason, if it was not found by digests
+};
+
 std::string encode_internal_entry(const InternalEntry& entry);
 InternalEntry decode_internal_entry(std::string_view bytes);
 

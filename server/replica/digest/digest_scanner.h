@@ -16,14 +16,6 @@
 
 namespace raftkv::server {
 
-// This replica's data differ from those of a majority of the voters.
-struct DigestDifference {
-  raft::Index index = 0;
-  Digest own;
-  Digest majority;
-  std::string why{};  // the reason, if it was not found by digests
-};
-
 class DigestScanner {
  public:
   using Clock = std::function<uint64_t()>;  // monotonic, microseconds

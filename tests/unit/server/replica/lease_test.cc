@@ -162,9 +162,8 @@ TEST(Lease, EndsForReadsThatCameInATurnDuringWhichTheProcessWasStopped) {
   leader.settle();
   leader.replies();
   leader.silence_others();
-  leader.replica()
-      .consensus()
-      .begin_turn();  // the turn begins; then the process is stopped for five seconds
+  // The turn begins; then the process is stopped for five seconds.
+  leader.replica().consensus().begin_turn();
   leader.pass_ms(5000);
   leader.send_command({"GET", "x"});
   leader.replica().end_turn();
