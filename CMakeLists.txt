@@ -1,6 +1,6 @@
 cmake_minimum_required(VERSION 3.25)
 # The release is written in one place. raftkv-cli gets it from here, and the packages from the programs.
-set(version_header server/command/admin/version.h)
+set(version_header server/command/core/version.h)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${version_header})
 file(STRINGS ${version_header} version_line REGEX "kRaftkvVersion")
 string(REGEX MATCH "[0-9]+\\.[0-9]+\\.[0-9]+" version "${version_line}")

@@ -22,7 +22,7 @@ namespace raftkv {
 
 // `message` is evaluated only if the check fails.
 #define RAFTKV_CHECK(condition, message)               \
-  do {                                               \
-    if (!(condition)) [[unlikely]]                   \
+  do {                                                 \
+    if (!(condition)) [[unlikely]]                     \
       ::raftkv::die(message, " expected " #condition); \
   } while (false)

@@ -162,15 +162,17 @@ Task<void> ClusterClient::attempt(IoLoop& loop, Address target, Connection& conn
     auto reply = connection.received();
     if (!reply) {
       reply = co_await connection.receive(
-          loop, exchange.deadline(), waits_to_deadline ? Connection::kAnySilence : options_.attempt_timeout);
+          loop, exchange.deadline(),
+          waits_to_deadline ? Connection::kAnySilence : options_.attempt_timeout);
     }
     if (!reply->has_value()) {
       const std::string& error = reply->error();
       exchange.record_error(target, error);
       // A command that was not sent to its last byte can't have been executed.
       for (; n < open.size() && ends[n] <= connection.sent_bytes(); ++n) {
-        exchange.mark_outcome_unknown(open[n], fmt::format("{} did not answer after the command was sent: {}",
-                                                 target.to_string(), error));
+        exchange.mark_outcome_unknown(
+            open[n], fmt::format("{} did not answer after the command was sent: {}",
+                                 target.to_string(), error));
       }
       drop(target);
       co_return;

@@ -112,8 +112,8 @@ class Connection {
   size_t out_sent_ = 0;
   uint64_t appended_bytes_ = 0;
   uint64_t sent_bytes_ = 0;
-  bool received_data_ = false;       // data has been received over TLS
-  bool logging_in_ = false;  // the next reply is that of AUTH
+  bool received_data_ = false;  // data has been received over TLS
+  bool logging_in_ = false;     // the next reply is that of AUTH
   std::string login_error_;
   std::optional<std::string> raw_;  // see bypass_parser()
   std::string closed_;  // why nothing more can be read; replies already read are still given

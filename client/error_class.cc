@@ -12,9 +12,10 @@ ErrorClass classify_error(std::string_view error) {
   if (code == "NOSESSION") return ErrorClass::kNoSession;
   if (code == "REPLYGONE") return ErrorClass::kReplyGone;
   // Servers send these only if the command has no effect, now or later.
-  constexpr std::array<std::string_view, 6> kTransient = {"CLUSTERDOWN", "LOADING",    "TRYAGAIN",
-                                                       "READONLY",    "MASTERDOWN", "NOREPLICAS"};
-  if (std::find(kTransient.begin(), kTransient.end(), code) != kTransient.end()) return ErrorClass::kTransient;
+  constexpr std::array<std::string_view, 6> kTransient = {
+      "CLUSTERDOWN", "LOADING", "TRYAGAIN", "READONLY", "MASTERDOWN", "NOREPLICAS"};
+  if (std::find(kTransient.begin(), kTransient.end(), code) != kTransient.end())
+    return ErrorClass::kTransient;
   if (error.starts_with("ERR max number of clients reached")) return ErrorClass::kTransient;
   return ErrorClass::kFinal;
 }

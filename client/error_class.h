@@ -12,7 +12,7 @@ namespace raftkv::client {
 enum class ErrorClass : uint8_t {
   kFinal,      // not executed; sending the command again would give the same error
   kMoved,      // not executed: another node is the leader
-  kTransient,     // not executed: no leader, still loading, connection limit, ...
+  kTransient,  // not executed: no leader, still loading, connection limit, ...
   kUnknown,    // the command may or may not have taken effect
   kNoSession,  // not executed now; the server no longer knows if an earlier attempt was executed
   kReplyGone,  // an earlier attempt was executed, but the server no longer has its reply

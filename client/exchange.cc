@@ -37,10 +37,11 @@ void ClusterClient::Exchange::fail_once_commands(const std::string& error) {
   for (const size_t i : open()) {
     const State& state = states_[i];
     if (!commands_[i].once || state.number.given()) continue;
-    settle(i, std::unexpected(state.unknown_reason.empty()
-                                  ? ClientError{Kind::kServer, error}
-                                  : ClientError{Kind::kOutcomeUnknown,
-                                                fmt::format("{}; then {}", state.unknown_reason, error)}));
+    settle(i, std::unexpected(
+                  state.unknown_reason.empty()
+                      ? ClientError{Kind::kServer, error}
+                      : ClientError{Kind::kOutcomeUnknown,
+                                    fmt::format("{}; then {}", state.unknown_reason, error)}));
   }
 }
 
@@ -81,15 +82,17 @@ void ClusterClient::Exchange::settle(size_t i, Result result) {
 }
 
 // Handles the expiry of the session of command i.
-void ClusterClient::Exchange::on_session_expired(size_t i, const std::string& error, OnceSession& session) {
+void ClusterClient::Exchange::on_session_expired(size_t i, const std::string& error,
+                                                 OnceSession& session) {
   State& state = states_[i];
   session.lost(state.number.session);
   if (state.unknown_reason.empty() || commands_[i].retry != Retry::kUnsafe) {
     // The command was not executed, or may be executed twice. It gets a number in a new session.
     state.number = {};
   } else {
-    settle(i, std::unexpected(ClientError{ClientError::Kind::kOutcomeUnknown,
-                                          fmt::format("{}; then {}", state.unknown_reason, error)}));
+    settle(i,
+           std::unexpected(ClientError{ClientError::Kind::kOutcomeUnknown,
+                                       fmt::format("{}; then {}", state.unknown_reason, error)}));
   }
 }
 

@@ -60,8 +60,8 @@ void Core::send_after_sync(NodeId to, Term term, Body body) {
   if (needs_persist()) {
     // Several appends in one turn get one reply, because the last `match` covers the others.
     if (const auto* answer = std::get_if<AppendReply>(&body);
-        answer != nullptr && answer->accepted && !after_next_write_.empty() && after_next_write_.back().to == to &&
-        after_next_write_.back().term == term) {
+        answer != nullptr && answer->accepted && !after_next_write_.empty() &&
+        after_next_write_.back().to == to && after_next_write_.back().term == term) {
       auto* before = std::get_if<AppendReply>(&after_next_write_.back().body);
       if (before != nullptr && before->accepted) {
         before->match = std::max(before->match, answer->match);
@@ -70,8 +70,9 @@ void Core::send_after_sync(NodeId to, Term term, Body body) {
     }
     after_next_write_.push_back({.from = self(), .to = to, .term = term, .body = std::move(body)});
   } else if (!disk.idle()) {
-    awaiting_sync_.emplace_back(disk.submitted_sequence(),
-                       Message{.from = self(), .to = to, .term = term, .body = std::move(body)});
+    awaiting_sync_.emplace_back(
+        disk.submitted_sequence(),
+        Message{.from = self(), .to = to, .term = term, .body = std::move(body)});
   } else {
     send(to, term, std::move(body));
   }
@@ -181,7 +182,8 @@ void Core::restore(const SnapshotMeta& meta) {
   }
   snapshot_ = meta;
   hard.commit = applied = meta.index;
-  compaction_ = {.snapshot = snapshot_, .first_index = log.first_index(), .replaces_log = replaces_log};
+  compaction_ = {
+      .snapshot = snapshot_, .first_index = log.first_index(), .replaces_log = replaces_log};
 }
 
 // --- the disk ----------------------------------------------------------------------------------

@@ -105,8 +105,8 @@ class Core {
 
   SnapshotMeta snapshot_;  // the newest one; the disk may not have recorded it yet
   LogEnd lost_;
-  std::optional<LogCompaction> compaction_;    // for the next DiskWrite
-  std::vector<Message> after_next_write_;  // for the next DiskWrite
+  std::optional<LogCompaction> compaction_;  // for the next DiskWrite
+  std::vector<Message> after_next_write_;    // for the next DiskWrite
   // Messages that wait for a DiskWrite that is in flight: its sequence, and the message.
   std::deque<std::pair<uint64_t, Message>> awaiting_sync_;
 };

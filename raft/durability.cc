@@ -7,7 +7,7 @@
 namespace raftkv::raft {
 
 PersistToken Durability::submit(const HardState& state, Term last_term, Index last_index,
-                                  bool carries_entries, MonotonicUs now) {
+                                bool carries_entries, MonotonicUs now) {
   PersistToken token{.sequence = ++submitted_sequence_};
   if (carries_entries) {
     token.last_term = last_term;

@@ -32,7 +32,7 @@ class Durability {
   // ends with this last entry. `carries_entries`: the write has entries, and the token names the
   // last one.
   PersistToken submit(const HardState& state, Term last_term, Index last_index,
-                        bool carries_entries, MonotonicUs now);
+                      bool carries_entries, MonotonicUs now);
 
   // The log was truncated: entries from `index` on will be replaced. A pending write may still
   // bring the old entries to the disk. It must not count for the new ones, not even if the same

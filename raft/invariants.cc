@@ -9,7 +9,8 @@ std::string check_log(const Core& core) {
   const Index last = core.log.last_index();
   if (core.commit() > last) return "the commit index is after the end of the log";
   if (core.applied > core.commit()) return "applied what is not committed";
-  if (core.disk.durable_index() > core.disk.submitted_index()) return "durable before it was written";
+  if (core.disk.durable_index() > core.disk.submitted_index())
+    return "durable before it was written";
   if (core.disk.submitted_index() > last) return "wrote more than there is";
   const Index first = core.log.first_index();
   // What is not in memory must be readable from the disk.
@@ -58,7 +59,8 @@ std::string check_members(const Core& core) {
 std::string check_state(const Core& core, const Leader* leader) {
   const HardState& durable = core.disk.durable_state();
   const HardState& submitted = core.disk.submitted_state();
-  if (durable.term > submitted.term || submitted.term > core.term()) return "the term went backwards";
+  if (durable.term > submitted.term || submitted.term > core.term())
+    return "the term went backwards";
   if (submitted.term == core.term() && submitted.vote != 0 && submitted.vote != core.hard.vote) {
     return "the vote of a term changed";
   }

@@ -232,7 +232,8 @@ void Leader::advance_commit() {
 void Leader::send_heartbeats() {
   start_round();
   for (Progress& peer : peers_) {
-    if (peer.needs_empty_append() && !behind_log(peer, core_.log)) send_append(peer, peer.next() - 1);
+    if (peer.needs_empty_append() && !behind_log(peer, core_.log))
+      send_append(peer, peer.next() - 1);
     peer.retry_snapshot(core_.log.first_index());
   }
   drop_removed_peers();

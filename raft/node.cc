@@ -267,7 +267,8 @@ bool Node::Impl::restore(const SnapshotMeta& meta) {
   if (core.role != Role::kFollower && !stays_leader) election.follow(core.term(), 0);
   core.restore(meta);
   if (core.role == Role::kFollower && core.leader != 0) {
-    core.send_after_sync(core.leader, core.term(), AppendReply{.accepted = true, .match = meta.index});
+    core.send_after_sync(core.leader, core.term(),
+                         AppendReply{.accepted = true, .match = meta.index});
   }
   if (stays_leader) leadership->advance_commit();
   update_role();

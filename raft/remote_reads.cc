@@ -11,7 +11,8 @@ namespace raftkv::raft {
 // before. Half of the range is left for counting.
 RemoteReads::RemoteReads(Core& core)
     : core_(core),
-      last_request_id_(SplitMix(core.options.random_seed ^ (core.now * 0xd1342543de82ef95)).next() / 2) {}
+      last_request_id_(SplitMix(core.options.random_seed ^ (core.now * 0xd1342543de82ef95)).next() /
+                       2) {}
 
 void RemoteReads::drop_if_leader_changed() {
   if (core_.role == Role::kFollower && leader_ == core_.leader && term_ == core_.term()) return;

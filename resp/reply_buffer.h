@@ -95,7 +95,9 @@ class ReplyBuffer {
   };
 
   // The end of the text that is sent before the next shared string.
-  size_t text_end() const { return first_ < shared_.size() ? shared_[first_].offset : text_.size(); }
+  size_t text_end() const {
+    return first_ < shared_.size() ? shared_[first_].offset : text_.size();
+  }
 
   std::string text_;
   size_t taken_ = 0;  // of the text

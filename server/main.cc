@@ -11,8 +11,8 @@
 #include <string>
 #include <vector>
 
-#include "server/command/admin/version.h"
-#include "server/command/table/command.h"
+#include "server/command/core/command.h"
+#include "server/command/core/version.h"
 #include "server/peer/hello.h"
 #include "server/process/log_output.h"
 #include "server/process/server.h"

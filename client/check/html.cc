@@ -4,8 +4,8 @@
 #include <algorithm>
 #include <map>
 
-#include "client/check/report.h"
 #include "client/check/describe.h"
+#include "client/check/report.h"
 
 namespace raftkv::client::check {
 namespace {

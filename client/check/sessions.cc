@@ -75,7 +75,7 @@ class KeySessions {
 
   int64_t version_of(const Event& event) const {
     return is_read_only(event.action->kind) ? size_of(event.action->value).value_or(0)
-                                       : event.action->result;
+                                            : event.action->result;
   }
 
   std::optional<StaleViolation> check_client(const std::vector<Event>& by_call) const {
@@ -96,13 +96,14 @@ class KeySessions {
           version_of(event) >= version_of(*newest)) {
         continue;
       }
-      return violation(fmt::format("client {} saw {} after it had {} what came later ({} {}): {}",
-                                   event.operation->client, cells_.display(event.action->value, 40),
-                                   is_read_only(newest->action->kind) ? "seen" : "written",
-                                   counts_ ? "the number" : "length", version_of(*newest),
-                                   is_read_only(newest->action->kind) ? "its reads went back in time"
-                                                                 : "it did not read its own write"),
-                       {newest->operation, event.operation});
+      return violation(
+          fmt::format("client {} saw {} after it had {} what came later ({} {}): {}",
+                      event.operation->client, cells_.display(event.action->value, 40),
+                      is_read_only(newest->action->kind) ? "seen" : "written",
+                      counts_ ? "the number" : "length", version_of(*newest),
+                      is_read_only(newest->action->kind) ? "its reads went back in time"
+                                                         : "it did not read its own write"),
+          {newest->operation, event.operation});
     }
     return {};
   }
@@ -126,7 +127,8 @@ class KeySessions {
         }
       }
       if (!seen(event)) continue;
-      const bool number = !is_read_only(event.action->kind) || size_of(event.action->value).has_value();
+      const bool number =
+          !is_read_only(event.action->kind) || size_of(event.action->value).has_value();
       if (number && version_of(event) <= most) continue;
       return violation(
           fmt::format(
@@ -165,7 +167,8 @@ class KeySessions {
     absl::flat_hash_map<CellId, int64_t> pushed;
     for (const CellId element : cells_.elements(history_.initial[key_])) ++pushed[element];
     for (const Event& event : events_) {
-      if (is_read_only(event.action->kind) || event.operation->call > read.operation->returned) continue;
+      if (is_read_only(event.action->kind) || event.operation->call > read.operation->returned)
+        continue;
       for (const CellId element : cells_.elements(event.action->value)) ++pushed[element];
     }
     for (const CellId element : cells_.elements(read.action->value)) {
@@ -259,7 +262,8 @@ class KeySessions {
     return explained(order.contradiction());
   }
 
-  std::optional<StaleViolation> explained(const std::vector<VersionOrder::Observation>& cycle) const {
+  std::optional<StaleViolation> explained(
+      const std::vector<VersionOrder::Observation>& cycle) const {
     if (cycle.empty()) return {};
     std::vector<const Operation*> operations;
     const Operation* last = nullptr;

@@ -25,7 +25,8 @@ class States {
 
   // The value of `key` in `state`.
   [[nodiscard]] CellId cell(StateId state, uint32_t key) const {
-    return problem_.keys.size() == 1 ? state : states_[state][indexes_[key - problem_.keys.front()]];
+    return problem_.keys.size() == 1 ? state
+                                     : states_[state][indexes_[key - problem_.keys.front()]];
   }
 
   [[nodiscard]] size_t memory_bytes() const { return memory_bytes_; }

@@ -9,9 +9,10 @@ namespace raftkv::client::check {
 // which its sighting returned. A point has an edge to the versions that were called after it. So
 // the number of edges stays linear.
 void VersionOrder::add_by_time(std::vector<Observation> observations) {
-  std::sort(observations.begin(), observations.end(), [](const Observation& a, const Observation& b) {
-    return a.operation->returned < b.operation->returned;
-  });
+  std::sort(observations.begin(), observations.end(),
+            [](const Observation& a, const Observation& b) {
+              return a.operation->returned < b.operation->returned;
+            });
   const auto base = static_cast<uint32_t>(edges_.size());
   edges_.resize(base + observations.size());
   for (uint32_t i = 0; i < observations.size(); ++i) {

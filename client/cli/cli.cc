@@ -54,9 +54,10 @@ constexpr std::array kCommands = {
           "Start it first: raftkv-server --join --node_id N --listen HOST:PORT --cluster_id ID.\n"
           "Waits until it has caught up and votes. Repeating the command is safe.",
           make_members_add_command},
-    Entry{"members remove", "remove a node",
-          "The leader, too: it transfers leadership first. Repeat it only if the outcome is unknown.",
-          make_members_remove_command},
+    Entry{
+        "members remove", "remove a node",
+        "The leader, too: it transfers leadership first. Repeat it only if the outcome is unknown.",
+        make_members_remove_command},
     Entry{"members promote", "let a learner vote", "Needed only after add --no_promote.",
           make_members_promote_command},
     Entry{"members replace", "put a new node in the place of another",

@@ -9,10 +9,10 @@
 #include <optional>
 
 #include "client/check/checker.h"
+#include "client/check/describe.h"
 #include "client/check/reader.h"
 #include "client/check/report.h"
 #include "client/check/sessions.h"
-#include "client/check/describe.h"
 #include "client/cli/commands.h"
 #include "client/cli/json_text.h"
 
@@ -74,7 +74,8 @@ class CheckCommand : public CliCommand {
       read.error_count = 1;
     }
     if (read.error_count > 0) return report_input(console, common.json, read);
-    CheckOutput output = stale_ ? run_session_check(*read.history) : run_linearizability_check(*read.history, started);
+    CheckOutput output = stale_ ? run_session_check(*read.history)
+                                : run_linearizability_check(*read.history, started);
     output.json["elapsed_s"] =
         std::chrono::duration<double>(std::chrono::steady_clock::now() - started).count();
     if (!html_.empty() && !write_page(console, output)) return kExitNoVerdict;
@@ -109,19 +110,21 @@ class CheckCommand : public CliCommand {
     return kExitNoVerdict;
   }
 
-  CheckOutput run_linearizability_check(check::History& history, std::chrono::steady_clock::time_point started) const {
+  CheckOutput run_linearizability_check(check::History& history,
+                                        std::chrono::steady_clock::time_point started) const {
     const check::SearchLimits limits = {.deadline = started + std::chrono::seconds(limit_seconds_),
                                         .memory_bytes_max = static_cast<size_t>(limit_mib_) << 20};
     check::CheckReport report = check::check_linearizable(history, limits);
     CheckOutput output;
     const std::string checked = fmt::format("checked {} events", report.operations);
     output.json = {{"verdict", "PASS"},
-                 {"mode", "linearizable"},
-                 {"events", report.operations},
-                 {"keys", report.keys},
-                 {"parts", report.parts}};
+                   {"mode", "linearizable"},
+                   {"events", report.operations},
+                   {"keys", report.keys},
+                   {"parts", report.parts}};
     if (report.verdict == check::Verdict::kLinearizable) {
-      output.headline = "PASS: " + checked + "; linearizable; no stale reads after successful writes";
+      output.headline =
+          "PASS: " + checked + "; linearizable; no stale reads after successful writes";
     } else if (report.verdict == check::Verdict::kUndecided) {
       output.exit_code = kExitNoVerdict;
       output.headline = fmt::format(
@@ -133,7 +136,7 @@ class CheckCommand : public CliCommand {
     } else {
       output.exit_code = kExitFailed;
       output.headline = fmt::format("FAIL: {}; not linearizable: key {}", checked,
-                                  names_of(history, report.violated_keys));
+                                    names_of(history, report.violated_keys));
       output.json["verdict"] = "FAIL";
       output.violation = std::move(report.violations.front());
       output.json["violation"] = OrderedJson::parse(check::violation_json(*output.violation));
@@ -154,9 +157,9 @@ class CheckCommand : public CliCommand {
     CheckOutput output;
     const std::string checked = fmt::format("checked {} events", history.operations.size());
     output.json = {{"verdict", "PASS"},
-                 {"mode", "stale"},
-                 {"events", history.operations.size()},
-                 {"keys", history.keys.size()}};
+                   {"mode", "stale"},
+                   {"events", history.operations.size()},
+                   {"keys", history.keys.size()}};
     const auto found = check::check_sessions(history);
     if (!found) {
       output.headline = "PASS: " + checked + "; what was read was written; no client went back";
@@ -179,8 +182,8 @@ class CheckCommand : public CliCommand {
           check::command_text(history, *operation, false), check::reply_text(history, *operation));
     }
     output.json["violation"] = {{"keys", {history.keys[found->key]}},
-                              {"reason", found->reason},
-                              {"operations", std::move(operations)}};
+                                {"reason", found->reason},
+                                {"operations", std::move(operations)}};
     return output;
   }
 

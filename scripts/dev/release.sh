@@ -3,7 +3,7 @@
 #
 #   scripts/dev/release.sh TAG PART
 #
-#   TAG    v and the version in server/command/admin/version.h, such as v1.0.0
+#   TAG    v and the version in server/command/core/version.h, such as v1.0.0
 #   PART   packages (on Debian 12), image (needs docker), chart (needs helm), or notes (the section of CHANGELOG.md)
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
@@ -13,8 +13,8 @@ case "${1:-}" in
   -h | --help) usage; exit 0 ;;
 esac
 (($# == 2)) || die "give a tag and a part; --help tells more"
-version="$(sed -nE 's/.*kRaftkvVersion\[\] = "(.*)";/\1/p' "$ROOT/server/command/admin/version.h")"
-[[ "$1" == "v$version" ]] || die "the tag is $1, but server/command/admin/version.h says $version"
+version="$(sed -nE 's/.*kRaftkvVersion\[\] = "(.*)";/\1/p' "$ROOT/server/command/core/version.h")"
+[[ "$1" == "v$version" ]] || die "the tag is $1, but server/command/core/version.h says $version"
 notes="$(awk -v version="$version" '/^## / { inside = $2 == version; next } inside' "$ROOT/CHANGELOG.md")"
 [[ -n "$notes" ]] || die "CHANGELOG.md has no section '## $version'"
 

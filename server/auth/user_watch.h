@@ -8,8 +8,8 @@
 #include <memory>
 #include <string>
 
-#include "server/command/acl/access.h"
-#include "server/command/table/host.h"
+#include "server/command/connection/access.h"
+#include "server/command/core/host.h"
 
 namespace raftkv::server {
 

@@ -74,9 +74,9 @@ class Applicant {
   const storage::Identity identity_;
   NodeDescription card_;
   std::string no_founding_;
-  std::string known_cluster_;        // the id of a cluster that exists, or has existed
-  std::optional<Endpoint> leader_;   // as named in the last round
-  std::vector<Endpoint> asked_;      // options_.peers, and then perhaps leader_
+  std::string known_cluster_;               // the id of a cluster that exists, or has existed
+  std::optional<Endpoint> leader_;          // as named in the last round
+  std::vector<Endpoint> asked_;             // options_.peers, and then perhaps leader_
   std::vector<NodeDescription> all_empty_;  // the answers of the last round, if all could found
 };
 

@@ -105,9 +105,11 @@ Ruling Registrar::rule(const NodeDescription& asker) const {
     if (leader == members.end()) return make_ruling(*this, Verdict::kNoLeader);
     return make_ruling(*this, Verdict::kAskLeader, peer_endpoint(*leader).to_string());
   }
-  if (!settled) return make_ruling(*this, Verdict::kWait, "a change of the members is not committed yet");
+  if (!settled)
+    return make_ruling(*this, Verdict::kWait, "a change of the members is not committed yet");
   if (!empty) return confirm(*this, asker);
-  return asker.name.empty() ? make_ruling(*this, Verdict::kWait, "it has no name") : admit(*this, asker);
+  return asker.name.empty() ? make_ruling(*this, Verdict::kWait, "it has no name")
+                            : admit(*this, asker);
 }
 
 }  // namespace raftkv::server

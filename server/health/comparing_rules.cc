@@ -105,10 +105,12 @@ void diagnose_voters(const ClusterStatus& cluster, std::vector<Finding>& all) {
 }
 
 // Writes need only the connections to the leader. An election needs the others, too.
-void diagnose_links(const ClusterStatus& cluster, const Members& members, std::vector<Finding>& all) {
+void diagnose_links(const ClusterStatus& cluster, const Members& members,
+                    std::vector<Finding>& all) {
   const auto matters = [&cluster](uint64_t id) {
     const auto member = std::ranges::find(cluster.members, id, &MemberStatus::id);
-    return member != cluster.members.end() && member->answers && member->role != MemberRole::kLearner;
+    return member != cluster.members.end() && member->answers &&
+           member->role != MemberRole::kLearner;
   };
   std::string text;
   for (const MemberStatus* member : members) {
@@ -131,10 +133,11 @@ void compare_releases(const Members& members, std::vector<Finding>& all) {
     if (member->report->release.empty()) continue;
     if (first == nullptr) first = member;
     if (member->report->release == first->report->release) continue;
-    all.push_back({Severity::kNote, "releases", 0,
-                   fmt::format("{} runs release {}, {} runs {}.", node_name(first->id),
-                               first->report->release, node_name(member->id), member->report->release),
-                   "Install the same release on all nodes."});
+    all.push_back(
+        {Severity::kNote, "releases", 0,
+         fmt::format("{} runs release {}, {} runs {}.", node_name(first->id),
+                     first->report->release, node_name(member->id), member->report->release),
+         "Install the same release on all nodes."});
     return;
   }
 }
@@ -176,11 +179,11 @@ void compare_settings(const Members& members, std::vector<Finding>& all) {
     // Clients that are let in by one node and refused by the next notice that at a failover.
     const bool access = name == "requirepass" || name == "protected-mode" || name.contains("tls");
     const bool leaders = std::ranges::find(kLeadersSettings, name) != kLeadersSettings.end();
-    all.push_back({access ? Severity::kWarning : Severity::kNote, "settings", 0,
-                   fmt::format("The setting {} is not the same on all nodes: {}.", name, text),
-                   fmt::format("Give it the same value everywhere: {}.",
-                               leaders ? "the leader's value takes precedence"
-                                       : "each node uses its own")});
+    all.push_back(
+        {access ? Severity::kWarning : Severity::kNote, "settings", 0,
+         fmt::format("The setting {} is not the same on all nodes: {}.", name, text),
+         fmt::format("Give it the same value everywhere: {}.",
+                     leaders ? "the leader's value takes precedence" : "each node uses its own")});
   }
 }
 
@@ -196,17 +199,18 @@ void compare_clocks(const Members& members, std::vector<Finding>& all) {
   for (const MemberStatus* member : by_clock) {
     const int64_t ahead_us = member->clock_us - right.clock_us;
     if (std::abs(ahead_us) < kClocksApartUs) continue;
-    all.push_back(
-        {Severity::kWarning, "clock", member->id,
-         fmt::format("The clock of {} is {:.1f} s {} that of {}.", node_name(member->id),
-                     static_cast<double>(std::abs(ahead_us)) / 1e6,
-                     ahead_us > 0 ? "ahead of" : "behind", node_name(right.id)),
-         "Synchronize the clocks with NTP (timedatectl). The cluster's time follows those of a quorum."});
+    all.push_back({Severity::kWarning, "clock", member->id,
+                   fmt::format("The clock of {} is {:.1f} s {} that of {}.", node_name(member->id),
+                               static_cast<double>(std::abs(ahead_us)) / 1e6,
+                               ahead_us > 0 ? "ahead of" : "behind", node_name(right.id)),
+                   "Synchronize the clocks with NTP (timedatectl). The cluster's time follows "
+                   "those of a quorum."});
   }
 }
 
 // The cause is usually at the leader, and then the same for all. So one finding names them all.
-void diagnose_proxies(const ClusterStatus& cluster, const Members& members, std::vector<Finding>& all) {
+void diagnose_proxies(const ClusterStatus& cluster, const Members& members,
+                      std::vector<Finding>& all) {
   std::vector<uint64_t> failing;
   std::string reason;
   for (const MemberStatus* member : members) {
@@ -244,7 +248,8 @@ void diagnose_access(const Members& members, std::vector<Finding>& all) {
   if (open.empty()) return;
   const bool one = open.size() == 1;
   all.push_back({Severity::kWarning, "open", one ? open[0] : 0,
-                 fmt::format("{} {} everybody in {} network read and delete all data: no password is required, and protected mode is off.",
+                 fmt::format("{} {} everybody in {} network read and delete all data: no password "
+                             "is required, and protected mode is off.",
                              node_names(open), one ? "lets" : "let", one ? "its" : "their"),
                  "Set a password (--requirepass_file)."});
 }
@@ -258,16 +263,18 @@ void diagnose_open_files(const Members& members, std::vector<Finding>& all) {
     if (fit != 0 && fit < wanted) short_of_files[{fit, wanted}].push_back(member->id);
   }
   for (const auto& [clients, ids] : short_of_files) {
-    all.push_back({Severity::kNote, "open-files", ids.size() == 1 ? ids[0] : 0,
-                   fmt::format("The open-file limit of {} allows only {} of {} clients (maxclients).",
-                               node_names(ids), clients.first, clients.second),
-                   "Raise the limit on open files (LimitNOFILE= of a systemd unit, --ulimit "
-                   "nofile= of docker), or lower maxclients."});
+    all.push_back(
+        {Severity::kNote, "open-files", ids.size() == 1 ? ids[0] : 0,
+         fmt::format("The open-file limit of {} allows only {} of {} clients (maxclients).",
+                     node_names(ids), clients.first, clients.second),
+         "Raise the limit on open files (LimitNOFILE= of a systemd unit, --ulimit "
+         "nofile= of docker), or lower maxclients."});
   }
 }
 
 // The smallest limit of all members applies, because all must hold what the leader accepts.
-void diagnose_memory(const ClusterStatus& cluster, const Members& members, std::vector<Finding>& all) {
+void diagnose_memory(const ClusterStatus& cluster, const Members& members,
+                     std::vector<Finding>& all) {
   uint64_t used = 0;
   const MemberStatus* smallest = nullptr;
   for (const MemberStatus* member : members) {
@@ -307,7 +314,7 @@ void diagnose_memory(const ClusterStatus& cluster, const Members& members, std::
 
 // The cluster's time is wrong if a quorum of the voters' wall clocks is far from it, on one side.
 void diagnose_cluster_time(const ClusterStatus& cluster, const Members& members,
-                        std::vector<Finding>& all) {
+                           std::vector<Finding>& all) {
   if (cluster.clock_skew_us == 0) return;
   const int64_t sign = cluster.clock_skew_us > 0 ? 1 : -1;
   std::vector<int64_t> distances_us;

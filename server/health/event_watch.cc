@@ -33,18 +33,20 @@ void EventWatch::on_leadership(const raft::Status& status, uint64_t now_us) {
   const raft::NodeId before = std::exchange(leader_, status.leader);
   const raft::Term led_in = std::exchange(term_, status.term);
   if (before != 0 && status.term > led_in && status.term == transfer_term_) {
-    report_(Severity::kNote, "leadership",
-          fmt::format("n{}{} hands over its leadership: it has asked for the election in term {}.",
-                      before, before == status.id ? ", this node," : "", status.term));
+    report_(
+        Severity::kNote, "leadership",
+        fmt::format("n{}{} hands over its leadership: it has asked for the election in term {}.",
+                    before, before == status.id ? ", this node," : "", status.term));
   } else if (before == status.id) {
     report_(Severity::kWarning, "leadership",
-          fmt::format("This node does not lead any more: {}.", why_leader_stepped_down(status, led_in)));
+            fmt::format("This node does not lead any more: {}.",
+                        why_leader_stepped_down(status, led_in)));
   } else if (before != 0 && status.leader == 0) {
     report_(Severity::kWarning, "leadership",
-          status.term > led_in
-              ? fmt::format("A node stands for election in term {}; n{} led before.", status.term,
-                            before)
-              : fmt::format("n{}, the leader, is silent: an election follows.", before));
+            status.term > led_in
+                ? fmt::format("A node stands for election in term {}; n{} led before.", status.term,
+                              before)
+                : fmt::format("n{}, the leader, is silent: an election follows.", before));
   }
   if (status.leader == 0) {
     if (before != 0) leaderless_us_ = now_us;
@@ -56,12 +58,12 @@ void EventWatch::on_leadership(const raft::Status& status, uint64_t now_us) {
                         static_cast<double>(now_us - leaderless_us_) / 1e6)
           : "";
   report_(Severity::kGood, "leadership",
-        fmt::format("n{}{} leads in term {}{}.", status.leader,
-                    status.leader == status.id ? ", this node," : "", status.term, pause));
+          fmt::format("n{}{} leads in term {}{}.", status.leader,
+                      status.leader == status.id ? ", this node," : "", status.term, pause));
 }
 
-void EventWatch::on_membership(const MembershipStatus& membership, const std::vector<Member>& members,
-                               uint64_t now_us) {
+void EventWatch::on_membership(const MembershipStatus& membership,
+                               const std::vector<Member>& members, uint64_t now_us) {
   // A new node passes through old memberships while it catches up.
   if (membership.self == MembershipState::kWaiting) return;
   if (members_.empty()) {
@@ -86,8 +88,9 @@ void EventWatch::report_slow_turn(uint64_t us, uint64_t now_us) {
   if (turn_reported_us_ != 0 && now_us < turn_reported_us_ + kRepeatIntervalUs) return;
   turn_reported_us_ = now_us;
   report_(Severity::kWarning, "slow",
-        fmt::format("For {} ms the event loop was blocked, and all clients waited. Look for a slow command (SLOWLOG) or an overloaded CPU.",
-                    us / 1000));
+          fmt::format("For {} ms the event loop was blocked, and all clients waited. Look for a "
+                      "slow command (SLOWLOG) or an overloaded CPU.",
+                      us / 1000));
 }
 
 void EventWatch::tick(const Persistence& persistence, uint64_t now_us) {
@@ -99,15 +102,15 @@ void EventWatch::tick(const Persistence& persistence, uint64_t now_us) {
 void EventWatch::report_snapshots(const SnapshotStatus& now) {
   if (now.saves > snapshots_.saves) {
     report_(Severity::kNote, "snapshot",
-          fmt::format("A snapshot was taken at index {}: {} in {:.1f} s.", now.index,
-                      human_bytes(now.bytes), static_cast<double>(now.took_us) / 1e6));
+            fmt::format("A snapshot was taken at index {}: {} in {:.1f} s.", now.index,
+                        human_bytes(now.bytes), static_cast<double>(now.took_us) / 1e6));
   }
   if (now.failures > snapshots_.failures) {
     report_(Severity::kError, "snapshot", fmt::format("A snapshot failed: {}", now.error));
   }
   if (now.installs > snapshots_.installs) {
     report_(Severity::kNote, "snapshot",
-          fmt::format("The leader's snapshot at index {} was installed.", now.index));
+            fmt::format("The leader's snapshot at index {} was installed.", now.index));
   }
   snapshots_ = now;
 }
@@ -125,27 +128,29 @@ void EventWatch::report_slow_syncs(const DiskStats& disk, uint64_t now_us) {
   const uint64_t news = slow - std::exchange(slow_syncs_, slow);
   sync_reported_us_ = now_us;
   report_(Severity::kWarning, "slow",
-        fmt::format("The slowest sync of the log took {} ms; {} took over {} ms.",
-                    std::exchange(slowest_sync_us_, 0) / 1000, news, kSlowUs / 1000));
+          fmt::format("The slowest sync of the log took {} ms; {} took over {} ms.",
+                      std::exchange(slowest_sync_us_, 0) / 1000, news, kSlowUs / 1000));
 }
 
 void EventWatch::on_flush(std::string_view command, std::string_view client, raft::Index index,
-                             uint64_t now_us) {
+                          uint64_t now_us) {
   if (flush_count_++ == 0) {
     first_flush_text_ = fmt::format("All keys{} were deleted: {}{}{} at log index {}",
-                               command == "FLUSHDB" ? " of one database" : "", command,
-                               client.empty() ? "" : " by the client ", client, index);
+                                    command == "FLUSHDB" ? " of one database" : "", command,
+                                    client.empty() ? "" : " by the client ", client, index);
   }
   report_flushes(now_us);
 }
 
 // Reports the first flush at once, then rate-limits: test suites of applications flush constantly.
 void EventWatch::report_flushes(uint64_t now_us) {
-  if (flush_count_ == 0 || (flush_reported_us_ != 0 && now_us < flush_reported_us_ + kRepeatIntervalUs)) return;
+  if (flush_count_ == 0 ||
+      (flush_reported_us_ != 0 && now_us < flush_reported_us_ + kRepeatIntervalUs))
+    return;
   flush_reported_us_ = now_us;
   report_(Severity::kWarning, "data",
-        fmt::format("{}{}.", first_flush_text_,
-                    flush_count_ == 1 ? "" : fmt::format(", the first of {}", flush_count_)));
+          fmt::format("{}{}.", first_flush_text_,
+                      flush_count_ == 1 ? "" : fmt::format(", the first of {}", flush_count_)));
   flush_count_ = 0;
 }
 
@@ -158,12 +163,12 @@ void EventWatch::on_members(const ClusterStatus& cluster) {
     uint64_t& known = differed_s_.try_emplace(member.id, differed_s).first->second;
     if (std::exchange(known, differed_s) == differed_s || differed_s == 0) continue;
     report_(Severity::kError, "data",
-          fmt::format(
-              "The data of n{0} differed from the others'. n{0} discards them, and gets those "
-              "of the leader. What was read from n{0} before may have been wrong. Its own "
-              "events say how the data differed. Look for the cause: memory, disk, or a "
-              "defect of this program.",
-              member.id));
+            fmt::format(
+                "The data of n{0} differed from the others'. n{0} discards them, and gets those "
+                "of the leader. What was read from n{0} before may have been wrong. Its own "
+                "events say how the data differed. Look for the cause: memory, disk, or a "
+                "defect of this program.",
+                member.id));
   }
 }
 

@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "raft/node.h"
-#include "server/command/table/persistence.h"
+#include "server/command/core/persistence.h"
 #include "server/health/findings.h"
 #include "server/stats/event_log.h"
 
@@ -41,7 +41,7 @@ class EventWatch {
   // A client, or a script of that client, has deleted all keys by this command, in the entry
   // `index`. `client` is empty if it is not known.
   void on_flush(std::string_view command, std::string_view client, raft::Index index,
-                   uint64_t now_us);
+                uint64_t now_us);
   // Call this when a membership takes effect, and again when it is committed. Reports the first
   // one, and then the changes that are complete and committed.
   void on_membership(const MembershipStatus& membership, const std::vector<Member>& members,
@@ -81,7 +81,7 @@ class EventWatch {
   uint64_t sync_reported_us_ = 0;
   uint64_t turn_reported_us_ = 0;
   std::string first_flush_text_;  // the first unreported flush
-  uint64_t flush_count_ = 0;     // unreported flushes
+  uint64_t flush_count_ = 0;      // unreported flushes
   uint64_t flush_reported_us_ = 0;
   std::map<uint64_t, uint64_t> differed_s_;  // by member: NodeReport::differed_s
 };

@@ -134,24 +134,26 @@ Finding no_quorum(const ClusterStatus& cluster, const Quorum& quorum) {
 std::optional<Finding> cut_off(const ClusterStatus& cluster) {
   if (cluster.leader != 0 || cluster.leaderless_us < kElectionUs) return std::nullopt;
   const auto follows = [&cluster](const MemberStatus& member) {
-    return member.id != cluster.self && member.answers && member.report && member.report->leader != 0;
+    return member.id != cluster.self && member.answers && member.report &&
+           member.report->leader != 0;
   };
   const auto follower = std::ranges::find_if(cluster.members, follows);
   if (follower == cluster.members.end()) return std::nullopt;
   const std::string self = node_name(cluster.self);
   const std::string leader = node_name(follower->report->leader);
-  return Finding{
-      Severity::kWarning, "cut-off", cluster.self,
-      fmt::format("{} has not heard the leader, {}, for {}. Nothing can be read or "
-                  "written through {}.",
-                  self, leader, duration_text(cluster.leaderless_us), self),
-      fmt::format("Fix the network between {} and {}. The other nodes keep serving.", self, leader)};
+  return Finding{Severity::kWarning, "cut-off", cluster.self,
+                 fmt::format("{} has not heard the leader, {}, for {}. Nothing can be read or "
+                             "written through {}.",
+                             self, leader, duration_text(cluster.leaderless_us), self),
+                 fmt::format("Fix the network between {} and {}. The other nodes keep serving.",
+                             self, leader)};
 }
 
 // Detects a leader that responds, but whose writes are stalled.
 std::optional<Finding> waiting_writes(const ClusterStatus& cluster) {
   const auto leader = std::ranges::find(cluster.members, cluster.leader, &MemberStatus::id);
-  if (leader == cluster.members.end() || !leader->report || leader->report->leader != cluster.leader) {
+  if (leader == cluster.members.end() || !leader->report ||
+      leader->report->leader != cluster.leader) {
     return std::nullopt;
   }
   if (leader->report->long_script) {
@@ -194,8 +196,9 @@ Finding import_mode(const ClusterStatus& cluster) {
 std::optional<Finding> take_cause_of_no_leader(const ClusterStatus& cluster, const Quorum& quorum,
                                                std::vector<Finding>& found) {
   const auto of_voter = [&cluster](std::string_view rule) {
-    return
-        [&cluster, rule](const Finding& one) { return one.rule == rule && votes(cluster, one.node); };
+    return [&cluster, rule](const Finding& one) {
+      return one.rule == rule && votes(cluster, one.node);
+    };
   };
   const auto loading = static_cast<size_t>(std::ranges::count_if(found, of_voter("loading")));
   const bool all_load = loading == quorum.answering;
@@ -235,11 +238,11 @@ std::string summary_text(const ClusterStatus& cluster, const Quorum& quorum, siz
   if (cluster.members.size() == 1) {
     return fmt::format("{} serves alone, and may not be taken down.", node_name(cluster.self));
   }
-  return fmt::format("{} leads, {} of {} {} answer. {}", node_name(cluster.leader), quorum.answering,
-                     quorum.voters, quorum.voters == cluster.members.size() ? "nodes" : "voters",
-                     quorum.answering < quorum.voters
-                         ? may_fail(spare)
-                         : fmt::format("{} may be taken down.", count(spare, true)));
+  return fmt::format(
+      "{} leads, {} of {} {} answer. {}", node_name(cluster.leader), quorum.answering,
+      quorum.voters, quorum.voters == cluster.members.size() ? "nodes" : "voters",
+      quorum.answering < quorum.voters ? may_fail(spare)
+                                       : fmt::format("{} may be taken down.", count(spare, true)));
 }
 
 // One finding for each member that does not answer. Learners come first, because a voter that is
@@ -318,8 +321,8 @@ std::vector<Finding> findings(const ClusterStatus& cluster) {
   all.insert(all.begin(), first.begin(), first.end());
   std::ranges::stable_sort(all, std::ranges::greater(), &Finding::severity);
   if (all.empty() || all.front().severity < Severity::kWarning) {
-    all.insert(all.begin(),
-               {Severity::kGood, "well", 0, "All is well: " + summary_text(cluster, quorum, spare)});
+    all.insert(all.begin(), {Severity::kGood, "well", 0,
+                             "All is well: " + summary_text(cluster, quorum, spare)});
   } else if (!lack && all.front().severity == Severity::kWarning) {
     // A warning may stay for months. After an error, the text must not suggest taking a node down.
     all.front().what += " " + summary_text(cluster, quorum, spare);

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "server/command/table/host.h"
+#include "server/command/core/host.h"
 #include "server/health/node_report.h"
 #include "server/health/process_status.h"
 #include "server/stats/finding.h"
@@ -22,24 +22,24 @@ struct MemberStatus {
   std::string peer_address{};
   std::string name{};  // of a node with --node_name
   bool answers = true;
-  uint64_t silent_us = 0;            // since its last report, or since it was added
-  std::string last_error{};          // why there is no connection to it
-  std::optional<uint64_t> behind{};  // entries, as the leader knows it
-  uint64_t behind_s = 0;             // for how long it has lacked the first of these
-  int64_t clock_us = 0;              // how far its clock is ahead of this node's
-  std::optional<NodeReport> report{};   // its newest report about itself
+  uint64_t silent_us = 0;              // since its last report, or since it was added
+  std::string last_error{};            // why there is no connection to it
+  std::optional<uint64_t> behind{};    // entries, as the leader knows it
+  uint64_t behind_s = 0;               // for how long it has lacked the first of these
+  int64_t clock_us = 0;                // how far its clock is ahead of this node's
+  std::optional<NodeReport> report{};  // its newest report about itself
 };
 
 // The cluster as one node sees it.
 struct ClusterStatus {
   uint64_t self = 0;
   MembershipState own_state = MembershipState::kVoter;
-  uint64_t leader = 0;                 // 0: none is known
-  uint64_t leaderless_us = 0;          // for how long
-  bool changing = false;               // the members are being changed
-  uint64_t data_undecided = 0;         // DigestStatus::undecided
-  uint64_t now_s = 0;                  // Unix time
-  int64_t clock_skew_us = 0;           // how far the cluster's time is ahead of this node's clock
+  uint64_t leader = 0;                  // 0: none is known
+  uint64_t leaderless_us = 0;           // for how long
+  bool changing = false;                // the members are being changed
+  uint64_t data_undecided = 0;          // DigestStatus::undecided
+  uint64_t now_s = 0;                   // Unix time
+  int64_t clock_skew_us = 0;            // how far the cluster's time is ahead of this node's clock
   std::vector<MemberStatus> members{};  // by id, this node included
   size_t listed_nodes = 0;         // in this node's --cluster; known only if it is the sole member
   std::string awaited_founders{};  // ProcessStatus::awaited_founders

@@ -33,7 +33,7 @@ bool is_near_limit(uint64_t value, uint64_t limit) {
 }
 
 void diagnose_disk(bool leads, const std::string& who, const NodeReport& report, uint64_t id,
-                std::vector<Finding>& all) {
+                   std::vector<Finding>& all) {
   if (report.disk_full) {
     all.push_back({leads ? Severity::kError : Severity::kWarning, "disk-full", id,
                    fmt::format("The disk of {} is full or nearly so{}.", who,
@@ -45,15 +45,16 @@ void diagnose_disk(bool leads, const std::string& who, const NodeReport& report,
                    "Free some disk space before writes are refused."});
   }
   if (report.sync_minute_p99_us > kSlowSyncUs) {
-    all.push_back({Severity::kNote, "disk-slow", id,
-                   fmt::format("The disk of {} is slow: its p99 fsync latency is {} ms.",
-                               who, report.sync_minute_p99_us / 1000),
-                   "Each write waits for the fsyncs of a quorum. A dedicated SSD takes a few milliseconds."});
+    all.push_back(
+        {Severity::kNote, "disk-slow", id,
+         fmt::format("The disk of {} is slow: its p99 fsync latency is {} ms.", who,
+                     report.sync_minute_p99_us / 1000),
+         "Each write waits for the fsyncs of a quorum. A dedicated SSD takes a few milliseconds."});
   }
 }
 
 void diagnose_snapshots(const std::string& who, const NodeReport& report, uint64_t id,
-                     std::vector<Finding>& all) {
+                        std::vector<Finding>& all) {
   if (!report.snapshot_error.empty()) {
     all.push_back({Severity::kWarning, "snapshot", id,
                    fmt::format("The last snapshot of {} failed: {}.", who, report.snapshot_error),
@@ -69,7 +70,7 @@ void diagnose_snapshots(const std::string& who, const NodeReport& report, uint64
 }
 
 void diagnose_process(const std::string& who, const NodeReport& report, uint64_t id,
-                   std::vector<Finding>& all) {
+                      std::vector<Finding>& all) {
   if (!report.reload_error.empty()) {
     all.push_back({Severity::kWarning, "reload", id,
                    fmt::format("{} has refused a reload: {}.", who, report.reload_error),
@@ -86,13 +87,14 @@ void diagnose_process(const std::string& who, const NodeReport& report, uint64_t
   if (is_near_limit(report.clients, clients_max(report))) {
     all.push_back(
         {Severity::kWarning, "clients", id,
-         fmt::format("{} has {} connections of at most {}.", who, report.clients, clients_max(report)),
+         fmt::format("{} has {} connections of at most {}.", who, report.clients,
+                     clients_max(report)),
          "Look for clients that do not close theirs (CLIENT LIST), or raise maxclients."});
   }
 }
 
-void diagnose_certificate(uint64_t now_s, const std::string& who, const NodeReport& report, uint64_t id,
-                       std::vector<Finding>& all) {
+void diagnose_certificate(uint64_t now_s, const std::string& who, const NodeReport& report,
+                          uint64_t id, std::vector<Finding>& all) {
   if (!report.tls_error.empty()) {
     all.push_back({Severity::kWarning, "tls-files", id,
                    fmt::format("{} can't use its files for TLS: {}.", who, report.tls_error),
@@ -100,8 +102,8 @@ void diagnose_certificate(uint64_t now_s, const std::string& who, const NodeRepo
   }
   if (report.tls_expiry_s == 0 || report.tls_expiry_s > now_s + kExpiryWarningSeconds) return;
   const bool expired = report.tls_expiry_s <= now_s;
-  const std::string time =
-      duration_text((expired ? now_s - report.tls_expiry_s : report.tls_expiry_s - now_s) * 1'000'000);
+  const std::string time = duration_text(
+      (expired ? now_s - report.tls_expiry_s : report.tls_expiry_s - now_s) * 1'000'000);
   all.push_back({expired ? Severity::kError : Severity::kWarning, "certificate", id,
                  expired ? fmt::format("The certificate of {} expired {} ago, so clients refuse "
                                        "to connect.",
@@ -124,7 +126,8 @@ uint64_t clients_max(const NodeReport& report) {
   return most == report.settings.end() ? 0 : std::strtoull(most->second.c_str(), nullptr, 10);
 }
 
-void diagnose_member(const ClusterStatus& cluster, const MemberStatus& member, std::vector<Finding>& all) {
+void diagnose_member(const ClusterStatus& cluster, const MemberStatus& member,
+                     std::vector<Finding>& all) {
   if (!member.answers) return;
   const std::string who = node_name(member.id);
   if (auto disk = hanging_disk(member)) {
@@ -141,7 +144,8 @@ void diagnose_member(const ClusterStatus& cluster, const MemberStatus& member, s
   } else if (member.behind.value_or(0) > kBehindMax || member.behind_s > kBehindSecondsMax) {
     all.push_back({Severity::kWarning, "behind", member.id,
                    fmt::format("{} is {} behind.", who, distance_text(member)),
-                   "Take no other node down until it has caught up. If it does not, its disk, CPU or network is too slow for the writes."});
+                   "Take no other node down until it has caught up. If it does not, its disk, CPU "
+                   "or network is too slow for the writes."});
   }
   if (!member.report) return;
   const NodeReport& report = *member.report;

@@ -61,7 +61,8 @@ std::string advice_on_silence(const ClusterStatus& cluster, const MemberStatus& 
     return fmt::format("{}. Its name is {}. If its disk is lost, start it with an empty one.",
                        action, member.name);
   }
-  const auto learner = std::ranges::find(cluster.members, MemberRole::kLearner, &MemberStatus::role);
+  const auto learner =
+      std::ranges::find(cluster.members, MemberRole::kLearner, &MemberStatus::role);
   if (learner != cluster.members.end()) {
     return fmt::format("{}, unless {} is replacing it.", action, node_name(learner->id));
   }
@@ -80,9 +81,11 @@ bool has_lost_data(const MemberStatus& member) {
          member.last_error.contains(fmt::format("node {} has an empty data directory", member.id));
 }
 
-std::optional<Finding> waiting_replacement(const ClusterStatus& cluster, const MemberStatus& member) {
+std::optional<Finding> waiting_replacement(const ClusterStatus& cluster,
+                                           const MemberStatus& member) {
   const uint64_t id = node_at_address_of(member);
-  if (id == 0 || std::ranges::count(cluster.members, id, &MemberStatus::id) != 0) return std::nullopt;
+  if (id == 0 || std::ranges::count(cluster.members, id, &MemberStatus::id) != 0)
+    return std::nullopt;
   return Finding{
       Severity::kWarning, "replacement", member.id,
       fmt::format("{} waits at the address of {}.", node_name(id), node_name(member.id)),

@@ -6,9 +6,9 @@
 #include <numeric>
 #include <utility>
 
-#include "server/command/admin/version.h"
 #include "server/command/cluster/member_context.h"
 #include "server/command/connection/client_pause.h"
+#include "server/command/core/version.h"
 #include "server/command/scripting/running_script.h"
 #include "storage/data/databases.h"
 
@@ -137,7 +137,8 @@ void Monitor::update_caught_up() {
   if (caught_up_ || host_.dataset.loading()) return;
   if (status.leader == host_.cluster.self_id()) {
     target_ = status.commit;
-  } else if (const NodeReport* report = report_of(status.leader); report != nullptr && target_ == 0) {
+  } else if (const NodeReport* report = report_of(status.leader);
+             report != nullptr && target_ == 0) {
     target_ = report->commit;
   }
   caught_up_ = target_ != 0 && host_.dataset.applied_index() >= target_;
@@ -350,10 +351,10 @@ uint64_t Monitor::behind_s(uint64_t applied) const {
 
 MemberStatus Monitor::member_status(const Member& member, const raft::Status& status) const {
   MemberStatus result{.id = member.id,
-                    .role = member.role,
-                    .address = client_endpoint(member).to_string(),
-                    .peer_address = peer_endpoint(member).to_string(),
-                    .name = name_of(member)};
+                      .role = member.role,
+                      .address = client_endpoint(member).to_string(),
+                      .peer_address = peer_endpoint(member).to_string(),
+                      .name = name_of(member)};
   bool heard_by_leader = true;  // as far as this node knows
   if (const NodeReport* leader = report_of(status.leader)) {
     const auto known = std::ranges::find(leader->followers, member.id, &NodeReport::Follower::id);
@@ -393,7 +394,8 @@ MemberStatus Monitor::member_status(const Member& member, const raft::Status& st
   result.answers = result.silent_us < (connected ? kSilentUs : kLostUs);
   // What matters is whether the leader reaches the member: otherwise it replicates nothing.
   result.answers &= heard_by_leader;
-  if (result.behind && std::ranges::find(own_.unreachable_peers, member.id) != own_.unreachable_peers.end()) {
+  if (result.behind &&
+      std::ranges::find(own_.unreachable_peers, member.id) != own_.unreachable_peers.end()) {
     // Only this node misses the member. What the member said last is out of date.
     result.answers = true;
     result.report.reset();
@@ -409,13 +411,13 @@ ClusterStatus Monitor::cluster() const {
   const raft::Status status = host_.cluster.raft_status();
   const MembershipStatus membership = host_.cluster.membership();
   ClusterStatus result{.self = host_.cluster.self_id(),
-                     .own_state = membership.self,
-                     .leader = status.leader,
-                     .leaderless_us = status.leader != 0 ? 0 : now_us_ - led_us_,
-                     .changing = membership.joint || !membership.committed,
-                     .data_undecided = host_.persistence.digest_status().undecided,
-                     .now_s = host_.node.wall_us() / 1'000'000,
-                     .clock_skew_us = host_.cluster.clock_skew_us()};
+                       .own_state = membership.self,
+                       .leader = status.leader,
+                       .leaderless_us = status.leader != 0 ? 0 : now_us_ - led_us_,
+                       .changing = membership.joint || !membership.committed,
+                       .data_undecided = host_.persistence.digest_status().undecided,
+                       .now_s = host_.node.wall_us() / 1'000'000,
+                       .clock_skew_us = host_.cluster.clock_skew_us()};
   if (host_.cluster.members().size() == 1)
     result.listed_nodes = nodes_in_cluster_flag(host_.settings.all());
   result.enrollment = process_.enrollment;

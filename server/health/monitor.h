@@ -10,7 +10,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/command/table/host.h"
+#include "server/command/core/host.h"
 #include "server/health/findings.h"
 #include "server/health/history.h"
 #include "server/health/node_report.h"

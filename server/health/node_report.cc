@@ -2,7 +2,7 @@
 
 #include "base/wire.h"
 #include "server/peer/tagged_fields.h"
-#include "server/replica/side_message.h"
+#include "server/replica/format/side_message.h"
 
 namespace raftkv::server {
 
@@ -166,7 +166,8 @@ std::string encode_node_report(const NodeReport& report) {
   // Tags ascend.
   const auto put_numbers = [&](NodeReportTag first, NodeReportTag last) {
     for (const NumberField& field : kNumbers) {
-      if (field.tag >= first && field.tag <= last) put_field(message, field.tag, report.*field.value);
+      if (field.tag >= first && field.tag <= last)
+        put_field(message, field.tag, report.*field.value);
     }
   };
   put_numbers(kUptime, kMemory);
@@ -184,12 +185,14 @@ std::string encode_node_report(const NodeReport& report) {
   put_field(message, kPausesWrites, static_cast<uint8_t>(report.pauses_writes));
   put_field(message, kLacksMemory, static_cast<uint8_t>(report.lacks_memory));
   put_field(message, kLongScript, static_cast<uint8_t>(report.long_script));
-  if (!report.unreachable_peers.empty()) put_field(message, kUnreachablePeers, encode_ids(report.unreachable_peers));
+  if (!report.unreachable_peers.empty())
+    put_field(message, kUnreachablePeers, encode_ids(report.unreachable_peers));
   if (!report.proxy_error.empty()) put_field(message, kProxyError, shortened(report.proxy_error));
   put_numbers(kDiskWait, kTlsExpiry);
   if (!report.tls_error.empty()) put_field(message, kTlsError, shortened(report.tls_error));
   if (report.admits_operator) put_field(message, kAdmitsOperator, uint8_t{1});
-  if (!report.reload_error.empty()) put_field(message, kReloadError, shortened(report.reload_error));
+  if (!report.reload_error.empty())
+    put_field(message, kReloadError, shortened(report.reload_error));
   if (report.flush_index != 0) {
     put_numbers(kFlushIndex, kFlushAge);
     put_field(message, kDataDir, shortened(report.data_dir));

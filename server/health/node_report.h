@@ -52,18 +52,18 @@ struct NodeReport {
   std::string machine{};            // the same for all nodes on one machine
   std::string snapshot_error{};     // why its last snapshot failed; empty: it did not
   std::string proxy_error{};        // why it can't proxy clients to the leader; empty: it can
-  uint64_t clients_max_by_fd_limit = 0;         // clients that the open-file limit allows
-  Settings settings{};              // those that are to be the same on all nodes
-  uint64_t leader = 0;              // the member that it follows, or itself; 0: it knows none
-  uint64_t write_wait_us = 0;       // of a leader: how long its oldest write has waited
-  bool pauses_writes = false;       // CLIENT PAUSE
-  bool lacks_memory = false;        // it has just refused commands with the error OOM
-  bool long_script = false;         // a script has run for seconds
+  uint64_t clients_max_by_fd_limit = 0;  // clients that the open-file limit allows
+  Settings settings{};                   // those that are to be the same on all nodes
+  uint64_t leader = 0;                   // the member that it follows, or itself; 0: it knows none
+  uint64_t write_wait_us = 0;            // of a leader: how long its oldest write has waited
+  bool pauses_writes = false;            // CLIENT PAUSE
+  bool lacks_memory = false;             // it has just refused commands with the error OOM
+  bool long_script = false;              // a script has run for seconds
   std::vector<uint64_t> unreachable_peers{};  // members that only its leader reaches
-  uint64_t disk_wait_us = 0;        // how long its disk has been stalled
-  uint64_t tls_expiry_s = 0;        // Unix time at which its certificate expires, 0: none
-  std::string tls_error{};          // why its TLS files failed to load; empty: no error
-  std::string reload_error{};       // why its last SIGHUP was refused; empty: it was not
+  uint64_t disk_wait_us = 0;                  // how long its disk has been stalled
+  uint64_t tls_expiry_s = 0;                  // Unix time at which its certificate expires, 0: none
+  std::string tls_error{};                    // why its TLS files failed to load; empty: no error
+  std::string reload_error{};                 // why its last SIGHUP was refused; empty: it was not
   // The flush that has deleted the most keys, of those that can be undone with its data directory.
   uint64_t flush_index = 0;  // 0: none
   uint64_t flush_keys = 0;
@@ -77,7 +77,7 @@ struct NodeReport {
   friend bool operator==(const NodeReport&, const NodeReport&) = default;
 };
 
-// As a side message (server/replica/side_message.h).
+// As a side message (server/replica/format/side_message.h).
 std::string encode_node_report(const NodeReport& report);
 // Returns nullopt for another kind of side message.
 std::optional<NodeReport> decode_node_report(std::string_view message);

@@ -50,12 +50,12 @@ struct ProcessStatus {
   uint64_t resident_bytes = 0;   // of the process
   uint64_t usable_bytes = 0;     // memory that it may take
   uint64_t differed_s = 0;       // Unix time at which its data were found to differ, 0: never
-  uint64_t clients_max_by_fd_limit = 0;      // clients that the open-file limit allows
-  std::string machine{};         // the same for all nodes on one machine
-  bool open_to_network = false;  // no password keeps other machines out
-  bool admits_operator = false;  // it has a password for the user `operator`
-  std::string proxy_error{};     // StandalonePort::proxy_error()
-  std::string reload_error{};    // why the last SIGHUP was refused; empty: it was not
+  uint64_t clients_max_by_fd_limit = 0;  // clients that the open-file limit allows
+  std::string machine{};                 // the same for all nodes on one machine
+  bool open_to_network = false;          // no password keeps other machines out
+  bool admits_operator = false;          // it has a password for the user `operator`
+  std::string proxy_error{};             // StandalonePort::proxy_error()
+  std::string reload_error{};            // why the last SIGHUP was refused; empty: it was not
   TlsStatus tls{};
   std::vector<PeerLink> links{};
   std::string data_dir{};  // an absolute path

@@ -11,7 +11,8 @@
 namespace raftkv::server {
 
 // Adds the findings that follow from one member's own report.
-void diagnose_member(const ClusterStatus& cluster, const MemberStatus& member, std::vector<Finding>& all);
+void diagnose_member(const ClusterStatus& cluster, const MemberStatus& member,
+                     std::vector<Finding>& all);
 // Adds the findings that follow from comparing the members.
 void compare_members(const ClusterStatus& cluster, std::vector<Finding>& all);
 
@@ -20,7 +21,8 @@ std::optional<Finding> hanging_disk(const MemberStatus& member);
 // Why a member does not answer; nothing if this node can't tell.
 std::optional<Finding> known_cause(const MemberStatus& member);
 // Nothing unless a node that is no member runs at this member's address.
-std::optional<Finding> waiting_replacement(const ClusterStatus& cluster, const MemberStatus& member);
+std::optional<Finding> waiting_replacement(const ClusterStatus& cluster,
+                                           const MemberStatus& member);
 // True if no process listens at the member's peer address.
 bool is_down(const MemberStatus& member);
 // True if the member runs with an empty or foreign data directory, so it is refused.

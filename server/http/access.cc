@@ -4,9 +4,9 @@
 
 #include <algorithm>
 
-#include "server/command/acl/access.h"
-#include "server/command/admin/config_command.h"
-#include "server/command/args/local_text.h"
+#include "server/command/config/config_command.h"
+#include "server/command/connection/access.h"
+#include "server/command/core/local_text.h"
 #include "server/net/sockets.h"
 
 namespace raftkv::server {

@@ -7,7 +7,7 @@
 
 #include "server/command/acl/accounts.h"
 #include "server/command/acl/guess_limiter.h"
-#include "server/command/table/host.h"
+#include "server/command/core/host.h"
 #include "server/http/http_server.h"
 
 namespace raftkv::server {

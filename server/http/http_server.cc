@@ -192,7 +192,8 @@ void HttpServer::set_tls(const TlsTerms& terms) {
 std::string_view HttpServer::tls_refusal(const tls::Session* session) const {
   if (client_port_tls_.mode != TlsMode::kRequire) return {};
   if (session == nullptr) return "This node requires TLS: use https://.\n";
-  if (client_port_tls_.clients != tls::Verify::kYes || session->has_verified_certificate()) return {};
+  if (client_port_tls_.clients != tls::Verify::kYes || session->has_verified_certificate())
+    return {};
   return "This node requires a client certificate.\n";
 }
 

@@ -81,8 +81,8 @@ class HttpServer {
   uv_timer_t timer_{};
   std::map<Connection*, std::shared_ptr<Connection>> connections_;
   std::deque<Connection*> pending_;  // connections with a request that waits for answer()
-  ShedQueue<Connection> open_;      // the age of a connection counts from its last step
-  int handles_ = 0;                 // of listener_ and timer_: open or closing
+  ShedQueue<Connection> open_;       // the age of a connection counts from its last step
+  int handles_ = 0;                  // of listener_ and timer_: open or closing
   std::function<void()> done_;
 };
 

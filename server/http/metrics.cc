@@ -6,7 +6,7 @@
 #include <iterator>
 #include <vector>
 
-#include "server/command/admin/version.h"
+#include "server/command/core/version.h"
 #include "server/command/info/info.h"
 
 namespace raftkv::server {
@@ -156,7 +156,8 @@ std::string metrics_text(Host& host, const ProcessStatus& process) {
       "request_duration_seconds",
       "Time from a request to its reply. Of each connection one request is timed at a time.",
       process.replies);
-  text.histogram("loop_turn_seconds", "Duration of an event loop iteration, during which all clients wait.",
+  text.histogram("loop_turn_seconds",
+                 "Duration of an event loop iteration, during which all clients wait.",
                  process.turns);
   const ClientState nobody;
   write_numbers(info_numbers({host, nobody}), text);

@@ -8,7 +8,7 @@
 #include <string>
 #include <string_view>
 
-#include "server/command/table/host.h"
+#include "server/command/core/host.h"
 #include "server/health/process_status.h"
 
 namespace raftkv::server {

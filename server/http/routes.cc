@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <iterator>
 
-#include "server/command/args/local_text.h"
+#include "server/command/core/local_text.h"
 #include "server/health/findings.h"
 #include "server/http/access.h"
 #include "server/http/metrics.h"

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "server/command/acl/accounts.h"
-#include "server/command/table/host.h"
+#include "server/command/core/host.h"
 #include "server/health/monitor.h"
 #include "server/http/access.h"
 #include "server/http/http_server.h"

@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
-#include "server/command/args/local_text.h"
 #include "server/command/cluster/member_context.h"
+#include "server/command/core/local_text.h"
 #include "server/health/findings.h"
 #include "server/net/loopback_name.h"
 #include "server/net/sockets.h"

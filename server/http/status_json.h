@@ -4,7 +4,7 @@
 #include <cstdint>
 #include <string>
 
-#include "server/command/table/host.h"
+#include "server/command/core/host.h"
 #include "server/health/monitor.h"
 
 namespace raftkv::server {

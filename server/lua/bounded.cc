@@ -19,7 +19,8 @@ namespace {
 // Converts the Lua index `position` to the offset at which a search begins. A negative one counts
 // from the end.
 size_t start_of(lua_Integer position, size_t size) {
-  if (position < 0) position = std::max<lua_Integer>(position + static_cast<lua_Integer>(size) + 1, 0);
+  if (position < 0)
+    position = std::max<lua_Integer>(position + static_cast<lua_Integer>(size) + 1, 0);
   return position <= 1 ? 0 : std::min(static_cast<size_t>(position) - 1, size);
 }
 

@@ -319,8 +319,8 @@ int open_cmsgpack(lua_State* lua) {
   lua_createtable(lua, 0, 8);
   luaL_register(lua, nullptr, kFunctions);
   constexpr const char* kMetadata[][2] = {{"_NAME", "cmsgpack"},
-                                       {"_VERSION", "lua-cmsgpack 0.4.0"},
-                                       {"_DESCRIPTION", "MessagePack for Lua"}};
+                                          {"_VERSION", "lua-cmsgpack 0.4.0"},
+                                          {"_DESCRIPTION", "MessagePack for Lua"}};
   for (const auto& field : kMetadata) {
     lua_pushstring(lua, field[1]);
     lua_setfield(lua, -2, field[0]);

@@ -41,7 +41,8 @@ class Context {
 
   // Begins a run of at most `run_us`. With `may_continue` the caller decides after that time
   // whether the run continues. The run may allocate Limits::memory_bytes more than `lua` has now.
-  void begin(Caller& caller, uint64_t random_seed, lua_State* lua, uint64_t run_us, bool may_continue);
+  void begin(Caller& caller, uint64_t random_seed, lua_State* lua, uint64_t run_us,
+             bool may_continue);
   // Between runs there are no limits, and no code of a script runs: no value has a finalizer.
   void end();
   const Limits& limits() const { return limits_; }
@@ -115,7 +116,7 @@ class Context {
   uint64_t deadline_ns_ = UINT64_MAX;
   uint64_t run_ns_ = 0;
   bool may_continue_ = false;
-  uint64_t spent_ns_ = 0;   // estimated
+  uint64_t spent_ns_ = 0;      // estimated
   uint64_t unchecked_ns_ = 0;  // since the last clock check
   uint32_t lookups_ = 0;
 };

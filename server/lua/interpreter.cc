@@ -195,7 +195,7 @@ class Interpreter::Machine {
     if (!done) {
       reply.buffer().truncate_to(before);
       reply.error(context_.timed_out() ? timeout_error(limits)
-                  : fits          ? too_large(limits)
+                  : fits               ? too_large(limits)
                          : stopped("because its reply has more than " + memory_limit(limits)));
     } else if (status != 0) {
       reply_error(run.function.empty() ? run.sha : run.function, reply);

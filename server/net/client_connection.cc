@@ -8,7 +8,7 @@
 #include "base/check.h"
 #include "base/prefetch.h"
 #include "resp/peek_keys.h"
-#include "server/command/args/local_text.h"
+#include "server/command/core/local_text.h"
 
 namespace raftkv::server {
 namespace {

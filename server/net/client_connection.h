@@ -123,7 +123,7 @@ class ClientConnection final : public SessionOwner, private ByteStream::Owner {
   const ClientRoute route_;
   bool blocked_ = false;    // the request at the front of input_ returned kWait
   bool resume_ = false;     // may_resume() was called after that
-  bool throttled_ = false;       // execution stopped at a limit, with input left
+  bool throttled_ = false;  // execution stopped at a limit, with input left
   bool logged_in_ = false;  // or needs no password. Stays true after RESET
   bool killed_ = false;
   bool hung_up_ = false;     // killed, and the output is not sent

@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "base/histogram.h"
-#include "server/command/table/client_state.h"
+#include "server/command/core/client_state.h"
 #include "server/net/client_options.h"
 #include "server/net/shed_queue.h"
 #include "server/stats/stats.h"

@@ -9,7 +9,7 @@
 
 #include "base/check.h"
 #include "base/heap_reserve.h"
-#include "server/command/acl/access.h"
+#include "server/command/connection/access.h"
 #include "server/net/client_connection.h"
 #include "server/net/fd_limit.h"
 #include "server/net/sockets.h"
@@ -139,7 +139,7 @@ class ClientListener::Impl {
   size_t descriptors_for_ = 0;  // how many connections the limit on open files was asked for
   size_t descriptors_ = 0;      // how many it allows
   size_t trimmed_to_ = 0;       // the least memory of all clients since trim_clients()
-  size_t proxied_ = 0;             // clients that are proxied to the leader
+  size_t proxied_ = 0;          // clients that are proxied to the leader
 
   bool stopping_ = false;
   uint64_t stop_deadline_ms_ = 0;

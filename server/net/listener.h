@@ -13,9 +13,9 @@
 #include <string_view>
 
 #include "base/histogram.h"
-#include "server/command/table/command_services.h"
-#include "server/command/table/dataset_view.h"
-#include "server/command/table/node_control.h"
+#include "server/command/core/command_services.h"
+#include "server/command/core/dataset_view.h"
+#include "server/command/core/node_control.h"
 #include "server/net/byte_stream.h"
 #include "server/net/client_options.h"
 #include "server/net/client_source.h"

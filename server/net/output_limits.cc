@@ -6,7 +6,7 @@
 #include <sstream>
 #include <vector>
 
-#include "server/command/args/local_text.h"
+#include "server/command/core/local_text.h"
 
 namespace raftkv::server {
 namespace {

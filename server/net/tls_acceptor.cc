@@ -145,7 +145,8 @@ void TlsAcceptor::accept(ListeningSocket& listener) {
   if (uv_is_active(reinterpret_cast<uv_handle_t*>(&timer_)) != 0) return;
   const uint64_t tick_ms = policy_.handshake_timeout_ms / 8 + 1;
   uv_timer_start(
-      &timer_, [](uv_timer_t* timer) { static_cast<TlsAcceptor*>(timer->data)->expire_handshakes(); },
+      &timer_,
+      [](uv_timer_t* timer) { static_cast<TlsAcceptor*>(timer->data)->expire_handshakes(); },
       tick_ms, tick_ms);
 }
 

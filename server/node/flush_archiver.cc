@@ -86,7 +86,7 @@ struct FlushArchiver::Copy {
 };
 
 FlushArchiver::FlushArchiver(uv_loop_t* loop, Replica& replica, const raft::LogReader& log,
-                         std::string data_dir, Ports ports)
+                             std::string data_dir, Ports ports)
     : loop_(loop),
       replica_(replica),
       log_(log),

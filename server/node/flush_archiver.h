@@ -22,7 +22,7 @@
 
 #include "base/error.h"
 #include "raft/log_reader.h"
-#include "server/replica/flush.h"
+#include "server/replica/format/flush.h"
 #include "server/replica/replica.h"
 #include "server/stats/event_log.h"
 #include "storage/disk/file_remover.h"
@@ -57,7 +57,7 @@ class FlushArchiver {
   // Finds the archives in `data_dir`, and removes unfinished ones. The references must outlive this
   // object, and so must the work that it has given to the loop.
   FlushArchiver(uv_loop_t* loop, Replica& replica, const raft::LogReader& log, std::string data_dir,
-              Ports ports);
+                Ports ports);
 
   // Sets the retention time. 0: keep nothing.
   void set_keep_us(uint64_t keep_us) { keep_us_ = keep_us; }

@@ -7,7 +7,7 @@
 #include <map>
 
 #include "raft/log_reader.h"
-#include "server/command/table/persistence.h"
+#include "server/command/core/persistence.h"
 #include "server/replica/replica.h"
 
 namespace raftkv::server {

@@ -5,7 +5,7 @@
 
 #include <memory>
 
-#include "server/replica/remote_server.h"
+#include "server/replica/core/remote_server.h"
 
 namespace raftkv::server {
 

@@ -108,8 +108,8 @@ void SnapshotService::start(Replica& replica, PeerLoop& peer_loop, PeerTransport
       [](uv_timer_t* timer) {
         const auto status = static_cast<SnapshotService*>(timer->data)->load_progress();
         if (!status || status->bytes_total == 0) return;
-        LOG(INFO) << "loaded " << 100 * status->bytes / status->bytes_total << " % of the snapshot, "
-                  << status->keys << " keys";
+        LOG(INFO) << "loaded " << 100 * status->bytes / status->bytes_total
+                  << " % of the snapshot, " << status->keys << " keys";
       },
       kProgressIntervalMs, kProgressIntervalMs);
 }
@@ -118,10 +118,10 @@ std::optional<LoadStatus> SnapshotService::load_progress() const {
   if (load_ == nullptr) return std::nullopt;
   const storage::LoadProgress& progress = load_->progress();
   return LoadStatus{.bytes = progress.bytes,
-                   .bytes_total = progress.bytes_total,
-                   .keys = progress.keys,
-                   .keys_total = progress.keys_total,
-                   .elapsed_us = uv_hrtime() / 1000 - load_began_us_};
+                    .bytes_total = progress.bytes_total,
+                    .keys = progress.keys,
+                    .keys_total = progress.keys_total,
+                    .elapsed_us = uv_hrtime() / 1000 - load_began_us_};
 }
 
 void SnapshotService::on_progress() {
@@ -311,8 +311,8 @@ void SnapshotService::install_loaded() {
     LOG(INFO) << "installed the snapshot at index " << install->meta.index << " of node "
               << install->from << ", " << keys << " keys";
   }
-  // Otherwise the replica has reached that index by itself, and its SnapshotManager removes the file
-  // later. For the sender that is the same.
+  // Otherwise the replica has reached that index by itself, and its SnapshotManager removes the
+  // file later. For the sender that is the same.
   end_install(install->meta.index);
 }
 

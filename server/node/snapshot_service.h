@@ -16,8 +16,8 @@
 #include "base/error.h"
 #include "raft/node.h"
 #include "server/node/peer_loop.h"
-#include "server/peer/snapshot/snapshot_io.h"
-#include "server/peer/transport.h"
+#include "server/peer/snapshot_io.h"
+#include "server/peer/transport/transport.h"
 #include "server/replica/replica.h"
 #include "storage/log/log_store.h"
 #include "storage/snapshot/snapshot_directory.h"
@@ -50,7 +50,8 @@ class SnapshotService {
   using OnLoadError = std::function<void(const Error& error)>;
   // The references must outlive the service. Begins to load the snapshot that open() has chosen, if
   // any, in another thread.
-  void start(Replica& replica, PeerLoop& peer_loop, PeerTransport& peers, OnLoadError on_load_error);
+  void start(Replica& replica, PeerLoop& peer_loop, PeerTransport& peers,
+             OnLoadError on_load_error);
   // The progress while the first snapshot is being loaded, for INFO.
   std::optional<LoadStatus> load_progress() const;
 

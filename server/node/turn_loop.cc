@@ -4,7 +4,8 @@
 
 namespace raftkv::server {
 
-TurnLoop::TurnLoop(uv_loop_t* loop, std::function<uint64_t()> now_us, std::function<NextTurn()> turn)
+TurnLoop::TurnLoop(uv_loop_t* loop, std::function<uint64_t()> now_us,
+                   std::function<NextTurn()> turn)
     : loop_(loop), now_us_(std::move(now_us)), turn_(std::move(turn)) {
   after_poll_.data = timer_.data = this;
   uv_check_init(loop, &after_poll_);
@@ -30,7 +31,8 @@ void TurnLoop::after_poll() {
 // The timer's callback makes no turn. If it did, and started the timer again with 0 ms, libuv would
 // call it again and again before it polls.
 void TurnLoop::wake_at(uint64_t deadline_us, uint64_t now_us) {
-  if (deadline_us == timer_deadline_us_ && uv_is_active(reinterpret_cast<uv_handle_t*>(&timer_))) return;
+  if (deadline_us == timer_deadline_us_ && uv_is_active(reinterpret_cast<uv_handle_t*>(&timer_)))
+    return;
   timer_deadline_us_ = deadline_us;
   const uint64_t wait_us = deadline_us - now_us;
   uv_update_time(loop_);

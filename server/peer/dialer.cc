@@ -144,10 +144,11 @@ class Dialer::Attempt final : public FrameStream::Owner {
   uint64_t since_ms_ = 0;                // loop time at which the lookup or the connection began
   std::unique_ptr<FrameStream> stream_;  // null during the lookup
   std::optional<OutgoingHandshake> handshake_;  // once it is connected
-  ErrorCode code_ = ErrorCode::kIo;           // of the failure that ends the attempt
+  ErrorCode code_ = ErrorCode::kIo;             // of the failure that ends the attempt
 };
 
-Dialer::Dialer(uv_loop_t* loop, const PeerOptions& options, PeerRegistry& registry, std::mutex* registry_lock)
+Dialer::Dialer(uv_loop_t* loop, const PeerOptions& options, PeerRegistry& registry,
+               std::mutex* registry_lock)
     : loop_(loop),
       options_(options),
       registry_(registry),

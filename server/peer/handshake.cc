@@ -62,7 +62,7 @@ bool equal(std::string_view one, std::string_view other) {
 // --- the dialler ------------------------------------------------------------------------------
 
 OutgoingHandshake::OutgoingHandshake(Hello hello, const std::vector<std::string>& secrets,
-                                   std::string channel)
+                                     std::string channel)
     : secret_(secrets.empty() ? new_nonce() : secrets.front()), channel_(std::move(channel)) {
   hello.nonce = new_nonce();
   encode_hello(hello, hello_);
@@ -74,7 +74,8 @@ std::expected<OutgoingHandshake::Step, Error> OutgoingHandshake::on_frame(const 
     return Step{.proof = prove(secret_, {kDialler, channel_, hello_, challenge_})};
   }
   if (frame.type == FrameType::kRefusal) {
-    if (frame.payload.empty()) return make_error(ErrorCode::kRefused, std::string(kRefusedWithoutReason));
+    if (frame.payload.empty())
+      return make_error(ErrorCode::kRefused, std::string(kRefusedWithoutReason));
     const auto words = proved(kRefuses, frame.payload);
     if (!words) return make_error(ErrorCode::kRefused, words.error());
     return make_error(ErrorCode::kRefused, std::string(kRefusedByPeer) + printable(*words));

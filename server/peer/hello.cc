@@ -63,7 +63,8 @@ bool get_claim(const TaggedFields& fields, std::optional<MembershipClaim>& claim
   if (!fields.has(kClaimIndex)) return true;
   MembershipClaim& said = claim.emplace();
   uint8_t committed = 0;
-  const bool whole = fields.get(kClaimIndex, said.index) && fields.get(kClaimCommitted, committed) &&
+  const bool whole = fields.get(kClaimIndex, said.index) &&
+                     fields.get(kClaimCommitted, committed) &&
                      fields.get(kClaimMark, kMarkBytesMax, said.mark);
   said.committed = committed != 0;
   return whole;
@@ -190,7 +191,8 @@ std::expected<Hello, std::string> decode_hello(std::string_view bytes) {
       fields->get(kIncarnation, hello.incarnation) && fields->get(kTargetId, hello.target_id) &&
       fields->get(kClusterId, kClusterIdBytesMax, hello.cluster_id) &&
       fields->get(kPurpose, purpose) && fields->get(kFloatDigitsHere, hello.float_digits) &&
-      get_claim(*fields, hello.claim) && fields->get(kClientHost, kHostBytesMax, hello.client_host) &&
+      get_claim(*fields, hello.claim) &&
+      fields->get(kClientHost, kHostBytesMax, hello.client_host) &&
       fields->get(kClientPort, hello.client_port) &&
       fields->get(kPeerHost, kHostBytesMax, hello.peer_host) &&
       fields->get(kPeerPort, hello.peer_port) && get_client(*fields, hello.client) &&

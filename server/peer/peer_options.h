@@ -17,7 +17,7 @@
 #include "server/net/byte_stream.h"
 #include "server/peer/hello.h"
 #include "server/peer/known_peers.h"
-#include "server/peer/snapshot/snapshot_io.h"
+#include "server/peer/snapshot_io.h"
 
 namespace raftkv::server {
 

@@ -280,7 +280,8 @@ bool PeerRegistry::is_claimed_by(const Hello& hello) const {
 // entries that the member has acknowledged. But a restart looks the same while the old connection
 // has not timed out. So the second process is told to exit only after the first one has answered.
 // If both are new to this node, the one at the stored address is preferred.
-std::expected<void, std::string> PeerRegistry::validate_process(const Hello& hello, const Probe& probe) {
+std::expected<void, std::string> PeerRegistry::validate_process(const Hello& hello,
+                                                                const Probe& probe) {
   const auto found = peers_.find(hello.node_id);
   if (found == peers_.end()) return {};
   std::optional<Peer::Rival>& rival = found->second.rival;
@@ -336,7 +337,8 @@ std::expected<void, std::string> PeerRegistry::validate(const Hello& hello, cons
       hello.node_id));
 }
 
-std::expected<void, std::string> PeerRegistry::validate_welcome(const Hello& welcome, uint64_t dialled) {
+std::expected<void, std::string> PeerRegistry::validate_welcome(const Hello& welcome,
+                                                                uint64_t dialled) {
   if (welcome.node_id != dialled) {
     return refusal(
         fmt::format("node {} answered, not node {}: the addresses of the members are mixed up",
@@ -352,7 +354,8 @@ std::expected<void, std::string> PeerRegistry::validate_welcome(const Hello& wel
 // An id is added again if its first addition was not committed, or if no entry records its removal
 // (server/replica/group/used_ids.h). Then the marks tell the two nodes apart: the mark in this
 // node's membership is compared with the mark in the other node's hello.
-std::expected<void, std::string> PeerRegistry::validate_member(const Hello& hello, const Member& member) {
+std::expected<void, std::string> PeerRegistry::validate_member(const Hello& hello,
+                                                               const Member& member) {
   // Nobody has voted yet, so a listed node may still come back with another data directory.
   if (founding_) return {};
   if (hello.claim && hello.claim->mark != member.mark) {
@@ -422,12 +425,12 @@ void PeerRegistry::on_connected(const Hello& hello) {
   peer.advertised.reset();
   if ((hello.claim || awaits_first_membership()) && can_be_dialled(hello)) {
     peer.advertised = {.index = hello.claim ? hello.claim->index : 0,
-                 .where = {.id = hello.node_id,
-                           .client_host = hello.client_host,
-                           .client_port = hello.client_port,
-                           .peer_host = hello.peer_host,
-                           .peer_port = hello.peer_port,
-                           .mark = hello.claim ? hello.claim->mark : ""}};
+                       .where = {.id = hello.node_id,
+                                 .client_host = hello.client_host,
+                                 .client_port = hello.client_port,
+                                 .peer_host = hello.peer_host,
+                                 .peer_port = hello.peer_port,
+                                 .mark = hello.claim ? hello.claim->mark : ""}};
   }
   update_peer(hello.node_id, peer);
   const auto dialled = parse_address(self_id(), hello.target_address);
@@ -524,7 +527,8 @@ const Member* PeerRegistry::reachable_member(uint64_t id) const {
 // The newest address of a node wins, whether it comes from this node's log or from that node's
 // hello. If both nodes know the member, the membership in force is used, even before it is
 // committed.
-bool PeerRegistry::takes_precedence(const Peer::Advertised& advertised, const Member* member) const {
+bool PeerRegistry::takes_precedence(const Peer::Advertised& advertised,
+                                    const Member* member) const {
   const bool same = member != nullptr && member->mark == advertised.where.mark;
   return awaits_first_membership() || advertised.index > (same ? index_ : committed_index_);
 }

@@ -13,7 +13,7 @@
 
 #include "server/auth/cluster_secrets.h"
 #include "server/auth/user_watch.h"
-#include "server/command/table/host.h"
+#include "server/command/core/host.h"
 #include "server/node/event_reporter.h"
 #include "server/node/peer_loop.h"
 #include "server/node/turn_loop.h"

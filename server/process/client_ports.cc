@@ -37,9 +37,11 @@ std::expected<void, std::string> ClientPorts::bind_client_port(Host& host) {
 
 std::expected<void, std::string> ClientPorts::bind_other_ports(Host& host, const BindHosts& hosts) {
   standalone_ = std::make_unique<StandalonePort>(loop_, *listener_, peers_.transport(),
-                                         config_.replica.raft.election_timeout_us / 1000);
-  if (auto bound = standalone_->start(hosts.standalone, config_.standalone_port); !bound) return bound;
-  if (auto bound = standalone_->listen_unix(config_.unix_socket, config_.unix_socket_mode); !bound) {
+                                                 config_.replica.raft.election_timeout_us / 1000);
+  if (auto bound = standalone_->start(hosts.standalone, config_.standalone_port); !bound)
+    return bound;
+  if (auto bound = standalone_->listen_unix(config_.unix_socket, config_.unix_socket_mode);
+      !bound) {
     return bound;
   }
   return bind_sentinel_port(host, hosts.sentinel);

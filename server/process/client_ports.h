@@ -1,4 +1,4 @@
-// The ports for clients: the cluster port, the standalone port with the unix socket, and the
+// The ports for clients: the client port, the standalone port with the unix socket, and the
 // Sentinel port. Main thread, without the consensus lock, except where a function says otherwise.
 #pragma once
 
@@ -12,7 +12,7 @@
 #include <optional>
 #include <string>
 
-#include "server/command/table/host.h"
+#include "server/command/core/host.h"
 #include "server/net/listener.h"
 #include "server/node/peer_loop.h"
 #include "server/process/bind_hosts.h"

@@ -129,8 +129,8 @@ Registrar Enrollment::registrar() {
   const raft::Node& node = replica_->consensus().shared().node();
   return {.card = applicant_ ? applicant_->card()
                              : NodeDescription{.member = config_.announced,
-                                        .incarnation = identity.incarnation,
-                                        .cluster_id = identity.cluster_id},
+                                               .incarnation = identity.incarnation,
+                                               .cluster_id = identity.cluster_id},
           .founders = identity.founders,
           .status = node.status(),
           .membership = node.membership().membership,

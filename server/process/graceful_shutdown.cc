@@ -49,7 +49,7 @@ uint64_t GracefulShutdown::deadline_us() const {
 void GracefulShutdown::begin_saving() {
   phase_ = Phase::kSaving;
   DatasetLifecycle& dataset = replica_->dataset();
-  if (!may_save_ || dataset.loading() || dataset.snapshots().is_held() ||
+  if (!may_save_ || dataset.loading() || dataset.snapshots().is_suspended() ||
       replica_->executor().scripts().running() != nullptr ||
       !dataset.snapshots().replay_is_long(replica_->state())) {
     return;

@@ -44,17 +44,19 @@ MembershipWatch::MembershipWatch(const Config& config, const ReplicaSlot& replic
       watch_(watch),
       events_(events) {}
 
-void MembershipWatch::on_change(const MembershipStatus& membership, const std::vector<Member>& members) {
+void MembershipWatch::on_change(const MembershipStatus& membership,
+                                const std::vector<Member>& members) {
   using Phase = GracefulShutdown::Phase;
   const Phase phase = shutdown_.phase();
   // During shutdown no member is dialled any more.
-  if (phase != Phase::kDraining && phase != Phase::kClosing) peers_.set_members(members, membership);
+  if (phase != Phase::kDraining && phase != Phase::kClosing)
+    peers_.set_members(members, membership);
   peers_.follow_addresses();
   if (phase == Phase::kDraining) return;
   if (!std::exchange(compared_with_flags_, true)) {
     compare_with_flags();
-  } else if (membership.self != own_state_ &&
-             (membership.self == MembershipState::kLeaving || membership.self == MembershipState::kRemoved)) {
+  } else if (membership.self != own_state_ && (membership.self == MembershipState::kLeaving ||
+                                               membership.self == MembershipState::kRemoved)) {
     enrollment_.withdraw();
   }
   LOG(INFO) << fmt::format("Members since log entry {} ({}): {}", membership.index,

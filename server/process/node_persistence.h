@@ -9,7 +9,7 @@
 #include <optional>
 #include <string>
 
-#include "server/command/table/persistence.h"
+#include "server/command/core/persistence.h"
 #include "server/health/process_status.h"
 #include "server/node/flush_archiver.h"
 #include "server/node/log_reads.h"
@@ -36,7 +36,9 @@ class NodePersistence final : public Persistence {
   DigestStatus digest_status() const override;
   uint64_t snapshot_index() const override { return replica_->snapshot_status().index; }
   SnapshotStatus snapshot_status() const override { return replica_->snapshot_status(); }
-  std::optional<LoadStatus> load_progress() const override { return storage_.snapshots().load_progress(); }
+  std::optional<LoadStatus> load_progress() const override {
+    return storage_.snapshots().load_progress();
+  }
   bool request_snapshot() override { return replica_->dataset().request_snapshot(); }
   std::expected<SnapshotFileInfo, std::string> snapshot_file() override;
   std::expected<std::string, std::string> read_snapshot(uint64_t index, uint64_t term,

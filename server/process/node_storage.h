@@ -14,7 +14,7 @@
 #include "server/node/event_reporter.h"
 #include "server/node/peer_loop.h"
 #include "server/node/snapshot_service.h"
-#include "server/peer/transport.h"
+#include "server/peer/transport/transport.h"
 #include "server/process/data_directory.h"
 #include "server/recovery/crash_marker.h"
 #include "server/recovery/difference_record.h"

@@ -77,7 +77,8 @@ Member PeerNetwork::reached(const Member& logged) const {
   return transport_->reached(logged);
 }
 
-void PeerNetwork::set_members(const std::vector<Member>& members, const MembershipStatus& membership) {
+void PeerNetwork::set_members(const std::vector<Member>& members,
+                              const MembershipStatus& membership) {
   const std::lock_guard lock(peer_loop_.lock());
   transport_->set_members(members, membership);
 }

@@ -14,7 +14,7 @@
 #include "server/health/event_watch.h"
 #include "server/node/peer_loop.h"
 #include "server/peer/known_peers.h"
-#include "server/peer/transport.h"
+#include "server/peer/transport/transport.h"
 #include "server/process/data_directory.h"
 #include "server/replica/replica_views.h"
 #include "server/settings/config.h"

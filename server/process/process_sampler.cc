@@ -66,19 +66,20 @@ void ProcessSampler::sample() {
     const bool proxies = !config_.standalone_host.empty() || !config_.unix_socket.empty();
     process_.clients_max_by_fd_limit = clients_that_fit(files.rlim_cur, proxies);
   }
-  const bool in_network = !names_loopback(config_.listen_host) ||
-                          (!config_.standalone_host.empty() && !names_loopback(config_.standalone_host));
+  const bool in_network =
+      !names_loopback(config_.listen_host) ||
+      (!config_.standalone_host.empty() && !names_loopback(config_.standalone_host));
   process_.open_to_network = in_network && !client_ports_.listener().options().protected_mode &&
-                           !replica_->access().password_required();
+                             !replica_->access().password_required();
   process_.admits_operator = authentication_.admits_operator();
   process_.proxy_error = client_ports_.standalone_port().proxy_error();
   process_.links.clear();
   for (PeerLinkStatus& link : peers_.link_status()) {
     if (!link.member) continue;
     process_.links.push_back({.id = link.id,
-                            .connected = link.connected,
-                            .round_trip_us = link.round_trip_us,
-                            .last_error = std::move(link.last_error)});
+                              .connected = link.connected,
+                              .round_trip_us = link.round_trip_us,
+                              .last_error = std::move(link.last_error)});
   }
 }
 

@@ -23,7 +23,8 @@ class ProcessSampler {
   // The references must outlive this object.
   ProcessSampler(const Config& config, uv_loop_t* loop, const ReplicaSlot& replica,
                  NodeStorage& storage, const PeerNetwork& peers, ClientPorts& client_ports,
-                 const Authentication& authentication, EventReporter& events, ProcessStatus& process);
+                 const Authentication& authentication, EventReporter& events,
+                 ProcessStatus& process);
 
   // Call this once the data directory is open. Collects the values that do not change.
   void start();

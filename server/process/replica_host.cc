@@ -4,7 +4,7 @@
 #include <glog/logging.h>
 #include <sysexits.h>
 
-#include "server/command/args/local_text.h"
+#include "server/command/core/local_text.h"
 #include "server/command/info/info.h"
 #include "server/process/restart_process.h"
 
@@ -31,7 +31,8 @@ ReplicaHost::ReplicaHost(const Config& config, uv_loop_t* loop, PeerLoop& peer_l
       watch_(watch),
       events_(events) {}
 
-bool ReplicaHost::on_process_message(raft::NodeId from, std::string_view message, uint64_t waited_us) {
+bool ReplicaHost::on_process_message(raft::NodeId from, std::string_view message,
+                                     uint64_t waited_us) {
   if (status_.monitor().on_side_message(from, message, waited_us)) return true;
   auto& sentinel = client_ports_.sentinel();
   return sentinel && sentinel->on_side_message(from, message);
@@ -56,11 +57,11 @@ void ReplicaHost::digests_undecided(raft::Index index) {
 }
 
 void ReplicaHost::cluster_is_newer(uint32_t version) {
-  exit_because(
-      fmt::format("the cluster has version {}, but this node supports only up to {}, so it exits. Its data are unharmed: start it with the release that the "
-                  "other nodes run",
-                  version, config_.replica.cluster_version_max),
-      EX_CONFIG);  // packaging/raftkv.service does not restart it then
+  exit_because(fmt::format("the cluster has version {}, but this node supports only up to {}, so "
+                           "it exits. Its data are unharmed: start it with the release that the "
+                           "other nodes run",
+                           version, config_.replica.cluster_version_max),
+               EX_CONFIG);  // packaging/raftkv.service does not restart it then
 }
 
 void ReplicaHost::flush_applied(const Flush& flush) {
@@ -68,7 +69,7 @@ void ReplicaHost::flush_applied(const Flush& flush) {
   // One event for the whole cluster, and none for what was committed before this start.
   if (replica_->consensus().leading() && flush.index > replica_->dataset().load_until()) {
     watch_.on_flush(upper_word(flush.command->name), flush.client, flush.index,
-                       replica_->monotonic_us());
+                    replica_->monotonic_us());
   }
 }
 

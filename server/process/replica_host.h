@@ -22,8 +22,8 @@
 #include "server/process/node_persistence.h"
 #include "server/process/node_storage.h"
 #include "server/process/status_service.h"
-#include "server/replica/replica_ports.h"
-#include "storage/data/allocate.h"
+#include "server/replica/core/replica_ports.h"
+#include "storage/data/primitives/allocate.h"
 
 namespace raftkv::server {
 
@@ -46,8 +46,12 @@ class ReplicaHost final : public ReplicaPorts {
     storage_.snapshots().send(to, meta);
   }
   bool on_process_message(raft::NodeId from, std::string_view message, uint64_t waited_us) override;
-  std::string why_rejected_by_members() const override { return bootstrap_.why_rejected_by_members(); }
-  std::string why_peers_impossible() const override { return authentication_.why_peers_impossible(); }
+  std::string why_rejected_by_members() const override {
+    return bootstrap_.why_rejected_by_members();
+  }
+  std::string why_peers_impossible() const override {
+    return authentication_.why_peers_impossible();
+  }
   Member reached(const Member& logged) const override { return peers_.reached(logged); }
   std::shared_ptr<RemoteServer> connect_to(const RemoteServer::Address& address) override {
     return remote_servers_.connect(loop_, address);

@@ -10,7 +10,7 @@
 #include <utility>
 
 #include "server/auth/user_files.h"
-#include "server/command/args/local_text.h"
+#include "server/command/core/local_text.h"
 #include "server/settings/setting_table.h"
 #include "server/settings/settings_file.h"
 #include "storage/disk/replace_file.h"
@@ -122,8 +122,7 @@ std::vector<Setting> RuntimeSettings::all() const {
   return settings;
 }
 
-std::expected<void, SettingError> RuntimeSettings::change(
-    std::span<const SettingChange> changes) {
+std::expected<void, SettingError> RuntimeSettings::change(std::span<const SettingChange> changes) {
   Config wanted = config_;
   InertSettings limits = inert_settings_;
   std::string_view suspect;  // the change with which a conflict began

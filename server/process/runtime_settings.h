@@ -10,7 +10,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/command/table/settings.h"
+#include "server/command/core/settings.h"
 #include "server/node/event_reporter.h"
 #include "server/process/certificate_watch.h"
 #include "server/process/client_ports.h"

@@ -9,7 +9,7 @@
 
 #include "base/check.h"
 #include "server/cluster/cluster_identity.h"
-#include "server/command/admin/version.h"
+#include "server/command/core/version.h"
 #include "server/command/info/process_memory.h"
 #include "server/command/inspection/command_timing.h"
 #include "server/net/loopback_name.h"
@@ -231,7 +231,8 @@ void Server::yield_to_preferred_leader(const ClusterStatus& cluster, uint64_t no
   turns_.request_turn();
   events_.report(
       Severity::kNote, "leadership",
-      fmt::format("This node transfers leadership to n{}, which has a higher leader_priority.", id));
+      fmt::format("This node transfers leadership to n{}, which has a higher leader_priority.",
+                  id));
 }
 
 // For SIGHUP. A refused file is reported until the next one, because it would also stop a restart.

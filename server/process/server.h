@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-#include "server/command/table/host.h"
+#include "server/command/core/host.h"
 #include "server/health/event_watch.h"
 #include "server/health/preferred_leader.h"
 #include "server/health/process_status.h"

@@ -44,9 +44,10 @@ std::expected<void, std::string> StatusService::start(Host& host, const std::str
     if (!bound) LOG(WARNING) << bound.error() << ". This node runs without it";
     if (bound) where = format_host_port(config_.http_host, config_.http_port);
   }
-  monitor_ = std::make_unique<Monitor>(host, process_, where, [this](uint64_t to, std::string message) {
-    replica_->consensus().send_side_message(to, std::move(message));
-  });
+  monitor_ =
+      std::make_unique<Monitor>(host, process_, where, [this](uint64_t to, std::string message) {
+        replica_->consensus().send_side_message(to, std::move(message));
+      });
   routes_ = std::make_unique<Routes>(host, process_, *monitor_);
   return {};
 }
@@ -87,12 +88,12 @@ bool StatusService::answer(std::unique_lock<std::mutex>& lock) {
 void StatusService::answer_as_standby() {
   SharedCore& core = replica_->consensus().shared();
   const BusyStatus busy{.away_us = core.away_us(),
-                       .hangs = core.main_thread_hangs(),
-                       .was_ready = was_ready_,
-                       .access = {.accounts = authentication_.standby_accounts(),
-                                  .guesses = &standby_guesses_,
-                                  .now_us = core.monotonic_us(),
-                                  .protected_mode = config_.clients.protected_mode}};
+                        .hangs = core.main_thread_hangs(),
+                        .was_ready = was_ready_,
+                        .access = {.accounts = authentication_.standby_accounts(),
+                                   .guesses = &standby_guesses_,
+                                   .now_us = core.monotonic_us(),
+                                   .protected_mode = config_.clients.protected_mode}};
   if (busy.away_us < kHttpWaitUs) return;
   http_->answer([&](const HttpRequest& request) {
     return answer_while_busy(cluster_, core.node().status(), busy, request);

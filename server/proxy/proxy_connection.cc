@@ -21,7 +21,8 @@ ClientChannel channel_of(const tls::Session* session) {
 
 }  // namespace
 
-ProxyConnection::ProxyConnection(uv_loop_t* loop, std::span<char> buffer, Dialer& dialer, Port& port)
+ProxyConnection::ProxyConnection(uv_loop_t* loop, std::span<char> buffer, Dialer& dialer,
+                                 Port& port)
     : loop_(loop),
       dialer_(dialer),
       port_(port),

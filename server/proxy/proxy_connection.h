@@ -28,7 +28,8 @@ class ProxyConnection final : public Pump::Owner {
     virtual ~Port() = default;
     // A dial of the leader has ended. Without success the client waits again. An empty error: end()
     // was called.
-    virtual void on_dialled(ProxyConnection& proxy, const std::expected<void, std::string>& result) = 0;
+    virtual void on_dialled(ProxyConnection& proxy,
+                            const std::expected<void, std::string>& result) = 0;
     // Requests periodic calls of check().
     virtual void watch() = 0;
     // The last call: the proxy may be deleted.
@@ -75,11 +76,11 @@ class ProxyConnection final : public Pump::Owner {
 
  private:
   enum class State : uint8_t {
-    kWaiting,    // for a leader
+    kWaiting,     // for a leader
     kDialling,    // connecting, and the handshake
-    kForwarding,   // bytes in both directions
-    kEnding,     // end(): only those of the leader
-    kLingering,  // close_gracefully(): until the client closes, too
+    kForwarding,  // bytes in both directions
+    kEnding,      // end(): only those of the leader
+    kLingering,   // close_gracefully(): until the client closes, too
     kClosed,
   };
 

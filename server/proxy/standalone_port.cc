@@ -30,7 +30,7 @@ constexpr uint64_t kFailingMs = 1000;
 }  // namespace
 
 StandalonePort::StandalonePort(uv_loop_t* loop, ClientListener& clients, PeerTransport& peers,
-                       uint64_t election_timeout_ms)
+                               uint64_t election_timeout_ms)
     : loop_(loop),
       wait_ms_(std::max(kWaitMsMin, kWaitElectionTimeouts * election_timeout_ms)),
       clients_(clients),
@@ -61,7 +61,8 @@ std::expected<void, std::string> StandalonePort::start(const std::string& host, 
   return {};
 }
 
-std::expected<void, std::string> StandalonePort::listen_unix(const std::string& path, uint32_t mode) {
+std::expected<void, std::string> StandalonePort::listen_unix(const std::string& path,
+                                                             uint32_t mode) {
   if (path.empty()) return {};
   auto opened = unix_listener_.open_unix(loop_, path, mode, kClientBacklog,
                                          [this](int status) { accept(unix_listener_, status); });
@@ -80,8 +81,8 @@ void StandalonePort::accept(ListeningSocket& listener, int status) {
     LOG_EVERY_N(WARNING, 1000) << "can't accept a client: " << uv_strerror(status);
     return;
   }
-  auto made =
-      std::make_unique<ProxyConnection>(loop_, std::span(buffer_.get(), Pump::kBufferBytes), *dialer_, *this);
+  auto made = std::make_unique<ProxyConnection>(loop_, std::span(buffer_.get(), Pump::kBufferBytes),
+                                                *dialer_, *this);
   ProxyConnection& proxy = *made;
   Entry& entry = proxies_[&proxy];
   entry.proxy = std::move(made);
@@ -149,7 +150,8 @@ void StandalonePort::dial_leader() {
   }
 }
 
-void StandalonePort::on_dialled(ProxyConnection& proxy, const std::expected<void, std::string>& result) {
+void StandalonePort::on_dialled(ProxyConnection& proxy,
+                                const std::expected<void, std::string>& result) {
   --dials_;
   if (result) {
     reached_ms_ = uv_now(loop_);
@@ -204,7 +206,8 @@ void StandalonePort::watch() {
   if (uv_is_closing(timer) != 0) return;
   if (uv_is_active(timer) != 0 && uv_timer_get_repeat(&timer_) == kTickMs) return;
   uv_timer_start(
-      &timer_, [](uv_timer_t* t) { static_cast<StandalonePort*>(t->data)->check(); }, kTickMs, kTickMs);
+      &timer_, [](uv_timer_t* t) { static_cast<StandalonePort*>(t->data)->check(); }, kTickMs,
+      kTickMs);
 }
 
 void StandalonePort::check() {

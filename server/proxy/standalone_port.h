@@ -34,7 +34,7 @@
 #include "base/log_throttle.h"
 #include "server/net/byte_stream.h"
 #include "server/net/listener.h"
-#include "server/peer/transport.h"
+#include "server/peer/transport/transport.h"
 #include "server/proxy/proxy_connection.h"
 
 namespace raftkv::server {
@@ -52,7 +52,7 @@ class StandalonePort final : public ProxyConnection::Port {
 
   // The references must outlive it.
   StandalonePort(uv_loop_t* loop, ClientListener& clients, PeerTransport& peers,
-             uint64_t election_timeout_ms);
+                 uint64_t election_timeout_ms);
   // Before start(), after a failed start(), or after stop() is done.
   ~StandalonePort() override;
 
@@ -120,12 +120,12 @@ class StandalonePort final : public ProxyConnection::Port {
   Leader leader_;
   uint64_t leaderless_since_ms_ = 0;
   std::unordered_map<ProxyConnection*, Entry> proxies_;
-  std::deque<ProxyConnection*> waiting_;  // for a leader, or for a dial; oldest first
-  size_t dials_ = 0;            // in flight to the leader
-  uint64_t retry_at_ms_ = 0;  // after one that failed
-  uint64_t reached_ms_ = 0;     // when the leader took the last client
-  uint64_t slow_tick_ms_ = 0;   // when the work of once a second was done last
-  Dialer::Id probe_ = 0;        // 0: none is in flight
+  std::deque<ProxyConnection*> waiting_;      // for a leader, or for a dial; oldest first
+  size_t dials_ = 0;                          // in flight to the leader
+  uint64_t retry_at_ms_ = 0;                  // after one that failed
+  uint64_t reached_ms_ = 0;                   // when the leader took the last client
+  uint64_t slow_tick_ms_ = 0;                 // when the work of once a second was done last
+  Dialer::Id probe_ = 0;                      // 0: none is in flight
   std::optional<uint64_t> failing_since_ms_;  // the first failed dial since the last good one
   std::string proxy_error_;
   LogThrottle failures_;

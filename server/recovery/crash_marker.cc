@@ -13,7 +13,7 @@
 #include <utility>
 #include <vector>
 
-#include "server/replica/payload.h"
+#include "server/replica/format/payload.h"
 
 namespace raftkv::server {
 
@@ -120,7 +120,8 @@ std::string describe(const CrashMarker::Crash& crash, const raft::LogReader& log
   const std::string name = in_log(command, restored) ? command_name(log, command) : "";
   const std::string which = fmt::format("command {} of entry {}{}", command.ordinal, command.index,
                                         name.empty() ? "" : fmt::format(" ({})", name));
-  if (crash.times < 2) return fmt::format("the previous process crashed while it applied {}", which);
+  if (crash.times < 2)
+    return fmt::format("the previous process crashed while it applied {}", which);
   // Until a snapshot has their result, the commands that were skipped before must be named again.
   std::string earlier;
   for (const CommandPosition& skipped : crash.skipped) {
@@ -134,10 +135,10 @@ std::string describe(const CrashMarker::Crash& crash, const raft::LogReader& log
 }
 
 std::optional<CommandPosition> command_to_skip(const CommandPosition& wanted,
-                                            const std::vector<CommandPosition>& named,
-                                            CrashMarker& record, const raft::LogReader& log,
-                                            const raft::RecoveredState& restored,
-                                            std::string& notice) {
+                                               const std::vector<CommandPosition>& named,
+                                               CrashMarker& record, const raft::LogReader& log,
+                                               const raft::RecoveredState& restored,
+                                               std::string& notice) {
   const std::string flag = fmt::format("--skip_command={}:{}", wanted.index, wanted.ordinal);
   if (wanted.index <= restored.snapshot.index) {
     notice = fmt::format(

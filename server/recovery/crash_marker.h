@@ -13,7 +13,7 @@
 
 #include "raft/log_reader.h"
 #include "raft/node.h"
-#include "server/replica/apply/command_position.h"
+#include "server/replica/format/command_position.h"
 
 namespace raftkv::server {
 
@@ -58,9 +58,9 @@ std::string describe(const CrashMarker::Crash& crash, const raft::LogReader& log
 // if the record allows it. Else returns nothing. `named`: all commands of the flag. `notice` says
 // what the flag does.
 std::optional<CommandPosition> command_to_skip(const CommandPosition& wanted,
-                                            const std::vector<CommandPosition>& named,
-                                            CrashMarker& record, const raft::LogReader& log,
-                                            const raft::RecoveredState& restored,
-                                            std::string& notice);
+                                               const std::vector<CommandPosition>& named,
+                                               CrashMarker& record, const raft::LogReader& log,
+                                               const raft::RecoveredState& restored,
+                                               std::string& notice);
 
 }  // namespace raftkv::server

@@ -70,9 +70,7 @@ std::expected<DifferenceRecord, std::string> read_differences(const std::string&
   std::ifstream file(path, std::ios::binary);
   const std::string text((std::istreambuf_iterator<char>(file)), {});
   if (!file.is_open() || file.bad()) {
-    return std::unexpected(
-        path +
-        " can't be read; check its permissions and the disk");
+    return std::unexpected(path + " can't be read; check its permissions and the disk");
   }
   auto record = decode_differences(text);
   if (!record) {
@@ -97,9 +95,9 @@ std::expected<void, std::string> write_differences(const std::string& data_dir,
 }
 
 std::expected<DifferenceRecord, std::string> discard_diverged_data(const std::string& data_dir,
-                                                                  storage::LogStore& log,
-                                                                  const raft::Options& options,
-                                                                  raft::RecoveredState& restored) {
+                                                                   storage::LogStore& log,
+                                                                   const raft::Options& options,
+                                                                   raft::RecoveredState& restored) {
   auto record = read_differences(data_dir);
   if (!record || !record->discard) return record;
   const std::string wrong =
@@ -108,7 +106,8 @@ std::expected<DifferenceRecord, std::string> discard_diverged_data(const std::st
     return std::unexpected(left.error());
   }
   LOG(ERROR) << wrong
-             << "; its log and snapshots are discarded, and it can't lead until it has recovered from the others what it may have acknowledged";
+             << "; its log and snapshots are discarded, and it can't lead until it has recovered "
+                "from the others what it may have acknowledged";
   record->discard = false;
   if (auto written = write_differences(data_dir, *record); !written) {
     return std::unexpected(written.error());

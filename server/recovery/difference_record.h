@@ -33,8 +33,8 @@ std::expected<DifferenceRecord, std::string> read_differences(const std::string&
 // this node. Term and vote stay, and the node gives no vote that its discarded entries would forbid
 // (raft::RecoveredState::repair_until). After a crash in between, the next start does the rest.
 std::expected<DifferenceRecord, std::string> discard_diverged_data(const std::string& data_dir,
-                                                                  storage::LogStore& log,
-                                                                  const raft::Options& options,
-                                                                  raft::RecoveredState& restored);
+                                                                   storage::LogStore& log,
+                                                                   const raft::Options& options,
+                                                                   raft::RecoveredState& restored);
 
 }  // namespace raftkv::server

@@ -10,9 +10,9 @@
 #include <utility>
 
 #include "base/check.h"
-#include "storage/snapshot/rdb_file.h"
-#include "storage/snapshot/rdb_payload.h"
-#include "storage/snapshot/rdb_reader.h"
+#include "storage/snapshot/rdb/rdb_file.h"
+#include "storage/snapshot/rdb/rdb_payload.h"
+#include "storage/snapshot/rdb/rdb_reader.h"
 #include "storage/snapshot/snapshot_header.h"
 
 namespace raftkv::server {

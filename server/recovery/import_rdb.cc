@@ -12,8 +12,8 @@
 #include "server/recovery/dump_reader.h"
 #include "server/replica/state/library_table.h"
 #include "storage/log/rocksdb/directory_log.h"
-#include "storage/snapshot/snapshot_job.h"
 #include "storage/snapshot/snapshot_directory.h"
+#include "storage/snapshot/snapshot_job.h"
 
 namespace raftkv::server {
 
@@ -39,7 +39,7 @@ std::expected<void, std::string> write_snapshot(const ImportRdbOptions& options,
   };
   LibraryTable libraries(dump.libraries.all());
   storage::SnapshotJob job(dump.databases, **directory, header, cut,
-                              {&libraries, &dump.users, &dump.settings});
+                           {&libraries, &dump.users, &dump.settings});
   ProgressTimer timer;
   using State = storage::SnapshotJob::State;
   for (uint64_t seen = 0; job.state() == State::kScanning || job.state() == State::kWriting;) {
@@ -62,7 +62,8 @@ std::expected<void, std::string> record(storage::LogStore& log, const raft::Snap
   raft::DiskWrite persist;
   persist.token = {.sequence = 1, .last_term = 0, .last_index = 0};
   persist.hard_state = raft::HardState{.term = meta.term, .vote = 0, .commit = meta.index};
-  persist.compaction = raft::LogCompaction{.snapshot = meta, .first_index = meta.index + 1, .replaces_log = true};
+  persist.compaction =
+      raft::LogCompaction{.snapshot = meta, .first_index = meta.index + 1, .replaces_log = true};
   const raft::DiskWrite* const batch[] = {&persist};
   if (auto written = log.write(batch); !written) return Failure(written.error().text);
   return {};
@@ -76,10 +77,10 @@ std::expected<void, std::string> store(const ImportRdbOptions& options,
                                 .term = kFirstTerm,
                                 .membership = bootstrap_membership(first_members(identity, {}))};
   const storage::SnapshotHeader header{.meta = meta,
-                                     .cluster_id = identity.cluster_id,
-                                     .hash_seed = dump.databases.hash_seed(),
-                                     .databases = options.databases,
-                                     .cluster_version = options.cluster_version};
+                                       .cluster_id = identity.cluster_id,
+                                       .hash_seed = dump.databases.hash_seed(),
+                                       .databases = options.databases,
+                                       .cluster_version = options.cluster_version};
   if (auto written = write_snapshot(options, header, dump); !written) return written;
   // The node serves connections while it loads the snapshot, so it needs the users before that.
   if (const std::string users = dump.users.executed().encode(); !users.empty()) {

@@ -140,8 +140,8 @@ std::string report(const NewClusterOptions& options, const LogToKeep& source,
 
 // `source` is the log that becomes the new cluster's, if options.write is set.
 std::expected<std::string, std::string> rewrite_as_new_cluster(const NewClusterOptions& options,
-                                                   const LogToKeep& source,
-                                                   const storage::Identity& old) {
+                                                               const LogToKeep& source,
+                                                               const storage::Identity& old) {
   const raft::RecoveredState& restored = source.restored;
   if (restored.last_index == 0) {
     return Failure(
@@ -196,7 +196,7 @@ std::expected<std::string, std::string> force_new_cluster(const NewClusterOption
   if (!source) return Failure(source.error());
   auto report = rewrite_as_new_cluster(options, *source, directory->identity);
   auto settled = finish_salvage(*std::move(source), options.data_dir, report && options.write,
-                        "log-of-" + directory->identity.cluster_id);
+                                "log-of-" + directory->identity.cluster_id);
   if (!report) return report;
   if (!settled) return Failure(settled.error());
   return report;

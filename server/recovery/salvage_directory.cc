@@ -94,8 +94,8 @@ std::expected<LogToKeep, std::string> open_or_salvage(const std::string& data_di
                    .lost = describe(*lost)};
 }
 
-std::expected<void, std::string> finish_salvage(LogToKeep kept, const std::string& data_dir, bool keep,
-                                        const std::string& old_name) {
+std::expected<void, std::string> finish_salvage(LogToKeep kept, const std::string& data_dir,
+                                                bool keep, const std::string& old_name) {
   kept.log.reset();
   if (kept.damage.empty()) return {};
   const std::string path = data_dir + "/log";

@@ -27,7 +27,7 @@ std::expected<LogToKeep, std::string> open_or_salvage(const std::string& data_di
 
 // Closes the log. If it is a new one, it replaces the damaged one, which stays in the same
 // directory as `old_name`. If `keep` is false, the new one is removed instead.
-std::expected<void, std::string> finish_salvage(LogToKeep kept, const std::string& data_dir, bool keep,
-                                        const std::string& old_name);
+std::expected<void, std::string> finish_salvage(LogToKeep kept, const std::string& data_dir,
+                                                bool keep, const std::string& old_name);
 
 }  // namespace raftkv::server

@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "base/check.h"
-#include "server/replica/side_message.h"
+#include "server/replica/format/side_message.h"
 
 namespace raftkv::server {
 
@@ -62,7 +62,8 @@ void Replica::visit_core() {
   if (inbox.recorded_snapshot != 0) {
     dataset_.snapshots().recorded(consensus_.node(), inbox.recorded_snapshot);
   }
-  for (const SharedCore::ReceivedSideMessage& message : inbox.side_messages) on_side_message(message);
+  for (const SharedCore::ReceivedSideMessage& message : inbox.side_messages)
+    on_side_message(message);
 }
 
 // A message of an unknown type comes from a later release. Ignoring it does no harm.
@@ -73,7 +74,8 @@ void Replica::on_side_message(const SharedCore::ReceivedSideMessage& arrived) {
     case SideMessageType::kDigestReport:
       return digests_.on_side_message(from, message);
     case SideMessageType::kMemoryLimit:
-      if (const auto limit = MemoryLimits::decode(message); limit && members_.find(from) != nullptr) {
+      if (const auto limit = MemoryLimits::decode(message);
+          limit && members_.find(from) != nullptr) {
         memory_.limits().learn(from, *limit);
       }
       return;
@@ -87,7 +89,8 @@ void Replica::on_side_message(const SharedCore::ReceivedSideMessage& arrived) {
     case SideMessageType::kBusAck:
       return pub_sub_.on_ack(from, message);
     case SideMessageType::kVersion:
-      if (const auto version = VersionMessage::decode(message)) versions_.on_message(from, *version);
+      if (const auto version = VersionMessage::decode(message))
+        versions_.on_message(from, *version);
       return;
     case SideMessageType::kWallClock:
       return clock_sync_.on_side_message(from, message, arrived_us);

@@ -13,7 +13,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/command/acl/access.h"
+#include "server/command/connection/access.h"
 #include "server/command/connection/client_pause.h"
 #include "server/command/inspection/monitors.h"
 #include "server/replica/apply/applier.h"

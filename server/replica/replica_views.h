@@ -1,4 +1,4 @@
-// The parts of Host (server/command/table/host.h) that a replica provides. The server and the
+// The parts of Host (server/command/core/host.h) that a replica provides. The server and the
 // simulator share them. Main thread, without the consensus lock.
 #pragma once
 
@@ -8,9 +8,9 @@
 #include <string>
 #include <vector>
 
-#include "server/command/table/cluster_state.h"
-#include "server/command/table/command_services.h"
-#include "server/command/table/dataset_view.h"
+#include "server/command/core/cluster_state.h"
+#include "server/command/core/command_services.h"
+#include "server/command/core/dataset_view.h"
 #include "server/replica/replica.h"
 
 namespace raftkv::server {

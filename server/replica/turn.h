@@ -25,11 +25,11 @@ class Turn {
  public:
   // The parts must outlive this object.
   Turn(ClientPause& pause, Consensus& consensus, StateMachine& state, ClockSync& clock_sync,
-       DatasetLifecycle& dataset, Members& members, MemberVersions& versions, Leadership& leadership,
-       Gates& gates, ReadBarrier& read_barrier, WriteBatches& batches, PubSub& pub_sub,
-       KeyObservers& observers, ChangeFeed& feed, Executor& executor, DigestChecks& digests,
-       PoisonRecovery& poison_recovery, Applier& applier, TurnWaits& turn_waits,
-       ReplicationWaits& replication_waits)
+       DatasetLifecycle& dataset, Members& members, MemberVersions& versions,
+       Leadership& leadership, Gates& gates, ReadBarrier& read_barrier, WriteBatches& batches,
+       PubSub& pub_sub, KeyObservers& observers, ChangeFeed& feed, Executor& executor,
+       DigestChecks& digests, PoisonRecovery& poison_recovery, Applier& applier,
+       TurnWaits& turn_waits, ReplicationWaits& replication_waits)
       : pause_(pause),
         consensus_(consensus),
         state_(state),

@@ -18,8 +18,8 @@
 #include "server/restore/time_text.h"
 #include "storage/disk/rename_new.h"
 #include "storage/disk/sync_directory.h"
-#include "storage/snapshot/snapshot_job.h"
 #include "storage/snapshot/snapshot_directory.h"
+#include "storage/snapshot/snapshot_job.h"
 
 namespace raftkv::server {
 namespace {
@@ -93,14 +93,14 @@ class Output {
   std::expected<void, std::string> write(OfflineState& state, const std::string& cluster_id) {
     StateMachine& machine = state.machine;
     const storage::SnapshotHeader header{.meta = {.index = machine.applied_index(),
-                                                .term = state.term,
-                                                .time_us = machine.log_time_us(),
-                                                .membership = {}},
-                                       .cluster_id = cluster_id,
-                                       .hash_seed = machine.databases().hash_seed(),
-                                       .databases = machine.database_count(),
-                                       .unix_epoch = machine.unix_epoch(),
-                                       .cluster_version = machine.cluster_version()};
+                                                  .term = state.term,
+                                                  .time_us = machine.log_time_us(),
+                                                  .membership = {}},
+                                         .cluster_id = cluster_id,
+                                         .hash_seed = machine.databases().hash_seed(),
+                                         .databases = machine.database_count(),
+                                         .unix_epoch = machine.unix_epoch(),
+                                         .cluster_version = machine.cluster_version()};
     storage::SnapshotJobOptions options;
     options.writer.queue_bytes = size_t{16} << 20;
     storage::SnapshotJob job(machine.databases(), *directory_, header, options, machine.parts());

@@ -8,8 +8,8 @@
 #include <thread>
 #include <variant>
 
-#include "server/replica/digest/digest_codec.h"
-#include "server/replica/payload.h"
+#include "server/replica/format/digest_codec.h"
+#include "server/replica/format/payload.h"
 #include "storage/data/cluster_version.h"
 #include "storage/snapshot/snapshot_directory.h"
 

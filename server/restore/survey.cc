@@ -6,9 +6,9 @@
 #include <optional>
 #include <variant>
 
-#include "server/replica/digest/digest_codec.h"
-#include "server/replica/flush.h"
-#include "server/replica/payload.h"
+#include "server/replica/format/digest_codec.h"
+#include "server/replica/format/flush.h"
+#include "server/replica/format/payload.h"
 #include "server/restore/time_text.h"
 
 namespace raftkv::server {
@@ -47,9 +47,9 @@ class Surveyor {
     for (const storage::ArchivedSnapshot& base : history_.bases()) {
       print_progress("snapshots checked", bases.size(), history_.bases().size());
       auto header = base.id.index == 0 ? SnapshotHeader()
-                   : depth_ == Depth::kTimes
-                       ? storage::read_snapshot_header(base.path)
-                       : storage::verify_archived(base, history_.snapshots_cluster_id());
+                    : depth_ == Depth::kTimes
+                        ? storage::read_snapshot_header(base.path)
+                        : storage::verify_archived(base, history_.snapshots_cluster_id());
       if (header) {
         bases.push_back(*std::move(header));
       } else {

@@ -60,7 +60,8 @@ SentinelMessage Sentinel::own_message() const {
 void Sentinel::send_hello(uint64_t member) {
   if (member == host_.cluster.self_id()) return;
   SentinelMessage message = own_message();
-  if (member == leader_ && last_probe_answered_ < last_probe_sent_) message.probe = last_probe_sent_;
+  if (member == leader_ && last_probe_answered_ < last_probe_sent_)
+    message.probe = last_probe_sent_;
   peers_.send(member, message.encode());
 }
 

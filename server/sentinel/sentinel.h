@@ -18,8 +18,8 @@
 #include <unordered_set>
 #include <vector>
 
+#include "server/command/core/host.h"
 #include "server/command/pubsub/subscriptions.h"
-#include "server/command/table/host.h"
 #include "server/sentinel/sentinel_message.h"
 #include "server/sentinel/sentinel_options.h"
 #include "server/session/request_sink.h"

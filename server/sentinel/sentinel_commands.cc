@@ -5,9 +5,9 @@
 #include <algorithm>
 #include <vector>
 
-#include "server/command/args/local_text.h"
+#include "server/command/core/describe.h"
+#include "server/command/core/local_text.h"
 #include "server/command/pubsub/handlers.h"
-#include "server/command/table/describe.h"
 #include "server/sentinel/sentinel_replies.h"
 
 namespace raftkv::server {
@@ -81,7 +81,8 @@ std::span<const SentinelSubcommand> sentinel_subcommands() {
       {"sentinels", 3, replies::sentinels, kNothing, "Describes the other Sentinel ports.", kName},
       {"ckquorum", 3, replies::check_quorum, kMaster, "Checks that this node reaches a leader.",
        kName},
-      {"failover", -3, replies::failover, kPassword, "Asks the leader to transfer leadership.", kName},
+      {"failover", -3, replies::failover, kPassword, "Asks the leader to transfer leadership.",
+       kName},
       {"myid", 2, reply_sentinel_id, kNothing, "Returns the id of this Sentinel."},
       {"reset", 3, replies::reset, kNothing, "Counts the masters that match, and changes nothing.",
        kPattern},

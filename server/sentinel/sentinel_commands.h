@@ -4,7 +4,7 @@
 #include <expected>
 #include <string>
 
-#include "server/command/table/host.h"
+#include "server/command/core/host.h"
 #include "server/sentinel/sentinel.h"
 
 namespace raftkv::server {

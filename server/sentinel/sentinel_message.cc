@@ -1,7 +1,7 @@
 #include "server/sentinel/sentinel_message.h"
 
 #include "server/peer/tagged_fields.h"
-#include "server/replica/side_message.h"
+#include "server/replica/format/side_message.h"
 
 namespace raftkv::server {
 namespace {
@@ -42,14 +42,14 @@ std::optional<SentinelMessage> SentinelMessage::decode(std::string_view bytes) {
   const auto fields = TaggedFields::parse(bytes.substr(1));
   SentinelMessage message;
   uint8_t on_loopback = 0;
-  const bool whole = fields && fields->get(kStandaloneHost, kSentinelTextMax, message.standalone.host) &&
-                     fields->get(kStandalonePort, message.standalone.port) &&
-                     fields->get(kSentinelHost, kSentinelTextMax, message.sentinel.host) &&
-                     fields->get(kSentinelPort, message.sentinel.port) &&
-                     fields->get(kRunId, kSentinelTextMax, message.run_id) &&
-                     fields->get(kProbeNumber, message.probe) && fields->get(kAnswer, message.answer) &&
-                     fields->get(kTransferTerm, message.transfer_term) &&
-                     fields->get(kOnLoopback, on_loopback);
+  const bool whole =
+      fields && fields->get(kStandaloneHost, kSentinelTextMax, message.standalone.host) &&
+      fields->get(kStandalonePort, message.standalone.port) &&
+      fields->get(kSentinelHost, kSentinelTextMax, message.sentinel.host) &&
+      fields->get(kSentinelPort, message.sentinel.port) &&
+      fields->get(kRunId, kSentinelTextMax, message.run_id) &&
+      fields->get(kProbeNumber, message.probe) && fields->get(kAnswer, message.answer) &&
+      fields->get(kTransferTerm, message.transfer_term) && fields->get(kOnLoopback, on_loopback);
   message.on_loopback = on_loopback != 0;
   return whole ? std::optional(message) : std::nullopt;
 }

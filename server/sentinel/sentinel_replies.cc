@@ -7,9 +7,9 @@
 #include <utility>
 #include <vector>
 
-#include "server/command/admin/version.h"
 #include "server/command/args/glob.h"
-#include "server/command/args/local_text.h"
+#include "server/command/core/local_text.h"
+#include "server/command/core/version.h"
 #include "server/command/info/info.h"
 
 namespace raftkv::server::sentinel_replies {
@@ -75,7 +75,8 @@ Fields fields_of(const Sentinel& sentinel, const SentinelNode& node, const Insta
 // client that demands a number of them would not trust this one.
 Fields master_fields(const Sentinel& sentinel, const SentinelView& view) {
   const SentinelNode& node = view.master;
-  return fields_of(sentinel, node, {sentinel.options().name, "master", node.standalone, node.run_id},
+  return fields_of(sentinel, node,
+                   {sentinel.options().name, "master", node.standalone, node.run_id},
                    {{"info-refresh", text_of(node.silent_ms)},
                     {"role-reported", "master"},
                     {"role-reported-time", "0"},

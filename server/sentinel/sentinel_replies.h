@@ -1,7 +1,7 @@
 // Handlers of SENTINEL's subcommands, and of ROLE and INFO at the Sentinel port.
 #pragma once
 
-#include "server/command/table/host.h"
+#include "server/command/core/host.h"
 #include "server/sentinel/sentinel.h"
 
 namespace raftkv::server::sentinel_replies {

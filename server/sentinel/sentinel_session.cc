@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "server/command/acl/access.h"
+#include "server/command/connection/access.h"
 #include "server/command/connection/tracking.h"
 #include "server/session/admission.h"
 

@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "base/parse_number.h"
-#include "server/command/args/local_text.h"
 #include "server/command/cluster/member_context.h"
+#include "server/command/core/local_text.h"
 #include "server/replica/group/used_ids.h"
 #include "server/replica/replica.h"
 
@@ -80,7 +80,7 @@ std::string change_error(Replica& replica, const raft::MemberChange& change,
 }
 
 std::vector<raft::NodeId> unresponsive_voters(const Replica& replica,
-                                      const std::vector<raft::NodeId>& voters) {
+                                              const std::vector<raft::NodeId>& voters) {
   const raft::Status status = replica.node().status();
   std::vector<raft::NodeId> silent;
   for (const raft::NodeId id : voters) {
@@ -166,7 +166,7 @@ BegunAdmin begin_add(Replica& replica, Args args) {
   member->mark = new_mark(replica.node().term(), replica.node().last_index());
   if (const Member* known = replica.members().find(member->id)) {
     return admin_error(fmt::format("ERR {} is a member already; a new node needs an id of its own",
-                             describe(*known)));
+                                   describe(*known)));
   }
   const raft::Membership& membership = replica.node().membership().membership;
   const UsedIds used(membership);
@@ -283,9 +283,9 @@ BegunAdmin begin_transfer(Replica& replica, Args args) {
   if (replica.leadership().transferring() && !replica.leadership().transfer(target))
     return admin_error(std::string(kTransferring));
   if (!replica.leadership().transfer(target)) {
-    return admin_error(target == 0
-                     ? "ERR there is no other voter that answers"
-                     : fmt::format("ERR nothing is heard from node {}; start it first", target));
+    return admin_error(
+        target == 0 ? "ERR there is no other voter that answers"
+                    : fmt::format("ERR nothing is heard from node {}; start it first", target));
   }
   return std::make_unique<AdminWait>(replica, target);
 }

@@ -10,7 +10,7 @@
 #include <string>
 
 #include "raft/node.h"
-#include "server/command/table/command.h"
+#include "server/command/core/command.h"
 #include "server/session/pending_operation.h"
 
 namespace raftkv::server {

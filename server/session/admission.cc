@@ -2,10 +2,10 @@
 
 #include <fmt/format.h>
 
-#include "server/command/args/local_text.h"
+#include "server/command/core/local_text.h"
 #include "server/command/pubsub/handlers.h"
 #include "server/command/pubsub/subscriptions.h"
-#include "server/replica/payload.h"
+#include "server/replica/format/payload.h"
 #include "server/replica/replica.h"
 #include "server/session/reply_queue.h"
 
@@ -54,7 +54,7 @@ bool uses_bus(const CommandSpec& spec) {
 // Validates the command itself, regardless of the node's state. The result goes into `verdict`,
 // because nearly all commands pass, and returning a string would cost time for each.
 void validate_command(const acl::Access& access, const ClientState& client, Args args,
-                   Verdict& verdict) {
+                      Verdict& verdict) {
   const CommandTable& table = CommandTable::instance();
   verdict.spec = table.resolve(args);
   if (verdict.spec == nullptr || !arity_fits(*verdict.spec, args.size())) {

@@ -12,9 +12,9 @@
 #include <string_view>
 
 #include "server/command/acl/authorize.h"
+#include "server/command/core/client_state.h"
+#include "server/command/core/command.h"
 #include "server/command/scripting/running_script.h"
-#include "server/command/table/client_state.h"
-#include "server/command/table/command.h"
 
 namespace raftkv::server {
 

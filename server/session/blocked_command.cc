@@ -5,9 +5,9 @@
 
 #include "server/command/args/args.h"
 #include "server/command/args/number_args.h"
+#include "server/command/pubsub/registered_bytes.h"
 #include "server/command/stream/read_call.h"
 #include "server/command/stream/waiting.h"
-#include "server/command/table/registered_bytes.h"
 #include "server/replica/replica.h"
 
 namespace raftkv::server {

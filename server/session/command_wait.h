@@ -6,8 +6,8 @@
 #include <cstddef>
 #include <cstdint>
 
-#include "server/command/table/client_state.h"
-#include "server/command/table/session_commands.h"
+#include "server/command/core/client_state.h"
+#include "server/command/core/session_commands.h"
 #include "server/replica/observers/turn_waits.h"
 #include "server/session/pending_operation.h"
 #include "server/session/read_ticket.h"

@@ -10,7 +10,7 @@
 #include <string>
 
 #include "server/replica/execute/executor.h"
-#include "server/replica/payload.h"
+#include "server/replica/format/payload.h"
 #include "server/session/admission.h"
 #include "server/session/blocked_command.h"
 #include "server/session/request_sink.h"

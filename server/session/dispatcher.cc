@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "server/command/acl/changes.h"
-#include "server/command/admin/config_command.h"
-#include "server/command/admin/shared_setting.h"
+#include "server/command/config/config_command.h"
+#include "server/command/config/shared_setting.h"
 #include "server/command/connection/client_command.h"
 #include "server/command/connection/connection_commands.h"
 #include "server/command/pubsub/handlers.h"

@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "server/replica/replica.h"
-#include "storage/snapshot/rdb_payload.h"
+#include "storage/snapshot/rdb/rdb_payload.h"
 
 namespace raftkv::server {
 namespace {

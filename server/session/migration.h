@@ -16,10 +16,10 @@
 #include <string>
 
 #include "server/command/generic/migrate_call.h"
+#include "server/replica/core/remote_server.h"
 #include "server/replica/execute/item.h"
 #include "server/replica/observers/turn_waits.h"
 #include "server/replica/observers/watch_table.h"
-#include "server/replica/remote_server.h"
 #include "server/session/reply_queue.h"
 
 namespace raftkv::server {

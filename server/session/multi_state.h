@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
-#include "server/command/table/client_state.h"
-#include "server/replica/payload.h"
+#include "server/command/core/client_state.h"
+#include "server/replica/format/payload.h"
 #include "server/session/admission.h"
 
 namespace raftkv::server {

@@ -6,7 +6,7 @@
 #include <cstdint>
 #include <optional>
 
-#include "server/command/table/client_state.h"
+#include "server/command/core/client_state.h"
 #include "server/replica/execute/item.h"
 #include "server/replica/gate/gates.h"
 

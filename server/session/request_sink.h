@@ -8,9 +8,9 @@
 #include <utility>
 
 #include "resp/reply_buffer.h"
-#include "server/command/table/client_state.h"
-#include "server/command/table/command.h"
-#include "server/command/table/session_commands.h"
+#include "server/command/core/client_state.h"
+#include "server/command/core/command.h"
+#include "server/command/core/session_commands.h"
 
 namespace raftkv::server {
 

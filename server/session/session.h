@@ -16,9 +16,9 @@
 #include <string_view>
 
 #include "base/prefetch.h"
+#include "server/command/core/client_state.h"
+#include "server/command/core/host.h"
 #include "server/command/pubsub/subscriptions.h"
-#include "server/command/table/client_state.h"
-#include "server/command/table/host.h"
 #include "server/session/data_commands.h"
 #include "server/session/dispatcher.h"
 #include "server/session/request_sink.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <string>
 
-#include "server/command/args/local_text.h"
+#include "server/command/core/local_text.h"
 #include "server/replica/replica.h"
 
 namespace raftkv::server {

@@ -6,9 +6,9 @@
 #include <string_view>
 
 #include "resp/reply_buffer.h"
-#include "server/command/table/client_state.h"
-#include "server/command/table/command.h"
-#include "server/command/table/session_commands.h"
+#include "server/command/core/client_state.h"
+#include "server/command/core/command.h"
+#include "server/command/core/session_commands.h"
 #include "server/replica/execute/item.h"
 #include "server/session/command_wait.h"
 #include "server/session/multi_state.h"

@@ -6,7 +6,7 @@
 #include <cstdint>
 #include <memory>
 
-#include "server/command/table/session_commands.h"
+#include "server/command/core/session_commands.h"
 #include "server/session/admin.h"
 #include "server/session/migration.h"
 #include "server/session/pending_operation.h"

@@ -148,7 +148,7 @@ std::expected<void, std::string> set_sentinel(Config& config) {
   const auto sentinel = endpoint_or("--sentinel_announce", texts.sentinel_announce, *listen);
   if (!sentinel) return wrong(sentinel.error());
   const auto standalone = endpoint_or("--standalone_announce", texts.standalone_announce,
-                                  {config.standalone_host, config.standalone_port});
+                                      {config.standalone_host, config.standalone_port});
   if (!standalone) return wrong(standalone.error());
   config.sentinel_host = listen->host;
   config.sentinel_port = listen->port;

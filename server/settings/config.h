@@ -10,7 +10,7 @@
 
 #include "server/auth/certificates.h"
 #include "server/command/cluster/member_context.h"
-#include "server/command/table/host.h"
+#include "server/command/core/host.h"
 #include "server/net/client_options.h"
 #include "server/peer/peer_options.h"
 #include "server/replica/replica.h"
@@ -65,7 +65,7 @@ struct Config {
   uint16_t sentinel_port = 0;
   SentinelOptions sentinel;
   std::string http_host;
-  uint16_t http_port = 0;    // 0: no HTTP
+  uint16_t http_port = 0;      // 0: no HTTP
   bool http_required = false;  // --http_listen is given: startup fails if the port is in use
   std::string data_dir;
   std::string cluster_secret_file;  // empty: none

@@ -10,7 +10,7 @@
 #include <utility>
 
 #include "base/closest_word.h"
-#include "server/command/admin/shared_setting.h"
+#include "server/command/config/shared_setting.h"
 #include "server/settings/machine_memory.h"
 #include "server/settings/settings_file.h"
 
@@ -271,8 +271,8 @@ std::string GivenSettings::help() {
     }
     if (spec.kind == SettingSpec::Kind::kSecret) continue;  // not a flag
     const std::string unit = spec.unit.empty() ? "" : fmt::format(" ({})", spec.unit);
-    text +=
-        help_entry(fmt::format("{}={}{}", spec.name, spec.default_value, unit), std::string(spec.meaning));
+    text += help_entry(fmt::format("{}={}{}", spec.name, spec.default_value, unit),
+                       std::string(spec.meaning));
   }
   return text;
 }

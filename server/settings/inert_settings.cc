@@ -6,7 +6,7 @@
 #include <limits>
 #include <optional>
 
-#include "server/command/args/local_text.h"
+#include "server/command/core/local_text.h"
 
 namespace raftkv::server {
 namespace {

@@ -8,7 +8,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/command/table/settings.h"
+#include "server/command/core/settings.h"
 
 namespace raftkv::server {
 

@@ -46,11 +46,12 @@ uint64_t control_group_limit(const std::string& root) {
     if (controllers == std::string::npos || path == std::string::npos) continue;
     const std::string named = "," + line.substr(controllers + 1, path - controllers - 1) + ",";
     if (named == ",,") {
-      smallest =
-          std::min(smallest, smallest_limit_up_to_root(groups, line.substr(path + 1), "memory.max"));
+      smallest = std::min(smallest,
+                          smallest_limit_up_to_root(groups, line.substr(path + 1), "memory.max"));
     } else if (named.find(",memory,") != std::string::npos) {
-      smallest = std::min(smallest, smallest_limit_up_to_root(groups + "/memory", line.substr(path + 1),
-                                                        "memory.limit_in_bytes"));
+      smallest =
+          std::min(smallest, smallest_limit_up_to_root(groups + "/memory", line.substr(path + 1),
+                                                       "memory.limit_in_bytes"));
     }
   }
   return smallest;

@@ -13,21 +13,23 @@ constexpr SettingSpec kPortSettings[] = {
      .default_description = "from `--cluster`, or 127.0.0.1:7001",
      .unit = "host:port",
      .field = FIELD(unparsed.listen),
-     .meaning = "The cluster port: for cluster-aware clients, which follow `MOVED` to the leader."},
+     .meaning = "The client port: for cluster-aware clients, which follow `MOVED` to the leader."},
     {.name = "standalone_listen",
      .former_name = "single_listen",
      .kind = Kind::kText,
      .default_value = "",
      .unit = "host:port",
      .field = FIELD(unparsed.standalone_listen),
-     .meaning = "The standalone port: there the cluster looks like one Redis server, for clients that know only one address. Empty: none."},
+     .meaning = "The standalone port: there the cluster looks like one Redis server, for clients "
+                "that know only one address. Empty: none."},
     {.name = "unixsocket",
      .kind = Kind::kText,
      .default_value = "",
      .unit = "path",
      .field = FIELD(unix_socket),
-     .meaning = "A unix socket that behaves like the port of `--standalone_listen`. Its clients count "
-                "as clients on this machine. Empty: none."},
+     .meaning =
+         "A unix socket that behaves like the port of `--standalone_listen`. Its clients count "
+         "as clients on this machine. Empty: none."},
     {.name = "unixsocketperm",
      .kind = Kind::kOctal,
      .default_value = "0",
@@ -61,8 +63,9 @@ constexpr SettingSpec kPortSettings[] = {
      .default_description = "`--standalone_listen`",
      .unit = "host:port",
      .field = FIELD(unparsed.standalone_announce),
-     .meaning = "The address that Sentinel ports give out for this node's standalone port, if clients "
-                "reach it through NAT or a forwarded port. 0.0.0.0 means the node's client host."},
+     .meaning =
+         "The address that Sentinel ports give out for this node's standalone port, if clients "
+         "reach it through NAT or a forwarded port. 0.0.0.0 means the node's client host."},
     {.name = "sentinel_announce",
      .kind = Kind::kText,
      .default_value = "",
@@ -100,7 +103,8 @@ constexpr SettingSpec kPortSettings[] = {
      .change = SettingSpec::Change::kAtOnce,
      .redis_name = "tcp-keepalive",
      .field = FIELD(clients.keepalive_s),
-     .meaning = "After this time of silence the kernel checks whether a client is still there. A change applies to new connections. 0: never."},
+     .meaning = "After this time of silence the kernel checks whether a client is still there. A "
+                "change applies to new connections. 0: never."},
     {.name = "tls",
      .kind = Kind::kChoice,
      .default_value = "off",

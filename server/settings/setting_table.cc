@@ -133,7 +133,8 @@ constexpr SettingSpec kSettingSpecs[] = {
      .max = 86'400'000,
      .scale = 1000,
      .field = FIELD(replica.main_stall_us),
-     .meaning = "A leader transfers leadership if the thread that runs commands is blocked for this time."},
+     .meaning = "A leader transfers leadership if the thread that runs commands is blocked for "
+                "this time."},
     {.name = "main_thread_busy_ms",
      .default_value = "30000",
      .unit = "ms",
@@ -141,7 +142,8 @@ constexpr SettingSpec kSettingSpecs[] = {
      .max = 86'400'000,
      .scale = 1000,
      .field = FIELD(replica.main_busy_us),
-     .meaning = "A leader transfers leadership if one command keeps all clients waiting for this time."},
+     .meaning =
+         "A leader transfers leadership if one command keeps all clients waiting for this time."},
     {.name = "max_entry_bytes",
      .kind = Kind::kBytes,
      .default_value = "64MiB",
@@ -301,7 +303,8 @@ constexpr SettingSpec kSettingSpecs[] = {
      .min = 1,
      .max = data::Databases::kMax,
      .field = FIELD(replica.databases),
-     .meaning = "How many databases clients may choose from with `SELECT`. The leader's value applies to all nodes."},
+     .meaning = "How many databases clients may choose from with `SELECT`. The leader's value "
+                "applies to all nodes."},
     {.name = "maxclients",
      .default_value = "10000",
      .unit = "connections",
@@ -348,7 +351,9 @@ constexpr SettingSpec kSettingSpecs[] = {
      .field = FIELD(clients.output_limits),
      .meaning = "As in Redis: a class, a hard limit, a soft limit and seconds. A client is "
                 "disconnected if its unread output reaches the hard limit, or stays at the soft "
-                "one for longer than that. 0: no limit. `pubsub` also applies to `MONITOR` and to invalidation messages. For `slave` only the hard limit applies: it is how far an external replica may lag."},
+                "one for longer than that. 0: no limit. `pubsub` also applies to `MONITOR` and to "
+                "invalidation messages. For `slave` only the hard limit applies: it is how far an "
+                "external replica may lag."},
     {.name = "client_query_bytes",
      .kind = Kind::kBytes,
      .default_value = "1GiB",
@@ -533,8 +538,9 @@ constexpr SettingSpec kSettingSpecs[] = {
      .unit = "entries",
      .max = 1'000'000'000'000,
      .field = FIELD(replica.snapshots.limits.log_entries),
-     .meaning = "Once this number of entries was applied since the last snapshot, the node takes the "
-                "next one. 0: only their size matters."},
+     .meaning =
+         "Once this number of entries was applied since the last snapshot, the node takes the "
+         "next one. 0: only their size matters."},
     {.name = "snapshot_apply_s",
      .default_value = "30",
      .unit = "s",
@@ -612,9 +618,10 @@ constexpr SettingSpec kSettingSpecs[] = {
      .default_value = "",
      .unit = "index:position",
      .field = FIELD(unparsed.skip_command),
-     .meaning = "A poison command, which crashes every node that applies it, as the nodes' logs name it. "
-                "If all nodes have this setting, they skip the command, even if it was "
-                "acknowledged. Commas separate several commands."},
+     .meaning =
+         "A poison command, which crashes every node that applies it, as the nodes' logs name it. "
+         "If all nodes have this setting, they skip the command, even if it was "
+         "acknowledged. Commas separate several commands."},
     {.name = "shutdown_grace_ms",
      .default_value = "1000",
      .unit = "ms",

@@ -49,7 +49,7 @@ struct SettingSpec {
   std::string_view former_name = {};
   Kind kind = Kind::kNumber;
   std::string_view default_value;             // the default
-  bool scales_down = false;               // the default is divided by small_machine_divisor()
+  bool scales_down = false;                   // the default is divided by small_machine_divisor()
   std::string_view default_description = {};  // for the docs, if default_value is empty
   std::string_view unit = {};
   uint64_t min = 0;
@@ -59,8 +59,8 @@ struct SettingSpec {
   uint64_t scale = 1;             // the field holds the value times this: 1000 for ms kept as µs
   std::string_view choices = {};  // separated by blanks, in the order of the enumeration
   Change change = Change::kAtStart;
-  std::string_view redis_name = {};  // the name in CONFIG, if that is not `name`
-  std::string_view redis_alias = {};    // an older name in Redis, for CONFIG only
+  std::string_view redis_name = {};   // the name in CONFIG, if that is not `name`
+  std::string_view redis_alias = {};  // an older name in Redis, for CONFIG only
   Field field;
   std::string_view meaning;
 

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "base/parse_number.h"
-#include "server/command/args/local_text.h"
+#include "server/command/core/local_text.h"
 #include "server/command/inspection/latency_text.h"
 #include "server/settings/config.h"
 #include "server/settings/machine_memory.h"

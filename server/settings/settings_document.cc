@@ -1,7 +1,7 @@
 // Prints docs/reference/settings.md from the tables of settings.
 #include <fmt/format.h>
 
-#include "server/command/admin/shared_setting.h"
+#include "server/command/config/shared_setting.h"
 #include "server/settings/inert_settings.h"
 #include "server/settings/setting_table.h"
 
@@ -34,7 +34,8 @@ constexpr std::string_view kSharedPreface =
 
 constexpr std::string_view kInertPreface =
     "\n## Settings without effect\n\n"
-    "Applications set these settings of Redis, so `CONFIG SET` takes them and `CONFIG GET` shows them "
+    "Applications set these settings of Redis, so `CONFIG SET` takes them and `CONFIG GET` shows "
+    "them "
     "until the node restarts. They change nothing here.\n\n"
     "| name in `CONFIG` | default | why it has no effect |\n"
     "| --- | --- | --- |\n";
@@ -76,8 +77,9 @@ std::string settings_markdown() {
   text += kSharedPreface;
   for (const std::string_view name : SharedValues::names()) {
     const std::string default_value = SharedValues().text(name);
-    text += fmt::format("| `{}` | {} | {} |\n", name, default_value.empty() ? "empty" : default_value,
-                        SharedValues::meaning(name));
+    text +=
+        fmt::format("| `{}` | {} | {} |\n", name, default_value.empty() ? "empty" : default_value,
+                    SharedValues::meaning(name));
   }
   text += kInertPreface;
   std::vector<Setting> inert;

@@ -9,8 +9,8 @@
 
 #include "base/parse_number.h"
 #include "storage/disk/file_error.h"
-#include "storage/snapshot/rdb_file.h"
-#include "storage/snapshot/rdb_reader.h"
+#include "storage/snapshot/rdb/rdb_file.h"
+#include "storage/snapshot/rdb/rdb_reader.h"
 #include "storage/snapshot/snapshot_directory.h"
 #include "storage/snapshot/snapshot_loader.h"
 
@@ -145,7 +145,7 @@ std::expected<SnapshotHeader, Error> read_snapshot_header(const std::string& pat
 }
 
 std::expected<SnapshotHeader, Error> verify_archived(const ArchivedSnapshot& snapshot,
-                                                    std::string_view cluster_id) {
+                                                     std::string_view cluster_id) {
   const auto file = open_snapshot_file(snapshot.path);
   if (!file) return std::unexpected(file.error());
   auto header = verify_snapshot(**file, snapshot.id, cluster_id);

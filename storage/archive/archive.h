@@ -56,6 +56,6 @@ bool is_archive(const std::string& path);
 [[nodiscard]] std::expected<SnapshotHeader, Error> read_snapshot_header(const std::string& path);
 // Reads the whole file. It must be that snapshot of that cluster (empty: of any).
 [[nodiscard]] std::expected<SnapshotHeader, Error> verify_archived(const ArchivedSnapshot& snapshot,
-                                                                  std::string_view cluster_id);
+                                                                   std::string_view cluster_id);
 
 }  // namespace raftkv::storage

@@ -8,8 +8,8 @@
 #include <memory>
 
 #include "base/wire.h"
-#include "storage/snapshot/crc64.h"
-#include "storage/snapshot/rdb_file.h"
+#include "storage/snapshot/format/crc64.h"
+#include "storage/snapshot/rdb/rdb_file.h"
 
 namespace raftkv::storage {
 namespace {

@@ -130,7 +130,7 @@ void Databases::begin_scan(ScanKind kind, const OnEntry& on_entry) {
   for (uint32_t number = 0; number < all_.size(); ++number) {
     if (all_[number] == nullptr || all_[number]->size() == 0) continue;
     all_[number]->begin_scan(kind,
-                            [shared, number](const Entry& entry) { (*shared)(number, entry); });
+                             [shared, number](const Entry& entry) { (*shared)(number, entry); });
   }
 }
 

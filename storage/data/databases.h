@@ -10,8 +10,8 @@
 #include <utility>
 #include <vector>
 
-#include "storage/data/allocate.h"
 #include "storage/data/keyspace.h"
+#include "storage/data/primitives/allocate.h"
 #include "storage/data/undo_log.h"
 
 namespace raftkv::data {

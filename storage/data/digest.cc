@@ -7,8 +7,8 @@
 #include <utility>
 
 #include "base/check.h"
-#include "storage/data/entry.h"
 #include "storage/data/btree/packed_number.h"
+#include "storage/data/entry.h"
 
 namespace raftkv::data {
 namespace {
@@ -102,10 +102,10 @@ void DigestSum::add(const Entry& entry, uint32_t database) {
   if (is_due(entry.expiry(), now_)) return;
   const std::string_view key = entry.key();
   HashInput input{.type = static_cast<uint32_t>(entry.type()),
-              .database = database,
-              .expiry = static_cast<uint64_t>(entry.expiry()),
-              .key_hash = {},
-              .value_hash = {}};
+                  .database = database,
+                  .expiry = static_cast<uint64_t>(entry.expiry()),
+                  .key_hash = {},
+                  .value_hash = {}};
   set_hash(input.key_hash, XXH3_128bits(key.data(), key.size()));
   if (entry.type() == Type::kString) {
     IntBuffer buffer;

@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <string_view>
 
-#include "storage/data/type/stream_id.h"
+#include "storage/data/primitives/stream_id.h"
 
 namespace raftkv::data {
 

@@ -9,7 +9,7 @@
 
 #include "base/check.h"
 #include "base/parse_number.h"
-#include "storage/data/allocate.h"
+#include "storage/data/primitives/allocate.h"
 #include "storage/data/string_buffer.h"
 
 namespace raftkv::data {

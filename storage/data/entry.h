@@ -84,9 +84,9 @@ class EntryHeader {
   // One word. type_, store_, grown_ and embedded_length_ are for Entry.
   uint64_t type_ : 4;
   uint64_t store_ : 2;
-  uint64_t grown_ : 1;         // by APPEND or SETRANGE: "raw", however short it is
+  uint64_t grown_ : 1;            // by APPEND or SETRANGE: "raw", however short it is
   uint64_t has_expiry_slot_ : 1;  // there is a slot for an expiry; it may be kNoExpiry
-  uint64_t long_key_ : 1;      // its length is stored before the key, and not here
+  uint64_t long_key_ : 1;         // its length is stored before the key, and not here
   uint64_t key_length_ : kShortKeyBits;
   uint64_t embedded_length_ : 9;
   uint64_t room_ : 9;

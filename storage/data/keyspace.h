@@ -16,7 +16,7 @@
 #include <string_view>
 
 #include "storage/data/btree/journal.h"
-#include "storage/data/type.h"
+#include "storage/data/primitives/type.h"
 #include "storage/data/value_ref.h"
 
 namespace raftkv::data {

@@ -7,7 +7,7 @@
 
 #include "base/check.h"
 #include "base/memory_ceiling.h"
-#include "storage/data/allocate.h"
+#include "storage/data/primitives/allocate.h"
 
 namespace raftkv::data {
 namespace {

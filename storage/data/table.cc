@@ -8,7 +8,7 @@
 
 #include "base/check.h"
 #include "base/split_mix.h"
-#include "storage/data/allocate.h"
+#include "storage/data/primitives/allocate.h"
 
 namespace raftkv::data {
 

@@ -9,8 +9,8 @@
 #include <utility>
 
 #include "storage/data/btree/btree.h"
+#include "storage/data/primitives/type.h"
 #include "storage/data/string_buffer.h"
-#include "storage/data/type.h"
 
 namespace raftkv::data {
 

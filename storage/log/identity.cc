@@ -68,7 +68,7 @@ void check_identity(const Identity& identity) {
 // The content of the file.
 struct Record {
   Identity identity;
-  bool log_made = false;       // a log was created here: if it is missing now, it was lost
+  bool log_made = false;      // a log was created here: if it is missing now, it was lost
   bool needs_repair = false;  // one copy of this is damaged or missing
 };
 

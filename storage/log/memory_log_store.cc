@@ -113,7 +113,8 @@ void MemoryLogStore::apply(const raft::DiskWrite& persist) {
       entries_.push_back(entry);
     }
   }
-  if (persist.compaction && !persist.compaction->replaces_log) drop_to(persist.compaction->first_index);
+  if (persist.compaction && !persist.compaction->replaces_log)
+    drop_to(persist.compaction->first_index);
   synced_.apply(persist);
 }
 

@@ -81,8 +81,8 @@ std::string encode_meta_record(char tag, std::span<const uint64_t> numbers) {
 
 // The last `kOptional` numbers may be missing. They are 0 then.
 template <size_t kCount, size_t kOptional = 0>
-std::expected<std::array<uint64_t, kCount>, std::string> decode_meta_record(char tag,
-                                                                     std::string_view record) {
+std::expected<std::array<uint64_t, kCount>, std::string> decode_meta_record(
+    char tag, std::string_view record) {
   constexpr size_t kSize = kMetaNumbersAt + kCount * 8;
   if (record.size() > kSize || record.size() < kSize - kOptional * 8 ||
       (kSize - record.size()) % 8 != 0) {

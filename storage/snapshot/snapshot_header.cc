@@ -117,7 +117,7 @@ void encode_part_piece(std::string_view part, std::string_view piece, RdbEncoder
 }
 
 std::expected<void, Error> SnapshotHeaderReader::take(std::string_view name,
-                                                     std::string_view value) {
+                                                      std::string_view value) {
   if (!name.starts_with(kOurs)) return {};
   const auto set = [&](uint64_t& fact, bool& has) -> std::expected<void, Error> {
     const auto parsed = number(name, value);

@@ -13,7 +13,7 @@
 #include "base/error.h"
 #include "raft/types.h"
 #include "storage/data/databases.h"
-#include "storage/snapshot/rdb_encoder.h"
+#include "storage/snapshot/rdb/rdb_encoder.h"
 #include "storage/snapshot/snapshot_part.h"
 
 namespace raftkv::storage {
@@ -23,7 +23,7 @@ struct SnapshotHeader {
   std::string cluster_id;  // 40 hexadecimal characters
   uint64_t hash_seed = 0;  // of the dataset, so that a SCAN can continue on another node
   uint32_t databases = data::Databases::kDefaultCount;  // the number that clients may select
-  data::TimeMs unix_epoch = 0;                   // see data::Databases
+  data::TimeMs unix_epoch = 0;                          // see data::Databases
   uint32_t cluster_version = 1;
 
   friend bool operator==(const SnapshotHeader&, const SnapshotHeader&) = default;

@@ -11,8 +11,8 @@ namespace raftkv::storage {
 using data::ScanKind;
 
 SnapshotJob::SnapshotJob(data::Databases& databases, SnapshotStore& store,
-                               const SnapshotHeader& header, SnapshotJobOptions options,
-                               const std::vector<SnapshotPart*>& parts)
+                         const SnapshotHeader& header, SnapshotJobOptions options,
+                         const std::vector<SnapshotPart*>& parts)
     : databases_(databases),
       options_(std::move(options)),
       id_{header.meta.term, header.meta.index},

@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "storage/data/databases.h"
-#include "storage/snapshot/rdb_encoder.h"
+#include "storage/snapshot/rdb/rdb_encoder.h"
 #include "storage/snapshot/snapshot_header.h"
 #include "storage/snapshot/snapshot_part.h"
 #include "storage/snapshot/snapshot_store.h"
@@ -37,15 +37,15 @@ class SnapshotJob {
  public:
   enum class State : uint8_t {
     kScanning,  // there are keys left: call advance()
-    kWriting,  // all records are handed to the writer, which has not finished yet
-    kDone,     // the file is durable, and the store lists it
-    kFailed,   // error() says why. No file is left
+    kWriting,   // all records are handed to the writer, which has not finished yet
+    kDone,      // the file is durable, and the store lists it
+    kFailed,    // error() says why. No file is left
   };
 
   // The snapshot holds the state at the time of this call, which `header` must describe. Only if
   // databases.can_begin_scan(kSnapshot).
   SnapshotJob(data::Databases& databases, SnapshotStore& store, const SnapshotHeader& header,
-                 SnapshotJobOptions options = {}, const std::vector<SnapshotPart*>& parts = {});
+              SnapshotJobOptions options = {}, const std::vector<SnapshotPart*>& parts = {});
   // Abandons an unfinished snapshot, and waits for the writer: see writer_stopped().
   ~SnapshotJob();
   SnapshotJob(const SnapshotJob&) = delete;
@@ -110,7 +110,7 @@ class SnapshotJob {
   std::string error_;
   RdbBlock block_;
   uint32_t database_ = 0;                      // the database of the last record in the file
-  std::deque<PartScan> parts_;                  // parts that are not completely written yet
+  std::deque<PartScan> parts_;                 // parts that are not completely written yet
   std::vector<SnapshotPart::Code> libraries_;  // that are not written yet
   std::unique_ptr<SnapshotWriter> writer_;
 };

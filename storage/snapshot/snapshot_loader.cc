@@ -9,13 +9,14 @@
 
 #include "base/check.h"
 #include "base/wire.h"
-#include "storage/snapshot/crc64.h"
-#include "storage/snapshot/rdb_reader.h"
+#include "storage/snapshot/format/crc64.h"
+#include "storage/snapshot/rdb/rdb_reader.h"
 
 namespace raftkv::storage {
 namespace {
 
-std::string what_is_wrong(const SnapshotHeader& header, SnapshotId id, std::string_view cluster_id) {
+std::string what_is_wrong(const SnapshotHeader& header, SnapshotId id,
+                          std::string_view cluster_id) {
   if (header.meta.index != id.index || header.meta.term != id.term) {
     return fmt::format("it says that it is the snapshot of index {} and term {}", header.meta.index,
                        header.meta.term);
@@ -36,8 +37,9 @@ struct NonKeyState {
 // for what belongs to the dataset.
 template <typename OnResize, typename OnKey>
 std::expected<SnapshotHeader, Error> read_snapshot(const SnapshotFile& file, SnapshotId id,
-                                                  std::string_view cluster_id, NonKeyState& non_key,
-                                                  OnResize on_resize, OnKey on_key) {
+                                                   std::string_view cluster_id,
+                                                   NonKeyState& non_key, OnResize on_resize,
+                                                   OnKey on_key) {
   using Item = RdbReader::Item;
   SnapshotFileSource source(file);
   RdbReader reader(source, {.own = true});
@@ -132,7 +134,7 @@ std::expected<LoadedSnapshot, Error> load_snapshot(const SnapshotFile& file, Sna
 }
 
 std::expected<SnapshotHeader, Error> verify_snapshot(const SnapshotFile& file, SnapshotId id,
-                                                    std::string_view cluster_id) {
+                                                     std::string_view cluster_id) {
   NonKeyState unused;
   auto header = read_snapshot(
       file, id, cluster_id, unused, [](const RdbReader&, const SnapshotHeaderReader&) {},

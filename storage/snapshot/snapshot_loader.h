@@ -46,8 +46,8 @@ struct LoadProgress {
 
 // The same checks, without making a dataset. Returns what the file says about itself.
 [[nodiscard]] std::expected<SnapshotHeader, Error> verify_snapshot(const SnapshotFile& file,
-                                                                  SnapshotId id,
-                                                                  std::string_view cluster_id);
+                                                                   SnapshotId id,
+                                                                   std::string_view cluster_id);
 
 // True if the file's bytes are those that were once written, even if this release can't read them.
 bool is_undamaged(const SnapshotFile& file);

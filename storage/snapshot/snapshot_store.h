@@ -17,8 +17,8 @@
 
 #include "base/error.h"
 #include "raft/types.h"
-#include "storage/snapshot/rdb_encoder.h"
-#include "storage/snapshot/rdb_source.h"
+#include "storage/snapshot/format/rdb_source.h"
+#include "storage/snapshot/rdb/rdb_encoder.h"
 
 namespace raftkv::storage {
 

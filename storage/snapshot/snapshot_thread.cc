@@ -12,8 +12,8 @@
 #include <utility>
 
 #include "base/wire.h"
-#include "storage/snapshot/crc64.h"
-#include "storage/snapshot/rdb_packer.h"
+#include "storage/snapshot/format/crc64.h"
+#include "storage/snapshot/rdb/rdb_packer.h"
 
 namespace raftkv::storage {
 namespace {

@@ -27,10 +27,10 @@
 namespace {
 
 using raftkv::data::Clock;
-using raftkv::data::ScanKind;
 using raftkv::data::Entry;
 using raftkv::data::IntBuffer;
 using raftkv::data::Keyspace;
+using raftkv::data::ScanKind;
 using raftkv::data::TimeMs;
 
 constexpr TimeMs kNow = 1'700'000'000'000;

@@ -86,7 +86,8 @@ std::vector<Write> group_of(uint64_t step, LogEnd end) {
       end.term = term;
     }
     const raft::DiskWrite& made = write.get();
-    if (!made.hard_state && !made.compaction && made.entries.empty()) write.hard_state(term, 0, step);
+    if (!made.hard_state && !made.compaction && made.entries.empty())
+      write.hard_state(term, 0, step);
   }
   return group;
 }

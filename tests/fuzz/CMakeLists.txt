@@ -38,7 +38,7 @@ raftkv_fuzz_target(fuzz_resp resp/*.cc)
 raftkv_fuzz_target(fuzz_codec raft/codec*.cc raft/membership.cc)
 
 raftkv_fuzz_target(fuzz_http server/http/http_request_parser.cc server/http/access.cc
-  server/command/args/local_text.cc server/net/sockets.cc)
+  server/command/core/local_text.cc server/net/sockets.cc)
 set_target_properties(fuzz_http PROPERTIES UNITY_BUILD OFF) # names of two modules would collide
 target_link_libraries(fuzz_http PRIVATE http_parser PkgConfig::crypto PkgConfig::libuv)
 

@@ -9,7 +9,7 @@
 #include <string_view>
 #include <vector>
 
-#include "storage/snapshot/rdb_reader.h"
+#include "storage/snapshot/rdb/rdb_reader.h"
 #include "tests/fuzz/seeds.h"
 
 namespace {

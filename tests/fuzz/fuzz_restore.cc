@@ -12,9 +12,9 @@
 #include <string_view>
 #include <vector>
 
-#include "server/command/args/local_text.h"
-#include "server/command/table/families.h"
-#include "storage/snapshot/rdb_payload.h"
+#include "server/command/core/families.h"
+#include "server/command/core/local_text.h"
+#include "storage/snapshot/rdb/rdb_payload.h"
 #include "tests/fuzz/seeds.h"
 #include "tests/unit/server/command/data_world.h"
 

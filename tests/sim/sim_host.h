@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "server/command/table/host.h"
+#include "server/command/core/host.h"
 #include "server/replica/replica_views.h"
 #include "tests/sim/world.h"
 

@@ -70,7 +70,8 @@ void SimNode::start() {
   if (!recovered) throw std::runtime_error(recovered.error());
   raft::RecoveredState* const restored = &recovered->restored;
   if (std::exchange(discard_, false)) {
-    const auto left = server::discard_log_for_repair(disk_, options.raft, "its data differ", *restored);
+    const auto left =
+        server::discard_log_for_repair(disk_, options.raft, "its data differ", *restored);
     if (!left) throw std::runtime_error(left.error());
     damaged_ = true;
   }

@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "server/replica/dataset/start_point.h"
-#include "storage/snapshot/crc64.h"
+#include "storage/snapshot/format/crc64.h"
 #include "storage/snapshot/snapshot_loader.h"
 #include "tests/sim/sim_node.h"
 

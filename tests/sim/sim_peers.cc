@@ -21,16 +21,17 @@ void SimPeers::started(SimNode& node) {
     file.erase(id);
     if (peer) file.emplace(id, *peer);
   };
-  server::PeerRegistry registry({.cluster_id = node.cluster_id(),
-                         .self = node.as_member(),
-                         .members = {},
-                         .known = file,
-                         .on_known = keep,
-                         .run = node.life(),
-                         .listed = node.flags().listed,
-                         .on_founded = [&node](const server::Founders& founders,
-                                               const auto&) { node.store_founding(founders); },
-                         .on_joined = std::bind_front(&SimNode::store_joining, &node)});
+  server::PeerRegistry registry(
+      {.cluster_id = node.cluster_id(),
+       .self = node.as_member(),
+       .members = {},
+       .known = file,
+       .on_known = keep,
+       .run = node.life(),
+       .listed = node.flags().listed,
+       .on_founded = [&node](const server::Founders& founders,
+                             const auto&) { node.store_founding(founders); },
+       .on_joined = std::bind_front(&SimNode::store_joining, &node)});
   registry.restore(node.identity());
   registry.set_members(node.members(), node.membership());
   processes_.emplace(node.id(), Process{std::move(registry), node.as_member().peer_port});
@@ -115,7 +116,8 @@ void SimPeers::dial(uint64_t from, uint64_t to) {
   server::PeerRegistry& dialler = processes_.at(from).registry;
   server::PeerRegistry& listener = processes_.at(to).registry;
   const server::Hello hello = dialler.hello(to, server::Purpose::kMessages);
-  if (const auto verdict = listener.validate(hello); !verdict) return refused_(hello, verdict.error());
+  if (const auto verdict = listener.validate(hello); !verdict)
+    return refused_(hello, verdict.error());
   const server::Hello welcome = listener.hello(from, hello.purpose);
   if (const auto verdict = dialler.validate_welcome(welcome, to); !verdict) {
     return refused_(welcome, verdict.error());

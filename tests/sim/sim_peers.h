@@ -1,6 +1,6 @@
 // The connections between simulated nodes. Each process has the production PeerRegistry, which says
 // whom the node dials, at which address, and whom it lets in. This class stands for the sockets
-// (server/peer/transport_members.cc).
+// (server/peer/transport/transport_members.cc).
 #pragma once
 
 #include <cstdint>

@@ -21,7 +21,7 @@
 
 #include "raft/codec.h"
 #include "server/node/snapshot_service.h"
-#include "server/peer/transport.h"
+#include "server/peer/transport/transport.h"
 #include "server/replica/replica.h"
 #include "storage/log/rocksdb/rocks_log_store.h"
 #include "storage/snapshot/snapshot_loader.h"

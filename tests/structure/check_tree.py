@@ -55,8 +55,8 @@ MAY_INCLUDE = {
     ),
     # The reader of Redis's files does not depend on the server, and raftkv-cli import needs it.
     "client": (
-        *("client/", "storage/archive/", "storage/disk/", "storage/snapshot/rdb_file.h", "storage/snapshot/rdb_reader.h"),
-        *("storage/snapshot/rdb_source.h", "storage/snapshot/rdb_payload.h", "storage/snapshot/rdb_valkey.h"),
+        *("client/", "storage/archive/", "storage/disk/", "storage/snapshot/rdb/rdb_file.h", "storage/snapshot/rdb/rdb_reader.h"),
+        *("storage/snapshot/format/rdb_source.h", "storage/snapshot/rdb/rdb_payload.h", "storage/snapshot/rdb/rdb_valkey.h"),
         # migrate slices and compares values, and reads a replication stream.
         *("storage/data/container.h", "storage/data/type/", "resp/request_parser.h"),
     ),

@@ -35,7 +35,7 @@ class Tree(unittest.TestCase):
         self.assertEqual(self.found(), [])
 
     def test_a_folder_of_the_server_includes_only_lower_layers(self):
-        self.write("server/peer/link.h", '#include "server/net/sockets.h"\n#include "server/peer/frame.h"\n')
+        self.write("server/peer/transport/link.h", '#include "server/net/sockets.h"\n#include "server/peer/frame.h"\n')
         self.assertEqual(self.found(), [])
         self.write("server/net/sockets.h", '#include "server/peer/frame.h"\n')
         self.assertIn("higher layer", self.found()[0])

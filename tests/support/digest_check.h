@@ -4,7 +4,7 @@
 #include <cstdint>
 #include <string>
 
-#include "server/replica/digest/digest_codec.h"
+#include "server/replica/format/digest_codec.h"
 #include "tests/support/one_node.h"
 
 namespace raftkv::test {

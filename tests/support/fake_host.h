@@ -11,13 +11,13 @@
 #include <string_view>
 #include <vector>
 
-#include "server/command/acl/access.h"
+#include "server/command/connection/access.h"
 #include "server/command/connection/client_pause.h"
 #include "server/command/connection/tracking.h"
+#include "server/command/core/host.h"
 #include "server/command/inspection/command_timing.h"
 #include "server/command/inspection/monitors.h"
 #include "server/command/pubsub/subscriptions.h"
-#include "server/command/table/host.h"
 
 namespace raftkv::test {
 

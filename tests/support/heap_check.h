@@ -4,7 +4,7 @@
 
 #include <gtest/gtest.h>
 
-#include "storage/data/allocate.h"
+#include "storage/data/primitives/allocate.h"
 
 namespace raftkv::test {
 

@@ -18,7 +18,7 @@
 #include "server/replica/dataset/start_point.h"
 #include "server/replica/replica.h"
 #include "server/session/session.h"
-#include "storage/data/allocate.h"
+#include "storage/data/primitives/allocate.h"
 #include "storage/log/memory_log_store.h"
 #include "storage/snapshot/snapshot_loader.h"
 #include "storage/snapshot/snapshot_memory.h"

@@ -14,7 +14,7 @@
 #include "raft/codec.h"
 #include "server/peer/frame.h"
 #include "server/peer/handshake.h"
-#include "server/peer/transport.h"
+#include "server/peer/transport/transport.h"
 #include "tests/support/net_kit.h"
 
 namespace raftkv::server::test {

@@ -13,7 +13,7 @@
 
 #include "server/net/on_pool.h"
 #include "server/peer/snapshot/snapshot_frames.h"
-#include "server/peer/snapshot/snapshot_io.h"
+#include "server/peer/snapshot_io.h"
 #include "tests/support/peer_kit.h"
 
 namespace raftkv::server::test {

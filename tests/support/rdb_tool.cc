@@ -16,9 +16,9 @@
 #include <string>
 #include <thread>
 
-#include "storage/snapshot/rdb_reader.h"
-#include "storage/snapshot/snapshot_job.h"
+#include "storage/snapshot/rdb/rdb_reader.h"
 #include "storage/snapshot/snapshot_directory.h"
+#include "storage/snapshot/snapshot_job.h"
 #include "storage/snapshot/snapshot_loader.h"
 
 namespace {

@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/command/table/command.h"
+#include "server/command/core/command.h"
 #include "tests/support/fake_host.h"
 
 namespace raftkv::test {

@@ -60,7 +60,8 @@ class Archiver {
       const Step step = advance();
       if (step) {
         worked_at = Clock::now();
-        if (!std::exchange(last_message, "").empty()) plan_.notify("going on with " + node_.to_string());
+        if (!std::exchange(last_message, "").empty())
+          plan_.notify("going on with " + node_.to_string());
         continue;
       }
       const SourceError& error = step.error();
@@ -181,7 +182,8 @@ class Archiver {
     const auto part = source_->read(next_, kLogPartBytes);
     if (!part) return std::unexpected(part.error());
     if (part->first > next_) {
-      return std::unexpected(SourceError{fmt::format("{} has compacted its log", node_.to_string())});
+      return std::unexpected(
+          SourceError{fmt::format("{} has compacted its log", node_.to_string())});
     }
     source_last_ = part->last;
     if (part->records.empty()) return 0;
@@ -243,8 +245,8 @@ class Archiver {
     const auto exported = export_.get();
     if (!exported) {
       if (!plan_.follow) return final_error(exported.error());
-      plan_.notify(fmt::format("the snapshot has failed: {}; trying again in {} s", exported.error(),
-                             snapshot_retry_.count()));
+      plan_.notify(fmt::format("the snapshot has failed: {}; trying again in {} s",
+                               exported.error(), snapshot_retry_.count()));
       snapshot_at_ = Clock::now() + snapshot_retry_;
       snapshot_retry_ = std::min(2 * snapshot_retry_, kSnapshotRetryMax);
       return {};
@@ -262,8 +264,8 @@ class Archiver {
       outcome_.removed_files = *removed;
     }
     if (plan_.follow) {
-      plan_.notify(fmt::format("snapshot at index {} with {} keys; {} old files removed", meta.index,
-                             outcome_.keys, outcome_.removed_files));
+      plan_.notify(fmt::format("snapshot at index {} with {} keys; {} old files removed",
+                               meta.index, outcome_.keys, outcome_.removed_files));
     }
     return {};
   }
@@ -332,7 +334,7 @@ class Archiver {
 
   raft::Index next_ = 0;         // the entry to read; 0: the archive has none, and any will do
   raft::Index run_first_ = 0;    // the archive has all entries from this one to next_
-  EntryIdentity last_;                // the newest entry in the archive
+  EntryIdentity last_;           // the newest entry in the archive
   raft::SnapshotMeta snapshot_;  // the newest snapshot in it
   std::future<std::expected<ExportOutcome, std::string>> export_;
   std::optional<Goal> goal_;

@@ -21,9 +21,10 @@ struct BackupPlan {
   bool follow = false;
   std::chrono::seconds snapshot_every{0};    // only with `follow`
   std::optional<std::chrono::seconds> keep;  // nothing: no file is ever removed
-  std::chrono::milliseconds retry_timeout{5000};  // without `follow`: how long to retry after errors
+  std::chrono::milliseconds retry_timeout{
+      5000};  // without `follow`: how long to retry after errors
   std::chrono::seconds snapshot_time_max{0};
-  ExportProgress progress;                       // of a snapshot; called in another thread
+  ExportProgress progress;                         // of a snapshot; called in another thread
   std::function<void(const std::string&)> notify;  // gets progress messages, a sentence at a time
 };
 

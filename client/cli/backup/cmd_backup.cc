@@ -51,14 +51,14 @@ class BackupCommand : public CliCommand {
     }
     const auto outcome =
         execute(console, {.nodes = nodes,
-                            .directory = directory_,
-                            .follow = follow_,
-                            .snapshot_every = *every,
-                            .keep = keep,
-                            .retry_timeout = std::chrono::milliseconds(common.timeout_ms),
-                            .snapshot_time_max = std::chrono::seconds(deadline_s_),
-                            .progress = {},
-                            .notify = {}});
+                          .directory = directory_,
+                          .follow = follow_,
+                          .snapshot_every = *every,
+                          .keep = keep,
+                          .retry_timeout = std::chrono::milliseconds(common.timeout_ms),
+                          .snapshot_time_max = std::chrono::seconds(deadline_s_),
+                          .progress = {},
+                          .notify = {}});
     if (outcome) {
       print(console, common.json, *outcome);
     } else if (common.json) {
@@ -71,7 +71,7 @@ class BackupCommand : public CliCommand {
 
  private:
   static std::expected<BackupOutcome, std::string> execute(const Console& console,
-                                                             BackupPlan plan) {
+                                                           BackupPlan plan) {
     ProgressLine line(console);
     if (!plan.follow)
       plan.progress = {line.of("keys saved by the node"), line.of("bytes downloaded")};

@@ -23,9 +23,9 @@ struct BenchPlan {
   // connections are opened at once and slow each other down.
   std::chrono::seconds warmup{0};
   std::chrono::seconds stall_timeout{15};  // the load ends if no operation succeeds for this long
-  int64_t clients = 1;                // connections
-  int64_t threads = 1;                // which share the connections; at most one per connection
-  int64_t pipeline = 1;               // operations that a connection sends at once: a batch
+  int64_t clients = 1;                     // connections
+  int64_t threads = 1;   // which share the connections; at most one per connection
+  int64_t pipeline = 1;  // operations that a connection sends at once: a batch
   // Operations per second of all connections together; 0: no limit. Latency is measured from the
   // scheduled start of each batch, even if its connection was still busy. This avoids coordinated
   // omission: time spent waiting while the cluster stalls is counted.

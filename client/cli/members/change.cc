@@ -196,7 +196,8 @@ ClusterChange::Outcome ClusterChange::remove(uint64_t id, bool force) {
     return failure(Kind::kServer,
                    fmt::format("node {} is not a member; the members are {}", id, names_of(*now)));
   }
-  notify_(fmt::format("removing node {}{}", id, now->leader == id ? ", which hands over first" : ""));
+  notify_(
+      fmt::format("removing node {}{}", id, now->leader == id ? ", which hands over first" : ""));
   std::vector<std::string> args = {"RAFT.MEMBERS", "REMOVE", std::to_string(id)};
   if (force) args.emplace_back("FORCE");
   return execute(

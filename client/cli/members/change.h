@@ -44,7 +44,7 @@ class ClusterChange {
 
   // Sends `args`, unless they are empty or the change is `done` already. Waits until it is `done`.
   Outcome execute(const std::vector<std::string>& args, const Done& done,
-                    const std::function<std::string(const MembersView&)>& progress);
+                  const std::function<std::string(const MembersView&)>& progress);
 
   std::vector<Address> nodes_;
   Deadline deadline_;

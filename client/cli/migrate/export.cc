@@ -13,10 +13,10 @@
 #include <utility>
 
 #include "storage/disk/rename_new.h"
-#include "storage/snapshot/rdb_file.h"
-#include "storage/snapshot/rdb_payload.h"
-#include "storage/snapshot/rdb_reader.h"
-#include "storage/snapshot/rdb_valkey.h"
+#include "storage/snapshot/rdb/rdb_file.h"
+#include "storage/snapshot/rdb/rdb_payload.h"
+#include "storage/snapshot/rdb/rdb_reader.h"
+#include "storage/snapshot/rdb/rdb_valkey.h"
 
 namespace raftkv::client {
 namespace {
@@ -24,7 +24,7 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr uint64_t kPartBytes = uint64_t{1} << 20;  // per request
-constexpr size_t kPartsInFlight = 4;                   // requests in flight
+constexpr size_t kPartsInFlight = 4;                // requests in flight
 constexpr int kStartsMax = 3;
 constexpr std::chrono::milliseconds kConnectTimeout{3000};
 // The pause before the client connects again after a lost connection.
@@ -73,8 +73,8 @@ class AtomicFile {
   // Syncs the file and gives it its final name.
   std::expected<void, std::string> commit(bool replace) {
     if (::fsync(fd_) != 0) return disk_failure("sync", temp_path_);
-    const bool renamed =
-        replace ? ::rename(temp_path_.c_str(), path_.c_str()) == 0 : storage::rename_new(temp_path_, path_);
+    const bool renamed = replace ? ::rename(temp_path_.c_str(), path_.c_str()) == 0
+                                 : storage::rename_new(temp_path_, path_);
     if (!renamed) return disk_failure("name", path_);
     named_ = true;
     const std::string folder = fs::path(path_).parent_path();
@@ -194,8 +194,8 @@ class Download {
                                      std::to_string(kPartBytes)});
         asked += std::min(kPartBytes, size() - asked);
       }
-      const auto part =
-          connection->receive(std::min(plan_.snapshot.deadline, Clock::now() + plan_.stall_timeout));
+      const auto part = connection->receive(
+          std::min(plan_.snapshot.deadline, Clock::now() + plan_.stall_timeout));
       if (!part) return broken(part.error());
       --ahead;
       if (const Step step = take(*part); step != Step::kDone) return step;
@@ -272,7 +272,8 @@ std::expected<ExportOutcome, std::string> run_export(const ExportPlan& plan,
     }
     if (auto emptied = file.reset(); !emptied) return Failure(emptied.error());
   }
-  if (auto verified = verify(file.temp_path(), outcome); !verified) return Failure(verified.error());
+  if (auto verified = verify(file.temp_path(), outcome); !verified)
+    return Failure(verified.error());
   if (plan.for_valkey && (outcome.needs_newer_server || outcome.newer_streams.count != 0)) {
     if (auto converted = convert_for_valkey(file, outcome); !converted)
       return Failure(converted.error());

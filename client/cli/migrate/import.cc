@@ -7,8 +7,8 @@
 
 #include "client/cli/migrate/import_writer.h"
 #include "client/cli/migrate/skipped_data.h"
-#include "storage/snapshot/rdb_file.h"
-#include "storage/snapshot/rdb_reader.h"
+#include "storage/snapshot/rdb/rdb_file.h"
+#include "storage/snapshot/rdb/rdb_reader.h"
 
 namespace raftkv::client {
 namespace {

@@ -35,7 +35,7 @@ struct ImportOutcome {
   // For each library that skip_unsupported has left out: its name and the reason.
   std::vector<std::string> libraries_refused;
   std::chrono::duration<double> elapsed{0};
-  std::string error;   // why the import ended early; empty if it did not
+  std::string error;             // why the import ended early; empty if it did not
   bool outcome_unknown = false;  // with an error: the last keys sent may or may not be there
 };
 

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "client/cli/migrate/skipped_data.h"
-#include "storage/snapshot/rdb_reader.h"
+#include "storage/snapshot/rdb/rdb_reader.h"
 
 namespace raftkv::client {
 namespace {
@@ -111,7 +111,8 @@ bool ImportWriter::take_library(const std::string& code) {
       return true;
     }
     const ClientError& error = result.error();
-    if (error.kind == ClientError::Kind::kServer) return compare_existing_library(client, code, error.text);
+    if (error.kind == ClientError::Kind::kServer)
+      return compare_existing_library(client, code, error.text);
     if (Clock::now() < give_up_at) continue;
     return fail(error.text, error.kind == ClientError::Kind::kOutcomeUnknown);
   }
@@ -120,7 +121,7 @@ bool ImportWriter::take_library(const std::string& code) {
 // Handles the refusal of a library. If a library with its name exists, the error says so ("ERR
 // Library 'x' already exists"), and it may have the same code.
 bool ImportWriter::compare_existing_library(ClusterClient& client, const std::string& code,
-                                   const std::string& refusal) {
+                                            const std::string& refusal) {
   const size_t begin = refusal.find('\'') + 1;
   const size_t end = refusal.find('\'', begin);
   if (!refusal.ends_with("already exists") || begin == 0 || end == std::string::npos) {
@@ -188,8 +189,10 @@ bool ImportWriter::send(Database& to) {
           first_too_large_ = storage::printable_key(batch[i].args[1]) + ": " + last_error;
         continue;
       }
-      if (results[i].error().kind == ClientError::Kind::kServer) return fail(last_error, outcome_unknown);
-      outcome_unknown = outcome_unknown || results[i].error().kind == ClientError::Kind::kOutcomeUnknown;
+      if (results[i].error().kind == ClientError::Kind::kServer)
+        return fail(last_error, outcome_unknown);
+      outcome_unknown =
+          outcome_unknown || results[i].error().kind == ClientError::Kind::kOutcomeUnknown;
       open.push_back(std::move(batch[i]));
     }
     if (!compare_existing(to, refused)) return false;

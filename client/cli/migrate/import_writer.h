@@ -10,7 +10,7 @@
 
 #include "client/cli/migrate/import.h"
 #include "client/cli/migrate/imported_key.h"
-#include "storage/snapshot/rdb_payload.h"
+#include "storage/snapshot/rdb/rdb_payload.h"
 
 namespace raftkv::client {
 
@@ -44,7 +44,8 @@ class ImportWriter {
   };
 
   Database* database(uint32_t number);
-  bool compare_existing_library(ClusterClient& client, const std::string& code, const std::string& refusal);
+  bool compare_existing_library(ClusterClient& client, const std::string& code,
+                                const std::string& refusal);
   bool leave_out_library(const std::string& code, const std::string& refusal);
   void record_existing(const Database& in, std::string_view key);
   bool send_all();

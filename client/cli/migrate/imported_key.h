@@ -6,7 +6,7 @@
 #include <optional>
 #include <string_view>
 
-#include "storage/snapshot/rdb_reader.h"
+#include "storage/snapshot/rdb/rdb_reader.h"
 
 namespace raftkv::client {
 

@@ -11,10 +11,10 @@
 #include <thread>
 #include <utility>
 
-#include "client/error_class.h"
 #include "client/cli/info_text.h"
 #include "client/cli/known_error.h"
 #include "client/cli/status/node_status.h"
+#include "client/error_class.h"
 
 namespace raftkv::client {
 namespace {

@@ -60,8 +60,7 @@ class EventsCommand : public CliCommand {
       const std::string address = node.address.to_string();
       silent.insert(address);
       if (silent_.contains(address)) continue;
-      console.err(
-          fmt::format("{} ({}) does not answer: {}\n", name_of(node), address, node.error));
+      console.err(fmt::format("{} ({}) does not answer: {}\n", name_of(node), address, node.error));
     }
     silent_ = std::move(silent);
   }

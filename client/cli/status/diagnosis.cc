@@ -24,11 +24,12 @@ std::optional<Finding> unreachable(const NodeStatus& node, const MembersView& vi
   const std::string address = node.address.to_string();
   const MemberView* member = view.find(node.id);
   if (member == nullptr) {
-    return Finding{"note", "address", 0,
-                   fmt::format("{} does not answer ({}), and no member is known by that address.",
-                               address, node.error),
-                   "If it leads to a node that is down (--standalone_listen, a forwarded port), start "
-                   "that node. Else take it out of --nodes, and out of the settings of clients."};
+    return Finding{
+        "note", "address", 0,
+        fmt::format("{} does not answer ({}), and no member is known by that address.", address,
+                    node.error),
+        "If it leads to a node that is down (--standalone_listen, a forwarded port), start "
+        "that node. Else take it out of --nodes, and out of the settings of clients."};
   }
   if (const KnownError* known_error = find_known_error(node.error)) {
     return Finding{

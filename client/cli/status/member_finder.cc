@@ -62,9 +62,9 @@ const MemberFinder::Host& MemberFinder::resolve_host(const std::string& host) {
   if (known != hosts_.end()) return known->second;
   Host resolved{.numbers = resolve(host)};
   resolved.here = intersect(resolved.numbers, own_numbers()) ||
-               std::ranges::any_of(resolved.numbers, [](const std::string& number) {
-                 return number == "::1" || number.starts_with("127.");
-               });
+                  std::ranges::any_of(resolved.numbers, [](const std::string& number) {
+                    return number == "::1" || number.starts_with("127.");
+                  });
   return hosts_.emplace(host, std::move(resolved)).first->second;
 }
 
@@ -81,8 +81,9 @@ const MemberView* MemberFinder::find(const MembersView& view, const Address& add
   };
   if (const auto* same = only([&](const Address& at) { return at == address; })) return same;
   const Host& resolved = resolve_host(address.host);
-  const auto* meant =
-      only([&](const Address& at) { return intersect(resolved.numbers, resolve_host(at.host).numbers); });
+  const auto* meant = only([&](const Address& at) {
+    return intersect(resolved.numbers, resolve_host(at.host).numbers);
+  });
   // This machine has several addresses, and the cluster may know it by another one.
   if (meant != nullptr || !resolved.here) return meant;
   return only([&](const Address& at) { return resolve_host(at.host).here; });

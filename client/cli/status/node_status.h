@@ -23,7 +23,7 @@ struct NodeStatus {
   explicit NodeStatus(Address at) : address(std::move(at)) {}
 
   Address address;
-  std::string error;   // why the node gave no answer; empty: it is up
+  std::string error;     // why the node gave no answer; empty: it is up
   bool refused = false;  // `error` is an error reply of the node, so its process runs
   uint64_t id = 0;       // 0: unknown. Other nodes tell the id of a node that is not up
 

@@ -173,7 +173,8 @@ std::vector<ScreenLine> WatchView::render(size_t columns, size_t rows) const {
 std::string WatchView::block() const {
   std::string text = fmt::format("{:%Y-%m-%d %H:%M:%S}\n", fmt::localtime(std::time(nullptr)));
   for (const ScreenLine& line : head(kAnyWidth)) text += line.text + "\n";
-  for (size_t i = updates_.size() - std::min(updates_.size(), kBlockEventsMax); i < updates_.size(); ++i) {
+  for (size_t i = updates_.size() - std::min(updates_.size(), kBlockEventsMax); i < updates_.size();
+       ++i) {
     text += event_line(updates_[i]) + "\n";
   }
   return text + "\n";

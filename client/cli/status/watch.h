@@ -33,8 +33,8 @@ class WatchView {
   std::vector<ScreenLine> head(size_t columns) const;
 
   ClusterStatus status_;
-  std::deque<Event> events_;  // the oldest first
-  std::vector<Event> updates_;   // those of the last update
+  std::deque<Event> events_;    // the oldest first
+  std::vector<Event> updates_;  // those of the last update
 };
 
 // On a terminal, draws the view until the user ends it, and returns the exit code. Otherwise prints

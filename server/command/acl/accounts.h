@@ -6,8 +6,8 @@
 #include <string_view>
 #include <vector>
 
-#include "server/command/acl/login.h"
 #include "server/command/acl/user_set.h"
+#include "server/command/core/login.h"
 
 namespace raftkv::server::acl {
 

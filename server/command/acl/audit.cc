@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <vector>
 
-#include "server/command/table/secrets.h"
+#include "server/command/core/secrets.h"
 
 namespace raftkv::server::acl {
 namespace {

@@ -8,8 +8,8 @@
 #include <string_view>
 
 #include "server/command/acl/user_set.h"
-#include "server/command/table/client_state.h"
-#include "server/command/table/command.h"
+#include "server/command/core/client_state.h"
+#include "server/command/core/command.h"
 #include "server/stats/event_log.h"
 
 namespace raftkv::server::acl {

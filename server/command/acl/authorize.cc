@@ -5,8 +5,8 @@
 #include <tuple>
 
 #include "server/command/acl/user.h"
+#include "server/command/core/describe.h"
 #include "server/command/pubsub/handlers.h"
-#include "server/command/table/describe.h"
 
 namespace raftkv::server::acl {
 namespace {

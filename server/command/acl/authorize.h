@@ -5,7 +5,7 @@
 #include <string>
 #include <string_view>
 
-#include "server/command/table/command.h"
+#include "server/command/core/command.h"
 
 namespace raftkv::server::acl {
 

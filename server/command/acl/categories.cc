@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <vector>
 
-#include "server/command/args/local_text.h"
-#include "server/command/table/describe.h"
+#include "server/command/core/describe.h"
+#include "server/command/core/local_text.h"
 
 namespace raftkv::server::acl {
 namespace {

@@ -7,8 +7,8 @@
 
 #include "base/check.h"
 #include "server/command/acl/acl_file.h"
-#include "server/command/acl/login.h"
-#include "server/command/args/local_text.h"
+#include "server/command/core/local_text.h"
+#include "server/command/core/login.h"
 
 namespace raftkv::server::acl {
 namespace {
@@ -39,7 +39,7 @@ Changed set_user(const UserSet& base, std::string_view name, Args rules) {
   }
   const UserRef made = std::make_shared<User>(std::move(user));
   const std::string excess = validate_user_limits(base.all().size() + (known == nullptr ? 1 : 0),
-                                           base.bytes() - bytes_of(known) + bytes_of(made));
+                                                  base.bytes() - bytes_of(known) + bytes_of(made));
   if (!excess.empty()) return std::unexpected("ERR " + excess);
   return UserSet::ByName{{std::string(name), made}};
 }

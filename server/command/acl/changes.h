@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "server/command/acl/users.h"
-#include "server/command/table/command.h"
-#include "server/command/table/settings.h"
+#include "server/command/core/command.h"
+#include "server/command/core/settings.h"
 
 namespace raftkv::server::acl {
 

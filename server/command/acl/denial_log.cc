@@ -5,7 +5,7 @@
 #include <tuple>
 #include <utility>
 
-#include "server/command/args/local_text.h"
+#include "server/command/core/local_text.h"
 
 namespace raftkv::server::acl {
 namespace {

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <functional>
 
-#include "server/command/args/local_text.h"
+#include "server/command/core/local_text.h"
 
 namespace raftkv::server::acl {
 namespace {

@@ -7,7 +7,7 @@
 #include <algorithm>
 
 #include "base/parse_number.h"
-#include "server/command/args/local_text.h"
+#include "server/command/core/local_text.h"
 
 namespace raftkv::server::acl {
 namespace {

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "base/parse_number.h"
-#include "server/command/acl/login.h"
+#include "server/command/core/login.h"
 
 namespace raftkv::server::acl {
 namespace {

@@ -5,11 +5,11 @@
 #include <vector>
 
 #include "server/command/args/glob.h"
-#include "server/command/args/local_text.h"
-#include "server/command/table/describe.h"
-#include "server/command/table/doc_args.h"
-#include "server/command/table/host.h"
-#include "server/command/table/secrets.h"
+#include "server/command/core/describe.h"
+#include "server/command/core/doc_args.h"
+#include "server/command/core/host.h"
+#include "server/command/core/local_text.h"
+#include "server/command/core/secrets.h"
 
 namespace raftkv::server {
 namespace {

@@ -5,10 +5,10 @@
 
 #include <algorithm>
 
-#include "server/command/admin/version.h"
-#include "server/command/args/local_text.h"
-#include "server/command/table/families.h"
-#include "server/command/table/host.h"
+#include "server/command/core/families.h"
+#include "server/command/core/host.h"
+#include "server/command/core/local_text.h"
+#include "server/command/core/version.h"
 
 namespace raftkv::server {
 namespace {

@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
-#include "server/command/args/local_text.h"
-#include "server/command/table/host.h"
+#include "server/command/core/host.h"
+#include "server/command/core/local_text.h"
 
 namespace raftkv::server {
 namespace {

@@ -5,7 +5,7 @@
 #include <cstddef>
 #include <span>
 
-#include "server/command/table/command.h"
+#include "server/command/core/command.h"
 
 namespace raftkv::server {
 

@@ -4,10 +4,10 @@
 #include <fmt/format.h>
 
 #include "base/parse_number.h"
-#include "server/command/args/local_text.h"
-#include "server/command/table/families.h"
-#include "server/command/table/host.h"
-#include "server/command/table/session_commands.h"
+#include "server/command/core/families.h"
+#include "server/command/core/host.h"
+#include "server/command/core/local_text.h"
+#include "server/command/core/session_commands.h"
 
 namespace raftkv::server {
 namespace {

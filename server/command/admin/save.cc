@@ -1,9 +1,9 @@
 // BGSAVE, SAVE, LASTSAVE: a node's own snapshots, which correspond to Redis's RDB files.
 
-#include "server/command/args/local_text.h"
+#include "server/command/core/host.h"
+#include "server/command/core/local_text.h"
+#include "server/command/core/session_commands.h"
 #include "server/command/info/info.h"
-#include "server/command/table/host.h"
-#include "server/command/table/session_commands.h"
 
 namespace raftkv::server {
 namespace {

@@ -4,14 +4,14 @@
 
 #include <algorithm>
 
-#include "server/command/admin/config_command.h"
-#include "server/command/admin/one_node.h"
-#include "server/command/args/local_text.h"
 #include "server/command/cluster/cluster_view.h"
+#include "server/command/config/config_command.h"
+#include "server/command/config/one_node.h"
+#include "server/command/core/host.h"
+#include "server/command/core/local_text.h"
 #include "server/command/info/info.h"
 #include "server/command/inspection/introspection_command.h"
 #include "server/command/inspection/monitors.h"
-#include "server/command/table/host.h"
 
 namespace raftkv::server {
 namespace {
@@ -173,9 +173,9 @@ std::span<const CommandSpec> server_commands() {
        .since = "1.0.0",
        .complexity = "O(1)",
        .arguments = kShutdownArguments,
-       .remark =
-           "What was acknowledged is on disk already. A snapshot is taken only if it shortens the next start, and never with `NOSAVE`. "
-           "Refused at `--standalone_listen`, where no client chooses the node."},
+       .remark = "What was acknowledged is on disk already. A snapshot is taken only if it "
+                 "shortens the next start, and never with `NOSAVE`. "
+                 "Refused at `--standalone_listen`, where no client chooses the node."},
       {.name = "monitor",
        .arity = 1,
        .flags = kAdmin | kNoScript | kLoading | kStale,

@@ -7,8 +7,8 @@
 #include <string>
 #include <string_view>
 
-#include "server/command/args/local_text.h"
-#include "server/command/table/command.h"
+#include "server/command/core/command.h"
+#include "server/command/core/local_text.h"
 
 namespace raftkv::server {
 
@@ -68,7 +68,7 @@ bool erase_live(DataContext& context, std::string_view key);
 
 // Emits the events for a key that gets a new value. Call it before the value changes.
 inline void notify_value_set(DataContext& context, EventClass event_class, std::string_view event,
-                       std::string_view key) {
+                             std::string_view key) {
   if (context.listener == nullptr) [[likely]]
     return;
   if (!lookup_write(context, key)) context.notify(EventClass::kNew, "new", key);
@@ -76,7 +76,7 @@ inline void notify_value_set(DataContext& context, EventClass event_class, std::
 }
 // The same for a command that has looked up the current entry, `old`, already.
 inline void notify_value_set(DataContext& context, EventClass event_class, std::string_view event,
-                       std::string_view key, const data::Entry* old) {
+                             std::string_view key, const data::Entry* old) {
   if (old == nullptr) context.notify(EventClass::kNew, "new", key);
   context.notify(event_class, event, key);
 }

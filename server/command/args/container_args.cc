@@ -8,7 +8,7 @@
 namespace raftkv::server {
 
 void notify_removal(DataContext& context, EventClass event_class, std::string_view event,
-                  std::string_view key, uint64_t left) {
+                    std::string_view key, uint64_t left) {
   context.notify(event_class, event, key);
   if (left == 0) context.notify(EventClass::kGeneric, "del", key);
 }

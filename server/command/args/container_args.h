@@ -36,7 +36,7 @@ bool may_create_or_reply(DataContext& context, std::string_view key) {
 // Sends the events after elements were removed from the container of the key. `left`: how many it
 // still has.
 void notify_removal(DataContext& context, EventClass event_class, std::string_view event,
-                  std::string_view key, uint64_t left);
+                    std::string_view key, uint64_t left);
 
 // Replaces the value of the key by a container that a command has made, and replies with its size.
 // If the container is empty, deletes the key.

@@ -7,7 +7,7 @@
 #include <string_view>
 
 #include "server/command/args/glob.h"
-#include "server/command/table/command.h"
+#include "server/command/core/command.h"
 
 namespace raftkv::server {
 

@@ -1,9 +1,9 @@
 // The declarations of the commands on bits.
 
-#include "server/command/args/local_text.h"
 #include "server/command/bitmap/handlers.h"
-#include "server/command/table/doc_args.h"
-#include "server/command/table/families.h"
+#include "server/command/core/doc_args.h"
+#include "server/command/core/families.h"
+#include "server/command/core/local_text.h"
 
 namespace raftkv::server::bitmap {
 namespace {

@@ -1,7 +1,7 @@
 // Handlers of the commands that use strings as bitmaps; their declarations are in commands.cc.
 #pragma once
 
-#include "server/command/table/command.h"
+#include "server/command/core/command.h"
 
 namespace raftkv::server::bitmap {
 

@@ -1,7 +1,7 @@
 #include "server/command/cluster/backup_command.h"
 
-#include "server/command/args/local_text.h"
-#include "server/command/table/host.h"
+#include "server/command/core/host.h"
+#include "server/command/core/local_text.h"
 
 namespace raftkv::server {
 namespace {

@@ -3,7 +3,7 @@
 
 #include <cstdint>
 
-#include "server/command/table/command.h"
+#include "server/command/core/command.h"
 
 namespace raftkv::server {
 

@@ -7,10 +7,10 @@
 #include <algorithm>
 
 #include "server/command/args/args.h"
-#include "server/command/args/local_text.h"
 #include "server/command/cluster/cluster_keys.h"
 #include "server/command/cluster/cluster_view.h"
-#include "server/command/table/host.h"
+#include "server/command/core/host.h"
+#include "server/command/core/local_text.h"
 
 namespace raftkv::server {
 namespace {

@@ -1,7 +1,7 @@
 // Handlers of the subcommands of CLUSTER that need the data, in cluster.cc.
 #pragma once
 
-#include "server/command/table/command.h"
+#include "server/command/core/command.h"
 
 namespace raftkv::server::cluster {
 

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "server/command/args/local_text.h"
+#include "server/command/core/local_text.h"
 
 namespace raftkv::server {
 namespace {

@@ -3,12 +3,12 @@
 // (server/session/admin.h), because their connection waits until the change is committed.
 #include <algorithm>
 
-#include "server/command/admin/eviction.h"
-#include "server/command/admin/shared_setting.h"
-#include "server/command/args/local_text.h"
 #include "server/command/cluster/member_context.h"
-#include "server/command/table/host.h"
-#include "server/command/table/session_commands.h"
+#include "server/command/config/eviction.h"
+#include "server/command/config/shared_setting.h"
+#include "server/command/core/host.h"
+#include "server/command/core/local_text.h"
+#include "server/command/core/session_commands.h"
 #include "server/stats/event_log.h"
 #include "server/stats/finding.h"
 

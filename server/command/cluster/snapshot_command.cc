@@ -2,10 +2,10 @@
 // moving the data to a Redis (raftkv-cli export).
 #include <fmt/format.h>
 
-#include "server/command/acl/access.h"
-#include "server/command/args/local_text.h"
 #include "server/command/cluster/backup_command.h"
-#include "server/command/table/host.h"
+#include "server/command/connection/access.h"
+#include "server/command/core/host.h"
+#include "server/command/core/local_text.h"
 
 namespace raftkv::server {
 namespace {

@@ -4,9 +4,9 @@
 
 #include <algorithm>
 
-#include "server/command/args/local_text.h"
 #include "server/command/connection/client_pause.h"
 #include "server/command/connection/tracking.h"
+#include "server/command/core/local_text.h"
 #include "server/command/pubsub/subscriptions.h"
 
 namespace raftkv::server {

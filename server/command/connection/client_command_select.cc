@@ -3,9 +3,9 @@
 #include <optional>
 #include <vector>
 
-#include "server/command/args/local_text.h"
 #include "server/command/connection/client_command.h"
 #include "server/command/connection/client_filter.h"
+#include "server/command/core/local_text.h"
 #include "server/command/pubsub/subscriptions.h"
 
 namespace raftkv::server {

@@ -6,9 +6,9 @@
 #include <optional>
 #include <utility>
 
-#include "server/command/acl/access.h"
-#include "server/command/args/local_text.h"
+#include "server/command/connection/access.h"
 #include "server/command/connection/client_command.h"
+#include "server/command/core/local_text.h"
 #include "server/command/pubsub/subscriptions.h"
 
 namespace raftkv::server {

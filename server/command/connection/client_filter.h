@@ -9,7 +9,7 @@
 #include <unordered_map>
 #include <vector>
 
-#include "server/command/table/host.h"
+#include "server/command/core/host.h"
 
 namespace raftkv::server {
 

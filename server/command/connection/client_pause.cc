@@ -2,8 +2,8 @@
 
 #include <limits>
 
-#include "server/command/args/local_text.h"
-#include "server/command/table/host.h"
+#include "server/command/core/host.h"
+#include "server/command/core/local_text.h"
 
 namespace raftkv::server {
 

@@ -8,9 +8,9 @@
 #include <set>
 #include <vector>
 
-#include "server/command/args/local_text.h"
 #include "server/command/connection/client_command.h"
 #include "server/command/connection/tracking.h"
+#include "server/command/core/local_text.h"
 
 namespace raftkv::server {
 namespace {
@@ -100,7 +100,8 @@ std::set<std::string_view> overlapping_among(std::vector<std::string_view> prefi
 
 // The error if two prefixes overlap: the client would get two messages about the same key. Else
 // empty.
-std::string validate_prefixes(const std::vector<std::string_view>& prefixes, const Tracker* before) {
+std::string validate_prefixes(const std::vector<std::string_view>& prefixes,
+                              const Tracker* before) {
   constexpr char kEnd[] = "Prefixes for a single client must not overlap.";
   const std::set<std::string_view> overlapping = overlapping_among(prefixes);
   for (auto at = prefixes.begin(); at != prefixes.end(); ++at) {

@@ -2,13 +2,13 @@
 
 #include <fmt/format.h>
 
-#include "server/command/admin/version.h"
-#include "server/command/args/local_text.h"
 #include "server/command/connection/client_command.h"
 #include "server/command/connection/connection_commands.h"
+#include "server/command/core/host.h"
+#include "server/command/core/local_text.h"
+#include "server/command/core/secrets.h"
+#include "server/command/core/version.h"
 #include "server/command/pubsub/subscriptions.h"
-#include "server/command/table/host.h"
-#include "server/command/table/secrets.h"
 
 namespace raftkv::server {
 namespace {

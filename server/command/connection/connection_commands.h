@@ -3,7 +3,7 @@
 
 #include <optional>
 
-#include "server/command/acl/access.h"
+#include "server/command/connection/access.h"
 
 namespace raftkv::server {
 

@@ -5,7 +5,7 @@
 #include <span>
 #include <utility>
 
-#include "server/command/table/registered_bytes.h"
+#include "server/command/pubsub/registered_bytes.h"
 
 namespace raftkv::server {
 namespace {

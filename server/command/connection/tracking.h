@@ -19,9 +19,9 @@
 #include <vector>
 
 #include "server/command/connection/prefix_tree.h"
+#include "server/command/core/client_state.h"
+#include "server/command/core/command.h"
 #include "server/command/pubsub/subscriptions.h"
-#include "server/command/table/client_state.h"
-#include "server/command/table/command.h"
 
 namespace raftkv::server {
 

@@ -2,11 +2,11 @@
 
 #include "server/command/generic/handlers.h"
 
-#include "server/command/args/local_text.h"
+#include "server/command/core/doc_args.h"
+#include "server/command/core/host.h"
+#include "server/command/core/local_text.h"
+#include "server/command/core/session_commands.h"
 #include "server/command/generic/migrate_call.h"
-#include "server/command/table/doc_args.h"
-#include "server/command/table/host.h"
-#include "server/command/table/session_commands.h"
 
 namespace raftkv::server {
 namespace {

@@ -86,7 +86,7 @@ void swapdb(DataContext& context) {
   }
   if (*one == *other) return context.reply.ok();
   const AffectedDatabases swapped{.first = static_cast<uint32_t>(*one),
-                      .second = static_cast<uint32_t>(*other)};
+                                  .second = static_cast<uint32_t>(*other)};
   context.databases.swap(swapped.first, swapped.second);
   if (context.listener != nullptr) context.listener->all_changed(swapped);
   context.reply.ok();

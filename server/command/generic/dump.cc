@@ -7,7 +7,7 @@
 #include "server/command/args/args.h"
 #include "server/command/generic/handlers.h"
 #include "storage/data/access_meter.h"
-#include "storage/snapshot/rdb_payload.h"
+#include "storage/snapshot/rdb/rdb_payload.h"
 
 namespace raftkv::server::generic {
 namespace {
@@ -85,7 +85,8 @@ constexpr char kInvalidTtl[] = "ERR Invalid TTL value, must be >= 0";
 void dump(DataContext& context) {
   const data::Entry* entry = lookup_read(context, context.args[1]);
   if (!entry) return context.reply.null();
-  storage::ValueDump dump = storage::dump_value(data::share(*entry), context.databases.unix_epoch());
+  storage::ValueDump dump =
+      storage::dump_value(data::share(*entry), context.databases.unix_epoch());
   if (!dump.shared) return context.reply.bulk(dump.head + dump.tail);
   const auto value = std::make_shared<const data::ValueRef>(std::move(dump.shared));
   context.reply.bulk(dump.head, value, value->string(), dump.tail);

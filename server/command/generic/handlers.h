@@ -1,7 +1,7 @@
 // Handlers of the commands that work on keys of any type; their declarations are in commands.cc.
 #pragma once
 
-#include "server/command/table/command.h"
+#include "server/command/core/command.h"
 
 namespace raftkv::server::generic {
 

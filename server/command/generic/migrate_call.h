@@ -6,7 +6,7 @@
 #include <expected>
 #include <string_view>
 
-#include "server/command/table/key_spec.h"
+#include "server/command/core/key_spec.h"
 
 namespace raftkv::server::generic {
 

@@ -1,9 +1,9 @@
 // The declarations of the geo commands.
 
-#include "server/command/args/local_text.h"
+#include "server/command/core/doc_args.h"
+#include "server/command/core/families.h"
+#include "server/command/core/local_text.h"
 #include "server/command/geo/handlers.h"
-#include "server/command/table/doc_args.h"
-#include "server/command/table/families.h"
 
 namespace raftkv::server::geo {
 namespace {
@@ -111,7 +111,8 @@ size_t destination_index(Args args) {
 }
 template <size_t kFirstOption, bool kDistance>
 constexpr KeySpec destination() {
-  KeySpec row = key_after_keyword(kDistance ? "STOREDIST" : "STORE", kFirstOption, kKeyOw | kKeyUpdate);
+  KeySpec row =
+      key_after_keyword(kDistance ? "STOREDIST" : "STORE", kFirstOption, kKeyOw | kKeyUpdate);
   row.find = destination_index<kFirstOption, kDistance>;
   return row;
 }

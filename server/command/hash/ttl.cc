@@ -38,7 +38,7 @@ bool ttl_allows(TtlCall::Condition condition, TimeMs old, TimeMs expire_at) {
 
 // An expire time in the past deletes the field.
 int64_t set_field_expiry(DataContext& context, Hash::Editor& hash, std::string_view field,
-                      TimeMs expire_at) {
+                         TimeMs expire_at) {
   if (data::is_due(expire_at, context.clock.due_until())) {
     hash.erase(field);
     return kFieldDeleted;
@@ -207,7 +207,8 @@ void hsetex(DataContext& context) {
     const std::string_view field = call->fields[i];
     hash->set(field, call->fields[i + 1]);
     if (call->ttl == TtlCall::Ttl::kUnnamed) hash->persist(field);
-    if (call->ttl == TtlCall::Ttl::kExpireAt) set_field_expiry(context, *hash, field, call->expire_at);
+    if (call->ttl == TtlCall::Ttl::kExpireAt)
+      set_field_expiry(context, *hash, field, call->expire_at);
   }
   context.notify(EventClass::kHash, "hset", key);
   if (call->ttl == TtlCall::Ttl::kExpireAt) notify_field_expiry(context, *hash, call->expire_at);

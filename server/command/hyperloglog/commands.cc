@@ -1,8 +1,8 @@
 // The declarations of the HyperLogLog commands.
 
+#include "server/command/core/doc_args.h"
+#include "server/command/core/families.h"
 #include "server/command/hyperloglog/handlers.h"
-#include "server/command/table/doc_args.h"
-#include "server/command/table/families.h"
 
 namespace raftkv::server::hyperloglog {
 namespace {

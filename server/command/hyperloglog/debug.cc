@@ -2,9 +2,9 @@
 
 #include <fmt/format.h>
 
+#include "server/command/core/host.h"
 #include "server/command/hyperloglog/handlers.h"
 #include "server/command/hyperloglog/sketch_args.h"
-#include "server/command/table/host.h"
 
 namespace raftkv::server::hyperloglog {
 namespace {

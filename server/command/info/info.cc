@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "server/command/args/local_text.h"
+#include "server/command/core/local_text.h"
 
 namespace raftkv::server {
 

@@ -12,13 +12,13 @@
 #include <variant>
 #include <vector>
 
-#include "server/command/table/host.h"
+#include "server/command/core/host.h"
 
 namespace raftkv::server {
 
 // A number of INFO, for the metrics.
 struct InfoNumber {
-  std::string field;   // "used_memory", or "raft_peer.lag" for an InfoPart
+  std::string field;  // "used_memory", or "raft_peer.lag" for an InfoPart
   std::string label;  // InfoSubject::label, such as "2"; empty for other numbers
   double value = 0;
 };
@@ -59,7 +59,8 @@ class InfoText {
     add_number(name, {}, value);
   }
   // "raft_peer0:id=2,lag=0"
-  void record(std::string_view name, const InfoSubject& subject, std::initializer_list<InfoPart> parts);
+  void record(std::string_view name, const InfoSubject& subject,
+              std::initializer_list<InfoPart> parts);
   // A number of bytes, and a second, human-readable line ("1.50M").
   void bytes(std::string_view name, uint64_t value);
 

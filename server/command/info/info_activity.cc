@@ -3,10 +3,10 @@
 
 #include <algorithm>
 
-#include "server/command/admin/config_command.h"
-#include "server/command/admin/eviction.h"
-#include "server/command/info/dataset_stats.h"
+#include "server/command/config/config_command.h"
+#include "server/command/config/eviction.h"
 #include "server/command/connection/tracking.h"
+#include "server/command/info/dataset_stats.h"
 #include "server/command/info/info.h"
 #include "server/command/inspection/latency_text.h"
 #include "server/command/pubsub/subscriptions.h"

@@ -7,8 +7,8 @@
 #include <algorithm>
 #include <filesystem>
 
-#include "server/command/admin/config_command.h"
-#include "server/command/admin/version.h"
+#include "server/command/config/config_command.h"
+#include "server/command/core/version.h"
 #include "server/command/info/dataset_stats.h"
 #include "server/command/info/info.h"
 #include "server/command/info/process_memory.h"

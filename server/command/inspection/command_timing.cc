@@ -29,7 +29,7 @@ void CommandTiming::configure(const CommandTimingOptions& options) {
 }
 
 void CommandTiming::record_slow(const CommandSpec& spec, Args args, uint64_t took_us,
-                         const ClientState* client) {
+                                const ClientState* client) {
   // Nodes record the scripts of EVAL in the log as SCRIPT LOAD. No client sent that command, so it
   // is not shown.
   if (client == nullptr && spec.runs_script()) return;

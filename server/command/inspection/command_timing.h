@@ -5,9 +5,9 @@
 #include <algorithm>
 #include <cstdint>
 
+#include "server/command/core/command.h"
 #include "server/command/inspection/latency_monitor.h"
 #include "server/command/inspection/slow_log.h"
-#include "server/command/table/command.h"
 
 namespace raftkv::server {
 
@@ -35,7 +35,8 @@ class CommandTiming {
   // Faster commands are not recorded.
   uint64_t threshold_ns() const { return threshold_ns_; }
   // `client`: the client that waits for the reply; null if it is not connected to this node.
-  void record_command(const CommandSpec& spec, Args args, uint64_t took_ns, const ClientState* client) {
+  void record_command(const CommandSpec& spec, Args args, uint64_t took_ns,
+                      const ClientState* client) {
     if (took_ns >= threshold_ns_) [[unlikely]]
       record_slow(spec, args, took_ns / 1000, client);
   }

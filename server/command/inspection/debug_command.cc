@@ -6,12 +6,12 @@
 #include <chrono>
 #include <thread>
 
-#include "server/command/admin/config_command.h"
 #include "server/command/args/args.h"
-#include "server/command/args/subcommand_text.h"
-#include "server/command/table/families.h"
-#include "server/command/table/session_commands.h"
-#include "storage/snapshot/rdb_payload.h"
+#include "server/command/config/config_command.h"
+#include "server/command/core/families.h"
+#include "server/command/core/session_commands.h"
+#include "server/command/core/subcommand_text.h"
+#include "storage/snapshot/rdb/rdb_payload.h"
 
 namespace raftkv::server {
 namespace {

@@ -5,7 +5,7 @@
 #include <optional>
 #include <string_view>
 
-#include "server/command/table/host.h"
+#include "server/command/core/host.h"
 
 namespace raftkv::server {
 

@@ -4,7 +4,7 @@
 
 #include <span>
 
-#include "server/command/table/host.h"
+#include "server/command/core/host.h"
 
 namespace raftkv::server {
 

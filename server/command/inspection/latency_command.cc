@@ -4,10 +4,10 @@
 
 #include <vector>
 
-#include "server/command/args/local_text.h"
+#include "server/command/core/host.h"
+#include "server/command/core/local_text.h"
 #include "server/command/inspection/introspection_command.h"
 #include "server/command/inspection/latency_text.h"
-#include "server/command/table/host.h"
 
 namespace raftkv::server {
 namespace {

@@ -7,9 +7,9 @@
 #include <iterator>
 #include <string>
 
+#include "server/command/core/host.h"
+#include "server/command/core/secrets.h"
 #include "server/command/pubsub/subscriptions.h"
-#include "server/command/table/host.h"
-#include "server/command/table/secrets.h"
 
 namespace raftkv::server {
 namespace {

@@ -6,7 +6,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/command/table/command.h"
+#include "server/command/core/command.h"
 
 namespace raftkv::server {
 

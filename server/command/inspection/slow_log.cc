@@ -5,11 +5,11 @@
 #include <algorithm>
 #include <ranges>
 
-#include "server/command/args/local_text.h"
+#include "server/command/core/host.h"
+#include "server/command/core/local_text.h"
+#include "server/command/core/secrets.h"
 #include "server/command/inspection/command_timing.h"
 #include "server/command/inspection/introspection_command.h"
-#include "server/command/table/host.h"
-#include "server/command/table/secrets.h"
 
 namespace raftkv::server {
 namespace {

@@ -1,11 +1,11 @@
 // The declarations of the commands on channels.
 
-#include "server/command/args/local_text.h"
+#include "server/command/core/doc_args.h"
+#include "server/command/core/families.h"
+#include "server/command/core/host.h"
+#include "server/command/core/local_text.h"
+#include "server/command/core/session_commands.h"
 #include "server/command/pubsub/handlers.h"
-#include "server/command/table/doc_args.h"
-#include "server/command/table/families.h"
-#include "server/command/table/host.h"
-#include "server/command/table/session_commands.h"
 
 namespace raftkv::server::pubsub {
 namespace {

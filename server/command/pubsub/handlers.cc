@@ -7,9 +7,9 @@
 #include <vector>
 
 #include "server/command/args/glob.h"
-#include "server/command/args/local_text.h"
+#include "server/command/core/host.h"
+#include "server/command/core/local_text.h"
 #include "server/command/pubsub/subscriptions.h"
-#include "server/command/table/host.h"
 
 namespace raftkv::server::pubsub {
 namespace {

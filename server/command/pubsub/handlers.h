@@ -1,8 +1,8 @@
 // Handlers of the commands on channels; their declarations are in commands.cc.
 #pragma once
 
+#include "server/command/core/command.h"
 #include "server/command/pubsub/subscriptions.h"
-#include "server/command/table/command.h"
 
 namespace raftkv::server {
 

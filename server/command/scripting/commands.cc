@@ -1,9 +1,9 @@
 // The declarations of the commands for scripts, which are carried out in server/replica.
 
-#include "server/command/args/local_text.h"
+#include "server/command/core/doc_args.h"
+#include "server/command/core/host.h"
+#include "server/command/core/local_text.h"
 #include "server/command/scripting/function_commands.h"
-#include "server/command/table/doc_args.h"
-#include "server/command/table/host.h"
 
 namespace raftkv::server {
 namespace {

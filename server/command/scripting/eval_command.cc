@@ -1,6 +1,6 @@
 #include "server/command/scripting/eval_command.h"
 
-#include "server/command/args/local_text.h"
+#include "server/command/core/local_text.h"
 
 namespace raftkv::server {
 

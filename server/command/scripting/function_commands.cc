@@ -1,8 +1,8 @@
 #include "server/command/scripting/function_commands.h"
 
-#include "server/command/args/local_text.h"
-#include "server/command/table/doc_args.h"
-#include "server/command/table/host.h"
+#include "server/command/core/doc_args.h"
+#include "server/command/core/host.h"
+#include "server/command/core/local_text.h"
 
 namespace raftkv::server {
 namespace {
@@ -43,7 +43,7 @@ void reply_running_script(const RunningScript& running, uint64_t now_us, resp::R
 // FUNCTION STATS while a script has the dataset, so that the state machine can't answer.
 void function_stats_while_busy(LocalContext& context) {
   reply_function_stats(context.host.dataset.script_stats(), context.host.services.running_script(),
-               context.host.node.monotonic_us(), context.reply);
+                       context.host.node.monotonic_us(), context.reply);
 }
 
 constexpr CommandSpec kFunctionSubcommands[] = {
@@ -155,7 +155,7 @@ constexpr CommandSpec kFunctionSubcommands[] = {
 }  // namespace
 
 void reply_function_stats(const ScriptStats& stats, const RunningScript* running, uint64_t now_us,
-                  resp::ReplyWriter& reply) {
+                          resp::ReplyWriter& reply) {
   reply.map(2);
   reply.bulk("running_script");
   if (running != nullptr && running->function) {

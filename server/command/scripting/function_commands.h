@@ -3,9 +3,9 @@
 
 #include <span>
 
+#include "server/command/core/command.h"
+#include "server/command/core/dataset_view.h"
 #include "server/command/scripting/running_script.h"
-#include "server/command/table/command.h"
-#include "server/command/table/dataset_view.h"
 
 namespace raftkv::server {
 
@@ -13,6 +13,6 @@ std::span<const CommandSpec> function_subcommands();
 void kill_script(LocalContext& context, bool function);  // SCRIPT KILL, FUNCTION KILL
 // Replies to FUNCTION STATS. `running`: null if no script has been running for long.
 void reply_function_stats(const ScriptStats& stats, const RunningScript* running, uint64_t now_us,
-                  resp::ReplyWriter& reply);
+                          resp::ReplyWriter& reply);
 
 }  // namespace raftkv::server

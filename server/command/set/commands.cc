@@ -1,8 +1,8 @@
 // The declarations of the set commands.
 
+#include "server/command/core/doc_args.h"
+#include "server/command/core/families.h"
 #include "server/command/set/handlers.h"
-#include "server/command/table/doc_args.h"
-#include "server/command/table/families.h"
 
 namespace raftkv::server::set {
 namespace {

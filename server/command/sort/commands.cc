@@ -1,9 +1,9 @@
 // The declarations of SORT and SORT_RO.
 
-#include "server/command/args/local_text.h"
+#include "server/command/core/doc_args.h"
+#include "server/command/core/families.h"
+#include "server/command/core/local_text.h"
 #include "server/command/sort/handlers.h"
-#include "server/command/table/doc_args.h"
-#include "server/command/table/families.h"
 
 namespace raftkv::server::sort {
 namespace {

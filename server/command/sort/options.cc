@@ -1,6 +1,6 @@
 #include "server/command/sort/options.h"
 
-#include "server/command/args/local_text.h"
+#include "server/command/core/local_text.h"
 #include "server/command/sort/handlers.h"
 
 namespace raftkv::server::sort {

@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "server/command/args/number_args.h"
-#include "server/command/table/command.h"
+#include "server/command/core/command.h"
 #include "storage/data/type/sorted_set.h"
 
 namespace raftkv::server::sorted_set {

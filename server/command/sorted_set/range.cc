@@ -67,8 +67,7 @@ std::optional<QueryOptions> options_or_reply(DataContext& context, Args words, P
   if (options.by == RangeBy::kRank) options.offset = 0;
   const char* error = nullptr;
   if (options.limited && options.by == RangeBy::kRank) {
-    error =
-        "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX";
+    error = "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX";
   } else if (options.with_scores && options.by == RangeBy::kMember) {
     error = "ERR syntax error, WITHSCORES not supported in combination with BYLEX";
   }

@@ -3,7 +3,7 @@
 
 #include <string_view>
 
-#include "server/command/table/command.h"
+#include "server/command/core/command.h"
 
 namespace raftkv::server::sorted_set {
 

@@ -1,6 +1,6 @@
 // Commands that create, change and remove groups of consumers, and acknowledge entries.
 
-#include "server/command/args/subcommand_text.h"
+#include "server/command/core/subcommand_text.h"
 #include "server/command/stream/group_args.h"
 #include "server/command/stream/handlers.h"
 

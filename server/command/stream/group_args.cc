@@ -36,14 +36,14 @@ std::string no_group_for_key(std::string_view key, std::string_view name) {
 }
 
 bool consumer_name_or_reply(DataContext& context, const FoundGroup& found,
-                                         std::string_view consumer) {
+                            std::string_view consumer) {
   if (found.stream.groups().is_collision_free(found.group.number, consumer)) return true;
   context.reply.error(kSameNumber);
   return false;
 }
 
 uint64_t touch_consumer(DataContext& context, StreamGroups::Editor& groups, uint64_t group,
-                      std::string_view key, std::string_view name) {
+                        std::string_view key, std::string_view name) {
   if (context.listener != nullptr && !groups.find_consumer(group, name)) {
     context.notify(EventClass::kStream, "xgroup-createconsumer", key);
   }

@@ -27,14 +27,14 @@ std::string no_group_for_key(std::string_view key, std::string_view name);
 // True if the group may have a consumer of this name. Else another consumer has the same number
 // (data::StreamGroups), and the reply is the error.
 bool consumer_name_or_reply(DataContext& context, const FoundGroup& found,
-                                         std::string_view consumer);
+                            std::string_view consumer);
 inline constexpr char kSameNumber[] =
     "ERR this name can't be told from another one here; choose a different one";
 
 // Records that the consumer has tried to get entries, and returns its number. Creates it if it does
 // not exist.
 uint64_t touch_consumer(DataContext& context, StreamGroups::Editor& groups, uint64_t group,
-                      std::string_view key, std::string_view name);
+                        std::string_view key, std::string_view name);
 
 // The number of deliveries after one more. It stays at the highest that a reply can have.
 inline constexpr uint64_t kDeliveriesMax = INT64_MAX;

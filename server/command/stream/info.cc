@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "server/command/args/number_args.h"
-#include "server/command/args/subcommand_text.h"
+#include "server/command/core/subcommand_text.h"
 #include "server/command/stream/group_args.h"
 #include "server/command/stream/handlers.h"
 #include "server/command/stream/producers.h"

@@ -64,7 +64,7 @@ bool take_message_name(DataContext& context, size_t& index, std::optional<Messag
     error = "IDMP/IDMPAUTO specified multiple times";
   } else if (args[index + 1].empty()) {
     error = named ? "IDMP requires a non-empty producer ID"
-                    : "IDMPAUTO requires a non-empty producer ID";
+                  : "IDMPAUTO requires a non-empty producer ID";
   } else if (named && args[index + 2].empty()) {
     error = "IDMP requires a non-empty idempotent ID";
   }

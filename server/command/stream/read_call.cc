@@ -6,7 +6,7 @@
 #include <set>
 
 #include "server/command/args/container_args.h"
-#include "server/command/args/local_text.h"
+#include "server/command/core/local_text.h"
 
 namespace raftkv::server::stream {
 namespace {

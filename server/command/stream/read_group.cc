@@ -100,8 +100,7 @@ std::optional<std::vector<Part>> parts_or_reply(DataContext& context, const Read
   Repeats repeats;
   for (size_t i = 0; i < call.keys.size(); ++i) {
     const auto found = read_group_or_reply(context, call.keys[i], call.group);
-    if (!found || !consumer_name_or_reply(context, *found, call.consumer))
-      return std::nullopt;
+    if (!found || !consumer_name_or_reply(context, *found, call.consumer)) return std::nullopt;
     Part part{call.keys[i], std::nullopt};
     if (call.ids[i] == "$" || call.ids[i] == "+") {
       context.reply.error(fmt::format(

@@ -2,7 +2,7 @@
 
 #include "server/command/strings/handlers.h"
 
-#include "server/command/table/doc_args.h"
+#include "server/command/core/doc_args.h"
 
 namespace raftkv::server {
 namespace {
@@ -23,7 +23,10 @@ constexpr ArgDoc kSetArguments[] = {
     {.name = "value", .type = "string"},
     {.name = "condition", .type = "oneof", .flags = ArgDoc::kOptional, .children = kNxOrXx},
     {.name = "get", .type = "pure-token", .token = "GET", .flags = ArgDoc::kOptional},
-    {.name = "expiration", .type = "oneof", .flags = ArgDoc::kOptional, .children = kSetTtlOptions}};
+    {.name = "expiration",
+     .type = "oneof",
+     .flags = ArgDoc::kOptional,
+     .children = kSetTtlOptions}};
 
 constexpr ArgDoc kGetexTtlOptions[] = {
     {.name = "seconds", .type = "integer", .token = "EX"},
@@ -66,7 +69,10 @@ constexpr ArgDoc kMsetexArguments[] = {
     kNumkeys,
     {.name = "data", .type = "block", .flags = ArgDoc::kMultiple, .children = kKeyValueArguments},
     {.name = "condition", .type = "oneof", .flags = ArgDoc::kOptional, .children = kNxOrXx},
-    {.name = "expiration", .type = "oneof", .flags = ArgDoc::kOptional, .children = kSetTtlOptions}};
+    {.name = "expiration",
+     .type = "oneof",
+     .flags = ArgDoc::kOptional,
+     .children = kSetTtlOptions}};
 constexpr ArgDoc kMatches[] = {{.name = "ifeq-value", .type = "string", .token = "IFEQ"},
                                {.name = "ifne-value", .type = "string", .token = "IFNE"},
                                {.name = "ifdeq-digest", .type = "string", .token = "IFDEQ"},

@@ -6,8 +6,8 @@
 #include <limits>
 
 #include "server/command/args/args.h"
-#include "server/command/strings/ttl_option.h"
 #include "server/command/strings/handlers.h"
+#include "server/command/strings/ttl_option.h"
 
 namespace raftkv::server::strings {
 namespace {

@@ -87,7 +87,7 @@ class Table {
 
   // For each byte in `rows`, its positions in `columns`, as bits.
   std::vector<std::vector<uint64_t>> positions_of(std::string_view rows,
-                                               std::string_view columns) const {
+                                                  std::string_view columns) const {
     std::vector<std::vector<uint64_t>> positions(256);
     for (const char c : rows) positions[static_cast<unsigned char>(c)].resize(words_);
     for (size_t i = 0; i < columns.size(); ++i) {
@@ -182,7 +182,8 @@ std::vector<Run> find_runs(const Table& table, std::string_view a, std::string_v
       continue;
     }
     open = false;
-    const bool shorten_a = transposed ? position.left() > position.above() : position.above() > position.left();
+    const bool shorten_a =
+        transposed ? position.left() > position.above() : position.above() > position.left();
     --(shorten_a ? i : j);
     if (shorten_a == transposed) {
       position.go_left();

@@ -3,9 +3,9 @@
 #include <limits>
 
 #include "server/command/args/args.h"
-#include "server/command/strings/ttl_option.h"
 #include "server/command/strings/handlers.h"
 #include "server/command/strings/match.h"
+#include "server/command/strings/ttl_option.h"
 
 namespace raftkv::server::strings {
 namespace {

@@ -19,7 +19,7 @@ TtlOption ttl_option_named(std::string_view word) {
 }
 
 std::optional<TimeMs> expiry_or_reply(DataContext& context, TtlOption kind, std::string_view text,
-                                        std::string_view command) {
+                                      std::string_view command) {
   constexpr TimeMs kMax = std::numeric_limits<TimeMs>::max();
   const std::optional<int64_t> given = integer_or_reply(context, text);
   if (!given) return std::nullopt;

@@ -5,7 +5,7 @@
 #include <optional>
 #include <string_view>
 
-#include "server/command/table/command.h"
+#include "server/command/core/command.h"
 
 namespace raftkv::server::strings {
 
@@ -29,6 +29,6 @@ TtlOption ttl_option_named(std::string_view word);
 
 // The expiry by the log's clock. Empty after an error reply.
 std::optional<data::TimeMs> expiry_or_reply(DataContext& context, TtlOption kind,
-                                              std::string_view text, std::string_view command);
+                                            std::string_view text, std::string_view command);
 
 }  // namespace raftkv::server::strings

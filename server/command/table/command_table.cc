@@ -10,9 +10,9 @@
 #include <cstring>
 
 #include "server/command/admin/import_command.h"
-#include "server/command/args/local_text.h"
-#include "server/command/table/command.h"
-#include "server/command/table/families.h"
+#include "server/command/core/command.h"
+#include "server/command/core/families.h"
+#include "server/command/core/local_text.h"
 
 namespace raftkv::server {
 namespace {

@@ -4,7 +4,7 @@
 
 #include <map>
 
-#include "server/command/table/describe.h"
+#include "server/command/core/describe.h"
 
 namespace raftkv::server {
 namespace {

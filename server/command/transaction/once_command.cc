@@ -5,8 +5,8 @@
 #include <charconv>
 
 #include "base/parse_number.h"
-#include "server/command/args/local_text.h"
-#include "server/command/table/host.h"
+#include "server/command/core/host.h"
+#include "server/command/core/local_text.h"
 
 namespace raftkv::server {
 namespace {

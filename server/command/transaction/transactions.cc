@@ -1,9 +1,9 @@
 // The declarations of transactions and WAIT. The session itself executes these commands, because
 // they affect the commands before and after them.
 
-#include "server/command/table/command.h"
-#include "server/command/table/doc_args.h"
-#include "server/command/table/session_commands.h"
+#include "server/command/core/command.h"
+#include "server/command/core/doc_args.h"
+#include "server/command/core/session_commands.h"
 
 namespace raftkv::server {
 namespace {

@@ -16,8 +16,8 @@ constexpr size_t kReceiversMax = 16;
 
 }  // namespace
 
-SnapshotChannel::SnapshotChannel(uv_loop_t* loop, const PeerOptions& options, PeerRegistry& registry,
-                                 Dialer& dialer)
+SnapshotChannel::SnapshotChannel(uv_loop_t* loop, const PeerOptions& options,
+                                 PeerRegistry& registry, Dialer& dialer)
     : loop_(loop),
       options_(options),
       registry_(registry),

@@ -14,11 +14,11 @@
 #include <string>
 #include <vector>
 
-#include "server/peer/peer_registry.h"
 #include "server/peer/peer_options.h"
-#include "server/peer/snapshot/snapshot_io.h"
+#include "server/peer/peer_registry.h"
 #include "server/peer/snapshot/snapshot_receiver.h"
 #include "server/peer/snapshot/snapshot_sender.h"
+#include "server/peer/snapshot_io.h"
 
 namespace raftkv::server {
 
@@ -27,7 +27,8 @@ class SnapshotChannel final : public SnapshotReceiverOwner {
   using Done = std::function<void(SnapshotResult)>;
 
   // The arguments must outlive this object.
-  SnapshotChannel(uv_loop_t* loop, const PeerOptions& options, PeerRegistry& registry, Dialer& dialer);
+  SnapshotChannel(uv_loop_t* loop, const PeerOptions& options, PeerRegistry& registry,
+                  Dialer& dialer);
   ~SnapshotChannel() override;
   SnapshotChannel(const SnapshotChannel&) = delete;
   SnapshotChannel& operator=(const SnapshotChannel&) = delete;

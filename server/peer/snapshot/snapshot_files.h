@@ -9,7 +9,7 @@
 #include <memory>
 #include <string>
 
-#include "server/peer/snapshot/snapshot_io.h"
+#include "server/peer/snapshot_io.h"
 
 namespace raftkv::server {
 

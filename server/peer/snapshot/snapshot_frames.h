@@ -22,7 +22,7 @@
 #include <string>
 #include <string_view>
 
-#include "server/peer/snapshot/snapshot_io.h"
+#include "server/peer/snapshot_io.h"
 
 namespace raftkv::server {
 

@@ -11,7 +11,7 @@
 
 #include "server/peer/frame_stream.h"
 #include "server/peer/peer_options.h"
-#include "server/peer/snapshot/snapshot_io.h"
+#include "server/peer/snapshot_io.h"
 
 namespace raftkv::server {
 
@@ -62,12 +62,12 @@ class SnapshotReceiver {
 
  private:
   enum class State : uint8_t {
-    kAwaitingOffer,     // no offer yet
-    kOffered,     // and not answered
-    kOpening,     // the sink
-    kReceiving,   // chunks
-    kFinishing,   // the sink
-    kInstalling,  // the host installs the snapshot
+    kAwaitingOffer,  // no offer yet
+    kOffered,        // and not answered
+    kOpening,        // the sink
+    kReceiving,      // chunks
+    kFinishing,      // the sink
+    kInstalling,     // the host installs the snapshot
     kOver,
   };
 

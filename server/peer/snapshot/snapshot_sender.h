@@ -15,7 +15,7 @@
 #include "server/peer/dialer.h"
 #include "server/peer/frame_stream.h"
 #include "server/peer/peer_options.h"
-#include "server/peer/snapshot/snapshot_io.h"
+#include "server/peer/snapshot_io.h"
 
 namespace raftkv::server {
 
@@ -50,10 +50,10 @@ class SnapshotSender final : public FrameStream::Owner {
   enum class State : uint8_t {
     kWaiting,  // until the timer says to dial
     kDialling,
-    kOffering,  // offer sent
-    kSending,   // or, with all acknowledged, waiting for the result
-    kDisconnecting,    // until on_closed(), then dials again
-    kEnding,    // until no handle is left
+    kOffering,       // offer sent
+    kSending,        // or, with all acknowledged, waiting for the result
+    kDisconnecting,  // until on_closed(), then dials again
+    kEnding,         // until no handle is left
   };
 
   std::expected<void, std::string> on_frame(const Frame& frame) override;

@@ -29,9 +29,9 @@ const CommandSpec& spec_of(Args args) {
 
 }  // namespace
 
-Applier::Applier(Consensus& consensus, StateMachine& state, DatasetLifecycle& dataset, WriteBatches& batches,
-                 KeyObservers& observers, DigestChecks& digests, const PoisonVote& poison_vote,
-                 raft::Index last_index)
+Applier::Applier(Consensus& consensus, StateMachine& state, DatasetLifecycle& dataset,
+                 WriteBatches& batches, KeyObservers& observers, DigestChecks& digests,
+                 const PoisonVote& poison_vote, raft::Index last_index)
     : consensus_(consensus),
       state_(state),
       dataset_(dataset),

@@ -8,14 +8,14 @@
 #include <vector>
 
 #include "server/replica/apply/key_prefetcher.h"
-#include "server/replica/apply/poison_vote.h"
-#include "server/replica/consensus.h"
+#include "server/replica/core/consensus.h"
+#include "server/replica/core/turn_budget.h"
 #include "server/replica/dataset/dataset_lifecycle.h"
+#include "server/replica/dataset/poison_vote.h"
 #include "server/replica/digest/digest_checks.h"
+#include "server/replica/format/payload.h"
 #include "server/replica/observers/key_observers.h"
-#include "server/replica/payload.h"
 #include "server/replica/state/state_machine.h"
-#include "server/replica/turn_budget.h"
 #include "server/replica/write/write_batches.h"
 
 namespace raftkv::server {
@@ -23,9 +23,9 @@ namespace raftkv::server {
 class Applier {
  public:
   // `last_index`: the end of the log when the process started.
-  Applier(Consensus& consensus, StateMachine& state, DatasetLifecycle& dataset, WriteBatches& batches,
-          KeyObservers& observers, DigestChecks& digests, const PoisonVote& poison_vote,
-          raft::Index last_index);
+  Applier(Consensus& consensus, StateMachine& state, DatasetLifecycle& dataset,
+          WriteBatches& batches, KeyObservers& observers, DigestChecks& digests,
+          const PoisonVote& poison_vote, raft::Index last_index);
 
   void begin_turn() { budget_.begin_turn(); }
   // While this is false, committed entries stay in the core.

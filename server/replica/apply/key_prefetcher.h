@@ -6,7 +6,7 @@
 #include <cstddef>
 #include <string_view>
 
-#include "server/replica/payload.h"
+#include "server/replica/format/payload.h"
 #include "storage/data/databases.h"
 
 namespace raftkv::server {

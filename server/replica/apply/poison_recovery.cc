@@ -21,14 +21,16 @@ void PoisonRecovery::advance() {
   const bool in_flight = skip_proposed_in_ == consensus_.leading_term();
   if (!consensus_.leading() || in_flight || consensus_.ports().disk_full()) return;
   if (!poison_vote_.agreed(members_.in_force(), status, consensus_.monotonic_us())) return;
-  if (consensus_.propose(PoisonDecision{command}) != 0) skip_proposed_in_ = consensus_.leading_term();
+  if (consensus_.propose(PoisonDecision{command}) != 0)
+    skip_proposed_in_ = consensus_.leading_term();
 }
 
 void PoisonRecovery::on_message(raft::NodeId from, const PoisonVote::Message& message) {
   using Kind = PoisonVote::Message::Kind;
   const CommandPosition& command = message.command;
   if (message.kind == Kind::kWaits) return on_waiting(from, command);
-  if (!dataset_.waits_to_skip() || dataset_.diverged() || !(command == poison_vote_.command())) return;
+  if (!dataset_.waits_to_skip() || dataset_.diverged() || !(command == poison_vote_.command()))
+    return;
   if (message.kind == Kind::kApplied) {
     if (std::ranges::binary_search(members_.in_force().learners, from)) return;
     if (consensus_.leading()) leadership_.transfer(from);
@@ -57,7 +59,8 @@ void PoisonRecovery::on_waiting(raft::NodeId from, const CommandPosition& comman
     consensus_.ports().log_poison_recovery(fmt::format(
         "node {} waits to skip {}:{}, and this node waits to skip {}:{}; if that lasts, start all "
         "nodes with both commands in --skip_command",
-        from, command.index, command.ordinal, poison_vote_.command().index, poison_vote_.command().ordinal));
+        from, command.index, command.ordinal, poison_vote_.command().index,
+        poison_vote_.command().ordinal));
   }
 }
 

@@ -2,9 +2,9 @@
 // --skip_command. Loop thread only.
 #pragma once
 
-#include "server/replica/apply/poison_vote.h"
-#include "server/replica/consensus.h"
+#include "server/replica/core/consensus.h"
 #include "server/replica/dataset/dataset_lifecycle.h"
+#include "server/replica/dataset/poison_vote.h"
 #include "server/replica/group/leadership.h"
 #include "server/replica/group/members.h"
 
@@ -12,8 +12,9 @@ namespace raftkv::server {
 
 class PoisonRecovery {
  public:
-  PoisonRecovery(Consensus& consensus, StateMachine& state, DatasetLifecycle& dataset, Members& members,
-           Leadership& leadership, PoisonVote& poison_vote, const raft::LogReader& log_reader)
+  PoisonRecovery(Consensus& consensus, StateMachine& state, DatasetLifecycle& dataset,
+                 Members& members, Leadership& leadership, PoisonVote& poison_vote,
+                 const raft::LogReader& log_reader)
       : consensus_(consensus),
         state_(state),
         dataset_(dataset),

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "base/wire.h"
-#include "server/replica/side_message.h"
+#include "server/replica/format/side_message.h"
 
 namespace raftkv::server {
 namespace {
@@ -52,8 +52,8 @@ void ClockSync::on_side_message(raft::NodeId from, std::string_view message,
 
 std::optional<WallClocks::Verdict> ClockSync::estimate() const {
   return clocks_.estimate(consensus_.node().membership().membership.voters, consensus_.id(),
-                       static_cast<int64_t>(consensus_.ports().now_wall_us()),
-                       consensus_.monotonic_us());
+                          static_cast<int64_t>(consensus_.ports().now_wall_us()),
+                          consensus_.monotonic_us());
 }
 
 void ClockSync::steer() {

@@ -8,7 +8,7 @@
 #include <string_view>
 
 #include "server/replica/clock/wall_clocks.h"
-#include "server/replica/consensus.h"
+#include "server/replica/core/consensus.h"
 #include "server/replica/state/state_machine.h"
 
 namespace raftkv::server {

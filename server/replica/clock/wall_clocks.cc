@@ -13,8 +13,8 @@ void WallClocks::record(raft::NodeId node, int64_t wall_us, raft::MonotonicUs no
 }
 
 std::optional<WallClocks::Verdict> WallClocks::estimate(std::span<const raft::NodeId> voters,
-                                                     raft::NodeId self, int64_t own_wall_us,
-                                                     raft::MonotonicUs now_us) const {
+                                                        raft::NodeId self, int64_t own_wall_us,
+                                                        raft::MonotonicUs now_us) const {
   std::vector<int64_t> times;
   for (const raft::NodeId voter : voters) {
     const auto reading = readings_.find(voter);

@@ -32,7 +32,7 @@ class WallClocks {
   void record(raft::NodeId node, int64_t wall_us, raft::MonotonicUs now_us);
   // `own_wall_us` is the clock of the node `self`. Nothing while fewer than a quorum are known.
   std::optional<Verdict> estimate(std::span<const raft::NodeId> voters, raft::NodeId self,
-                               int64_t own_wall_us, raft::MonotonicUs now_us) const;
+                                  int64_t own_wall_us, raft::MonotonicUs now_us) const;
 
  private:
   struct Reading {

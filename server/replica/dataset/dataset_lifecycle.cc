@@ -7,9 +7,10 @@
 
 namespace raftkv::server {
 
-DatasetLifecycle::DatasetLifecycle(Consensus& consensus, StateMachine& state, const MemoryBudget& memory,
-                 const PoisonVote& poison_vote, storage::SnapshotStore& store,
-                 const raft::RecoveredState& recovered)
+DatasetLifecycle::DatasetLifecycle(Consensus& consensus, StateMachine& state,
+                                   const MemoryBudget& memory, const PoisonVote& poison_vote,
+                                   storage::SnapshotStore& store,
+                                   const raft::RecoveredState& recovered)
     : consensus_(consensus),
       state_(state),
       memory_(memory),

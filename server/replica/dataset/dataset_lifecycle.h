@@ -9,8 +9,8 @@
 #include <cstdint>
 #include <vector>
 
-#include "server/replica/apply/poison_vote.h"
-#include "server/replica/consensus.h"
+#include "server/replica/core/consensus.h"
+#include "server/replica/dataset/poison_vote.h"
 #include "server/replica/dataset/snapshot_manager.h"
 #include "server/replica/memory/memory_budget.h"
 #include "server/replica/state/state_machine.h"
@@ -20,8 +20,8 @@ namespace raftkv::server {
 class DatasetLifecycle {
  public:
   DatasetLifecycle(Consensus& consensus, StateMachine& state, const MemoryBudget& memory,
-          const PoisonVote& poison_vote, storage::SnapshotStore& store,
-          const raft::RecoveredState& recovered);
+                   const PoisonVote& poison_vote, storage::SnapshotStore& store,
+                   const raft::RecoveredState& recovered);
 
   // True until the snapshot from which this process starts is loaded.
   bool awaits_snapshot() const { return awaited_index_ != 0; }

@@ -26,11 +26,9 @@ bool has_others(const raft::Membership& membership, raft::NodeId self) {
          std::ranges::any_of(membership.outgoing_voters, is_other);
 }
 
-std::expected<raft::RecoveredState, std::string> discard_and_recover(storage::LogStore& log,
-                                                         storage::Discard what,
-                                                         const raft::Membership& membership,
-                                                         raft::NodeId self,
-                                                         const std::string& lost) {
+std::expected<raft::RecoveredState, std::string> discard_and_recover(
+    storage::LogStore& log, storage::Discard what, const raft::Membership& membership,
+    raft::NodeId self, const std::string& lost) {
   if (!has_others(membership, self)) {
     const bool log_is_damaged = what == storage::Discard::kEntries;
     return std::unexpected(lost + kOnlyVoterHint + (log_is_damaged ? kLostVotersHint : ""));
@@ -54,8 +52,8 @@ std::expected<RecoveredLog, std::string> recover_log(storage::LogStore& log,
   const std::vector<raft::SnapshotMeta> snapshots = log.snapshots();
   const raft::Membership& older =
       snapshots.empty() ? options.bootstrap : snapshots.front().membership;
-  auto emptied = discard_and_recover(log, storage::Discard::kEntries, damage.membership.value_or(older),
-                         options.id, damage.text);
+  auto emptied = discard_and_recover(log, storage::Discard::kEntries,
+                                     damage.membership.value_or(older), options.id, damage.text);
   if (!emptied) return std::unexpected(emptied.error());
   return RecoveredLog{
       .restored = *std::move(emptied),
@@ -63,12 +61,12 @@ std::expected<RecoveredLog, std::string> recover_log(storage::LogStore& log,
 }
 
 std::expected<void, std::string> discard_log_for_repair(storage::LogStore& log,
-                                                 const raft::Options& options,
-                                                 const std::string& lost,
-                                                 raft::RecoveredState& restored) {
+                                                        const raft::Options& options,
+                                                        const std::string& lost,
+                                                        raft::RecoveredState& restored) {
   const auto history = raft::MembershipHistory::restored(restored, options.bootstrap);
-  auto recovered =
-      discard_and_recover(log, storage::Discard::kAll, history.current().membership, options.id, lost);
+  auto recovered = discard_and_recover(log, storage::Discard::kAll, history.current().membership,
+                                       options.id, lost);
   if (!recovered) return std::unexpected(recovered.error());
   restored = *std::move(recovered);
   return {};

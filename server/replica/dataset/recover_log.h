@@ -28,8 +28,8 @@ std::expected<RecoveredLog, std::string> recover_log(storage::LogStore& log,
 // (RecoveredState::repair_until). The error is one line for the operator. If there is no other
 // voter, nothing is changed.
 std::expected<void, std::string> discard_log_for_repair(storage::LogStore& log,
-                                                 const raft::Options& options,
-                                                 const std::string& lost,
-                                                 raft::RecoveredState& restored);
+                                                        const raft::Options& options,
+                                                        const std::string& lost,
+                                                        raft::RecoveredState& restored);
 
 }  // namespace raftkv::server

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "server/replica/core_handle.h"
+#include "server/replica/core/core_handle.h"
 
 namespace raftkv::server {
 
@@ -31,7 +31,7 @@ storage::SnapshotId id_of(const raft::SnapshotMeta& meta) {
 }  // namespace
 
 SnapshotManager::SnapshotManager(SnapshotManagerOptions options, storage::SnapshotStore& store,
-                               const raft::SnapshotMeta& newest, raft::Index lost, Clock clock)
+                                 const raft::SnapshotMeta& newest, raft::Index lost, Clock clock)
     : options_(std::move(options)),
       store_(store),
       clock_(std::move(clock)),
@@ -57,16 +57,16 @@ bool SnapshotManager::begin(const CoreHandle& node, StateMachine& state, uint64_
   if (meta.membership.voters.empty()) return false;
   meta_ = std::move(meta);
   const storage::SnapshotHeader header{.meta = meta_,
-                                     .cluster_id = options_.cluster_id,
-                                     .hash_seed = state.databases().hash_seed(),
-                                     .databases = state.databases().count(),
-                                     .unix_epoch = state.unix_epoch(),
-                                     .cluster_version = state.cluster_version()};
+                                       .cluster_id = options_.cluster_id,
+                                       .hash_seed = state.databases().hash_seed(),
+                                       .databases = state.databases().count(),
+                                       .unix_epoch = state.unix_epoch(),
+                                       .cluster_version = state.cluster_version()};
   storage::SnapshotJobOptions job = options_.job;
   job.writer.bytes_per_second_max =
       write_rate(state.databases().memory_used(), options_.job.writer.bytes_per_second_max);
-  job_ = std::make_unique<storage::SnapshotJob>(state.databases(), store_, header, job,
-                                                   state.parts());
+  job_ =
+      std::make_unique<storage::SnapshotJob>(state.databases(), store_, header, job, state.parts());
   status_.requested = false;
   trigger_.begun();
   began_us_ = clock_();

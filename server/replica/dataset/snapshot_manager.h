@@ -18,10 +18,10 @@
 #include <vector>
 
 #include "raft/node.h"
-#include "server/command/table/host.h"
-#include "server/replica/background_budget.h"
-#include "server/replica/dataset/snapshot_trigger.h"
-#include "server/replica/replica_options.h"
+#include "server/command/core/host.h"
+#include "server/replica/core/background_budget.h"
+#include "server/replica/core/replica_options.h"
+#include "server/replica/core/snapshot_trigger.h"
 #include "server/replica/state/state_machine.h"
 #include "storage/snapshot/snapshot_job.h"
 #include "storage/snapshot/snapshot_store.h"
@@ -38,7 +38,7 @@ class SnapshotManager {
   // if there is none. `lost`: the index of a later one that is in the metadata, but whose file is
   // lost, or 0. No snapshot is taken before that index, because the log's metadata never go back.
   SnapshotManager(SnapshotManagerOptions options, storage::SnapshotStore& store,
-                 const raft::SnapshotMeta& newest, raft::Index lost, Clock clock);
+                  const raft::SnapshotMeta& newest, raft::Index lost, Clock clock);
 
   // For a cluster that is founded after this node has started.
   void set_cluster_id(const std::string& id) { options_.cluster_id = id; }
@@ -107,7 +107,9 @@ class SnapshotManager {
   // needed, or all of them if the disk is full.
   void compact_retained_log(CoreHandle& node, bool disk_full);
   // Compacts the log through `index` once a snapshot covers it, even if a follower needs it.
-  void compact_log_through(raft::Index index) { compact_through_ = std::max(compact_through_, index); }
+  void compact_log_through(raft::Index index) {
+    compact_through_ = std::max(compact_through_, index);
+  }
 
   const SnapshotStatus& status() const { return status_; }
 

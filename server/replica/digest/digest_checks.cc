@@ -16,8 +16,8 @@ constexpr uint64_t kReportResendUsMax = 32'000'000;
 }  // namespace
 
 DigestChecks::DigestChecks(Consensus& consensus, StateMachine& state, const MemoryBudget& memory,
-                           DatasetLifecycle& dataset, const Members& members, const Leadership& leadership,
-                           Executor& executor)
+                           DatasetLifecycle& dataset, const Members& members,
+                           const Leadership& leadership, Executor& executor)
     : consensus_(consensus),
       state_(state),
       memory_(memory),
@@ -26,7 +26,7 @@ DigestChecks::DigestChecks(Consensus& consensus, StateMachine& state, const Memo
       leadership_(leadership),
       executor_(executor),
       scanner_(consensus.options().digest_slice_us,
-             [&consensus] { return consensus.ports().now_monotonic_us(); }),
+               [&consensus] { return consensus.ports().now_monotonic_us(); }),
       poll_(consensus.options().digest_interval_us, consensus.ports().now_monotonic_us()) {}
 
 void DigestChecks::apply(raft::Index index, const DigestCheck& check) {
@@ -62,7 +62,8 @@ bool DigestChecks::advance() {
 }
 
 void DigestChecks::lead_digests() {
-  if (const auto own = scanner_.pending_report(); own && !poll_.knows(consensus_.id(), own->index)) {
+  if (const auto own = scanner_.pending_report();
+      own && !poll_.knows(consensus_.id(), own->index)) {
     poll_.report(consensus_.id(), *own);
   }
   if (!poll_.has_new_reports() && !poll_.check_due(consensus_.monotonic_us())) return;

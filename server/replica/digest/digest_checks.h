@@ -7,12 +7,12 @@
 #include <cstdint>
 #include <string_view>
 
-#include "server/replica/consensus.h"
+#include "server/replica/core/consensus.h"
 #include "server/replica/dataset/dataset_lifecycle.h"
-#include "server/replica/digest/digest_codec.h"
 #include "server/replica/digest/digest_poll.h"
 #include "server/replica/digest/digest_scanner.h"
 #include "server/replica/execute/executor.h"
+#include "server/replica/format/digest_codec.h"
 #include "server/replica/group/leadership.h"
 #include "server/replica/group/members.h"
 

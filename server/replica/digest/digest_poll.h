@@ -8,7 +8,7 @@
 #include <optional>
 
 #include "raft/node.h"
-#include "server/replica/digest/digest_codec.h"
+#include "server/replica/format/digest_codec.h"
 
 namespace raftkv::server {
 

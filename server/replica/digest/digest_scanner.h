@@ -8,9 +8,9 @@
 #include <optional>
 #include <string>
 
-#include "server/command/table/host.h"
-#include "server/replica/background_budget.h"
-#include "server/replica/digest/digest_codec.h"
+#include "server/command/core/host.h"
+#include "server/replica/core/background_budget.h"
+#include "server/replica/format/digest_codec.h"
 #include "server/replica/state/state_machine.h"
 #include "storage/data/digest.h"
 

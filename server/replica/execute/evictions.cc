@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "server/command/admin/eviction.h"
+#include "server/command/config/eviction.h"
 
 namespace raftkv::server {
 

@@ -11,11 +11,11 @@
 #include <functional>
 
 #include "server/replica/dataset/dataset_lifecycle.h"
-#include "server/replica/digest/digest_codec.h"
 #include "server/replica/execute/evictions.h"
 #include "server/replica/execute/item.h"
 #include "server/replica/execute/script_runner.h"
 #include "server/replica/feed/change_feed.h"
+#include "server/replica/format/digest_codec.h"
 #include "server/replica/gate/read_barrier.h"
 #include "server/replica/group/leadership.h"
 #include "server/replica/write/write_batches.h"
@@ -30,9 +30,10 @@ struct Outcome {
 
 class Executor {
  public:
-  Executor(Consensus& consensus, StateMachine& state, MemoryBudget& memory, const DatasetLifecycle& dataset,
-           Leadership& leadership, Gates& gates, ReadBarrier& barrier, WriteBatches& batches,
-           KeyObservers& observers, PubSub& pub_sub, Monitors& monitors, ChangeFeed& feed);
+  Executor(Consensus& consensus, StateMachine& state, MemoryBudget& memory,
+           const DatasetLifecycle& dataset, Leadership& leadership, Gates& gates,
+           ReadBarrier& barrier, WriteBatches& batches, KeyObservers& observers, PubSub& pub_sub,
+           Monitors& monitors, ChangeFeed& feed);
 
   // --- whether an item may run now; if not, its command waits unexecuted
 

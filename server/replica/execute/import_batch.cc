@@ -6,9 +6,9 @@
 
 #include "resp/request_parser.h"
 #include "server/command/admin/import_command.h"
-#include "server/command/args/local_text.h"
+#include "server/command/core/local_text.h"
 #include "server/replica/execute/item.h"
-#include "storage/snapshot/rdb_reader.h"
+#include "storage/snapshot/rdb/rdb_reader.h"
 
 namespace raftkv::server {
 

@@ -6,9 +6,9 @@
 #include <utility>
 #include <vector>
 
-#include "server/command/acl/access.h"
 #include "server/command/acl/changes.h"
-#include "server/command/args/local_text.h"
+#include "server/command/connection/access.h"
+#include "server/command/core/local_text.h"
 #include "server/command/transaction/once_command.h"
 #include "server/replica/execute/only_reads.h"
 

@@ -5,10 +5,10 @@
 #include <optional>
 #include <utility>
 
-#include "server/command/args/local_text.h"
-#include "server/command/args/subcommand_text.h"
+#include "server/command/core/local_text.h"
+#include "server/command/core/subcommand_text.h"
 #include "server/replica/state/library_commands.h"
-#include "storage/snapshot/rdb_libraries.h"
+#include "storage/snapshot/rdb/rdb_libraries.h"
 
 namespace raftkv::server {
 
@@ -22,7 +22,7 @@ LoadError is_taken(const lua::Function& function) {
 
 LoadError too_many() {
   return LoadError(fmt::format("ERR there may be {} libraries, and {} MB of them",
-                           LibrarySet::kCountMax, LibrarySet::kBytesMax >> 20));
+                               LibrarySet::kCountMax, LibrarySet::kBytesMax >> 20));
 }
 
 enum class Policy : uint8_t { kAppend, kReplace, kFlush };

@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/command/table/command.h"
+#include "server/command/core/command.h"
 #include "server/lua/interpreter.h"
 #include "server/replica/state/library_set.h"
 

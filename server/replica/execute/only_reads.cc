@@ -1,6 +1,6 @@
 #include "server/replica/execute/only_reads.h"
 
-#include "server/command/args/local_text.h"
+#include "server/command/core/local_text.h"
 #include "server/command/scripting/eval_command.h"
 #include "server/lua/shebang.h"
 #include "server/replica/state/state_machine.h"

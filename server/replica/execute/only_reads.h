@@ -2,7 +2,7 @@
 // functions find such calls.
 #pragma once
 
-#include "server/command/table/command.h"
+#include "server/command/core/command.h"
 
 namespace raftkv::server {
 

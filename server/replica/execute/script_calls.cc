@@ -1,8 +1,8 @@
 // The commands that a script calls by redis.call(). They don't pass the session's admission: Redis
 // has other rules for them, and other error texts.
-#include "server/command/acl/access.h"
-#include "server/command/args/local_text.h"
-#include "server/command/table/session_commands.h"
+#include "server/command/connection/access.h"
+#include "server/command/core/local_text.h"
+#include "server/command/core/session_commands.h"
 #include "server/replica/execute/script_runner.h"
 
 namespace raftkv::server {

@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "server/command/args/local_text.h"
+#include "server/command/core/local_text.h"
 #include "server/lua/shebang.h"
 #include "server/replica/execute/library_loader.h"
 

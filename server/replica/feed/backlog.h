@@ -7,7 +7,7 @@
 #include <deque>
 #include <string_view>
 
-#include "server/replica/feed/recording.h"
+#include "server/replica/effects/recording.h"
 
 namespace raftkv::server {
 

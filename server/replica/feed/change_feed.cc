@@ -38,8 +38,8 @@ bool is_open_link(const ReplicaLink& link) {
 }  // namespace
 
 ChangeFeed::ChangeFeed(Consensus& consensus, StateMachine& state, const MemoryBudget& memory,
-                       DatasetLifecycle& dataset, const storage::SnapshotStore& store, const Gates& gates,
-                       const WriteBatches& batches)
+                       DatasetLifecycle& dataset, const storage::SnapshotStore& store,
+                       const Gates& gates, const WriteBatches& batches)
     : consensus_(consensus),
       state_(state),
       memory_(memory),

@@ -18,9 +18,9 @@
 #include <vector>
 
 #include "server/replica/dataset/dataset_lifecycle.h"
+#include "server/replica/effects/write_recorder.h"
 #include "server/replica/feed/backlog.h"
 #include "server/replica/feed/replica_link.h"
-#include "server/replica/feed/write_recorder.h"
 #include "server/replica/write/write_batches.h"
 
 namespace raftkv::server {

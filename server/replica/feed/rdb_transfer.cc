@@ -9,10 +9,10 @@
 
 #include "base/wire.h"
 #include "server/command/info/process_memory.h"
-#include "storage/snapshot/crc64.h"
-#include "storage/snapshot/rdb_reader.h"
-#include "storage/snapshot/rdb_valkey.h"
-#include "storage/snapshot/type/codec.h"
+#include "storage/snapshot/format/crc64.h"
+#include "storage/snapshot/rdb/codec.h"
+#include "storage/snapshot/rdb/rdb_reader.h"
+#include "storage/snapshot/rdb/rdb_valkey.h"
 
 namespace raftkv::server {
 

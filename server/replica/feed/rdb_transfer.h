@@ -19,7 +19,7 @@
 #include <string_view>
 #include <thread>
 
-#include "server/replica/feed/recording.h"
+#include "server/replica/effects/recording.h"
 #include "storage/snapshot/snapshot_store.h"
 
 namespace raftkv::server {

@@ -11,7 +11,7 @@
 #include <string_view>
 
 #include "resp/reply_buffer.h"
-#include "server/command/table/host.h"
+#include "server/command/core/host.h"
 #include "server/replica/feed/backlog.h"
 #include "server/replica/feed/rdb_transfer.h"
 

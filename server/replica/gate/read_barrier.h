@@ -8,7 +8,7 @@
 #include <cstdint>
 #include <deque>
 
-#include "server/replica/consensus.h"
+#include "server/replica/core/consensus.h"
 #include "server/replica/gate/gates.h"
 
 namespace raftkv::server {

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "server/replica/consensus.h"
+#include "server/replica/core/consensus.h"
 #include "server/replica/group/leadership_transfer.h"
 #include "server/replica/group/members.h"
 

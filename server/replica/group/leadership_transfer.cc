@@ -5,7 +5,7 @@
 namespace raftkv::server {
 
 bool LeadershipTransfer::begin(const CoreHandle& node, raft::NodeId target, raft::MonotonicUs now,
-                     uint64_t timeout_us) {
+                               uint64_t timeout_us) {
   const raft::Status status = node.status();
   if (status.role != raft::Role::kLeader) return false;
   if (active_) return target == 0 || target == target_;

@@ -5,7 +5,7 @@
 
 #include <cstdint>
 
-#include "server/replica/core_handle.h"
+#include "server/replica/core/core_handle.h"
 
 namespace raftkv::server {
 

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "base/wire.h"
-#include "server/replica/side_message.h"
+#include "server/replica/format/side_message.h"
 
 namespace raftkv::server {
 
@@ -30,8 +30,9 @@ std::string VersionMessage::encode() const {
 std::optional<VersionMessage> VersionMessage::decode(std::string_view message) {
   WireReader in(message);
   if (in.byte("the message's type") != kVersionMessageType) return std::nullopt;
-  const VersionMessage decoded{.supported = static_cast<uint32_t>(in.varint("the supported version")),
-                         .cluster = static_cast<uint32_t>(in.varint("the cluster version"))};
+  const VersionMessage decoded{
+      .supported = static_cast<uint32_t>(in.varint("the supported version")),
+      .cluster = static_cast<uint32_t>(in.varint("the cluster version"))};
   if (in.failed()) return std::nullopt;
   return decoded;
 }
@@ -39,7 +40,8 @@ std::optional<VersionMessage> VersionMessage::decode(std::string_view message) {
 // A node that joins does not know the members yet, but must learn that it is too old.
 void MemberVersions::on_message(raft::NodeId from, const VersionMessage& message) {
   newest_reported_ = std::max(newest_reported_, message.cluster);
-  if (members_.find(from) != nullptr) reports_[from] = {message.supported, consensus_.monotonic_us()};
+  if (members_.find(from) != nullptr)
+    reports_[from] = {message.supported, consensus_.monotonic_us()};
 }
 
 void MemberVersions::advance() {
@@ -60,8 +62,8 @@ void MemberVersions::advance() {
 uint32_t MemberVersions::supported_by(raft::NodeId id) const {
   if (id == consensus_.id()) return own();
   const auto report = reports_.find(id);
-  const bool lately =
-      report != reports_.end() && consensus_.monotonic_us() < report->second.at_us + kVersionValidUs;
+  const bool lately = report != reports_.end() &&
+                      consensus_.monotonic_us() < report->second.at_us + kVersionValidUs;
   return lately ? report->second.supported : 0;
 }
 

@@ -13,7 +13,7 @@
 #include <string>
 #include <string_view>
 
-#include "server/replica/consensus.h"
+#include "server/replica/core/consensus.h"
 #include "server/replica/group/members.h"
 #include "server/replica/state/state_machine.h"
 

@@ -85,7 +85,8 @@ void Members::broadcast(const std::string& message) {
 }
 
 void Members::broadcast_memory_limit() {
-  const auto message = limits_.take_due_message(consensus_.monotonic_us(), consensus_.node().leader());
+  const auto message =
+      limits_.take_due_message(consensus_.monotonic_us(), consensus_.node().leader());
   if (message) broadcast(*message);
 }
 

@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
-#include "server/command/table/host.h"
-#include "server/replica/consensus.h"
+#include "server/command/core/host.h"
+#include "server/replica/core/consensus.h"
 #include "server/replica/memory/memory_limits.h"
 
 namespace raftkv::server {

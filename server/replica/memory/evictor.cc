@@ -125,7 +125,8 @@ void Evictor::consider(uint32_t database, const data::Entry& entry, data::TimeMs
 
 // A key that was used since it was drawn has a lower score now. It is dropped, and may be drawn
 // again.
-std::optional<DatabaseKey> Evictor::take_best(data::TimeMs now, std::span<const DatabaseKey> spared) {
+std::optional<DatabaseKey> Evictor::take_best(data::TimeMs now,
+                                              std::span<const DatabaseKey> spared) {
   while (!pool_.empty()) {
     Candidate best = std::move(pool_.back());
     pool_.pop_back();

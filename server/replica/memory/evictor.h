@@ -12,7 +12,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/replica/database_key.h"
+#include "server/replica/state/database_key.h"
 #include "server/replica/state/state_machine.h"
 
 namespace raftkv::server {

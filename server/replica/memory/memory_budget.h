@@ -21,8 +21,8 @@
 #include <string_view>
 
 #include "resp/reply_buffer.h"
+#include "server/replica/core/replica_ports.h"
 #include "server/replica/memory/memory_limits.h"
-#include "server/replica/replica_ports.h"
 #include "server/replica/state/state_machine.h"
 
 namespace raftkv::server {

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "base/wire.h"
-#include "server/replica/side_message.h"
+#include "server/replica/format/side_message.h"
 
 namespace raftkv::server {
 
@@ -40,7 +40,8 @@ void MemoryLimits::find_smallest() {
   }
 }
 
-std::optional<std::string> MemoryLimits::take_due_message(raft::MonotonicUs now, raft::NodeId leader) {
+std::optional<std::string> MemoryLimits::take_due_message(raft::MonotonicUs now,
+                                                          raft::NodeId leader) {
   const bool new_leader = std::exchange(leader_, leader) != leader && leader != 0;
   if (!changed_ && !new_leader && now < resend_at_us_) return std::nullopt;
   changed_ = false;

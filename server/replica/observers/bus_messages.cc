@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "base/wire.h"
-#include "server/replica/side_message.h"
+#include "server/replica/format/side_message.h"
 
 namespace raftkv::server {
 namespace {

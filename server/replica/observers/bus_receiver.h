@@ -8,7 +8,7 @@
 #include <map>
 #include <string>
 
-#include "server/replica/consensus.h"
+#include "server/replica/core/consensus.h"
 #include "server/replica/observers/bus_messages.h"
 
 namespace raftkv::server {

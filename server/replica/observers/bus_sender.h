@@ -7,7 +7,7 @@
 #include <map>
 #include <string>
 
-#include "server/replica/consensus.h"
+#include "server/replica/core/consensus.h"
 #include "server/replica/group/members.h"
 #include "server/replica/observers/bus_messages.h"
 
@@ -47,7 +47,7 @@ class BusSender {
   // acknowledged <= sent <= end_. The times count only while acknowledged < end_.
   struct Peer {
     uint64_t acknowledged = 0;
-    uint64_t sent = 0;          // or skipped
+    uint64_t sent = 0;               // or skipped
     bool announced_backlog = false;  // it knows that more follows its last fragment
     raft::MonotonicUs timeout_us = 0;
     raft::MonotonicUs probe_us = 0;

@@ -17,7 +17,7 @@ bool changes_value(std::string_view event) {
 }  // namespace
 
 void KeyObservers::on_key_event(uint32_t database, EventClass event_class, std::string_view event,
-                            std::string_view name) {
+                                std::string_view name) {
   const DatabaseKeyView key{database, name};
   const bool change = event_class != EventClass::kMiss &&
                       (tracking_.active() || watches_.contains(key) || key_waits_.contains(key));

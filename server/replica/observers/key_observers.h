@@ -12,9 +12,9 @@
 #include <vector>
 
 #include "server/command/connection/tracking.h"
+#include "server/command/core/key_events.h"
 #include "server/command/pubsub/subscriptions.h"
-#include "server/command/table/key_events.h"
-#include "server/replica/consensus.h"
+#include "server/replica/core/consensus.h"
 #include "server/replica/gate/gates.h"
 #include "server/replica/observers/key_waits.h"
 #include "server/replica/observers/watch_table.h"
@@ -57,7 +57,7 @@ class KeyObservers final : private KeyListener {
 
  private:
   void on_key_event(uint32_t database, EventClass event_class, std::string_view event,
-                std::string_view key) override;
+                    std::string_view key) override;
   void all_changed(const AffectedDatabases& databases) override;
 
   void deliver_deferred(Gate gate, uint64_t author);

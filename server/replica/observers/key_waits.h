@@ -12,9 +12,9 @@
 #include <utility>
 #include <vector>
 
-#include "server/command/table/key_events.h"
-#include "server/replica/database_key.h"
-#include "storage/data/type.h"
+#include "server/command/core/key_events.h"
+#include "server/replica/state/database_key.h"
+#include "storage/data/primitives/type.h"
 
 namespace raftkv::server {
 

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "server/command/pubsub/subscriptions.h"
-#include "server/replica/consensus.h"
+#include "server/replica/core/consensus.h"
 #include "server/replica/gate/gates.h"
 #include "server/replica/group/members.h"
 #include "server/replica/observers/bus_receiver.h"

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "server/command/table/registered_bytes.h"
+#include "server/command/pubsub/registered_bytes.h"
 
 namespace raftkv::server {
 

@@ -7,8 +7,8 @@
 #include <utility>
 #include <vector>
 
-#include "server/command/table/key_events.h"
-#include "server/replica/database_key.h"
+#include "server/command/core/key_events.h"
+#include "server/replica/state/database_key.h"
 
 namespace raftkv::server {
 
@@ -36,7 +36,8 @@ class WatchTable {
     Watches* watches = nullptr;
     bool existed = false;  // the key was live at WATCH
   };
-  using Keys = std::unordered_map<DatabaseKey, std::vector<Watcher>, DatabaseKeyHash, DatabaseKeyEqual>;
+  using Keys =
+      std::unordered_map<DatabaseKey, std::vector<Watcher>, DatabaseKeyHash, DatabaseKeyEqual>;
 
   Keys keys_;
 };

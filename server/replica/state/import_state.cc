@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "base/parse_number.h"
-#include "server/command/args/local_text.h"
+#include "server/command/core/local_text.h"
 
 namespace raftkv::server {
 

@@ -7,12 +7,12 @@
 
 #include "base/check.h"
 #include "server/command/args/glob.h"
-#include "server/command/args/local_text.h"
-#include "server/command/args/subcommand_text.h"
+#include "server/command/core/local_text.h"
+#include "server/command/core/subcommand_text.h"
 #include "server/command/scripting/function_commands.h"
 #include "server/replica/state/library_codec.h"
-#include "storage/snapshot/rdb_libraries.h"
-#include "storage/snapshot/rdb_payload.h"
+#include "storage/snapshot/rdb/rdb_libraries.h"
+#include "storage/snapshot/rdb/rdb_payload.h"
 
 namespace raftkv::server {
 
@@ -137,11 +137,12 @@ void change_libraries(LibraryTable& libraries, Scripting what, Args args,
 }
 
 void reply_library_info(const LibrarySet& libraries, Scripting what, Args args,
-                       resp::ReplyWriter& reply) {
+                        resp::ReplyWriter& reply) {
   if (what == Scripting::kListLibraries) return list(libraries, args, reply);
   if (what == Scripting::kDumpLibraries) return dump(libraries, reply);
-  reply_function_stats({.libraries = libraries.all().size(), .functions = libraries.functions_count()},
-               nullptr, 0, reply);
+  reply_function_stats(
+      {.libraries = libraries.all().size(), .functions = libraries.functions_count()}, nullptr, 0,
+      reply);
 }
 
 }  // namespace raftkv::server

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "resp/reply_writer.h"
-#include "server/command/table/command.h"
+#include "server/command/core/command.h"
 #include "server/replica/state/library_set.h"
 #include "server/replica/state/library_table.h"
 
@@ -21,6 +21,6 @@ void change_libraries(LibrarySet& libraries, Scripting what, Args args, resp::Re
 void change_libraries(LibraryTable& libraries, Scripting what, Args args, resp::ReplyWriter& reply);
 // Executes LIST, DUMP or STATS.
 void reply_library_info(const LibrarySet& libraries, Scripting what, Args args,
-                       resp::ReplyWriter& reply);
+                        resp::ReplyWriter& reply);
 
 }  // namespace raftkv::server

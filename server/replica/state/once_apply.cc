@@ -38,7 +38,8 @@ void open_session(OnceTable& table, Args args, uint64_t now_us, resp::ReplyWrite
 
 void list_sessions(const OnceTable& table, uint64_t first_id, uint64_t now_us,
                    resp::ReplyWriter& reply) {
-  const std::vector<OnceTable::SessionInfo> all = table.list(first_id, OnceTable::kListedMax, now_us);
+  const std::vector<OnceTable::SessionInfo> all =
+      table.list(first_id, OnceTable::kListedMax, now_us);
   reply.array(all.size());
   const auto field = [&reply](std::string_view name, uint64_t value) {
     reply.bulk(name);

@@ -285,7 +285,8 @@ void OnceTable::drop(Numbered& numbered, std::list<CachedReply>::iterator reply)
       });
 }
 
-void OnceTable::insert_reply(Numbered& numbered, std::list<CachedReply>::iterator before, CachedReply reply) {
+void OnceTable::insert_reply(Numbered& numbered, std::list<CachedReply>::iterator before,
+                             CachedReply reply) {
   OnceSession& session = numbered.second;
   if (session.replies.empty()) with_replies_.insert(expiry_key_of(numbered));
   bytes_ += kReplyBytes + reply.reply.size();
@@ -294,7 +295,8 @@ void OnceTable::insert_reply(Numbered& numbered, std::list<CachedReply>::iterato
   session.by_sequence.emplace(at->sequence, at);
 }
 
-OnceTable::CachedReply OnceTable::take_reply(Numbered& numbered, std::list<CachedReply>::iterator reply) {
+OnceTable::CachedReply OnceTable::take_reply(Numbered& numbered,
+                                             std::list<CachedReply>::iterator reply) {
   OnceSession& session = numbered.second;
   CachedReply kept = std::move(*reply);
   bytes_ -= kReplyBytes + kept.reply.size();
@@ -306,7 +308,7 @@ OnceTable::CachedReply OnceTable::take_reply(Numbered& numbered, std::list<Cache
 }
 
 std::vector<OnceTable::SessionInfo> OnceTable::list(uint64_t first_id, size_t limit,
-                                              uint64_t now_us) const {
+                                                    uint64_t now_us) const {
   std::vector<SessionInfo> all;
   for (auto at = sessions_.lower_bound(first_id); at != sessions_.end() && all.size() < limit;
        ++at) {

@@ -148,7 +148,7 @@ class OnceTable final : public storage::SnapshotPart {
     uint64_t acked = 1;
     uint64_t next = 1;
     std::map<uint64_t, uint64_t> gaps;  // first -> last, both included; gaps do not touch
-    std::list<CachedReply> replies;            // in the order of execution
+    std::list<CachedReply> replies;     // in the order of execution
     std::map<uint64_t, std::list<CachedReply>::iterator> by_sequence;
     size_t reply_bytes = 0;
     uint64_t last_scan = 0;  // the last scan that has written it
@@ -162,7 +162,7 @@ class OnceTable final : public storage::SnapshotPart {
     static std::expected<OnceSession, std::string> decode(Reader& reader);
   };
   using Sessions = std::map<uint64_t, OnceSession>;
-  using Numbered = Sessions::value_type;        // a session with its number
+  using Numbered = Sessions::value_type;            // a session with its number
   using ExpiryKey = std::pair<uint64_t, uint64_t>;  // expire time and id
 
   static ExpiryKey expiry_key_of(const Numbered& session) {
@@ -190,8 +190,8 @@ class OnceTable final : public storage::SnapshotPart {
   std::string encode_head() const;
 
   Sessions sessions_;
-  std::set<ExpiryKey> by_expiry_;  // of all sessions
-  std::set<ExpiryKey> with_replies_;    // of those that keep replies
+  std::set<ExpiryKey> by_expiry_;     // of all sessions
+  std::set<ExpiryKey> with_replies_;  // of those that keep replies
   uint64_t last_id_ = 0;
   size_t bytes_ = 0;
   size_t bytes_max_ = 0;

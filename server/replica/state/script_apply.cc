@@ -1,6 +1,6 @@
 // Executes SCRIPT and FUNCTION with their subcommands, on every replica.
 
-#include "server/command/args/local_text.h"
+#include "server/command/core/local_text.h"
 #include "server/command/scripting/eval_command.h"
 #include "server/replica/state/library_commands.h"
 #include "server/replica/state/state_machine.h"

@@ -7,7 +7,7 @@
 #include <string>
 #include <string_view>
 
-#include "server/command/admin/shared_setting.h"
+#include "server/command/config/shared_setting.h"
 #include "storage/data/access_meter.h"
 #include "storage/data/keyspace.h"
 #include "storage/data/undo_log.h"

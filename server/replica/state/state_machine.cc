@@ -6,7 +6,7 @@
 #include <type_traits>
 
 #include "base/check.h"
-#include "server/replica/feed/write_recorder.h"
+#include "server/replica/effects/write_recorder.h"
 #include "server/replica/state/running_command.h"
 
 namespace raftkv::server {
@@ -131,7 +131,7 @@ class ChangeDetector final : public KeyListener {
 
  private:
   void on_key_event(uint32_t database, EventClass event_class, std::string_view event,
-                std::string_view key) override {
+                    std::string_view key) override {
     detected_ |= event_class != EventClass::kMiss;
     next_->on_key_event(database, event_class, event, key);
   }
@@ -175,7 +175,8 @@ size_t StateMachine::expire(size_t limit, KeyListener* listener) {
         counter_.stats().expired_fields += fields.count;
         if (listener == nullptr) return;
         listener->on_key_event(database, EventClass::kHash, "hexpired", fields.key);
-        if (fields.key_gone) listener->on_key_event(database, EventClass::kGeneric, "del", fields.key);
+        if (fields.key_gone)
+          listener->on_key_event(database, EventClass::kGeneric, "del", fields.key);
       });
   return keys;
 }

@@ -10,11 +10,11 @@
 #include <string>
 #include <string_view>
 
-#include "server/replica/consensus.h"
-#include "server/replica/flush.h"
+#include "server/replica/core/consensus.h"
+#include "server/replica/format/flush.h"
+#include "server/replica/format/payload.h"
 #include "server/replica/gate/gates.h"
 #include "server/replica/gate/read_barrier.h"
-#include "server/replica/payload.h"
 #include "server/replica/write/group_commit_delay.h"
 #include "server/replica/write/returning_clients.h"
 #include "storage/data/undo_log.h"
@@ -85,7 +85,7 @@ class WriteBatches {
     raft::Index index = 0;
     raft::MonotonicUs proposed_us = 0;
     raft::MonotonicUs synced_us = 0;  // on this node; 0: not yet
-    bool alone = false;   // no other batch was in flight
+    bool alone = false;               // no other batch was in flight
     ReadRound round = 0;  // its commit proves that this node led after this round was requested
   };
 

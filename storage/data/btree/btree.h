@@ -18,7 +18,7 @@
 
 #include "storage/data/btree/cursor.h"
 #include "storage/data/btree/record.h"
-#include "storage/data/type.h"
+#include "storage/data/primitives/type.h"
 
 namespace raftkv::data {
 

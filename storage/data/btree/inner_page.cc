@@ -5,8 +5,8 @@
 #include <cstring>
 #include <new>
 
-#include "storage/data/allocate.h"
 #include "storage/data/btree/leaf_page.h"
+#include "storage/data/primitives/allocate.h"
 
 namespace raftkv::data {
 

@@ -17,7 +17,7 @@ class InnerPage : public Page {
     Page* page;
     uint64_t records : 48;
     uint64_t leaf_size : 16;  // LeafPage::size(); 0 for an inner page
-    uint64_t key_hint;           // key_hint_of(*page)
+    uint64_t key_hint;        // key_hint_of(*page)
   };
 
   static InnerPage* create(unsigned level, Form form, unsigned children);

@@ -4,8 +4,8 @@
 
 #include <optional>
 
-#include "storage/data/btree/inner_page.h"
 #include "storage/data/btree/btree.h"
+#include "storage/data/btree/inner_page.h"
 
 namespace raftkv::data {
 namespace {
@@ -61,8 +61,10 @@ class InvariantChecker {
       if (page.level == 1 && child.leaf_size != as_leaf(*child.page).size()) {
         complain("the size of a page is wrong", page);
       }
-      if (ordered && last_ && last_->key_hint > child.key_hint) complain("a guide is too low", page);
-      if (ordered && child.key_hint > key_hint_of(*child.page)) complain("a guide is too high", page);
+      if (ordered && last_ && last_->key_hint > child.key_hint)
+        complain("a guide is too low", page);
+      if (ordered && child.key_hint > key_hint_of(*child.page))
+        complain("a guide is too high", page);
       check_page(*child.page, page.form());
       records += child.records;
       memory += memory_of(*child.page);

@@ -4,7 +4,7 @@
 #include <cstring>
 #include <utility>
 
-#include "storage/data/allocate.h"
+#include "storage/data/primitives/allocate.h"
 
 namespace raftkv::data {
 namespace {
@@ -85,7 +85,8 @@ void Journal::share_trees() {
   allocated_at_share_ = bytes_allocated();
 }
 
-bool Journal::log_change(UndoEntry::Kind kind, const BTree& tree, const Cursor& at, const Record& record) {
+bool Journal::log_change(UndoEntry::Kind kind, const BTree& tree, const Cursor& at,
+                         const Record& record) {
   std::string& entries = old_.entries_;
   const size_t size = entries.size() + record.key.size() + record.value.size() + sizeof(UndoEntry);
   if (size > kEntriesBytesMax) {
@@ -93,10 +94,10 @@ bool Journal::log_change(UndoEntry::Kind kind, const BTree& tree, const Cursor& 
     return false;
   }
   const UndoEntry entry{.rank = goes_by_rank(tree) ? at.rank() : 0,
-                  .key_bytes = static_cast<uint16_t>(record.key.size()),
-                  .value_bytes = static_cast<uint16_t>(record.value.size()),
-                  .tree = static_cast<uint8_t>(&tree - trees_.data()),
-                  .kind = kind};
+                        .key_bytes = static_cast<uint16_t>(record.key.size()),
+                        .value_bytes = static_cast<uint16_t>(record.value.size()),
+                        .tree = static_cast<uint8_t>(&tree - trees_.data()),
+                        .kind = kind};
   constexpr size_t kInitialBytes = 127;  // a few short records, in one allocation
   entries.reserve(std::max(size, kInitialBytes));
   entries.append(record.key).append(record.value);
@@ -116,7 +117,8 @@ void Journal::replacing(const BTree& tree, const Cursor& at) {
 void Journal::erasing(const BTree& tree, const Cursor& first, uint64_t number) {
   if (number > kRangeRecordsMax) return share_trees();
   const size_t before = old_.entries_.size();
-  for (Cursor at = first; log_change(UndoEntry::Kind::kErased, tree, first, at.record()); at.next()) {
+  for (Cursor at = first; log_change(UndoEntry::Kind::kErased, tree, first, at.record());
+       at.next()) {
     if (--number == 0) return;
   }
   old_.entries_.resize(before);  // the shared trees have the whole range

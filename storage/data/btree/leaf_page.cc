@@ -6,8 +6,8 @@
 #include <new>
 
 #include "base/check.h"
-#include "storage/data/allocate.h"
 #include "storage/data/btree/packed_number.h"
+#include "storage/data/primitives/allocate.h"
 
 namespace raftkv::data {
 

@@ -14,8 +14,8 @@
 #include <cstddef>
 #include <cstdint>
 
-#include "storage/data/allocate.h"
 #include "storage/data/btree/page.h"
+#include "storage/data/primitives/allocate.h"
 
 namespace raftkv::data {
 

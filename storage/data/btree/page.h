@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "storage/data/btree/record.h"
-#include "storage/data/references.h"
+#include "storage/data/primitives/references.h"
 
 namespace raftkv::data {
 

@@ -19,7 +19,7 @@ struct Record {
 };
 
 enum class Order : uint8_t {
-  kRank,     // as inserted; a record is found only by its rank
+  kRank,      // as inserted; a record is found only by its rank
   kInserted,  // as inserted, and a record is found by its key, too: for small containers
   kHash,      // by the hash of the key, then by its bytes
   kBytes,     // by the bytes of the key, as memcmp() compares them

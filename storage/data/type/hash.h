@@ -92,7 +92,8 @@ class LiveHash {
 
 class Hash::Editor : public Hash {
  public:
-  Editor(std::span<BTree> trees, LazyFreeQueue&) : Hash(trees), fields_(trees.front()), ttls_(trees[1]) {}
+  Editor(std::span<BTree> trees, LazyFreeQueue&)
+      : Hash(trees), fields_(trees.front()), ttls_(trees[1]) {}
 
   // True if the field is new. An old one keeps its TTL.
   bool set(std::string_view field, std::string_view value);

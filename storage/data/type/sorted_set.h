@@ -10,8 +10,8 @@
 #include <string>
 #include <string_view>
 
-#include "storage/data/container.h"
 #include "storage/data/btree/packed_number.h"
+#include "storage/data/container.h"
 #include "storage/data/type/score.h"
 
 namespace raftkv::data {

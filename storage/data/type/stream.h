@@ -13,8 +13,8 @@
 #include <string_view>
 
 #include "storage/data/container.h"
+#include "storage/data/primitives/stream_id.h"
 #include "storage/data/type/stream_groups.h"
-#include "storage/data/type/stream_id.h"
 #include "storage/data/type/stream_producers.h"
 
 namespace raftkv::data {

@@ -259,7 +259,8 @@ void StreamGroups::Editor::destroy(uint64_t group) {
   }
 }
 
-uint64_t StreamGroups::Editor::touch_consumer(uint64_t group, std::string_view name, int64_t now_ms) {
+uint64_t StreamGroups::Editor::touch_consumer(uint64_t group, std::string_view name,
+                                              int64_t now_ms) {
   const std::optional<Consumer> known = find_consumer(group, name);
   if (!known) notify_watcher<&EditWatcher::consumer_added>(group, name);
   Consumer consumer = known.value_or(Consumer{.number = number_of(name)});

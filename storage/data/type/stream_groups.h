@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "storage/data/btree/btree.h"
-#include "storage/data/type/stream_id.h"
+#include "storage/data/primitives/stream_id.h"
 
 namespace raftkv::data {
 
@@ -104,7 +104,8 @@ class StreamGroups {
 
 class StreamGroups::Editor : public StreamGroups {
  public:
-  Editor(BTree& rest, LazyFreeQueue& lazy_free) : StreamGroups(rest), rest_(rest), lazy_free_(lazy_free) {}
+  Editor(BTree& rest, LazyFreeQueue& lazy_free)
+      : StreamGroups(rest), rest_(rest), lazy_free_(lazy_free) {}
 
   // Returns the group's number, which all other methods take. The name must be new, and
   // is_collision_free().

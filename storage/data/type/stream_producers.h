@@ -9,7 +9,7 @@
 #include <string_view>
 
 #include "storage/data/btree/btree.h"
-#include "storage/data/type/stream_id.h"
+#include "storage/data/primitives/stream_id.h"
 
 namespace raftkv::data {
 
@@ -54,7 +54,8 @@ class StreamProducers {
 
 class StreamProducers::Editor : public StreamProducers {
  public:
-  Editor(BTree& rest, LazyFreeQueue& lazy_free) : StreamProducers(rest), rest_(rest), lazy_free_(lazy_free) {}
+  Editor(BTree& rest, LazyFreeQueue& lazy_free)
+      : StreamProducers(rest), rest_(rest), lazy_free_(lazy_free) {}
 
   void set_state(const State& state);
   // Replaces a message of the same name, or else the producer's oldest one if it has the most.

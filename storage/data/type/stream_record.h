@@ -5,8 +5,8 @@
 #include <string_view>
 
 #include "storage/data/btree/btree.h"
+#include "storage/data/primitives/stream_id.h"
 #include "storage/data/type/packing.h"
-#include "storage/data/type/stream_id.h"
 
 namespace raftkv::data {
 

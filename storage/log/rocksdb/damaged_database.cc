@@ -108,8 +108,9 @@ std::expected<void, Error> DamagedDatabase::replay(const fs::path& log) {
   }
 }
 
-std::expected<LogDamage, Error> assess_damaged_database(const std::string& path, const LogExtent& extent,
-                                             const std::string& what) {
+std::expected<LogDamage, Error> assess_damaged_database(const std::string& path,
+                                                        const LogExtent& extent,
+                                                        const std::string& what) {
   DamagedDatabase wreck(path + ".wreck");
   auto opened = wreck.open(path, DamagedDatabase::By::kManifest);
   if (!opened) opened = wreck.open(path, DamagedDatabase::By::kAllFiles);

@@ -50,7 +50,8 @@ class DamagedDatabase {
 
 // assess_damage() (log_survey.h) for the database at `path`, which can't be opened as it is. The
 // error is one line.
-std::expected<LogDamage, Error> assess_damaged_database(const std::string& path, const LogExtent& extent,
-                                             const std::string& what);
+std::expected<LogDamage, Error> assess_damaged_database(const std::string& path,
+                                                        const LogExtent& extent,
+                                                        const std::string& what);
 
 }  // namespace raftkv::storage

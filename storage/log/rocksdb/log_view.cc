@@ -66,9 +66,10 @@ std::expected<void, Error> LogView::read(
   it->Seek({key.data(), key.size()});
   for (raft::Index index = from; index <= last_; ++index, it->Next()) {
     const auto fail = [&](const Error& error) {
-      return make_error(error.code, fmt::format("entry {} in {} can't be read: {}. If the node "
-                                                "runs, it may just have compacted its log: try again",
-                                                index, path_, error.text));
+      return make_error(error.code,
+                        fmt::format("entry {} in {} can't be read: {}. If the node "
+                                    "runs, it may just have compacted its log: try again",
+                                    index, path_, error.text));
     };
     if (!it->Valid()) {
       return fail(it->status().ok() ? Error{ErrorCode::kCorruption, "it is missing"}

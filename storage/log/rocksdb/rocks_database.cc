@@ -59,7 +59,8 @@ RocksDatabase::~RocksDatabase() {
   for (rocksdb::ColumnFamilyHandle* handle : handles_) db_->DestroyColumnFamilyHandle(handle);
 }
 
-std::expected<std::optional<std::string>, Error> RocksDatabase::read_meta_record(const char* key) const {
+std::expected<std::optional<std::string>, Error> RocksDatabase::read_meta_record(
+    const char* key) const {
   std::string value;
   const rocksdb::Status status = db_->Get(rocksdb::ReadOptions(), meta_, key, &value);
   if (status.IsNotFound()) return std::nullopt;
@@ -117,7 +118,8 @@ std::expected<LogMetadata, Error> RocksDatabase::read_metadata() const {
 
 rocksdb::Status RocksDatabase::write_metadata(const LogMetadata& metadata) {
   rocksdb::WriteBatch updates;
-  rocksdb::Status status = updates.Put(meta_, kHardStateKey, encode_hard_state(metadata.hard_state));
+  rocksdb::Status status =
+      updates.Put(meta_, kHardStateKey, encode_hard_state(metadata.hard_state));
   if (status.ok()) status = updates.Put(meta_, kSnapshotsKey, encode_snapshots(metadata.snapshots));
   if (status.ok() && metadata.position) {
     status = updates.Put(meta_, kPositionKey, encode_position(*metadata.position));

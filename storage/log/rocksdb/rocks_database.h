@@ -33,10 +33,10 @@ struct LogMetadata {
 class RocksDatabase {
  public:
   enum class Mode {
-    kReadWrite,      // created if it is missing
-    kReadOnly,       // needs no room on the disk
+    kReadWrite,         // created if it is missing
+    kReadOnly,          // needs no room on the disk
     kReadOnlyMetadata,  // without the family `log`, which may be damaged
-    kDamaged,          // opens as many files as possible, and does not change them
+    kDamaged,           // opens as many files as possible, and does not change them
   };
   struct Options {
     size_t memtable_bytes = size_t{1} << 20;

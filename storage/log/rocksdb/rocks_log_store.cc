@@ -21,6 +21,7 @@
 #include "base/check.h"
 #include "storage/log/log_state.h"
 #include "storage/log/record.h"
+#include "storage/log/rocksdb/damaged_database.h"
 #include "storage/log/rocksdb/disk_space_guard.h"
 #include "storage/log/rocksdb/log_survey.h"
 #include "storage/log/rocksdb/log_sweeper.h"
@@ -31,7 +32,6 @@
 #include "storage/log/rocksdb/slow_unlink.h"
 #include "storage/log/rocksdb/wal_audit.h"
 #include "storage/log/rocksdb/wal_preallocator.h"
-#include "storage/log/rocksdb/damaged_database.h"
 
 namespace raftkv::storage {
 namespace {
@@ -144,11 +144,11 @@ class RocksLogStore::Impl {
   LogState state_;
   raft::HardState hard_state_;
   uint64_t write_number_ = 0;
-  uint64_t origin_ = 0;       // see Position
-  bool commit_hint_dirty_ = false;   // hard_state_.commit is ahead of the disk
-  bool hit_disk_full_ = false;     // RocksDB met a full disk, and refuses to go on
-  size_t first_flush_after_;  // bytes to write before the first flush; 0: it was begun
-  std::string failure_;       // of the first write that failed; nothing is written after it
+  uint64_t origin_ = 0;             // see Position
+  bool commit_hint_dirty_ = false;  // hard_state_.commit is ahead of the disk
+  bool hit_disk_full_ = false;      // RocksDB met a full disk, and refuses to go on
+  size_t first_flush_after_;        // bytes to write before the first flush; 0: it was begun
+  std::string failure_;             // of the first write that failed; nothing is written after it
 
   std::atomic<raft::Index> first_index_ = 1;  // for other threads: only what is durable
   std::atomic<raft::Index> last_index_ = 0;

@@ -54,8 +54,8 @@ rocksdb::Status move_into_place(const std::string& path, rocksdb::Env* env) {
   return status;
 }
 
-rocksdb::Status make_fresh(const std::string& path, const LogMetadata& metadata, size_t memtable_bytes,
-                           rocksdb::Env* env) {
+rocksdb::Status make_fresh(const std::string& path, const LogMetadata& metadata,
+                           size_t memtable_bytes, rocksdb::Env* env) {
   const auto database = RocksDatabase::open(fresh_path(path), RocksDatabase::Mode::kReadWrite,
                                             {.memtable_bytes = memtable_bytes, .env = env});
   if (!database) return database.error();

@@ -14,9 +14,9 @@
 #include <utility>
 
 #include "storage/log/record.h"
+#include "storage/log/rocksdb/damaged_database.h"
 #include "storage/log/rocksdb/rocks_database.h"
 #include "storage/log/rocksdb/rocks_replace.h"
-#include "storage/log/rocksdb/damaged_database.h"
 
 namespace raftkv::storage {
 namespace {
@@ -61,11 +61,11 @@ class NewLog {
     }
     LogMetadata metadata;
     metadata.position = Position{.write_number = 1,
-                              .extent = {.first_index = base_.index + 1,
-                                         .base_term = base_.term,
-                                         .last_index = last_.index,
-                                         .last_term = last_.term},
-                              .snapshot_index = base_.index};
+                                 .extent = {.first_index = base_.index + 1,
+                                            .base_term = base_.term,
+                                            .last_index = last_.index,
+                                            .last_term = last_.term},
+                                 .snapshot_index = base_.index};
     metadata.hard_state = {.term = std::max(term, last_.term), .vote = 0, .commit = last_.index};
     if (base_.index != 0) metadata.snapshots = {base_};
     if (status_.ok()) status_ = database_.write_metadata(metadata);
@@ -179,7 +179,7 @@ class PartReader {
   const LogPart& part_;
   NewLog& log_;
   DamagedDatabase source_;
-  DamagedDatabase all_files_;             // opened when something is missing
+  DamagedDatabase all_files_;     // opened when something is missing
   bool tried_all_files_ = false;  // opening all_files_ was tried, or source_ has all files
   bool has_all_ = false;
   raft::Index known_end_ = 0;

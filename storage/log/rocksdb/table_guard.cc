@@ -27,7 +27,8 @@ constexpr std::string_view kPropertiesName = "rocksdb.properties";
 
 // `end` is the end of a file, from the offset `from` on. Reads a block handle, and returns the
 // block there if it is intact.
-std::optional<std::string_view> take_block(WireReader& handle, std::string_view end, uint64_t from) {
+std::optional<std::string_view> take_block(WireReader& handle, std::string_view end,
+                                           uint64_t from) {
   const uint64_t offset = handle.varint("the offset");
   const uint64_t size = handle.varint("the size");
   if (handle.failed() || offset < from || offset - from > end.size()) return std::nullopt;

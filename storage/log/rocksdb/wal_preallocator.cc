@@ -194,9 +194,10 @@ IOStatus WalPreallocator::DeleteFile(const std::string& name, const IOOptions& o
   {
     const std::lock_guard lock(mutex_);
     uint64_t bytes = 0;
-    const bool wanted =
-        thread_.joinable() && !stopping_ && ready_.size() + recycled_.size() + preparing_ < files_max_ &&
-        target()->GetFileSize(name, options, &bytes, debug).ok() && is_right_size(bytes);
+    const bool wanted = thread_.joinable() && !stopping_ &&
+                        ready_.size() + recycled_.size() + preparing_ < files_max_ &&
+                        target()->GetFileSize(name, options, &bytes, debug).ok() &&
+                        is_right_size(bytes);
     const std::string recycled = spare_name(next_number_);
     if (!wanted || !target()->RenameFile(name, recycled + kRecycledSuffix, options, debug).ok()) {
       return FileSystemWrapper::DeleteFile(name, options, debug);

@@ -84,9 +84,9 @@ class WalPreallocator : public rocksdb::FileSystemWrapper {
 
   std::mutex mutex_;
   std::condition_variable wake_;
-  std::vector<std::string> ready_;   // paths: zeroed and synced
-  std::vector<std::string> recycled_;    // given back by RocksDB: paths without their suffix
-  size_t preparing_ = 0;             // 1 while the thread works on a file
+  std::vector<std::string> ready_;      // paths: zeroed and synced
+  std::vector<std::string> recycled_;   // given back by RocksDB: paths without their suffix
+  size_t preparing_ = 0;                // 1 while the thread works on a file
   Clock::time_point recycle_deadline_;  // until then a file may be given back
   uint64_t next_number_ = 1;
   bool stopping_ = false;

@@ -6,10 +6,10 @@
 #include <thread>
 #include <utility>
 
-#include "client/cli/migrate/skipped_data.h"
 #include "client/cli/migrate/live/migration.h"
 #include "client/cli/migrate/live/slices.h"
 #include "client/cli/migrate/live/stream_applier.h"
+#include "client/cli/migrate/skipped_data.h"
 #include "client/cli/migrate/source/replication_link.h"
 
 namespace raftkv::client {

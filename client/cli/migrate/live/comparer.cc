@@ -8,8 +8,8 @@
 #include <utility>
 
 #include "client/cli/migrate/imported_key.h"
-#include "client/cli/migrate/skipped_data.h"
 #include "client/cli/migrate/live/same_value.h"
+#include "client/cli/migrate/skipped_data.h"
 
 namespace raftkv::client {
 namespace {
@@ -92,7 +92,8 @@ class Verifier {
   OrError<> check_differences(Compared compared) {
     constexpr int kAttempts = 6;
     result.keys += compared.count;
-    for (int attempt = 1; migrating_ && attempt < kAttempts && !compared.differences.empty(); ++attempt) {
+    for (int attempt = 1; migrating_ && attempt < kAttempts && !compared.differences.empty();
+         ++attempt) {
       if (auto done = compare_again(compared); !done) return done;
     }
     // Redis 6 sends relative TTLs, so they are late by the lag, as on its own replicas.

@@ -11,7 +11,7 @@
 #include "storage/data/type/set.h"
 #include "storage/data/type/sorted_set.h"
 #include "storage/data/type/stream.h"
-#include "storage/snapshot/rdb_payload.h"
+#include "storage/snapshot/rdb/rdb_payload.h"
 
 namespace raftkv::client {
 namespace {
@@ -100,8 +100,9 @@ bool same_value(const data::ValueRef& a, const data::ValueRef& b, int64_t now_ms
 
 // Returns an empty ValueRef if the key is absent or has expired.
 std::expected<data::ValueRef, storage::PayloadError> live_value(const RedisSource::Dump& dump,
-                                                               int64_t now_ms) {
-  if (dump.payload.empty() || (dump.expiry_ms && *dump.expiry_ms <= now_ms)) return data::ValueRef();
+                                                                int64_t now_ms) {
+  if (dump.payload.empty() || (dump.expiry_ms && *dump.expiry_ms <= now_ms))
+    return data::ValueRef();
   auto value = storage::restore_value(dump.payload);
   if (!value || value->type() != data::Type::kHash) return value;
   const auto hash = data::view_of<data::Hash>(*value);

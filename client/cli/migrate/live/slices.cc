@@ -13,7 +13,7 @@
 #include "storage/data/type/set.h"
 #include "storage/data/type/sorted_set.h"
 #include "storage/data/type/stream.h"
-#include "storage/snapshot/rdb_payload.h"
+#include "storage/snapshot/rdb/rdb_payload.h"
 
 namespace raftkv::client {
 namespace {

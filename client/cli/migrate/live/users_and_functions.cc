@@ -8,7 +8,7 @@
 #include <sstream>
 #include <vector>
 
-#include "storage/snapshot/rdb_reader.h"
+#include "storage/snapshot/rdb/rdb_reader.h"
 
 namespace raftkv::client {
 namespace {

@@ -29,8 +29,8 @@ class RedisSource {
   struct Options {
     Address address;
     TlsOptions tls{};
-    std::string user;                       // empty: the default user
-    std::string password;                   // empty: no login
+    std::string user;                      // empty: the default user
+    std::string password;                  // empty: no login
     std::chrono::milliseconds timeout{0};  // for each reply
   };
   struct Page {

@@ -4,7 +4,7 @@
 #include <sstream>
 #include <utility>
 
-#include "storage/snapshot/rdb_reader.h"
+#include "storage/snapshot/rdb/rdb_reader.h"
 
 namespace raftkv::client {
 namespace {

@@ -10,7 +10,7 @@
 
 #include "base/descriptor.h"
 #include "client/cli/migrate/source/redis_source.h"
-#include "storage/snapshot/rdb_source.h"
+#include "storage/snapshot/format/rdb_source.h"
 
 namespace raftkv::client {
 

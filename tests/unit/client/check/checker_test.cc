@@ -2,8 +2,8 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "client/check/report.h"
 #include "client/check/describe.h"
+#include "client/check/report.h"
 #include "tests/unit/client/check/generator.h"
 #include "tests/unit/client/check/kit.h"
 

@@ -8,7 +8,7 @@
 #include <map>
 #include <nlohmann/json.hpp>
 
-#include "storage/snapshot/rdb_reader.h"
+#include "storage/snapshot/rdb/rdb_reader.h"
 #include "tests/support/fake_node.h"
 #include "tests/unit/client/cli/cli_harness.h"
 

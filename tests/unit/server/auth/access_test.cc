@@ -1,5 +1,5 @@
 // Logins: whose password counts, from where, and how fast it can be guessed.
-#include "server/command/acl/access.h"
+#include "server/command/connection/access.h"
 
 #include <gmock/gmock.h>
 

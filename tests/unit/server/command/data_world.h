@@ -5,7 +5,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/command/table/command.h"
+#include "server/command/core/command.h"
 
 namespace raftkv::test {
 

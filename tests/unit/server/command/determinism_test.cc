@@ -230,7 +230,7 @@ TEST(EveryWrite, HasTheSameEffectAndReplyOnEveryReplica) {
 class ToldKeys final : public server::KeyListener {
  public:
   void on_key_event(uint32_t, server::EventClass event_class, std::string_view,
-                std::string_view key) override {
+                    std::string_view key) override {
     if (event_class != server::EventClass::kMiss) keys.emplace(key);
   }
   void all_changed(const server::AffectedDatabases&) override {}

@@ -4,7 +4,7 @@
 
 #include <limits>
 
-#include "storage/snapshot/crc64.h"
+#include "storage/snapshot/format/crc64.h"
 #include "tests/unit/server/command/data_world.h"
 
 namespace raftkv::test {

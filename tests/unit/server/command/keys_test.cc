@@ -1,6 +1,6 @@
 // Which arguments are keys, and their slots.
 
-#include "server/command/table/command.h"
+#include "server/command/core/command.h"
 
 namespace raftkv::server {
 namespace {

@@ -1,7 +1,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "server/command/admin/config_command.h"
+#include "server/command/config/config_command.h"
 #include "tests/support/run_local.h"
 
 namespace raftkv::server {

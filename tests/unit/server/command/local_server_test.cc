@@ -1,7 +1,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "server/command/args/local_text.h"
+#include "server/command/core/local_text.h"
 #include "tests/support/run_local.h"
 
 namespace raftkv::server {

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "server/command/table/command.h"
+#include "server/command/core/command.h"
 
 namespace raftkv::server {
 namespace {

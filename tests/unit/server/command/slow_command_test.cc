@@ -18,7 +18,8 @@ constexpr uint64_t kMs = 1'000'000;
 
 struct WatchWorld : LocalWorld {
   void saw(const std::vector<std::string_view>& words, uint64_t ns) {
-    host.timing_field.record_command(*CommandTable::instance().resolve(Args(words)), Args(words), ns, &client);
+    host.timing_field.record_command(*CommandTable::instance().resolve(Args(words)), Args(words),
+                                     ns, &client);
   }
   std::vector<std::string> newest_words() {
     return host.timing_field.slow_log().all().front().words;

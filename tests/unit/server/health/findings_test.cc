@@ -16,7 +16,8 @@ using testing::StartsWith;
 // The facts about a cluster of so many voters, as its leader, node 1, sees them.
 ClusterStatus cluster_of(uint64_t nodes) {
   ClusterStatus facts{.self = 1, .leader = 1};
-  for (uint64_t id = 1; id <= nodes; ++id) facts.members.push_back({.id = id, .report = NodeReport{}});
+  for (uint64_t id = 1; id <= nodes; ++id)
+    facts.members.push_back({.id = id, .report = NodeReport{}});
   return facts;
 }
 
@@ -525,44 +526,44 @@ TEST(Findings, WhyANodeIsSilentIsToldIfItIsKnown) {
 
 TEST(NodeReport, SurviveTheirJourney) {
   const NodeReport facts{.release = "0.1.0",
-                        .http = "127.0.0.1:8001",
-                        .uptime_s = 1,
-                        .applied = 2,
-                        .commit = 3,
-                        .free_bytes = 4,
-                        .memory_bytes = 5,
-                        .loading = true,
-                        .disk_full = true,
-                        .commands = 6,
-                        .median_us = 7,
-                        .p99_us = 8,
-                        .sync_p99_us = 9,
-                        .followers = {{2, 10}, {3, 11}},
-                        .wall_us = 12,
-                        .sync_minute_p99_us = 13,
-                        .memory_max_bytes = 14,
-                        .resident_bytes = 15,
-                        .usable_bytes = 16,
-                        .clients = 17,
-                        .log_bytes = 18,
-                        .snapshot_log_bytes = 19,
-                        .differed_s = 20,
-                        .open_to_network = true,
-                        .repairing = true,
-                        .machine = "0f8d",
-                        .snapshot_error = "no room",
-                        .proxy_error = "it refuses us",
-                        .clients_max_by_fd_limit = 21,
-                        .settings = {{"read_mode", "lease"}, {"timeout", "0"}},
-                        .leader = 22,
-                        .write_wait_us = 23,
-                        .pauses_writes = true,
-                        .lacks_memory = true,
-                        .long_script = true,
-                        .unreachable_peers = {24, 25},
-                        .disk_wait_us = 26,
-                        .keys = 27,
-                        .errors = 0};
+                         .http = "127.0.0.1:8001",
+                         .uptime_s = 1,
+                         .applied = 2,
+                         .commit = 3,
+                         .free_bytes = 4,
+                         .memory_bytes = 5,
+                         .loading = true,
+                         .disk_full = true,
+                         .commands = 6,
+                         .median_us = 7,
+                         .p99_us = 8,
+                         .sync_p99_us = 9,
+                         .followers = {{2, 10}, {3, 11}},
+                         .wall_us = 12,
+                         .sync_minute_p99_us = 13,
+                         .memory_max_bytes = 14,
+                         .resident_bytes = 15,
+                         .usable_bytes = 16,
+                         .clients = 17,
+                         .log_bytes = 18,
+                         .snapshot_log_bytes = 19,
+                         .differed_s = 20,
+                         .open_to_network = true,
+                         .repairing = true,
+                         .machine = "0f8d",
+                         .snapshot_error = "no room",
+                         .proxy_error = "it refuses us",
+                         .clients_max_by_fd_limit = 21,
+                         .settings = {{"read_mode", "lease"}, {"timeout", "0"}},
+                         .leader = 22,
+                         .write_wait_us = 23,
+                         .pauses_writes = true,
+                         .lacks_memory = true,
+                         .long_script = true,
+                         .unreachable_peers = {24, 25},
+                         .disk_wait_us = 26,
+                         .keys = 27,
+                         .errors = 0};
   const std::string note = encode_node_report(facts);
   EXPECT_EQ(decode_node_report(note), facts);
   // Another kind of message, and one that is cut off.
@@ -575,7 +576,8 @@ TEST(NodeReport, KeysAndErrorsOnlyExtendTheMessageOfAnOlderRelease) {
   const std::string older = encode_node_report({.leader_priority = 1});
   EXPECT_EQ(decode_node_report(older)->keys, std::nullopt);
   EXPECT_EQ(decode_node_report(older)->errors, std::nullopt);
-  EXPECT_TRUE(encode_node_report({.leader_priority = 1, .keys = 2, .errors = 3}).starts_with(older));
+  EXPECT_TRUE(
+      encode_node_report({.leader_priority = 1, .keys = 2, .errors = 3}).starts_with(older));
 }
 
 }  // namespace

@@ -23,7 +23,9 @@ struct MonitorTest : testing::Test {
     monitor.tick(host.monotonic_us_field);
   }
   // Gives the monitor the facts that node `from` sends.
-  void hear(uint64_t from, const NodeReport& facts) { monitor.on_side_message(from, encode_node_report(facts)); }
+  void hear(uint64_t from, const NodeReport& facts) {
+    monitor.on_side_message(from, encode_node_report(facts));
+  }
 
   test::FakeHost host;
   ProcessStatus process;
@@ -382,8 +384,7 @@ TEST_F(EventWatchTest, TellsWhoHasDeletedAllKeys) {
       told,
       ElementsAre("All keys were deleted: FLUSHALL by the client 10.0.0.7:51234 at log index 17."));
   told.clear();
-  for (uint64_t i = 20; i < 23; ++i)
-    watch.on_flush("FLUSHDB", "10.0.0.8:1", i, now_us += kSecond);
+  for (uint64_t i = 20; i < 23; ++i) watch.on_flush("FLUSHDB", "10.0.0.8:1", i, now_us += kSecond);
   watch.tick(host, now_us);
   EXPECT_THAT(told, IsEmpty());
   watch.tick(host, now_us += 10 * kSecond);

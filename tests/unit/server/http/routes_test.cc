@@ -79,7 +79,8 @@ TEST_F(RoutesTest, TheStatusHasWhatThePageShows) {
 }
 
 TEST_F(RoutesTest, TheStatusHasTheUsageOfEachNode) {
-  monitor.on_side_message(2, encode_node_report({.memory_max_bytes = 1, .clients = 2, .keys = 3, .errors = 4}));
+  monitor.on_side_message(
+      2, encode_node_report({.memory_max_bytes = 1, .clients = 2, .keys = 3, .errors = 4}));
   monitor.on_side_message(3, encode_node_report({}));
   const Json members = Json::parse(get("/api/status").body)["members"];
   EXPECT_EQ(members[1].at("memory_max_bytes"), 1);

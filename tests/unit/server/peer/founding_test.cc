@@ -60,7 +60,9 @@ class Machine {
   }
 
   uint64_t id() const { return stored.node_id; }
-  Hello hello_to(const Machine& other) const { return registry->hello(other.id(), Purpose::kMessages); }
+  Hello hello_to(const Machine& other) const {
+    return registry->hello(other.id(), Purpose::kMessages);
+  }
   std::string dialled_host(const Machine& other) const {
     return registry->peers().at(other.id()).where.peer_host;
   }

@@ -39,15 +39,15 @@ class BookKeeper {
   explicit BookKeeper(uint64_t id, std::vector<Member> founders = {member(1), member(2), member(3)},
                       uint64_t incarnation = 0)
       : registry({.cluster_id = "alpha",
-              .incarnation = incarnation != 0 ? incarnation : 1000 + id,
-              .self = member(id),
-              .joining = founders.empty(),
-              .members = std::move(founders),
-              .known = {},
-              .on_known = [this](uint64_t peer, const std::optional<KnownPeer>& known) {
-                peer_file.erase(peer);
-                if (known) peer_file[peer] = *known;
-              }}) {}
+                  .incarnation = incarnation != 0 ? incarnation : 1000 + id,
+                  .self = member(id),
+                  .joining = founders.empty(),
+                  .members = std::move(founders),
+                  .known = {},
+                  .on_known = [this](uint64_t peer, const std::optional<KnownPeer>& known) {
+                    peer_file.erase(peer);
+                    if (known) peer_file[peer] = *known;
+                  }}) {}
   BookKeeper(const BookKeeper&) = delete;
   BookKeeper& operator=(const BookKeeper&) = delete;
 
@@ -248,7 +248,8 @@ TEST(PeerRegistry, AStrangerIsLetInOnlyIfItsMembershipIsNewer) {
 // that of the change that added the present leader.
 TEST(PeerRegistry, AChangeThatWasLostShutsNobodyOut) {
   BookKeeper old_leader(1);
-  old_leader.registry.set_members({member(1), member(2), member(3), member(9, "1.6")}, at(7, false));
+  old_leader.registry.set_members({member(1), member(2), member(3), member(9, "1.6")},
+                                  at(7, false));
   BookKeeper leader(4, {});
   leader.registry.set_members({member(1), member(2), member(3), member(4, "2.5")}, at(6));
   old_leader.hears(leader);

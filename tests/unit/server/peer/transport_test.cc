@@ -1,4 +1,4 @@
-#include "server/peer/transport.h"
+#include "server/peer/transport/transport.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

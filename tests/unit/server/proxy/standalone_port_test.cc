@@ -70,8 +70,9 @@ class RelayTest : public PeerTransportTest {
       place.single->serve(std::move(socket), source);
     };
     place.node = start(std::move(peers));
-    place.single = std::make_unique<StandalonePort>(loop_.get(), *place.clients, place.node->transport,
-                                                /*election_timeout_ms=*/400);
+    place.single =
+        std::make_unique<StandalonePort>(loop_.get(), *place.clients, place.node->transport,
+                                         /*election_timeout_ms=*/400);
     EXPECT_TRUE(place.single->start("127.0.0.1", 0));
   }
   // Tells all nodes that `leader` leads. 0: no node leads.
@@ -231,8 +232,9 @@ TEST_F(RelayTest, ANodeThatStopsPassesOnTheReplyThatAClientWaitsFor) {
   places_[1].world.sinks.at(0)->release();
   EXPECT_TRUE(until([&] { return client.ended && stopped; }));
   EXPECT_EQ(client.incoming, bulk("late"));
-  place.single = std::make_unique<StandalonePort>(loop_.get(), *place.clients, place.node->transport,
-                                              /*election_timeout_ms=*/400);
+  place.single =
+      std::make_unique<StandalonePort>(loop_.get(), *place.clients, place.node->transport,
+                                       /*election_timeout_ms=*/400);
   EXPECT_TRUE(place.single->start("127.0.0.1", 0));
 }
 

@@ -8,7 +8,7 @@
 
 #include <csignal>
 
-#include "server/replica/payload.h"
+#include "server/replica/format/payload.h"
 #include "tests/unit/storage/snapshot/snapshot_kit.h"
 
 namespace raftkv::server {

@@ -11,7 +11,7 @@
 #include "server/replica/dataset/start_point.h"
 #include "server/replica/state/state_machine.h"
 #include "storage/log/rocksdb/rocks_log_store.h"
-#include "storage/snapshot/rdb_encoder.h"
+#include "storage/snapshot/rdb/rdb_encoder.h"
 #include "storage/snapshot/snapshot_directory.h"
 #include "storage/snapshot/snapshot_loader.h"
 #include "tests/unit/storage/snapshot/rdb_kit.h"

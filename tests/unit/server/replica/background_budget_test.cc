@@ -1,5 +1,5 @@
 // How much time of the loop and of the disk is left to work that can wait.
-#include "server/replica/background_budget.h"
+#include "server/replica/core/background_budget.h"
 
 #include <gtest/gtest.h>
 

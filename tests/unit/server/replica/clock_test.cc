@@ -6,9 +6,9 @@
 #include <string>
 
 #include "base/wire.h"
-#include "server/replica/clock/log_clock.h"
 #include "server/replica/clock/wall_clocks.h"
-#include "storage/snapshot/rdb_reader.h"
+#include "server/replica/core/log_clock.h"
+#include "storage/snapshot/rdb/rdb_reader.h"
 #include "tests/support/one_node.h"
 
 namespace raftkv {

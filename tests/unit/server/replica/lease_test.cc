@@ -267,7 +267,8 @@ TEST(Absence, SideMessagesWaitInABoundedQueue) {
   for (int i = 0; i < 40; ++i) {
     member.core().step({.from = 2, .to = 1, .body = raft::SideMessage{std::string(kMiB, 'x')}});
   }
-  EXPECT_EQ(member.core().visit().side_messages.size(), server::SharedCore::kQueuedSideMessageBytesMax / kMiB);
+  EXPECT_EQ(member.core().visit().side_messages.size(),
+            server::SharedCore::kQueuedSideMessageBytesMax / kMiB);
   EXPECT_TRUE(member.core().visit().side_messages.empty());
 }
 

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "server/replica/payload.h"
+#include "server/replica/format/payload.h"
 #include "tests/support/one_node.h"
 
 namespace raftkv::test {

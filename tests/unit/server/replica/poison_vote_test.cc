@@ -1,5 +1,5 @@
 // All replicas skip a command that ends each node, or none does.
-#include "server/replica/apply/poison_vote.h"
+#include "server/replica/dataset/poison_vote.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,5 +1,5 @@
 // When a snapshot is due because of the log's bytes, above all the first one of a node.
-#include "server/replica/dataset/snapshot_trigger.h"
+#include "server/replica/core/snapshot_trigger.h"
 
 #include <gtest/gtest.h>
 

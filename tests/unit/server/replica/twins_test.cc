@@ -11,7 +11,7 @@
 
 #include "base/memory_ceiling.h"
 #include "storage/data/type/stream.h"
-#include "storage/snapshot/rdb_payload.h"
+#include "storage/snapshot/rdb/rdb_payload.h"
 #include "tests/support/heap_check.h"
 #include "tests/unit/server/replica/log_kit.h"
 

@@ -6,7 +6,7 @@
 #include <initializer_list>
 #include <vector>
 
-#include "server/replica/payload.h"
+#include "server/replica/format/payload.h"
 #include "tests/support/cpu_time.h"
 #include "tests/support/one_node.h"
 

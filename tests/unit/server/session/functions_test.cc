@@ -7,8 +7,8 @@
 #include <vector>
 
 #include "server/replica/state/library_set.h"
-#include "storage/snapshot/rdb_libraries.h"
-#include "storage/snapshot/rdb_payload.h"
+#include "storage/snapshot/rdb/rdb_libraries.h"
+#include "storage/snapshot/rdb/rdb_payload.h"
 #include "tests/support/cpu_time.h"
 #include "tests/support/one_node.h"
 

@@ -10,7 +10,7 @@
 
 #include "base/memory_ceiling.h"
 #include "server/lua/interpreter.h"
-#include "server/replica/payload.h"
+#include "server/replica/format/payload.h"
 #include "tests/unit/server/session/leader_fixture.h"
 
 namespace raftkv::test {

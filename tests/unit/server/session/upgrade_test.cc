@@ -4,7 +4,7 @@
 
 #include "storage/data/type/hash.h"
 #include "storage/data/type/stream.h"
-#include "storage/snapshot/rdb_payload.h"
+#include "storage/snapshot/rdb/rdb_payload.h"
 #include "tests/unit/server/replica/log_kit.h"
 
 namespace raftkv {

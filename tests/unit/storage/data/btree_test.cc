@@ -12,8 +12,8 @@
 #include <thread>
 #include <vector>
 
-#include "storage/data/allocate.h"
 #include "storage/data/btree/packed_number.h"
+#include "storage/data/primitives/allocate.h"
 
 namespace raftkv::data {
 namespace {

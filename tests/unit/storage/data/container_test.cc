@@ -135,7 +135,7 @@ TEST(Container, ACutSeesAnEditedOneAsItWas) {
   fill(keyspace, "small", 3, "old");
   std::vector<ValueRef> seen;
   keyspace.begin_scan(ScanKind::kSnapshot,
-                     [&](const Entry& entry) { seen.push_back(data::share(entry)); });
+                      [&](const Entry& entry) { seen.push_back(data::share(entry)); });
   fill(keyspace, "h", 6'000, "new");
   fill(keyspace, "small", 4, "new");
   fill(keyspace, "fresh", 1);

@@ -3,7 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "storage/data/type/list.h"
-#include "storage/snapshot/rdb_payload.h"
+#include "storage/snapshot/rdb/rdb_payload.h"
 #include "tests/unit/storage/snapshot/rdb_kit.h"
 
 namespace raftkv::test {

@@ -1,12 +1,12 @@
 // The RDB writer. Its output is compared byte for byte where Redis's format allows only one form,
 // and is read back by the reader.
-#include "storage/snapshot/rdb_encoder.h"
+#include "storage/snapshot/rdb/rdb_encoder.h"
 
 #include <gtest/gtest.h>
 
 #include <random>
 
-#include "storage/snapshot/rdb_payload.h"
+#include "storage/snapshot/rdb/rdb_payload.h"
 #include "tests/unit/storage/snapshot/rdb_kit.h"
 
 namespace raftkv::test {

@@ -7,10 +7,10 @@
 #include <string_view>
 #include <utility>
 
-#include "storage/snapshot/crc64.h"
-#include "storage/snapshot/rdb_encoder.h"
-#include "storage/snapshot/rdb_packer.h"
-#include "storage/snapshot/rdb_reader.h"
+#include "storage/snapshot/format/crc64.h"
+#include "storage/snapshot/rdb/rdb_encoder.h"
+#include "storage/snapshot/rdb/rdb_packer.h"
+#include "storage/snapshot/rdb/rdb_reader.h"
 
 namespace raftkv::test {
 

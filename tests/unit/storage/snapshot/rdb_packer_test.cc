@@ -1,6 +1,6 @@
 // Which strings of a file are compressed: those that become shorter. If that is rare in a file, not
 // all strings are tried.
-#include "storage/snapshot/rdb_packer.h"
+#include "storage/snapshot/rdb/rdb_packer.h"
 
 #include <gtest/gtest.h>
 

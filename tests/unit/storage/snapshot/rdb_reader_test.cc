@@ -1,5 +1,5 @@
 // What the RDB reader accepts, and the errors for everything else.
-#include "storage/snapshot/rdb_reader.h"
+#include "storage/snapshot/rdb/rdb_reader.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

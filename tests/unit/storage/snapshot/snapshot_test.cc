@@ -5,9 +5,9 @@
 #include <atomic>
 #include <random>
 
-#include "storage/snapshot/rdb_reader.h"
-#include "storage/snapshot/snapshot_job.h"
+#include "storage/snapshot/rdb/rdb_reader.h"
 #include "storage/snapshot/snapshot_directory.h"
+#include "storage/snapshot/snapshot_job.h"
 #include "storage/snapshot/snapshot_loader.h"
 #include "storage/snapshot/snapshot_memory.h"
 #include "tests/support/heap_check.h"
@@ -20,9 +20,9 @@ namespace {
 using data::Databases;
 using data::Keyspace;
 using storage::load_snapshot;
+using storage::SnapshotDirectory;
 using storage::SnapshotJob;
 using storage::SnapshotJobOptions;
-using storage::SnapshotDirectory;
 using storage::SnapshotLoader;
 using storage::SnapshotMemory;
 using storage::SnapshotStore;

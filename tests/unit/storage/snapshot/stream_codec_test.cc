@@ -3,9 +3,9 @@
 #include <gtest/gtest.h>
 
 #include "storage/data/type/stream.h"
-#include "storage/snapshot/rdb_encoder.h"
-#include "storage/snapshot/rdb_payload.h"
-#include "storage/snapshot/type/listpack.h"
+#include "storage/snapshot/format/listpack.h"
+#include "storage/snapshot/rdb/rdb_encoder.h"
+#include "storage/snapshot/rdb/rdb_payload.h"
 #include "tests/unit/storage/snapshot/rdb_kit.h"
 
 namespace raftkv::test {

@@ -9,7 +9,7 @@
 #include "storage/data/type/list.h"
 #include "storage/data/type/set.h"
 #include "storage/data/type/sorted_set.h"
-#include "storage/snapshot/rdb_payload.h"
+#include "storage/snapshot/rdb/rdb_payload.h"
 #include "tests/unit/storage/snapshot/rdb_kit.h"
 
 namespace raftkv::test {

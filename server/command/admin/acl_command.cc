@@ -1,0 +1,346 @@
+// The subcommands of ACL. Those that change users are in changes.cc.
+
+#include <fmt/format.h>
+#include <openssl/rand.h>
+
+#include <algorithm>
+
+#include "base/check.h"
+#include "server/command/acl/acl_file.h"
+#include "server/command/acl/changes.h"
+#include "server/command/config/one_node.h"
+#include "server/command/connection/access.h"
+#include "server/command/core/local_text.h"
+#include "server/command/core/secrets.h"
+#include "server/command/inspection/introspection_command.h"
+
+namespace raftkv::server::acl {
+namespace {
+
+const Accounts& accounts_of(const LocalContext& context) {
+  return *context.host.services.access().accounts();
+}
+
+// The passwords of `requirepass` are not shown, but they end `nopass`.
+std::vector<std::string_view> shown_flags(const Accounts& accounts, const User& user) {
+  std::vector<std::string_view> flags = user.flags();
+  if (!accounts.takes_any_password(user)) std::erase(flags, "nopass");
+  return flags;
+}
+
+void whoami(LocalContext& context) {
+  context.reply.bulk(context.client.login.user);
+}
+
+void list_names(LocalContext& context) {
+  const UserSet::ByName& users = accounts_of(context).users().all();
+  context.reply.array(users.size());
+  for (const auto& [name, user] : users) context.reply.bulk(name);
+}
+
+void list_lines(LocalContext& context) {
+  const Accounts& accounts = accounts_of(context);
+  context.reply.array(accounts.users().all().size());
+  for (const auto& [name, user] : accounts.users().all()) {
+    context.reply.bulk(line_of(*user, shown_flags(accounts, *user)));
+  }
+}
+
+void save(LocalContext& context) {
+  if (refuse_at_standalone_port(context, "ACL SAVE")) return;
+  std::string text;
+  for (const auto& [name, user] : accounts_of(context).users().all()) {
+    text += line_of(*user, user->flags()) + "\n";
+  }
+  const auto written = context.host.settings.write_acl_file(text);
+  written ? context.reply.ok() : context.reply.error("ERR " + written.error());
+}
+
+// Three pairs of a map.
+void reply_selector(resp::ReplyWriter& reply, const Selector& selector) {
+  reply.bulk("commands");
+  reply.bulk(selector.commands_text());
+  reply.bulk("keys");
+  reply.bulk(selector.keys_text());
+  reply.bulk("channels");
+  reply.bulk(selector.channels_text());
+}
+
+void getuser(LocalContext& context) {
+  resp::ReplyWriter& reply = context.reply;
+  const UserRef user = accounts_of(context).users().find(context.args[2]);
+  if (user == nullptr) return reply.null();
+  const std::vector<std::string_view> flags = shown_flags(accounts_of(context), *user);
+  reply.map(6);
+  reply.bulk("flags");
+  reply.set(flags.size());
+  for (const std::string_view flag : flags) reply.bulk(flag);
+  reply.bulk("passwords");
+  reply.array(user->password_hashes().size());
+  for (const std::string& hash : user->password_hashes()) reply.bulk(hash);
+  reply_selector(reply, user->selectors().front());
+  reply.bulk("selectors");
+  reply.array(user->selectors().size() - 1);
+  for (const Selector& selector : user->selectors().subspan(1)) {
+    reply.map(3);
+    reply_selector(reply, selector);
+  }
+}
+
+void add_commands_of(uint32_t category, const CommandSpec& spec,
+                     std::vector<std::string_view>& names) {
+  if ((categories_of(spec) & category) != 0) {
+    names.push_back(CommandTable::instance().full_name(spec));
+  }
+  for (const CommandSpec& subcommand : spec.subcommands) {
+    add_commands_of(category, subcommand, names);
+  }
+}
+
+void cat(LocalContext& context) {
+  if (context.args.size() > 3) return reply_too_many_arguments(context);
+  std::vector<std::string_view> names;
+  if (context.args.size() == 2) {
+    names.assign(all_categories().begin(), all_categories().end());
+  } else if (const uint32_t category = category_bit(context.args[2])) {
+    for (const CommandSpec* command : CommandTable::instance().all()) {
+      add_commands_of(category, *command, names);
+    }
+  } else {
+    return context.reply.error(
+        fmt::format("ERR Unknown category '{}'", context.args[2].substr(0, 128)));
+  }
+  context.reply.array(names.size());
+  for (const std::string_view name : names) context.reply.bulk(name);
+}
+
+// The optional number after the subcommand. Nothing after an error reply.
+std::optional<int64_t> number_or_reply(LocalContext& context, int64_t default_value) {
+  if (context.args.size() == 2) return default_value;
+  if (context.args.size() > 3) {
+    reply_too_many_arguments(context);
+    return std::nullopt;
+  }
+  const std::optional<int64_t> number = parse_integer(context.args[2]);
+  if (!number) context.reply.error(kNotAnInteger);
+  return number;
+}
+
+void genpass(LocalContext& context) {
+  constexpr int64_t kBitsMax = 4096;
+  const std::optional<int64_t> bits = number_or_reply(context, 256);
+  if (!bits) return;
+  if (*bits <= 0 || *bits > kBitsMax) {
+    return context.reply.error(fmt::format(
+        "ERR ACL GENPASS argument must be the number of bits for the output password, a positive "
+        "number up to {}",
+        kBitsMax));
+  }
+  unsigned char bytes[kBitsMax / 8];
+  RAFTKV_CHECK(RAND_bytes(bytes, sizeof bytes) == 1, "the system gives no random numbers");
+  const std::string digits = fmt::format("{:02x}", fmt::join(bytes, ""));
+  context.reply.bulk(std::string_view(digits).substr(0, static_cast<size_t>(*bits + 3) / 4));
+}
+
+void show_log(LocalContext& context) {
+  DenialLog& denials = context.host.services.access().denials();
+  if (context.args.size() == 3 && same_word(context.args[2], "reset")) {
+    denials.clear();
+    context.host.services.access().audit().command(Audit::describe(context.client, context.args));
+    return context.reply.ok();
+  }
+  const std::optional<int64_t> count = number_or_reply(context, 10);
+  if (!count) return;
+  denials.reply(context.reply, static_cast<size_t>(std::max<int64_t>(*count, 0)),
+                context.host.node.wall_us() / 1000);
+}
+
+void dryrun(LocalContext& context) {
+  const UserRef user = accounts_of(context).users().find(context.args[2]);
+  if (user == nullptr) {
+    return context.reply.error(fmt::format("ERR User '{}' not found", context.args[2]));
+  }
+  const Args call = context.args.subspan(3);
+  const CommandSpec* spec = nullptr;
+  const std::string error = CommandTable::instance().lookup_error(call, &spec);
+  if (spec == nullptr) {
+    return context.reply.error(fmt::format("ERR Command '{}' not found", call[0]));
+  }
+  if (!error.empty()) return context.reply.error(error);
+  const Denial denial = authorize(*user, *spec, call);
+  denial ? context.reply.bulk(denial_details(denial, user->name())) : context.reply.ok();
+}
+
+constexpr ArgDoc kUsername = {.name = "username", .type = "string"};
+constexpr uint32_t kAnyNumber = ArgDoc::kOptional | ArgDoc::kMultiple;
+constexpr ArgDoc kCatArguments[] = {
+    {.name = "category", .type = "string", .flags = ArgDoc::kOptional}};
+constexpr ArgDoc kGetuserArguments[] = {kUsername};
+constexpr ArgDoc kSetuserArguments[] = {kUsername,
+                                        {.name = "rule", .type = "string", .flags = kAnyNumber}};
+constexpr ArgDoc kDeluserArguments[] = {
+    {.name = "username", .type = "string", .flags = ArgDoc::kMultiple}};
+constexpr ArgDoc kDryrunArguments[] = {kUsername,
+                                       {.name = "command", .type = "string"},
+                                       {.name = "arg", .type = "string", .flags = kAnyNumber}};
+constexpr ArgDoc kGenpassArguments[] = {
+    {.name = "bits", .type = "integer", .flags = ArgDoc::kOptional}};
+constexpr ArgDoc kCountOrReset[] = {{.name = "count", .type = "integer"},
+                                    {.name = "reset", .type = "pure-token", .token = "RESET"}};
+constexpr ArgDoc kLogArguments[] = {
+    {.name = "operation", .type = "oneof", .flags = ArgDoc::kOptional, .children = kCountOrReset}};
+
+constexpr CommandFlags kAnybody = kNoScript | kLoading | kStale;
+constexpr CommandFlags kChangesUsers = kAnybody | kAdmin | kStateMachine | kHiddenWrite;
+constexpr char kPerUser[] = "O(N) where N is the number of users";
+constexpr char kPerRule[] = "O(N) where N is the number of the user's rules";
+
+constexpr CommandSpec kSubcommands[] = {
+    {.name = "setuser",
+     .arity = -3,
+     .flags = kChangesUsers,
+     .keys = {},
+     .operation = StateOperation::kChangeUsers,
+     .group = "server",
+     .summary = "Creates a user, or changes its rules.",
+     .since = "6.0.0",
+     .cluster_version = 2,
+     .complexity = kPerRule,
+     .arguments = kSetuserArguments,
+     .remark = "A write: it holds for all nodes, and stays. See "
+               "[security.md](../operating/security.md#users).",
+     .secret = is_secret_of_change},
+    {.name = "deluser",
+     .arity = -3,
+     .flags = kChangesUsers,
+     .keys = {},
+     .operation = StateOperation::kChangeUsers,
+     .group = "server",
+     .summary = "Deletes users, and closes their connections.",
+     .since = "6.0.0",
+     .cluster_version = 2,
+     .complexity = "O(1) for each user",
+     .arguments = kDeluserArguments,
+     .remark = "A write: it holds for all nodes, and stays.",
+     .secret = is_secret_of_change},
+    {.name = "load",
+     .arity = 2,
+     .flags = kChangesUsers,
+     .keys = {},
+     .operation = StateOperation::kChangeUsers,
+     .group = "server",
+     .summary = "Replaces all users with those in the `aclfile`.",
+     .since = "6.0.0",
+     .cluster_version = 2,
+     .complexity = kPerUser,
+     .remark = "A write: the leader reads its file, and all nodes get these users.",
+     .secret = is_secret_of_change},
+    {.name = "save",
+     .arity = 2,
+     .flags = kAnybody | kAdmin,
+     .keys = {},
+     .local = save,
+     .group = "server",
+     .summary = "Writes the users into the `aclfile` of this node.",
+     .since = "6.0.0",
+     .complexity = kPerUser,
+     .remark = "Not needed to keep them. Refused at `--standalone_listen`."},
+    {.name = "getuser",
+     .arity = 3,
+     .flags = kAnybody | kAdmin,
+     .keys = {},
+     .local = getuser,
+     .group = "server",
+     .summary = "Describes a user.",
+     .since = "6.0.0",
+     .complexity = kPerRule,
+     .arguments = kGetuserArguments,
+     .remark = "Like `LIST`, `USERS` and `DRYRUN`, it shows committed changes: not those of its "
+               "own transaction."},
+    {.name = "whoami",
+     .arity = 2,
+     .flags = kAnybody,
+     .keys = {},
+     .local = whoami,
+     .group = "server",
+     .summary = "Tells the name of the connection's user.",
+     .since = "6.0.0",
+     .complexity = "O(1)"},
+    {.name = "users",
+     .arity = 2,
+     .flags = kAnybody | kAdmin,
+     .keys = {},
+     .local = list_names,
+     .group = "server",
+     .summary = "Lists the names of the users.",
+     .since = "6.0.0",
+     .complexity = kPerUser},
+    {.name = "list",
+     .arity = 2,
+     .flags = kAnybody | kAdmin,
+     .keys = {},
+     .local = list_lines,
+     .group = "server",
+     .summary = "Lists the rules of the users.",
+     .since = "6.0.0",
+     .complexity = kPerUser,
+     .remark = "The passwords in the files of `requirepass` are not shown."},
+    {.name = "cat",
+     .arity = -2,
+     .flags = kAnybody,
+     .keys = {},
+     .local = cat,
+     .group = "server",
+     .summary = "Lists the categories of commands, or the commands of one.",
+     .since = "6.0.0",
+     .complexity = "O(N) where N is the number of commands",
+     .arguments = kCatArguments},
+    {.name = "dryrun",
+     .arity = -4,
+     .flags = kAnybody | kAdmin,
+     .keys = {},
+     .local = dryrun,
+     .group = "server",
+     .summary = "Tells whether a user may make a call, without running it.",
+     .since = "7.0.0",
+     .complexity = kPerRule,
+     .arguments = kDryrunArguments,
+     .remark = "It also judges `BY` and `GET` of `SORT`.",
+     .secret = is_secret_of_quoted_call<3>},
+    {.name = "genpass",
+     .arity = -2,
+     .flags = kAnybody,
+     .keys = {},
+     .local = genpass,
+     .group = "server",
+     .summary = "Makes a random password.",
+     .since = "6.0.0",
+     .complexity = "O(1)",
+     .arguments = kGenpassArguments},
+    {.name = "log",
+     .arity = -2,
+     .flags = kAnybody | kAdmin,
+     .keys = {},
+     .local = show_log,
+     .group = "server",
+     .summary = "Lists the latest logins and commands that this node has denied, or forgets them.",
+     .since = "6.0.0",
+     .complexity = "O(N) where N is the number of entries shown",
+     .arguments = kLogArguments},
+    {.name = "help",
+     .arity = 2,
+     .flags = kLoading | kStale,
+     .keys = {},
+     .local = reply_help,
+     .group = "server",
+     .summary = "Prints this help.",
+     .since = "6.0.0",
+     .complexity = "O(1)"},
+};
+
+}  // namespace
+}  // namespace raftkv::server::acl
+
+std::span<const raftkv::server::CommandSpec> raftkv::server::acl_subcommands() {
+  return acl::kSubcommands;
+}

@@ -1,0 +1,246 @@
+#include "server/command/config/config_command.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <map>
+#include <set>
+
+#include "server/command/args/glob.h"
+#include "server/command/config/one_node.h"
+#include "server/command/config/shared_setting.h"
+#include "server/command/core/local_text.h"
+#include "server/command/core/secrets.h"
+
+namespace raftkv::server {
+namespace {
+
+// Settings of Redis that have the same, fixed value on every node.
+struct FixedSetting {
+  const char* name;
+  const char* value;
+};
+constexpr FixedSetting kFixedSettings[] = {
+    // A write is on the disks of a quorum before its reply: more than "always" means in Redis.
+    {"appendonly", "yes"},
+    {"appendfsync", "always"},
+    {"save", ""},
+    {"cluster-enabled", "yes"},
+    {"cluster-require-full-coverage", "yes"},
+    {"replica-read-only", "yes"},
+    {"slave-read-only", "yes"},
+    {"replicaof", ""},
+    {"slaveof", ""},
+    {"maxmemory", "0"},
+    {"maxmemory-policy", "noeviction"},
+    {"tls-port", "0"},
+    {"acl-pubsub-default", "resetchannels"},
+    {"daemonize", "no"},
+    {"supervised", "no"},
+    {"activedefrag", "no"},
+    {"timeout", "0"},
+    {"maxclients", "10000"},
+    {"proto-max-bulk-len", "536870912"},
+    {"client-query-buffer-limit", "1073741824"},
+};
+
+// The changes that a CONFIG SET asks for, or the error. Nothing is changed before all is checked.
+std::expected<std::vector<SettingChange>, std::string> plan_changes(const Host& host, Args pairs) {
+  const std::vector<Setting> settings = all_settings(host);
+  std::vector<SettingChange> changes;
+  std::set<std::string> named;
+  for (size_t i = 0; i + 1 < pairs.size(); i += 2) {
+    const std::string name = lower_word(pairs[i]);
+    const auto setting = std::ranges::find(settings, name, &Setting::name);
+    if (setting == settings.end()) {
+      return std::unexpected(
+          fmt::format("ERR Unknown option or number of arguments for CONFIG SET - '{}'", pairs[i]));
+    }
+    if (!named.insert(name).second) {
+      return std::unexpected(config_set_failure(name, "duplicate parameter"));
+    }
+    // Tools set the values that they need, such as "save" to "". That succeeds if the setting has
+    // this value already.
+    if (!setting->writable && !same_word(setting->value, pairs[i + 1])) {
+      return std::unexpected(config_set_failure(name, "can't set immutable config"));
+    }
+    if (setting->writable) changes.push_back({name, pairs[i + 1]});
+  }
+  return changes;
+}
+
+void config_get(LocalContext& context) {
+  // Each pattern is compared with each setting.
+  constexpr size_t kPatternsMax = 10'000;
+  const Args patterns = context.args.subspan(2);
+  if (patterns.size() > kPatternsMax) {
+    return context.reply.error(
+        fmt::format("ERR CONFIG GET takes {} patterns at most in one call", kPatternsMax));
+  }
+  const auto globs = Glob::compile_all(patterns, Case::kIgnored);
+  if (!globs) return context.reply.error(globs.error());
+  std::vector<Setting> settings = all_settings(context.host);
+  if (context.client.standalone) {
+    std::ranges::find(settings, "cluster-enabled", &Setting::name)->value = "no";
+  }
+  std::map<size_t, const Setting&> found;  // by index in `settings`
+  for (const Glob& glob : *globs) {
+    for (size_t i = 0; i < settings.size(); ++i) {
+      if (glob.matches(settings[i].name)) found.emplace(i, settings[i]);
+    }
+  }
+  context.reply.map(found.size());
+  for (const auto& [index, setting] : found) {
+    context.reply.bulk(setting.name);
+    context.reply.bulk(setting.value);
+  }
+}
+
+void config_set(LocalContext& context) {
+  const Args pairs = context.args.subspan(2);
+  if (pairs.size() % 2 != 0) return context.reply.error(kSyntaxError);
+  // Each node has its own value. To change the leader's instead would have the opposite effect.
+  const auto is_priority = [](std::string_view word) { return same_word(word, "leader_priority"); };
+  if (std::ranges::any_of(pairs, is_priority) &&
+      refuse_at_standalone_port(context, "leader_priority"))
+    return;
+  const std::string error = change_node_settings(context.host, pairs);
+  if (!error.empty()) return context.reply.error(error);
+  context.reply.ok();
+}
+
+void config_resetstat(LocalContext& context) {
+  context.host.node.stats().reset();
+  context.reply.ok();
+}
+
+void config_rewrite(LocalContext& context) {
+  if (refuse_at_standalone_port(context, "CONFIG REWRITE")) return;
+  const auto written = context.host.settings.rewrite();
+  if (!written) return context.reply.error("ERR " + written.error());
+  context.reply.ok();
+}
+
+constexpr ArgDoc kGetArguments[] = {
+    {.name = "parameter", .type = "string", .flags = ArgDoc::kMultiple}};
+constexpr ArgDoc kSetPair[] = {{.name = "parameter", .type = "string"},
+                               {.name = "value", .type = "string"}};
+constexpr ArgDoc kConfigSetArguments[] = {
+    {.name = "parameter_value", .type = "block", .flags = ArgDoc::kMultiple, .children = kSetPair}};
+
+constexpr CommandFlags kAdministration = kAdmin | kNoScript | kLoading | kStale;
+
+}  // namespace
+
+std::string config_set_failure(std::string_view name, std::string_view reason) {
+  return fmt::format("ERR CONFIG SET failed (possibly related to argument '{}') - {}", name,
+                     reason);
+}
+
+std::string change_node_settings(Host& host, Args pairs) {
+  const auto changes = plan_changes(host, pairs);
+  if (!changes) return changes.error();
+  const auto changed = host.settings.change(*changes);
+  return changed ? "" : config_set_failure(changed.error().name, changed.error().reason);
+}
+
+std::vector<Setting> all_settings(const Host& host) {
+  std::map<std::string, Setting> merged;
+  for (const FixedSetting& fixed : kFixedSettings)
+    merged[fixed.name] = Setting{fixed.name, fixed.value, false};
+  merged[std::string(kNotifyEvents)] =
+      Setting{std::string(kNotifyEvents), host.dataset.notified_events().letters(), true};
+  merged["databases"] = Setting{"databases", std::to_string(host.dataset.database_count()), false};
+  for (const Member& member : host.cluster.members()) {
+    if (member.id != host.cluster.self_id()) continue;
+    merged["port"] = Setting{"port", std::to_string(member.client_port), false};
+    merged["bind"] = Setting{"bind", member.client_host, false};
+  }
+  for (Setting& setting : host.settings.all()) {
+    std::string name = setting.name;
+    merged[std::move(name)] = std::move(setting);
+  }
+  std::vector<Setting> settings;
+  settings.reserve(merged.size());
+  for (auto& [name, setting] : merged) settings.push_back(std::move(setting));
+  return settings;
+}
+
+std::string setting_value(const Host& host, std::string_view name) {
+  const std::vector<Setting> settings = all_settings(host);
+  const auto found = std::ranges::find(settings, name, &Setting::name);
+  return found == settings.end() ? std::string() : found->value;
+}
+
+uint64_t number_setting(const Host& host, std::string_view name) {
+  return std::strtoull(setting_value(host, name).c_str(), nullptr, 10);
+}
+
+std::span<const CommandSpec> config_subcommands() {
+  static const CommandSpec kSubcommands[] = {
+      {.name = "get",
+       .arity = -3,
+       .flags = kAdministration,
+       .keys = {},
+       .local = config_get,
+       .group = "server",
+       .summary = "Tells the settings whose names match any of the patterns.",
+       .since = "2.0.0",
+       .complexity = "O(N) where N is the number of settings",
+       .arguments = kGetArguments},
+      {.name = "set",
+       .arity = -4,
+       .flags = kAdministration | kSetsConfig,
+       .keys = {},
+       .local = config_set,
+       .group = "server",
+       .summary =
+           "Changes settings of this node until it ends, or for longer after CONFIG REWRITE.",
+       .since = "2.0.0",
+       .complexity = "O(N) where N is the number of settings",
+       .arguments = kConfigSetArguments,
+       .remark = "A setting that can't be changed accepts the value that it has. "
+                 "`notify-keyspace-events`, `maxmemory-policy`, `maxmemory-samples`, "
+                 "`lfu-log-factor` and `lfu-decay-time` count for all nodes, and stay. Within "
+                 "`MULTI` they can't share a call with other settings. `requirepass` needs a call "
+                 "of its own, which is `ACL SETUSER default resetpass >password`.",
+       .tips = "request_policy:all_nodes response_policy:all_succeeded",
+       .validate = validate_shared_setting,
+       .secret = is_secret_of_config_set,
+       .audited = true},
+      {.name = "resetstat",
+       .arity = 2,
+       .flags = kAdministration,
+       .keys = {},
+       .local = config_resetstat,
+       .group = "server",
+       .summary = "Sets the counters of INFO to zero.",
+       .since = "2.0.0",
+       .complexity = "O(1)"},
+      {.name = "rewrite",
+       .arity = 2,
+       .flags = kAdministration,
+       .keys = {},
+       .local = config_rewrite,
+       .group = "server",
+       .summary = "Writes what CONFIG SET has changed into the configuration file.",
+       .since = "2.8.0",
+       .complexity = "O(1)",
+       .remark =
+           "Only of a node that was started with `--config`. Lines and comments stay where they "
+           "are. Refused at `--standalone_listen`: each node has a file of its own.",
+       .audited = true},
+      {.name = "help",
+       .arity = 2,
+       .flags = kLoading | kStale,
+       .keys = {},
+       .local = reply_help,
+       .group = "server",
+       .summary = "Prints this help.",
+       .since = "5.0.0",
+       .complexity = "O(1)"},
+  };
+  return kSubcommands;
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,29 @@
+// CONFIG: the settings of the node under Redis's names.
+#pragma once
+
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/command/core/host.h"
+
+namespace raftkv::server {
+
+std::span<const CommandSpec> config_subcommands();
+
+// What CONFIG SET does with pairs of names and values, none of them a shared setting: all changes
+// or none. Returns the error, or an empty text.
+std::string change_node_settings(Host& host, Args pairs);
+std::string config_set_failure(std::string_view name, std::string_view reason);
+
+// The host's settings, and fixed values for settings of Redis that tools ask for, sorted by name.
+// If both have the same name, the host's value counts.
+std::vector<Setting> all_settings(const Host& host);
+
+// Empty if there is no such setting.
+std::string setting_value(const Host& host, std::string_view name);
+// 0 if there is no such setting, or its value is not a number.
+uint64_t number_setting(const Host& host, std::string_view name);
+
+}  // namespace raftkv::server

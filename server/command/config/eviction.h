@@ -1,0 +1,47 @@
+// Eviction under maxmemory: Redis's policies and settings, and the command that evicts a key.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string_view>
+
+#include "server/command/core/command.h"
+#include "storage/data/access_meter.h"
+
+namespace raftkv::server {
+
+struct EvictionPolicy {
+  enum class Keys : uint8_t { kNone, kAll, kVolatile };  // volatile: those with a TTL
+  // Which keys are deleted first.
+  enum class Order : uint8_t { kLru, kLfu, kRandom, kShortestTtl };
+
+  Keys keys = Keys::kNone;
+  Order order = Order::kRandom;
+
+  friend bool operator==(const EvictionPolicy&, const EvictionPolicy&) = default;
+};
+
+// Finds a policy by Redis's name for it. Nothing if there is none.
+std::optional<EvictionPolicy> find_eviction_policy(std::string_view name);
+std::string_view name_of(const EvictionPolicy& policy);
+// "volatile-lru, volatile-lfu, ..."
+std::string eviction_policy_names();
+
+struct EvictionSettings {
+  EvictionPolicy policy;  // maxmemory-policy
+  uint32_t samples = 5;   // maxmemory-samples: keys from which one is chosen
+  // lfu-log-factor and lfu-decay-time; whether accesses are counted follows from the policy.
+  data::AccessMeterRules access{};
+
+  bool evicts() const { return policy.keys != EvictionPolicy::Keys::kNone; }
+};
+
+// RAFT.EVICT ALLKEYS|VOLATILE key. With VOLATILE, the TTL is checked when the command is
+// applied, so an earlier PERSIST saves the key. Each call deletes one key, so the number of evicted
+// keys is that of successful calls.
+inline constexpr char kEvictCommand[] = "raft.evict";
+std::string_view eviction_scope(const EvictionPolicy& policy);
+std::string validate_eviction(Args args);
+void evict(DataContext& context);
+
+}  // namespace raftkv::server

@@ -1,0 +1,26 @@
+#include "server/command/config/one_node.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "server/command/core/host.h"
+
+namespace raftkv::server {
+
+bool refuse_at_standalone_port(LocalContext& context, std::string_view command) {
+  if (!context.client.standalone) return false;
+  const Host& host = context.host;
+  const auto self = std::ranges::find(host.cluster.members(), host.cluster.self_id(), &Member::id);
+  const std::string own = self == host.cluster.members().end()
+                              ? ""
+                              : fmt::format(" (that of n{}, which leads now: {}:{})", self->id,
+                                            self->client_host, self->client_port);
+  context.reply.error(fmt::format(
+      "ERR {} is for one node, but this port always leads to the present leader: send it to the "
+      "node's own port{}",
+      command, own));
+  return true;
+}
+
+}  // namespace raftkv::server

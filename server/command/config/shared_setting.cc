@@ -1,0 +1,168 @@
+#include "server/command/config/shared_setting.h"
+
+#include <fmt/format.h>
+
+#include <limits>
+#include <set>
+
+#include "server/command/config/config_command.h"
+#include "server/command/core/local_text.h"
+
+namespace raftkv::server {
+namespace {
+
+using Result = std::expected<void, std::string>;
+
+// Reads a number of at least `min`. The error is in Redis's words.
+Result set_number(uint32_t& number, std::string_view text, int64_t min) {
+  constexpr int64_t kMax = std::numeric_limits<int32_t>::max();
+  const std::optional<int64_t> value = parse_integer(text);
+  if (!value) return std::unexpected("argument couldn't be parsed into an integer");
+  if (*value < min || *value > kMax) {
+    return std::unexpected(fmt::format("argument must be between {} and {} inclusive", min, kMax));
+  }
+  number = static_cast<uint32_t>(*value);
+  return {};
+}
+
+Result set_events(SharedValues& values, std::string_view text) {
+  const auto events = EventClasses::parse(text);
+  if (!events) return std::unexpected("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.");
+  values.events = *events;
+  return {};
+}
+
+Result set_policy(SharedValues& values, std::string_view text) {
+  const auto policy = find_eviction_policy(text);
+  if (!policy) {
+    return std::unexpected("argument(s) must be one of the following: " + eviction_policy_names());
+  }
+  values.eviction.policy = *policy;
+  values.eviction.access.frequency = policy->order == EvictionPolicy::Order::kLfu;
+  return {};
+}
+
+struct SharedSetting {
+  std::string_view name;
+  std::string (*text)(const SharedValues&);
+  Result (*set)(SharedValues&, std::string_view text);
+  std::string_view meaning;
+};
+constexpr SharedSetting kSettings[] = {
+    {kNotifyEvents, [](const SharedValues& values) { return values.events.letters(); }, set_events,
+     "Which keyspace notifications are published, in the letters of Redis: `Ag$lshzxeKEtmdn`. "
+     "Empty: none."},
+    {"maxmemory-policy",
+     [](const SharedValues& values) { return std::string(name_of(values.eviction.policy)); },
+     set_policy,
+     "Which keys are deleted when the data reach `maxmemory`, by the names of Redis, such as "
+     "`allkeys-lru` or `volatile-ttl`. `noeviction`: none, and writes that need memory are "
+     "refused."},
+    {"maxmemory-samples",
+     [](const SharedValues& values) { return std::to_string(values.eviction.samples); },
+     [](SharedValues& values, std::string_view text) {
+       return set_number(values.eviction.samples, text, 1);
+     },
+     "How many keys are compared to choose one that is deleted. At least 1."},
+    {"lfu-log-factor",
+     [](const SharedValues& values) { return std::to_string(values.eviction.access.log_factor); },
+     [](SharedValues& values, std::string_view text) {
+       return set_number(values.eviction.access.log_factor, text, 0);
+     },
+     "For the LFU policies: the higher this value, the more accesses a key needs to increase its "
+     "counter."},
+    {"lfu-decay-time",
+     [](const SharedValues& values) {
+       return std::to_string(values.eviction.access.decay_minutes);
+     },
+     [](SharedValues& values, std::string_view text) {
+       return set_number(values.eviction.access.decay_minutes, text, 0);
+     },
+     "For the LFU policies: the minutes without an access after which the counter of a key "
+     "decreases by one. 0: never."},
+};
+
+const SharedSetting* setting_named(std::string_view name) {
+  for (const SharedSetting& setting : kSettings) {
+    if (same_word(setting.name, name)) return &setting;
+  }
+  return nullptr;
+}
+
+// Appends the pairs of a CONFIG SET that name shared settings, or those that name others.
+void append_pairs(Args config_set, bool shared, std::vector<std::string_view>& words) {
+  for (size_t i = 2; i + 1 < config_set.size(); i += 2) {
+    const SharedSetting* setting = setting_named(config_set[i]);
+    if ((setting != nullptr) != shared) continue;
+    words.insert(words.end(), {shared ? setting->name : config_set[i], config_set[i + 1]});
+  }
+}
+
+// `pairs` are names of shared settings with their values.
+std::optional<SettingError> check_pairs(Args pairs) {
+  std::set<const SharedSetting*> named;
+  for (size_t i = 0; i < pairs.size(); i += 2) {
+    const SharedSetting* setting = setting_named(pairs[i]);
+    SharedValues unused;
+    const Result result = named.insert(setting).second ? setting->set(unused, pairs[i + 1])
+                                                       : std::unexpected("duplicate parameter");
+    if (!result) return SettingError{std::string(setting->name), result.error()};
+  }
+  return std::nullopt;
+}
+
+}  // namespace
+
+std::span<const std::string_view> SharedValues::names() {
+  static const std::vector<std::string_view> kNames = [] {
+    std::vector<std::string_view> names;
+    for (const SharedSetting& setting : kSettings) names.push_back(setting.name);
+    return names;
+  }();
+  return kNames;
+}
+
+std::string_view SharedValues::meaning(std::string_view name) {
+  return setting_named(name)->meaning;
+}
+
+std::string SharedValues::text(std::string_view name) const {
+  return setting_named(name)->text(*this);
+}
+
+Result SharedValues::set(std::string_view name, std::string_view value) {
+  return setting_named(name)->set(*this, value);
+}
+
+std::string validate_shared_setting(Args config_set) {
+  const auto setting = shared_setting_of(config_set);
+  if (!setting) return {};
+  if (config_set.size() % 2 != 0) return kSyntaxError;
+  const auto error = check_pairs(Args(*setting).subspan(1));
+  return error ? config_set_failure(error->name, error->reason) : "";
+}
+
+std::optional<std::vector<std::string_view>> shared_setting_of(Args config_set) {
+  std::vector<std::string_view> words = {"raft.setting"};
+  append_pairs(config_set, /*shared=*/true, words);
+  return words.size() > 1 ? std::optional(std::move(words)) : std::nullopt;
+}
+
+std::vector<std::string_view> node_settings_of(Args config_set) {
+  std::vector<std::string_view> pairs;
+  append_pairs(config_set, /*shared=*/false, pairs);
+  return pairs;
+}
+
+std::string validate_setting(Args args) {
+  if (args.size() % 2 == 0) return kSyntaxError;
+  for (size_t i = 1; i < args.size(); i += 2) {
+    if (setting_named(args[i]) != nullptr) continue;
+    return fmt::format("ERR the nodes have no setting '{}' in common, only {}", args[i],
+                       fmt::join(SharedValues::names(), ", "));
+  }
+  const auto error = check_pairs(args.subspan(1));
+  return error ? "ERR " + error->reason : "";
+}
+
+}  // namespace raftkv::server

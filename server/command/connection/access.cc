@@ -1,0 +1,152 @@
+#include "server/command/connection/access.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "server/command/connection/client_command.h"
+#include "server/command/pubsub/subscriptions.h"
+
+namespace raftkv::server::acl {
+namespace {
+
+constexpr std::string_view kAnyUser = " ";  // no name has a blank
+
+bool may_keep_subscriptions(const User& user, const Listener& listener) {
+  for (const ChannelKind kind :
+       {ChannelKind::kChannel, ChannelKind::kPattern, ChannelKind::kShard}) {
+    for (const auto& subscription : listener.names(kind)) {
+      const auto permits = [&](const Selector& selector) {
+        return selector.permits_channel(subscription.first, kind == ChannelKind::kPattern);
+      };
+      if (std::ranges::none_of(user.selectors(), permits)) return false;
+    }
+  }
+  return true;
+}
+
+}  // namespace
+
+void Access::set_passwords(NodePasswords passwords) {
+  passwords_ = std::move(passwords);
+  accounts_revision_ = 0;
+}
+
+const std::shared_ptr<const Accounts>& Access::accounts() const {
+  if (accounts_revision_ != users_.revision_in_force()) {
+    accounts_ = std::make_shared<Accounts>(users_.in_force(), passwords_);
+    accounts_revision_ = users_.revision_in_force();
+  }
+  return accounts_;
+}
+
+// --- logins -------------------------------------------------------------------------------------
+
+void Access::reset_login(ClientState& client, std::string_view certificate_name) const {
+  client.login = {};
+  client.authenticated = !password_required();
+  if (certificate_name.empty()) return;
+  Login login{.user = std::string(certificate_name), .proof = Login::Proof::kCertificate};
+  if (const User* user = accounts()->verify(login, client.from_loopback)) {
+    login.user_id = user->id();
+    client.login = std::move(login);
+    client.authenticated = true;
+  }
+}
+
+std::expected<Login, std::string_view> Access::verify(const NodeControl& node,
+                                                      const ClientState& client,
+                                                      Credentials credentials) {
+  const uint64_t now_us = node.monotonic_us();
+  Login login{.user = std::string(credentials.user),
+              .proof = Login::Proof::kPassword,
+              .password_hash = hash_password(credentials.password)};
+  const bool exists = login.user == kOperator || users_.in_force().find(login.user) != nullptr;
+  if (exists && guesses_.admits(client.address, login.user, now_us)) {
+    if (const User* user = accounts()->verify(login, client.from_loopback)) {
+      login.user_id = user->id();
+      return login;
+    }
+    guesses_.count_failure(client.address, login.user, login.password_hash, now_us);
+  }
+  // The text depends on all failures of the address, so that it does not tell which users exist.
+  if (!guesses_.admits(client.address, kAnyUser, now_us)) return std::unexpected(kTooManyGuesses);
+  guesses_.count_failure(client.address, kAnyUser, login.user + login.password_hash, now_us);
+  return std::unexpected(kWrongPassword);
+}
+
+std::expected<void, std::string_view> Access::log_in(NodeControl& node, ClientState& client,
+                                                     Credentials credentials,
+                                                     std::string_view command) {
+  auto login = verify(node, client, credentials);
+  if (login) {
+    client.login = std::move(*login);
+    client.authenticated = true;
+    if (client.login.user_id == kOperatorId) audit_.operator_logged_in(client);
+    return {};
+  }
+  ++node.stats().wrong_passwords;
+  denials_.add({"auth", client.multi_queued >= 0 ? "multi" : "toplevel", command, credentials.user,
+                client_line(client, node.monotonic_us())},
+               node.wall_us() / 1000);
+  audit_.login_failed(client, users_.in_force().find(credentials.user).get(), node.monotonic_us());
+  return std::unexpected(login.error());
+}
+
+// --- calls --------------------------------------------------------------------------------------
+
+bool Access::has_stale_credentials(const Login& login) const {
+  return catching_up_ && login.user_id != kOperatorId && users_.in_force().changes != 0 &&
+         accounts()->verify(login, /*from_loopback=*/false) == nullptr;
+}
+
+Denial Access::check_uncached(const Login& login, const CommandSpec& spec, Args args) const {
+  if (login.user_id == kOperatorId) return {};
+  const auto judge = [&](const User* user) {
+    if (user != nullptr && user->id() == login.user_id) return authorize(*user, spec, args);
+    return (spec.flags & kNoAuth) != 0 ? Denial() : Denial{Denial::Reason::kCommand, &spec};
+  };
+  const User* user =
+      has_stale_credentials(login) ? nullptr : users_.in_force().find(login.user).get();
+  if (const Denial denial = judge(user)) return denial;
+  if (const std::deque<UserRef>* versions = users_.in_flight(login.user)) {
+    for (const UserRef& version : *versions) {
+      if (const Denial denial = judge(version.get())) return denial;
+    }
+  } else if (user != nullptr && user->id() == login.user_id) {
+    login.revision = users_.revision();
+    login.rules = user->is_unrestricted() ? nullptr : user;
+  }
+  return {};
+}
+
+void Access::record(NodeControl& node, const ClientState& client, const Denial& denial,
+                    std::string_view context) {
+  DenialLog::Denied denied{"key", context, denial.object, client.login.user, ""};
+  Stats& stats = node.stats();
+  if (denial.reason == Denial::Reason::kChannel) {
+    denied.reason = "channel";
+    ++stats.denied_channels;
+  } else if (denial.reason == Denial::Reason::kKey) {
+    ++stats.denied_keys;
+  } else {
+    denied.reason = "command";
+    denied.object = CommandTable::instance().full_name(*denial.command);
+    ++stats.denied_commands;
+  }
+  const std::string line = client_line(client, node.monotonic_us());
+  denied.client = line;
+  denials_.add(denied, node.wall_us() / 1000);
+}
+
+// --- changes of users ---------------------------------------------------------------------------
+
+bool Access::is_revoked(const ClientState& client) const {
+  if (!client.authenticated) return false;
+  const User* user = accounts()->find(client.login);
+  if (user == nullptr || has_stale_credentials(client.login)) return true;
+  // The events of the Sentinel port are no channels of the cluster.
+  if (client.listener == nullptr || client.sentinel || user->is_unrestricted()) return false;
+  return !may_keep_subscriptions(*user, *client.listener);
+}
+
+}  // namespace raftkv::server::acl

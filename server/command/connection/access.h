@@ -1,0 +1,94 @@
+// Authenticates the clients of a node, and authorizes their calls (docs/internals/network.md,
+// "Users"). Loop thread only.
+#pragma once
+
+#include <cstdint>
+#include <expected>
+#include <memory>
+#include <string_view>
+
+#include "server/command/acl/accounts.h"
+#include "server/command/acl/audit.h"
+#include "server/command/acl/authorize.h"
+#include "server/command/acl/denial_log.h"
+#include "server/command/acl/guess_limiter.h"
+#include "server/command/acl/users.h"
+#include "server/command/core/client_state.h"
+#include "server/command/core/node_control.h"
+
+namespace raftkv::server::acl {
+
+inline constexpr std::string_view kWrongPassword =
+    "WRONGPASS invalid username-password pair or user is disabled.";
+inline constexpr std::string_view kTooManyGuesses =
+    "WRONGPASS too many wrong passwords have come from this address; try again in a second";
+
+struct Credentials {
+  std::string_view user;
+  std::string_view password;
+};
+
+class Access {
+ public:
+  // `users` must outlive this object.
+  explicit Access(const Users& users) : users_(users) {}
+
+  void set_passwords(NodePasswords passwords);
+  const std::shared_ptr<const Accounts>& accounts() const;
+  bool password_required() const { return accounts()->password_required(); }
+  const Users& users() const { return users_; }
+
+  // --- logins
+
+  // Resets the client to the login of a new connection. It is the user that its certificate names,
+  // if there is such a user, or else `default`, which may need a password.
+  void reset_login(ClientState& client, std::string_view certificate_name = {}) const;
+  // Checks the password, and counts a wrong one as a guess. The error is one of the two above.
+  std::expected<Login, std::string_view> verify(const NodeControl& node, const ClientState& client,
+                                                Credentials credentials);
+  // The same, but the client becomes that user, and a failure is recorded. `command`: for ACL LOG.
+  std::expected<void, std::string_view> log_in(NodeControl& node, ClientState& client,
+                                               Credentials credentials, std::string_view command);
+
+  // --- calls
+
+  // A call must be permitted by the rules in force, and by each change of them in flight: the log
+  // has the call after these changes. For a user that may do everything, this compares two numbers.
+  Denial check(const Login& login, const CommandSpec& spec, Args args) const {
+    if (login.revision != users_.revision()) [[unlikely]]
+      return check_uncached(login, spec, args);
+    return login.rules == nullptr ? Denial() : authorize(*login.rules, spec, args);
+  }
+  // True while a change of the user is in flight. A denial may not be final then.
+  bool is_changing(const Login& login) const { return users_.in_flight(login.user) != nullptr; }
+  // Adds to ACL LOG and to the counters. `context`: as in DenialLog.
+  void record(NodeControl& node, const ClientState& client, const Denial& denial,
+              std::string_view context);
+
+  // --- changes of users
+
+  // True if the connection must be closed: its user is deleted, or has lost a channel to which it
+  // subscribes.
+  bool is_revoked(const ClientState& client) const;
+  // True while the node may lack changes from before its start. It may then admit clients that
+  // those changes reject, so the credentials of each login are verified again after each change.
+  void set_catching_up(bool catching_up) { catching_up_ = catching_up; }
+
+  DenialLog& denials() { return denials_; }
+  Audit& audit() { return audit_; }
+
+ private:
+  bool has_stale_credentials(const Login& login) const;
+  Denial check_uncached(const Login& login, const CommandSpec& spec, Args args) const;
+
+  const Users& users_;
+  NodePasswords passwords_;
+  mutable std::shared_ptr<const Accounts> accounts_;
+  mutable uint64_t accounts_revision_ = 0;  // Users::revision_in_force() of accounts_
+  bool catching_up_ = false;
+  GuessLimiter guesses_;
+  DenialLog denials_;
+  Audit audit_;
+};
+
+}  // namespace raftkv::server::acl

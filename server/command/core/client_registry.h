@@ -1,0 +1,28 @@
+// The connections of clients to this node, at all of its ports.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+
+#include "server/command/core/client_state.h"
+
+namespace raftkv::server {
+
+// Main thread only.
+class ClientRegistry {
+ public:
+  virtual ~ClientRegistry() = default;
+
+  // In order of their ids.
+  virtual void for_each(const std::function<void(const ClientState&)>& visit) const = 0;
+  // Null if there is no client with this id.
+  virtual const ClientState* find(uint64_t id) const = 0;
+  virtual size_t count() const = 0;
+  // Connections that this node proxies to the leader. Only the leader counts them as its clients.
+  virtual size_t proxied_count() const { return 0; }
+  // Closes the connection once the replies so far are sent. False if there is no such client.
+  virtual bool kill(uint64_t id) = 0;
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,57 @@
+// Read-only access to the replicated state of this node, and to its size.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+
+#include "server/command/core/key_events.h"
+#include "storage/data/databases.h"
+
+namespace raftkv::server {
+
+// The sessions of RAFT.ONCE that this replica holds.
+struct SessionStats {
+  size_t count = 0;
+  size_t bytes = 0;
+};
+
+struct MemoryStats {
+  uint64_t counted = 0;         // bytes of dataset and sessions, which the limit applies to
+  uint64_t smallest_limit = 0;  // the smallest `maxmemory` of all members, 0: no member has one
+  uint64_t retained = 0;  // bytes of old values that snapshots, digests and unsent replies hold
+  uint64_t excess_reply_bytes = 0;   // see MemoryBudget
+  bool replies_over_budget = false;  // see MemoryBudget
+};
+
+// The scripts and functions that the node keeps.
+struct ScriptStats {
+  size_t scripts = 0;
+  size_t libraries = 0;
+  size_t functions = 0;
+  size_t bytes = 0;  // of all of them
+};
+
+// Main thread only.
+class DatasetView {
+ public:
+  virtual ~DatasetView() = default;
+
+  // Aborts the process if an offloaded command owns the dataset.
+  virtual const data::Databases& databases() const = 0;
+  virtual uint32_t database_count() const = 0;  // may be called at any time
+  virtual uint64_t applied_index() const = 0;   // of the last entry that the dataset includes
+  virtual uint64_t log_time_us() const = 0;     // of the last applied entry
+  virtual bool loading() const = 0;
+
+  virtual MemoryStats memory() const { return {}; }
+  virtual SessionStats sessions() const { return {}; }
+  virtual ScriptStats script_stats() const { return {}; }
+
+  // The server that the cluster imports from (RAFT.IMPORT); empty unless it is in import mode.
+  virtual std::string import_source() const { return {}; }
+  // notify-keyspace-events
+  virtual EventClasses notified_events() const { return {}; }
+};
+
+}  // namespace raftkv::server

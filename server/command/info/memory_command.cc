@@ -1,0 +1,225 @@
+// MEMORY: how much memory a key and the process take, and what to do about it.
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "server/command/args/args.h"
+#include "server/command/core/host.h"
+#include "server/command/info/dataset_stats.h"
+#include "server/command/info/info.h"
+#include "server/command/info/process_memory.h"
+#include "server/command/inspection/introspection_command.h"
+
+namespace raftkv::server {
+namespace {
+
+void usage(DataContext& context) {
+  const Args options = context.args.subspan(3);
+  for (size_t i = 0; i < options.size(); i += 2) {
+    if (!same_word(options[i], "samples") || i + 1 == options.size()) {
+      return context.reply.error(kSyntaxError);
+    }
+    const std::optional<int64_t> samples = integer_or_reply(context, options[i + 1]);
+    if (!samples) return;
+    if (*samples < 0) return context.reply.error(kSyntaxError);
+  }
+  const data::Entry* entry = context.keyspace.find(context.args[2], context.clock);
+  if (!entry) return context.reply.null();
+  context.reply.integer(static_cast<int64_t>(data::memory_of(*entry)));
+}
+
+double ratio(uint64_t part, uint64_t whole) {
+  return whole == 0 ? 0 : static_cast<double>(part) / static_cast<double>(whole);
+}
+
+int64_t difference(uint64_t more, uint64_t less) {
+  return static_cast<int64_t>(more) - static_cast<int64_t>(less);
+}
+
+uint64_t client_bytes(const ClientRegistry& clients) {
+  uint64_t bytes = 0;
+  clients.for_each([&](const ClientState& client) {
+    bytes += client.input_bytes + client.output_bytes + client.multi_bytes;
+  });
+  return bytes;
+}
+
+// Writes Redis's fields, but not those about things that do not exist here: the replication
+// backlog, the buffers of the AOF, and replicas among the clients.
+class StatsReply {
+ public:
+  explicit StatsReply(resp::ReplyWriter& reply) : reply_(reply) {}
+  void bytes(std::string_view name, int64_t value) {
+    reply_.bulk(name);
+    reply_.integer(value);
+  }
+  void bytes(std::string_view name, uint64_t value) { bytes(name, static_cast<int64_t>(value)); }
+  void ratio(std::string_view name, double value) {
+    reply_.bulk(name);
+    reply_.double_value(value);
+  }
+
+ private:
+  resp::ReplyWriter& reply_;
+};
+
+void stats(LocalContext& context) {
+  const Host& host = context.host;
+  const ProcessMemory memory = process_memory();
+  const DatasetStats sizes = dataset_stats(host);
+  const uint64_t dataset = sizes.memory_used;
+  uint64_t keys = 0;
+  for (const DatabaseStats& database : sizes.databases) keys += database.keys;
+  const uint64_t beyond_start = memory.allocated - std::min(memory.allocated, memory.at_start);
+
+  context.reply.map(21);
+  StatsReply reply(context.reply);
+  reply.bytes("peak.allocated", memory.resident_peak);
+  reply.bytes("total.allocated", memory.allocated);
+  reply.bytes("startup.allocated", memory.at_start);
+  reply.bytes("clients.normal", client_bytes(host.clients));
+  reply.bytes("overhead.total", difference(memory.allocated, dataset));
+  reply.bytes("keys.count", keys);
+  reply.bytes("keys.bytes-per-key", keys == 0 ? 0 : beyond_start / keys);
+  reply.bytes("dataset.bytes", dataset);
+  reply.ratio("dataset.percentage", 100 * ratio(dataset, beyond_start));
+  reply.ratio("peak.percentage", 100 * ratio(memory.resident, memory.resident_peak));
+  reply.bytes("allocator.allocated", memory.allocated);
+  reply.bytes("allocator.active", memory.active);
+  reply.bytes("allocator.resident", memory.mapped);
+  reply.ratio("allocator-fragmentation.ratio", ratio(memory.active, memory.allocated));
+  reply.bytes("allocator-fragmentation.bytes", difference(memory.active, memory.allocated));
+  reply.ratio("allocator-rss.ratio", ratio(memory.mapped, memory.active));
+  reply.bytes("allocator-rss.bytes", difference(memory.mapped, memory.active));
+  reply.ratio("rss-overhead.ratio", ratio(memory.resident, memory.mapped));
+  reply.bytes("rss-overhead.bytes", difference(memory.resident, memory.mapped));
+  reply.ratio("fragmentation", ratio(memory.resident, memory.allocated));
+  reply.bytes("fragmentation.bytes", difference(memory.resident, memory.allocated));
+}
+
+// Replies with one line for each problem that an operator should know.
+void memory_doctor(LocalContext& context) {
+  constexpr uint64_t kLittle = uint64_t{64} << 20;
+  constexpr double kMuch = 1.5;
+  const Host& host = context.host;
+  const ProcessMemory memory = process_memory();
+  const uint64_t clients = client_bytes(host.clients);
+  const MemoryStats sizes = host.dataset.memory();
+  std::string report;
+  if (sizes.smallest_limit != 0 && sizes.counted > sizes.smallest_limit / 10 * 9) {
+    report += fmt::format(
+        "- The data take {} of {}, the lowest maxmemory of all nodes. Beyond it, writes that need "
+        "memory are refused.\n",
+        human_bytes(sizes.counted), human_bytes(sizes.smallest_limit));
+  }
+  if (memory.resident > kLittle && ratio(memory.mapped, memory.active) > kMuch) {
+    report += fmt::format(
+        "- The allocator keeps {} of free pages. It returns them to the system within a minute, or "
+        "at once after MEMORY PURGE.\n",
+        human_bytes(memory.mapped - memory.active));
+  }
+  if (memory.resident > kLittle && ratio(memory.active, memory.allocated) > kMuch) {
+    report += fmt::format(
+        "- Memory is fragmented: {} are free, but in pages that are partly used. Restart this node "
+        "to get them back; the other nodes serve clients meanwhile.\n",
+        human_bytes(memory.active - memory.allocated));
+  }
+  if (clients > kLittle && ratio(clients, memory.allocated) > 0.25) {
+    report += fmt::format(
+        "- Requests and replies of clients take {}. CLIENT LIST shows how much each client takes "
+        "(qbuf, omem). Perhaps some clients do not read their replies.\n",
+        human_bytes(clients));
+  }
+  if (report.empty()) report = "This node's memory has no problems.\n";
+  context.reply.verbatim("txt", report);
+}
+
+void malloc_stats(LocalContext& context) {
+  const std::string report = allocator_report();
+  if (report.empty()) {
+    return context.reply.bulk("Stats not supported for the current allocator");
+  }
+  context.reply.verbatim("txt", report);
+}
+
+void purge(LocalContext& context) {
+  context.host.node.release_memory();
+  context.reply.ok();
+}
+
+constexpr ArgDoc kUsageArguments[] = {
+    {.name = "key", .type = "key"},
+    {.name = "count", .type = "integer", .token = "SAMPLES", .flags = ArgDoc::kOptional}};
+
+}  // namespace
+
+std::span<const CommandSpec> memory_subcommands() {
+  static const CommandSpec kSubcommands[] = {
+      {.name = "usage",
+       .arity = -3,
+       .flags = kReadonly,
+       .keys = key_at(2, kKeyRo),
+       .data = usage,
+       .group = "server",
+       .summary = "Tells how many bytes a key and its value take.",
+       .since = "4.0.0",
+       .complexity = "O(1)",
+       .arguments = kUsageArguments,
+       .remark = "Never an estimate: `SAMPLES` makes no difference."},
+      {.name = "stats",
+       .arity = 2,
+       .flags = 0,
+       .keys = {},
+       .local = stats,
+       .group = "server",
+       .summary = "Tells what this node's memory is used for.",
+       .since = "4.0.0",
+       .complexity = "O(1)",
+       .remark = "Without the fields of what does not exist here, as the replication backlog.",
+       .tips = "nondeterministic_output request_policy:all_shards response_policy:special"},
+      {.name = "doctor",
+       .arity = 2,
+       .flags = 0,
+       .keys = {},
+       .local = memory_doctor,
+       .group = "server",
+       .summary = "Tells people what is wrong with this node's memory.",
+       .since = "4.0.0",
+       .complexity = "O(1)",
+       .tips = "nondeterministic_output request_policy:all_shards response_policy:special"},
+      {.name = "malloc-stats",
+       .arity = 2,
+       .flags = 0,
+       .keys = {},
+       .local = malloc_stats,
+       .group = "server",
+       .summary = "Tells what the memory allocator says of itself.",
+       .since = "4.0.0",
+       .complexity = "Depends on how much memory is allocated, could be slow",
+       .tips = "nondeterministic_output request_policy:all_shards response_policy:special"},
+      {.name = "purge",
+       .arity = 2,
+       .flags = 0,
+       .keys = {},
+       .local = purge,
+       .group = "server",
+       .summary = "Gives free memory back to the system.",
+       .since = "4.0.0",
+       .complexity = "Depends on how much memory is allocated, could be slow",
+       .remark = "Answers at once: it is done beside, so that nobody waits.",
+       .tips = "request_policy:all_shards response_policy:all_succeeded"},
+      {.name = "help",
+       .arity = 2,
+       .flags = kLoading | kStale,
+       .keys = {},
+       .local = reply_help,
+       .group = "server",
+       .summary = "Prints this help.",
+       .since = "4.0.0",
+       .complexity = "O(1)"},
+  };
+  return kSubcommands;
+}
+
+}  // namespace raftkv::server

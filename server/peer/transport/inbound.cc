@@ -1,0 +1,168 @@
+#include "server/peer/transport/inbound.h"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+#include "raft/codec.h"
+#include "server/peer/fault.h"
+
+namespace raftkv::server {
+Inbound::Inbound(uv_loop_t* loop, const PeerOptions& options, const PeerRegistry& registry,
+                 InboundOwner& owner)
+    : loop_(loop),
+      options_(options),
+      registry_(registry),
+      owner_(owner),
+      stream_(loop, *this, kHandshakeBytesMax),
+      opened_ms_(uv_now(loop)) {}
+
+void Inbound::accept(ListeningSocket& listener) {
+  stream_.accept(listener);
+  stream_.set_timeouts(kPeerKeepaliveS, options_.silence_max_ms);
+  const sockaddr_storage remote = stream_.remote_end();
+  remote_ = format_address(remote);
+  source_ = source_of(remote);
+}
+
+std::expected<void, std::string> Inbound::on_frame(const Frame& frame) {
+  if (!is_established()) return on_handshake_frame(frame);
+  if (snapshot_ != nullptr) return snapshot_->on_frame(frame);
+  if (frame.type == FrameType::kRaft) return deliver(frame.payload);
+  if (frame.type == FrameType::kPing && frame.payload.size() == kPingBytes) {
+    stream_.send(FrameType::kPong, frame.payload);
+    // Flushes at once, not at the end of the turn: nothing else is sent on this connection.
+    stream_.flush();
+    return {};
+  }
+  return fault(fmt::format("a frame of type {} and {} bytes out of place",
+                           static_cast<unsigned>(frame.type), frame.payload.size()));
+}
+
+std::expected<void, std::string> Inbound::on_handshake_frame(const Frame& frame) {
+  if (frame.type == FrameType::kHello && !handshake_) return challenge(frame.payload);
+  if (frame.type != FrameType::kProof || !handshake_)
+    return fault("it did not begin with a hello and its proof");
+  const auto hello = handshake_->check(frame.payload);
+  if (hello) return admit(*hello);
+  refuse_without_reason(hello.error());
+  return {};
+}
+
+std::expected<void, std::string> Inbound::challenge(std::string_view hello) {
+  handshake_.emplace(options_.current_secrets(), stream_.channel());
+  stream_.send(FrameType::kChallenge, handshake_->challenge(hello));
+  stream_.flush();
+  return {};
+}
+
+std::expected<void, std::string> Inbound::admit(const Hello& hello) {
+  if (options_.tls == PeerTls::kRequire && !stream_.has_tls()) {
+    refuse(
+        fmt::format("node {} requires TLS, and node {} dials without: give that one "
+                    "--peer_tls=require or prefer",
+                    registry_.self_id(), hello.node_id));
+    return {};
+  }
+  if (hello.purpose == Purpose::kInquiry && options_.on_inquiry) {
+    answer(hello.inquiry);
+    return {};
+  }
+  if (const auto verdict = owner_.validate(hello); !verdict) {
+    refuse(verdict.error());
+    return {};
+  }
+  if (hello.purpose == Purpose::kClient) return hand_over(hello);
+  if (hello.purpose == Purpose::kSnapshot) {
+    auto begun = owner_.begin_snapshot(*this, stream_, hello);
+    if (!begun) {
+      refuse(begun.error());
+      return {};
+    }
+    snapshot_ = std::move(*begun);
+  } else {
+    stream_.set_payload_bytes_max(options_.frame_bytes_max);
+  }
+  welcome(hello);
+  hello_ = hello;
+  owner_.established(*this, hello);
+  return {};
+}
+
+void Inbound::welcome(const Hello& hello) {
+  stream_.send(FrameType::kWelcome,
+               handshake_->welcome(registry_.hello(hello.node_id, hello.purpose)));
+  stream_.flush();
+  handshake_.reset();
+}
+
+std::expected<void, std::string> Inbound::hand_over(const Hello& hello) {
+  if (const auto verdict = owner_.validate_client(); !verdict) {
+    refuse(verdict.error());
+    return {};
+  }
+  welcome(hello);
+  if (stream_.is_closing()) return {};
+  if (stream_.unsent_bytes() != 0) return fault("it does not take the welcome");
+  served_ = true;
+  FrameStream::Rest rest = stream_.hand_over("it is a client's connection now");
+  if (rest.received.empty()) owner_.client(std::move(rest.socket), *hello.client);
+  return {};
+}
+
+void Inbound::answer(std::string_view inquiry) {
+  auto answer = options_.on_inquiry(inquiry);
+  if (!answer) return refuse(answer.error());
+  served_ = true;
+  stream_.send(FrameType::kWelcome,
+               handshake_->welcome({.purpose = Purpose::kInquiry, .inquiry = *std::move(answer)}));
+  stream_.close_after_sending("its inquiry is answered");
+}
+
+void Inbound::refuse(const std::string& reason) {
+  stream_.send(FrameType::kRefusal, handshake_->refusal(reason));
+  stream_.close_after_sending(reason);
+}
+
+// A dialler that has not proved that it knows the secret gets no reason for the refusal.
+void Inbound::refuse_without_reason(const std::string& reason) {
+  stream_.send(FrameType::kRefusal, "");
+  stream_.close_after_sending(reason, kHandshakeBytesMax);
+}
+
+std::expected<void, std::string> Inbound::deliver(std::string_view payload) {
+  auto message = raft::decode_message(payload);
+  if (!message) return fault("a message that can't be read: " + message.error());
+  if (message->from != peer_id() || message->to != registry_.self_id()) {
+    return fault(
+        fmt::format("a message from node {} to node {} on a connection from node {} to node {}",
+                    message->from, message->to, peer_id(), registry_.self_id()));
+  }
+  owner_.message(std::move(*message));
+  return {};
+}
+
+void Inbound::on_part_of_frame() {
+  if (is_established() && snapshot_ == nullptr) owner_.part_of_message(peer_id());
+}
+
+void Inbound::check_silence() {
+  const uint64_t now = uv_now(loop_);
+  if (!is_established()) {
+    if (now - opened_ms_ >= options_.handshake_timeout_ms) {
+      stream_.close("no handshake in time");
+    }
+    return;
+  }
+  // The dialler sends pings. Both sides have the same limit for silence.
+  if (now - stream_.received_ms() >= options_.ping_interval_ms + options_.silence_max_ms) {
+    return stream_.close(fmt::format("silent for {} ms", now - stream_.received_ms()));
+  }
+  if (snapshot_ != nullptr) snapshot_->check();
+}
+
+void Inbound::on_closed(const std::string& reason) {
+  owner_.gone(*this, reason);
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,97 @@
+// A connection that was accepted at the peer port: a member's outgoing link, a snapshot that a
+// member sends, a client that a member proxies, or an unauthenticated connection. Loop thread only.
+#pragma once
+
+#include <uv.h>
+
+#include <cstdint>
+#include <expected>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "raft/types.h"
+#include "server/peer/frame_stream.h"
+#include "server/peer/handshake.h"
+#include "server/peer/peer_options.h"
+#include "server/peer/peer_registry.h"
+#include "server/peer/snapshot/snapshot_receiver.h"
+
+namespace raftkv::server {
+
+class Inbound;
+
+// The callbacks from an accepted connection to the transport.
+class InboundOwner {
+ public:
+  virtual ~InboundOwner() = default;
+  // Accepts or refuses a hello. The error is sent to the dialler.
+  virtual std::expected<void, std::string> validate(const Hello& hello) = 0;
+  // The handshake is over: `connection` now belongs to the member that sent `hello`.
+  virtual void established(Inbound& connection, const Hello& hello) = 0;
+  // The same for a snapshot's connection. Returns its receiver, or the refusal.
+  virtual std::expected<std::unique_ptr<SnapshotReceiver>, std::string> begin_snapshot(
+      Inbound& connection, FrameStream& stream, const Hello& hello) = 0;
+  // The same for a client's connection: whether this node serves it. After the welcome the
+  // connection is the client's, and no longer ours.
+  virtual std::expected<void, std::string> validate_client() = 0;
+  virtual void client(OpenSocket socket, const ClientSource& client) = 0;
+  virtual void message(raft::Message message) = 0;
+  // A part of a message of the member `peer_id` came in.
+  virtual void part_of_message(uint64_t peer_id) = 0;
+  // The last call: the connection may be deleted.
+  virtual void gone(Inbound& connection, const std::string& reason) = 0;
+};
+
+class Inbound final : public FrameStream::Owner {
+ public:
+  Inbound(uv_loop_t* loop, const PeerOptions& options, const PeerRegistry& registry,
+          InboundOwner& owner);
+
+  void accept(ListeningSocket& listener);
+  void close(std::string reason) { stream_.close(std::move(reason)); }
+  // Closes the connection if the handshake or the next ping is overdue.
+  void check_silence();
+
+  bool is_closing() const { return stream_.is_closing(); }
+  bool is_established() const { return hello_.node_id != 0; }
+  uint64_t peer_id() const { return hello_.node_id; }  // 0 before the handshake is over
+  const Hello& hello() const { return hello_; }
+  bool is_for_snapshot() const { return snapshot_ != nullptr; }
+  // It was for a client or an inquiry, so it ends without being established.
+  bool was_served() const { return served_; }
+  uint64_t opened_ms() const { return opened_ms_; }
+  uint64_t received_bytes() const { return stream_.received_total(); }
+  const std::string& remote() const { return remote_; }
+  uint64_t source() const { return source_; }  // see source_of()
+
+ private:
+  std::expected<void, std::string> on_frame(const Frame& frame) override;
+  void on_part_of_frame() override;
+  void on_closed(const std::string& reason) override;
+  std::expected<void, std::string> on_handshake_frame(const Frame& frame);
+  std::expected<void, std::string> challenge(std::string_view hello);
+  std::expected<void, std::string> admit(const Hello& hello);
+  void welcome(const Hello& hello);
+  std::expected<void, std::string> hand_over(const Hello& hello);
+  void answer(std::string_view inquiry);
+  void refuse(const std::string& reason);
+  void refuse_without_reason(const std::string& reason);
+  std::expected<void, std::string> deliver(std::string_view payload);
+
+  uv_loop_t* loop_;
+  const PeerOptions& options_;
+  const PeerRegistry& registry_;
+  InboundOwner& owner_;
+  FrameStream stream_;
+  const uint64_t opened_ms_;
+  std::optional<IncomingHandshake> handshake_;  // from the hello to the welcome
+  Hello hello_;                                 // once the handshake is over
+  std::string remote_ = "?";
+  uint64_t source_ = 0;
+  std::unique_ptr<SnapshotReceiver> snapshot_;
+  bool served_ = false;
+};
+
+}  // namespace raftkv::server

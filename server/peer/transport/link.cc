@@ -1,0 +1,261 @@
+#include "server/peer/transport/link.h"
+
+#include <fmt/format.h>
+#include <glog/logging.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "base/check.h"
+#include "base/wire.h"
+#include "raft/codec.h"
+#include "server/net/sockets.h"
+#include "server/peer/fault.h"
+
+namespace raftkv::server {
+Link::Link(uv_loop_t* loop, const PeerOptions& options, PeerRegistry& registry, Dialer& dialer,
+           const Member& peer, std::mt19937_64& random, std::function<void()> on_port_closed)
+    : loop_(loop),
+      options_(options),
+      registry_(registry),
+      dialer_(dialer),
+      peer_(peer),
+      random_(random),
+      on_port_closed_(std::move(on_port_closed)) {}
+
+Link::~Link() {
+  RAFTKV_CHECK(!timer_open_ && stream_ == nullptr, "a link ends by stop()");
+}
+
+void Link::start() {
+  RAFTKV_CHECK(uv_timer_init(loop_, &timer_) == 0, "libuv can't make a handle");
+  timer_.data = this;
+  timer_open_ = true;
+  delay_ms_ = options_.reconnect_min_ms;
+  dial();
+}
+
+void Link::stop(std::function<void()> stopped) {
+  stopped_ = std::move(stopped);
+  state_ = State::kStopped;
+  dialer_.cancel(dial_);
+  if (stream_ != nullptr) stream_->close("this node stops");
+  close_timer();
+}
+
+void Link::drain(std::function<void()> stopped) {
+  if (!connected()) return stop(std::move(stopped));
+  stopped_ = std::move(stopped);
+  state_ = State::kDraining;
+  set_timer(options_.drain_ms);
+  stream_->close_after_sending("it is not a member at this address any more");
+}
+
+void Link::close_timer() {
+  if (uv_is_closing(reinterpret_cast<uv_handle_t*>(&timer_)) != 0) return;
+  uv_close(reinterpret_cast<uv_handle_t*>(&timer_), [](uv_handle_t* handle) {
+    Link& link = *static_cast<Link*>(handle->data);
+    link.timer_open_ = false;
+    link.stop_if_idle();
+  });
+}
+
+void Link::stop_if_idle() {
+  if (state_ != State::kStopped || timer_open_ || stream_ != nullptr) return;
+  // The callback may destroy this object.
+  const auto stopped = std::move(stopped_);
+  stopped();
+}
+
+// --- dialling ---------------------------------------------------------------------------------
+
+void Link::set_timer(uint64_t delay_ms) {
+  uv_timer_start(
+      &timer_, [](uv_timer_t* timer) { static_cast<Link*>(timer->data)->timer_fired(); }, delay_ms,
+      0);
+}
+
+void Link::timer_fired() {
+  switch (state_) {
+    case State::kWaiting:
+      return dial();
+    case State::kEstablished:
+      return ping();
+    case State::kDraining:
+      return stream_->close("it did not take what was queued");
+    case State::kDialling:
+    case State::kClosing:
+    case State::kStopped:
+      return;
+  }
+}
+
+void Link::dial() {
+  state_ = State::kDialling;
+  uv_timer_stop(&timer_);
+  dial_ = dialer_.dial({.peer_id = peer_.id,
+                        .purpose = Purpose::kMessages,
+                        .host = peer_.peer_host,
+                        .port = peer_.peer_port,
+                        .attempt = ++attempts_},
+                       [this](const Dialer::Result& result) { dialled(result); });
+}
+
+void Link::dialled(const Dialer::Result& result) {
+  refused_ = !result && result.error().code == ErrorCode::kRefused;
+  if (!result) {
+    lost(result.error().text);
+    if (result.error().code == ErrorCode::kPortClosed) on_port_closed_();
+    return;
+  }
+  state_ = State::kEstablished;
+  stream_ = std::move(result->stream);
+  stream_->set_owner(*this);
+  welcome_ = result->welcome;
+  registry_.answered(welcome_, peer_);
+  established_ms_ = uv_now(loop_);
+  last_error_.clear();
+  ping_number_ = 0;
+  ping();
+  LOG(INFO) << name() << ": connected";
+}
+
+// --- the conversation -------------------------------------------------------------------------
+
+std::expected<void, std::string> Link::on_frame(const Frame& frame) {
+  if (frame.type == FrameType::kPong) return pong(frame.payload);
+  return fault(
+      fmt::format("it sent a frame of type {} out of place", static_cast<unsigned>(frame.type)));
+}
+
+// Sends a ping once per interval. The reply proves that the other process is alive. A missing reply
+// counts only while the kernel takes no bytes, because the ping may be queued after megabytes on a
+// slow network.
+void Link::ping() {
+  set_timer(options_.ping_interval_ms);
+  const uint64_t now_ms = uv_now(loop_);
+  if (ping_number_ != 0) {
+    const uint64_t taken = std::min(stream_->sent_total(), ping_end_);
+    if (taken != ping_taken_) {
+      ping_taken_ = taken;
+      ping_since_ms_ = now_ms;
+    }
+    if (now_ms - ping_since_ms_ >= options_.silence_max_ms) {
+      drop(fmt::format("it has not answered for {} ms", now_ms - ping_since_ms_));
+    }
+    return;
+  }
+  ping_number_ = ++pings_;
+  std::string payload(kPingBytes, '\0');
+  store_fixed(payload.data(), ping_number_);
+  ping_sent_ns_ = uv_hrtime();
+  stream_->send(FrameType::kPing, payload);
+  ping_end_ = stream_->queued_total();
+  ping_taken_ = std::min(stream_->sent_total(), ping_end_);
+  ping_since_ms_ = now_ms;
+}
+
+std::expected<void, std::string> Link::pong(std::string_view payload) {
+  if (payload.size() != kPingBytes) return fault("it sent a pong of a wrong length");
+  const auto number = load_fixed<uint64_t>(payload.data());
+  if (number != ping_number_ || number == 0) return fault("it sent a pong that answers no ping");
+  ping_number_ = 0;
+  registry_.on_pong(welcome_);
+  const uint64_t sample_us = std::max<uint64_t>(1, (uv_hrtime() - ping_sent_ns_) / 1000);
+  // Smoothed as TCP does it: one eighth of each new sample.
+  round_trip_us_ = round_trip_us_ == 0 ? sample_us : (7 * round_trip_us_ + sample_us) / 8;
+  return {};
+}
+
+void Link::send(const raft::Message& message) {
+  if (!connected()) {
+    ++dropped_;
+    return;
+  }
+  const uint64_t now_ms = uv_now(loop_);
+  if (stream_->unsent_bytes() >= options_.queue_bytes_max) {
+    ++dropped_;
+    if (drops_.should_log("queue", now_ms)) {
+      LOG(WARNING) << name() << ": messages are dropped, " << stream_->unsent_bytes()
+                   << " bytes wait to be sent" << drops_.suffix();
+    }
+    return;
+  }
+  const bool fits =
+      stream_->send_encoded(FrameType::kRaft, options_.frame_bytes_max,
+                            [&](std::string& out) { raft::encode_message(message, out); });
+  if (fits) return;
+  ++dropped_;
+  if (drops_.should_log("size", now_ms)) {
+    LOG(ERROR) << name() << ": a message is dropped, it is longer than the "
+               << options_.frame_bytes_max << " bytes of a frame" << drops_.suffix();
+  }
+}
+
+void Link::flush() {
+  if (connected()) stream_->flush();
+}
+
+void Link::revalidate() {
+  if (!connected()) return;
+  const auto verdict = registry_.validate_welcome(welcome_, peer_.id);
+  if (!verdict) drop("we refuse it now: " + verdict.error());
+}
+
+void Link::redial_soon() {
+  if (refused_) return;
+  delay_ms_ = options_.reconnect_min_ms;
+  if (state_ == State::kWaiting) dial();
+}
+
+// --- the end of a connection ------------------------------------------------------------------
+
+void Link::drop(const std::string& reason) {
+  state_ = State::kClosing;
+  uv_timer_stop(&timer_);
+  stream_->close(reason);
+}
+
+void Link::on_closed(const std::string& reason) {
+  closed_sent_bytes_ += stream_->sent_total();
+  stream_.reset();
+  if (state_ == State::kDraining) {
+    state_ = State::kStopped;
+    close_timer();
+  }
+  if (state_ == State::kStopped) return stop_if_idle();
+  lost(reason);
+}
+
+void Link::lost(const std::string& reason) {
+  // A connection that lasted for a while does not count as a failed attempt.
+  const bool stood =
+      established_ms_ != 0 && uv_now(loop_) - established_ms_ >=
+                                  std::min(options_.reconnect_max_ms, options_.ping_interval_ms);
+  if (std::exchange(established_ms_, 0) != 0) failures_.reset();
+  if (stood) delay_ms_ = options_.reconnect_min_ms;
+  if (refused_) delay_ms_ = options_.reconnect_max_ms;
+  last_error_ = reason;
+  if (failures_.should_log(reason, uv_now(loop_))) {
+    LOG(WARNING) << name() << ": " << reason << "; dialling again" << failures_.suffix();
+  }
+  wait_before_dialling();
+}
+
+void Link::wait_before_dialling() {
+  state_ = State::kWaiting;
+  // Between half and all of the delay: nodes that lost each other together do not dial together.
+  std::uniform_int_distribution<uint64_t> jitter(delay_ms_ / 2, delay_ms_);
+  set_timer(jitter(random_));
+  delay_ms_ = std::min(std::max<uint64_t>(1, delay_ms_) * 2, options_.reconnect_max_ms);
+}
+
+uint64_t Link::sent_bytes() const {
+  return closed_sent_bytes_ + (stream_ == nullptr ? 0 : stream_->sent_total());
+}
+
+std::string Link::name() const {
+  return fmt::format("peer {} at {}", peer_.id, format_host_port(peer_.peer_host, peer_.peer_port));
+}
+
+}  // namespace raftkv::server

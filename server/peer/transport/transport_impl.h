@@ -1,0 +1,130 @@
+// The implementation of PeerTransport: the connections to the nodes that the PeerRegistry lists,
+// and the accepted connections.
+#pragma once
+
+#include <uv.h>
+
+#include <cstdint>
+#include <functional>
+#include <list>
+#include <map>
+#include <memory>
+#include <optional>
+#include <random>
+#include <unordered_map>
+#include <utility>
+#include <vector>
+
+#include "base/log_throttle.h"
+#include "server/net/byte_stream.h"
+#include "server/net/shed_queue.h"
+#include "server/net/tls_policy.h"
+#include "server/peer/peer_registry.h"
+#include "server/peer/snapshot/snapshot_channel.h"
+#include "server/peer/transport/inbound.h"
+#include "server/peer/transport/link.h"
+#include "server/peer/transport/transport.h"
+
+namespace raftkv::server {
+
+class PeerTransport::Impl final : public InboundOwner {
+ public:
+  Impl(uv_loop_t* loop, PeerOptions options, std::function<void(raft::Message)> on_message);
+  ~Impl() override;
+  Impl(const Impl&) = delete;
+  Impl& operator=(const Impl&) = delete;
+
+  // transport.cc
+  std::expected<void, std::string> start();
+  void stop(std::function<void()> done);
+  void restore(const storage::Identity& identity, std::map<uint64_t, KnownPeer> known);
+  Member reached(const Member& logged) const { return registry_.reached(logged); }
+  void send(const raft::Message& message);
+  void flush();
+  std::vector<PeerLinkStatus> status() const;
+  Dialer& dialer() { return dialer_; }
+  SnapshotChannel& snapshots() { return snapshots_; }
+  const SnapshotChannel& snapshots() const { return snapshots_; }
+
+  std::expected<Dialer::Request, std::string> proxy_request(uint64_t to, ClientSource client) const;
+  std::unique_ptr<Dialer> make_dialer(uv_loop_t* loop) {
+    return std::make_unique<Dialer>(loop, options_, registry_, options_.lock);
+  }
+
+  // transport_members.cc
+  void set_members(const std::vector<Member>& members, const MembershipStatus& membership);
+
+ private:
+  using PeerState = PeerRegistry::PeerState;
+  // The connections with one peer.
+  struct Contact {
+    PeerState state = PeerState::kMember;  // as last seen in the registry
+    std::unique_ptr<Link> link;            // outgoing, to the registry's address
+    std::unique_ptr<Link> earlier;         // to where the peer was, until `link` is connected
+    Inbound* inbound = nullptr;            // incoming, once it is established
+    // Of the last `inbound`, from its end until there is another or the peer is reported down.
+    std::optional<Hello> closed_hello;
+    uint64_t leaving_since_ms = 0;
+    // Without an answer, at the address of `link`. Set by the next check, because the loop's clock
+    // stands still while the node starts.
+    std::optional<uint64_t> dialling_since_ms;
+    unsigned addresses_tried = 0;        // since the peer was last heard
+    uint64_t closed_received_bytes = 0;  // on earlier connections
+    LogThrottle arrivals;
+
+    // The link that carries the messages.
+    Link& in_use() const { return earlier != nullptr && !link->connected() ? *earlier : *link; }
+  };
+
+  // InboundOwner: transport_members.cc
+  std::expected<void, std::string> validate(const Hello& hello) override;
+  void established(Inbound& connection, const Hello& hello) override;
+  std::expected<std::unique_ptr<SnapshotReceiver>, std::string> begin_snapshot(
+      Inbound& connection, FrameStream& stream, const Hello& hello) override;
+  std::expected<void, std::string> validate_client() override;
+  void client(OpenSocket socket, const ClientSource& client) override {
+    options_.on_client(std::move(socket), client);
+  }
+  void message(raft::Message message) override { on_message_(std::move(message)); }
+  void part_of_message(uint64_t peer_id) override {
+    if (options_.on_part_of_message) options_.on_part_of_message(peer_id);
+  }
+  void gone(Inbound& connection, const std::string& reason) override;
+
+  void accept(int status);
+  void check();
+  void closed_one();
+
+  void update_links();
+  void dial_all_again();
+  void drop_removed_peers();
+  void redirect(Contact& contact, const Member& where);
+  void leave_old_addresses();
+  void try_other_addresses();
+  void retire(std::unique_ptr<Link> link);
+  void on_port_closed(uint64_t id);
+
+  uv_loop_t* loop_;
+  PeerOptions options_;
+  std::function<void(raft::Message)> on_message_;
+  PeerRegistry registry_;
+  std::mt19937_64 random_;
+  Dialer dialer_;
+  SnapshotChannel snapshots_;
+
+  TlsPolicy tls_;
+  ListeningSocket listener_;
+  uv_timer_t timer_{};
+  std::map<uint64_t, Contact> contacts_;
+  std::list<std::unique_ptr<Link>> retired_;  // until what they had queued is sent
+  std::unordered_map<Inbound*, std::unique_ptr<Inbound>> inbound_;
+  ShedQueue<Inbound> unauthenticated_;  // of them, before the handshake
+  LogThrottle refusals_;
+
+  size_t open_ = 0;  // listener, timer, dialer, links and the snapshots: open or closing
+  bool stopping_ = false;
+  bool founding_ = false;  // the links were dialled before the cluster was founded
+  std::function<void()> done_;
+};
+
+}  // namespace raftkv::server

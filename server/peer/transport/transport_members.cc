@@ -1,0 +1,255 @@
+// The connections with the nodes that the PeerRegistry lists.
+#include <fmt/format.h>
+#include <glog/logging.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "base/check.h"
+#include "server/net/sockets.h"
+#include "server/peer/transport/transport_impl.h"
+
+namespace raftkv::server {
+
+void PeerTransport::Impl::set_members(const std::vector<Member>& members,
+                                      const MembershipStatus& membership) {
+  RAFTKV_CHECK(open_ != 0 && !stopping_, "the members change before start() or after stop()");
+  const bool moved = registry_.set_members(members, membership);
+  // An id may belong to another node now than the one that was let in.
+  for (auto& [id, contact] : contacts_) {
+    if (registry_.reachable_member(id) == nullptr) continue;
+    contact.link->revalidate();
+    if (contact.earlier != nullptr) contact.earlier->revalidate();
+    if (contact.inbound == nullptr) continue;
+    const auto verdict = registry_.validate(contact.inbound->hello());
+    if (!verdict) contact.inbound->close(verdict.error());
+  }
+  if (moved) {
+    dial_all_again();
+  } else {
+    update_links();
+  }
+  snapshots_.members_changed();
+}
+
+// This node's hello has changed, and a peer learns it only from a new connection.
+void PeerTransport::Impl::dial_all_again() {
+  for (auto& [id, contact] : contacts_) {
+    if (registry_.peers().contains(id)) retire(std::move(contact.link));
+  }
+  update_links();
+}
+
+// Dials new peers, and dials a peer that has moved at its new address.
+void PeerTransport::Impl::update_links() {
+  for (const auto& [id, peer] : registry_.peers()) {
+    Contact& contact = contacts_[id];
+    const PeerState before = std::exchange(contact.state, peer.state);
+    if (peer.state == PeerState::kLeaving && before != PeerState::kLeaving) {
+      contact.leaving_since_ms = uv_now(loop_);
+      if (before == PeerState::kMember) LOG(INFO) << "peer " << id << " is not a member any more";
+    }
+    if (contact.link != nullptr && contact.link->leads_to(peer.where)) continue;
+    if (contact.link != nullptr) {
+      LOG(INFO) << "peer " << id << " is now at "
+                << format_host_port(peer.where.peer_host, peer.where.peer_port);
+    }
+    redirect(contact, peer.where);
+  }
+  drop_removed_peers();
+}
+
+// Members are told first that a node moves, and then it is started at its new address. Until it
+// answers there, its old connection is used: this change may need its vote.
+void PeerTransport::Impl::redirect(Contact& contact, const Member& where) {
+  std::unique_ptr<Link> old = std::move(contact.link);
+  if (old != nullptr && old->connected()) std::swap(old, contact.earlier);
+  if (contact.earlier != nullptr && contact.earlier->leads_to(where)) {
+    contact.link = std::move(contact.earlier);
+  } else {
+    contact.link = std::make_unique<Link>(loop_, options_, registry_, dialer_, where, random_,
+                                          [this, id = where.id] { on_port_closed(id); });
+    contact.dialling_since_ms.reset();
+    ++open_;
+    contact.link->start();
+  }
+  if (old != nullptr) retire(std::move(old));
+}
+
+// What is queued for the old address still goes there: the peer may listen at both.
+void PeerTransport::Impl::leave_old_addresses() {
+  for (auto& [id, contact] : contacts_) {
+    if (contact.earlier == nullptr) continue;
+    if (contact.link->connected() || !contact.earlier->connected()) {
+      retire(std::move(contact.earlier));
+    }
+  }
+}
+
+// Each address gets one whole attempt, which may include a lookup, and at least the time of a
+// handshake. That time grows, so that a member that stays down does not fill the log.
+void PeerTransport::Impl::try_other_addresses() {
+  constexpr unsigned kAddressesPerDoubling = 4;
+  constexpr unsigned kDoublingsMax = 4;
+  const uint64_t now_ms = uv_now(loop_);
+  for (auto& [id, contact] : contacts_) {
+    // A copy of a running member must stay until it is told to exit. At another address it could
+    // find copies of the other members, and form a second cluster with them.
+    const bool answers = contact.in_use().connected() ||
+                         contact.link->refused_with(kSecondProcessRefusal) ||
+                         contact.link->refused_with(kProbeRefusal);
+    if (answers) contact.addresses_tried = 0;
+    if (answers || !contact.dialling_since_ms) contact.dialling_since_ms = now_ms;
+    const unsigned doublings =
+        std::min(contact.addresses_tried / kAddressesPerDoubling, kDoublingsMax);
+    if (now_ms - *contact.dialling_since_ms <= options_.handshake_timeout_ms << doublings) continue;
+    if (contact.link->last_error().empty()) continue;
+    registry_.try_other_address(id);
+    if (!contact.link->leads_to(registry_.peers().at(id).where)) ++contact.addresses_tried;
+  }
+  update_links();
+}
+
+// Ends the connections with a removed member after a moment, and those with nodes that the registry
+// does not list at once.
+void PeerTransport::Impl::drop_removed_peers() {
+  std::vector<std::pair<uint64_t, const char*>> over;
+  for (const auto& [id, contact] : contacts_) {
+    const bool silent = !contact.in_use().connected() && contact.inbound == nullptr;
+    if (!registry_.peers().contains(id)) {
+      over.emplace_back(id, "");
+    } else if (contact.state == PeerState::kLeaving &&
+               (silent || uv_now(loop_) - contact.leaving_since_ms >= options_.leave_ms)) {
+      over.emplace_back(id, "it is not a member any more");
+    }
+  }
+  for (const auto& [id, reason] : over) {
+    registry_.drop_peer(id);
+    auto contact = contacts_.extract(id);
+    if (contact.mapped().inbound != nullptr) contact.mapped().inbound->close(reason);
+    retire(std::move(contact.mapped().link));
+    if (contact.mapped().earlier != nullptr) retire(std::move(contact.mapped().earlier));
+  }
+}
+
+void PeerTransport::Impl::retire(std::unique_ptr<Link> link) {
+  Link* const old = link.get();
+  retired_.push_back(std::move(link));
+  old->drain([this, old] {
+    std::erase_if(retired_, [old](const auto& each) { return each.get() == old; });
+    closed_one();
+  });
+}
+
+// Neither sign is enough alone. A live peer closes connections, too, and the port is also closed at
+// an address to which a member has yet to move.
+void PeerTransport::Impl::on_port_closed(uint64_t id) {
+  Contact& contact = contacts_.at(id);
+  if (!contact.closed_hello || contact.in_use().connected()) return;
+  const bool uses_leases = contact.closed_hello->uses_leases;
+  contact.closed_hello.reset();
+  if (options_.on_peer_down) options_.on_peer_down(id, uses_leases);
+}
+
+void PeerTransport::Impl::check() {
+  // Closing only begins here, so nothing leaves the map while it is walked.
+  for (auto& [connection, owned] : inbound_) connection->check_silence();
+  dialer_.check();
+  leave_old_addresses();
+  drop_removed_peers();
+  try_other_addresses();
+  snapshots_.check();
+}
+
+// --- accepted connections ---------------------------------------------------------------------
+
+std::expected<void, std::string> PeerTransport::Impl::validate(const Hello& hello) {
+  if (std::string refusal = options_.refusal ? options_.refusal(hello) : ""; !refusal.empty()) {
+    return std::unexpected(std::move(refusal));
+  }
+  const auto contact = contacts_.find(hello.node_id);
+  const Member* const stored = registry_.member(hello.node_id);
+  if (contact == contacts_.end() || stored == nullptr || !contact->second.link->leads_to(*stored)) {
+    return registry_.validate(hello);
+  }
+  const Link& link = *contact->second.link;
+  // kProbeRefusal does not count as pending, or two nodes could wait for each other.
+  const bool pending =
+      !link.connected() && (link.last_error().empty() || link.refused_with(kSecondProcessRefusal));
+  return registry_.validate(hello, {.pending = pending, .welcome = link.welcome()});
+}
+
+void PeerTransport::Impl::established(Inbound& connection, const Hello& hello) {
+  unauthenticated_.remove(connection);
+  if (connection.is_for_snapshot()) return;
+  registry_.on_connected(hello);
+  update_links();
+  Contact& contact = contacts_.at(hello.node_id);
+  if (contact.inbound != nullptr) {
+    contact.inbound->close("replaced by a newer connection of the same peer");
+  }
+  contact.inbound = &connection;
+  contact.closed_hello.reset();
+  if (contact.arrivals.should_log("", uv_now(loop_))) {
+    LOG(INFO) << "peer " << connection.peer_id() << " connected from " << connection.remote()
+              << (contact.state == PeerState::kGuest
+                      ? "; it is not a member here, but may know a newer membership"
+                      : "")
+              << contact.arrivals.suffix();
+  }
+  contact.addresses_tried = 0;
+  // These may lead to another process than the one that has just connected.
+  contact.link->revalidate();
+  if (contact.earlier != nullptr) contact.earlier->revalidate();
+  contact.link->redial_soon();
+}
+
+std::expected<std::unique_ptr<SnapshotReceiver>, std::string> PeerTransport::Impl::begin_snapshot(
+    Inbound&, FrameStream& stream, const Hello& hello) {
+  return snapshots_.accept(stream, hello.node_id);
+}
+
+std::expected<void, std::string> PeerTransport::Impl::validate_client() {
+  if (stopping_) return std::unexpected(std::string("this node stops"));
+  if (!options_.on_client) return std::unexpected(std::string("this node serves no clients"));
+  return options_.serves_clients();
+}
+
+void PeerTransport::Impl::gone(Inbound& connection, const std::string& reason) {
+  const auto found = contacts_.find(connection.peer_id());
+  if (!connection.is_established()) {
+    unauthenticated_.remove(connection);
+    if (!stopping_ && !connection.was_served() && refusals_.should_log(reason, uv_now(loop_))) {
+      LOG(WARNING) << "refused a peer connection from " << connection.remote() << ": " << reason
+                   << refusals_.suffix();
+    }
+  } else if (connection.is_for_snapshot()) {
+    if (!stopping_) {
+      LOG(INFO) << "the snapshot's connection of peer " << connection.peer_id() << " at "
+                << connection.remote() << " ended: " << reason;
+    }
+  } else if (found != contacts_.end()) {
+    Contact& contact = found->second;
+    contact.closed_received_bytes += connection.received_bytes();
+    if (!stopping_ && contact.arrivals.should_log(reason, uv_now(loop_))) {
+      LOG(INFO) << "peer " << connection.peer_id() << " at " << connection.remote()
+                << " disconnected: " << reason << contact.arrivals.suffix();
+    }
+    if (contact.inbound == &connection) {
+      contact.inbound = nullptr;
+      if (!stopping_) {
+        contact.closed_hello = connection.hello();
+        contact.link->redial_soon();
+        registry_.left(found->first);
+        update_links();
+      }
+    }
+  }
+  inbound_.erase(&connection);
+  if (stopping_ && open_ == 0 && inbound_.empty()) {
+    const auto done = std::move(done_);
+    done();
+  }
+}
+
+}  // namespace raftkv::server

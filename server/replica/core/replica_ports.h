@@ -1,0 +1,95 @@
+// What a replica needs from its host: network, disk, clocks and the event log.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/check.h"
+#include "raft/node.h"
+#include "server/command/core/command.h"
+#include "server/command/core/host.h"
+#include "server/replica/core/remote_server.h"
+#include "server/replica/format/digest_codec.h"
+#include "server/replica/format/flush.h"
+
+namespace raftkv::server {
+
+class ReplicaPorts {
+ public:
+  virtual ~ReplicaPorts() = default;
+  // Guards the Raft core (shared_core.h) and the connections to the peers. send() and persist() are
+  // called under it, and disk_full() and now_monotonic_us() may be; the standby thread calls these
+  // four, too. All other functions are called by the main thread, without the lock.
+  virtual std::mutex& consensus_lock() const { return consensus_lock_; }
+  virtual void send(raft::Message message) = 0;
+  // Submits the write to the log writer. When it is durable, the host calls
+  // SharedCore::persisted().
+  virtual void persist(raft::DiskWrite persist) = 0;
+  // A side message for the host has arrived, `waited_us` ago. True if it was understood.
+  virtual bool on_process_message(raft::NodeId from, std::string_view message, uint64_t waited_us) {
+    (void)from, (void)message, (void)waited_us;
+    return false;
+  }
+  // True if the disk is full or nearly so, and no new write should be accepted. Called for each
+  // write.
+  virtual bool disk_full() const { return false; }
+  // data::heap_bytes() if no other replica shares the process, and otherwise 0.
+  virtual size_t dataset_heap_bytes() const { return 0; }
+  // Why this node can't take part: it waits for other founders, or another member refuses its
+  // connections. Empty if neither is the case.
+  virtual std::string why_rejected_by_members() const { return ""; }
+  // Why this node can't have peers. Empty if it can.
+  virtual std::string why_peers_impossible() const { return ""; }
+  // `logged` with the addresses at which it is reached now, for redirects.
+  virtual Member reached(const Member& logged) const { return logged; }
+  // For MIGRATE. Null if the host can't have another such connection.
+  virtual std::shared_ptr<RemoteServer> connect_to(const RemoteServer::Address&) { return nullptr; }
+  virtual raft::MonotonicUs now_monotonic_us() = 0;
+  virtual uint64_t now_wall_us() = 0;
+  // For the event log: this node became leader, or lost leadership.
+  virtual void leadership_changed(const raft::Status& status) = 0;
+  // Called in the first turn, when the membership changes (before anything is sent to the new
+  // members), and when it is committed.
+  virtual void membership_changed(const MembershipStatus& status,
+                                  const std::vector<Member>& members) = 0;
+  // Sends the snapshot's file to `to`. The result goes to DatasetLifecycle::snapshot_sent().
+  virtual void send_snapshot(raft::NodeId to, const raft::SnapshotMeta& meta) = 0;
+  // This replica's dataset differs from that of a majority, so it answers and applies nothing from
+  // now on. Before this returns, the host must record durably that the next start discards the log
+  // (LogStore::discard_log()) before it reads anything from it. The host stops the replica as soon
+  // as DatasetLifecycle::may_be_discarded().
+  virtual void on_divergence(const DigestDifference& difference) = 0;
+  // The cluster has a version that this node does not support, so the replica applies nothing more.
+  // The host stops it, and keeps its data for a newer release.
+  virtual void cluster_is_newer(uint32_t version) {
+    die("this host does not support cluster version " + std::to_string(version));
+  }
+  // For the event log: progress of --skip_command.
+  virtual void log_poison_recovery(const std::string& what) { (void)what; }
+  // For the event log: messages that were published on `from` did not arrive, and `subscribers`
+  // clients were disconnected.
+  virtual void messages_lost(raft::NodeId from, size_t subscribers) {
+    (void)from, (void)subscribers;
+  }
+  // For the event log: what has happened to an external replica.
+  virtual void log_external_replica(bool warning, const std::string& what) {
+    (void)warning, (void)what;
+  }
+  // For the event log: a script has called redis.log(). Levels go from 0 (debug) to 3 (warning).
+  virtual void log_script_message(int level, std::string_view text) { (void)level, (void)text; }
+  // An entry with a flush was applied, on any replica. No snapshot has begun since.
+  virtual void flush_applied(const Flush& flush) { (void)flush; }
+  // For the event log: no majority of the voters has equal datasets. Nobody knows which one is
+  // right, so all replicas go on.
+  virtual void digests_undecided(raft::Index index) = 0;
+
+ private:
+  mutable std::mutex consensus_lock_;
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,179 @@
+#include "server/replica/core/shared_core.h"
+
+#include <algorithm>
+#include <memory>
+#include <tuple>
+#include <variant>
+
+#include "server/replica/state/state_machine.h"
+
+namespace raftkv::server {
+namespace {
+
+raft::Options core_options(const ReplicaOptions& options, bool electable) {
+  raft::Options core = options.raft;
+  core.electable = electable;
+  core.lease_reads = options.read_mode == ReadMode::kLease;
+  core.opening = std::make_shared<const std::string>(
+      TermOpening{.hash_seed = options.hash_seed,
+                  .databases = options.databases,
+                  .cluster_version = options.cluster_version_max}
+          .encode());
+  return core;
+}
+
+}  // namespace
+
+// A leader must serve clients, so a node can't be elected before its snapshot is loaded.
+SharedCore::SharedCore(const ReplicaOptions& options, const raft::RecoveredState& recovered,
+                       const raft::LogReader& reader, ReplicaPorts& ports)
+    : options_(options),
+      ports_(ports),
+      electable_(recovered.snapshot.index == 0),
+      node_(core_options(options, electable_), recovered, reader, ports.now_monotonic_us()) {}
+
+void SharedCore::tick() {
+  monotonic_us_ = std::max(monotonic_us_, ports_.now_monotonic_us());
+  node_.tick(monotonic_us_);
+  advance_clock();
+}
+
+// The process may have been stopped since the last tick, so the clock is read again. The message
+// may renew this follower's promise not to elect another leader, and that must not end too early:
+// the leader's lease counts on it.
+void SharedCore::step(raft::Message message) {
+  tick();
+  if (auto* side = std::get_if<raft::SideMessage>(&message.body)) {
+    return queue_side_message(message.from, std::move(side->bytes));
+  }
+  // A node that has no room for its own vote cannot take over. If it campaigned, it would only
+  // depose the current leader, and no client could read any more.
+  if (std::holds_alternative<raft::TimeoutNow>(message.body) && ports_.disk_full()) {
+    return send({.from = message.to,
+                 .to = message.from,
+                 .term = message.term,
+                 .body = raft::VoteReply{.pre = true, .granted = false}});
+  }
+  const auto [from, term, time_us] = std::tuple(message.from, message.term, message.time_us);
+  const uint64_t floor_us = node_.last_time_us();
+  node_.step(std::move(message));
+  // Entries that are truncated now have held the clock above the leader's, so it is reset.
+  if (node_.last_time_us() < floor_us) clock_synced_term_ = 0;
+  sync_clock(from, term, time_us);
+}
+
+void SharedCore::queue_side_message(raft::NodeId from, std::string bytes) {
+  if (inbox_.side_message_bytes >= kQueuedSideMessageBytesMax) return;
+  inbox_.side_message_bytes += sizeof(ReceivedSideMessage) + bytes.size();
+  inbox_.side_messages.push_back(
+      {.from = from, .arrived_us = monotonic_us_, .bytes = std::move(bytes)});
+}
+
+// Learns the log's time from the leader. As long as this node does not know the time, it accepts
+// that of any node. So a node that has just started learns it from the nodes that elect it.
+void SharedCore::sync_clock(raft::NodeId from, raft::Term term, uint64_t time_us) {
+  if (time_us == 0) return;
+  advance_clock();
+  if (from == node_.leader() && term == node_.term()) {
+    clock_.on_leader_time(time_us, std::exchange(clock_synced_term_, term) != term);
+  } else if (!clock_.known()) {
+    clock_.on_leader_time(std::max(time_us, node_.last_time_us()), true);
+  }
+}
+
+void SharedCore::receiving_from(raft::NodeId peer) {
+  tick();
+  node_.receiving_from(peer);
+}
+
+void SharedCore::peer_down(raft::NodeId peer, bool uses_leases) {
+  tick();
+  node_.peer_down(peer, uses_leases);
+}
+
+void SharedCore::persisted(raft::DiskWrite write) {
+  tick();
+  for (raft::Message& message : write.send_after_sync) send(std::move(message));
+  node_.persisted(write.token);
+  if (write.compaction) inbox_.recorded_snapshot = write.compaction->snapshot.index;
+}
+
+void SharedCore::send(raft::Message message) {
+  // If no follower takes over from a leader that hangs, it stops sending. Then the followers start
+  // an election, and the leader steps down for lack of a quorum. A heartbeat may have been queued
+  // just before that.
+  const auto leads = [&] {
+    return node_.is_leader() || std::holds_alternative<raft::Heartbeat>(message.body);
+  };
+  if (main_thread_hangs() && leads() && node_.status().transfer_target == 0) return;
+  if (clock_.known()) message.time_us = clock_.now_us();
+  ports_.send(std::move(message));
+}
+
+SharedCore::Inbox SharedCore::visit() {
+  standby_ran_.store(false, std::memory_order_relaxed);
+  const std::optional<Absence> ended = std::exchange(absence_, std::nullopt);
+  if (ended && ended->bars_election) follow_electable();
+  return std::exchange(inbox_, {});
+}
+
+void SharedCore::set_electable(bool electable) {
+  electable_ = electable;
+  follow_electable();
+}
+
+void SharedCore::follow_electable() {
+  node_.set_electable(electable_ && !(absence_ && absence_->bars_election));
+}
+
+bool SharedCore::has_ready(bool with_apply) const {
+  return !grants_.empty() || !snapshot_requests_.empty() || node_.has_ready(with_apply);
+}
+
+raft::Ready SharedCore::take_ready(bool with_apply) {
+  raft::Ready ready = node_.take_ready(with_apply);
+  for (raft::Message& message : std::exchange(ready.send_now, {})) send(std::move(message));
+  if (ready.persist) ports_.persist(*std::exchange(ready.persist, std::nullopt));
+  ready.reads.insert(ready.reads.begin(), grants_.begin(), grants_.end());
+  grants_.clear();
+  if (node_.is_leader() && node_.term() == requests_term_) {
+    ready.snapshots.insert(ready.snapshots.begin(), snapshot_requests_.begin(),
+                           snapshot_requests_.end());
+  }
+  snapshot_requests_.clear();
+  return ready;
+}
+
+void SharedCore::standby_turn(uint64_t main_cpu_us) {
+  ++inbox_.standby_turns;
+  standby_ran_.store(true, std::memory_order_relaxed);
+  monotonic_us_ = std::max(monotonic_us_, ports_.now_monotonic_us());
+  watch_absence(main_cpu_us);
+  tick();
+  while (node_.has_ready(/*with_apply=*/false)) {
+    raft::Ready ready = take_ready(/*with_apply=*/false);
+    grants_ = std::move(ready.reads);
+    snapshot_requests_ = std::move(ready.snapshots);
+    requests_term_ = node_.term();
+  }
+}
+
+void SharedCore::watch_absence(uint64_t main_cpu_us) {
+  const raft::MonotonicUs now = monotonic_us_;
+  if (!absence_) absence_ = {.since_us = now, .cpu_us = main_cpu_us, .ran_at_us = now};
+  if (std::exchange(absence_->cpu_us, main_cpu_us) != main_cpu_us) absence_->ran_at_us = now;
+  // The bound is for one command: a turn may have one of each client.
+  const raft::MonotonicUs began_us =
+      std::max(absence_->since_us, std::min(progress_us_.load(std::memory_order_relaxed), now));
+  if (!absence_->hangs && (now - absence_->ran_at_us >= options_.main_stall_us ||
+                           now - began_us >= options_.main_busy_us)) {
+    absence_->hangs = true;
+    node_.transfer(0);
+  }
+  // Short absences are frequent under load. If they barred elections, too, busy followers would
+  // decline transfers, and might never replace a dead leader.
+  const bool is_long = absence_->hangs || away_us() >= options_.raft.election_timeout_us / 2;
+  if (is_long && !std::exchange(absence_->bars_election, true)) follow_electable();
+}
+
+}  // namespace raftkv::server

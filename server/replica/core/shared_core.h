@@ -1,0 +1,122 @@
+// The Raft core and the log's clock, which two threads use alternately: the main thread, and the
+// standby thread while the main thread is blocked or busy, an "absence" (server/node/standby.h).
+// Nothing here touches the dataset or a client. Input that only the main thread can handle waits in
+// bounded queues.
+//
+// The caller of each function must hold ReplicaPorts::consensus_lock().
+#pragma once
+
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "raft/node.h"
+#include "server/replica/core/log_clock.h"
+#include "server/replica/core/replica_options.h"
+#include "server/replica/core/replica_ports.h"
+
+namespace raftkv::server {
+
+class SharedCore {
+ public:
+  // Side messages beyond this are dropped. Their senders expect losses.
+  static constexpr size_t kQueuedSideMessageBytesMax = size_t{16} << 20;
+
+  struct ReceivedSideMessage {
+    raft::NodeId from = 0;
+    raft::MonotonicUs arrived_us = 0;
+    std::string bytes;
+  };
+  // Input for the main thread.
+  struct Inbox {
+    std::vector<ReceivedSideMessage> side_messages;
+    size_t side_message_bytes = 0;
+    uint64_t standby_turns = 0;
+    raft::Index recorded_snapshot = 0;  // the newest that has become durable in the log; 0: none
+  };
+
+  // The references, except for `recovered`, must outlive this object.
+  SharedCore(const ReplicaOptions& options, const raft::RecoveredState& recovered,
+             const raft::LogReader& reader, ReplicaPorts& ports);
+
+  raft::Node& node() { return node_; }
+  const raft::Node& node() const { return node_; }
+  LogClock& clock() { return clock_; }
+  raft::MonotonicUs monotonic_us() const { return monotonic_us_; }
+
+  // --- for both threads ---------------------------------------------------------------------
+
+  // Reads the monotonic clock, and advances the core and the log's clock.
+  void tick();
+  void step(raft::Message message);
+  // A part of a message from `peer` has arrived (raft::Node::receiving_from).
+  void receiving_from(raft::NodeId peer);
+  // The process of `peer` seems to have exited (raft::Node::peer_down).
+  void peer_down(raft::NodeId peer, bool uses_leases);
+  void persisted(raft::DiskWrite write);
+
+  // --- for the main thread ------------------------------------------------------------------
+
+  // Records that the main thread begins another command. Needs no lock.
+  void record_progress(raft::MonotonicUs now) {
+    progress_us_.store(now, std::memory_order_relaxed);
+  }
+  // True if the standby has run since the last visit. Needs no lock.
+  bool standby_ran() const { return standby_ran_.load(std::memory_order_relaxed); }
+  // Ends an absence, and returns the queued input.
+  Inbox visit();
+  void set_electable(bool electable);
+  // As in raft::Node, but the messages are sent and the disk write is submitted here, under the
+  // lock, because they must stay in order with those of the standby. The result includes the grants
+  // and snapshot requests of the standby's turns.
+  raft::Ready take_ready(bool with_apply);
+  bool has_ready(bool with_apply) const;
+
+  // --- for the standby ----------------------------------------------------------------------
+
+  // Ticks, sends and persists. The first call after a visit begins an absence. `main_cpu_us`: the
+  // processor time that the main thread has used so far.
+  void standby_turn(uint64_t main_cpu_us);
+  // How long the main thread had been away at the last standby turn.
+  uint64_t away_us() const { return absence_ ? monotonic_us_ - absence_->since_us : 0; }
+  // True if the absence has exceeded one of its bounds, so this node gives up its leadership.
+  bool main_thread_hangs() const { return absence_ && absence_->hangs; }
+
+ private:
+  struct Absence {
+    raft::MonotonicUs since_us = 0;
+    uint64_t cpu_us = 0;
+    raft::MonotonicUs ran_at_us = 0;  // when cpu_us last changed
+    bool bars_election = false;
+    bool hangs = false;
+  };
+
+  void advance_clock() { clock_.advance(monotonic_us_, node_.last_time_us()); }
+  void sync_clock(raft::NodeId from, raft::Term term, uint64_t time_us);
+  void queue_side_message(raft::NodeId from, std::string bytes);
+  void send(raft::Message message);
+  void watch_absence(uint64_t main_cpu_us);
+  void follow_electable();
+
+  const ReplicaOptions& options_;
+  ReplicaPorts& ports_;
+  bool electable_;  // as the main thread has set it
+  raft::Node node_;
+  LogClock clock_;
+  raft::Term clock_synced_term_ = 0;  // the term of the last leader that set the clock
+  raft::MonotonicUs monotonic_us_ = 0;
+  std::optional<Absence> absence_;
+  std::atomic<raft::MonotonicUs> progress_us_ = 0;
+  std::atomic<bool> standby_ran_ = false;
+  Inbox inbox_;
+  // At most one for each read that the main thread has registered, and one for each follower.
+  std::vector<raft::ReadGrant> grants_;
+  std::vector<raft::SnapshotRequest> snapshot_requests_;
+  raft::Term requests_term_ = 0;
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,86 @@
+#include "server/replica/core/snapshot_trigger.h"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+namespace raftkv::server {
+
+SnapshotTrigger::SnapshotTrigger(SnapshotLimits limits, raft::Index snapshot)
+    : limits_(limits),
+      applied_(snapshot),
+      snapshot_(snapshot),
+      before_snapshot_(snapshot),
+      first_(snapshot == 0),
+      marks_{{snapshot, 0}} {}
+
+void SnapshotTrigger::applied(const raft::Entry& entry, uint64_t total_us) {
+  us_total_ = total_us;
+  applied_ = entry.index;
+  bytes_total_ += entry.bytes();
+  if (bytes_total_ - marks_.back().bytes_end >= kMarkBytes) {
+    marks_.push_back({entry.index, bytes_total_});
+  }
+}
+
+// The last mark before `first` stays, because later entries are measured from there.
+void SnapshotTrigger::log_begins_at(raft::Index first) {
+  while (marks_.size() > 1 && marks_[1].index < first) marks_.pop_front();
+}
+
+void SnapshotTrigger::restored(raft::Index index) {
+  applied_ = snapshot_ = before_snapshot_ = index;
+  first_ = true;
+  bytes_at_snapshot_ = bytes_before_snapshot_ = bytes_total_;
+  us_at_snapshot_ = us_before_snapshot_ = us_total_;
+  marks_ = {{index, bytes_total_}};
+}
+
+bool SnapshotTrigger::due() const {
+  if (limits_.log_entries == 0 && limits_.log_bytes == 0) return false;
+  return (limits_.apply_us != 0 && us_total_ - us_at_snapshot_ >= limits_.apply_us) ||
+         (limits_.log_entries != 0 && entries_since() >= limits_.log_entries) ||
+         (limits_.log_bytes != 0 && bytes_since() >= log_bytes());
+}
+
+bool SnapshotTrigger::replay_is_long(uint64_t dataset_bytes) const {
+  constexpr uint64_t kLongBytes = uint64_t{64} << 20;  // about a second
+  constexpr uint64_t kLongUs = 5'000'000;
+  if (limits_.log_entries == 0 && limits_.log_bytes == 0) return false;
+  return bytes_since() >= std::max(kLongBytes, dataset_bytes / 2) ||
+         us_total_ - us_at_snapshot_ >= kLongUs;
+}
+
+void SnapshotTrigger::begun() {
+  before_snapshot_ = snapshot_;
+  before_first_ = std::exchange(first_, false);
+  bytes_before_snapshot_ = bytes_at_snapshot_;
+  snapshot_ = applied_;
+  bytes_at_snapshot_ = bytes_total_;
+  us_before_snapshot_ = std::exchange(us_at_snapshot_, us_total_);
+}
+
+void SnapshotTrigger::failed() {
+  snapshot_ = before_snapshot_;
+  first_ = before_first_;
+  bytes_at_snapshot_ = bytes_before_snapshot_;
+  us_at_snapshot_ = us_before_snapshot_;
+}
+
+raft::Index SnapshotTrigger::first_kept(raft::Index snapshot) const {
+  const raft::Index by_count =
+      snapshot > limits_.tail_entries ? snapshot - limits_.tail_entries + 1 : 1;
+  // Entries that were applied before this process began have no marks: only their number is known.
+  const auto in_tail = std::ranges::partition_point(marks_, [this](const Mark& mark) {
+    return bytes_total_ - mark.bytes_end > limits_.tail_bytes;
+  });
+  const raft::Index by_bytes = in_tail == marks_.begin() ? 1 : std::prev(in_tail)->index + 1;
+  return std::min(std::max(by_count, by_bytes), snapshot + 1);
+}
+
+uint64_t SnapshotTrigger::bytes_behind(raft::Index index) const {
+  const auto behind = std::ranges::upper_bound(marks_, index, {}, &Mark::index);
+  return bytes_total_ - (behind == marks_.begin() ? *behind : *std::prev(behind)).bytes_end;
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,219 @@
+#include "server/replica/effects/key_propagator.h"
+
+#include <algorithm>
+#include <map>
+
+#include "server/command/stream/ids.h"
+#include "storage/data/type/hash.h"
+#include "storage/data/type/score.h"
+#include "storage/data/type/set.h"
+#include "storage/data/type/sorted_set.h"
+#include "storage/snapshot/rdb/codec.h"
+#include "storage/snapshot/rdb/rdb_payload.h"
+#include "storage/snapshot/rdb/rdb_valkey.h"
+
+namespace raftkv::server {
+
+namespace {
+
+// A payload for RESTORE in the format of Redis 7.0: without the IDs that XADD IDMP remembers.
+std::string plain_payload(const data::ValueRef& value, data::TimeMs unix_epoch) {
+  if (!storage::has_newer_stream_state(value)) return storage::dump_value(value, unix_epoch).str();
+  storage::RdbBlock block;
+  block.unix_epoch = unix_epoch;
+  storage::RdbEncoder encoder(block);
+  storage::write_stream_for_valkey("", value, data::kNoExpiry, encoder);
+  block.bytes.erase(1, 1);  // the empty key after the type
+  storage::append_footer(block.bytes);
+  return std::move(block.bytes);
+}
+
+}  // namespace
+
+KeyPropagator::KeyPropagator(const DataContext& context, uint32_t database, std::string_view key,
+                             RecordingWriter& out)
+    : context_(context), database_(database), key_(key), out_(out) {
+  data::Clock clock = context.clock;
+  entry_ = context.databases.at(database).find(key, clock);
+}
+
+// Sends nothing if there are no words.
+void KeyPropagator::send_each(std::string_view command, Words words) {
+  if (words.empty()) return;
+  words.insert(words.begin(), {command, key_});
+  out_.add(database_, words);
+}
+
+void KeyPropagator::send_ttl() {
+  if (entry_ == nullptr) return send({"DEL", key_});
+  const data::TimeMs expiry = data::expiry_of(*entry_);
+  if (expiry == data::kNoExpiry) return send({"PERSIST", key_});
+  send({"PEXPIREAT", key_, unix_text(expiry)});
+}
+
+// --- whole values --------------------------------------------------------------------------------
+
+void KeyPropagator::send_value() {
+  if (entry_ == nullptr) return send({"DEL", key_});
+  if (data::type_of(*entry_) == data::Type::kString) return send_string();
+  if (!out_.has_room_for(data::memory_of(*entry_))) return;
+  send_container();
+  if (data::expiry_of(*entry_) != data::kNoExpiry) send_ttl();
+}
+
+void KeyPropagator::send_string() {
+  data::IntBuffer buffer;
+  const std::string_view value = data::string_of(*entry_, buffer);
+  const data::TimeMs expiry = data::expiry_of(*entry_);
+  if (expiry == data::kNoExpiry) return send({"SET", key_, value});
+  send({"SET", key_, value, "PXAT", unix_text(expiry)});
+}
+
+void KeyPropagator::send_container() {
+  const data::ValueRef value = data::share(*entry_);
+  // Redis and Valkey have different payloads for these, but the same commands.
+  if (storage::has_field_ttls(value)) {
+    Words fields;
+    for (auto at = data::view_of<data::Hash>(entry_).first(); at; at.next()) {
+      fields.push_back(at.key());
+    }
+    send({"DEL", key_});
+    return send_fields(fields);
+  }
+  if (value.type() == data::Type::kStream) {
+    if (storage::has_released_entries(value))
+      return out_.add_obstacle(Obstacle::released_entries(key_));
+    if (storage::has_unportable_text(value))
+      return out_.add_obstacle(Obstacle::unportable_text(key_));
+  }
+  send({"RESTORE", key_, "0", plain_payload(value, context_.databases.unix_epoch()), "REPLACE"});
+}
+
+// --- elements ------------------------------------------------------------------------------------
+
+void KeyPropagator::send_elements(const EditedKey& edited, bool trimmed) {
+  if (entry_ == nullptr) return send({"DEL", key_});
+  const Words elements(edited.elements.begin(), edited.elements.end());
+  switch (data::type_of(*entry_)) {
+    case data::Type::kHash:
+      return send_fields(elements);
+    case data::Type::kSet:
+      return send_members(elements);
+    case data::Type::kZset:
+      return send_scores(elements);
+    case data::Type::kStream:
+      send_entries(edited, trimmed);
+      return send_groups(edited);
+    default:
+      return send_value();
+  }
+}
+
+// HSET removes a field's TTL. HDEL comes last, or the replica might delete the key and its TTL.
+void KeyPropagator::send_fields(const Words& fields) {
+  const auto hash = data::view_of<data::Hash>(entry_);
+  Words pairs;
+  Words gone;
+  std::map<data::TimeMs, Words> expiring;
+  for (const std::string_view field : fields) {
+    const data::Cursor at = hash.find(field);
+    if (!at) {
+      gone.push_back(field);
+      continue;
+    }
+    pairs.insert(pairs.end(), {field, at.value()});
+    const data::TimeMs expiry = hash.expiry(field);
+    if (expiry != data::kNoExpiry) expiring[expiry].push_back(field);
+  }
+  send_each("HSET", std::move(pairs));
+  for (auto& [expiry, words] : expiring) {
+    out_.add_obstacle(Obstacle::field_ttls(key_));
+    const std::string time = unix_text(expiry);
+    const std::string count = std::to_string(words.size());
+    words.insert(words.begin(), {time, "FIELDS", count});
+    send_each("HPEXPIREAT", std::move(words));
+  }
+  send_each("HDEL", std::move(gone));
+}
+
+void KeyPropagator::send_members(const Words& members) {
+  const auto set = data::view_of<data::Set>(entry_);
+  Words present;
+  Words gone;
+  for (const std::string_view member : members)
+    (set.has(member) ? present : gone).push_back(member);
+  send_each("SADD", std::move(present));
+  send_each("SREM", std::move(gone));
+}
+
+void KeyPropagator::send_scores(const Words& members) {
+  const auto set = data::view_of<data::SortedSet>(entry_);
+  std::vector<std::string> scores;
+  scores.reserve(members.size());  // `pairs` points into it
+  Words pairs;
+  Words gone;
+  for (const std::string_view member : members) {
+    const std::optional<double> score = set.score(member);
+    if (!score) {
+      gone.push_back(member);
+      continue;
+    }
+    data::ScoreBuffer buffer;
+    pairs.insert(pairs.end(), {scores.emplace_back(data::score_text(*score, buffer)), member});
+  }
+  send_each("ZADD", std::move(pairs));
+  send_each("ZREM", std::move(gone));
+}
+
+void KeyPropagator::send_entries(const EditedKey& edited, bool trimmed) {
+  const auto entries = data::view_of<data::Stream>(entry_);
+  for (const data::StreamId id : edited.added) {
+    const std::string text = stream::id_text(id);
+    Words words = {text};
+    if (const data::Stream::Iterator entry = entries.find(id)) {
+      for (data::Stream::Fields fields = entry.fields(); fields.left() != 0;) {
+        const data::Stream::Field field = fields.next();
+        words.insert(words.end(), {field.name, field.value});
+      }
+    } else {
+      words.insert(words.end(), {"", ""});  // a placeholder: XTRIM removes it below
+    }
+    send_each("XADD", std::move(words));
+  }
+  // Unlike XDEL, XTRIM leaves max-deleted-entry-id alone.
+  std::vector<std::string> deleted;
+  for (const data::StreamId id : edited.erased) {
+    const bool among_oldest = entries.size() == 0 || id < entries.first_id();
+    if (!trimmed || !among_oldest) deleted.push_back(stream::id_text(id));
+  }
+  send_each("XDEL", Words(deleted.begin(), deleted.end()));
+  if (trimmed) send({"XTRIM", key_, "MAXLEN", std::to_string(entries.size())});
+}
+
+void KeyPropagator::send_groups(const EditedKey& edited) {
+  const data::StreamGroups groups = data::view_of<data::Stream>(entry_).groups();
+  for (const auto& [group, consumer] : edited.consumers) {
+    send({"XGROUP", "CREATECONSUMER", key_, groups.name_of(group), consumer});
+  }
+  for (const auto& [group, id] : edited.pending) {
+    const std::string_view name = groups.name_of(group);
+    const auto delivery = groups.delivery(group, id);
+    if (!delivery) {
+      send({"XACK", key_, name, stream::id_text(id)});
+    } else if (delivery->released()) {
+      out_.add_obstacle(Obstacle::released_entries(key_));
+    } else {
+      send({"XCLAIM", key_, name, groups.consumer_name(group, delivery->consumer), "0",
+            stream::id_text(id), "TIME", unix_text(delivery->time_ms), "RETRYCOUNT",
+            std::to_string(delivery->count), "FORCE", "JUSTID"});
+    }
+  }
+  for (const uint64_t number : edited.moved) {
+    const std::string_view name = groups.name_of(number);
+    const data::StreamGroups::Group group = *groups.find(name);
+    send({"XGROUP", "SETID", key_, name, stream::id_text(group.last_id), "ENTRIESREAD",
+          std::to_string(std::max<int64_t>(group.entries_read, -1))});
+  }
+}
+
+}  // namespace raftkv::server

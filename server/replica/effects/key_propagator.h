@@ -1,0 +1,64 @@
+// Generates the commands that give an external replica the current state of one key, or of some of
+// its elements. They depend neither on the command that has made the change, nor on the replica's
+// clock or version.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "server/command/core/command.h"
+#include "server/replica/effects/recording.h"
+#include "storage/data/primitives/stream_id.h"
+
+namespace raftkv::server {
+
+// The edits of one key, as reported to data::EditWatcher.
+struct EditedKey {
+  std::string key;
+  std::vector<std::string> elements{};
+  std::vector<data::StreamId> added{};
+  std::vector<data::StreamId> erased{};
+  // Of consumer groups, by their numbers.
+  std::vector<uint64_t> moved{};
+  std::vector<std::pair<uint64_t, std::string>> consumers{};
+  std::vector<std::pair<uint64_t, data::StreamId>> pending{};
+};
+
+// Each function sends DEL if the key is absent.
+class KeyPropagator {
+ public:
+  // `context`: that of the write that has just run. The keyspace must not change meanwhile.
+  KeyPropagator(const DataContext& context, uint32_t database, std::string_view key,
+                RecordingWriter& out);
+
+  void send_value();
+  void send_ttl();
+  // `trimmed`: the oldest entries of the stream were removed.
+  void send_elements(const EditedKey& edited, bool trimmed);
+
+ private:
+  using Words = std::vector<std::string_view>;
+
+  void send(std::initializer_list<std::string_view> words) { out_.add(database_, words); }
+  void send_each(std::string_view command, Words words);
+  std::string unix_text(data::TimeMs time) const { return std::to_string(context_.to_unix(time)); }
+
+  void send_string();
+  void send_container();
+  void send_fields(const Words& fields);
+  void send_members(const Words& members);
+  void send_scores(const Words& members);
+  void send_entries(const EditedKey& edited, bool trimmed);
+  void send_groups(const EditedKey& edited);
+
+  const DataContext& context_;
+  const uint32_t database_;
+  const std::string_view key_;
+  RecordingWriter& out_;
+  const data::Entry* entry_;
+};
+
+}  // namespace raftkv::server

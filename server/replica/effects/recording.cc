@@ -1,0 +1,95 @@
+#include "server/replica/effects/recording.h"
+
+#include <fmt/format.h>
+
+#include <iterator>
+#include <utility>
+
+#include "storage/snapshot/rdb/rdb_reader.h"
+
+namespace raftkv::server {
+
+Obstacle Obstacle::field_ttls(std::string_view key) {
+  return {Kind::kFieldTtls,
+          "a hash has fields with TTLs, which need Redis 8 (with repl-rdb-channel yes) or Valkey 9 "
+          "as the replica",
+          storage::printable_key(key)};
+}
+
+Obstacle Obstacle::released_entries(std::string_view key) {
+  return {Kind::kForAll,
+          "a stream has pending entries that XNACK has released, which can't be sent to a replica; "
+          "XCLAIM or XACK them",
+          storage::printable_key(key)};
+}
+
+Obstacle Obstacle::unportable_text(std::string_view key) {
+  return {Kind::kForAll,
+          "a stream has a field of 16378 or 2097146 bytes, which Redis 8 and Valkey misread; XDEL "
+          "its entry",
+          storage::printable_key(key)};
+}
+
+bool Obstacle::stops(ReplicaHandshake::Server server) const {
+  using Server = ReplicaHandshake::Server;
+  if (kind != Kind::kFieldTtls) return kind == Kind::kForAll;
+  return server != Server::kRedis8 && server != Server::kValkey9;
+}
+
+std::string Obstacle::text_with_key() const {
+  return key.empty() ? reason : fmt::format("{} (key {})", reason, key);
+}
+
+void RecordingWriter::append(Args words) {
+  std::string& out = item_.bytes;
+  fmt::format_to(std::back_inserter(out), "*{}\r\n", words.size());
+  for (const std::string_view word : words) {
+    const fmt::format_int size(word.size());
+    out.append("$").append(size.data(), size.size()).append("\r\n").append(word).append("\r\n");
+  }
+}
+
+void RecordingWriter::add(uint32_t database, Args words) {
+  size_t bytes = 0;
+  for (const std::string_view word : words) bytes += word.size();
+  if (!has_room_for(bytes)) return;
+  if (database_ != database) {
+    const std::string number = std::to_string(database);
+    const std::string_view select[] = {"SELECT", number};
+    append(select);
+    database_ = database;
+  }
+  append(words);
+  ++commands_;
+}
+
+void RecordingWriter::add_obstacle(Obstacle obstacle) {
+  if (obstacle.kind > item_.obstacle.kind) item_.obstacle = std::move(obstacle);
+}
+
+bool RecordingWriter::has_room_for(size_t bytes) {
+  if (item_.obstacle.kind == Obstacle::Kind::kForAll) return false;
+  if (item_.bytes.size() + bytes <= bytes_max_) return true;
+  add_obstacle(Obstacle::for_all(
+      "a write is larger than the backlog; client-output-buffer-limit for replicas and maxmemory "
+      "set this limit"));
+  return false;
+}
+
+Recording RecordingWriter::take() {
+  if (item_.obstacle.kind == Obstacle::Kind::kForAll) {
+    // Nobody gets this byte. It gives the obstacle an offset of its own.
+    std::string("\n").swap(item_.bytes);
+    forget_database();
+  } else if (commands_ > 1) {
+    item_.bytes.insert(0, "*1\r\n$5\r\nMULTI\r\n").append("*1\r\n$4\r\nEXEC\r\n");
+  }
+  commands_ = 0;
+  return std::exchange(item_, {});
+}
+
+void RecordingWriter::discard() {
+  if (!take().bytes.empty()) forget_database();
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,135 @@
+#include "server/replica/effects/write_recorder.h"
+
+#include <algorithm>
+
+#include "server/command/core/local_text.h"
+
+namespace raftkv::server {
+
+// --- while the write runs ------------------------------------------------------------------------
+
+KeyListener* WriteRecorder::begin(Propagation form, KeyListener* next) {
+  form_ = form;
+  next_ = next;
+  if (form == Propagation::kElements || form == Propagation::kExpiration) {
+    EditWatcher::current = this;
+  }
+  return this;
+}
+
+void WriteRecorder::on_key_event(uint32_t database, EventClass event_class, std::string_view event,
+                                 std::string_view key) {
+  if (next_ != nullptr) next_->on_key_event(database, event_class, event, key);
+  // A replica deletes nothing by its own clock, and its master's commands see expired keys.
+  if (event_class == EventClass::kExpired) return out_.add(database, {"DEL", key});
+  if (event_class == EventClass::kMiss) return;
+  if (form_ == Propagation::kExpiration) {
+    return event == "del" ? out_.add(database, {"DEL", key}) : send_expired_fields(database, key);
+  }
+  if (events_.empty() || events_.back().database != database || events_.back().key != key) {
+    events_.push_back({database, std::string(key)});
+  }
+  events_.back().deleted |= event == "del";
+  events_.back().trimmed |= event == "xtrim";
+}
+
+void WriteRecorder::all_changed(const AffectedDatabases& databases) {
+  if (form_ != Propagation::kVerbatim) {
+    out_.add_obstacle(
+        Obstacle::for_all("a write has replaced whole databases, and has no form for replicas"));
+  }
+  if (next_ != nullptr) next_->all_changed(databases);
+}
+
+void WriteRecorder::edit_begins(std::string_view key) {
+  if (edits_.empty() || edits_.back().key != key) edits_.push_back({std::string(key)});
+}
+
+void WriteRecorder::element_changes(std::string_view name) {
+  std::vector<std::string>& elements = edits_.back().elements;
+  if (elements.empty() || elements.back() != name) elements.emplace_back(name);
+}
+
+// A hash whose fields have all expired is deleted without an edit.
+void WriteRecorder::send_expired_fields(uint32_t database, std::string_view key) {
+  if (edits_.empty()) return;
+  std::vector<std::string_view> words = {"HDEL", key};
+  words.insert(words.end(), edits_.back().elements.begin(), edits_.back().elements.end());
+  out_.add(database, words);
+  edits_.clear();
+}
+
+// --- afterwards ----------------------------------------------------------------------------------
+
+void WriteRecorder::end(const DataContext* context, bool failed, MemoryCeiling* ceiling) {
+  EditWatcher::current = nullptr;
+  // A write that fails may still have deleted keys or fields that had expired. The replica must not
+  // get the command itself.
+  if (context != nullptr && (!failed || form_ == Propagation::kElements)) {
+    // The recording has a limit of its own, and must not make the write fail.
+    if (ceiling != nullptr) ceiling->pause();
+    send(*context);
+    if (ceiling != nullptr) ceiling->resume();
+  }
+  // The ceiling has counted these, so it must also see that they are freed.
+  events_ = std::vector<Event>();
+  edits_ = std::vector<EditedKey>();
+}
+
+void WriteRecorder::send(const DataContext& context) {
+  const Args args = context.args;
+  switch (form_) {
+    case Propagation::kValues:
+      return send_values(context);
+    case Propagation::kVerbatim:
+      return out_.add(context.database, args);
+    case Propagation::kUnblocked:
+      return send_unblocked(context);
+    case Propagation::kTtl:
+      return KeyPropagator(context, context.database, args[1], out_).send_ttl();
+    case Propagation::kElements:
+      return send_elements(context);
+    case Propagation::kLibrary:  // the log has the names of its functions after the code
+      return out_.add(context.database, args.first(4));
+    case Propagation::kNothing:
+    case Propagation::kExpiration:
+      return;
+  }
+}
+
+void WriteRecorder::send_values(const DataContext& context) {
+  for (const Event& event : events_) {
+    KeyPropagator(context, event.database, event.key, out_).send_value();
+  }
+}
+
+void WriteRecorder::send_unblocked(const DataContext& context) {
+  if (events_.empty()) return;
+  const Args args = context.args;
+  const std::string name = upper_word(args[0].substr(1));
+  std::vector<std::string_view> words = {name};
+  if (name.ends_with("MPOP")) {  // the timeout is first
+    words.insert(words.end(), args.begin() + 2, args.end());
+  } else if (name == "LMOVE" || name == "RPOPLPUSH") {
+    words.insert(words.end(), args.begin() + 1, args.end() - 1);
+  } else {
+    words.push_back(events_.front().key);
+  }
+  out_.add(context.database, words);
+}
+
+void WriteRecorder::send_elements(const DataContext& context) {
+  // Only commands with one key delete it, or trim it.
+  const Event event = events_.empty() ? Event() : events_.front();
+  for (const EditedKey& edited : edits_) {
+    KeyPropagator propagator(context, context.database, edited.key, out_);
+    // The last fields of a hash may expire in the write that adds new ones. Then its TTL is gone.
+    if (event.deleted) {
+      propagator.send_value();
+    } else {
+      propagator.send_elements(edited, event.trimmed);
+    }
+  }
+}
+
+}  // namespace raftkv::server

@@ -1,0 +1,75 @@
+// Turns the writes that a leader executes into commands for external replicas, which have neither
+// its clock nor its random numbers, and lack many of its commands.
+//
+// By default a write is sent as the new values of the keys in its key events. That is right for any
+// command, also a future one. A table names the cheaper forms of commands that change a small part
+// of a value. Loop thread only.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/memory_ceiling.h"
+#include "server/command/core/command.h"
+#include "server/replica/effects/key_propagator.h"
+#include "server/replica/effects/recording.h"
+#include "storage/data/edit_watcher.h"
+
+namespace raftkv::server {
+
+class WriteRecorder final : private KeyListener, private data::EditWatcher {
+ public:
+  // Returns null unless recording is on.
+  WriteRecorder* if_on() { return on_ ? this : nullptr; }
+  void set_on(bool on) { on_ = on; }
+  RecordingWriter& out() { return out_; }
+
+  // These two enclose a write. It must report its key events to the result, which passes them on to
+  // `next`, unless that is null.
+  KeyListener* begin(Propagation form, KeyListener* next);
+  // `context`: null if the write was stopped or has changed nothing, and for an expiration.
+  // `failed`: it has replied with an error. `ceiling`: that of the write, if any.
+  void end(const DataContext* context, bool failed = false, MemoryCeiling* ceiling = nullptr);
+
+ private:
+  struct Event {
+    uint32_t database = 0;
+    std::string key;
+    bool deleted = false;
+    bool trimmed = false;
+  };
+
+  void on_key_event(uint32_t database, EventClass event_class, std::string_view event,
+                    std::string_view key) override;
+  void all_changed(const AffectedDatabases& databases) override;
+
+  void edit_begins(std::string_view key) override;
+  void element_changes(std::string_view name) override;
+  void entry_added(data::StreamId id) override { edits_.back().added.push_back(id); }
+  void entry_erased(data::StreamId id) override { edits_.back().erased.push_back(id); }
+  void group_moves(uint64_t group) override { edits_.back().moved.push_back(group); }
+  void consumer_added(uint64_t group, std::string_view name) override {
+    edits_.back().consumers.emplace_back(group, name);
+  }
+  void pending_changes(uint64_t group, data::StreamId id) override {
+    edits_.back().pending.emplace_back(group, id);
+  }
+
+  void send_expired_fields(uint32_t database, std::string_view key);
+  void send(const DataContext& context);
+  void send_values(const DataContext& context);
+  void send_unblocked(const DataContext& context);
+  void send_elements(const DataContext& context);
+
+  bool on_ = false;
+  RecordingWriter out_;
+  // Of the current write.
+  Propagation form_ = Propagation::kNothing;
+  KeyListener* next_ = nullptr;
+  std::vector<Event> events_;  // successive events of a key share one
+  std::vector<EditedKey> edits_;
+};
+
+}  // namespace raftkv::server

@@ -1,0 +1,105 @@
+#include "server/replica/format/payload.h"
+
+#include <algorithm>
+
+#include "base/check.h"
+#include "base/wire.h"
+#include "storage/data/databases.h"
+
+namespace raftkv::server {
+
+namespace {
+
+// If a database follows, this is added to the number of arguments, which is always smaller.
+constexpr uint64_t kNamesDatabase = uint64_t{1} << 32;
+
+constexpr uint64_t kStampRecord = 1;
+constexpr uint64_t kExpiryRecord = 2;
+
+}  // namespace
+
+size_t encoded_size(Args args) {
+  size_t size = 2 * kVarintBytesMax;
+  for (std::string_view arg : args) size += kVarintBytesMax + arg.size();
+  return size;
+}
+
+void append_command(std::string& out, Args args, uint32_t database) {
+  // Each command passes here, and one resize is faster than an append for each part.
+  const size_t before = out.size();
+  out.resize_and_overwrite(before + encoded_size(args), [&](char* begin, size_t) {
+    char* end = begin + before;
+    end += write_varint(end, args.size() + (database != 0 ? kNamesDatabase : 0));
+    if (database != 0) end += write_varint(end, database);
+    for (std::string_view arg : args) {
+      end += write_varint(end, arg.size());
+      end += arg.copy(end, arg.size());
+    }
+    return static_cast<size_t>(end - begin);
+  });
+}
+
+void append_stamp(std::string& out, const Stamp& stamp) {
+  for (const uint64_t number : {0UL, 0UL, kStampRecord, stamp.time_us, stamp.seed, stamp.writes}) {
+    put_varint(out, number);
+  }
+}
+
+void append_expiry(std::string& out, uint64_t limit) {
+  for (const uint64_t number : {0UL, 0UL, kExpiryRecord, limit}) put_varint(out, number);
+}
+
+uint64_t PayloadReader::varint() {
+  uint64_t value = 0;
+  for (unsigned shift = 0; shift < 64; shift += 7) {
+    RAFTKV_CHECK(!rest_.empty(), "a log entry's payload ends inside a number");
+    const auto byte = static_cast<unsigned char>(rest_.front());
+    rest_.remove_prefix(1);
+    value |= uint64_t{byte & 0x7fu} << shift;
+    if (byte < 0x80) return value;
+  }
+  die("a log entry's payload holds an overlong number");
+}
+
+PayloadReader::Record PayloadReader::next() {
+  const uint64_t head = varint();
+  if (head != 0) {
+    read_command(head);
+    return Record::kCommand;
+  }
+  const uint64_t kind = varint() == 0 ? varint() : 0;
+  if (kind == kStampRecord) {
+    stamp_ = {.time_us = varint(), .seed = varint(), .writes = varint()};
+    return Record::kStamp;
+  }
+  RAFTKV_CHECK(kind == kExpiryRecord,
+               "the log holds a record that this version does not know; upgrade this node");
+  expiry_limit_ = varint();
+  return Record::kExpiry;
+}
+
+Args PayloadReader::next_command() {
+  const Record record = next();
+  RAFTKV_CHECK(record == Record::kCommand, "a payload has no command where one was put");
+  return args_;
+}
+
+void PayloadReader::read_command(uint64_t head) {
+  const uint64_t database = head >= kNamesDatabase ? varint() : 0;
+  RAFTKV_CHECK(database < data::Databases::kMax,
+               "the log names a database that this version does not have; upgrade this node");
+  database_ = static_cast<uint32_t>(database);
+  const uint64_t argc = head % kNamesDatabase;
+  RAFTKV_CHECK(argc > 0, "a log entry holds a command without a name");
+  RAFTKV_CHECK(argc <= rest_.size(), "a log entry's payload ends inside a command");
+  args_.clear();
+  args_.reserve(argc);
+  for (uint64_t i = 0; i < argc; ++i) {
+    const uint64_t length = varint();
+    RAFTKV_CHECK(length <= rest_.size(), "a log entry's payload ends inside an argument");
+    args_.push_back(rest_.substr(0, length));
+    rest_.remove_prefix(length);
+  }
+}
+
+}  // namespace raftkv::server

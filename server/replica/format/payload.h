@@ -1,0 +1,86 @@
+// A batch of writes as bytes: the payload of a log entry of kind kCommands.
+//
+//   batch   := record*
+//   record  := command | stamp | expiry
+//   command := varint argc (>= 1), plus 2^32 if the command does not run in database 0: then
+//              varint database; then per argument: varint length, bytes
+//   stamp   := 0, 0, 1, varint time_us, varint seed, varint writes
+//   expiry  := 0, 0, 2, varint limit
+//
+// Commands are stored as they were received, the name first. An entry is applied as a whole, so a
+// transaction or a script is just a run of commands. Each record of the log has a checksum, so a
+// payload that can't be parsed means a bug and aborts the process.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/command/core/command.h"
+
+namespace raftkv::server {
+
+// What a write depends on besides its arguments and the data. It holds for the commands after it.
+struct Stamp {
+  uint64_t time_us = 0;  // on the log's clock
+  // The random numbers of a write follow from the seed, and from the count of logged writes.
+  uint64_t seed = 0;
+  uint64_t writes = 0;
+
+  data::TimeMs time_ms() const { return static_cast<data::TimeMs>(time_us / 1000); }
+};
+
+void append_command(std::string& out, Args args, uint32_t database);
+void append_stamp(std::string& out, const Stamp& stamp);
+// The record deletes up to `limit` keys and fields that have expired at the time of the last stamp.
+void append_expiry(std::string& out, uint64_t limit);
+
+// Returns an upper bound for the bytes that append_command() adds.
+size_t encoded_size(Args args);
+
+class PayloadReader {
+ public:
+  explicit PayloadReader(std::string_view bytes) : rest_(bytes) {}
+
+  // Begins to read other bytes. Its buffers are kept.
+  void reset(std::string_view bytes) { rest_ = bytes; }
+  bool done() const { return rest_.empty(); }
+
+  enum class Record : uint8_t { kCommand, kStamp, kExpiry };
+  // Reads a record. The functions below return its content, until the next call.
+  Record next();
+
+  // The arguments point into the payload.
+  Args args() const { return args_; }
+  uint32_t database() const { return database_; }
+  const Stamp& stamp() const { return stamp_; }
+  uint64_t expiry_limit() const { return expiry_limit_; }
+
+  // Reads a record that must be a command.
+  Args next_command();
+
+ private:
+  uint64_t varint();
+  void read_command(uint64_t head);
+
+  std::string_view rest_;
+  uint32_t database_ = 0;
+  std::vector<std::string_view> args_;
+  Stamp stamp_;
+  uint64_t expiry_limit_ = 0;
+};
+
+// Calls visit(spec, args, database) for each command that this release knows.
+template <typename Visit>
+void for_each_command(std::string_view payload, Visit visit) {
+  PayloadReader reader(payload);
+  while (!reader.done()) {
+    if (reader.next() != PayloadReader::Record::kCommand) continue;
+    const CommandSpec* spec = CommandTable::instance().resolve(reader.args());
+    if (spec != nullptr) visit(*spec, reader.args(), reader.database());
+  }
+}
+
+}  // namespace raftkv::server

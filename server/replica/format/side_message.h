@@ -1,0 +1,24 @@
+// Members exchange side messages (raft::SideMessage), which the Raft core does not see. They may be
+// lost. The first byte is the type, and Replica::on_side_message() dispatches by it.
+#pragma once
+
+#include <cstdint>
+
+namespace raftkv::server {
+
+// The numbers are part of the peer protocol.
+enum class SideMessageType : uint8_t {
+  kDigestReport = 1,   // format/digest_codec.h
+  kMemoryLimit = 2,    // memory/memory_limits.h
+  kPoisonWaiting = 3,  // these three: dataset/poison_vote.h
+  kPoisonApplied = 4,
+  kPoisonResync = 5,
+  kNodeReport = 7,   // server/health/node_report.h
+  kBusFragment = 8,  // these two: observers/bus_messages.h
+  kBusAck = 9,
+  kVersion = 10,    // group/member_versions.h
+  kWallClock = 20,  // clock/clock_sync.h
+  kSentinel = 21,   // server/sentinel/sentinel_message.h
+};
+
+}  // namespace raftkv::server

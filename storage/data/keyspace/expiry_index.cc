@@ -1,0 +1,34 @@
+#include "storage/data/keyspace/expiry_index.h"
+
+#include <algorithm>
+#include <iterator>
+#include "base/check.h"
+
+namespace raftkv::data {
+
+void ExpiryIndex::add(TimeMs expiry, Entry* entry, uint64_t hash) {
+  if (expiry == kNoExpiry) return;
+  RAFTKV_CHECK(reinterpret_cast<uintptr_t>(entry) >> Item::kAddressBits == 0,
+               "an address has room for a part of a hash");
+  RAFTKV_CHECK(set_.emplace(expiry, entry, hash).second, "an entry is indexed once");
+  sum_ += expiry;
+}
+
+void ExpiryIndex::remove(TimeMs expiry, Entry* entry, uint64_t hash) {
+  if (expiry == kNoExpiry) return;
+  RAFTKV_CHECK(set_.erase(Item(expiry, entry, hash)) == 1, "an entry with a TTL is indexed");
+  sum_ -= expiry;
+}
+
+TimeMs ExpiryIndex::average_ttl(TimeMs now) const {
+  if (set_.empty()) return 0;
+  const auto average = static_cast<TimeMs>(sum_ / static_cast<__int128>(set_.size()));
+  return std::max<TimeMs>(average - now, 0);
+}
+
+void ExpiryIndex::drain(size_t count) {
+  const auto end = std::next(set_.begin(), static_cast<ptrdiff_t>(std::min(count, set_.size())));
+  set_.erase(set_.begin(), end);
+}
+
+}  // namespace raftkv::data

@@ -1,0 +1,104 @@
+// The index of keys with a TTL, sorted by expiry and then by the hash of the key. Keys with
+// the same expiry expire at the same moment, but are deleted in several steps. With this order
+// all replicas delete the same keys first, so that they always have the same number of keys.
+#pragma once
+
+#include <absl/container/btree_set.h>
+
+#include <cstddef>
+#include <cstdint>
+
+#include "storage/data/entry.h"
+#include "storage/data/keyspace.h"
+#include "storage/data/primitives/allocate.h"
+
+namespace raftkv::data {
+
+// Counts the bytes that a container allocates. The counter must outlive it.
+template <typename T>
+class CountingAllocator {
+ public:
+  using value_type = T;
+
+  explicit CountingAllocator(size_t* bytes) : bytes_(bytes) {}
+  template <typename U>
+  CountingAllocator(const CountingAllocator<U>& other)  // NOLINT(google-explicit-constructor)
+      : bytes_(other.bytes()) {}
+
+  T* allocate(size_t count) {
+    *bytes_ += count * sizeof(T);
+    return static_cast<T*>(data::allocate(count * sizeof(T)));
+  }
+  void deallocate(T* memory, size_t count) {
+    *bytes_ -= count * sizeof(T);
+    data::deallocate(memory, count * sizeof(T));
+  }
+  size_t* bytes() const { return bytes_; }
+  friend bool operator==(const CountingAllocator& a, const CountingAllocator& b) {
+    return a.bytes_ == b.bytes_;
+  }
+
+ private:
+  size_t* bytes_;
+};
+
+class ExpiryIndex {
+ public:
+  ExpiryIndex() : set_(CountingAllocator<Item>(&bytes_)) {}
+  ExpiryIndex(const ExpiryIndex&) = delete;
+  ExpiryIndex& operator=(const ExpiryIndex&) = delete;
+
+  // `expiry` is that of the entry; kNoExpiry is allowed and does nothing. `hash` is its key's.
+  void add(TimeMs expiry, Entry* entry, uint64_t hash);
+  void remove(TimeMs expiry, Entry* entry, uint64_t hash);
+
+  // An entry with the earliest expiry, null if there is none.
+  Entry* first() const { return set_.empty() ? nullptr : set_.begin()->entry(); }
+  // The same among the expiry times after `time`.
+  Entry* after(TimeMs time) const {
+    const auto at = set_.upper_bound(time);
+    return at == set_.end() ? nullptr : at->entry();
+  }
+  TimeMs earliest() const { return set_.empty() ? kNoExpiry : set_.begin()->expiry; }
+
+  size_t size() const { return set_.size(); }
+  TimeMs average_ttl(TimeMs now) const;
+  size_t memory() const { return bytes_; }
+
+  // Forgets up to `count` entries, without looking at them.
+  void drain(size_t count);
+
+ private:
+  // The upper 16 bits of an address are 0, so they hold the upper 16 bits of the hash. An item is
+  // no larger for that, and keys are compared only if these bits are equal.
+  struct Item {
+    static constexpr unsigned kAddressBits = 48;
+
+    Item(TimeMs time, Entry* of, uint64_t hash)
+        : expiry(time),
+          tagged((hash >> kAddressBits) << kAddressBits | reinterpret_cast<uintptr_t>(of)) {}
+    Entry* entry() const {
+      return reinterpret_cast<Entry*>(tagged & ((uint64_t{1} << kAddressBits) - 1));
+    }
+    uint64_t tag() const { return tagged >> kAddressBits; }
+
+    TimeMs expiry;
+    uint64_t tagged;
+  };
+  struct Before {
+    using is_transparent = void;
+    bool operator()(const Item& a, const Item& b) const {
+      if (a.expiry != b.expiry) return a.expiry < b.expiry;
+      if (a.tag() != b.tag()) return a.tag() < b.tag();
+      return a.tagged != b.tagged && a.entry()->key() < b.entry()->key();
+    }
+    bool operator()(TimeMs time, const Item& item) const { return time < item.expiry; }
+    bool operator()(const Item& item, TimeMs time) const { return item.expiry < time; }
+  };
+
+  size_t bytes_ = 0;
+  absl::btree_set<Item, Before, CountingAllocator<Item>> set_;
+  __int128 sum_ = 0;  // of the expiry times
+};
+
+}  // namespace raftkv::data

@@ -1,0 +1,303 @@
+// The implementation of Keyspace, for keyspace.cc and keyspace_undo.cc.
+#pragma once
+
+#include <algorithm>
+#include <array>
+#include <deque>
+#include <memory>
+#include <utility>
+
+#include "base/check.h"
+#include "base/memory_ceiling.h"
+#include "storage/data/access_meter.h"
+#include "storage/data/entry.h"
+#include "storage/data/keyspace.h"
+#include "storage/data/keyspace/expiry_index.h"
+#include "storage/data/snapshot_scan.h"
+#include "storage/data/table.h"
+#include "storage/data/type/hash.h"
+#include "storage/data/undo_log.h"
+
+namespace raftkv::data {
+
+// Nothing here is exception safe: whoever changes the contents has a MemoryCeiling::NoStop.
+class Keyspace::Impl {
+ public:
+  struct Contents {
+    explicit Contents(uint64_t hash_seed) : table(hash_seed) {}
+    size_t memory() const {
+      return table.memory() + entry_bytes + expiry.memory() + field_expiry.memory();
+    }
+
+    Table table;
+    ExpiryIndex expiry;
+    ExpiryIndex field_expiry;  // hashes, by the earliest expiry of their fields
+    size_t fields_with_expiry = 0;
+    size_t entry_bytes = 0;
+  };
+
+  // About as many entries as a bucket has.
+  static constexpr size_t kEntriesPerStep = 8;
+
+  Impl(uint64_t hash_seed, UndoLog* undo_log)
+      : seed(hash_seed), live(std::make_unique<Contents>(hash_seed)), undo(undo_log) {}
+
+  // --- lookups, which the reply of a command depends on
+  uint64_t look_up(std::string_view key) const {
+    const uint64_t hash = live->table.hash(key);
+    if (undo != nullptr) undo->depend_on_key(hash);
+    return hash;
+  }
+  const Contents& depend_on_all_keys() const {
+    if (undo != nullptr) undo->depend_on_all();
+    return *live;
+  }
+
+  static void mark_used(const Entry& entry) {
+    const AccessContext& scope = AccessScope::current();
+    if (scope.meter != nullptr) entry.set_access(scope.meter->of_used(entry.access(), scope.now));
+  }
+  static void mark_new(const Entry& entry) {
+    const AccessContext& scope = AccessScope::current();
+    if (scope.meter != nullptr) entry.set_access(scope.meter->of_new(scope.now));
+  }
+
+  // --- changes. All go through these functions: table, index and byte count agree.
+  static bool has_field_ttls(const Entry& entry) {
+    return entry.type() == Type::kHash && Hash(entry.trees()).size_with_expiry() != 0;
+  }
+  void index_fields(Entry* entry) {
+    if (!has_field_ttls(*entry)) [[likely]]
+      return;
+    const Hash hash(entry->trees());
+    live->field_expiry.add(hash.earliest_expiry(), entry, live->table.hash(entry->key()));
+    live->fields_with_expiry += hash.size_with_expiry();
+  }
+  // Call this before the entry's value changes, or moves to another entry.
+  void unindex_fields(Entry* entry) {
+    if (!has_field_ttls(*entry)) [[likely]]
+      return;
+    const Hash hash(entry->trees());
+    live->field_expiry.remove(hash.earliest_expiry(), entry, live->table.hash(entry->key()));
+    live->fields_with_expiry -= hash.size_with_expiry();
+  }
+  // These two leave no record in the undo log.
+  void link(Entry* entry, uint64_t hash) {
+    live->entry_bytes += entry->memory();
+    live->expiry.add(entry->expiry(), entry, hash);
+    index_fields(entry);
+    if (watched) [[unlikely]]
+      notify_scans_of_insert(*entry, hash);
+    live->table.insert(entry, hash);
+  }
+  Entry* unlink(std::string_view key, uint64_t hash) {
+    Entry* entry = live->table.take(key, hash);
+    if (entry == nullptr) return nullptr;
+    notify_scans_of_change(*entry, hash);
+    live->expiry.remove(entry->expiry(), entry, hash);
+    unindex_fields(entry);
+    live->entry_bytes -= entry->memory();
+    return entry;
+  }
+  void add(Entry* entry, uint64_t hash) {
+    link(entry, hash);
+    if (must_record(entry->key(), hash)) record_absent(entry->key(), hash);
+  }
+  bool erase(std::string_view key, uint64_t hash) {
+    Entry* entry = unlink(key, hash);
+    if (entry == nullptr) return false;
+    must_record(entry->key(), hash) ? record_entry(entry, hash, entry->memory()) : discard(entry);
+    return true;
+  }
+  // One of these two must be called before an entry is changed in place or replaced.
+  void before_change(Entry& entry, uint64_t hash) {
+    if (must_record(entry.key(), hash)) record_entry(Entry::clone(entry), hash, entry.memory());
+    before_partial_change(entry, hash);
+  }
+  // The caller records the part that changes.
+  void before_partial_change(Entry& entry, uint64_t hash) {
+    notify_scans_of_change(entry, hash);
+    mark_used(entry);
+  }
+  // Replaces the entry in `slot` by `fresh`, which has the same key. The old entry used
+  // `old_memory` bytes before `fresh` perhaps took over its value.
+  void replace(Entry** slot, uint64_t hash, Entry* fresh, size_t old_memory) {
+    Entry* old = std::exchange(*slot, fresh);
+    live->expiry.remove(old->expiry(), old, hash);
+    live->expiry.add(fresh->expiry(), fresh, hash);
+    unindex_fields(old);
+    index_fields(fresh);
+    live->entry_bytes += fresh->memory();
+    live->entry_bytes -= old_memory;
+    fresh->set_marks(old->marks());
+    fresh->set_access(old->access());
+    discard(old);
+  }
+  // A large container is freed later.
+  void discard(Entry* entry) {
+    entry->free_value_lazily(lazy_free);
+    Entry::destroy(entry);
+  }
+  template <typename Change>
+  void change(Entry* entry, Change change_value) {
+    live->entry_bytes -= entry->memory();
+    unindex_fields(entry);
+    change_value(*entry);
+    index_fields(entry);
+    live->entry_bytes += entry->memory();
+  }
+  void change_expiry(Entry* entry, uint64_t hash, TimeMs expiry) {
+    const TimeMs old = entry->expiry();
+    if (old == expiry) return;
+    live->expiry.remove(old, entry, hash);
+    entry->set_expiry(expiry);
+    live->expiry.add(expiry, entry, hash);
+  }
+
+  // The entry in `slot` if it has `room` bytes, and an expiry slot if needed. Otherwise a
+  // new entry replaces it, with the same value.
+  Entry* with_room(Entry** slot, uint64_t hash, size_t room, bool with_expiry) {
+    Entry* old = *slot;
+    const bool has_slot = old->has_expiry_slot() || !with_expiry;
+    if (old->room() >= room && has_slot) return old;
+    return reallocate_entry(slot, hash, std::max(room, old->room_needed()),
+                            with_expiry || old->expiry() != kNoExpiry);
+  }
+  Entry* reallocate_entry(Entry** slot, uint64_t hash, size_t room, bool with_expiry) {
+    const size_t old_memory = (*slot)->memory();
+    unindex_fields(*slot);
+    Entry* fresh = Entry::create_from(**slot, (*slot)->key(), room, with_expiry);
+    replace(slot, hash, fresh, old_memory);
+    return fresh;
+  }
+
+  // Sets `key` to a value that needs `room` bytes in the entry. `set_value` writes the value.
+  template <typename SetValue>
+  void assign(std::string_view key, size_t room, TimeMs expiry, SetValue set_value) {
+    const uint64_t hash = look_up(key);
+    Entry** slot = live->table.find(key, hash);
+    const bool with_expiry = expiry != kNoExpiry;
+    if (slot != nullptr) before_change(**slot, hash);
+    if (slot != nullptr && (*slot)->suits(room) && ((*slot)->has_expiry_slot() || !with_expiry)) {
+      change(*slot, [&](Entry& entry) {
+        if (entry.type() != Type::kString) entry.free_value_lazily(lazy_free);
+        set_value(entry);
+      });
+      change_expiry(*slot, hash, expiry);
+      return;
+    }
+    Entry* fresh = Entry::create(key, room, with_expiry);
+    set_value(*fresh);
+    fresh->set_expiry(expiry);
+    if (slot == nullptr) {
+      mark_new(*fresh);
+      add(fresh, hash);
+    } else {
+      replace(slot, hash, fresh, (*slot)->memory());
+    }
+  }
+
+  Entry** must_find(std::string_view key, uint64_t hash) {
+    Entry** slot = live->table.find(key, hash);
+    RAFTKV_CHECK(slot != nullptr, "the caller has found the key before");
+    return slot;
+  }
+
+  // Frees contents that were live, in slices.
+  void retire(std::unique_ptr<Contents> old) {
+    cleared.push_back(std::move(old));
+    update_scan_state();
+  }
+
+  // Frees a part of what clear() left and no scan needs any more, about `steps` buckets. True while
+  // there is more.
+  bool free_cleared(size_t steps) {
+    for (; !lazy_free.empty() && steps != 0; --steps) lazy_free.free_some(1);
+    const auto next = [this] {
+      return std::ranges::find_if(cleared, [this](const auto& c) { return !needed(*c); });
+    };
+    auto free = next();
+    for (; free != cleared.end() && steps != 0; --steps) {
+      Contents& contents = **free;
+      contents.entry_bytes -= contents.table.drain(1, lazy_free);
+      contents.expiry.drain(kEntriesPerStep);
+      contents.field_expiry.drain(kEntriesPerStep);
+      if (!contents.table.drained() || contents.expiry.size() + contents.field_expiry.size() != 0)
+        continue;
+      cleared.erase(free);
+      free = next();
+    }
+    return free != cleared.end() || !lazy_free.empty();
+  }
+
+  // --- scans
+  SnapshotScan& scan(ScanKind kind) { return scans[static_cast<size_t>(kind)]; }
+  void notify_scans_of_change(Entry& entry, uint64_t hash) {
+    if (!watched) [[likely]]
+      return;
+    for (SnapshotScan& c : scans) {
+      if (c.watches(live->table)) c.before_change(entry, hash);
+    }
+  }
+  bool scan_needs(const Entry& entry, uint64_t hash) const {
+    return watched && std::ranges::any_of(scans, [&](const SnapshotScan& c) {
+             return c.watches(live->table) && c.awaits(entry, hash);
+           });
+  }
+  void notify_scans_of_insert(Entry& entry, uint64_t hash) {
+    for (SnapshotScan& c : scans) {
+      if (c.watches(live->table)) c.created(entry, hash);
+    }
+  }
+  bool needed(const Contents& contents) const {
+    return std::ranges::any_of(scans,
+                               [&](const SnapshotScan& c) { return c.needs(contents.table); });
+  }
+  // Call this after each step of a scan, and when `live` points to other contents.
+  void update_scan_state() {
+    watched =
+        std::ranges::any_of(scans, [&](const SnapshotScan& c) { return c.watches(live->table); });
+    // Contents that were cleared are freed with their marks, so there is nothing to clean. But
+    // those in the undo log may return.
+    for (SnapshotScan& c : scans) {
+      const auto walked = [&](const auto& contents) { return c.needs(contents->table); };
+      if (c.cleans() && std::ranges::any_of(cleared, walked)) c.forget_table();
+    }
+  }
+
+  // --- the undo log (keyspace_undo.cc). Each function records the state before a change.
+  class WholeRecord;
+  class AbsentRecord;
+  class EntryRecord;
+  class PartRecord;
+  class ExpiryRecord;
+  class RangeRecord;
+  class EditRecord;
+  class ContentsRecord;
+  bool records() const { return undo != nullptr && undo->needs_record(); }
+  // Call this once for each change of a key. False also if the log has the whole key already.
+  bool must_record(std::string_view key, uint64_t hash) {
+    return records() && !count_if_saved(key, hash);
+  }
+  bool count_if_saved(std::string_view key, uint64_t hash);
+  void record_absent(std::string_view key, uint64_t hash);
+  // The log owns `old` from now on, which keeps `bytes` alive.
+  void record_entry(Entry* old, uint64_t hash, size_t bytes);
+  void record_expiry(const Entry& entry, uint64_t hash);
+  // The string must be long, and must stay in its buffer.
+  void record_range(const Entry& entry, uint64_t hash, size_t offset, size_t size);
+  void record_edit(const Entry& entry, uint64_t hash, Journal& journal);
+  void record_contents(std::unique_ptr<Contents> old);
+
+  uint64_t seed;
+  std::unique_ptr<Contents> live;
+  std::deque<std::unique_ptr<Contents>> cleared;  // what clear() left, freed in slices
+  LazyFreeQueue lazy_free;  // the pages of deleted containers, freed in slices
+  std::array<SnapshotScan, 2> scans{SnapshotScan(ScanKind::kSnapshot),
+                                    SnapshotScan(ScanKind::kDigest)};
+  UndoLog* const undo;
+  // True if a scan of `live` runs. A single flag, because every write checks it.
+  bool watched = false;
+};
+
+}  // namespace raftkv::data

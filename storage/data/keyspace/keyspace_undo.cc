@@ -1,0 +1,200 @@
+// The records that a keyspace puts into the undo log.
+//
+// A snapshot scan has seen each key before its first change, and it began before the oldest record.
+// So it needs nothing that a rollback changes. Entries that return are new to it, and it skips
+// them.
+#include <string>
+#include <utility>
+
+#include "storage/data/keyspace/keyspace_impl.h"
+
+namespace raftkv::data {
+
+// Restores a key, whatever has happened to it since.
+class Keyspace::Impl::WholeRecord : public UndoLog::Record {
+ public:
+  explicit WholeRecord(Impl& impl) : impl_(impl) {}
+  bool is_of(const Impl& impl, std::string_view other) const {
+    return &impl == &impl_ && other == key();
+  }
+
+ protected:
+  virtual std::string_view key() const = 0;
+  // Returns the hash of the key.
+  uint64_t remove_current() {
+    const uint64_t hash = impl_.live->table.hash(key());
+    if (Entry* current = impl_.unlink(key(), hash)) Entry::destroy(current);
+    return hash;
+  }
+
+  Impl& impl_;
+};
+
+// The key did not exist.
+class Keyspace::Impl::AbsentRecord final : public WholeRecord {
+ public:
+  AbsentRecord(Impl& impl, std::string_view key) : WholeRecord(impl), key_(key) {}
+  void undo() override { remove_current(); }
+
+ private:
+  std::string_view key() const override { return key_; }
+
+  const std::string key_;
+};
+
+// An entry that was replaced or deleted.
+class Keyspace::Impl::EntryRecord final : public WholeRecord {
+ public:
+  EntryRecord(Impl& impl, Entry* old) : WholeRecord(impl), old_(old) { old->set_marks(0); }
+  ~EntryRecord() override {
+    if (old_ != nullptr) Entry::destroy(old_);
+  }
+  void undo() override {
+    const uint64_t hash = remove_current();
+    impl_.link(std::exchange(old_, nullptr), hash);
+  }
+  void commit() override { old_->free_value_lazily(impl_.lazy_free); }
+
+ private:
+  std::string_view key() const override { return old_->key(); }
+
+  Entry* old_;
+};
+
+// A part of an entry. The change may also have given the entry more room.
+class Keyspace::Impl::PartRecord : public UndoLog::Record {
+ public:
+  PartRecord(Impl& impl, const Entry& entry)
+      : impl_(impl),
+        key_(entry.key()),
+        room_(static_cast<uint32_t>(entry.room())),
+        has_deadline_place_(entry.has_expiry_slot()) {}
+  void undo() final {
+    const uint64_t hash = impl_.live->table.hash(key_);
+    Entry** slot = impl_.must_find(key_, hash);
+    restore(**slot, hash);
+    if ((*slot)->room() != room_ || (*slot)->has_expiry_slot() != has_deadline_place_) {
+      impl_.reallocate_entry(slot, hash, room_, has_deadline_place_);
+    }
+  }
+
+ protected:
+  virtual void restore(Entry& entry, uint64_t hash) = 0;
+
+  Impl& impl_;
+
+ private:
+  const std::string key_;
+  const uint32_t room_;
+  const bool has_deadline_place_;
+};
+
+class Keyspace::Impl::ExpiryRecord final : public PartRecord {
+ public:
+  ExpiryRecord(Impl& impl, const Entry& entry) : PartRecord(impl, entry), expiry_(entry.expiry()) {}
+
+ private:
+  void restore(Entry& entry, uint64_t hash) override { impl_.change_expiry(&entry, hash, expiry_); }
+
+  const TimeMs expiry_;
+};
+
+// Bytes of a long string. If the log shared the string instead, each write would copy all of it.
+class Keyspace::Impl::RangeRecord final : public PartRecord {
+ public:
+  RangeRecord(Impl& impl, const Entry& entry, size_t offset, std::string_view bytes)
+      : PartRecord(impl, entry), offset_(offset), length_(entry.string_length()), bytes_(bytes) {}
+
+ private:
+  void restore(Entry& entry, uint64_t) override {
+    impl_.change(&entry, [&](Entry& it) { it.restore_range(offset_, bytes_, length_); });
+  }
+
+  const size_t offset_;
+  const size_t length_;  // of the whole string
+  const std::string bytes_;
+};
+
+class Keyspace::Impl::EditRecord final : public PartRecord {
+ public:
+  EditRecord(Impl& impl, const Entry& entry, OldRecords old)
+      : PartRecord(impl, entry), old_(std::move(old)) {}
+  void commit() override { old_.free_lazily(impl_.lazy_free); }
+
+ private:
+  void restore(Entry& entry, uint64_t) override {
+    impl_.change(&entry, [&](Entry& it) {
+      Trees trees;
+      it.swap_trees(trees);
+      old_.restore(trees);
+      it.swap_trees(trees);
+    });
+  }
+
+  OldRecords old_;
+};
+
+// All keys, before clear(). A scan may still walk over them.
+class Keyspace::Impl::ContentsRecord final : public UndoLog::Record {
+ public:
+  ContentsRecord(Impl& impl, std::unique_ptr<Contents> old) : impl_(impl), old_(std::move(old)) {}
+  void undo() override {
+    impl_.live = std::move(old_);
+    impl_.update_scan_state();
+  }
+  void commit() override { impl_.retire(std::move(old_)); }
+
+ private:
+  Impl& impl_;
+  std::unique_ptr<Contents> old_;
+};
+
+bool Keyspace::Impl::count_if_saved(std::string_view key, uint64_t hash) {
+  const auto* saved = static_cast<const WholeRecord*>(undo->saved_key(hash));
+  if (saved == nullptr || !saved->is_of(*this, key)) return false;
+  undo->saved_key_changed(hash);
+  return true;
+}
+
+void Keyspace::Impl::record_absent(std::string_view key, uint64_t hash) {
+  undo->append(std::make_unique<AbsentRecord>(*this, key), key.size());
+  undo->key_saved(hash);
+}
+
+void Keyspace::Impl::record_entry(Entry* old, uint64_t hash, size_t bytes) {
+  undo->append(std::make_unique<EntryRecord>(*this, old), bytes);
+  undo->key_saved(hash);
+}
+
+void Keyspace::Impl::record_expiry(const Entry& entry, uint64_t hash) {
+  undo->append(std::make_unique<ExpiryRecord>(*this, entry), entry.key().size());
+  undo->key_changed(hash);
+}
+
+void Keyspace::Impl::record_range(const Entry& entry, uint64_t hash, size_t offset, size_t size) {
+  IntBuffer unused;
+  const std::string_view all = entry.string(unused);
+  offset = std::min(offset, all.size());
+  const std::string_view bytes = all.substr(offset, size);
+  undo->append(std::make_unique<RangeRecord>(*this, entry, offset, bytes),
+               entry.key().size() + bytes.size());
+  undo->key_changed(hash);
+}
+
+void Keyspace::Impl::record_edit(const Entry& entry, uint64_t hash, Journal& journal) {
+  const size_t bytes = entry.key().size() + journal.bytes();
+  OldRecords old = journal.take();
+  if (old.empty()) return;
+  if (count_if_saved(entry.key(), hash)) return old.free_lazily(lazy_free);
+  undo->append(std::make_unique<EditRecord>(*this, entry, std::move(old)), bytes);
+  undo->key_changed(hash);
+}
+
+void Keyspace::Impl::record_contents(std::unique_ptr<Contents> old) {
+  const size_t bytes = old->memory();
+  undo->append(std::make_unique<ContentsRecord>(*this, std::move(old)), bytes);
+  undo->all_keys_changed();
+  update_scan_state();
+}
+
+}  // namespace raftkv::data

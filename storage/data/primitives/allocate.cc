@@ -1,0 +1,60 @@
+#include "storage/data/primitives/allocate.h"
+
+#include <atomic>
+#include <cstring>
+
+#include "base/check.h"
+#include "base/memory_ceiling.h"
+
+namespace raftkv::data {
+
+namespace {
+
+thread_local uint64_t allocated = 0;
+constinit std::atomic<size_t> in_use = 0;
+
+void count(size_t bytes, size_t instead_of = 0) {
+  allocated += bytes;
+  in_use.fetch_add(bytes - instead_of, std::memory_order_relaxed);
+}
+
+}  // namespace
+
+uint64_t bytes_allocated() {
+  return allocated;
+}
+
+size_t heap_bytes() {
+  return in_use.load(std::memory_order_relaxed);
+}
+
+void* allocate(size_t bytes) {
+  count(bytes);
+  void* memory = heap_allocate(bytes);
+  RAFTKV_CHECK(memory != nullptr, "the dataset is out of memory");
+  return memory;
+}
+
+void* reallocate(void* old, size_t old_bytes, size_t bytes) {
+  count(bytes, old_bytes);
+  void* memory = heap_reallocate(old, old_bytes, bytes);
+  RAFTKV_CHECK(memory != nullptr, "the dataset is out of memory");
+  return memory;
+}
+
+void* allocate_zeroed_lines(size_t bytes) {
+  constexpr size_t kLine = 64;
+  RAFTKV_CHECK(bytes % kLine == 0, "whole cache lines are allocated");
+  count(bytes);
+  void* memory = heap_allocate_aligned(kLine, bytes);
+  RAFTKV_CHECK(memory != nullptr, "the dataset is out of memory");
+  std::memset(memory, 0, bytes);
+  return memory;
+}
+
+void deallocate(void* memory, size_t bytes) {
+  in_use.fetch_sub(bytes, std::memory_order_relaxed);
+  heap_free(memory, bytes);
+}
+
+}  // namespace raftkv::data

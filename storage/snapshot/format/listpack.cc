@@ -1,0 +1,216 @@
+#include "storage/snapshot/format/listpack.h"
+
+#include <charconv>
+#include <cstdint>
+#include <iterator>
+#include <limits>
+#include <optional>
+
+#include "base/check.h"
+#include "base/wire.h"
+#include "storage/data/entry.h"
+
+namespace raftkv::storage {
+namespace {
+
+constexpr size_t kListpackHeaderBytes = 6;
+constexpr size_t kCountUnknown = 0xffff;
+constexpr auto kEnd = static_cast<char>(0xff);
+
+// The forms of an element, by its first byte.
+constexpr uint8_t kInteger13 = 0xc0;  // 110xxxxx and a byte
+constexpr uint8_t kString6 = 0x80;    // 10xxxxxx
+constexpr uint8_t kString12 = 0xe0;   // 1110xxxx and a byte
+constexpr uint8_t kString32 = 0xf0;   // and four bytes
+constexpr uint8_t kInteger16 = 0xf1;
+constexpr uint8_t kInteger24 = 0xf2;
+constexpr uint8_t kInteger32 = 0xf3;
+constexpr uint8_t kInteger64 = 0xf4;
+
+template <size_t kBits>
+constexpr bool fits(int64_t value) {
+  return value >= -(int64_t{1} << (kBits - 1)) && value < int64_t{1} << (kBits - 1);
+}
+
+void append_integer(std::string& out, int64_t value) {
+  const auto bits = static_cast<uint64_t>(value);
+  const auto with_form = [&](uint8_t form, size_t bytes) {
+    out.push_back(static_cast<char>(form));
+    put_little_endian(out, bits, bytes);
+  };
+  if (value >= 0 && value < 0x80) {
+    out.push_back(static_cast<char>(value));
+  } else if (fits<13>(value)) {
+    out.push_back(static_cast<char>(kInteger13 | (bits >> 8 & 0x1f)));
+    out.push_back(static_cast<char>(bits));
+  } else if (fits<16>(value)) {
+    with_form(kInteger16, 2);
+  } else if (fits<24>(value)) {
+    with_form(kInteger24, 3);
+  } else if (fits<32>(value)) {
+    with_form(kInteger32, 4);
+  } else {
+    with_form(kInteger64, 8);
+  }
+}
+
+void append_string(std::string& out, std::string_view text) {
+  if (text.size() < 1 << 6) {
+    out.push_back(static_cast<char>(kString6 | text.size()));
+  } else if (text.size() < 1 << 12) {
+    out.push_back(static_cast<char>(kString12 | text.size() >> 8));
+    out.push_back(static_cast<char>(text.size()));
+  } else {
+    out.push_back(static_cast<char>(kString32));
+    put_little_endian(out, text.size(), 4);
+  }
+  out.append(text);
+}
+
+// How many bytes store the length of an element with `size` bytes. The limits of Redis 7 are one
+// too low for two and more bytes, so the length at such a limit begins with a needless zero.
+size_t backward_length_bytes(size_t size) {
+  if (size <= 127) return 1;
+  if (size < 16383) return 2;
+  if (size < 2097151) return 3;
+  return size < 268435455 ? 4 : 5;
+}
+
+// Seven bits a byte, the highest first; all but the first byte have the high bit set.
+void append_backward_length(std::string& out, size_t size) {
+  for (size_t i = backward_length_bytes(size); i-- > 0;) {
+    const bool first = i + 1 == backward_length_bytes(size);
+    out.push_back(static_cast<char>((size >> (7 * i) & 0x7f) | (first ? 0 : 0x80)));
+  }
+}
+
+// --- reading -----------------------------------------------------------------------------------
+
+struct Element {
+  size_t size = 0;  // without its length at the end
+  std::optional<int64_t> integer;
+  std::string_view text;
+};
+
+// Nothing if the bytes are not an integer element.
+std::optional<Element> integer_element(std::string_view bytes, size_t size) {
+  if (bytes.size() <= size) return std::nullopt;
+  return Element{1 + size, load_signed(bytes.substr(1, size)), {}};
+}
+
+std::optional<Element> string_element(std::string_view bytes, size_t header, size_t length) {
+  if (bytes.size() < header || bytes.size() - header < length) return std::nullopt;
+  return Element{header + length, std::nullopt, bytes.substr(header, length)};
+}
+
+// The size of the first element with its length, which has no needless zero in Redis 8 and
+// Valkey 9.
+size_t size_with_length(std::string_view bytes, size_t size) {
+  const size_t length_bytes = backward_length_bytes(size);
+  const bool at_limit = size >> 7 * (length_bytes - 1) == 0;
+  return size + length_bytes - (at_limit && size < bytes.size() && bytes[size] != 0 ? 1 : 0);
+}
+
+std::optional<Element> first_element(std::string_view bytes) {
+  const auto first = static_cast<uint8_t>(bytes.front());
+  const auto second = static_cast<uint8_t>(bytes.size() > 1 ? bytes[1] : 0);
+  if (first < 0x80) return Element{1, first, {}};
+  if ((first & 0xc0) == kString6) return string_element(bytes, 1, first & 0x3f);
+  if ((first & 0xe0) == kInteger13) {
+    const int value = (first & 0x1f) << 8 | second;
+    return Element{2, value < 1 << 12 ? value : value - (1 << 13), {}};
+  }
+  if ((first & 0xf0) == kString12) {
+    return string_element(bytes, 2, static_cast<size_t>(first & 0x0f) << 8 | second);
+  }
+  switch (first) {
+    case kString32: {
+      if (bytes.size() < 1 + sizeof(uint32_t)) return std::nullopt;
+      const auto length = load_fixed<uint32_t>(bytes.data() + 1);
+      return string_element(bytes, 1 + sizeof(length), length);
+    }
+    case kInteger16:
+      return integer_element(bytes, 2);
+    case kInteger24:
+      return integer_element(bytes, 3);
+    case kInteger32:
+      return integer_element(bytes, 4);
+    case kInteger64:
+      return integer_element(bytes, 8);
+    default:
+      return std::nullopt;
+  }
+}
+
+}  // namespace
+
+ListpackWriter::ListpackWriter() : bytes_(kListpackHeaderBytes, '\0') {}
+
+void ListpackWriter::append(std::string_view text) {
+  const size_t begin = bytes_.size();
+  if (const auto integer = data::canonical_integer(text)) {
+    append_integer(bytes_, *integer);
+  } else {
+    append_string(bytes_, text);
+  }
+  append_backward_length(bytes_, bytes_.size() - begin);
+  ++count_;
+}
+
+std::string ListpackWriter::finish() {
+  bytes_.push_back(kEnd);
+  RAFTKV_CHECK(bytes_.size() <= std::numeric_limits<uint32_t>::max(), "a listpack is small");
+  const auto size = static_cast<uint32_t>(bytes_.size());
+  const auto count = static_cast<uint16_t>(std::min(count_, kCountUnknown));
+  store_fixed(bytes_.data(), size);
+  store_fixed(bytes_.data() + sizeof(size), count);
+  return std::move(bytes_);
+}
+
+void ListpackWriter::set_first(std::string& listpack, uint8_t number) {
+  // A number below 128 is its own form.
+  listpack[kListpackHeaderBytes] = static_cast<char>(number);
+}
+
+ListpackReader::ListpackReader(std::string_view bytes) {
+  damaged_ = bytes.size() <= kListpackHeaderBytes || bytes.back() != kEnd;
+  if (damaged_) return;
+  const auto size = load_fixed<uint32_t>(bytes.data());
+  damaged_ = size != bytes.size();
+  announced_ = load_fixed<uint16_t>(bytes.data() + sizeof(size));
+  if (!damaged_) rest_ = bytes.substr(kListpackHeaderBytes, size - kListpackHeaderBytes - 1);
+}
+
+bool ListpackReader::next(std::string_view& element) {
+  if (rest_.empty()) return false;
+  const std::optional<Element> found = first_element(rest_);
+  const size_t all = found ? size_with_length(rest_, found->size) : 0;
+  if (!found || all > rest_.size()) {
+    damaged_ = true;
+    rest_ = {};
+    return false;
+  }
+  element = found->text;
+  if (found->integer) {
+    const char* end = std::to_chars(digits_, std::end(digits_), *found->integer).ptr;
+    element = {digits_, static_cast<size_t>(end - digits_)};
+  }
+  rest_.remove_prefix(all);
+  ++count_;
+  return true;
+}
+
+bool ListpackReader::is_whole() const {
+  return !damaged_ && rest_.empty() && (announced_ == kCountUnknown || announced_ == count_);
+}
+
+bool read_listpack(std::string_view bytes, const PackedVisitor& visit) {
+  ListpackReader reader(bytes);
+  std::string_view element;
+  while (reader.next(element)) {
+    if (!visit(element)) return false;
+  }
+  return reader.is_whole();
+}
+
+}  // namespace raftkv::storage

@@ -1,0 +1,84 @@
+// How RDB files store containers. Each type has a codec in a file of its own (hash.cc and others),
+// and codec.cc lists them.
+//
+// The encoded form is canonical: it depends only on the content and on whether the container is
+// large, so it is the same on all replicas. It is the form that Redis 7.0 writes, or Redis 7.4
+// for a hash with TTLs of fields.
+#pragma once
+
+#include <cstdint>
+#include <span>
+#include <string>
+
+#include "storage/data/value_ref.h"
+#include "storage/snapshot/format/rdb_input.h"
+#include "storage/snapshot/rdb/rdb_encoder.h"
+
+namespace raftkv::storage {
+
+// The input of decode().
+struct ValueInput {
+  uint8_t code;  // of the value's type in the file
+  RdbInput& bytes;
+  // For our own files: a container that was written as a large one stays large. Otherwise it is
+  // small if it can be, as when Redis loads it.
+  bool exact;
+  // Some releases of Redis wrote containers without elements, and Redis skips them in a file.
+  bool may_be_empty = false;
+  data::TimeMs unix_epoch = 0;  // of the dataset that gets the value
+  // Set by the decoder if the value is sound, but RaftKV can't hold all of it. The decoder still
+  // reads to the value's end. The text completes "keys ...": "of the type array".
+  std::string unsupported = {};
+
+  // The inverse of RdbEncoder::time().
+  data::TimeMs time(uint64_t unix_ms) const {
+    return static_cast<data::TimeMs>(unix_ms + static_cast<uint64_t>(unix_epoch));
+  }
+  // Reports what is wrong, which ends the reading. Always returns false.
+  bool refuse(const char* problem) { return bytes.fail(bytes.offset(), problem); }
+  // The result of decode() for a container without elements.
+  bool accept_empty(const char* problem) { return may_be_empty || refuse(problem); }
+};
+
+struct TypeCodec {
+  data::Type type;
+  std::span<const uint8_t> codes;  // all that decode() takes
+  // The code of the form that encode() writes.
+  uint8_t (*code)(const data::ValueRef& value);
+  // Calls RdbEncoder::pause() periodically.
+  void (*encode)(const data::ValueRef& value, RdbEncoder& out);
+  // Reads the value. False if the input has failed. An accepted empty container does not set
+  // `value`.
+  bool (*decode)(ValueInput& input, data::ValueRef& value);
+};
+
+// The codec of a container's type.
+const TypeCodec& codec_of(data::Type type);
+// The codec that can decode `code`, null if there is none.
+const TypeCodec* codec_for(uint8_t code);
+
+// True if `code` is a type that decode_value() knows, in a file or payload of this version.
+bool is_known_type(uint8_t code, unsigned version);
+// Reads a value of a known type other than a string, as TypeCodec::decode() does. `value` must not
+// be used if that sets `input.unsupported`.
+[[nodiscard]] bool decode_value(ValueInput& input, data::ValueRef& value);
+
+// A hash with TTLs of fields, as Valkey writes it.
+inline constexpr uint8_t kTypeHashOfValkey = 22;
+void encode_hash_for_valkey(const data::ValueRef& value, RdbEncoder& out);
+bool has_field_ttls(const data::ValueRef& value);
+
+// True for a stream that has used XADD IDMP or has released entries. Only Redis 8 can load it.
+bool has_newer_stream_state(const data::ValueRef& value);
+
+// The whole entry, in the form of Redis 7.0. The stream must have no released entries.
+void write_stream_for_valkey(std::string_view key, const data::ValueRef& value,
+                             data::TimeMs expiry_ms, RdbEncoder& out);
+
+extern const TypeCodec kHashCodec;
+extern const TypeCodec kListCodec;
+extern const TypeCodec kSetCodec;
+extern const TypeCodec kSortedSetCodec;
+extern const TypeCodec kStreamCodec;
+
+}  // namespace raftkv::storage

@@ -1,0 +1,181 @@
+// Hashes: a small one is a listpack of fields and values. A large one has each field and its value.
+// Redis 7.4 and Valkey 9 have further forms, in which each field has a TTL or a mark for none.
+
+#include "storage/data/type/hash.h"
+
+#include <algorithm>
+#include <optional>
+
+#include "base/parse_number.h"
+#include "storage/snapshot/format/listpack.h"
+#include "storage/snapshot/format/old_packed.h"
+#include "storage/snapshot/rdb/codec.h"
+
+namespace raftkv::storage {
+namespace {
+
+using data::Hash;
+
+constexpr uint8_t kFields = 4;
+constexpr uint8_t kZipmap = 9;
+constexpr uint8_t kHashZiplist = 13;
+constexpr uint8_t kHashListpack = 16;
+// These two begin with the earliest expiry time. Redis may keep them after the last TTL is gone.
+constexpr uint8_t kFieldsWithTtls = 24;
+constexpr uint8_t kListpackWithTtls = 25;
+constexpr uint8_t kHashCodes[] = {kFields,          kZipmap,           kHashZiplist,
+                                  kHashListpack,    kTypeHashOfValkey, kFieldsWithTtls,
+                                  kListpackWithTtls};
+
+uint8_t hash_code(const data::ValueRef& value) {
+  if (has_field_ttls(value)) return kFieldsWithTtls;
+  return data::view_of<Hash>(value).is_small() ? kHashListpack : kFields;
+}
+
+void encode_hash(const data::ValueRef& value, RdbEncoder& out) {
+  const auto hash = data::view_of<Hash>(value);
+  if (hash.is_small()) {
+    ListpackWriter packed;
+    for (data::Cursor at = hash.first(); at; at.next()) {
+      packed.append(at.key());
+      packed.append(at.value());
+    }
+    return out.string(packed.finish());
+  }
+  const data::TimeMs earliest = hash.earliest_expiry();
+  if (earliest != data::kNoExpiry) out.time(earliest);
+  out.length(hash.size());
+  for (data::Cursor at = hash.first(); at; at.next()) {
+    if (earliest != data::kNoExpiry) {
+      const data::TimeMs expiry = hash.expiry(at.key());
+      out.length(expiry == data::kNoExpiry ? 0 : static_cast<uint64_t>(expiry - earliest) + 1);
+    }
+    out.string(at.key());
+    out.string(at.value());
+    out.pause();
+  }
+}
+
+struct DecodedField {
+  std::string name;
+  std::string_view value;
+  std::optional<uint64_t> expiry_unix_ms;
+};
+
+// Our own files give each expiry back exactly. Valkey accepts later expiry times than Redis, which
+// could not load them from an export.
+data::TimeMs field_expiry(const ValueInput& input, uint64_t unix_ms) {
+  if (!input.exact) unix_ms = std::min<uint64_t>(unix_ms, Hash::kExpiryUnixMsMax);
+  return std::max<data::TimeMs>(input.time(unix_ms), 0);
+}
+
+// All forms add their fields here, also those that are due. False if the hash has this field
+// already.
+bool add_field(ValueInput& input, const DecodedField& field, Hash::Editor& hash) {
+  if (!hash.set(field.name, field.value)) return false;
+  if (field.expiry_unix_ms) hash.set_expiry(field.name, field_expiry(input, *field.expiry_unix_ms));
+  return true;
+}
+
+// The value is valid until the next use of the input or of `memory`.
+bool read_field(ValueInput& input, uint64_t earliest_ms, DecodedField& field, std::string& memory) {
+  constexpr const char* kTtl = "the TTL of a field";
+  RdbInput& in = input.bytes;
+  uint64_t time = 0;
+  field.expiry_unix_ms.reset();
+  if (input.code == kFieldsWithTtls) {
+    if (!in.length(time, kTtl)) return false;
+    if (time != 0) field.expiry_unix_ms = earliest_ms + time - 1;
+  }
+  std::string_view name;
+  if (!in.string(name, field.name, "a field")) return false;
+  if (name.data() != field.name.data()) field.name.assign(name);
+  if (!in.string(field.value, memory, "the value of a field")) return false;
+  if (input.code != kTypeHashOfValkey) return true;
+  if (field.value.data() != memory.data()) field.value = memory.assign(field.value);
+  if (!in.integer(time, 8, kTtl)) return false;
+  if (static_cast<int64_t>(time) != -1) field.expiry_unix_ms = time;
+  return true;
+}
+
+bool decode_fields(ValueInput& input, uint64_t earliest_ms, Hash::Editor& hash) {
+  uint64_t left = 0;
+  DecodedField field;
+  std::string memory;
+  if (!input.bytes.length(left, "the number of fields")) return false;
+  if (input.exact) hash.make_large();
+  for (; left != 0; --left) {
+    if (!read_field(input, earliest_ms, field, memory)) return false;
+    if (!add_field(input, field, hash)) return input.refuse("a field comes twice");
+  }
+  return true;
+}
+
+// The elements are the name, the value and perhaps the expiry time (0: none) of each field.
+bool decode_packed(ValueInput& input, Hash::Editor& hash) {
+  std::string memory;
+  std::string_view packed;
+  if (!input.bytes.string(packed, memory, "a packed hash")) return false;
+  const size_t elements_of_field = input.code == kListpackWithTtls ? 3 : 2;
+  size_t elements = 0;
+  DecodedField field;
+  std::string value;
+  const auto visit = [&](std::string_view text) {
+    const size_t place = elements++ % elements_of_field;
+    if (place == 0) field.name.assign(text);
+    if (place == 1) field.value = value.assign(text);
+    if (place == 2) {
+      uint64_t time = 0;
+      if (!parse_number(text, time)) return false;
+      field.expiry_unix_ms = time == 0 ? std::nullopt : std::optional(time);
+    }
+    return place + 1 != elements_of_field || add_field(input, field, hash);
+  };
+  const bool whole = input.code == kZipmap        ? read_zipmap(packed, visit)
+                     : input.code == kHashZiplist ? read_ziplist(packed, visit)
+                                                  : read_listpack(packed, visit);
+  return (whole && elements % elements_of_field == 0) || input.refuse("a packed hash is damaged");
+}
+
+bool decode_hash(ValueInput& input, data::ValueRef& value) {
+  const uint8_t code = input.code;
+  uint64_t earliest_ms = 0;
+  if ((code == kFieldsWithTtls || code == kListpackWithTtls) &&
+      !input.bytes.integer(earliest_ms, 8, "the TTL of a field")) {
+    return false;
+  }
+  data::Trees trees;
+  data::LazyFreeQueue lazy_free;
+  Hash::Editor hash(trees, lazy_free);
+  const bool packed = code != kFields && code != kFieldsWithTtls && code != kTypeHashOfValkey;
+  if (!(packed ? decode_packed(input, hash) : decode_fields(input, earliest_ms, hash)))
+    return false;
+  if (hash.size() == 0) return input.accept_empty("a hash has no fields");
+  value = data::ValueRef(data::Type::kHash, std::move(trees));
+  return true;
+}
+
+}  // namespace
+
+bool has_field_ttls(const data::ValueRef& value) {
+  return value.type() == Hash::kType && data::view_of<Hash>(value).size_with_expiry() != 0;
+}
+
+void encode_hash_for_valkey(const data::ValueRef& value, RdbEncoder& out) {
+  const auto hash = data::view_of<Hash>(value);
+  out.length(hash.size());
+  for (data::Cursor at = hash.first(); at; at.next()) {
+    out.string(at.key());
+    out.string(at.value());
+    const data::TimeMs expiry = hash.expiry(at.key());
+    expiry == data::kNoExpiry ? out.little_endian(UINT64_MAX, 8) : out.time(expiry);
+  }
+}
+
+const TypeCodec kHashCodec = {.type = data::Type::kHash,
+                              .codes = kHashCodes,
+                              .code = hash_code,
+                              .encode = encode_hash,
+                              .decode = decode_hash};
+
+}  // namespace raftkv::storage

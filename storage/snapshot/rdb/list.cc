@@ -1,0 +1,105 @@
+// Lists: listpacks of about 8 KiB one after the other, as Redis keeps them in memory.
+
+#include "storage/data/type/list.h"
+
+#include "storage/snapshot/format/listpack.h"
+#include "storage/snapshot/format/old_packed.h"
+#include "storage/snapshot/rdb/codec.h"
+
+namespace raftkv::storage {
+namespace {
+
+using data::List;
+using data::ListEnd;
+
+constexpr uint8_t kElements = 1;
+constexpr uint8_t kListZiplist = 10;
+constexpr uint8_t kZiplists = 14;
+constexpr uint8_t kListpacks = 18;
+constexpr uint8_t kListCodes[] = {kElements, kListZiplist, kZiplists, kListpacks};
+
+// How a part of a list is stored: a very long element alone, or several elements packed.
+constexpr uint64_t kPlain = 1;
+constexpr uint64_t kPacked = 2;
+
+uint8_t list_code(const data::ValueRef&) {
+  return kListpacks;
+}
+
+// Calls visit(form, bytes) for the parts that Redis would make by pushing all elements to the tail.
+template <typename Visit>
+void for_each_part(const List& list, Visit visit) {
+  constexpr size_t kPartBytesMax = 8192;
+  constexpr size_t kElementOverhead = 8;  // Redis's estimate
+  // Packed, longer elements might exceed the length that a string of the file may have.
+  constexpr size_t kPlainAbove = size_t{64} << 20;
+  ListpackWriter part;
+  const auto end_part = [&] {
+    if (part.count() != 0) visit(kPacked, part.finish());
+    part = ListpackWriter();
+  };
+  for (data::Cursor at = list.at(0); at; at.next()) {
+    const std::string_view element = at.key();
+    if (part.size() + element.size() + kElementOverhead > kPartBytesMax) end_part();
+    if (element.size() > kPlainAbove || !is_portable(element)) {
+      visit(kPlain, element);
+    } else {
+      part.append(element);
+    }
+  }
+  end_part();
+}
+
+void encode_list(const data::ValueRef& value, RdbEncoder& out) {
+  const auto list = data::view_of<List>(value);
+  uint64_t parts = 0;
+  for_each_part(list, [&](uint64_t, std::string_view) { ++parts; });
+  out.length(parts);
+  for_each_part(list, [&](uint64_t form, std::string_view part) {
+    out.length(form);
+    out.string(part);
+    out.pause();
+  });
+}
+
+bool decode_part(ValueInput& input, List::Editor& list) {
+  uint64_t form = kPacked;
+  if (input.code == kListpacks && !input.bytes.length(form, "the form of a part")) return false;
+  if (form != kPlain && form != kPacked) return input.refuse("a part of a list has no known form");
+  std::string memory;
+  std::string_view part;
+  if (!input.bytes.string(part, memory, "a part of a list")) return false;
+  const auto visit = [&](std::string_view element) {
+    list.push(ListEnd::kTail, element);
+    return true;
+  };
+  if (form == kPlain || input.code == kElements) return visit(part);
+  const bool whole =
+      input.code == kListpacks ? read_listpack(part, visit) : read_ziplist(part, visit);
+  return whole || input.refuse("a part of a list is damaged");
+}
+
+bool decode_list(ValueInput& input, data::ValueRef& value) {
+  data::Trees trees;
+  data::LazyFreeQueue lazy_free;
+  List::Editor list(trees, lazy_free);
+  uint64_t parts = 1;
+  if (input.code != kListZiplist && !input.bytes.length(parts, "the length of a list"))
+    return false;
+  for (; parts != 0; --parts) {
+    if (!decode_part(input, list)) return false;
+  }
+  if (list.size() == 0) return input.accept_empty("a list has no elements");
+  value = data::ValueRef(data::Type::kList, std::move(trees));
+  return true;
+}
+
+}  // namespace
+
+const TypeCodec kListCodec = {.type = data::Type::kList,
+                              .codes = kListCodes,
+                              .code = list_code,
+                              .encode = encode_list,
+                              .decode = decode_list};
+
+}  // namespace raftkv::storage

@@ -1,0 +1,45 @@
+#include "storage/snapshot/rdb/rdb_file.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstring>
+#include <utility>
+
+namespace raftkv::storage {
+
+std::expected<RdbFile, Error> RdbFile::open(const std::string& path) {
+  const int fd = ::open(path.c_str(), O_RDONLY | O_CLOEXEC);
+  if (fd < 0) return make_error(ErrorCode::kIo, std::strerror(errno));
+  struct stat file_stat = {};
+  RdbFile file(fd);
+  if (::fstat(fd, &file_stat) != 0) return make_error(ErrorCode::kIo, std::strerror(errno));
+  if (!S_ISREG(file_stat.st_mode)) {
+    return make_error(ErrorCode::kRefused, "it is no file; it must be read twice");
+  }
+  file.left_ = static_cast<uint64_t>(file_stat.st_size);
+  return file;
+}
+
+RdbFile::RdbFile(RdbFile&& other) noexcept
+    : fd_(std::exchange(other.fd_, -1)), left_(other.left_) {}
+
+RdbFile::~RdbFile() {
+  if (fd_ >= 0) ::close(fd_);
+}
+
+std::expected<size_t, Error> RdbFile::read(char* to, size_t size) {
+  ssize_t count = 0;
+  do {
+    count = ::read(fd_, to, size);
+  } while (count < 0 && errno == EINTR);
+  if (count < 0) return make_error(ErrorCode::kIo, std::strerror(errno));
+  const auto read = static_cast<size_t>(count);
+  left_ -= std::min<uint64_t>(left_, read);
+  return read;
+}
+
+}  // namespace raftkv::storage

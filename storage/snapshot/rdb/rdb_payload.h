@@ -1,0 +1,51 @@
+// A single value in the format of Redis's DUMP and RESTORE: type and value as in an RDB file, then
+// the version of the format (2 bytes) and the CRC-64 of everything before, little-endian.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <string>
+#include <string_view>
+
+#include "storage/data/value_ref.h"
+
+namespace raftkv::storage {
+
+// A payload in three parts. A long string is shared, not copied. Other values are in `head`.
+struct ValueDump {
+  std::string head;
+  data::ValueRef shared;
+  std::string tail;
+
+  std::string str() const { return head + std::string(shared.string()) + tail; }
+};
+
+// Depends on the value alone, so the result is the same on every replica.
+// `unix_epoch`, here and below: see data::Databases. A payload has Unix times.
+ValueDump dump_value(const data::ValueRef& value, int64_t unix_epoch = 0);
+
+// The first cluster version that can hold the value (data/cluster_version.h).
+uint32_t cluster_version_for(const data::ValueRef& value);
+
+// The footer of such a payload: version and checksum. validate_footer() says what is wrong with it,
+// and returns an empty text if nothing is.
+std::string validate_footer(std::string_view payload);
+void append_footer(std::string& payload);
+inline constexpr size_t kFooterBytes = 10;
+
+struct PayloadError {
+  enum class Kind : uint8_t {
+    kFooter,  // too short or damaged: Redis has one error for all
+    kFormat,
+    kUnsupported,  // RaftKV can't hold the value. `text` completes "keys ...": "of the type array"
+  };
+  Kind kind;
+  std::string text;  // what is wrong, for the operator
+};
+
+// The value in the payload.
+[[nodiscard]] std::expected<data::ValueRef, PayloadError> restore_value(std::string_view payload,
+                                                                        int64_t unix_epoch = 0);
+
+}  // namespace raftkv::storage

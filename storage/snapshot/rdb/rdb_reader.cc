@@ -1,0 +1,250 @@
+#include "storage/snapshot/rdb/rdb_reader.h"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+#include "base/parse_number.h"
+#include "storage/snapshot/format/rdb_format.h"
+#include "storage/snapshot/rdb/codec.h"
+#include "storage/snapshot/rdb/shift_expiry.h"
+#include "storage/snapshot/rdb/unsupported.h"
+
+namespace raftkv::storage {
+
+std::string printable_key(std::string_view key) {
+  constexpr size_t kShownMax = 64;
+  std::string text = "'";
+  for (const char c : key.substr(0, kShownMax)) {
+    const auto byte = static_cast<unsigned char>(c);
+    if (byte < 0x20 || byte >= 0x7f || c == '\'' || c == '\\') {
+      text += fmt::format("\\x{:02x}", byte);
+    } else {
+      text += c;
+    }
+  }
+  text += "'";
+  if (key.size() > kShownMax) text += fmt::format("... ({} bytes)", key.size());
+  return text;
+}
+
+RdbReader::RdbReader(ByteSource& source, RdbReaderOptions options)
+    : input_(source), options_(options) {}
+
+std::expected<RdbReader::Item, Error> RdbReader::next() {
+  if (ended_) return Item::kEnd;
+  Item found = Item::kEnd;
+  if ((version_ == 0 && !header()) || !item(found)) return std::unexpected(input_.error());
+  return found;
+}
+
+void RdbReader::release_value() {
+  constexpr size_t kKeptBytes = size_t{64} << 10;
+  container_ = {};
+  value_ = {};
+  if (value_memory_.capacity() > kKeptBytes) std::string().swap(value_memory_);
+}
+
+bool RdbReader::header() {
+  constexpr size_t kHeaderBytes = 9;
+  std::string_view bytes;
+  if (!input_.take(bytes, kHeaderBytes, "the header")) return false;
+  const bool of_valkey = bytes.starts_with("VALKEY");
+  const std::string_view magic = of_valkey ? "VALKEY" : "REDIS";
+  if (!bytes.starts_with(magic)) {
+    return input_.fail(0, R"(this is no RDB file: it begins with neither "REDIS" nor "VALKEY")");
+  }
+  const std::string_view digits = bytes.substr(magic.size());
+  unsigned version = 0;
+  if (!parse_number(digits, version) || version < (of_valkey ? rdb::kVersionOfValkey : 1)) {
+    return input_.fail(magic.size(), printable_key(digits) + " is no version of the RDB format");
+  }
+  version_ = version;
+  return true;
+}
+
+bool RdbReader::item(Item& item) {
+  if (input_.failed()) return false;
+  expiry_ms_ = kNoExpiry;
+  std::optional<Item> found;
+  while (!found) {
+    uint8_t opcode = 0;
+    if (!input_.byte(opcode, "the records: the file has no end mark")) return false;
+    if (!record(opcode, found)) return false;
+  }
+  item = *found;
+  return true;
+}
+
+bool RdbReader::record(uint8_t opcode, std::optional<Item>& found) {
+  uint64_t ignored = 0;
+  uint64_t time = 0;
+  switch (opcode) {
+    case rdb::kAux:
+      found = Item::kAux;
+      return aux();
+    case rdb::kSelectDb:
+      return select_database();
+    case rdb::kResizeDb:
+      return resize(found);
+    case rdb::kExpireTime:
+      if (!input_.integer(time, 4, "a deadline")) return false;
+      expiry_ms_ = int64_t{static_cast<int32_t>(time)} * 1000;
+      return true;
+    case rdb::kExpireTimeMs:
+      if (!input_.integer(time, 8, "a deadline")) return false;
+      expiry_ms_ = shift_expiry(static_cast<int64_t>(time), unix_epoch_);
+      return true;
+    case rdb::kIdle:
+      return input_.length(ignored, "an idle time");
+    case rdb::kFreq:
+      return input_.integer(ignored, 1, "a frequency of use");
+    case rdb::kFunction2:
+      found = Item::kLibrary;
+      return input_.string(value_, value_memory_, "a library of functions");
+    case rdb::kFunctionPreGa:
+      return old_library();
+    case rdb::kSlotInfo:  // a slot's number, its keys, and those with a TTL
+      return input_.length(ignored, "a slot") && input_.length(ignored, "a slot") &&
+             input_.length(ignored, "a slot");
+    case rdb::kKeyMetadata:
+      if (version_ < rdb::kVersionOfValkey) return key_with_metadata(found);
+      return input_.fail(input_.offset() - 1,
+                         "the file was saved while slots were moved to this node, and has only a "
+                         "part of their keys: save it again when the migration has ended");
+    case rdb::kModuleAux:
+      found = Item::kModuleData;
+      return module_data();
+    case rdb::kEof:
+      found = Item::kEnd;
+      return end();
+    default:
+      return key_of_type(opcode, "", found);
+  }
+}
+
+bool RdbReader::aux() {
+  std::string_view name;
+  if (!input_.string(name, key_, "the name of an AUX field")) return false;
+  if (name.data() != key_.data()) key_.assign(name);
+  return input_.string(value_, value_memory_, "an AUX field");
+}
+
+bool RdbReader::select_database() {
+  const uint64_t at = input_.offset() - 1;
+  uint64_t number = 0;
+  if (!input_.length(number, "the number of a database")) return false;
+  if (number >= data::Databases::kMax) {
+    return input_.fail(at, fmt::format("the file has a database {}, but the highest one here is {}",
+                                       number, data::Databases::kMax - 1));
+  }
+  database_ = static_cast<uint32_t>(number);
+  return true;
+}
+
+bool RdbReader::resize(std::optional<Item>& found) {
+  found = Item::kResize;
+  return input_.length(keys_announced_, "the number of keys") &&
+         input_.length(keys_with_expiry_announced_, "the number of keys with a TTL");
+}
+
+bool RdbReader::key_with_metadata(std::optional<Item>& found) {
+  uint8_t type = 0;
+  return skip_key_metadata(input_) && input_.byte(type, "a type") &&
+         key_of_type(type, kWithKeyMetadata, found);
+}
+
+// `unsupported`: as in ValueInput, for what was read before the type.
+bool RdbReader::key_of_type(uint8_t type, std::string unsupported, std::optional<Item>& found) {
+  constexpr uint8_t kTypeMax = 0x7f;  // types count up from 0, other records down from 0xff
+  const uint64_t at = input_.offset() - 1;
+  const auto unknown = [&](const std::string& what) {
+    return input_.fail(
+        at, fmt::format("{} {:#04x} of RDB version {} is not known here", what, type, version_));
+  };
+  if (type > kTypeMax) return unknown("the record");
+  std::string_view key;
+  if (!input_.string(key, key_, "a key")) return false;
+  if (key.data() != key_.data()) key_.assign(key);
+  if (!is_known_type(type, version_)) return unknown("key " + printable_key(key_) + ": the type");
+  container_ = {};
+  value_ = {};
+  ValueInput value{.code = type,
+                   .bytes = input_,
+                   .exact = options_.own,
+                   .may_be_empty = !options_.own,
+                   .unix_epoch = unix_epoch_,
+                   .unsupported = std::move(unsupported)};
+  const bool is_string = type == rdb::kTypeString;
+  if (is_string && !input_.string(value_, value_memory_, "a value")) return false;
+  if (!is_string && !decode_value(value, container_))
+    return input_.fail_in("key " + printable_key(key_));
+  if (!value.unsupported.empty()) {
+    found = Item::kUnsupportedKey;
+    value_ = value_memory_ = std::move(value.unsupported);
+    return options_.report_unsupported ||
+           input_.fail(
+               at, fmt::format("key {}: RaftKV can't hold keys {}", printable_key(key_), value_));
+  }
+  if (is_string || container_.type() != data::Type::kString) {
+    found = Item::kKey;
+  } else {  // an empty container
+    expiry_ms_ = kNoExpiry;
+  }
+  return true;
+}
+
+// The format of the release candidates of Redis 7.0: the name of the library is before its code.
+bool RdbReader::old_library() {
+  const uint64_t at = input_.offset() - 1;
+  std::string_view name;
+  if (!input_.string(name, value_memory_, "a library of functions")) return false;
+  return input_.fail(at, fmt::format("the file holds a library of functions ({}) in the form of a "
+                                     "release candidate of Redis 7.0, which is not known here",
+                                     printable_key(name)));
+}
+
+bool RdbReader::module_data() {
+  const uint64_t at = input_.offset() - 1;
+  if (!skip_module_data(input_, key_)) return false;
+  return options_.report_unsupported ||
+         input_.fail(
+             at, fmt::format("the file holds data of the module '{}', which does not exist here",
+                             key_));
+}
+
+bool RdbReader::end() {
+  const uint64_t at = input_.offset();
+  if (version_ >= rdb::kVersionWithChecksum) {
+    const uint64_t computed = input_.checksum();
+    uint64_t stored = 0;
+    if (!input_.integer(stored, 8, "the checksum")) return false;
+    checksum_missing_ = stored == 0 && computed != 0;
+    if (stored != computed && !checksum_missing_) {
+      return input_.fail(at, fmt::format("the file is damaged: its checksum is {:016x}, but its "
+                                         "bytes have {:016x}",
+                                         stored, computed));
+    }
+  } else {
+    checksum_missing_ = true;
+  }
+  if (checksum_missing_ && options_.own) {
+    return input_.fail(at, "the file has no checksum, but must have one");
+  }
+  if (!input_.at_end()) return input_.fail(input_.offset(), "bytes follow behind the end mark");
+  ended_ = true;
+  return true;
+}
+
+bool store_key(const RdbReader& reader, data::Databases& databases) {
+  data::Keyspace& keyspace = databases.at(reader.database());
+  const size_t before = keyspace.size();
+  if (reader.type() == data::Type::kString) {
+    keyspace.set_string(reader.key(), reader.value(), reader.expiry_ms());
+  } else {
+    keyspace.set_value(reader.key(), reader.container(), reader.expiry_ms());
+  }
+  return keyspace.size() != before;
+}
+
+}  // namespace raftkv::storage

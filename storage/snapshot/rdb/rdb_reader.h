@@ -1,0 +1,110 @@
+// Reads an RDB file from a stream, in bounded memory. The file was written by RaftKV or by a stock
+// Redis (1 to 8.8) or Valkey (up to 9.1). A later file is read if it holds nothing new.
+//
+// Data that RaftKV can't hold (a key of a module, an array) is never skipped
+// silently, and no key is returned in part. The reader skips only the access times and counts of
+// keys (LRU, LFU), the sizes of slots, and containers without elements in the files of others.
+#pragma once
+
+#include <cstdint>
+#include <expected>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "base/error.h"
+#include "storage/data/databases.h"
+#include "storage/snapshot/format/rdb_input.h"
+#include "storage/snapshot/format/rdb_source.h"
+
+namespace raftkv::storage {
+
+struct RdbReaderOptions {
+  // The file was written by RaftKV: it must have a checksum, which Redis may leave out, and it says
+  // exactly which containers are large.
+  bool own = false;
+  // Data that RaftKV can't hold is no error, but an item of its own.
+  bool report_unsupported = false;
+};
+
+class RdbReader {
+ public:
+  enum class Item : uint8_t {
+    kAux,      // name() and value()
+    kResize,   // keys_announced(), keys_with_expiry_announced() of database()
+    kKey,      // database(), key(), expiry_ms(), type(), and value() of a string, else container()
+    kLibrary,  // value(): the code of a library of functions
+    // These two only with RdbReaderOptions::report_unsupported:
+    kUnsupportedKey,  // database(), key(), and value(), which completes "keys ...": "of the type
+                      // array"
+    kModuleData,      // name() of a module that has data apart from keys
+    kEnd,             // the file is whole and its checksum is right; nothing follows it
+  };
+  static constexpr int64_t kNoExpiry = -1;
+
+  // `source` must outlive the reader.
+  explicit RdbReader(ByteSource& source, RdbReaderOptions options = {});
+
+  // Reads the next item. After kEnd or an error, each further call returns the same. An error names
+  // the offset in the file. What the accessors return is valid until the next call.
+  [[nodiscard]] std::expected<Item, Error> next();
+
+  // Frees value() and container() now, and not only with the next key.
+  void release_value();
+
+  // From now on times are converted for a dataset with this epoch (data::Databases::unix_epoch).
+  void set_unix_epoch(data::TimeMs epoch) { unix_epoch_ = epoch; }
+
+  std::string_view name() const { return key_; }
+  uint32_t database() const { return database_; }  // below data::Databases::kMax
+  std::string_view key() const { return key_; }
+  std::string_view value() const { return value_; }  // a string; integers come as text
+  data::Type type() const { return container_.type(); }
+  const data::ValueRef& container() const { return container_; }
+  int64_t expiry_ms() const { return expiry_ms_; }  // milliseconds since 1970, or kNoExpiry
+  uint64_t keys_announced() const { return keys_announced_; }
+  uint64_t keys_with_expiry_announced() const { return keys_with_expiry_announced_; }
+
+  unsigned version() const { return version_; }
+  bool checksum_missing() const { return checksum_missing_; }  // at the end
+  uint64_t offset() const { return input_.offset(); }
+
+ private:
+  bool header();
+  bool item(Item& item);
+  // Each function reads the record of one opcode. It sets `found` if the record is an item for the
+  // caller.
+  bool record(uint8_t opcode, std::optional<Item>& found);
+  bool aux();
+  bool select_database();
+  bool resize(std::optional<Item>& found);
+  bool key_with_metadata(std::optional<Item>& found);
+  bool key_of_type(uint8_t type, std::string unsupported, std::optional<Item>& found);
+  bool old_library();
+  bool module_data();
+  bool end();
+
+  RdbInput input_;
+  RdbReaderOptions options_;
+  unsigned version_ = 0;  // 0: the header was not read yet
+  bool ended_ = false;
+  bool checksum_missing_ = false;
+  uint32_t database_ = 0;
+
+  std::string key_;
+  std::string value_memory_;
+  std::string_view value_;
+  data::ValueRef container_;
+  int64_t expiry_ms_ = kNoExpiry;
+  data::TimeMs unix_epoch_ = 0;
+  uint64_t keys_announced_ = 0;
+  uint64_t keys_with_expiry_announced_ = 0;
+};
+
+// Stores the key that was read in its database. False if the database has that key already.
+[[nodiscard]] bool store_key(const RdbReader& reader, data::Databases& databases);
+
+// A key as text for messages: bytes that can't be printed are escaped, and a long key is shortened.
+std::string printable_key(std::string_view key);
+
+}  // namespace raftkv::storage

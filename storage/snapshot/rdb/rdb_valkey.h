@@ -1,0 +1,27 @@
+// Redis 7.4 and Valkey 9 store hashes with TTLs of fields in different forms, and neither reads the
+// other's. Our snapshots have Redis's form. Valkey also lacks some state of streams.
+#pragma once
+
+#include <expected>
+#include <functional>
+#include <string>
+#include <string_view>
+
+#include "storage/data/value_ref.h"
+#include "storage/snapshot/format/rdb_source.h"
+
+namespace raftkv::storage {
+
+// True if XNACK has released pending entries of the stream. Valkey has no form for these.
+bool has_released_entries(const data::ValueRef& stream);
+// True if the stream has a text that is written in a form which Redis 8 and Valkey 9 misread.
+bool has_unportable_text(const data::ValueRef& stream);
+
+// Reads a snapshot, and passes the same content to `write` as a file of Valkey 9, piece by piece.
+// The IDs that XADD IDMP remembers are left out, and no stream may have released entries.
+// Needs the memory of the largest value. The error is that of the reader, or of `write`.
+using WritePiece = std::function<std::expected<void, std::string>(std::string_view)>;
+[[nodiscard]] std::expected<void, std::string> rewrite_for_valkey(ByteSource& snapshot,
+                                                                  const WritePiece& write);
+
+}  // namespace raftkv::storage
